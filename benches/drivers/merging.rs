@@ -77,7 +77,7 @@ pub(crate) fn measure_if_asked() -> bool {
     }
     history.finish(Vec::new()).expect("it is written");
     let mut judge = Judge::in_parallel(&info, standard_checks(&info));
-    ReadAhead::new(HistoryReader::open(&recorded).expect("the history")).for_each(|events| judge.take(&events.expect("events")));
+    ReadAhead::new(HistoryReader::open(&recorded).expect("the history")).for_each(|events| judge.observe_batch(&events.expect("events")));
     let judgement = judge.finish(Some(run.path()));
     let seconds = began.elapsed().as_secs_f64();
     std::fs::remove_file(recorded).expect("it is removed");

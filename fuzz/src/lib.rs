@@ -44,7 +44,7 @@ impl Run {
 pub fn judge(info: &RunInfo, directory: Option<&Path>, batches: impl Iterator<Item = Arc<Vec<Event>>>) {
     let mut judge = Judge::new(info, standard_checks(info));
     for batch in batches {
-        judge.take(&batch);
+        judge.observe_batch(&batch);
     }
     judge.finish_flawed(directory, Vec::new());
 }

@@ -22,7 +22,7 @@ fuzz_target!(|bytes: &[u8]| {
     write(&RunDir::new(&RUN.directory).member_log(MemberIndex(0)), bytes);
     let checks = standard_checks(&RUN.info).into_iter().filter(|check| check.info().name == "logs").collect();
     let mut judge = Judge::new(&RUN.info, checks);
-    judge.take(&Arc::clone(&RUN.events));
+    judge.observe_batch(&Arc::clone(&RUN.events));
     let judgement = judge.finish_flawed(Some(&RUN.directory), Vec::new());
     assert_eq!(judgement.findings.len(), 1);
 });

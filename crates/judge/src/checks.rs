@@ -113,7 +113,7 @@ pub fn check_run(directory: &Path) -> Result<Judgement, CheckError> {
     let mut history = ReadAhead::new(HistoryReader::open(&run.history())?);
     let mut judge = Judge::in_parallel(&info, standard_checks(&info));
     for events in &mut history {
-        judge.take(&events?);
+        judge.observe_batch(&events?);
     }
     Ok(judge.finish_flawed(Some(directory), history.tail().flaws(directory)))
 }

@@ -28,7 +28,7 @@ const CHECKSUM: usize = 4;
 /// Positions and what is changed there.
 type Mutations = Vec<(usize, u8, u8)>;
 
-/// Runs a test on so many lists of mutations, the same ones every time.
+/// Runs a test on `cases` lists of mutations, the same ones every time.
 fn on_mutations(cases: u32, test: impl Fn(&Mutations)) {
     let config = Config { cases, failure_persistence: None, ..Config::default() };
     let mut runner = TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::ChaCha));

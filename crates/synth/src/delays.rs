@@ -41,7 +41,7 @@ impl Delays {
     }
 
     /// Takes in an event; writes those that arrive now.
-    pub(crate) fn take(&mut self, event: Event, writer: &mut EventWriter<'_>) {
+    pub(crate) fn enqueue(&mut self, event: Event, writer: &mut EventWriter<'_>) {
         let Some((line, at)) = origin(&event) else {
             // What concerns more than one worker or collector comes after everything that was held back.
             self.release(|_| true, writer);

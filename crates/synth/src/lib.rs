@@ -4,7 +4,7 @@
 //! The record resembles real ones. Buyers on three members race for the same tickets, lose races, read in the failure branch,
 //! receive no response and never learn whether they bought, and find everything sold out. A member is killed and restarted.
 //! Clients watch the stock, read pages that may be stale, and cancel orders. A barrier and two audits end the run. Everything
-//! is drawn from the seed: the same seed gives the same bytes on every machine. Events are written as they happen: memory
+//! is generated from the seed: the same seed gives the same bytes on every machine. Events are written as they happen: memory
 //! grows with the shop, not with the number of operations.
 //!
 //! Synthetic runs test the checks at sizes that no real run reaches in reasonable time, and show that each mutation is

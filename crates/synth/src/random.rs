@@ -1,4 +1,4 @@
-//! Draws: one named stream of random numbers for each purpose, the same on every machine.
+//! One named stream of random numbers for each purpose, the same on every machine.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
@@ -24,12 +24,12 @@ impl Random {
         from + self.below(to.saturating_sub(from).saturating_add(1))
     }
 
-    /// True so many times in a thousand.
+    /// True with a probability of `share` in 1,000.
     pub(crate) fn permille(&mut self, share: u64) -> bool {
         self.below(1000) < share
     }
 
-    /// An index below `bound`, small ones far more often than large ones: the first tenth gets a third of the draws.
+    /// An index below `bound`, small ones far more often than large ones: the first tenth gets a third of the samples.
     pub(crate) fn popular(&mut self, bound: usize) -> usize {
         let random = u128::from(self.0.next_u64() >> 1);
         let squared = (random * random) >> 63;

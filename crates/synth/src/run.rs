@@ -16,7 +16,7 @@ pub(crate) const BROKEN: MemberIndex = MemberIndex(2);
 pub(crate) const MILLISECOND: Nanos = 1_000_000;
 pub(crate) const SECOND: Nanos = 1_000_000_000;
 
-/// How large a synthetic run is, and what it is drawn from.
+/// How large a synthetic run is, and what it is generated from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Size {
     /// Calls of buyers: each is a request with its response.
@@ -52,7 +52,7 @@ pub fn run_info_of(size: &Size, strategy: Strategy) -> RunInfo {
     RunInfo { scenario, seed: size.seed, run_tag, strategy: strategy.name().to_owned(), layout: strategy.layout(), ..info }
 }
 
-/// The `run.json` of a run on a healthy cluster of so many members.
+/// The `run.json` of a run on a healthy cluster with this number of members.
 pub(crate) fn healthy(members: u8) -> RunInfo {
     let member = |index: MemberIndex| MemberInfo {
         name: index.name(),

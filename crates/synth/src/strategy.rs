@@ -8,7 +8,7 @@ use ticketcd_history::run_info::StockLayout;
 /// A purchase strategy; it determines where the stock is kept.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Strategy {
-    /// One guarded transaction an order, from the ticket's own record.
+    /// One transaction with compares per order, from the ticket's own record.
     #[default]
     Optimistic,
     Sharded,
@@ -16,7 +16,7 @@ pub enum Strategy {
     Hold,
     /// Under a lock, without a fence.
     Lock,
-    /// Under a lock, guarded by its key.
+    /// Under a lock, with a compare on the lock's key.
     FencedLock,
 }
 

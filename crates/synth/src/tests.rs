@@ -164,7 +164,7 @@ fn checks_on_threads_of_their_own_find_the_same() {
             events.truncate(length);
             let (mut here, mut apart) = (Judge::new(&info, standard_checks(&info)), Judge::in_parallel(&info, standard_checks(&info)));
             events.iter().for_each(|event| here.observe(event));
-            events.chunks(97).for_each(|events| apart.take(&Arc::new(events.to_vec())));
+            events.chunks(97).for_each(|events| apart.observe_batch(&Arc::new(events.to_vec())));
             assert_eq!(format!("{:#?}", here.finish(None)), format!("{:#?}", apart.finish(None)), "{mutation:?}");
         }
     }
@@ -185,6 +185,6 @@ fn events_can_be_judged_without_files() {
     let info = run_info(&size, None);
     let (_, events) = events(&size, None);
     let mut judge = Judge::new(&info, standard_checks(&info));
-    judge.take(&Arc::new(events));
+    judge.observe_batch(&Arc::new(events));
     assert!(judge.finish(None).findings.iter().all(|finding| finding.verdict != Verdict::Violation));
 }

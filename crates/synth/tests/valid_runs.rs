@@ -102,7 +102,7 @@ fn locked_sale(orders: u32, fenced: bool) -> Record {
     shop.finish()
 }
 
-/// Plays so many steps, while a member is killed and comes back again and again.
+/// Plays `steps` steps, while a member is killed and comes back again and again.
 fn with_kills(shop: &mut Simulation, steps: u32, mut step: impl FnMut(&mut Simulation, u32)) {
     let mut fault = None;
     for number in 0..steps {

@@ -1,6 +1,6 @@
-//! Collects anomalies in bounded memory: for each kind its count, the first, the worst and the last.
+//! Collects anomalies in bounded memory. For each kind it keeps only the count and the first, worst and last anomaly.
 //!
-//! A broken cluster can break a promise a million times, and a report needs four facts about it, not a million.
+//! A broken cluster can violate a guarantee a million times, and a report needs only those four facts.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -13,7 +13,7 @@ use crate::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
 use crate::known_bugs::KnownBug;
 use ticketcd_history::Nanos;
 
-/// Anomalies by kind, in memory bounded by the number of kinds. They may come in any order.
+/// The anomalies of a check, grouped by kind. They may be added in any order.
 #[derive(Debug, Default)]
 pub struct Anomalies {
     /// In the order in which the kinds first occurred.
@@ -21,17 +21,17 @@ pub struct Anomalies {
 }
 
 impl Anomalies {
-    /// None yet.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Adds one that happened `at` this time. Fills in its seconds if it has none.
+    /// Adds an anomaly that happened at time `at`, and fills in its `at_seconds` if that is not set.
     ///
-    /// Of two at the same time the one added earlier is the first; of two equally bad ones the earlier is the worst.
+    /// Of two anomalies at the same time, the one that was added earlier counts as the first. Of two equally severe anomalies, the earlier
+    /// counts as the worst.
     pub fn add(&mut self, kind: &'static AnomalyKind, at: Nanos, mut anomaly: Anomaly) {
         anomaly.at_seconds.get_or_insert(ticketcd_history::seconds(at));
-        let Some((_, AnomalyGroup { count, first, worst, last, .. })) = self.groups.iter_mut().find(|(of, _)| *of == kind) else {
+        let Some((_, AnomalyGroup { count, first, worst, last, .. })) = self.groups.iter_mut().find(|(known, _)| *known == kind) else {
             let (first, worst) = (anomaly.clone(), anomaly.clone());
             let (name, last) = (kind.name.to_owned(), anomaly);
             self.groups.push((kind, AnomalyGroup { kind: name, count: 1, first, worst, last, ..AnomalyGroup::default() }));
@@ -53,21 +53,22 @@ impl Anomalies {
         self.groups.is_empty()
     }
 
+    /// The earliest anomaly of any kind.
     pub fn first(&self) -> Option<&Anomaly> {
         self.groups.iter().map(|(_, group)| &group.first).min_by(|one, other| by_time(one, other))
     }
 
-    /// Those that will be reported, with their kinds, so that later facts can be added.
+    /// The anomalies that will be reported, each with its kind, so that a check can add facts that it learnt later.
     pub fn shown_mut(&mut self) -> impl Iterator<Item = (&'static AnomalyKind, &mut Anomaly)> {
         self.groups.iter_mut().flat_map(|(kind, group)| group.shown_mut().map(|anomaly| (*kind, anomaly)))
     }
 
-    /// What is wrong so far, in one or a few sentences: the explanation of the first anomaly.
+    /// The explanation of the earliest anomaly so far, if there is one.
     pub fn alarm(&self) -> Option<String> {
         self.first().map(|anomaly| anomaly.explanation.join(" "))
     }
 
-    /// The groups, each counted as a violation: the kind that occurred first comes first.
+    /// Returns the groups in the order of their first anomaly. Each is labelled with the known bug of etcd that it matches, if any.
     pub fn into_groups(mut self, check: &'static CheckInfo) -> Vec<AnomalyGroup> {
         self.groups.sort_by(|(_, one), (_, other)| by_time(&one.first, &other.first));
         let with_bug = |(kind, group): (&AnomalyKind, AnomalyGroup)| {
@@ -78,14 +79,15 @@ impl Anomalies {
         self.groups.into_iter().map(with_bug).collect()
     }
 
-    /// The same for anomalies that belong to no check, with the faults in force at each.
+    /// Returns the groups in the order of their first anomaly, with the faults that were in force. This is for warnings about a program,
+    /// which belong to no check.
     pub(crate) fn into_warnings(mut self, faults: &[FaultWindow]) -> Vec<AnomalyGroup> {
-        self.shown_mut().for_each(|(_, anomaly)| name_faults(anomaly, faults));
+        self.shown_mut().for_each(|(_, anomaly)| add_faults_in_force(anomaly, faults));
         self.groups.into_iter().map(|(_, group)| group).sorted_by(|one, other| by_time(&one.first, &other.first)).collect()
     }
 
-    /// The finding of a check with these anomalies: a violation if there are any, else unknown if evidence is missing for the
-    /// given reason, else a pass. The engine adds the faults in force and the consequences.
+    /// Builds the finding of a check. The verdict is a violation if there are anomalies, unknown if `lacking` gives a reason why the
+    /// evidence is insufficient, and otherwise a pass. The engine later adds the faults in force and marks consequences.
     pub fn into_finding(self, check: &'static CheckInfo, evidence: BTreeMap<String, u64>, lacking: Option<String>) -> Finding {
         let verdict = match (self.is_empty(), &lacking) {
             (false, _) => Verdict::Violation,
@@ -106,20 +108,21 @@ impl Anomalies {
     }
 }
 
-/// Adds the faults in force to an anomaly.
-pub(crate) fn name_faults(anomaly: &mut Anomaly, faults: &[FaultWindow]) {
+/// Lists the faults that were in force at the time of an anomaly, unless its check has already listed some.
+pub(crate) fn add_faults_in_force(anomaly: &mut Anomaly, faults: &[FaultWindow]) {
     if let (Some(at), true) = (anomaly.at_seconds, anomaly.faults.is_empty()) {
-        // Rounded up, so that an anomaly at the time of an injection counts as under the fault.
+        // Rounding restores the exact nanosecond, so that an anomaly at the moment of an injection counts as during the fault.
         let at = (at * 1e9).round() as Nanos;
         anomaly.faults = faults.iter().filter(|fault| fault.is_in_force(at, at)).map(|fault| fault.name.clone()).collect();
     }
 }
 
-/// How two anomalies follow each other in time.
+/// Orders anomalies by time. An anomaly without a time comes first.
 pub(crate) fn by_time(one: &Anomaly, other: &Anomaly) -> Ordering {
     one.at_seconds.partial_cmp(&other.at_seconds).unwrap_or(Ordering::Equal)
 }
 
+/// Builds the `evidence` of a finding from named counts.
 pub fn evidence<const N: usize>(counts: [(&str, u64); N]) -> BTreeMap<String, u64> {
     // `collect` would compile a sort for each `N`.
     let mut evidence = BTreeMap::new();
@@ -127,7 +130,7 @@ pub fn evidence<const N: usize>(counts: [(&str, u64); N]) -> BTreeMap<String, u6
     evidence
 }
 
-/// One reason out of several, each a sentence: the first three in full.
+/// Joins the first three sentences into one reason, and says how many more there are.
 pub fn one_reason(reasons: &[String]) -> Option<String> {
     let first = reasons.iter().take(3).join(" ");
     match reasons.len() {

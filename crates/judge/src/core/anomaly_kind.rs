@@ -9,36 +9,38 @@ pub struct AnomalyKind {
     pub name: &'static str,
     /// What is wrong, in a sentence.
     pub meaning: &'static str,
-    /// Later findings with this basis are consequences of an anomaly of this kind.
+    /// If set, later findings of checks with this basis are treated as consequences of an anomaly of this kind.
     pub explains: Option<Basis>,
-    /// What it means on a cluster that others use too.
+    /// What an anomaly of this kind means on a shared cluster.
     pub if_shared: SharedMeaning,
-    /// Whether a request that is missing in the record can look like it.
+    /// Whether a request that is missing from the history could make a correct etcd appear to have this anomaly.
     pub needs_every_request: bool,
 }
 
 impl AnomalyKind {
-    /// A kind that has no consequences.
+    /// A kind that is always a violation and explains no other findings.
     pub const fn new(name: &'static str, meaning: &'static str) -> Self {
         Self { name, meaning, explains: None, if_shared: SharedMeaning::Violation, needs_every_request: false }
     }
 
-    /// Later findings with this basis are its consequences; of an ambiguous kind, only on a cluster that others use too.
+    /// Declares that later findings of checks with this basis are consequences of this kind. If the kind is ambiguous, that applies only on
+    /// a shared cluster.
     pub const fn explaining(self, basis: Basis) -> Self {
         Self { explains: Some(basis), ..self }
     }
 
-    /// On a cluster that others use too, it may be the consequence of this, which is not recorded there.
+    /// Declares that on a shared cluster, another client could produce this anomaly by doing `cause`, which is not recorded.
     pub const fn ambiguous_if_shared(self, cause: &'static str) -> Self {
         Self { if_shared: SharedMeaning::Ambiguous { cause }, ..self }
     }
 
-    /// A request that is missing in the record can look like it: under a user's program it is no violation.
+    /// Declares that an unrecorded request could produce this anomaly. It is then not a violation in a run of a user's program, which may
+    /// bypass the recording proxy.
     pub const fn needing_every_request(self) -> Self {
         Self { needs_every_request: true, ..self }
     }
 
-    /// On a cluster that others use too it cannot be detected, for this reason.
+    /// Declares that this anomaly cannot be detected on a shared cluster, and why.
     pub const fn undetectable_if_shared(self, because: &'static str) -> Self {
         Self { if_shared: SharedMeaning::Undetectable { because }, ..self }
     }

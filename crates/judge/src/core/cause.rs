@@ -1,4 +1,4 @@
-//! Why an anomaly is not a finding in its own right, and whether it counts.
+//! The causes of anomalies that are not violations in their own right, and whether an anomaly counts against its run.
 
 use std::fmt;
 

@@ -1,6 +1,6 @@
-//! What a check is: a promise that is verified against the recorded history.
+//! The `Check` trait and its inputs. A check verifies one guarantee against the recorded history.
 //!
-//! A check observes and then finishes: the same code runs during the load and afterwards from the files.
+//! A check first observes the history and then finishes with a finding. The same code runs during the load and afterwards from the files.
 
 use std::any::Any;
 use std::path::Path;
@@ -17,7 +17,7 @@ use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
-/// What a check is called, what it verifies, and what it can report: declared once, beside the check.
+/// A check's name, what it verifies, and what it can report. Each check declares one as a static.
 #[derive(Debug)]
 pub struct CheckInfo {
     /// Its name, as in results: `oversell`.
@@ -28,29 +28,29 @@ pub struct CheckInfo {
     pub source: &'static str,
     /// Every kind of anomaly that it reports.
     pub kinds: &'static [&'static AnomalyKind],
-    /// What its findings rest on.
+    /// The evidence that its findings rest on.
     pub basis: Basis,
-    /// Makes the view of each revision that it needs beside etcd's own ([`SequencedRevision::view`]). It is computed once for all
-    /// checks, and all that name one name the same.
+    /// Creates the [`View`] that the check needs in [`SequencedRevision::view`]. The engine computes only one view for all checks, so every
+    /// check that sets this must set the same function.
     pub view: Option<MakeView>,
     /// Whether it is cheap enough to run while the load runs.
     pub online: bool,
-    /// What it verifies on a cluster that others use too.
+    /// How much it can verify on a shared cluster.
     pub if_shared: SharedScope,
 }
 
-/// The basis of the findings of a check, and therefore what they can be a consequence of.
+/// The evidence that a check's findings rest on. It decides which other problems those findings can be a consequence of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Basis {
-    /// The deliveries of the collectors: its findings are root causes and never the consequence of another finding.
+    /// What the collectors delivered. Findings about that are root causes, and never the consequence of another finding.
     Deliveries,
-    /// The log of revisions that was merged from them.
+    /// The revision log that was merged from the collectors.
     Log,
-    /// The same, for keys that only the run writes: a write of anyone else explains them.
+    /// The revision log, and the assumption that only the run writes its keys. A write by anyone else explains these findings.
     OwnKeys,
-    /// What the members hold, compared with each other: a gap in the log explains no difference between them.
+    /// The members' contents, compared with each other. A gap in the log cannot explain a difference between them.
     Audits,
-    /// The revisions of earlier responses: one that never existed makes every later one look old.
+    /// The revisions in earlier responses. A response with a revision that never existed makes every later response look stale.
     EarlierResponses,
     /// The members' log files.
     MemberLogs,
@@ -60,10 +60,10 @@ pub enum Basis {
 
 /// A promise that is verified against the recorded history.
 pub trait Check: Send {
-    /// What it is called, what it verifies, and what it can report.
+    /// The check's name, what it verifies, and what it can report.
     fn info(&self) -> &'static CheckInfo;
 
-    /// Takes in one observation. They come in the order described at [`Observation`].
+    /// Processes one observation. See [`Observation`] for the order in which they arrive.
     fn observe(&mut self, observation: &Observation<'_>);
 
     /// The first violation so far, in a sentence: polled during the load, to end a run at its first violation.
@@ -76,20 +76,20 @@ pub trait Check: Send {
         true
     }
 
-    /// Whether it uses this kind of observation. It may receive it even if it does not.
+    /// Whether the check uses this kind of observation. It may still receive kinds that it does not use.
     ///
-    /// There are several observations for every operation, and most checks use only one of them.
+    /// Every operation causes several observations and most checks need only one of them, so overriding this saves time.
     fn observes(&self, _kind: ObservationKind) -> bool {
         true
     }
 
-    /// Whether it compares responses with the key space: [`Observation::Replayed`], and key spaces that are not empty. Keeping
-    /// them costs time and memory, so they are kept only for checks that use them.
+    /// Whether the check needs the key space, and [`Observation::Replayed`] to compare responses with it. Maintaining the key space costs
+    /// time and memory, so it stays empty unless a check asks for it.
     fn replays(&self) -> bool {
         self.observes(ObservationKind::Replayed)
     }
 
-    /// Gives the verdict. Without evidence it is unknown.
+    /// Returns the finding once the history has ended. The verdict must be unknown if the evidence is insufficient.
     fn finish(self: Box<Self>, end: &End<'_>) -> Finding;
 }
 
@@ -97,7 +97,7 @@ pub type MakeView = fn(&RunInfo) -> Box<dyn View>;
 
 /// Interprets each revision for a layer above etcd, such as the shop.
 pub trait View: std::fmt::Debug + Send {
-    /// Reads the events of the next revision. They come in the order of the log.
+    /// Interprets the events of the next revision of the log.
     fn read(&mut self, events: &[WatchEvent]) -> Viewed;
 }
 
@@ -110,7 +110,7 @@ pub enum ObservationKind {
     Annotation,
     /// [`Observation::Event`] of anything else.
     Event,
-    /// [`Observation::Call`] of a plain read. Two thirds of all calls are nothing else.
+    /// [`Observation::Call`] of a plain read. These are two thirds of all calls.
     Read,
     /// [`Observation::Call`] of anything else.
     Call,
@@ -127,15 +127,15 @@ pub enum ObservationKind {
 /// An input of a check.
 #[derive(Clone, Copy, Debug)]
 pub enum Observation<'run> {
-    /// An event, in the order it was recorded. Requests and responses come as calls only, except for requests to compact: those take
-    /// effect before their response.
+    /// An event, in recorded order. Requests and responses arrive as calls instead. Only a compaction request also arrives as an event,
+    /// because it takes effect before its response.
     Event(&'run Event),
-    /// A call that ended: its request and its return. Calls that never ended come last, without a return.
+    /// A request together with its outcome, when the call ends. Calls that never ended come last, without an outcome.
     Call(&'run Invoke, Option<&'run Return>),
     /// A revision, each once and in order, as soon as one collector has delivered it.
     Revision(&'run SequencedRevision<'run>),
-    /// A call with a response, for a second time, as soon as the log has reached the revision of the response. A call whose
-    /// revision the unbroken log never reaches is omitted.
+    /// A successful call, delivered a second time once the log has reached the revision of its response. This is omitted if the log ends or
+    /// has a gap before that revision.
     Replayed(&'run ReplayedCall<'run>),
     /// A collector's delivery that is out of place in its own stream.
     Irregularity(&'run Irregularity),
@@ -171,8 +171,8 @@ pub struct SequencedRevision<'run> {
     pub view: Option<&'run (dyn Any + Send + Sync)>,
     /// Whether a revision before this one was delivered by no collector. A replay after such a gap is not evidence.
     pub after_hole: bool,
-    /// The key space, including this revision, for checks that [replay](Check::replays). Check first whether it covers a
-    /// revision.
+    /// The key space up to and including this revision, for checks that [replay](Check::replays). Call [`Versions::covers`] before you read
+    /// it at some revision.
     pub versions: &'run Versions,
 }
 
@@ -182,11 +182,11 @@ pub struct ReplayedCall<'run> {
     pub invoke: &'run Invoke,
     pub returned: &'run Return,
     pub response: &'run Response,
-    /// The key space. Check first whether it covers a revision: a response may be older than what is kept.
+    /// The key space. Call [`Versions::covers`] first, because a response may be older than the revisions that are kept.
     pub versions: &'run Versions,
 }
 
-/// What is known when the record ends.
+/// What is known when the history ends.
 #[derive(Clone, Copy, Debug)]
 pub struct End<'run> {
     pub info: &'run RunInfo,
@@ -200,7 +200,7 @@ pub struct End<'run> {
     pub audited: Revision,
     /// Whether every member was audited, and no call ended after that: then no response can have a higher revision than `audited`.
     pub audited_last: bool,
-    /// Whether the record has its last event: neither the run nor its files were truncated.
+    /// Whether the history has its final event, so that neither the run nor its files were cut short.
     pub complete: bool,
     /// The key space at the last revisions.
     pub versions: &'run Versions,
@@ -228,18 +228,18 @@ pub struct FaultWindow {
 }
 
 impl End<'_> {
-    /// The last revision that can have existed. None if the record does not rule out later ones.
+    /// The highest revision that the cluster can have reached, or `None` if the history does not rule out higher ones.
     pub fn last_that_existed(&self) -> Option<Revision> {
         let is_whole = self.complete && self.log.missing == 0 && self.audited > 0;
-        // Others may write until the end, but no member goes back.
-        let is_known = if self.info.is_shared() { self.audited_last } else { self.info.testbed.records_every_write() };
-        let is_shown = is_whole && is_known && self.faults.iter().all(|fault| fault.survivable);
-        is_shown.then(|| self.log.unbroken_until.max(self.audited))
+        // Other clients of a shared cluster may keep writing, so there the audit bounds only the responses that came before it.
+        let has_no_later_write = if self.info.is_shared() { self.audited_last } else { self.info.testbed.records_every_write() };
+        let is_certain = is_whole && has_no_later_write && self.faults.iter().all(|fault| fault.survivable);
+        is_certain.then(|| self.log.unbroken_until.max(self.audited))
     }
 }
 
 impl FaultWindow {
-    /// Whether it was in force at some time between two others.
+    /// Whether the fault was in force at any time from `from` to `until`, inclusive.
     pub fn is_in_force(&self, from: Nanos, until: Nanos) -> bool {
         self.from <= until && self.until.is_none_or(|end| end >= from)
     }

@@ -1,4 +1,4 @@
-//! Compares of transactions, evaluated as etcd does.
+//! Evaluates the compares of transactions the way etcd does.
 
 use itertools::Itertools;
 
@@ -7,26 +7,30 @@ use ticketcd_history::request::{Compare, CompareTarget, KeyValue, Relation};
 use ticketcd_history::{Blob, Revision};
 
 /// A compare that does not hold.
-pub(crate) struct Failed<'call> {
+pub(crate) struct FailedCompare<'call> {
     pub(crate) compare: &'call Compare,
-    /// The key it fails for; `None` if the range had none.
+    /// The key for which it does not hold, or `None` if its range contained no key.
     key: Option<KeyValue>,
 }
 
-/// Evaluates a compare on the keys of its range; `None` if it holds.
+/// Evaluates a compare on `keys`, the keys that exist in its range. Returns `None` if it holds for all of them.
 ///
-/// A compare on a range must hold for every key of it. A key that does not exist compares as zeros; only its value compares as
-/// false for every relation, because a message cannot distinguish it from an empty value.
-pub(crate) fn failed<'call, 'key>(compare: &'call Compare, keys: impl Iterator<Item = &'key KeyValue>) -> Option<Failed<'call>> {
+/// If no key exists, the version, revisions and lease compare as 0. A compare of the value then always fails, because etcd cannot
+/// distinguish a missing value from an empty one.
+pub(crate) fn find_failure<'call, 'key>(
+    compare: &'call Compare,
+    keys: impl Iterator<Item = &'key KeyValue>,
+) -> Option<FailedCompare<'call>> {
     let mut keys = keys.peekable();
     if keys.peek().is_none() {
-        let holds = !matches!(compare.target, CompareTarget::Value(_)) && holds(compare, &KeyValue::default());
-        return (!holds).then_some(Failed { compare, key: None });
+        let holds_for_missing_key = !matches!(compare.target, CompareTarget::Value(_)) && holds(compare, &KeyValue::default());
+        return (!holds_for_missing_key).then_some(FailedCompare { compare, key: None });
     }
-    keys.find(|kv| !holds(compare, kv)).map(|kv| Failed { compare, key: Some(kv.clone()) })
+    keys.find(|kv| !holds(compare, kv)).map(|kv| FailedCompare { compare, key: Some(kv.clone()) })
 }
 
-/// Whether the record shows if a compare holds. Hashes have no order, and a range may have values that are hashed and others that are not.
+/// Whether the history contains enough to evaluate a compare. If the compared value was recorded as a hash, only `=` and `!=` on a single
+/// key can be evaluated: hashes have no order, and a range may mix hashed and plain values.
 pub(crate) fn is_decidable(compare: &Compare) -> bool {
     let is_equality = matches!(compare.relation, Relation::Equal | Relation::NotEqual) && compare.range_end.is_empty();
     is_equality || !matches!(&compare.target, CompareTarget::Value(value) if is_hashed(value))
@@ -49,12 +53,12 @@ fn holds(compare: &Compare, kv: &KeyValue) -> bool {
 }
 
 /// A compare in words: `the mod_revision of shop/ticket:e1:pink = 7`.
-fn described(compare: &Compare) -> String {
+fn describe_compare(compare: &Compare) -> String {
     let (what, value) = match &compare.target {
         CompareTarget::Version(version) => ("version", version.to_string()),
         CompareTarget::CreateRevision(revision) => ("create_revision", revision.to_string()),
         CompareTarget::ModRevision(revision) => ("mod_revision", revision.to_string()),
-        CompareTarget::Value(value) => ("value", shown(value)),
+        CompareTarget::Value(value) => ("value", quote_value(value)),
         CompareTarget::Lease(lease) => ("lease", format!("{lease:x}")),
     };
     let relation = match compare.relation {
@@ -71,24 +75,28 @@ fn described(compare: &Compare) -> String {
 }
 
 /// The first few compares, in words.
-pub(crate) fn some_described(compares: &[Compare]) -> String {
-    compares.iter().take(4).map(described).join("; ")
+pub(crate) fn describe_compares(compares: &[Compare]) -> String {
+    compares.iter().take(4).map(describe_compare).join("; ")
 }
 
-impl Failed<'_> {
-    /// The compare, and why it failed at a revision: the fields of the key that compares can refer to.
+impl FailedCompare<'_> {
+    /// Describes what the compare required, and the state of the key at revision `at` that made it fail.
     pub(crate) fn describe(&self, at: Revision) -> String {
-        let required = format!("required {}; at revision {at}", described(self.compare));
+        let required = format!("required {}; at revision {at}", describe_compare(self.compare));
         let Some(KeyValue { key, value, version, create_revision, mod_revision, lease }) = &self.key else {
             return format!("{required} the key did not exist");
         };
         let written = format!("created at revision {create_revision}, last written at revision {mod_revision}");
-        let held =
-            if matches!(self.compare.target, CompareTarget::Value(_)) { format!(", and held {}", shown(value)) } else { String::new() };
+        let held = if matches!(self.compare.target, CompareTarget::Value(_)) {
+            format!(", and held {}", quote_value(value))
+        } else {
+            String::new()
+        };
         format!("{required} {} was version {version}, {written}, with lease {lease:x}{held}", key.to_text())
     }
 }
 
-fn shown(value: &Blob) -> String {
+/// The first 80 characters of a value, in backticks.
+fn quote_value(value: &Blob) -> String {
     format!("`{}`", value.to_text().chars().take(80).collect::<String>())
 }

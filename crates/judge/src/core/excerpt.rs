@@ -1,9 +1,9 @@
-//! A short excerpt of a value around a position, or of a list.
+//! Shortens long values and lists for messages.
 
 /// Longer values are shortened to this many bytes.
 const SHOWN_BYTES: usize = 120;
 
-/// The value, or the part of it around a byte.
+/// The value as text. A long value is cut to the part around the byte at index `around`, with `…` where something was left out.
 pub(crate) fn excerpt(value: &[u8], around: usize) -> String {
     let from = if value.len() <= SHOWN_BYTES { 0 } else { around.saturating_sub(SHOWN_BYTES / 3).min(value.len() - SHOWN_BYTES) };
     let shown = value.get(from..value.len().min(from + SHOWN_BYTES)).unwrap_or_default();
@@ -16,7 +16,7 @@ pub(crate) fn first_difference(one: &[u8], other: &[u8]) -> usize {
     one.iter().zip(other).take_while(|(here, there)| here == there).count()
 }
 
-/// The first so many of some names, and how many more there are.
+/// Joins the first `shown` names, and says how many more there are.
 pub(crate) fn first_few(names: &[String], shown: usize) -> String {
     if names.len() > shown { format!("{} and {} more", names[..shown].join(", "), names.len() - shown) } else { names.join(", ") }
 }

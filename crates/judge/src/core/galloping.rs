@@ -1,10 +1,10 @@
-//! Searching a sorted list from its end. Checks keep long lists in the order of time and nearly always look for one of the last entries: a
-//! binary search would begin far from it, with a cache miss at every step.
+//! Searches a sorted list from its end. Checks keep long lists in time order and nearly always look for one of the last entries. A binary
+//! search would start far from that entry, with a cache miss at every step.
 
 use std::ops::Index;
 
-/// The number of leading entries of which `is_before` holds, as `slice::partition_point` has it. It takes time logarithmic in the number of
-/// the others.
+/// Like `slice::partition_point`, returns the number of leading entries for which `is_before` holds. The time is logarithmic in the
+/// distance of that point from the end.
 pub(crate) fn partition_point_from_end<List>(list: &List, length: usize, is_before: impl Fn(&List::Output) -> bool) -> usize
 where
     List: Index<usize> + ?Sized,
@@ -12,7 +12,7 @@ where
     let (mut low, mut high) = (0, length);
     let mut step = 1;
     while low < high {
-        // Steps double until one would pass the middle of what is left: from then on it is a binary search.
+        // The step doubles until it would pass the middle of the remaining range. From then on this is a binary search.
         let probe = high - step.min((high - low).div_ceil(2));
         if is_before(&list[probe]) {
             low = probe + 1;

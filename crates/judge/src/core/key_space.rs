@@ -1,14 +1,13 @@
-//! The key space at each of the last revisions: what responses, compares and watches are checked against.
+//! The content of etcd at each of the most recent revisions. Responses, compares and watches are checked against it.
 //!
-//! Every key has a chain of versions. A version that a newer one has replaced is kept while the newer one is within the last
-//! [`WINDOW`] revisions, so that memory is bounded by the existing keys and the recent writes. Values are shared with their
-//! events, never copied.
+//! Every key has a chain of versions. A replaced version is kept while its replacement is within the last [`WINDOW`] revisions, so memory
+//! is bounded by the existing keys and the recent writes. Values are shared with their events and never copied.
 //!
-//! One revision may change a key several times, in the order of its events: etcd accepts a transaction that deletes an open-ended
-//! range and puts a key in it (`checkIntervals` in its `v3rpc/key.go`). The state at a revision is that after its last event.
+//! One revision may change a key several times, because etcd accepts a transaction that deletes an open-ended range and puts a key in it
+//! (see `checkIntervals` in etcd's `v3rpc/key.go`). The state at a revision is the state after its last event.
 //!
-//! On a cluster that others use too, only the keys under the run's prefix are known, from the beginning of the run on. The
-//! revisions of others between those of the run leave these keys as they are.
+//! On a shared cluster, only the keys under the run's prefix are known, and only from the start of the run. The revisions of other clients
+//! leave those keys unchanged.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Bound;
@@ -24,52 +23,57 @@ use ticketcd_history::request::KeyValue;
 use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{Blob, Revision};
 
-/// How many revisions back the key space is known. Responses are rarely more than a few seconds of writes behind the
-/// collectors; older ones are counted and not judged.
+/// How many revisions back the key space is known. Responses are rarely more than a few seconds of writes behind the collectors. Older
+/// responses are counted but not checked.
 pub const WINDOW: Revision = 32_768;
 
 /// An empty key space has revision 1: the first revision with an event is the next.
 pub const FIRST_REVISION: Revision = 2;
 
-/// Prefixes with an order of their own, at most: each new key is compared with all of them.
+/// The most prefixes that get their own sorted index. Each new key is compared with all of them.
 const PREFIXES_MAX: usize = 8;
+
+/// A sweep visits every key, so it waits for as many changes as there are keys, and for at least this many.
+const CHANGES_PER_SWEEP_MIN: usize = 1 << 16;
 
 /// The key space, at any of the last revisions.
 #[derive(Debug, Default)]
 pub struct Versions {
     /// The versions of each key, oldest first and at least one; a [bare](KeyValue::is_bare) one is a deletion.
     chains: FxHashMap<Blob, Vec<KeyValue>>,
-    /// Of the keys of `chains`, those in ranges that were read.
-    order: KeyOrder,
-    /// The last revision that was applied; 0 if the beginning of the key space, or everything, is missing.
+    /// The keys of `chains` that lie in ranges that have been read.
+    sorted_keys: SortedKeys,
+    /// The last revision that was applied, or 0 if none was.
     newest: Revision,
     /// Whether a revision is missing: later states are then unknown.
     broken: bool,
     changes_since_sweep: usize,
     /// Set where only a part of the key space is known.
-    part: Option<Box<Part>>,
+    known_range: Option<Box<KnownRange>>,
 }
 
-/// A range of keys, from a revision on.
+/// The only range of keys that is known on a shared cluster.
 #[derive(Debug)]
-struct Part {
+struct KnownRange {
     key: Blob,
     end: Blob,
-    /// The first revision that is known, and at most [`WINDOW`] after it: their numbers are not consecutive.
+    /// The revisions within the window, oldest first. They are listed because other clients' revisions lie between them.
     revisions: VecDeque<Revision>,
 }
 
 impl Versions {
-    /// The key space begins after this revision, not at its first one: there was no key in this range.
-    pub(crate) fn begin(&mut self, key: &Blob, end: &Blob, revision: Revision) {
+    /// Starts the key space at `revision` instead of at etcd's first revision. Only the range from `key` to `end` will be known, and it
+    /// must have been empty at that revision.
+    pub(crate) fn begin_with_empty_range(&mut self, key: &Blob, end: &Blob, revision: Revision) {
         self.newest = revision;
-        self.part = Some(Box::new(Part { key: key.clone(), end: end.clone(), revisions: VecDeque::from([revision]) }));
+        self.known_range = Some(Box::new(KnownRange { key: key.clone(), end: end.clone(), revisions: VecDeque::from([revision]) }));
     }
 
-    /// Applies a revision. After a gap nothing is applied any more, because the effect of the missing revisions is unknown.
+    /// Applies the events of the next revision. `after_hole` says that an earlier revision is missing. From the first gap on nothing is
+    /// applied, because the effect of the missing revisions is unknown.
     pub fn apply(&mut self, revision: Revision, events: &[WatchEvent], after_hole: bool) {
         let continues = match self.newest {
-            _ if self.part.is_some() => revision > self.newest,
+            _ if self.known_range.is_some() => revision > self.newest,
             0 => revision == FIRST_REVISION,
             newest => revision == newest + 1,
         };
@@ -77,30 +81,31 @@ impl Versions {
         if self.broken {
             return;
         }
-        if let Some(part) = &mut self.part {
-            if part.is_full() {
-                part.revisions.pop_front();
+        if let Some(known_range) = &mut self.known_range {
+            if known_range.is_full() {
+                known_range.revisions.pop_front();
             }
-            part.revisions.push_back(revision);
+            known_range.revisions.push_back(revision);
         }
         self.newest = revision;
         let oldest = self.oldest();
         for event in events {
             let Some(chain) = self.chains.get_mut(&event.kv.key) else {
                 let key = event.kv.key.clone();
-                self.order.insert(&key);
-                self.chains.insert(key.clone(), vec![version(event, key)]);
+                self.sorted_keys.insert(&key);
+                self.chains.insert(key.clone(), vec![version_from_event(event, key)]);
                 continue;
             };
+            // All versions of a key share one allocation for its name.
             let key = chain.last().map_or_else(|| event.kv.key.clone(), |last| last.key.clone());
-            chain.push(version(event, key));
-            // Only when half of it is outdated: removing moves the rest, and a hot key has thousands of versions.
+            chain.push(version_from_event(event, key));
+            // Wait until half of the chain is outdated, because removing versions moves the rest, and a hot key has thousands.
             if chain.get(chain.len() / 2).is_some_and(|middle| middle.mod_revision <= oldest) {
                 drop_outdated(chain, oldest);
             }
         }
         self.changes_since_sweep += events.len();
-        if self.changes_since_sweep > self.chains.len().max(1 << 16) {
+        if self.changes_since_sweep > self.chains.len().max(CHANGES_PER_SWEEP_MIN) {
             self.sweep();
         }
     }
@@ -122,7 +127,7 @@ impl Versions {
 
     /// A key at a revision that is [covered](Self::covers); `None` if it did not exist.
     pub fn get(&self, key: &[u8], revision: Revision) -> Option<&KeyValue> {
-        at(self.chain(key), revision)
+        version_at(self.chain(key), revision)
     }
 
     /// The known versions of a key, oldest first.
@@ -132,10 +137,10 @@ impl Versions {
 
     /// The keys of a range, in order, at a revision that is [covered](Self::covers).
     pub fn range<'versions>(&'versions self, range: KeyRange<'versions>, revision: Revision) -> impl Iterator<Item = &'versions KeyValue> {
-        self.chains(range).filter_map(move |chain| at(chain, revision))
+        self.chains(range).filter_map(move |chain| version_at(chain, revision))
     }
 
-    /// The first revision since which every change is still known.
+    /// The first revision from which on every change is still known.
     pub fn known_from(&self) -> Revision {
         self.oldest().max(FIRST_REVISION - 1) + 1
     }
@@ -143,33 +148,35 @@ impl Versions {
     /// The known versions of each key of a range, oldest first; a [bare](KeyValue::is_bare) one is a deletion.
     pub fn chains<'versions>(&'versions self, range: KeyRange<'versions>) -> impl Iterator<Item = &'versions [KeyValue]> {
         let single = if range.end.is_empty() { self.chains.get(range.key) } else { None };
-        let several = if range.end.is_empty() { Vec::new() } else { self.order.of_range(range, self.chains.keys()) };
+        let several = if range.end.is_empty() { Vec::new() } else { self.sorted_keys.keys_in_range(range, self.chains.keys()) };
         single.into_iter().chain(several.into_iter().filter_map(|key| self.chains.get(&key))).map(Vec::as_slice)
     }
 
-    /// Whether a key ever had exactly this content, as far as is known.
+    /// Whether `kv` is exactly one of the versions that are kept of its key.
     pub fn knows(&self, kv: &KeyValue) -> bool {
         self.chains.get(&kv.key).is_some_and(|chain| chain.contains(kv))
     }
 
-    /// Whether a range is known: on a cluster that others use too, only what is under the run's prefix is.
+    /// Whether the keys of a range are known. On a shared cluster, only those under the run's prefix are.
     pub fn includes(&self, range: KeyRange<'_>) -> bool {
-        self.part.as_ref().is_none_or(|part| KeyRange::new(&part.key, &part.end).encloses(range))
+        self.known_range.as_ref().is_none_or(|known_range| KeyRange::new(&known_range.key, &known_range.end).encloses(range))
     }
 
-    /// The revision of which the state before it is forgotten with the next revision.
-    pub(crate) fn leaving(&self) -> Option<Revision> {
-        match &self.part {
+    /// The revision whose preceding state will be forgotten when the next revision is applied. A check that still needs that state must
+    /// copy it now.
+    pub(crate) fn next_to_leave_window(&self) -> Option<Revision> {
+        match &self.known_range {
             None => Some(self.newest - WINDOW + 1),
-            Some(part) => part.revisions.get(1).copied().filter(|_| part.is_full()),
+            Some(known_range) => known_range.revisions.get(1).copied().filter(|_| known_range.is_full()),
         }
     }
 
+    /// The oldest revision whose state is kept.
     fn oldest(&self) -> Revision {
-        self.part.as_ref().map_or_else(|| self.newest.saturating_sub(WINDOW), |part| part.revisions[0])
+        self.known_range.as_ref().map_or_else(|| self.newest.saturating_sub(WINDOW), |known_range| known_range.revisions[0])
     }
 
-    /// Drops versions that no revision within the window needs, without a look-up for each change.
+    /// Drops all versions and deleted keys that no revision in the window needs. [`Self::apply`] only trims the keys that it changes.
     fn sweep(&mut self) {
         let oldest = self.oldest();
         self.changes_since_sweep = 0;
@@ -177,86 +184,90 @@ impl Versions {
             drop_outdated(chain, oldest);
             let gone = matches!(chain.as_slice(), [only] if only.is_bare() && only.mod_revision <= oldest);
             if gone {
-                self.order.remove(key);
+                self.sorted_keys.remove(key);
             }
             !gone
         });
     }
 }
 
-impl Part {
+impl KnownRange {
+    /// Whether the window is full, so that the next revision pushes out the oldest.
     fn is_full(&self) -> bool {
         Revision::try_from(self.revisions.len()).is_ok_and(|count| count > WINDOW)
     }
 }
 
-/// What all keys of a range begin with.
+/// The prefix that all keys of a range share.
 fn common_prefix(range: KeyRange<'_>) -> &[u8] {
-    // An end of the byte 0 is behind every key.
+    // In etcd, a `range_end` of a single zero byte means that the range has no end.
     let end = if range.end == [0] { &[] } else { range.end };
     &range.key[..first_difference(range.key, end)]
 }
 
-/// The keys of the ranges that were read, in order: all that have certain prefixes.
+/// Sorted indexes of keys, for range reads.
 ///
-/// Most reads are of single keys, and the ranges that are read contain few of the others: what begins differently is never sorted.
+/// Most reads are of single keys, and ranges cover few of those keys. An index is therefore built only for the prefix of a range, when that
+/// range is first read. The mutex lets this happen behind a shared reference.
 #[derive(Debug, Default)]
-struct KeyOrder(Mutex<Vec<Prefixed>>);
+struct SortedKeys(Mutex<Vec<PrefixIndex>>);
 
 #[derive(Debug)]
-struct Prefixed {
+struct PrefixIndex {
     prefix: Blob,
     sorted: BTreeSet<Blob>,
-    /// Those that came since the order was last used: the range of a watch is read once, when it opens.
+    /// Keys that were added since the index was last used. They are sorted lazily, because many ranges are read only once.
     unsorted: Vec<Blob>,
 }
 
-impl Prefixed {
-    fn keys(&mut self) -> &mut BTreeSet<Blob> {
+impl PrefixIndex {
+    /// Brings the index up to date and returns it.
+    fn sorted(&mut self) -> &mut BTreeSet<Blob> {
         self.sorted.extend(self.unsorted.drain(..));
         &mut self.sorted
     }
 }
 
-impl KeyOrder {
-    /// The keys of a range, in order. `all` is every key there is: it is used when no range like this one was read before.
-    fn of_range<'all>(&self, range: KeyRange<'_>, all: impl Iterator<Item = &'all Blob>) -> Vec<Blob> {
-        let mut orders = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+impl SortedKeys {
+    /// The keys of a range, in order. If no index covers the range yet, one is built from `all`, which must be every key.
+    fn keys_in_range<'all>(&self, range: KeyRange<'_>, all: impl Iterator<Item = &'all Blob>) -> Vec<Blob> {
+        let mut indexes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut prefix = common_prefix(range);
-        let place = orders.iter().position(|order| prefix.starts_with(order.prefix.as_bytes())).unwrap_or_else(|| {
-            if orders.iter().filter(|order| !order.prefix.as_bytes().starts_with(prefix)).count() >= PREFIXES_MAX {
+        let position = indexes.iter().position(|index| prefix.starts_with(index.prefix.as_bytes())).unwrap_or_else(|| {
+            // The new index replaces those that it covers. If too many would remain, a single index of all keys replaces them all.
+            if indexes.iter().filter(|index| !index.prefix.as_bytes().starts_with(prefix)).count() >= PREFIXES_MAX {
                 prefix = &[];
             }
-            orders.retain(|order| !order.prefix.as_bytes().starts_with(prefix));
+            indexes.retain(|index| !index.prefix.as_bytes().starts_with(prefix));
             let sorted = all.filter(|key| key.as_bytes().starts_with(prefix)).cloned().collect();
-            orders.push(Prefixed { prefix: prefix.into(), sorted, unsorted: Vec::new() });
-            orders.len() - 1
+            indexes.push(PrefixIndex { prefix: prefix.into(), sorted, unsorted: Vec::new() });
+            indexes.len() - 1
         });
-        let from_start = orders[place].keys().range::<[u8], _>((Bound::Included(range.key), Bound::Unbounded));
+        let from_start = indexes[position].sorted().range::<[u8], _>((Bound::Included(range.key), Bound::Unbounded));
         from_start.take_while(|key| range.contains(key.as_bytes())).cloned().collect()
     }
 
     fn insert(&mut self, key: &Blob) {
-        for order in self.of_key(key) {
-            order.unsorted.push(key.clone());
+        for index in self.indexes_with_key(key) {
+            index.unsorted.push(key.clone());
         }
     }
 
     fn remove(&mut self, key: &Blob) {
-        for order in self.of_key(key) {
-            order.keys().remove(key);
+        for index in self.indexes_with_key(key) {
+            index.sorted().remove(key);
         }
     }
 
-    fn of_key(&mut self, key: &Blob) -> impl Iterator<Item = &mut Prefixed> {
-        let orders = self.0.get_mut().unwrap_or_else(PoisonError::into_inner);
-        orders.iter_mut().filter(|order| key.as_bytes().starts_with(order.prefix.as_bytes()))
+    fn indexes_with_key(&mut self, key: &Blob) -> impl Iterator<Item = &mut PrefixIndex> {
+        let indexes = self.0.get_mut().unwrap_or_else(PoisonError::into_inner);
+        indexes.iter_mut().filter(|index| key.as_bytes().starts_with(index.prefix.as_bytes()))
     }
 }
 
-/// The positions of the events of a revision whose key a later event of it changes again.
-pub(crate) fn superseded(events: &[WatchEvent]) -> FxHashSet<usize> {
-    // etcd rejects two puts of a key, and deletes only a key that exists.
+/// The positions of those events in a revision whose key is changed again by a later event of the same revision.
+pub(crate) fn superseded_events(events: &[WatchEvent]) -> FxHashSet<usize> {
+    // A key can occur twice only with both a put and a deletion: etcd rejects two puts of a key, and deletes only existing keys.
     if events.iter().map(|event| event.deleted).all_equal() {
         return FxHashSet::default();
     }
@@ -264,20 +275,20 @@ pub(crate) fn superseded(events: &[WatchEvent]) -> FxHashSet<usize> {
     events.iter().enumerate().filter_map(|(position, event)| last.insert(&event.kv.key, position)).collect()
 }
 
-/// The version of a chain at a revision.
-pub(crate) fn at(chain: &[KeyValue], revision: Revision) -> Option<&KeyValue> {
+/// The version of a key at `revision`, given its chain of versions. `None` if the key did not exist then.
+pub(crate) fn version_at(chain: &[KeyValue], revision: Revision) -> Option<&KeyValue> {
     let until = partition_point_from_end(chain, chain.len(), |version| version.mod_revision <= revision);
     chain[..until].last().filter(|version| !version.is_bare())
 }
 
 /// Drops the versions that no revision from `oldest` on needs.
 fn drop_outdated(chain: &mut Vec<KeyValue>, oldest: Revision) {
-    let shown = chain.partition_point(|version| version.mod_revision <= oldest);
-    chain.drain(..shown.saturating_sub(1));
+    let until_oldest = chain.partition_point(|version| version.mod_revision <= oldest);
+    chain.drain(..until_oldest.saturating_sub(1));
 }
 
-/// The key of an event, shared by all its versions.
-fn version(event: &WatchEvent, key: Blob) -> KeyValue {
+/// The version that an event creates. `key` is the event's key, passed separately so that all versions can share it.
+fn version_from_event(event: &WatchEvent, key: Blob) -> KeyValue {
     let KeyValue { key: _, ref value, create_revision, mod_revision, version, lease } = event.kv;
     if event.deleted {
         KeyValue { key, mod_revision, ..KeyValue::default() }
@@ -360,7 +371,7 @@ mod tests {
     #[test]
     fn a_part_is_known_between_the_revisions_of_others() {
         let mut versions = Versions::default();
-        versions.begin(&"p/".into(), &"p0".into(), 100);
+        versions.begin_with_empty_range(&"p/".into(), &"p0".into(), 100);
         assert!(versions.covers(100) && !versions.covers(99) && !versions.covers(101));
         versions.apply(107, &[put("p/a", 107, 1)], false);
         versions.apply(150, &[put("p/a", 150, 2)], false);
@@ -376,10 +387,10 @@ mod tests {
     #[test]
     fn a_part_is_known_for_as_many_revisions_of_its_own() {
         let mut versions = Versions::default();
-        versions.begin(&"p/".into(), &"p0".into(), 100);
+        versions.begin_with_empty_range(&"p/".into(), &"p0".into(), 100);
         let revision = |number: Revision| 1_000 + 10 * number;
         (0..WINDOW + 3).for_each(|number| versions.apply(revision(number), &[put("p/a", revision(number), number + 1)], false));
-        assert_eq!(versions.leaving(), Some(revision(3)));
+        assert_eq!(versions.next_to_leave_window(), Some(revision(3)));
         assert!(versions.covers(revision(2)) && !versions.covers(revision(2) - 1));
         assert_eq!(versions.get(b"p/a", revision(3) - 1).map(|kv| kv.version), Some(3));
     }
@@ -399,24 +410,24 @@ mod tests {
     fn every_range_shows_its_keys_however_many_begin_differently() {
         let names: Vec<Blob> = (0..4 * PREFIXES_MAX).map(|number| format!("{}:{number:02}", number % (2 * PREFIXES_MAX)).into()).collect();
         let (early, late) = names.split_at(3 * PREFIXES_MAX);
-        let mut order = KeyOrder::default();
+        let mut index = SortedKeys::default();
         let mut present: BTreeSet<&Blob> = early.iter().collect();
         for added in std::iter::once(None).chain(late.iter().map(Some)) {
             if let Some(key) = added {
-                order.insert(key);
+                index.insert(key);
                 present.insert(key);
             }
             for first in (0..2 * PREFIXES_MAX).map(|number| format!("{number}:")) {
                 let (key, end) = (Blob::from(first.as_str()), Blob::from(first.replace(':', ";")));
                 let range = KeyRange::new(&key, &end);
                 let expected: Vec<&Blob> = present.iter().copied().filter(|key| range.contains(key.as_bytes())).collect();
-                assert_eq!(order.of_range(range, present.iter().copied()).iter().collect::<Vec<_>>(), expected, "{first}");
+                assert_eq!(index.keys_in_range(range, present.iter().copied()).iter().collect::<Vec<_>>(), expected, "{first}");
             }
         }
         // One that goes before any range is read again.
-        order.insert(&"0:new".into());
-        order.remove(&"0:new".into());
-        names.iter().for_each(|key| order.remove(key));
-        assert_eq!(order.of_range(KeyRange::new(&"".into(), &"\0".into()), std::iter::empty()), [] as [Blob; 0]);
+        index.insert(&"0:new".into());
+        index.remove(&"0:new".into());
+        names.iter().for_each(|key| index.remove(key));
+        assert_eq!(index.keys_in_range(KeyRange::new(&"".into(), &"\0".into()), std::iter::empty()), [] as [Blob; 0]);
     }
 }

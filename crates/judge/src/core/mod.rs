@@ -1,4 +1,4 @@
-//! What checks share, computed once: the log of revisions, the key space, calls with their responses, the verdict.
+//! What all checks share: the engine that feeds them, the revision log, the key space, and the types of their findings.
 
 pub mod anomalies;
 pub mod anomaly_kind;
@@ -10,8 +10,8 @@ pub(crate) mod compare;
 pub mod engine;
 pub(crate) mod excerpt;
 pub(crate) mod galloping;
+mod isolated_checks;
 pub mod key_space;
-mod panic_guard;
 pub(crate) mod reached;
 pub mod revision_log;
 pub mod shared_cluster;

@@ -1,14 +1,14 @@
-//! Revisions that were known to be reached, and since when.
+//! Tracks which revision a member or the cluster was known to have reached at each time.
 
 use std::collections::VecDeque;
 
 use crate::core::galloping::partition_point_from_end;
 use ticketcd_history::{Nanos, Revision};
 
-/// Revisions that a member, or the whole cluster, is known to have reached, each with the moment from which on and with what showed it. Both
-/// only increase.
+/// The revisions that a member or the whole cluster is known to have reached. Both the times and the revisions only increase.
 pub(crate) struct Reached<Source = ()>(VecDeque<Mark<Source>>);
 
+/// `source`, such as a response, showed at time `at` that `revision` had been reached.
 #[derive(Clone, Copy)]
 pub(crate) struct Mark<Source> {
     pub(crate) at: Nanos,
@@ -23,52 +23,54 @@ impl<Source> Default for Reached<Source> {
 }
 
 impl<Source> Reached<Source> {
-    /// Notes a revision, unless one as high is known. What is recorded out of order counts from the time of the one before it: that only
-    /// lowers what is known at a time.
-    pub(crate) fn note(&mut self, at: Nanos, revision: Revision, source: Source) {
-        let last = self.0.back().map_or((0, 0), |last| (last.at, last.revision));
-        if self.0.is_empty() || revision > last.1 {
-            self.0.push_back(Mark { at: at.max(last.0), revision, source });
+    /// Records that `revision` had been reached at time `at`, unless that or a higher revision is already known. A time that is out of
+    /// order is raised to that of the previous mark, which is safe because it only makes us know less.
+    pub(crate) fn record(&mut self, at: Nanos, revision: Revision, source: Source) {
+        match self.0.back() {
+            None => self.0.push_back(Mark { at, revision, source }),
+            Some(last) if revision > last.revision => self.0.push_back(Mark { at: at.max(last.at), revision, source }),
+            Some(_) => {}
         }
     }
 
-    /// The highest revision that is known.
+    /// The highest known revision, or 0 if none is known.
     pub(crate) fn newest(&self) -> Revision {
         self.0.back().map_or(0, |last| last.revision)
     }
 
-    /// The highest revision that was known by a time.
+    /// The mark of the highest revision that was known at or before time `at`.
     pub(crate) fn by(&self, at: Nanos) -> Option<&Mark<Source>> {
         self.0.get(partition_point_from_end(&self.0, self.0.len(), |mark| mark.at <= at).checked_sub(1)?)
     }
 
-    /// The same, without what showed it; 0 if none was known.
+    /// The highest revision that was known at or before time `at`, or 0 if none was.
     pub(crate) fn revision_by(&self, at: Nanos) -> Revision {
         self.by(at).map_or(0, |mark| mark.revision)
     }
 
-    /// The highest revision that was known before a time. Of two things at the same time, neither is known to come first.
+    /// The mark of the highest revision that was known strictly before time `at`. Events with equal times have no known order.
     pub(crate) fn before(&self, at: Nanos) -> Option<&Mark<Source>> {
         self.by(at.checked_sub(1)?)
     }
 
-    /// The same, without what showed it; 0 if none was known.
+    /// The highest revision that was known strictly before time `at`, or 0 if none was.
     pub(crate) fn revision_before(&self, at: Nanos) -> Revision {
         self.before(at).map_or(0, |mark| mark.revision)
     }
 
+    /// The earliest mark with a revision higher than `revision`.
     pub(crate) fn first_above(&self, revision: Revision) -> Option<&Mark<Source>> {
         self.0.get(partition_point_from_end(&self.0, self.0.len(), |mark| mark.revision <= revision))
     }
 
-    /// Forgets what was known before a time.
+    /// Frees the marks that are only needed for questions about times before `at`.
     pub(crate) fn forget_before(&mut self, at: Nanos) {
         while self.0.get(1).is_some_and(|later| later.at < at) {
             self.0.pop_front();
         }
     }
 
-    /// Forgets all but the last so many revisions.
+    /// Forgets all but the last `count` marks.
     pub(crate) fn keep_last(&mut self, count: usize) {
         while self.0.len() > count {
             self.0.pop_front();
@@ -85,7 +87,7 @@ mod tests {
         let mut reached = Reached::default();
         // Responses are recorded out of order.
         for (at, revision) in [(10, 3), (30, 7), (20, 5), (40, 8), (25, 9)] {
-            reached.note(at, revision, ());
+            reached.record(at, revision, ());
         }
         assert_eq!([9, 10, 29, 30, 39, 40].map(|at| reached.revision_by(at)), [0, 3, 3, 7, 7, 9]);
         assert_eq!([0, 10, 11, 40, 41].map(|at| reached.revision_before(at)), [0, 0, 3, 7, 9]);

@@ -1,10 +1,10 @@
-//! What a check verifies on a cluster that others use too, and which anomalies are evidence there: declared once, beside the check
-//! and beside the kind of anomaly. `docs/reference/shared-clusters.md` has both in a table.
+//! What checks and anomalies mean on a *shared cluster*, which other clients use too. Each check and each kind of anomaly declares this,
+//! and the table in `docs/reference/shared-clusters.md` is generated from the declarations.
 //!
-//! Other clients write between the revisions of a run, and nothing that they do is recorded. A finding that they may have caused
-//! is reported and makes the verdict unknown; it is never a violation.
+//! Other clients write between the revisions of a run, and nothing that they do is recorded. An anomaly that they may have caused is
+//! reported and makes the verdict unknown, but it is never a violation.
 
-/// What a check verifies on a cluster that others use too.
+/// How much a check can verify on a shared cluster. Each variant holds the reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SharedScope {
     /// As much as on a cluster that the run started.
@@ -16,7 +16,7 @@ pub enum SharedScope {
 }
 
 impl SharedScope {
-    /// Its name, as in the documentation.
+    /// The name of this scope in the documentation.
     pub fn name(self) -> &'static str {
         match self {
             Self::Full(_) => "full",
@@ -25,7 +25,7 @@ impl SharedScope {
         }
     }
 
-    /// Why, as a clause.
+    /// The reason for this scope, as a clause.
     pub fn why(self) -> &'static str {
         match self {
             Self::Full(why) | Self::WithinPrefix(why) | Self::NotPossible(why) => why,
@@ -33,13 +33,13 @@ impl SharedScope {
     }
 }
 
-/// What an anomaly of a kind means on a cluster that others use too.
+/// What a kind of anomaly means on a shared cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum SharedMeaning {
     /// The same as on a cluster that the run started: a violation.
     Violation,
-    /// It may be the consequence of something that is not recorded there, named by a noun: the verdict is unknown.
+    /// Another client may have caused it, so the verdict is unknown. `cause` is a noun phrase for what that client may have done.
     Ambiguous { cause: &'static str },
-    /// It cannot be detected there, for the reason in a clause.
+    /// It cannot be detected. `because` is a clause that gives the reason.
     Undetectable { because: &'static str },
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::core::anomaly_table::AnomalyTable;
 use crate::core::cause::{Cause, Standing};
-use crate::core::panic_guard::INTERNAL_ERRORS;
+use crate::core::isolated_checks::INTERNAL_ERRORS;
 use ticketcd_history::{MemberIndex, Nanos};
 
 /// A verdict. A check that crashes or lacks evidence is unknown; a violation dominates everything.
@@ -65,7 +65,7 @@ impl Finding {
         self.evidence.contains_key(INTERNAL_ERRORS)
     }
 
-    /// Whether everything that it found follows from something else.
+    /// Whether every anomaly of this finding is the consequence of something else. This is also true if there are no anomalies.
     pub fn is_consequence(&self) -> bool {
         self.anomalies.iter().all(|group| group.consequence_of.is_some())
     }
@@ -143,13 +143,13 @@ pub struct AnomalyGroup {
 }
 
 impl AnomalyGroup {
-    /// Records what they follow from, both for people and for programs.
+    /// Sets the cause of these anomalies, both as a value and in words.
     pub fn set_cause(&mut self, cause: Option<Cause>) {
         self.consequence_of = cause.as_ref().map(Cause::to_string);
         self.cause = cause;
     }
 
-    /// The anomalies that are reported.
+    /// The first, worst and last anomaly, which are the ones that a report shows.
     pub(super) fn shown_mut(&mut self) -> [&mut Anomaly; 3] {
         [&mut self.first, &mut self.worst, &mut self.last]
     }
@@ -211,7 +211,7 @@ pub struct SequenceStep {
 }
 
 impl Anomaly {
-    /// One that is about a member, and as bad as any other of its kind.
+    /// An anomaly about one member, with the default severity of 1.
     pub(crate) fn of_member(member: MemberIndex, explanation: Vec<String>) -> Self {
         Self { explanation, severity: 1, members: vec![member.name()], ..Self::default() }
     }

@@ -76,7 +76,7 @@ impl Check for Alarms {
     fn finish(self: Box<Self>, _: &End<'_>) -> Finding {
         let mut anomalies = Anomalies::new();
         for (member_id, switch) in &self.switches {
-            self.judge(*member_id, &switch.periods().collect::<Vec<_>>(), &mut anomalies);
+            self.check_against_alarm_periods(*member_id, &switch.periods().collect::<Vec<_>>(), &mut anomalies);
         }
         let lists = self.lists.len() as u64;
         let lacking = "An alarm was requested, but no list of alarms and no rejected put shows whether it took effect.";
@@ -102,7 +102,7 @@ impl Alarms {
             {
                 self.lists.push((Call::new(invoke), invoke.sent..*done, listed.clone()));
             }
-        } else if let Some(change) = Change::of(invoke, returned).filter(|_| request.alarm.kind == AlarmKind::NoSpace) {
+        } else if let Some(change) = Change::from_call(invoke, returned).filter(|_| request.alarm.kind == AlarmKind::NoSpace) {
             let is_raised = request.action == AlarmAction::Raise;
             self.raised += u64::from(is_raised);
             self.acknowledged += u64::from(is_raised && matches!(returned, Some(Return { outcome: CallOutcome::Ok(_), .. })));
@@ -110,7 +110,7 @@ impl Alarms {
         }
     }
 
-    fn judge(&self, member_id: u64, periods: &[Period], anomalies: &mut Anomalies) {
+    fn check_against_alarm_periods(&self, member_id: u64, periods: &[Period], anomalies: &mut Anomalies) {
         let raised_before = |during: &Range<Nanos>| {
             let period = periods.iter().find(|period| period.holds_throughout(during))?;
             Some(format!("The alarm NOSPACE had been raised at {:.3} s, and was not disarmed.", seconds(period.must.start)))

@@ -66,7 +66,7 @@ impl Divergence {
         self.decide_beyond(PENDING_MAX);
     }
 
-    /// Reports the disagreements of the lowest revisions until at most so many are pending.
+    /// Reports the disagreements of the lowest revisions until at most `count_max` are pending.
     fn decide_beyond(&mut self, count_max: usize) {
         while self.pending_count > count_max {
             for (disagreement, mut members) in self.pending.pop_first().unwrap_or_default().1 {

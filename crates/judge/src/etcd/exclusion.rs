@@ -111,7 +111,7 @@ impl Exclusion {
             |leader: &LeaderKey, is_elected| Claim { call: Call::new(invoke), done: returned.done, leader: leader.clone(), is_elected };
         match (&invoke.request, &returned.outcome) {
             (_, CallOutcome::Ok(response)) => {
-                self.bounds.note(returned.done, response.revision);
+                self.bounds.record(returned.done, response.revision);
                 if let ResponseBody::Election(response) = &response.body
                     && let ElectionResponse::Elected(leader) = &**response
                 {

@@ -11,7 +11,7 @@ use ticketcd_history::{MemberIndex, Nanos};
 /// The members that respond.
 #[derive(Default)]
 pub(super) struct Responders {
-    /// Set where several members answer at one address.
+    /// Set where several members respond at one address.
     pub(super) gateway: Option<Gateway>,
     /// When each member's process was last started or ended.
     replaced: FxHashMap<MemberIndex, Nanos>,
@@ -30,7 +30,7 @@ impl Responders {
 
     /// A number that is the same for all responses of one member, and since when its process has run. `None` if the response may be from
     /// the process before, or from the cache of a proxy.
-    pub(super) fn of(&self, invoke: &Invoke, response: &Response) -> Option<(u64, Nanos)> {
+    pub(super) fn identify(&self, invoke: &Invoke, response: &Response) -> Option<(u64, Nanos)> {
         let member = match self.gateway {
             None => invoke.member.0.into(),
             Some(Gateway::Balancer) => response.member_id,

@@ -29,9 +29,9 @@ impl<Claim> Default for RevisionBounds<Claim> {
 
 impl<Claim> RevisionBounds<Claim> {
     /// A response carried a revision.
-    pub(super) fn note(&mut self, done: Nanos, revision: Revision) {
+    pub(super) fn record(&mut self, done: Nanos, revision: Revision) {
         if revision > self.known.newest() {
-            self.known.note(done, revision, ());
+            self.known.record(done, revision, ());
             self.known.keep_last(REMEMBERED);
         }
     }

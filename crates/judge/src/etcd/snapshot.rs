@@ -51,7 +51,7 @@ struct PackedPage(Box<[u8]>);
 type PackedKey<'page> = (usize, &'page [u8], [i64; 4], u64);
 
 impl PackedPage {
-    fn of(keys: &[KeyState]) -> Self {
+    fn pack(keys: &[KeyState]) -> Self {
         let mut before: &[u8] = &[];
         let mut packed: Vec<PackedKey<'_>> = Vec::with_capacity(keys.len());
         for key in keys {
@@ -101,7 +101,7 @@ impl Snapshot {
         let mut reading = self.readings.remove(&(page.stage, page.member)).unwrap_or_default();
         reading.is_complete = page.is_last;
         if page.stage == SnapshotStage::Before && *self.first.get_or_insert(page.member) == page.member {
-            self.pages.push(PackedPage::of(&page.keys));
+            self.pages.push(PackedPage::pack(&page.keys));
             self.keys += page.keys.len() as u64;
         } else {
             self.compare(page, &mut reading);
@@ -229,7 +229,7 @@ mod tests {
             // A member without keys has one page.
             for (number, keys) in (1..=pages).map(|number| (number, keys.iter().skip(2 * (number - 1)).take(2).cloned().collect())) {
                 let page = SnapshotPage { stage: *stage, member: MemberIndex(*member), at: 1, keys, is_last: number == pages };
-                judge.take(&Arc::new(vec![Event::SnapshotPage(page)]));
+                judge.observe_batch(&Arc::new(vec![Event::SnapshotPage(page)]));
             }
         }
         judge.finish(None).findings.remove(0)
@@ -271,7 +271,7 @@ mod tests {
     fn keys_with_long_names_are_kept_in_a_few_bytes_each() {
         let named = |number: u64| key(&format!("/registry/events/kube-system/a-long-name-{number:07}"), u64::MAX - number);
         let keys: Vec<KeyState> = (0..1000).map(named).collect();
-        let page = PackedPage::of(&keys);
+        let page = PackedPage::pack(&keys);
         assert_eq!(page.keys(), keys);
         assert!(page.0.len() < 20 * keys.len(), "{}", page.0.len());
     }

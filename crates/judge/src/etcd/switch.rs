@@ -29,7 +29,7 @@ pub(super) struct Period {
 
 impl Change {
     /// `None` if the request was rejected.
-    pub(super) fn of(invoke: &Invoke, returned: Option<&Return>) -> Option<Self> {
+    pub(super) fn from_call(invoke: &Invoke, returned: Option<&Return>) -> Option<Self> {
         let done = match returned {
             Some(Return { outcome: CallOutcome::Refused { .. }, .. }) => return None,
             Some(Return { outcome: CallOutcome::Ok(_), done, .. }) => *done,

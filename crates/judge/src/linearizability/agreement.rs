@@ -51,7 +51,7 @@ fn has_an_order(operations: &[Operation<Action>], state: u32) -> bool {
     })
 }
 
-/// A random log of a few processes: what each step does is drawn, so that about half of the histories have an order.
+/// A random log of a few processes: each step is chosen at random, so that about half of the histories have an order.
 fn log_of(steps: &[(u8, u8, u8, u8)]) -> String {
     let mut open: [Option<(&str, String)>; 4] = Default::default();
     let mut log = String::new();

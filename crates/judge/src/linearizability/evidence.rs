@@ -5,7 +5,7 @@ use std::time::Instant;
 use super::search::{Limits, search};
 use super::{Decision, History, Model, Operation, Outcome};
 
-/// Steps of the search for the states of an object before the misfit. They are a detail, and not worth minutes.
+/// Steps of the search for the states of an object before the invalid operation. They are a detail, and not worth minutes.
 const STATES_STEPS_MAX: u64 = 1_000_000;
 
 /// Why a history is not linearizable: the shortest prefix that is not. A prefix ends with a return. Operations in progress at that
@@ -15,8 +15,8 @@ pub struct Evidence<M: Model> {
     /// The operations of the prefix, in the order of their calls. Up to the return before its last one, they are linearizable.
     pub prefix: Vec<Operation<M::Action>>,
     /// Index in `prefix` of the operation that returns last: it cannot be placed among the others.
-    pub invalid: usize,
-    /// Every state of the object in which the misfit could be executed, but with another response. Empty if the search for them
+    pub invalid_index: usize,
+    /// Every state of the object in which the invalid operation could be executed, but with another response. Empty if the search for them
     /// reached a limit.
     pub states: Vec<M::State>,
 }
@@ -39,13 +39,13 @@ impl<M: Model> Evidence<M> {
         }
         let end = *returns.get(broken.checked_sub(1)?)?;
         let prefix = prefix(model, operations, end);
-        let invalid = prefix.iter().position(|operation| operation.done == Some(end))?;
+        let invalid_index = prefix.iter().position(|operation| operation.done == Some(end))?;
         let detail = Limits { steps_max: limits.steps_max.min(STATES_STEPS_MAX), ..*limits };
-        let found = search(model, &prefix, &detail, deadline, Some(invalid));
+        let found = search(model, &prefix, &detail, deadline, Some(invalid_index));
         // A search that reached a limit has not met all of them.
         let is_complete = found.decision == Decision::NotLinearizable;
         let states = if is_complete { found.refused_in.into_iter().collect() } else { Vec::new() };
-        Some(Self { prefix, invalid, states })
+        Some(Self { prefix, invalid_index, states })
     }
 }
 

@@ -7,7 +7,7 @@ const BITS: usize = 64;
 pub(super) struct Placed {
     words: Vec<u64>,
     /// The first word of operations with a response.
-    responded_from: usize,
+    first_response_word: usize,
     /// Words from there on and before this one are full.
     full: usize,
     /// Words from this one on are empty.
@@ -16,13 +16,13 @@ pub(super) struct Placed {
 
 impl Placed {
     pub(super) fn new(responded: usize, without_response: usize) -> Self {
-        let responded_from = without_response.div_ceil(BITS);
-        let words = vec![0; responded_from + responded.div_ceil(BITS)];
-        Self { words, responded_from, full: responded_from, empty_from: responded_from }
+        let first_response_word = without_response.div_ceil(BITS);
+        let words = vec![0; first_response_word + responded.div_ceil(BITS)];
+        Self { words, first_response_word, full: first_response_word, empty_from: first_response_word }
     }
 
     fn word_of(&self, has_response: bool, number: usize) -> usize {
-        number / BITS + if has_response { self.responded_from } else { 0 }
+        number / BITS + if has_response { self.first_response_word } else { 0 }
     }
 
     pub(super) fn insert(&mut self, has_response: bool, number: usize) {
@@ -38,14 +38,14 @@ impl Placed {
         let word = self.word_of(has_response, number);
         self.words[word] &= !(1 << (number % BITS));
         self.full = if has_response { self.full.min(word) } else { self.full };
-        while self.empty_from > self.responded_from && self.words[self.empty_from - 1] == 0 {
+        while self.empty_from > self.first_response_word && self.words[self.empty_from - 1] == 0 {
             self.empty_from -= 1;
         }
     }
 
     /// The set in few machine words. Different sets have different words.
     pub(super) fn words(&self) -> Box<[u64]> {
-        let (without_response, window) = (&self.words[..self.responded_from], &self.words[self.full..self.empty_from.max(self.full)]);
+        let (without_response, window) = (&self.words[..self.first_response_word], &self.words[self.full..self.empty_from.max(self.full)]);
         [&[self.full as u64][..], without_response, window].concat().into()
     }
 }

@@ -1,7 +1,7 @@
 //! The general search for linearizability: for histories whose revisions are not trusted, or that have none.
 //!
 //! A history is *linearizable* if every operation can be given a moment between its call and its return such that the operations,
-//! executed one after another in the order of these moments, give the recorded answers (Herlihy and Wing, 1990). Every check of
+//! executed one after another in the order of these moments, give the recorded responses (Herlihy and Wing, 1990). Every check of
 //! this crate's general search goes through the three functions of this module:
 //!
 //! | question | function |
@@ -33,7 +33,7 @@
 //! came back. So does a purchase by Eve that leaves 1.
 //!
 //! ```
-//! use ticketcd_judge::linearizability::{Answer, History, Limits, Model, Operation};
+//! use ticketcd_judge::linearizability::{Decision, History, Limits, Model, Operation};
 //! use ticketcd_judge::linearizability::{check_with_evidence, check_within, is_linearizable};
 //!
 //! /// A stock of tickets. It is bought from and looked at.
@@ -63,7 +63,7 @@
 //!         }
 //!     }
 //!
-//!     fn without_answer(&self, action: &Action) -> Option<Action> {
+//!     fn without_response(&self, action: &Action) -> Option<Action> {
 //!         match action {
 //!             Action::Buy { .. } => Some(Action::Buy { left: None }),
 //!             // A look without a response states nothing about the stock.
@@ -74,21 +74,21 @@
 //!
 //! let seen_by_eve = |first, second| {
 //!     let operations = vec![
-//!         Operation::answered("ann", Action::Buy { left: Some(1) }, 1, 2),
-//!         Operation::unanswered("bob", Action::Buy { left: None }, 3),
-//!         Operation::answered("eve", Action::Look { left: first }, 4, 5),
-//!         Operation::answered("eve", Action::Look { left: second }, 6, 7),
+//!         Operation::responded("ann", Action::Buy { left: Some(1) }, 1, 2),
+//!         Operation::without_response("bob", Action::Buy { left: None }, 3),
+//!         Operation::responded("eve", Action::Look { left: first }, 4, 5),
+//!         Operation::responded("eve", Action::Look { left: second }, 6, 7),
 //!     ];
 //!     [History { key: "pink".to_owned(), operations }]
 //! };
 //! let shop = Stock { tickets: 2 };
 //! assert!(is_linearizable(&shop, &seen_by_eve(1, 0)));
-//! assert_eq!(check_within(&shop, &seen_by_eve(0, 1), &Limits::default()), Answer::NotLinearizable);
+//! assert_eq!(check_within(&shop, &seen_by_eve(0, 1), &Limits::default()), Decision::NotLinearizable);
 //!
 //! let outcome = check_with_evidence(&shop, &seen_by_eve(0, 1), &Limits::default());
 //! let evidence = outcome.evidence.expect("a violation has evidence");
 //! // Eve's second look is the first operation that fits nowhere: whenever it is placed, no ticket is left.
-//! assert_eq!((evidence.misfit, evidence.states), (3, vec![0]));
+//! assert_eq!((evidence.invalid_index, evidence.states), (3, vec![0]));
 //! ```
 //!
 //! # Cost
@@ -117,7 +117,7 @@ pub use search::{Limit, Limits, MEMORY_BYTES_MAX};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation<Action> {
     pub process: String,
-    /// What was requested and answered.
+    /// The request and its response.
     pub action: Action,
     /// The moment of the call.
     pub call: u64,

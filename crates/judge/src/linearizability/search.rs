@@ -65,7 +65,7 @@ pub(super) struct Found<State> {
     pub(super) decision: Decision,
     /// Operations tried, each as often as it was.
     pub(super) steps: u64,
-    /// The states in which the watched operation was tried and could not be answered as recorded.
+    /// The states in which the watched operation was tried and could not give its recorded response.
     pub(super) refused_in: FxHashSet<State>,
 }
 

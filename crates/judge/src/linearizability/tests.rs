@@ -126,7 +126,7 @@ fn one_history_that_is_not_linearizable_decides_for_all() {
     let outcome = check_with_evidence(&registers.model(), &registers.histories, &limits);
     assert_eq!((outcome.decision, outcome.history), (Decision::NotLinearizable, Some(1)));
     let evidence = outcome.evidence.unwrap();
-    assert_eq!((evidence.prefix.len(), evidence.invalid), (2, 1));
+    assert_eq!((evidence.prefix.len(), evidence.invalid_index), (2, 1));
     let registers = log(&(hard + &stale.replace('x', "8").replace("2]", "1]")));
     assert_eq!(check_within(&registers.model(), &registers.histories, &limits), Decision::Unknown(Limit::Steps));
     assert!(is_linearizable(&registers.model(), &registers.histories[1..]));

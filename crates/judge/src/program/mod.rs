@@ -1,14 +1,14 @@
-//! What a user's program did that is unsafe although etcd kept its guarantees. These are warnings: the record shows requests, not
-//! what the program meant by them.
+//! Finds what a user's program did that is unsafe even though etcd kept its guarantees. These are warnings, not violations, because the
+//! history shows only the program's requests and not what it meant by them.
 //!
-//! Each rule relates the requests of one process to each other and to the log of revisions. A warning needs a revision that shows the
-//! harm: an unguarded write that overwrote nothing, a retry that was applied once and a gap without a change are not reported.
+//! Each rule relates the requests of one process to each other and to the revision log. A warning needs a revision that shows the harm. For
+//! example, a write without a compare is not reported if it overwrote nothing, and neither is a retry that was applied only once.
 //!
-//! Each rule also says whether it could have raised its warning at all: the record may be incomplete, or the situation that the rule is
-//! about may never have arisen. See [`Unchecked`].
+//! Each rule also reports whether it could have raised its warning at all: the history may be incomplete, or the run may never have
+//! provoked the mistake. See [`Unchecked`].
 
-mod ending;
 mod holdings;
+mod load_end;
 mod lost_update;
 mod reads;
 mod registration_lost;
@@ -29,8 +29,8 @@ use std::fmt;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use self::ending::Ending;
-use self::holdings::Holdings;
+use self::holdings::{Holdings, Moment};
+use self::load_end::LoadEnd;
 use self::lost_update::LostUpdates;
 use self::reads::{Read, Reads};
 use self::registration_lost::LostRegistrations;
@@ -70,30 +70,32 @@ pub static WARNINGS: [&AnomalyKind; 8] = [
 
 const SECOND: Nanos = 1_000_000_000;
 
-/// Recorded in place of a process that was not found.
+/// The process id that the proxy records when it cannot find the process behind a connection.
 const UNKNOWN_PROCESS: u32 = 0;
 
-/// Follows the requests of a program.
+/// Tracks the requests of a program, and applies every warning rule to them.
 #[derive(Default)]
 pub struct Conduct {
+    /// The instance that each process id belongs to.
     instances: FxHashMap<u32, Instance>,
-    /// The process of each worker and stream of the program.
+    /// The process behind each worker and each watch stream that the proxy recorded.
     workers: FxHashMap<u32, Process>,
     streams: FxHashMap<u32, Process>,
-    open: FxHashMap<CallId, Invoke>,
-    has_unrecorded: bool,
+    calls_in_flight: FxHashMap<CallId, Invoke>,
+    /// Whether the proxy forwarded reads, writes or watches without recording them.
+    has_unrecorded_requests: bool,
     has_unrecorded_leases: bool,
     has_named_instances: bool,
-    /// Workers of a process that was not found. That matters once one of them has written, or has got a response.
+    /// Workers whose process was not found. They matter only once they may have written or have received a response.
     unknown_workers: FxHashSet<u32>,
     has_unknown_process: bool,
     /// The highest revision in a response to the program.
-    newest_seen: Revision,
-    /// When the load ended, and the newest revision then. What a program does as it shuts down shows nothing about its liveness.
-    load_over: Option<(Nanos, Revision)>,
-    /// The processes that were alive then; none if the run was stopped early.
-    running: Option<FxHashSet<u32>>,
-    /// The last revision that each process was acknowledged.
+    newest_revision_seen: Revision,
+    /// Set when the load has ended. What a program does while it shuts down says nothing about its liveness.
+    load_over: Option<Moment>,
+    /// The ids of the processes that were alive when the load ended, or `None` if the run was stopped early.
+    running_at_load_end: Option<FxHashSet<u32>>,
+    /// The revision of each process's last acknowledged write.
     last_writes: FxHashMap<Process, Revision>,
     versions: Versions,
     commits: Commits,
@@ -112,7 +114,7 @@ pub struct Conduct {
 /// What [`Conduct`] has found.
 #[derive(Default)]
 pub struct Conclusion {
-    /// By kind, the earliest first.
+    /// The warnings grouped by kind, with the earliest kind first.
     pub warnings: Vec<AnomalyGroup>,
     /// Each acceptance, and how many warnings it covered.
     pub accepted: Vec<(Acceptance, u64)>,
@@ -136,115 +138,122 @@ impl fmt::Display for Process {
     }
 }
 
-/// A request of the program, as a warning names it.
+/// Identifies a request of the program in a warning.
 #[derive(Clone, Copy)]
-struct Sent {
+struct ProgramCall {
     process: Process,
     id: CallId,
     member: MemberIndex,
-    at: Nanos,
+    sent_at: Nanos,
 }
 
-impl Sent {
+impl ProgramCall {
     fn new(process: Process, invoke: &Invoke) -> Self {
-        Self { process, id: invoke.id, member: invoke.member, at: invoke.sent }
+        Self { process, id: invoke.id, member: invoke.member, sent_at: invoke.sent }
     }
 
-    /// `call 5/12 to m2`.
+    /// Formats the call as `call 5/12 to m2`.
     fn name(self) -> String {
         format!("call {}/{} to {}", self.id.worker, self.id.sequence, self.member.name())
     }
 }
 
 impl Conduct {
+    /// Creates a tracker that counts the `accepted` warnings instead of reporting them.
     pub fn accepting(accepted: &[Acceptance]) -> Self {
         Self { warnings: Warnings::accepting(accepted), ..Self::default() }
     }
 
+    /// Passes the next event of the history to the rules that need it.
     pub fn observe(&mut self, event: &Event) {
         match event {
-            Event::Program(ProgramEvent { at, change }) => self.note(*at, change),
-            Event::Phase(PhaseBegan { phase: Phase::LoadOver, at }) => self.load_over = Some((*at, self.log_end())),
-            Event::Fault(fault) => self.stalls.fault(fault),
-            Event::Invoke(invoke) => self.invoked(invoke),
-            Event::Return(returned) => self.returned(returned),
+            Event::Program(ProgramEvent { at, change }) => self.observe_program_change(*at, change),
+            Event::Phase(PhaseBegan { phase: Phase::LoadOver, at }) => self.load_over = Some(Moment { at: *at, revision: self.log_end() }),
+            Event::Fault(fault) => self.stalls.observe_fault(fault),
+            Event::Invoke(invoke) => self.observe_request(invoke),
+            Event::Return(returned) => self.observe_return(returned),
             Event::WatchOpened(opened) if opened.role == WatchRole::Client => {
                 let Some(process) = self.streams.get(&opened.stream) else { return };
-                self.watches.opened(*process, opened);
+                self.watches.observe_opened(*process, opened);
             }
-            Event::WatchBatch(batch) => self.delivered(batch),
-            Event::WatchClosed(closed) => self.watches.closed(closed),
+            Event::WatchBatch(batch) => self.observe_watch_batch(batch),
+            Event::WatchClosed(closed) => self.watches.observe_closed(closed),
             _ => return,
         }
-        self.lost_updates.judge(&self.versions);
-        self.watch_gaps.judge(&self.versions, &self.watches);
+        self.lost_updates.check_committed_updates(&self.versions);
+        self.watch_gaps.find_skipped_changes(&self.versions, &self.watches);
     }
 
-    /// Why the record is too incomplete to rule out any kind of warning, if it is.
+    /// Returns why the history is too incomplete to rule out any kind of warning, or `None` if it is complete.
     pub fn unchecked(&self) -> Option<Unchecked> {
         let reasons = [
-            (self.has_unrecorded, Unchecked::Unrecorded),
+            (self.has_unrecorded_requests, Unchecked::Unrecorded),
             (self.has_unknown_process, Unchecked::UnknownProcess),
             (self.workers.is_empty(), Unchecked::NoRequests),
-            (self.newest_seen > self.log_end(), Unchecked::LogEnds(self.log_end())),
+            (self.newest_revision_seen > self.log_end(), Unchecked::LogEnds(self.log_end())),
         ];
         reasons.into_iter().find_map(|(applies, reason)| applies.then_some(reason))
     }
 
+    /// Applies every rule to the complete history. Returns the warnings, and the kinds of warning that this run could not have raised.
     pub fn finish(mut self, faults: &[FaultWindow]) -> Conclusion {
-        let (at, last_revision) = self.load_over.unwrap_or((0, self.log_end()));
-        let swimlanes = swimlanes::swimlanes(&self.holdings, &self.watches, at);
-        if self.has_unrecorded {
+        let Moment { at, revision: last_revision } = self.load_over.unwrap_or(Moment { at: 0, revision: self.log_end() });
+        let swimlanes = swimlanes::build_swimlanes(&self.holdings, &self.watches, at);
+        if self.has_unrecorded_requests {
+            // An unrecorded request could excuse any process, so no warning is safe to raise.
             let not_checked = WARNINGS.iter().map(|kind| Unchecked::Unrecorded.for_warning(kind)).collect();
             return Conclusion { swimlanes, not_checked, ..Conclusion::default() };
         }
         let incomplete = self.unchecked();
         let unrecorded_leases = self.has_unrecorded_leases.then_some(Unchecked::UnrecordedLeases);
-        let is_running = |process: &Process| self.running.as_ref().is_some_and(|running| running.contains(&process.id));
+        let stopped_early = self.running_at_load_end.is_none().then_some(Unchecked::StoppedEarly);
+        let is_running = |process: &Process| self.running_at_load_end.as_ref().is_some_and(|running| running.contains(&process.id));
         let running: FxHashSet<Process> = self.workers.values().chain(self.streams.values()).copied().filter(is_running).collect();
-        let ending = Ending { at, running: &running, faults, commits: &self.commits };
+        let load_end = LoadEnd { at, running: &running, faults, commits: &self.commits };
         let (watches, reads, holdings, versions, commits) = (&self.watches, &self.reads, &self.holdings, &self.versions, &self.commits);
         let warnings = &mut self.warnings;
 
-        // What a process never did again shows only in a whole record.
-        let mut liveness = [incomplete.or(unrecorded_leases).or(self.running.is_none().then_some(Unchecked::StoppedEarly)); 3];
-        if liveness[0].is_none() {
-            let is_waiting = |process| holdings.waits_for_key(process, watches, versions, last_revision, at);
-            liveness = [
-                LostWatches { watches, reads, holdings, versions, last_revision }.judge(&ending, warnings),
-                self.lost_registrations.judge(holdings, versions, &ending, warnings),
-                self.stalls.judge(holdings, is_waiting, &ending, warnings),
-            ]
-            .map(|own| unless_not_applicable(own, ending.hindrance()));
-        }
-        let [watch_lost, registration_lost, stalled] = liveness;
-        let (watch_gap, list_watch_gap) = self.watch_gaps.finish(watches, reads, commits, warnings);
-        let stale_holder = match unrecorded_leases {
-            None => self.stale_holders.finish(holdings, &self.repeated_writes, commits, last_revision, warnings),
-            reason => reason,
+        // Each rule adds its warnings to `warnings`, and returns the reason why it could not check this run, if there is one.
+        // The liveness rules claim that a process never did something again, which only a complete history can show.
+        let (watch_lost, registration_lost, stalled) = match incomplete.or(unrecorded_leases).or(stopped_early) {
+            reason @ Some(_) => (reason, reason, reason),
+            None => {
+                let or_no_recovery = |rule_reason| prefer_run_reason(rule_reason, load_end.why_recovery_is_unchecked());
+                let is_standby = |process| holdings.is_standby(process, watches, versions, Moment { at, revision: last_revision });
+                (
+                    or_no_recovery(LostWatches { watches, reads, holdings, versions, last_revision }.add_warnings(&load_end, warnings)),
+                    or_no_recovery(self.lost_registrations.add_warnings(holdings, versions, &load_end, warnings)),
+                    or_no_recovery(self.stalls.add_warnings(holdings, is_standby, &load_end, warnings)),
+                )
+            }
         };
-        let lost_update = self.lost_updates.finish(versions, commits, warnings);
-        let applied_twice = self.repeated_writes.finish(versions, commits, warnings);
+        let watch_gap = self.watch_gaps.why_unchecked_after_break(watches);
+        let list_watch_gap = self.watch_gaps.why_unchecked_after_list(watches);
+        self.watch_gaps.add_warnings(watches, reads, commits, warnings);
+        let stale_holder = unrecorded_leases
+            .or_else(|| self.stale_holders.add_warnings(holdings, &self.repeated_writes, commits, last_revision, warnings));
+        let lost_update = self.lost_updates.add_warnings(versions, commits, warnings);
+        let applied_twice = self.repeated_writes.add_warnings(versions, commits, warnings);
 
+        // Faults are aimed at instances, so they may have missed a process that belongs to none.
         let has_outsider = self.has_named_instances && running.iter().any(|process| process.instance.is_none());
-        let provoked_by_faults = |own| unless_not_applicable(own, has_outsider.then_some(Unchecked::OutsideInstances));
+        let or_missed_by_faults = |rule_reason| prefer_run_reason(rule_reason, has_outsider.then_some(Unchecked::OutsideInstances));
         for (kind, reason) in [
             (&lost_update::KIND, lost_update),
-            (&repeated_write::KIND, provoked_by_faults(applied_twice)),
-            (&watch_gap::KIND, provoked_by_faults(watch_gap)),
+            (&repeated_write::KIND, or_missed_by_faults(applied_twice)),
+            (&watch_gap::KIND, or_missed_by_faults(watch_gap)),
             (&watch_gap::AFTER_LIST, list_watch_gap),
-            (&stale_holder::KIND, provoked_by_faults(stale_holder)),
-            (&watch_lost::KIND, provoked_by_faults(watch_lost)),
-            (&registration_lost::KIND, provoked_by_faults(registration_lost)),
-            (&stalled::KIND, provoked_by_faults(stalled)),
+            (&stale_holder::KIND, or_missed_by_faults(stale_holder)),
+            (&watch_lost::KIND, or_missed_by_faults(watch_lost)),
+            (&registration_lost::KIND, or_missed_by_faults(registration_lost)),
+            (&stalled::KIND, or_missed_by_faults(stalled)),
         ] {
-            warnings.note_unchecked(kind, incomplete.or(reason));
+            warnings.mark_unchecked(kind, incomplete.or(reason));
         }
-        let (warnings, accepted, not_checked) = self.warnings.finish(faults);
-        Conclusion { warnings, accepted, not_checked, swimlanes }
+        Conclusion { swimlanes, ..self.warnings.into_conclusion(faults) }
     }
 
-    /// A new cluster is at revision 1, which has no event.
+    /// The newest revision of the log. A new cluster is already at revision 1, for which no event is delivered.
     fn log_end(&self) -> Revision {
         self.versions.newest().max(1)
     }
@@ -253,7 +262,8 @@ impl Conduct {
         Process { instance: self.instances.get(&id).copied(), id }
     }
 
-    fn note(&mut self, at: Nanos, change: &ProgramChange) {
+    /// Tracks what the proxy learnt about the program: which process is behind a connection, and what it could not record.
+    fn observe_program_change(&mut self, at: Nanos, change: &ProgramChange) {
         match change {
             ProgramChange::Worker { worker, process: UNKNOWN_PROCESS } => drop(self.unknown_workers.insert(*worker)),
             ProgramChange::WatchStream { process: UNKNOWN_PROCESS, .. } => self.has_unknown_process = true,
@@ -261,109 +271,126 @@ impl Conduct {
             ProgramChange::Worker { worker, process } => drop(self.workers.insert(*worker, self.process(*process))),
             ProgramChange::WatchStream { stream, process } => drop(self.streams.insert(*stream, self.process(*process))),
             ProgramChange::Unrecorded { method, .. } => {
-                let hidden = unchecked::hidden_by(method);
-                self.has_unrecorded |= hidden == Some(Unchecked::Unrecorded);
+                let hidden = unchecked::evidence_hidden_by(method);
+                self.has_unrecorded_requests |= hidden == Some(Unchecked::Unrecorded);
                 self.has_unrecorded_leases |= hidden == Some(Unchecked::UnrecordedLeases);
             }
             ProgramChange::InstanceExited { .. } => self.has_named_instances = true,
-            ProgramChange::Running { processes } => self.running = Some(processes.iter().copied().collect()),
-            ProgramChange::Disconnected { process } if self.load_over.is_none() => self.stalls.hit(self.process(*process), at, None),
+            ProgramChange::Running { processes } => self.running_at_load_end = Some(processes.iter().copied().collect()),
+            ProgramChange::Disconnected { process } if self.load_over.is_none() => {
+                self.stalls.record_interruption(self.process(*process), at, None)
+            }
             _ => {}
         }
     }
 
-    fn invoked(&mut self, invoke: &Invoke) {
+    /// Passes a request to the rules, and keeps it until it returns. Requests that are not the program's are ignored.
+    fn observe_request(&mut self, invoke: &Invoke) {
         self.has_unknown_process |= invoke.request.may_write() && self.unknown_workers.contains(&invoke.id.worker);
         let Some(process) = self.workers.get(&invoke.id.worker) else { return };
-        let call = Sent::new(*process, invoke);
-        self.lost_updates.sent(call, &invoke.request);
-        self.holdings.sent(call.process, &invoke.request);
+        let call = ProgramCall::new(*process, invoke);
+        self.lost_updates.observe_request(call, &invoke.request);
+        self.holdings.observe_request(call.process, &invoke.request);
         if self.load_over.is_none() {
-            self.lost_registrations.sent(call, &invoke.request);
+            self.lost_registrations.observe_request(call, &invoke.request);
         }
-        self.open.insert(invoke.id, invoke.clone());
+        self.calls_in_flight.insert(invoke.id, invoke.clone());
     }
 
-    fn returned(&mut self, returned: &Return) {
+    /// Joins the outcome of a call with its request, and passes both to the rules.
+    fn observe_return(&mut self, returned: &Return) {
         self.has_unknown_process |= matches!(returned.outcome, CallOutcome::Ok(_)) && self.unknown_workers.contains(&returned.id.worker);
         if let CallOutcome::Ok(response) = &returned.outcome
             && response.wrote()
         {
-            self.repeated_writes.acknowledged(response.revision);
+            self.repeated_writes.mark_acknowledged(response.revision);
         }
-        let Some(invoke) = self.open.remove(&returned.id) else { return };
+        let Some(invoke) = self.calls_in_flight.remove(&returned.id) else { return };
         let Some(process) = self.workers.get(&invoke.id.worker) else { return };
-        let call = Sent::new(*process, &invoke);
-        self.lost_updates.returned(call, &invoke.request, returned);
-        self.repeated_writes.returned(call, &invoke.request, returned);
-        if self.holdings.has_contest() {
-            self.stale_holders.returned(call, &invoke.request, &returned.outcome);
+        let call = ProgramCall::new(*process, &invoke);
+        self.lost_updates.observe_return(call, &invoke.request, returned);
+        self.repeated_writes.observe_return(call, &invoke.request, returned);
+        if self.holdings.has_lock_attempts() {
+            self.stale_holders.observe_return(call, &invoke.request, &returned.outcome);
         }
         if self.load_over.is_none() {
-            self.stalls.returned(call, &invoke.request, returned);
+            self.stalls.observe_return(call, &invoke.request, returned);
         }
         if let CallOutcome::Ok(response) = &returned.outcome {
-            self.responded(call, returned.done, &invoke.request, response);
+            self.observe_response(call, returned.done, &invoke.request, response);
         }
     }
 
-    fn responded(&mut self, call: Sent, done: Nanos, request: &Request, response: &Response) {
-        self.newest_seen = self.newest_seen.max(response.revision);
-        self.holdings.responded(call, done, request, response);
+    /// Records what a successful call wrote and read.
+    fn observe_response(&mut self, call: ProgramCall, done: Nanos, request: &Request, response: &Response) {
+        self.newest_revision_seen = self.newest_revision_seen.max(response.revision);
+        self.holdings.observe_response(call, done, request, response);
         if response.wrote() {
             self.last_writes.insert(call.process, response.revision);
-            self.commits.acknowledge(response.revision, call.process);
+            self.commits.set_author(response.revision, call.process);
         }
+        // A compare also tells the process about the state of its keys, so it counts as a read.
         for compare in if let Request::Txn(txn) = request { txn.compares.as_slice() } else { &[] } {
-            self.reads.note(&compare.key, &compare.range_end, Read { call, revision: response.revision, is_list: false });
+            self.reads.record(&compare.key, &compare.range_end, Read { call, revision: response.revision, is_list: false });
         }
-        for (range, found, revision) in reads(request, response) {
-            self.lost_updates.read(call, range, found);
-            self.reads.note(&range.key, &range.range_end, Read { call, revision, is_list: !found.more });
+        for RangeRead { range, found, revision } in ranges_read(request, response) {
+            self.lost_updates.observe_read(call, range, found);
+            self.reads.record(&range.key, &range.range_end, Read { call, revision, is_list: !found.more });
         }
     }
 
-    fn delivered(&mut self, batch: &WatchBatch) {
+    /// Handles a message of one of the program's watches. Events of any other watch come from a collector, and extend the log.
+    fn observe_watch_batch(&mut self, batch: &WatchBatch) {
         let process = self.watches.owner(batch.subscription);
         if let Some(process) = process {
-            self.newest_seen = self.newest_seen.max(batch.revision);
-            if let Some(created) = self.watches.received(batch) {
-                self.watch_gaps.created(created, &self.watches, &self.reads, self.last_writes.get(&process).copied());
+            self.newest_revision_seen = self.newest_revision_seen.max(batch.revision);
+            if let Some(created) = self.watches.observe_batch(batch) {
+                self.watch_gaps.observe_new_watch(created, &self.watches, &self.reads, self.last_writes.get(&process).copied());
             }
         }
         let WatchBody::Events(events) = &batch.body else { return };
         match process {
-            Some(process) => events.iter().for_each(|event| self.lost_updates.notified(process, &event.kv)),
-            None => self.collected(batch.at, events),
+            Some(process) => events.iter().for_each(|event| self.lost_updates.mark_as_seen(process, &event.kv)),
+            None => self.extend_log(batch.at, events),
         }
     }
 
-    /// Takes each revision from the first collector that delivers it. After a gap in the log nothing is judged.
-    fn collected(&mut self, at: Nanos, events: &[WatchEvent]) {
+    /// Appends the revisions among `events` that directly follow the log, and skips the others. Each revision is thus taken from the first
+    /// collector that delivers it, and the log ends at its first gap.
+    fn extend_log(&mut self, at: Nanos, events: &[WatchEvent]) {
         for events in events.chunk_by(|one, next| one.kv.mod_revision == next.kv.mod_revision) {
             let revision = events[0].kv.mod_revision;
             if revision == self.log_end() + 1 {
                 let at = self.commits.append(at);
                 self.versions.apply(revision, events, false);
-                self.repeated_writes.committed(revision, events);
-                // Who held what is judged as of the end of the load, and the run revokes every lease afterwards.
+                self.repeated_writes.observe_revision(revision, events);
+                // The run revokes every lease after the load, which must not look as if a process had lost its lock.
                 if self.load_over.is_none() {
-                    events.iter().for_each(|event| self.holdings.committed(at, event));
+                    events.iter().for_each(|event| self.holdings.apply_event(at, event));
                 }
             }
         }
     }
 }
 
-/// An obstacle in the run takes precedence over a rule's own reason, unless the rule does not apply to the program anyway.
-fn unless_not_applicable(own: Option<Unchecked>, hindrance: Option<Unchecked>) -> Option<Unchecked> {
-    own.filter(|own| own.cause() == NotCheckedCause::NotApplicable).or(hindrance).or(own)
+/// Chooses which reason to report for an unchecked warning. A problem with the whole run takes precedence over the rule's own reason,
+/// unless the rule does not apply to this program anyway.
+fn prefer_run_reason(rule_reason: Option<Unchecked>, run_reason: Option<Unchecked>) -> Option<Unchecked> {
+    rule_reason.filter(|reason| reason.cause() == NotCheckedCause::NotApplicable).or(run_reason).or(rule_reason)
 }
 
-/// The ranges that a call read the keys of, each with its response and the revision that it shows.
-fn reads<'call>(request: &'call Request, response: &'call Response) -> Vec<(&'call Range, &'call RangeResponse, Revision)> {
+struct RangeRead<'call> {
+    range: &'call Range,
+    found: &'call RangeResponse,
+    /// The revision at which the keys were read.
+    revision: Revision,
+}
+
+/// The ranges that a call read, directly or inside a transaction. A count shows no keys, so it is left out.
+fn ranges_read<'call>(request: &'call Request, response: &'call Response) -> Vec<RangeRead<'call>> {
     let read = |range: &'call Range, found: &'call RangeResponse| {
-        (!range.count_only).then_some((range, found, if range.revision > 0 { range.revision } else { response.revision }))
+        let revision = if range.revision > 0 { range.revision } else { response.revision };
+        (!range.count_only).then_some(RangeRead { range, found, revision })
     };
     match (request, &response.body) {
         (Request::Range(range), ResponseBody::Range(found)) => Vec::from_iter(read(range, found)),

@@ -1,8 +1,9 @@
-//! A write that was applied twice: its response was lost, the process sent the same request again, and both attempts were committed.
+//! Warns of a write that was applied twice: its response was lost, the process sent the same request again, and etcd committed both
+//! attempts.
 //!
-//! An attempt without a response was committed if a revision has its puts and was acknowledged to no call. Where other attempts without a
-//! response have the same puts, such revisions are theirs first. A request that a process also repeats after an acknowledgement, such as
-//! a heartbeat, is no retry. Nor is the creation of a leased key under a compare on it: that takes a lock, once more.
+//! An attempt without a response counts as committed if a revision contains its puts and no call was acknowledged with that revision. If
+//! other attempts without a response have the same puts, such revisions are attributed to them first. Two kinds of repetition are not
+//! retries: a request that the process also repeats after an acknowledgement, such as a heartbeat, and another attempt to take a lock.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hash, Hasher};
@@ -10,10 +11,10 @@ use std::hash::{BuildHasher, Hash, Hasher};
 use itertools::Itertools;
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 
-use super::holdings::is_contest;
+use super::holdings::is_lock_attempt;
 use super::steps::{Actor, Commits, Steps};
 use super::warnings::Warnings;
-use super::{Process, Sent, Unchecked};
+use super::{Process, ProgramCall, Unchecked};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::anomaly_table::AnomalyTable;
 use crate::core::excerpt::first_few;
@@ -29,129 +30,140 @@ pub(super) static KIND: AnomalyKind = AnomalyKind::new(
     "A process retried a write whose response was lost, and etcd applied both attempts. Add a compare that fails once the first attempt has been applied, or read the key before you retry.",
 );
 
-/// A process that gives up a call sends its retry at once, and on another connection the retry may be recorded first.
+/// A process that times out retries at once. If the retry uses another connection, it may be recorded up to this long before the end of the
+/// first attempt.
 const OVERTAKING_MAX: Nanos = 100_000_000;
 
-/// Attempts that a warning lists.
+/// The most attempts that a warning lists.
 const SHOWN_MAX: usize = 4;
 
 #[derive(Default)]
 pub(super) struct RepeatedWrites {
-    /// The hash of the puts of each revision that was not acknowledged so far.
+    /// The revisions for which no call has been acknowledged so far, each with the hash of its puts.
     unacknowledged: FxHashMap<Revision, u64>,
     /// Revisions that were acknowledged before a collector delivered them.
     acknowledged_early: FxHashSet<Revision>,
     newest: Revision,
-    /// How many attempts without a response have the puts with each hash.
-    without_response: FxHashMap<u64, usize>,
-    /// By the hash of process and request.
-    lost: FxHashMap<u64, Attempts>,
-    /// The same hashes of the writes that were acknowledged.
+    /// How many attempts ended without a response, by the hash of their puts.
+    unknown_counts: FxHashMap<u64, usize>,
+    /// The writes whose first attempt had no response, by [`write_fingerprint`].
+    retried: FxHashMap<u64, Attempts>,
+    /// The fingerprints of the writes that were acknowledged.
     completed: FxHashSet<u64>,
 }
 
-/// The attempts of one write, of which the first has no response.
+/// The attempts of one write, the first of which had no response.
 struct Attempts {
     keys: Vec<Blob>,
-    content: u64,
-    without_response: Vec<WithoutResponse>,
+    puts_hash: u64,
+    without_response: Vec<UnknownAttempt>,
     /// The last attempt, if it was acknowledged, and its revision.
-    acknowledged: Option<(Sent, Revision)>,
+    acknowledged: Option<(ProgramCall, Revision)>,
 }
 
-struct WithoutResponse {
-    call: Sent,
+struct UnknownAttempt {
+    call: ProgramCall,
     done: Nanos,
     error: String,
-    was_given_up: bool,
+    timed_out: bool,
 }
 
-impl WithoutResponse {
-    fn precedes(&self, retry: Sent) -> bool {
-        let overtaking = if self.was_given_up { OVERTAKING_MAX.min(self.done.saturating_sub(self.call.at) / 2) } else { 0 };
-        retry.at + overtaking >= self.done
+impl UnknownAttempt {
+    /// Whether `retry` was sent after this attempt ended, so that it is a retry and not a concurrent request.
+    fn can_be_retried_by(&self, retry: ProgramCall) -> bool {
+        let overtaking = if self.timed_out { OVERTAKING_MAX.min(self.done.saturating_sub(self.call.sent_at) / 2) } else { 0 };
+        retry.sent_at + overtaking >= self.done
     }
 }
 
 impl RepeatedWrites {
-    pub(super) fn committed(&mut self, revision: Revision, events: &[WatchEvent]) {
+    /// Remembers the puts of a new revision until a call is acknowledged with it.
+    pub(super) fn observe_revision(&mut self, revision: Revision, events: &[WatchEvent]) {
         self.newest = revision;
         if !self.acknowledged_early.remove(&revision) {
             let puts = events.iter().filter(|event| !event.deleted);
-            self.unacknowledged.insert(revision, content(puts.map(|event| (&event.kv.key, &event.kv.value))));
+            self.unacknowledged.insert(revision, hash_pairs(puts.map(|event| (&event.kv.key, &event.kv.value))));
         }
     }
 
-    pub(super) fn acknowledged(&mut self, revision: Revision) {
+    /// Records that a call was acknowledged with `revision`, which therefore cannot be the work of an attempt without a response.
+    pub(super) fn mark_acknowledged(&mut self, revision: Revision) {
         if revision > self.newest {
             self.acknowledged_early.insert(revision);
         }
         self.unacknowledged.remove(&revision);
     }
 
-    pub(super) fn returned(&mut self, call: Sent, request: &Request, returned: &Return) {
-        let Some(content) = content_of(request) else { return };
-        let write = fingerprint(call.process, content, request);
+    /// Adds a call that puts keys to the attempts of its write, if it was applied or may have been.
+    pub(super) fn observe_return(&mut self, call: ProgramCall, request: &Request, returned: &Return) {
+        let Some(puts_hash) = hash_of_puts(request) else { return };
+        let write_id = write_fingerprint(call.process, puts_hash, request);
         match &returned.outcome {
-            CallOutcome::Ok(response) if response.wrote() => self.succeeded(write, call, response.revision),
+            CallOutcome::Ok(response) if response.wrote() => self.record_success(write_id, call, response.revision),
             CallOutcome::Unknown { message, .. } => {
-                *self.without_response.entry(content).or_default() += 1;
-                if self.completed.contains(&write) || takes_lock(request) {
-                    self.lost.remove(&write);
+                *self.unknown_counts.entry(puts_hash).or_default() += 1;
+                // Repeating an acknowledged write or a lock attempt is intended.
+                if self.completed.contains(&write_id) || takes_lock(request) {
+                    self.retried.remove(&write_id);
                     return;
                 }
-                let keys = puts(request).iter().map(|put| put.key.clone()).collect();
+                let keys = success_puts(request).iter().map(|put| put.key.clone()).collect();
                 let attempts =
-                    self.lost.entry(write).or_insert(Attempts { keys, content, without_response: Vec::new(), acknowledged: None });
-                if attempts.without_response.last().is_none_or(|last| last.precedes(call)) {
-                    let was_given_up = returned.outcome.is_timeout();
-                    attempts.without_response.push(WithoutResponse { call, done: returned.done, error: message.clone(), was_given_up });
+                    self.retried.entry(write_id).or_insert(Attempts { keys, puts_hash, without_response: Vec::new(), acknowledged: None });
+                if attempts.without_response.last().is_none_or(|last| last.can_be_retried_by(call)) {
+                    let timed_out = returned.outcome.is_timeout();
+                    attempts.without_response.push(UnknownAttempt { call, done: returned.done, error: message.clone(), timed_out });
                 }
             }
             CallOutcome::Ok(_) | CallOutcome::Refused { .. } => {}
         }
     }
 
-    fn succeeded(&mut self, write: u64, call: Sent, revision: Revision) {
-        if !self.completed.insert(write) {
-            self.lost.remove(&write);
-        } else if let Some(attempts) = self.lost.get_mut(&write)
-            && attempts.without_response.last().is_some_and(|last| last.precedes(call))
+    /// Records an acknowledged attempt. A write that is acknowledged twice is repeated on purpose, so it stops being tracked.
+    fn record_success(&mut self, write_id: u64, call: ProgramCall, revision: Revision) {
+        if !self.completed.insert(write_id) {
+            self.retried.remove(&write_id);
+        } else if let Some(attempts) = self.retried.get_mut(&write_id)
+            && attempts.without_response.last().is_some_and(|last| last.can_be_retried_by(call))
         {
             attempts.acknowledged = Some((call, revision));
         }
     }
 
-    /// The revisions that no call has acknowledged, by the hash of their puts.
-    fn by_content(&self) -> HashMap<u64, Vec<Revision>> {
-        self.unacknowledged.iter().map(|(revision, content)| (*content, *revision)).sorted_unstable().into_group_map()
+    /// The revisions for which no call was acknowledged, in ascending order, by the hash of their puts.
+    fn unacknowledged_by_puts(&self) -> HashMap<u64, Vec<Revision>> {
+        self.unacknowledged.iter().map(|(revision, puts_hash)| (*puts_hash, *revision)).sorted_unstable().into_group_map()
     }
 
-    /// Those of them that only one attempt without a response can have written.
-    pub(super) fn sole_revisions(&self) -> FxHashMap<u64, Revision> {
-        let is_sole = |(content, revisions): &(u64, Vec<Revision>)| revisions.len() == 1 && self.without_response.get(content) == Some(&1);
-        self.by_content().into_iter().filter(is_sole).map(|(content, revisions)| (content, revisions[0])).collect()
+    /// The revision of each attempt without a response, by the hash of its puts, where exactly one attempt and one revision have that hash.
+    pub(super) fn unambiguous_revisions(&self) -> FxHashMap<u64, Revision> {
+        let is_unambiguous =
+            |(puts_hash, revisions): &(u64, Vec<Revision>)| revisions.len() == 1 && self.unknown_counts.get(puts_hash) == Some(&1);
+        self.unacknowledged_by_puts().into_iter().filter(is_unambiguous).map(|(puts_hash, revisions)| (puts_hash, revisions[0])).collect()
     }
 
-    /// An instance is warned only of a retry that undid another write, because its default scenario loses responses on purpose.
-    /// Returns why no write could have been applied twice, if none could.
-    pub(super) fn finish(self, versions: &Versions, commits: &Commits, warnings: &mut Warnings) -> Option<Unchecked> {
-        if self.completed.is_empty() && self.without_response.is_empty() {
+    /// Adds a warning for each write that was applied more than once. Returns the reason if that could not have happened in this run.
+    ///
+    /// An instance gets a warning only if its retry undid another write, because the default scenario for instances loses responses on
+    /// purpose.
+    pub(super) fn add_warnings(self, versions: &Versions, commits: &Commits, warnings: &mut Warnings) -> Option<Unchecked> {
+        if self.completed.is_empty() && self.unknown_counts.is_empty() {
             return Some(Unchecked::NoPuts);
         }
-        let by_content = self.by_content();
-        let mut unchecked =
-            (!self.without_response.keys().any(|content| by_content.contains_key(content))).then_some(Unchecked::NoLostResponse);
-        for attempts in self.lost.values().sorted_by_key(|attempts| attempts.without_response.first().map(|first| first.call.id)) {
+        let unacknowledged_by_puts = self.unacknowledged_by_puts();
+        let mut unchecked = (!self.unknown_counts.keys().any(|puts_hash| unacknowledged_by_puts.contains_key(puts_hash)))
+            .then_some(Unchecked::NoLostResponse);
+        for attempts in self.retried.values().sorted_by_key(|attempts| attempts.without_response.first().map(|first| first.call.id)) {
             let own = attempts.without_response.len();
-            let others = self.without_response.get(&attempts.content).map_or(0, |all| all - own);
-            let unacknowledged = by_content.get(&attempts.content).into_iter().flatten().skip(others).take(own).copied();
+            // Other writes with the same puts get the matching revisions first, which errs in the program's favour.
+            let others = self.unknown_counts.get(&attempts.puts_hash).map_or(0, |all| all - own);
+            let unacknowledged = unacknowledged_by_puts.get(&attempts.puts_hash).into_iter().flatten().skip(others).take(own).copied();
             let revisions = unacknowledged.chain(attempts.acknowledged.map(|(_, revision)| revision)).sorted_unstable().collect_vec();
             let (Some(first), 2..) = (attempts.without_response.first(), revisions.len()) else { continue };
-            let undone = attempts.undone(&revisions, versions);
+            let undone = attempts.undone_change(&revisions, versions);
             if undone.is_some() || first.call.process.instance.is_none() {
                 let table = Some(attempts.table(first.call.process, &revisions, undone, commits));
-                let at = commits.time(revisions[1]).unwrap_or(first.done);
+                let at = commits.time_of(revisions[1]).unwrap_or(first.done);
                 warnings.add(&KIND, at, Anomaly { table, ..attempts.describe(first.call, &revisions, undone) });
             } else {
                 unchecked = Some(Unchecked::NothingUndone);
@@ -162,13 +174,14 @@ impl RepeatedWrites {
 }
 
 impl Attempts {
-    /// Another change of one of the keys between the first and the last of these revisions.
-    fn undone(&self, revisions: &[Revision], versions: &Versions) -> Option<Revision> {
+    /// The revision of another change to one of the keys between the first and the last of `revisions`. The retry overwrote that change.
+    fn undone_change(&self, revisions: &[Revision], versions: &Versions) -> Option<Revision> {
         let between = *revisions.first()?..*revisions.last()?;
         let changes = self.keys.iter().flat_map(|key| versions.chains(KeyRange::single(key))).flatten();
         changes.map(|kv| kv.mod_revision).find(|revision| between.contains(revision) && !revisions.contains(revision))
     }
 
+    /// Builds the warning's table. `revisions` are those at which the write was applied, and `undone` is a change that the retry overwrote.
     fn table(&self, process: Process, revisions: &[Revision], undone: Option<Revision>, commits: &Commits) -> AnomalyTable {
         let keys = first_few(&self.keys.iter().map(Blob::to_text).collect_vec(), 1);
         let mut steps = Steps::new(commits);
@@ -176,32 +189,33 @@ impl Attempts {
             self.without_response.iter().map(|attempt| attempt.call).take(SHOWN_MAX).chain(self.acknowledged.map(|(call, _)| call));
         for (number, call) in attempts.enumerate() {
             let action = if number == 0 { format!("sends a write of {keys}") } else { "has no response, sends it again".to_owned() };
-            steps.step(call.at, process, action);
+            steps.add_step(call.sent_at, process, action);
         }
         if let [first, .., last] = revisions {
-            steps.commit(*first, Actor::Etcd, "applies the write");
-            steps.commit(*last, Actor::Etcd, "applies it again");
+            steps.add_commit(*first, Actor::Etcd, "applies the write");
+            steps.add_commit(*last, Actor::Etcd, "applies it again");
             steps.remark(undone.map_or_else(|| format!("{} times in all", revisions.len()), |undone| format!("undoes revision {undone}")));
         }
         if let Some(undone) = undone {
-            steps.commit_by_author(undone, "changes the same key");
+            steps.add_commit_by_author(undone, "changes the same key");
         }
         steps.into_table("A write was applied but its response was lost, and the retry was applied as well.")
     }
 
-    fn describe(&self, first: Sent, revisions: &[Revision], undone: Option<Revision>) -> Anomaly {
+    /// Builds the warning's sentences: each attempt, and the revisions at which the write was applied.
+    fn describe(&self, first: ProgramCall, revisions: &[Revision], undone: Option<Revision>) -> Anomaly {
         let keys = self.keys.iter().map(Blob::to_text).collect_vec();
         let mut explanation = Vec::new();
-        for (number, WithoutResponse { call, done, error, .. }) in self.without_response.iter().take(SHOWN_MAX).enumerate() {
+        for (number, UnknownAttempt { call, done, error, .. }) in self.without_response.iter().take(SHOWN_MAX).enumerate() {
             let what = match number {
                 0 => format!("{} put {}", first.process, first_few(&keys, 3)),
                 _ => "it sent the same request again".to_owned(),
             };
-            let lost = format!("At {:.3} s the call ended with an unknown outcome: {error}.", seconds(*done));
-            explanation.push(format!("At {:.3} s {what} ({}). {lost}", seconds(call.at), call.name()));
+            let outcome = format!("At {:.3} s the call ended with an unknown outcome: {error}.", seconds(*done));
+            explanation.push(format!("At {:.3} s {what} ({}). {outcome}", seconds(call.sent_at), call.name()));
         }
         explanation.extend(self.acknowledged.map(|(call, revision)| {
-            format!("At {:.3} s it sent the same request again ({}), which became revision {revision}.", seconds(call.at), call.name())
+            format!("At {:.3} s it sent the same request again ({}), which became revision {revision}.", seconds(call.sent_at), call.name())
         }));
         let listed = first_few(&revisions.iter().map(Revision::to_string).collect_vec(), SHOWN_MAX);
         explanation.push(format!("The write was applied {} times: at revisions {listed}.", revisions.len()));
@@ -211,8 +225,8 @@ impl Attempts {
     }
 }
 
-/// What a request puts when its compares hold.
-fn puts(request: &Request) -> Vec<&Put> {
+/// The puts that a request executes if its compares hold.
+fn success_puts(request: &Request) -> Vec<&Put> {
     match request {
         Request::Put(put) => vec![put],
         Request::Txn(txn) => txn.success.iter().filter_map(|step| if let TxnOp::Put(put) = step { Some(put) } else { None }).collect(),
@@ -222,26 +236,27 @@ fn puts(request: &Request) -> Vec<&Put> {
 
 fn takes_lock(request: &Request) -> bool {
     let Request::Txn(txn) = request else { return false };
-    puts(request).iter().any(|put| is_contest(txn, put))
+    success_puts(request).iter().any(|put| is_lock_attempt(txn, put))
 }
 
-/// The hash of what a request puts, if anything.
-pub(super) fn content_of(request: &Request) -> Option<u64> {
-    let puts = puts(request);
-    (!puts.is_empty()).then(|| content(puts.iter().map(|put| (&put.key, &put.value))))
+/// The hash of the keys and values that a request puts if its compares hold, or `None` if it puts nothing.
+pub(super) fn hash_of_puts(request: &Request) -> Option<u64> {
+    let puts = success_puts(request);
+    (!puts.is_empty()).then(|| hash_pairs(puts.iter().map(|put| (&put.key, &put.value))))
 }
 
-fn content<'put>(puts: impl Iterator<Item = (&'put Blob, &'put Blob)>) -> u64 {
+fn hash_pairs<'put>(puts: impl Iterator<Item = (&'put Blob, &'put Blob)>) -> u64 {
     let mut hasher = FxBuildHasher.build_hasher();
     puts.for_each(|put| put.hash(&mut hasher));
     hasher.finish()
 }
 
-/// The same puts under other compares or leases are another write: its process has read again.
-fn fingerprint(process: Process, content: u64, request: &Request) -> u64 {
+/// A hash that is the same for all attempts of one write. It includes the compares and leases, because a process that changes those has
+/// read again and is making a new write.
+fn write_fingerprint(process: Process, puts_hash: u64, request: &Request) -> u64 {
     let mut hasher = FxBuildHasher.build_hasher();
-    (process, content).hash(&mut hasher);
-    puts(request).iter().for_each(|put| put.lease.hash(&mut hasher));
+    (process, puts_hash).hash(&mut hasher);
+    success_puts(request).iter().for_each(|put| put.lease.hash(&mut hasher));
     let compares = if let Request::Txn(txn) = request { txn.compares.as_slice() } else { &[] };
     for compare in compares {
         match &compare.target {

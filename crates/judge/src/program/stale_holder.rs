@@ -1,19 +1,19 @@
-//! A process that writes as the holder of a lock or as a leader after its lease has expired, beside another that does.
+//! Warns of a process that keeps writing as the lock holder or leader after its lease has expired and another process has taken over.
 //!
-//! The record does not show which keys a lock protects, so that is inferred: those that its holders write, and no other process does. The
-//! key itself is tried first, then each directory above it. A write is fenced by a compare on any key but the lock's own: a compare on
-//! that one which held for a stale holder has fenced nothing.
+//! The history does not show which keys a lock protects, so we infer it: the lock protects a key or directory if its holders write there
+//! and no other process does. A write is *fenced*, and therefore safe, if its transaction compares any key other than the lock's own. A
+//! compare on the lock's own key does not count, because if it succeeded for a stale holder, it has fenced nothing.
 
 use std::collections::BTreeMap;
 
 use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 
-use super::holdings::{Entry, Holdings, Moment};
-use super::repeated_write::{RepeatedWrites, content_of};
+use super::holdings::{Holdings, LeasedKey, Moment};
+use super::repeated_write::{RepeatedWrites, hash_of_puts};
 use super::steps::{Actor, Commits, Steps};
 use super::warnings::Warnings;
-use super::{Process, Sent, Unchecked};
+use super::{Process, ProgramCall, Unchecked};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::verdict::Anomaly;
 use ticketcd_history::call::CallOutcome;
@@ -25,96 +25,105 @@ pub(super) static KIND: AnomalyKind = AnomalyKind::new(
     "A process went on writing as the lock holder or leader after its lease had expired and another process had taken over. Fence each write: in the same transaction, check that the lock key still has the create_revision it had when you acquired it.",
 );
 
-/// Writes after an expiry that are looked at.
+/// The most writes of a process that are examined after one expiry.
 const STALE_WRITES_MAX: usize = 1_000;
 
 #[derive(Default)]
 pub(super) struct StaleHolders {
     writes: Vec<Write>,
-    /// Writes without a response, each with the hash of its puts.
+    /// Writes whose outcome is unknown, each with the hash of its puts, by which its revision may be found later.
     without_response: Vec<(u64, Write)>,
 }
 
 /// A request that changed keys without attaching them to a lease.
 struct Write {
-    call: Sent,
+    call: ProgramCall,
     revision: Revision,
     keys: Vec<Blob>,
-    compared: Vec<Blob>,
+    compared_keys: Vec<Blob>,
 }
 
-/// What a process is to a claim.
+/// How a process relates to a lock at some revision.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Standing {
+enum Role {
     Holder,
-    /// Its last turn ended with the expiry of its lease.
-    Stale,
-    /// It has not queued yet, and will.
-    Starting,
-    Outsider,
+    /// It last held or waited for the lock with a lease that has expired.
+    StaleHolder,
+    /// The process, or the whole program, has yet to compete for the lock. Its writes may be part of starting up.
+    FutureCandidate,
+    /// It never competes for the lock, is still waiting for it, or has released it.
+    NonParticipant,
 }
 
 impl StaleHolders {
-    pub(super) fn returned(&mut self, call: Sent, request: &Request, outcome: &CallOutcome) {
+    /// Records a call that changed unleased keys, or may have.
+    pub(super) fn observe_return(&mut self, call: ProgramCall, request: &Request, outcome: &CallOutcome) {
         match outcome {
             CallOutcome::Ok(response) if response.wrote() => {
                 let succeeded = !matches!(response.body, ResponseBody::Txn { succeeded: false, .. });
-                self.writes.extend(Write::of(call, request, succeeded, response.revision));
+                self.writes.extend(Write::from_request(call, request, succeeded, response.revision));
             }
-            CallOutcome::Unknown { .. } => self.without_response.extend(content_of(request).zip(Write::of(call, request, true, 0))),
+            // The revision is unknown for now, so 0 stands in for it.
+            CallOutcome::Unknown { .. } => {
+                self.without_response.extend(hash_of_puts(request).zip(Write::from_request(call, request, true, 0)))
+            }
             CallOutcome::Ok(_) | CallOutcome::Refused { .. } => {}
         }
     }
 
-    /// `holdings` are known up to the revision `last`. Returns why there could not have been a stale holder, if there could not.
-    pub(super) fn finish(
+    /// Adds a warning for each expired lock key whose process went on to make a conflicting write, up to `last_revision`. Returns the
+    /// reason if the run could not have produced a stale holder.
+    pub(super) fn add_warnings(
         mut self,
         holdings: &Holdings,
-        attempts: &RepeatedWrites,
+        repeated_writes: &RepeatedWrites,
         commits: &Commits,
-        last: Revision,
+        last_revision: Revision,
         warnings: &mut Warnings,
     ) -> Option<Unchecked> {
-        if !holdings.has_contest() {
+        if !holdings.has_lock_attempts() {
             return Some(Unchecked::NoLocks);
         }
-        let mut is_provoked = false;
-        let committed = attempts.sole_revisions();
+        let mut has_expired_contender = false;
+        // A write without a response counts if exactly one revision matches its puts.
+        let committed = repeated_writes.unambiguous_revisions();
         let resolved = |(content, write): (u64, Write)| Some(Write { revision: *committed.get(&content)?, ..write });
         self.writes.extend(self.without_response.into_iter().filter_map(resolved));
-        self.writes.retain(|write| write.revision <= last);
+        self.writes.retain(|write| write.revision <= last_revision);
         self.writes.sort_by_key(|write| write.revision);
         let by_process = self.writes.iter().into_group_map_by(|write| write.call.process);
         let mut by_key: BTreeMap<&[u8], Vec<&Write>> = BTreeMap::new();
         for write in &self.writes {
             write.keys.iter().for_each(|key| by_key.entry(key.as_bytes()).or_default().push(write));
         }
-        let contested = holdings.entries.iter().filter(|entry| entry.is_contested);
-        for (name, entries) in contested.into_group_map_by(|entry| &entry.claim).into_iter().sorted_by_key(|(name, _)| *name) {
-            let mut claim = Claim::new(name, &entries, holdings, &by_key);
-            for (entry, expiry) in entries.iter().filter_map(|entry| Some((entry, holdings.expiry(entry)?))) {
-                is_provoked |= claim.by_process.len() > 1;
-                let own = by_process.get(&entry.process).map_or(&[][..], Vec::as_slice);
-                let later = &own[own.partition_point(|write| write.revision <= expiry.revision)..];
-                if let Some(stale) = claim.judge(entry, expiry, later) {
-                    // A write that was held up may have been sent long before the expiry. It is stale only once it is applied.
-                    let at = commits.time(stale.write.revision).unwrap_or(expiry.at);
+        let lock_keys = holdings.leased_keys.iter().filter(|leased| leased.is_lock_key);
+        for (name, leased_keys) in lock_keys.into_group_map_by(|leased| &leased.resource).into_iter().sorted_by_key(|(name, _)| *name) {
+            let mut lock = Lock::new(name, &leased_keys, holdings, &by_key);
+            for (leased, expiry) in leased_keys.iter().filter_map(|leased| Some((leased, holdings.expiry(leased)?))) {
+                has_expired_contender |= lock.by_process.len() > 1;
+                let own_writes = by_process.get(&leased.process).map_or(&[][..], Vec::as_slice);
+                let after_expiry = &own_writes[own_writes.partition_point(|write| write.revision <= expiry.revision)..];
+                if let Some(stale) = lock.first_stale_write(leased, expiry, after_expiry) {
+                    // A delayed write may have been sent long before the expiry. It becomes stale only when it is applied.
+                    let at = commits.time_of(stale.write.revision).unwrap_or(expiry.at);
                     warnings.add(&KIND, at, stale.describe(commits));
                 }
             }
         }
-        (!is_provoked).then_some(Unchecked::NoExpiredHolder)
+        (!has_expired_contender).then_some(Unchecked::NoExpiredHolder)
     }
 }
 
 impl Write {
-    fn of(call: Sent, request: &Request, succeeded: bool, revision: Revision) -> Option<Self> {
+    /// The keys that a request changed and compared, or `None` if it only put leased keys or changed nothing. `succeeded` selects the
+    /// branch of a transaction.
+    fn from_request(call: ProgramCall, request: &Request, succeeded: bool, revision: Revision) -> Option<Self> {
         let changed = |operation: &TxnOp| match operation {
             TxnOp::Put(put) if put.lease == 0 && !put.ignore_lease => Some(put.key.clone()),
             TxnOp::Delete(delete) => Some(delete.key.clone()),
             _ => None,
         };
-        let (keys, compared): (Vec<_>, _) = match request {
+        let (keys, compared_keys): (Vec<_>, _) = match request {
             Request::Put(put) => (changed(&TxnOp::Put(put.clone())).into_iter().collect(), Vec::new()),
             Request::Delete(delete) => (vec![delete.key.clone()], Vec::new()),
             Request::Txn(txn) => (
@@ -123,171 +132,189 @@ impl Write {
             ),
             _ => return None,
         };
-        (!keys.is_empty()).then_some(Self { call, revision, keys, compared })
+        (!keys.is_empty()).then_some(Self { call, revision, keys, compared_keys })
     }
 }
 
 /// A lock or an election.
-struct Claim<'run> {
+struct Lock<'run> {
     name: &'run Blob,
-    by_process: FxHashMap<Process, Vec<&'run Entry>>,
-    first_held: Revision,
+    /// The keys with which each process held or waited for the lock, oldest first.
+    by_process: FxHashMap<Process, Vec<&'run LeasedKey>>,
+    /// The revision at which the first of those keys was created.
+    first_created: Revision,
     holdings: &'run Holdings,
+    /// The writes of all processes, by key.
     writes: &'run BTreeMap<&'run [u8], Vec<&'run Write>>,
-    /// For each scope that was looked at, the writes of holders, stale ones too; none if others write there as well.
-    scopes: FxHashMap<Scope<'run>, Option<Vec<Access<'run>>>>,
+    /// Caches the results of [`Self::find_holder_writes`].
+    holder_writes_by_scope: FxHashMap<Scope<'run>, Option<Vec<HolderWrite<'run>>>>,
 }
 
+/// A part of the key space that a lock may protect.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Scope<'run> {
     Key(&'run [u8]),
     Directory(&'run [u8]),
 }
 
+/// A write of one key by a current or stale holder of the lock.
 #[derive(Clone, Copy)]
-struct Access<'run> {
+struct HolderWrite<'run> {
     write: &'run Write,
     key: &'run [u8],
-    standing: Standing,
+    role: Role,
 }
 
 /// The first harmful write of a process after its lease had expired.
 struct StaleWrite<'run> {
-    entry: &'run Entry,
+    leased: &'run LeasedKey,
     expiry: Moment,
     write: &'run Write,
     key: &'run Blob,
     rival: Rival<'run>,
-    /// How many such writes the process made.
+    /// How many unfenced writes the process made to the protected keys.
     count: usize,
 }
 
 /// What another process did that a stale write conflicts with.
 enum Rival<'run> {
-    /// It held the very key that was written.
-    Holds(&'run Entry),
-    Writes(Access<'run>),
+    /// The stale process wrote the lock key itself while the other process held it.
+    Holds(&'run LeasedKey),
+    /// The other process wrote to the same protected keys.
+    Writes(HolderWrite<'run>),
 }
 
-impl<'run> Claim<'run> {
+impl<'run> Lock<'run> {
     fn new(
         name: &'run Blob,
-        entries: &[&'run Entry],
+        leased_keys: &[&'run LeasedKey],
         holdings: &'run Holdings,
         writes: &'run BTreeMap<&'run [u8], Vec<&'run Write>>,
     ) -> Self {
         let mut by_process: FxHashMap<_, Vec<_>> = FxHashMap::default();
-        entries.iter().for_each(|entry| by_process.entry(entry.process).or_default().push(*entry));
-        let first_held = entries.first().map_or(0, |entry| entry.created.revision);
-        Self { name, by_process, first_held, holdings, writes, scopes: FxHashMap::default() }
+        leased_keys.iter().for_each(|leased| by_process.entry(leased.process).or_default().push(*leased));
+        let first_created = leased_keys.first().map_or(0, |leased| leased.created.revision);
+        Self { name, by_process, first_created, holdings, writes, holder_writes_by_scope: FxHashMap::default() }
     }
 
-    /// The last turn of a process that had begun at a revision: as the holder, or in vain until its lease expired.
-    fn last_turn(&self, process: Process, revision: Revision) -> Option<&'run Entry> {
-        let entries = self.by_process.get(&process)?;
-        let begun = &entries[..entries.partition_point(|entry| entry.created.revision <= revision)];
-        let has_begun =
-            |entry: &&Entry| entry.held.or_else(|| self.holdings.expiry(entry)).is_some_and(|moment| moment.revision <= revision);
+    /// The key of the last turn that `process` had taken by `revision`. A turn counts once the key has acquired the lock, or once its lease
+    /// has expired while it was waiting.
+    fn last_turn(&self, process: Process, revision: Revision) -> Option<&'run LeasedKey> {
+        let leased_keys = self.by_process.get(&process)?;
+        let begun = &leased_keys[..leased_keys.partition_point(|leased| leased.created.revision <= revision)];
+        let has_begun = |leased: &&LeasedKey| {
+            leased.acquired.or_else(|| self.holdings.expiry(leased)).is_some_and(|moment| moment.revision <= revision)
+        };
         begun.iter().rev().copied().find(has_begun)
     }
 
-    fn standing(&self, process: Process, revision: Revision) -> Standing {
-        let will_queue = || self.by_process.get(&process).is_some_and(|entries| entries[0].created.revision > revision);
+    /// How `process` relates to this lock at `revision`.
+    fn role_at(&self, process: Process, revision: Revision) -> Role {
+        let will_queue = || self.by_process.get(&process).is_some_and(|leased_keys| leased_keys[0].created.revision > revision);
         match self.last_turn(process, revision) {
-            Some(entry) if entry.holds_at(revision) => Standing::Holder,
-            Some(entry) if self.holdings.expiry(entry).is_some() => Standing::Stale,
-            None if revision < self.first_held || will_queue() => Standing::Starting,
-            _ => Standing::Outsider,
+            Some(leased) if leased.holds_at(revision) => Role::Holder,
+            Some(leased) if self.holdings.expiry(leased).is_some() => Role::StaleHolder,
+            None if revision < self.first_created || will_queue() => Role::FutureCandidate,
+            _ => Role::NonParticipant,
         }
     }
 
-    fn is_own_key(&self, key: &Blob) -> bool {
-        key == self.name || (self.holdings.is_queued(key) && key.as_bytes().starts_with(self.name.as_bytes()))
+    /// Whether a key is part of the lock itself: the key that all candidates try to create, or a place in the lock's queue.
+    fn is_key_of_lock(&self, key: &Blob) -> bool {
+        key == self.name || (self.holdings.is_queue_key(key) && key.as_bytes().starts_with(self.name.as_bytes()))
     }
 
-    /// The first harmful write among those of an entry's process after its expiry.
-    fn judge(&mut self, entry: &'run Entry, expiry: Moment, later: &[&'run Write]) -> Option<StaleWrite<'run>> {
-        let is_stale = |write: &&Write| self.last_turn(entry.process, write.revision).is_some_and(|last| std::ptr::eq(last, entry));
-        let stale = later.iter().copied().take(STALE_WRITES_MAX).take_while(is_stale);
-        let unfenced = stale.filter(|write| write.compared.iter().all(|key| self.is_own_key(key))).collect_vec();
+    /// Finds the first unfenced write after the expiry of `leased` that conflicts with another holder. Writes after the process has taken
+    /// another turn are not stale.
+    fn first_stale_write(&mut self, leased: &'run LeasedKey, expiry: Moment, after_expiry: &[&'run Write]) -> Option<StaleWrite<'run>> {
+        let is_stale = |write: &&Write| self.last_turn(leased.process, write.revision).is_some_and(|turn| std::ptr::eq(turn, leased));
+        let stale = after_expiry.iter().copied().take(STALE_WRITES_MAX).take_while(is_stale);
+        let unfenced = stale.filter(|write| write.compared_keys.iter().all(|key| self.is_key_of_lock(key))).collect_vec();
         for write in &unfenced {
             for key in &write.keys {
-                if let Some((rival, count)) = self.rival(key, expiry, write, &unfenced) {
-                    return Some(StaleWrite { entry, expiry, write, key, rival, count });
+                if let Some((rival, count)) = self.find_rival(key, expiry, write, &unfenced) {
+                    return Some(StaleWrite { leased, expiry, write, key, rival, count });
                 }
             }
         }
         None
     }
 
-    /// What another holder did that this write of a key conflicts with, and how many of the `unfenced` writes do so.
-    fn rival(&mut self, key: &'run Blob, expiry: Moment, write: &Write, unfenced: &[&Write]) -> Option<(Rival<'run>, usize)> {
+    /// Finds what another process did that conflicts with a stale write of `key`. Also returns how many of the `unfenced` writes went to
+    /// the same protected keys.
+    fn find_rival(&mut self, key: &'run Blob, expiry: Moment, write: &Write, unfenced: &[&Write]) -> Option<(Rival<'run>, usize)> {
         let process = write.call.process;
-        if self.is_own_key(key) {
+        if self.is_key_of_lock(key) {
             let others = self.by_process.keys().copied().filter(|other| *other != process);
             let mut turns = others.filter_map(|other| self.last_turn(other, write.revision));
             return turns.find(|turn| turn.key == *key && turn.holds_at(write.revision)).map(|turn| (Rival::Holds(turn), 1));
         }
         let key = key.as_bytes();
         let directories = key.iter().positions(|byte| *byte == b'/').rev().map(|slash| &key[..=slash]).chain([&key[..0]]);
+        // Widen the scope from the key through its parent directories, until another holder has written there since the expiry. Give up at
+        // a scope that the lock does not protect.
         for scope in [Scope::Key(key)].into_iter().chain(directories.map(Scope::Directory)) {
-            let accesses = self.accesses(scope)?;
-            let is_rival = |access: &&Access<'_>| access.write.call.process != process && access.write.revision > expiry.revision;
-            let Some(rival) = accesses.iter().filter(is_rival).min_by_key(|access| access.write.revision) else { continue };
+            let holder_writes = self.cached_holder_writes(scope)?;
+            let is_rival = |other: &&HolderWrite<'_>| other.write.call.process != process && other.write.revision > expiry.revision;
+            let Some(rival) = holder_writes.iter().filter(is_rival).min_by_key(|other| other.write.revision) else { continue };
             let count = unfenced.iter().filter(|write| write.keys.iter().any(|key| scope.contains(key.as_bytes()))).count();
             // A single write of another key may be how a process announces that it has stepped down.
-            let is_shown = matches!(scope, Scope::Key(_)) || count > 1;
-            return (is_shown && accesses.iter().any(|access| access.standing == Standing::Holder))
+            let is_conclusive = matches!(scope, Scope::Key(_)) || count > 1;
+            return (is_conclusive && holder_writes.iter().any(|other| other.role == Role::Holder))
                 .then_some((Rival::Writes(*rival), count));
         }
         None
     }
 
-    fn accesses(&mut self, scope: Scope<'run>) -> Option<&[Access<'run>]> {
-        if !self.scopes.contains_key(&scope) {
-            let accesses = self.collect(scope);
-            self.scopes.insert(scope, accesses);
+    /// The writes of the lock's holders within `scope`, or `None` if the lock does not protect it. Each scope is searched only once.
+    fn cached_holder_writes(&mut self, scope: Scope<'run>) -> Option<&[HolderWrite<'run>]> {
+        if !self.holder_writes_by_scope.contains_key(&scope) {
+            let holder_writes = self.find_holder_writes(scope);
+            self.holder_writes_by_scope.insert(scope, holder_writes);
         }
-        self.scopes.get(&scope)?.as_deref()
+        self.holder_writes_by_scope.get(&scope)?.as_deref()
     }
 
-    fn collect(&self, scope: Scope<'run>) -> Option<Vec<Access<'run>>> {
+    /// Lists the writes within `scope` that were made by current or stale holders of the lock. Returns `None` if the lock evidently does
+    /// not protect the scope, because a process wrote there with neither the lock nor a compare.
+    fn find_holder_writes(&self, scope: Scope<'run>) -> Option<Vec<HolderWrite<'run>>> {
         let (Scope::Key(first) | Scope::Directory(first)) = scope;
-        let mut accesses = Vec::new();
+        let mut holder_writes = Vec::new();
         for (key, writes) in self.writes.range(first..).take_while(|(key, _)| scope.contains(key)) {
-            if self.is_own_key(&key.to_vec().into()) {
+            if self.is_key_of_lock(&key.to_vec().into()) {
                 continue;
             }
             for write in writes {
-                match self.standing(write.call.process, write.revision) {
-                    Standing::Outsider if write.compared.is_empty() => return None,
-                    Standing::Outsider | Standing::Starting => {}
-                    standing => accesses.push(Access { write, key, standing }),
+                match self.role_at(write.call.process, write.revision) {
+                    Role::NonParticipant if write.compared_keys.is_empty() => return None,
+                    Role::NonParticipant | Role::FutureCandidate => {}
+                    role => holder_writes.push(HolderWrite { write, key, role }),
                 }
             }
         }
-        Some(accesses)
+        Some(holder_writes)
     }
 }
 
 impl StaleWrite<'_> {
+    /// Builds the warning: a table of steps from acquiring the lock to the stale write, and the same story in sentences.
     fn describe(&self, commits: &Commits) -> Anomaly {
-        let Self { entry, expiry, write: Write { call, revision, .. }, count, .. } = *self;
-        let (process, lock, key) = (entry.process, entry.claim.to_text(), self.key.to_text());
-        let held = entry.held.filter(|held| held.revision < expiry.revision);
+        let Self { leased, expiry, write: Write { call, revision, .. }, count, .. } = *self;
+        let (process, lock, key) = (leased.process, leased.resource.to_text(), self.key.to_text());
+        let held = leased.acquired.filter(|held| held.revision < expiry.revision);
         let mut steps = Steps::new(commits);
         match held {
-            Some(held) => steps.commit(held.revision, process, format!("acquires {lock}")),
-            None => steps.commit(entry.created.revision, process, format!("queues for {lock}")),
+            Some(held) => steps.add_commit(held.revision, process, format!("acquires {lock}")),
+            None => steps.add_commit(leased.created.revision, process, format!("queues for {lock}")),
         };
-        let was_delayed = call.at < expiry.at;
+        let was_delayed = call.sent_at < expiry.at;
         if was_delayed {
-            steps.step(call.at, process, format!("sends a write of {key}"));
+            steps.add_step(call.sent_at, process, format!("sends a write of {key}"));
         }
-        steps.commit(expiry.revision, Actor::Etcd, "expires that lease");
+        steps.add_commit(expiry.revision, Actor::Etcd, "expires that lease");
         let (rival_revision, rival) = self.rival.describe(&lock, &mut steps);
         let action = if was_delayed { "has its delayed write applied".to_owned() } else { format!("writes {key}") };
-        steps.commit(*revision, process, action).remark("does not hold the lock");
+        steps.add_commit(*revision, process, action).remark("does not hold the lock");
         let table = Some(
             steps
                 .into_table("A write without a fence was applied after its author's lease had expired and another process had taken over."),
@@ -297,8 +324,13 @@ impl StaleWrite<'_> {
         let mut explanation = vec![
             format!("{process} {role} {lock} until its lease expired at {:.3} s (revision {}).", seconds(expiry.at), expiry.revision),
             rival,
-            format!("At revision {revision} {process} wrote {key} without a fence ({}, sent at {:.3} s).", call.name(), seconds(call.at)),
+            format!(
+                "At revision {revision} {process} wrote {key} without a fence ({}, sent at {:.3} s).",
+                call.name(),
+                seconds(call.sent_at)
+            ),
         ];
+        // Tell the two writes in the order in which they were committed.
         if rival_revision > *revision {
             explanation.swap(1, 2);
         }
@@ -311,26 +343,26 @@ impl StaleWrite<'_> {
 impl Scope<'_> {
     fn contains(self, key: &[u8]) -> bool {
         match self {
-            Self::Key(own) => key == own,
+            Self::Key(only) => key == only,
             Self::Directory(prefix) => key.starts_with(prefix),
         }
     }
 }
 
 impl Rival<'_> {
-    /// Adds its step to a table, and returns its revision and a sentence.
+    /// Adds the rival's step to a table. Returns the revision of that step and a sentence that describes it.
     fn describe(&self, lock: &str, steps: &mut Steps<'_>) -> (Revision, String) {
         match self {
             Self::Holds(turn) => {
-                let revision = turn.held.unwrap_or(turn.created).revision;
-                steps.commit(revision, turn.process, format!("acquires {lock}"));
+                let revision = turn.acquired.unwrap_or(turn.created).revision;
+                steps.add_commit(revision, turn.process, format!("acquires {lock}"));
                 (revision, format!("At revision {revision} {} acquired {lock}.", turn.process))
             }
-            Self::Writes(Access { write: Write { call, revision, .. }, key, standing }) => {
+            Self::Writes(HolderWrite { write: Write { call, revision, .. }, key, role }) => {
                 let key = Blob::from(key.to_vec()).to_text();
-                let role = if *standing == Standing::Holder { "as the new holder" } else { "after its own lease had expired" };
-                steps.commit(*revision, call.process, format!("writes {key} {role}"));
-                (*revision, format!("At revision {revision} {} wrote {key} {role} ({}).", call.process, call.name()))
+                let as_what = if *role == Role::Holder { "as the new holder" } else { "after its own lease had expired" };
+                steps.add_commit(*revision, call.process, format!("writes {key} {as_what}"));
+                (*revision, format!("At revision {revision} {} wrote {key} {as_what} ({}).", call.process, call.name()))
             }
         }
     }

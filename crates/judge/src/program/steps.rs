@@ -1,4 +1,5 @@
-//! The table that explains a warning: when, who, and what they read or wrote. Process ids and call ids are left to the sentences.
+//! Builds the table that explains a warning: who read or wrote what, and when. Process ids and call ids appear only in the warning's
+//! sentences.
 
 use rustc_hash::FxHashMap;
 use ticketcd_history::program::is_hashed;
@@ -7,6 +8,7 @@ use ticketcd_history::{Nanos, Revision, seconds};
 
 use super::Process;
 use crate::core::anomaly_table::{AnomalyRow, AnomalyTable};
+use crate::core::key_space::FIRST_REVISION;
 
 /// A longer value would not fit in a table.
 const VALUE_BYTES_MAX: usize = 20;
@@ -14,28 +16,31 @@ const VALUE_BYTES_MAX: usize = 20;
 /// When each revision was committed, and by whom.
 #[derive(Default)]
 pub(super) struct Commits {
-    /// When a collector first delivered each revision, from revision 2 on. The times never go back.
+    /// When a collector first delivered each revision, starting with [`FIRST_REVISION`]. The times never decrease.
     times: Vec<Nanos>,
     authors: FxHashMap<Revision, Process>,
 }
 
 impl Commits {
-    /// Notes the next revision of the log, and returns its time.
+    /// Records when the next revision was delivered, and returns that time. It is raised to the previous revision's time if necessary,
+    /// because different collectors have different delays.
     pub(super) fn append(&mut self, delivered: Nanos) -> Nanos {
         let at = self.times.last().map_or(delivered, |last| delivered.max(*last));
         self.times.push(at);
         at
     }
 
-    pub(super) fn acknowledge(&mut self, revision: Revision, process: Process) {
+    pub(super) fn set_author(&mut self, revision: Revision, process: Process) {
         self.authors.insert(revision, process);
     }
 
-    pub(super) fn time(&self, revision: Revision) -> Option<Nanos> {
-        self.times.get(usize::try_from(revision.checked_sub(2)?).ok()?).copied()
+    /// When a revision was committed, or `None` if the log does not contain it.
+    pub(super) fn time_of(&self, revision: Revision) -> Option<Nanos> {
+        self.times.get(usize::try_from(revision.checked_sub(FIRST_REVISION)?).ok()?).copied()
     }
 
-    pub(super) fn author(&self, revision: Revision) -> Actor {
+    /// The process whose write was acknowledged with this revision.
+    pub(super) fn author_of(&self, revision: Revision) -> Actor {
         self.authors.get(&revision).map_or(Actor::Unknown, |process| Actor::Process(*process))
     }
 }
@@ -44,7 +49,7 @@ impl Commits {
 pub(super) enum Actor {
     Process(Process),
     Etcd,
-    /// The author of a revision that was acknowledged to no process.
+    /// The author of a revision for which no process received a response.
     Unknown,
 }
 
@@ -57,33 +62,41 @@ impl From<Process> for Actor {
 /// A table under construction. Its rows are sorted by time at the end.
 pub(super) struct Steps<'run> {
     commits: &'run Commits,
-    rows: Vec<(Nanos, Actor, AnomalyRow)>,
+    steps: Vec<Step>,
+}
+
+struct Step {
+    at: Nanos,
+    actor: Actor,
+    row: AnomalyRow,
 }
 
 impl<'run> Steps<'run> {
     pub(super) fn new(commits: &'run Commits) -> Self {
-        Self { commits, rows: Vec::new() }
+        Self { commits, steps: Vec::new() }
     }
 
-    pub(super) fn step(&mut self, at: Nanos, actor: impl Into<Actor>, action: impl Into<String>) -> &mut Self {
-        self.rows.push((at, actor.into(), AnomalyRow { at_seconds: Some(seconds(at)), action: action.into(), ..AnomalyRow::default() }));
+    pub(super) fn add_step(&mut self, at: Nanos, actor: impl Into<Actor>, action: impl Into<String>) -> &mut Self {
+        let row = AnomalyRow { at_seconds: Some(seconds(at)), action: action.into(), ..AnomalyRow::default() };
+        self.steps.push(Step { at, actor: actor.into(), row });
         self
     }
 
-    /// A step that became a revision, at the time of its commit. One that the log does not have follows the step before it.
-    pub(super) fn commit(&mut self, revision: Revision, actor: impl Into<Actor>, action: impl Into<String>) -> &mut Self {
-        let at = self.commits.time(revision).or(self.rows.last().map(|(at, ..)| *at)).unwrap_or(0);
-        self.step(at, actor, action).at_revision(revision)
+    /// Adds a step that created `revision`, at the time of its commit. If the log lacks that revision, the step gets the time of the
+    /// previous step.
+    pub(super) fn add_commit(&mut self, revision: Revision, actor: impl Into<Actor>, action: impl Into<String>) -> &mut Self {
+        let at = self.commits.time_of(revision).or(self.steps.last().map(|step| step.at)).unwrap_or(0);
+        self.add_step(at, actor, action).at_revision(revision)
     }
 
-    /// The same, by whoever was acknowledged that revision.
-    pub(super) fn commit_by_author(&mut self, revision: Revision, action: impl Into<String>) -> &mut Self {
-        self.commit(revision, self.commits.author(revision), action)
+    /// Adds a step that created `revision`, attributed to the process that wrote it.
+    pub(super) fn add_commit_by_author(&mut self, revision: Revision, action: impl Into<String>) -> &mut Self {
+        self.add_commit(revision, self.commits.author_of(revision), action)
     }
 
-    /// Gives the last step the revision that it read. There is no revision 0.
+    /// Sets the revision of the last step. 0 stands for no revision.
     pub(super) fn at_revision(&mut self, revision: Revision) -> &mut Self {
-        if let Some((.., row)) = self.rows.last_mut() {
+        if let Some(Step { row, .. }) = self.steps.last_mut() {
             row.revision = (revision > 0).then_some(revision);
         }
         self
@@ -91,15 +104,15 @@ impl<'run> Steps<'run> {
 
     /// Says what is wrong with the last step.
     pub(super) fn remark(&mut self, remark: impl Into<String>) -> &mut Self {
-        if let Some((.., row)) = self.rows.last_mut() {
+        if let Some(Step { row, .. }) = self.steps.last_mut() {
             row.remark = remark.into();
         }
         self
     }
 
-    /// Processes without an instance are lettered in the order in which they appear.
+    /// Sorts the steps by time and names their actors. Processes without an instance are called A, B, … in order of appearance.
     pub(super) fn into_table(mut self, caption: impl Into<String>) -> AnomalyTable {
-        self.rows.sort_by_key(|(at, ..)| *at);
+        self.steps.sort_by_key(|step| step.at);
         let mut unnamed = Vec::new();
         let mut name = |actor| match actor {
             Actor::Etcd => "etcd".to_owned(),
@@ -113,7 +126,7 @@ impl<'run> Steps<'run> {
                 format!("process {letter}")
             }
         };
-        let rows = self.rows.into_iter().map(|(_, actor, row)| AnomalyRow { actor: name(actor), ..row }).collect();
+        let rows = self.steps.into_iter().map(|Step { actor, row, .. }| AnomalyRow { actor: name(actor), ..row }).collect();
         AnomalyTable { caption: caption.into(), actor_heading: "who".to_owned(), rows, ..AnomalyTable::default() }
     }
 }

@@ -1,4 +1,4 @@
-//! What each instance or process of a program had over time: its leases, what it held, and its watches.
+//! Builds the swimlane chart of a program: the leases, locks and watches that each instance or process had over time.
 
 use std::collections::BTreeMap;
 
@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use super::Process;
 use super::holdings::Holdings;
-use super::reads::name_keys;
-use super::watches::{Cause, Watches};
+use super::reads::describe_watched_keys;
+use super::watches::{EndCause, Watches};
 use ticketcd_history::{Nanos, seconds};
 
-/// Lanes, rows of a lane and spans of a row, at most.
+/// The most swimlanes in a chart, rows in a swimlane, and spans in a row.
 const SWIMLANES_MAX: usize = 16;
 const ROWS_MAX: usize = 9;
 const SPANS_MAX: u64 = 400;
@@ -56,31 +56,33 @@ pub struct SwimlaneSpan {
     pub is_lost: bool,
 }
 
-/// `end` is when the load ended.
-pub(super) fn swimlanes(holdings: &Holdings, watches: &Watches, end: Nanos) -> Vec<Swimlane> {
+/// Builds one swimlane for each instance, or for each process that has none, up to the `end` of the load.
+pub(super) fn build_swimlanes(holdings: &Holdings, watches: &Watches, end: Nanos) -> Vec<Swimlane> {
     let mut swimlanes: BTreeMap<Process, BTreeMap<(RowKind, String), Vec<SwimlaneSpan>>> = BTreeMap::new();
     let mut add = |process: Process, row, from: Nanos, until: Option<Nanos>, is_lost: bool| {
         let until = until.filter(|until| *until < end);
         let span =
             SwimlaneSpan { from_seconds: seconds(from), until_seconds: seconds(until.unwrap_or(end)), is_lost: is_lost && until.is_some() };
+        // All processes of an instance share a swimlane.
         let owner = if process.instance.is_some() { Process { id: 0, ..process } } else { process };
         swimlanes.entry(owner).or_default().entry(row).or_default().extend((from < end).then_some(span));
     };
-    // An election extends a lease beyond its deadline, which only the end of its keys shows.
+    // A leader election in etcd extends every lease, so only the deletion of its keys shows when a lease really expired.
     let expiries: BTreeMap<i64, Nanos> =
-        holdings.entries.iter().filter_map(|entry| Some((entry.lease, holdings.expiry(entry)?.at))).collect();
+        holdings.leased_keys.iter().filter_map(|leased| Some((leased.lease, holdings.expiry(leased)?.at))).collect();
     for (id, lease) in &holdings.leases {
-        let until = lease.revoked.or(expiries.get(id).copied()).unwrap_or(lease.deadline());
-        let is_lost = lease.revoked.is_none() && lease.renewed.is_some();
+        let until = lease.revoked.or(expiries.get(id).copied()).unwrap_or(lease.earliest_expiry());
+        let is_lost = lease.revoked.is_none() && lease.last_renewed.is_some();
         add(lease.process, (RowKind::Lease, String::new()), lease.granted, Some(until), is_lost);
     }
-    for (entry, held) in holdings.entries.iter().filter_map(|entry| Some((entry, entry.held?))) {
-        let is_lost = holdings.expiry(entry).is_some();
-        add(entry.process, (RowKind::Holds, entry.claim.to_text()), held.at, entry.ended.map(|ended| ended.at), is_lost);
+    for (leased, acquired) in holdings.leased_keys.iter().filter_map(|leased| Some((leased, leased.acquired?))) {
+        let is_lost = holdings.expiry(leased).is_some();
+        add(leased.process, (RowKind::Holds, leased.resource.to_text()), acquired.at, leased.ended.map(|ended| ended.at), is_lost);
     }
-    for watch in &watches.all {
-        let subject = if holdings.is_queued(&watch.opened.key) { "its predecessor".to_owned() } else { name_keys(&watch.opened) };
-        let is_lost = watch.end.is_some_and(|end| end.cause != Cause::ClosedByProcess);
+    for watch in &watches.created {
+        let subject =
+            if holdings.is_queue_key(&watch.opened.key) { "its predecessor".to_owned() } else { describe_watched_keys(&watch.opened) };
+        let is_lost = watch.end.is_some_and(|end| end.cause != EndCause::ClosedByProcess);
         add(watch.process, (RowKind::Watches, subject), watch.opened.at, watch.end.map(|end| end.at), is_lost);
     }
     let resolution = seconds(end / SPANS_MAX);
@@ -90,21 +92,23 @@ pub(super) fn swimlanes(holdings: &Holdings, watches: &Watches, end: Nanos) -> V
         rows: rows
             .into_iter()
             .take(ROWS_MAX)
-            .map(|((kind, subject), spans)| SwimlaneRow { kind, subject, spans: join(spans, resolution) })
+            .map(|((kind, subject), spans)| SwimlaneRow { kind, subject, spans: merge_close_spans(spans, resolution) })
             .collect(),
     };
     swimlanes.into_iter().take(SWIMLANES_MAX).map(swimlane).collect()
 }
 
-fn join(mut spans: Vec<SwimlaneSpan>, resolution: f64) -> Vec<SwimlaneSpan> {
+/// Sorts spans and merges those that are less than `resolution` seconds apart, which the chart could not show separately. A lost span is
+/// merged only if the next one starts close to its own start, so that the loss stays visible.
+fn merge_close_spans(mut spans: Vec<SwimlaneSpan>, resolution: f64) -> Vec<SwimlaneSpan> {
     spans.sort_by(|one, other| one.from_seconds.total_cmp(&other.from_seconds));
     let mut joined: Vec<SwimlaneSpan> = Vec::new();
     for span in spans {
-        let goes_on = |last: &&mut SwimlaneSpan| {
+        let is_close = |last: &&mut SwimlaneSpan| {
             let from = if last.is_lost { last.from_seconds } else { last.until_seconds };
             span.from_seconds - from < resolution
         };
-        match joined.last_mut().filter(goes_on) {
+        match joined.last_mut().filter(is_close) {
             Some(last) if span.until_seconds >= last.until_seconds => *last = SwimlaneSpan { from_seconds: last.from_seconds, ..span },
             Some(_) => {}
             None => joined.push(span),

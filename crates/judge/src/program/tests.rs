@@ -31,10 +31,10 @@ fn put(value: &str) -> Put {
 
 impl History {
     fn new() -> Self {
-        Self::of(Conduct::default())
+        Self::with_conduct(Conduct::default())
     }
 
-    fn of(conduct: Conduct) -> Self {
+    fn with_conduct(conduct: Conduct) -> Self {
         let stored = KeyValue { key: "k".into(), mod_revision: 1, ..KeyValue::default() };
         let mut history = Self { conduct, now: 0, stored, watches: 0, faults: Vec::new() };
         for process in [1, 2] {
@@ -114,7 +114,7 @@ impl History {
         self
     }
 
-    fn note(&mut self, change: ProgramChange) -> &mut Self {
+    fn record_change(&mut self, change: ProgramChange) -> &mut Self {
         self.conduct.observe(&Event::Program(ProgramEvent { at: self.now, change }));
         self
     }
@@ -160,11 +160,11 @@ impl History {
         self
     }
 
-    /// The load ends so many seconds later, with these processes alive.
+    /// The load ends `seconds` later, with these processes alive.
     fn over(&mut self, seconds: u64, processes: &[u32]) -> &mut Self {
         self.now += seconds * SECOND;
         self.conduct.observe(&Event::Phase(PhaseBegan { phase: Phase::LoadOver, at: self.now }));
-        self.note(ProgramChange::Running { processes: processes.to_vec() })
+        self.record_change(ProgramChange::Running { processes: processes.to_vec() })
     }
 
     fn wait(&mut self, seconds: u64) -> &mut Self {
@@ -197,15 +197,15 @@ impl History {
 }
 
 #[test]
-fn an_update_is_lost_only_under_an_unguarded_put_after_a_read() {
+fn an_update_is_lost_only_if_a_put_after_a_read_has_no_compare() {
     let overtaken = || {
         let mut history = History::new();
         history.get(1).put(2, "b");
         history
     };
     assert_eq!(overtaken().put(1, "a").warnings(), ["lost_update"]);
-    assert_eq!(overtaken().put_if(1, "other", Relation::Equal).warnings(), ["lost_update"], "the guard is on another key");
-    assert_eq!(overtaken().put_if(1, "k", Relation::Greater).warnings(), ["lost_update"], "any version passes the guard");
+    assert_eq!(overtaken().put_if(1, "other", Relation::Equal).warnings(), ["lost_update"], "the compare is on another key");
+    assert_eq!(overtaken().put_if(1, "k", Relation::Greater).warnings(), ["lost_update"], "any version passes the compare");
     assert_eq!(overtaken().put_if(1, "k", Relation::Equal).warnings(), NONE);
     assert_eq!(overtaken().get(1).put(1, "a").warnings(), NONE, "it was read");
     assert_eq!(overtaken().watch(3).deliver(1).put(1, "a").warnings(), NONE, "a watch showed it");
@@ -330,7 +330,7 @@ fn a_stale_holder_writes_what_only_holders_write() {
 fn a_process_has_stalled_if_a_fault_ended_its_steady_work() {
     let working = || after(|history| history.get(1).get(1).get(1).get(1).get(1));
     assert_eq!(working().fault().without_response(1, "a").over(5, &[1]).warnings(), ["stalled"]);
-    assert_eq!(working().fault().note(ProgramChange::Disconnected { process: 1 }).over(5, &[1]).warnings(), ["stalled"]);
+    assert_eq!(working().fault().record_change(ProgramChange::Disconnected { process: 1 }).over(5, &[1]).warnings(), ["stalled"]);
     assert_eq!(working().fault().over(5, &[1]).warnings(), NONE, "the fault did not touch it");
     assert_eq!(working().fault().without_response(1, "a").get(1).over(5, &[1]).warnings(), NONE);
     assert_eq!(working().fault().without_response(1, "a").over(5, &[]).warnings(), NONE, "it has exited");
@@ -343,8 +343,8 @@ fn an_instance_is_warned_only_of_a_retry_that_undid_a_write() {
     let lost = || {
         let mut history = History::new();
         history
-            .note(ProgramChange::Belongs { process: 1, instance: Instance::default() })
-            .note(ProgramChange::Worker { worker: 1, process: 1 });
+            .record_change(ProgramChange::Belongs { process: 1, instance: Instance::default() })
+            .record_change(ProgramChange::Worker { worker: 1, process: 1 });
         history.commit("a").without_response(1, "a");
         history
     };
@@ -357,7 +357,7 @@ fn an_instance_is_warned_only_of_a_retry_that_undid_a_write() {
 fn a_warning_is_accepted_by_its_kind_and_its_prefix() {
     let accepting = |warning: &str, prefix: &str| {
         let acceptance = Acceptance { warning: warning.to_owned(), prefix: prefix.to_owned(), reason: "harmless".to_owned() };
-        History::of(Conduct::accepting(&[acceptance])).get(1).put(2, "b").put(1, "a").warnings()
+        History::with_conduct(Conduct::accepting(&[acceptance])).get(1).put(2, "b").put(1, "a").warnings()
     };
     assert_eq!(accepting("lost_update", "k"), NONE);
     assert_eq!(accepting("lost_update", "other"), ["lost_update"]);
@@ -383,8 +383,12 @@ fn a_key_that_is_left_to_expire_is_no_lost_registration() {
 fn a_service_that_only_watches_after_its_start_has_not_stalled() {
     let started = || after(|history| history.get(1).get(1).get(1).wait(2).get(1).get(1).watch(0).fault());
     let disconnected = || ProgramChange::Disconnected { process: 1 };
-    assert_eq!(started().note(disconnected()).over(20, &[1]).warnings(), NONE);
-    assert_eq!(started().note(disconnected()).without_response(1, "a").over(20, &[1]).warnings(), ["stalled"], "it had more to do");
+    assert_eq!(started().record_change(disconnected()).over(20, &[1]).warnings(), NONE);
+    assert_eq!(
+        started().record_change(disconnected()).without_response(1, "a").over(20, &[1]).warnings(),
+        ["stalled"],
+        "it had more to do"
+    );
 }
 
 #[test]
@@ -395,7 +399,7 @@ fn a_standby_that_watches_the_leaders_key_has_not_stalled() {
         let failed = ResponseBody::Txn { succeeded: false, responses: Vec::new() };
         after(|history| history.get(1).get(1).get(1).get(1).get(1).call(1, Request::Txn(txn), Some(failed)))
     };
-    let hit = |history: &mut History| history.fault().note(ProgramChange::Disconnected { process: 1 }).over(5, &[1]).warnings();
+    let hit = |history: &mut History| history.fault().record_change(ProgramChange::Disconnected { process: 1 }).over(5, &[1]).warnings();
     assert_eq!(hit(refused().watch(3)), NONE);
     assert_eq!(hit(&mut refused()), ["stalled"], "without a watch it would have to poll");
 }
@@ -408,7 +412,7 @@ fn a_kind_that_does_not_apply_to_the_program_is_listed_as_not_checked() {
 }
 
 #[test]
-fn a_safety_warning_is_checked_only_if_its_situation_arose() {
+fn a_safety_warning_is_checked_only_if_the_run_provoked_it() {
     History::new().get(2).put(2, "a").assert_unchecked("lost_update", Some(Unchecked::NoCompetingWrite));
     History::new().get(1).put_if(1, "k", Relation::Equal).assert_unchecked("lost_update", None);
     History::new().without_response(1, "a").assert_unchecked("applied_twice", Some(Unchecked::NoLostResponse));
@@ -450,14 +454,14 @@ fn a_liveness_warning_is_checked_only_if_the_program_had_time_to_recover() {
 #[test]
 fn a_process_outside_the_instances_may_have_escaped_their_faults() {
     let exited = ProgramChange::InstanceExited { instance: Instance::default(), exit: ProcessExit::Code(0), stopped: None };
-    History::new().watch(0).over(5, &[1]).note(exited).assert_unchecked("watch_lost", Some(Unchecked::OutsideInstances));
+    History::new().watch(0).over(5, &[1]).record_change(exited).assert_unchecked("watch_lost", Some(Unchecked::OutsideInstances));
 }
 
 #[test]
 fn unrecorded_requests_leave_the_warnings_that_depend_on_them_unchecked() {
     let missing = |method: &str| {
         let unrecorded = ProgramChange::Unrecorded { method: method.to_owned(), requests: 1 };
-        let not_checked = History::new().over(5, &[1]).note(unrecorded).not_checked();
+        let not_checked = History::new().over(5, &[1]).record_change(unrecorded).not_checked();
         not_checked.iter().filter(|kind| kind.cause == NotCheckedCause::MissingEvidence).count()
     };
     for method in ["etcdserverpb.KV/Put (compressed)", "v3/kv/put", "v3beta/watch", UNREADABLE_CONNECTION, OTHER_METHODS] {

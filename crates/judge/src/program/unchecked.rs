@@ -1,4 +1,4 @@
-//! Why a kind of warning could not have been raised in a run, and what would change that.
+//! Explains why a kind of warning could not have been raised in a run, and what would change that.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use ticketcd_history::program::{OTHER_METHODS, UNREADABLE_CONNECTION};
 use ticketcd_history::{Nanos, Revision, seconds};
 
-use super::ending::RECOVERY_MIN;
+use super::load_end::RECOVERY_MIN;
 use crate::core::anomaly_kind::AnomalyKind;
 
 /// A kind of warning that this run could not have raised. Its absence says nothing about the program.
@@ -38,14 +38,15 @@ pub enum NotCheckedCause {
 /// Why a program may have a bug without getting a warning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unchecked {
-    /// What is missing may excuse any process, so there is no warning at all.
+    /// The proxy did not record some requests. They could excuse any process, so no warning is raised at all.
     Unrecorded,
-    /// The same, but only for the warnings that depend on who held which lease or lock.
+    /// The proxy did not record some lease requests. This affects only the warnings that depend on who held a lease or a lock.
     UnrecordedLeases,
-    /// Requests of an unknown process are left out: taken as one process, several would have seen each other's writes.
+    /// The process behind some requests was not found. They are left out, because if several processes were treated as one, each would seem
+    /// to have seen the others' writes.
     UnknownProcess,
     NoRequests,
-    /// The program has seen a later revision than this one, at which the log ends.
+    /// The log ends at this revision, but the program has seen a later one.
     LogEnds(Revision),
     OutsideInstances,
     StoppedEarly,
@@ -74,25 +75,31 @@ pub enum Unchecked {
     NoSteadyWork,
 }
 
+struct Explanation {
+    cause: NotCheckedCause,
+    reason: String,
+    advice: Option<&'static str>,
+}
+
 impl Unchecked {
     pub(super) fn cause(self) -> NotCheckedCause {
-        self.describe().0
+        self.explain().cause
     }
 
     pub(super) fn for_warning(self, kind: &AnomalyKind) -> NotChecked {
-        let (cause, reason, advice) = self.describe();
+        let Explanation { cause, reason, advice } = self.explain();
         NotChecked { warning: kind.name.to_owned(), cause, reason, advice: advice.map(str::to_owned) }
     }
 
-    /// The cause, the reason and the advice.
-    fn describe(self) -> (NotCheckedCause, String, Option<&'static str>) {
+    fn explain(self) -> Explanation {
         const RECORDABLE: &str = "use uncompressed gRPC, or the JSON gateway over HTTP/1.1";
         const LONGER: &str = "raise load.duration, or program.recovery_time if load.ends_with_faults is set";
         const BREAK_WATCHES: &str = "add a break_watches fault, or use --instances 3";
         const CUT_OFF: &str = "use --instances 3, whose default scenario lets a lease expire";
-        let missing = |reason: &str, advice| (NotCheckedCause::MissingEvidence, reason.to_owned(), advice);
-        let not_provoked = |reason: &str, advice| (NotCheckedCause::NotProvoked, reason.to_owned(), Some(advice));
-        let not_applicable = |reason: &str| (NotCheckedCause::NotApplicable, reason.to_owned(), None);
+        let missing = |reason: &str, advice| Explanation { cause: NotCheckedCause::MissingEvidence, reason: reason.to_owned(), advice };
+        let not_provoked =
+            |reason: &str, advice| Explanation { cause: NotCheckedCause::NotProvoked, reason: reason.to_owned(), advice: Some(advice) };
+        let not_applicable = |reason: &str| Explanation { cause: NotCheckedCause::NotApplicable, reason: reason.to_owned(), advice: None };
         match self {
             Self::Unrecorded => missing("the proxy could not record some reads, writes or watch events", Some(RECORDABLE)),
             Self::UnrecordedLeases => missing("the proxy could not record some lease, lock or election requests", Some(RECORDABLE)),
@@ -143,13 +150,13 @@ impl Unchecked {
 
 impl fmt::Display for Unchecked {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&self.describe().1)
+        formatter.write_str(&self.explain().reason)
     }
 }
 
-/// What requests that the proxy passed on without a record may hide, by the name under which it counted them.
-pub(super) fn hidden_by(method: &str) -> Option<Unchecked> {
-    // The JSON gateway's paths are counted as they are when a client uses HTTP/2.
+/// What evidence is missing if the proxy forwarded calls of `method` without recording them, or `None` if no rule needs those calls.
+pub(super) fn evidence_hidden_by(method: &str) -> Option<Unchecked> {
+    // A request to the JSON gateway over HTTP/2 is counted under its path, which starts with the API version.
     let name = ["v3/", "v3beta/"].iter().find_map(|version| method.strip_prefix(version)).unwrap_or(method);
     let is_any_of = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
     // Observing an election is never recorded, and no rule depends on it.

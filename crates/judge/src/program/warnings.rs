@@ -1,13 +1,14 @@
-//! The warnings about a program, without those that its scenario accepts.
+//! Collects the warnings about a program, and sets aside those that its scenario accepts.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::Conclusion;
 use super::unchecked::{NotChecked, NotCheckedCause, Unchecked};
 use crate::core::anomalies::Anomalies;
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::FaultWindow;
-use crate::core::verdict::{Anomaly, AnomalyGroup};
+use crate::core::verdict::Anomaly;
 use ticketcd_history::Nanos;
 
 /// A kind of warning that is harmless for some keys.
@@ -24,16 +25,17 @@ pub struct Acceptance {
 }
 
 impl Acceptance {
+    /// Whether this acceptance applies to a warning of `kind` about these keys.
     fn covers(&self, kind: &AnomalyKind, keys: &[String]) -> bool {
-        let is_below = !keys.is_empty() && keys.iter().all(|key| key.starts_with(&self.prefix));
-        self.warning == kind.name && (is_below || self.prefix.is_empty())
+        let has_prefix = !keys.is_empty() && keys.iter().all(|key| key.starts_with(&self.prefix));
+        self.warning == kind.name && (has_prefix || self.prefix.is_empty())
     }
 }
 
 #[derive(Default)]
 pub(super) struct Warnings {
     found: Anomalies,
-    /// Each with how many warnings it has covered.
+    /// Each acceptance, and how many warnings it has covered.
     accepted: Vec<(Acceptance, u64)>,
     not_checked: Vec<NotChecked>,
 }
@@ -43,6 +45,7 @@ impl Warnings {
         Self { accepted: accepted.iter().map(|acceptance| (acceptance.clone(), 0)).collect(), ..Self::default() }
     }
 
+    /// Adds a warning. If the scenario accepts it, it is only counted.
     pub(super) fn add(&mut self, kind: &'static AnomalyKind, at: Nanos, warning: Anomaly) {
         match self.accepted.iter_mut().find(|(acceptance, _)| acceptance.covers(kind, &warning.keys)) {
             Some((_, count)) => *count += 1,
@@ -50,12 +53,13 @@ impl Warnings {
         }
     }
 
-    /// Notes why a kind could not have been raised, if there is a reason.
-    pub(super) fn note_unchecked(&mut self, kind: &AnomalyKind, reason: Option<Unchecked>) {
+    /// Records why a kind of warning could not have been raised. Does nothing if `reason` is `None`.
+    pub(super) fn mark_unchecked(&mut self, kind: &AnomalyKind, reason: Option<Unchecked>) {
         self.not_checked.extend(reason.map(|reason| reason.for_warning(kind)));
     }
 
-    pub(super) fn finish(self, faults: &[FaultWindow]) -> (Vec<AnomalyGroup>, Vec<(Acceptance, u64)>, Vec<NotChecked>) {
+    /// Returns everything but the swimlanes. A kind of warning that was raised is not listed as unchecked.
+    pub(super) fn into_conclusion(self, faults: &[FaultWindow]) -> Conclusion {
         let Self { found, accepted, mut not_checked } = self;
         let found = found.into_warnings(faults);
         // An accepted warning shows that its kind was provoked, but missing evidence may still hide one that is not accepted.
@@ -63,6 +67,6 @@ impl Warnings {
             let was_accepted = accepted.iter().any(|(acceptance, count)| acceptance.warning == kind.warning && *count > 0);
             found.iter().all(|group| group.kind != kind.warning) && (!was_accepted || kind.cause == NotCheckedCause::MissingEvidence)
         });
-        (found, accepted, not_checked)
+        Conclusion { warnings: found, accepted, not_checked, swimlanes: Vec::new() }
     }
 }

@@ -1,14 +1,16 @@
-//! A watch that begins too late: behind a change that its process has neither read nor received. That happens after a watch broke, and
-//! after a list that the process takes as the state from which its watch goes on.
+//! Warns of a watch that starts too late, and so skips a change that its process has neither read nor received. This can happen when a
+//! process reopens a broken watch, or when it lists keys and then watches them.
 //!
-//! The gap is harmless if the process reads the key at a later revision, in whatever pages, or if a further watch makes up for it. A
-//! watch that the process closed itself is not resumed by the next one.
+//! A gap is harmless if the process later reads the changed key, or if another of its watches delivers the change. A watch that the process
+//! closed on purpose is not considered to be continued by the next one.
 
 use std::collections::BTreeMap;
 
 use itertools::Itertools as _;
 
-use super::reads::{Change, Read, Reads, add_missed_change, changes_for, missed_by, name_changes, name_keys};
+use super::reads::{
+    Change, Read, Reads, add_missed_change, changes_between, describe_changes, describe_watched_keys, missed_changes_warning,
+};
 use super::steps::{Commits, Steps};
 use super::warnings::Warnings;
 use super::watches::{Origin, Watch, Watches};
@@ -28,134 +30,153 @@ pub(super) static AFTER_LIST: AnomalyKind = AnomalyKind::new(
     "A process listed keys and then watched them without a start revision, so it missed a change in between. Start the watch at the revision in the list's response header plus one.",
 );
 
-/// An older read is taken to have nothing to do with a watch.
+/// A list that is older than this is assumed to be unrelated to a new watch.
 const LIST_AGE_MAX: Nanos = 5 * SECOND;
 
 #[derive(Default)]
 pub(super) struct WatchGaps {
-    /// By the last revision that they skip, until the log has reached it.
-    waiting: BTreeMap<Revision, Vec<Gap>>,
-    /// Those with a change.
-    found: Vec<(Gap, Vec<Change>)>,
+    /// Gaps that the log has not reached yet, by the last revision that they skip.
+    waiting_for_log: BTreeMap<Revision, Vec<Gap>>,
+    /// Gaps in which the watched keys changed.
+    with_changes: Vec<(Gap, Vec<Change>)>,
     has_watch_after_list: bool,
-    /// Whether a watch named the revision to go on from, after a broken watch and after a list. That is right even if nothing changed.
+    /// Whether a watch specified a correct start revision. That shows that the program is right even if no key changed.
     has_resumed_by_revision: bool,
+    /// Whether a watch that followed a list specified a start revision.
     has_followed_list_by_revision: bool,
 }
 
+/// The revisions between what a process had seen and the start of its new watch.
 struct Gap {
-    /// The position of the watch that begins behind it.
+    /// The index of the new watch.
     watch: usize,
-    before: Before,
-    /// The last revision that the process had.
-    after: Revision,
+    predecessor: Predecessor,
+    /// The last revision that the process had seen before the gap.
+    last_seen: Revision,
+    /// The revision of the process's last acknowledged write.
     last_write: Option<Revision>,
 }
 
-enum Before {
+/// What a new watch continues from: the broken watch with this index, or a list of the keys.
+enum Predecessor {
     Watch(usize),
     List(Read),
 }
 
 impl WatchGaps {
-    /// `last_write` is that of the watch's process.
-    pub(super) fn created(&mut self, position: usize, watches: &Watches, reads: &Reads, last_write: Option<Revision>) {
-        let watch = &watches.all[position];
-        let (before, after) = match watch.origin {
-            Origin::Resumes(broken) => (Before::Watch(broken), watches.all[broken].until),
+    /// Records a gap if the watch at `index` starts later than the broken watch or the list that it continues from. `last_write` is the
+    /// revision of the last write of the watch's process.
+    pub(super) fn observe_new_watch(&mut self, index: usize, watches: &Watches, reads: &Reads, last_write: Option<Revision>) {
+        let watch = &watches.created[index];
+        let (predecessor, last_seen) = match watch.origin {
+            Origin::Resumes(broken) => (Predecessor::Watch(broken), watches.created[broken].last_revision),
             Origin::First => {
-                let list = reads.list_before(watch.process, &watch.opened);
-                let Some(list) = list.filter(|list| list.call.at + LIST_AGE_MAX >= watch.opened.at) else { return };
+                let list = reads.newest_list_covering(watch.process, &watch.opened);
+                let Some(list) = list.filter(|list| list.call.sent_at + LIST_AGE_MAX >= watch.opened.at) else { return };
                 self.has_watch_after_list = true;
                 if watch.opened.start_revision != 0 {
                     self.has_followed_list_by_revision = true;
                     return;
                 }
-                (Before::List(list), list.revision)
+                (Predecessor::List(list), list.revision)
             }
-            Origin::Further => return,
+            Origin::Additional => return,
         };
-        self.has_resumed_by_revision |= watch.opened.start_revision > 0 && watch.start <= after + 1;
-        if watch.start > after + 1 {
-            self.waiting.entry(watch.start - 1).or_default().push(Gap { watch: position, before, after, last_write });
+        self.has_resumed_by_revision |= watch.opened.start_revision > 0 && watch.first_revision <= last_seen + 1;
+        if watch.first_revision > last_seen + 1 {
+            self.waiting_for_log.entry(watch.first_revision - 1).or_default().push(Gap {
+                watch: index,
+                predecessor,
+                last_seen,
+                last_write,
+            });
         }
     }
 
-    /// Looks for changes in the revisions that were skipped, once the log has them.
-    pub(super) fn judge(&mut self, versions: &Versions, watches: &Watches) {
-        while let Some(first) = self.waiting.first_entry().filter(|first| *first.key() <= versions.newest()) {
+    /// Looks for changes in each gap that the log has reached. Gaps without changes are harmless, and are dropped.
+    pub(super) fn find_skipped_changes(&mut self, versions: &Versions, watches: &Watches) {
+        while let Some(first) = self.waiting_for_log.first_entry().filter(|first| *first.key() <= versions.newest()) {
             let (last, gaps) = first.remove_entry();
             for gap in gaps {
-                let changes = changes_for(&watches.all[gap.watch].opened, versions, gap.after, last);
-                self.found.extend((!changes.is_empty()).then_some((gap, changes)));
+                let changes = changes_between(&watches.created[gap.watch].opened, versions, gap.last_seen, last);
+                self.with_changes.extend((!changes.is_empty()).then_some((gap, changes)));
             }
         }
     }
 
-    /// Returns why there could not have been a gap, if there could not: after a broken watch, and after a list.
-    pub(super) fn finish(
-        self,
-        watches: &Watches,
-        reads: &Reads,
-        commits: &Commits,
-        warnings: &mut Warnings,
-    ) -> (Option<Unchecked>, Option<Unchecked>) {
-        let has_change = |after_list| self.found.iter().any(|(gap, _)| matches!(gap.before, Before::List(_)) == after_list);
-        let is_resumption_tested = self.has_resumed_by_revision || has_change(false);
-        let after_break = watches.none_broke().or((!is_resumption_tested).then_some(Unchecked::NoChangeWhileReconnecting));
-        let after_list = match (watches.all.is_empty(), self.has_watch_after_list) {
-            (true, _) => Some(Unchecked::NoWatches),
-            (false, false) => Some(Unchecked::NoWatchAfterList),
-            (false, true) => (!self.has_followed_list_by_revision && !has_change(true)).then_some(Unchecked::NoChangeAfterList),
-        };
-        let by_subject = watches.all.iter().into_group_map_by(|watch| watch.subject());
-        for (gap, mut missed) in self.found {
-            let watch = &watches.all[gap.watch];
-            let others = by_subject.get(&watch.subject()).into_iter().flatten().filter(|other| makes_up_for(other, watch));
-            let covered = others.map(|other| other.start..=other.until.max(watch.start)).collect_vec();
-            missed.retain(|change| change.revision < watch.start && !covered.iter().any(|range| range.contains(&change.revision)));
+    /// Returns the reason if this run cannot show whether the program resumes a broken watch correctly.
+    pub(super) fn why_unchecked_after_break(&self, watches: &Watches) -> Option<Unchecked> {
+        let has_change = self.with_changes.iter().any(|(gap, _)| matches!(gap.predecessor, Predecessor::Watch(_)));
+        let is_tested = self.has_resumed_by_revision || has_change;
+        watches.why_no_watch_broke().or((!is_tested).then_some(Unchecked::NoChangeWhileReconnecting))
+    }
+
+    /// Returns the reason if this run cannot show whether the program starts a watch correctly after a list.
+    pub(super) fn why_unchecked_after_list(&self, watches: &Watches) -> Option<Unchecked> {
+        if watches.created.is_empty() {
+            return Some(Unchecked::NoWatches);
+        }
+        if !self.has_watch_after_list {
+            return Some(Unchecked::NoWatchAfterList);
+        }
+        let has_change = self.with_changes.iter().any(|(gap, _)| matches!(gap.predecessor, Predecessor::List(_)));
+        (!self.has_followed_list_by_revision && !has_change).then_some(Unchecked::NoChangeAfterList)
+    }
+
+    /// Adds a warning for each gap with a change that the process never learnt of, neither from another watch nor from a read.
+    pub(super) fn add_warnings(self, watches: &Watches, reads: &Reads, commits: &Commits, warnings: &mut Warnings) {
+        let by_owner_and_keys = watches.created.iter().into_group_map_by(|watch| watch.owner_and_keys());
+        for (gap, mut missed) in self.with_changes {
+            let watch = &watches.created[gap.watch];
+            let others = by_owner_and_keys.get(&watch.owner_and_keys()).into_iter().flatten().filter(|other| can_fill_gap(other, watch));
+            let covered = others.map(|other| other.first_revision..=other.last_revision.max(watch.first_revision)).collect_vec();
+            missed.retain(|change| change.revision < watch.first_revision && !covered.iter().any(|range| range.contains(&change.revision)));
             missed.retain(|change| !reads.has_seen(watch.process, change));
-            let kind = match (&gap.before, missed.as_slice()) {
+            let kind = match (&gap.predecessor, missed.as_slice()) {
                 (_, []) => continue,
-                // Such as a service that lists its peers, registers, and watches them.
-                (Before::List(_), [only]) if gap.last_write == Some(only.revision) => continue,
-                (Before::List(_), _) => &AFTER_LIST,
-                (Before::Watch(_), _) => &KIND,
+                // A process knows about its own write. A typical case is a service that lists its peers, registers itself, and then
+                // watches.
+                (Predecessor::List(_), [only]) if gap.last_write == Some(only.revision) => continue,
+                (Predecessor::List(_), _) => &AFTER_LIST,
+                (Predecessor::Watch(_), _) => &KIND,
             };
             warnings.add(kind, watch.opened.at, gap.describe(watches, &missed, commits));
         }
-        (after_break, after_list)
     }
 }
 
-/// Whether another watch of the same keys serves the same reader: it came later and resumes no other, or it ran all along and the process
-/// named the revision that it had come to by it.
-fn makes_up_for(other: &Watch, watch: &Watch) -> bool {
+/// Whether `other`, a watch of the same process on the same keys, can deliver what `watch` skipped. This holds if `other` was opened later
+/// as an additional watch. It also holds if `other` was opened earlier and `watch` explicitly starts at a revision that `other` had
+/// reached.
+fn can_fill_gap(other: &Watch, watch: &Watch) -> bool {
     if other.opened.at > watch.opened.at {
-        return other.origin == Origin::Further;
+        return other.origin == Origin::Additional;
     }
-    watch.opened.start_revision > 0 && other.opened.subscription != watch.opened.subscription && other.until + 1 >= watch.start
+    watch.opened.start_revision > 0
+        && other.opened.subscription != watch.opened.subscription
+        && other.last_revision + 1 >= watch.first_revision
 }
 
 impl Gap {
+    /// Builds the warning: what the process had seen, the change that it missed, and the watch that started too late.
     fn describe(&self, watches: &Watches, missed: &[Change], commits: &Commits) -> Anomaly {
-        let Watch { process, opened, .. } = &watches.all[self.watch];
-        let keys = name_keys(opened);
+        let Watch { process, opened, .. } = &watches.created[self.watch];
+        let keys = describe_watched_keys(opened);
         let mut steps = Steps::new(commits);
-        let (before, caption) = match self.before {
-            Before::Watch(position) => {
-                let broken = &watches.all[position];
+        let (predecessor, caption) = match self.predecessor {
+            Predecessor::Watch(index) => {
+                let broken = &watches.created[index];
                 let (at, number) = (broken.end.map_or(0, |end| end.at), broken.opened.subscription);
-                steps.step(at, *process, format!("loses its watch on {keys}")).at_revision(self.after);
+                steps.add_step(at, *process, format!("loses its watch on {keys}")).at_revision(self.last_seen);
                 (
-                    format!("At {:.3} s watch {number} of {process} on {keys} broke, after revision {}.", seconds(at), self.after),
+                    format!("At {:.3} s watch {number} of {process} on {keys} broke, after revision {}.", seconds(at), self.last_seen),
                     "A broken watch was reopened at too late a revision, so a change was never delivered.",
                 )
             }
-            Before::List(Read { call, revision, .. }) => {
-                steps.step(call.at, *process, format!("lists {keys}")).at_revision(revision);
+            Predecessor::List(Read { call, revision, .. }) => {
+                steps.add_step(call.sent_at, *process, format!("lists {keys}")).at_revision(revision);
                 (
-                    format!("At {:.3} s {process} read {keys} at revision {revision} ({}).", seconds(call.at), call.name()),
+                    format!("At {:.3} s {process} read {keys} at revision {revision} ({}).", seconds(call.sent_at), call.name()),
                     "A key changed between a list and the watch that followed it, so the change was never delivered.",
                 )
             }
@@ -166,13 +187,13 @@ impl Gap {
             "with no start revision".to_owned()
         };
         add_missed_change(&mut steps, missed);
-        steps.step(opened.at, *process, format!("watches {start}")).remark(format!("should start at {}", self.after + 1));
+        steps.add_step(opened.at, *process, format!("watches {start}")).remark(format!("should start at {}", self.last_seen + 1));
         let member = opened.member.name();
         let explanation = vec![
-            before,
+            predecessor,
             format!("At {:.3} s it opened watch {} on the same keys at {member}, {start}.", seconds(opened.at), opened.subscription),
-            format!("It never received {}, and did not read the keys again.", name_changes(missed)),
+            format!("It never received {}, and did not read the keys again.", describe_changes(missed)),
         ];
-        missed_by(opened, missed, explanation, steps.into_table(caption))
+        missed_changes_warning(opened, missed, explanation, steps.into_table(caption))
     }
 }

@@ -1,18 +1,18 @@
-//! A watch that broke and never came back, while its process lived on and its keys changed.
+//! Warns of a watch that broke and was never reopened, while its process kept running and its keys kept changing.
 //!
-//! A process may have no more use for a watch: it polls the keys now, it has become the leader or stepped down, or it waited for a
-//! predecessor in the queue of a lock.
+//! There is no warning if the process no longer needs the watch: it polls the keys instead, it has become the leader or stepped down, or
+//! the watch only waited for the previous key in a lock's queue.
 
 use itertools::Itertools as _;
 use rustc_hash::FxHashSet;
 
 use super::Unchecked;
-use super::ending::{Ending, RECOVERY_MIN};
 use super::holdings::Holdings;
-use super::reads::{Change, Reads, add_missed_change, changes_for, missed_by, name_changes, name_keys};
+use super::load_end::{LoadEnd, RECOVERY_MIN};
+use super::reads::{Change, Reads, add_missed_change, changes_between, describe_changes, describe_watched_keys, missed_changes_warning};
 use super::steps::Steps;
 use super::warnings::Warnings;
-use super::watches::{Cause, End, Origin, Watch, Watches};
+use super::watches::{EndCause, Origin, Watch, WatchEnd, Watches};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::key_space::{KeyRange, Versions};
 use crate::core::verdict::Anomaly;
@@ -33,40 +33,44 @@ pub(super) struct LostWatches<'run> {
 }
 
 impl LostWatches<'_> {
-    /// Returns why a lost watch could have gone unnoticed, if it could.
-    pub(super) fn judge(&self, ending: &Ending<'_>, warnings: &mut Warnings) -> Option<Unchecked> {
-        let broke_in_time =
-            |watch: &Watch| watch.broke().filter(|end| ending.is_running(watch.process) && self.dead_since(watch, *end) < ending.at);
-        if self.watches.all.iter().all(|watch| broke_in_time(watch).is_none()) {
-            return self.watches.none_broke().or(Some(Unchecked::NoBrokenWatch));
+    /// Adds a warning for each broken watch that was never replaced, and whose process missed a change as a result. Returns the reason if a
+    /// lost watch could have gone unnoticed in this run.
+    pub(super) fn add_warnings(&self, load_end: &LoadEnd<'_>, warnings: &mut Warnings) -> Option<Unchecked> {
+        let break_during_load = |watch: &Watch| {
+            watch.involuntary_end().filter(|end| load_end.is_running(watch.process) && self.without_watch_since(watch, *end) < load_end.at)
+        };
+        if self.watches.created.iter().all(|watch| break_during_load(watch).is_none()) {
+            return self.watches.why_no_watch_broke().or(Some(Unchecked::NoBrokenWatch));
         }
         let mut unchecked = None;
-        let resumed = |watch: &Watch| if let Origin::Resumes(broken) = watch.origin { Some(broken) } else { None };
-        let resumed: FxHashSet<usize> = self.watches.all.iter().filter_map(resumed).collect();
-        let working = self.watches.all.iter().filter(|watch| is_working(watch)).into_group_map_by(|watch| watch.process);
-        for (_, watch) in self.watches.all.iter().enumerate().filter(|(position, _)| !resumed.contains(position)) {
-            let Some(end) = broke_in_time(watch) else { continue };
-            let since = self.dead_since(watch, end);
-            let is_needed = !self.holdings.is_queued(&watch.opened.key) && !self.holdings.has_other_role(watch.process, watch.opened.at);
+        let replaced_watch = |watch: &Watch| if let Origin::Resumes(broken) = watch.origin { Some(broken) } else { None };
+        let resumed: FxHashSet<usize> = self.watches.created.iter().filter_map(replaced_watch).collect();
+        let working = self.watches.created.iter().filter(|watch| has_worked(watch)).into_group_map_by(|watch| watch.process);
+        for (_, watch) in self.watches.created.iter().enumerate().filter(|(index, _)| !resumed.contains(index)) {
+            let Some(end) = break_during_load(watch) else { continue };
+            let since = self.without_watch_since(watch, end);
+            let is_needed =
+                !self.holdings.is_queue_key(&watch.opened.key) && !self.holdings.has_changed_role_since(watch.process, watch.opened.at);
             if !is_needed {
                 continue;
             }
-            let later = working.get(&watch.process).into_iter().flatten().filter(|other| other.opened.at >= since);
-            let later = later.map(|other| KeyRange::new(&other.opened.key, &other.opened.range_end)).collect_vec();
-            let is_followed = |key: &Blob| {
-                let is_polled = self.reads.of_key(watch.process, key).any(|read| read.call.at > ending.healed().max(since));
-                is_polled || later.iter().any(|keys| keys.contains(key.as_bytes()))
+            let rewatched = working.get(&watch.process).into_iter().flatten().filter(|other| other.opened.at >= since);
+            let rewatched = rewatched.map(|other| KeyRange::new(&other.opened.key, &other.opened.range_end)).collect_vec();
+            let is_still_tracked = |key: &Blob| {
+                let is_polled =
+                    self.reads.covering_key(watch.process, key).any(|read| read.call.sent_at > load_end.last_fault_ended().max(since));
+                is_polled || rewatched.iter().any(|keys| keys.contains(key.as_bytes()))
             };
-            let mut missed = changes_for(&watch.opened, self.versions, watch.until, self.last_revision);
-            if missed.is_empty() && !is_followed(&watch.opened.key) {
+            let mut missed = changes_between(&watch.opened, self.versions, watch.last_revision, self.last_revision);
+            if missed.is_empty() && !is_still_tracked(&watch.opened.key) {
                 unchecked.get_or_insert(Unchecked::NoChangeAfterLostWatch);
             }
-            missed.retain(|change| !self.reads.has_seen(watch.process, change) && !is_followed(&change.key));
+            missed.retain(|change| !self.reads.has_seen(watch.process, change) && !is_still_tracked(&change.key));
             if missed.is_empty() {
                 continue;
             }
-            if ending.has_had(since, RECOVERY_MIN) {
-                warnings.add(&KIND, since, describe(watch, end.cause, since, &missed, ending));
+            if load_end.had_time_to_recover(since, RECOVERY_MIN) {
+                warnings.add(&KIND, since, describe(watch, end.cause, since, &missed, load_end));
             } else {
                 unchecked = Some(Unchecked::StillRecovering);
             }
@@ -74,37 +78,48 @@ impl LostWatches<'_> {
         unchecked
     }
 
-    /// A process that watches a compacted revision over and over has had no watch since the first attempt.
-    fn dead_since<'watch>(&'watch self, mut watch: &'watch Watch, end: End) -> Nanos {
+    /// The time since which the process has had no working watch, given how `watch` ended. A process that retries a compacted revision
+    /// again and again has had none since the first cancellation.
+    fn without_watch_since<'watch>(&'watch self, mut watch: &'watch Watch, end: WatchEnd) -> Nanos {
         let mut since = end.at;
-        while let (Origin::Resumes(before), false) = (watch.origin, is_working(watch)) {
-            watch = &self.watches.all[before];
-            since = watch.end.filter(|end| end.cause == Cause::Compaction).map_or(since, |end| end.at);
+        while let (Origin::Resumes(before), false) = (watch.origin, has_worked(watch)) {
+            watch = &self.watches.created[before];
+            since = watch.end.filter(|end| end.cause == EndCause::Compaction).map_or(since, |end| end.at);
         }
         since
     }
 }
 
-/// Whether it is not one that a compaction cancelled before its first event.
-fn is_working(watch: &Watch) -> bool {
-    watch.until >= watch.start || watch.end.is_none_or(|end| end.cause != Cause::Compaction)
+/// Whether a watch ever worked. It did not if a compaction cancelled it before its first event.
+fn has_worked(watch: &Watch) -> bool {
+    watch.last_revision >= watch.first_revision || watch.end.is_none_or(|end| end.cause != EndCause::Compaction)
 }
 
-fn describe(watch: &Watch, cause: Cause, since: Nanos, missed: &[Change], ending: &Ending<'_>) -> Anomaly {
-    let Watch { process, opened, until, .. } = watch;
-    let how = if cause == Cause::Compaction { "was cancelled by a compaction" } else { "broke" };
+/// Builds the warning about a watch that has been broken from `since` until the end of the load.
+fn describe(watch: &Watch, cause: EndCause, since: Nanos, missed: &[Change], load_end: &LoadEnd<'_>) -> Anomaly {
+    let Watch { process, opened, last_revision, .. } = watch;
+    let how = if cause == EndCause::Compaction { "was cancelled by a compaction" } else { "broke" };
     let explanation = vec![
-        format!("At {:.3} s the watch of {process} on {} {how}, after revision {until}.", seconds(since), name_keys(opened)),
+        format!(
+            "At {:.3} s the watch of {process} on {} {how}, after revision {last_revision}.",
+            seconds(since),
+            describe_watched_keys(opened)
+        ),
         format!(
             "The process ran for another {:.1} s on a healthy cluster without watching these keys again.",
-            seconds(ending.healthy_since(since))
+            seconds(load_end.fault_free_time_since(since))
         ),
-        format!("It never received {}.", name_changes(missed)),
+        format!("It never received {}.", describe_changes(missed)),
     ];
-    let mut steps = Steps::new(ending.commits);
-    let reason = if cause == Cause::Compaction { " to a compaction" } else { "" };
-    steps.step(since, *process, format!("loses its watch on {}{reason}", name_keys(opened))).at_revision(*until);
+    let mut steps = Steps::new(load_end.commits);
+    let reason = if cause == EndCause::Compaction { " to a compaction" } else { "" };
+    steps.add_step(since, *process, format!("loses its watch on {}{reason}", describe_watched_keys(opened))).at_revision(*last_revision);
     add_missed_change(&mut steps, missed);
-    steps.step(ending.at, *process, "still has no watch").remark(ending.time_to_recover(since));
-    missed_by(opened, missed, explanation, steps.into_table("A watch broke and was never reopened, while its keys went on changing."))
+    steps.add_step(load_end.at, *process, "still has no watch").remark(load_end.recovery_remark(since));
+    missed_changes_warning(
+        opened,
+        missed,
+        explanation,
+        steps.into_table("A watch broke and was never reopened, while its keys went on changing."),
+    )
 }

@@ -1,4 +1,4 @@
-//! The watches of a program: how far each got, how it ended, and which one took its place.
+//! Tracks the watches of a program: how far each one got, how it ended, and which watch replaced it.
 
 use rustc_hash::FxHashMap;
 
@@ -7,13 +7,13 @@ use crate::core::key_space::KeyRange;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchClosed, WatchOpened};
 use ticketcd_history::{Blob, Nanos, Revision};
 
-/// The watches that etcd has created, in that order.
 #[derive(Default)]
 pub(super) struct Watches {
-    pub(super) all: Vec<Watch>,
-    /// Positions in `all` by subscription, while they are open.
+    /// The watches that etcd has confirmed, in that order. The other fields refer to them by index.
+    pub(super) created: Vec<Watch>,
+    /// The watches that are still open, by subscription.
     open: FxHashMap<u32, usize>,
-    /// One that etcd never creates cannot break.
+    /// Watches that were requested but not confirmed yet, by subscription. A watch that etcd never created cannot break.
     unconfirmed: FxHashMap<u32, (Process, WatchOpened)>,
     /// For each process and range that it has watched, the watches that broke and have no successor yet.
     broken: FxHashMap<(Process, Blob, Blob), Vec<usize>>,
@@ -22,113 +22,119 @@ pub(super) struct Watches {
 pub(super) struct Watch {
     pub(super) process: Process,
     pub(super) opened: WatchOpened,
-    /// It covers the revisions from `start` to `until`.
-    pub(super) start: Revision,
-    pub(super) until: Revision,
+    /// The first revision that the watch covers.
+    pub(super) first_revision: Revision,
+    /// The revision of its last event, or the revision before `first_revision` if it has had none.
+    pub(super) last_revision: Revision,
     pub(super) origin: Origin,
-    pub(super) end: Option<End>,
+    pub(super) end: Option<WatchEnd>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Origin {
     /// The first watch of its process on these keys.
     First,
-    /// It takes the place of the watch at this position, which broke.
+    /// It replaces the broken watch with this index.
     Resumes(usize),
-    Further,
+    /// The process has watched these keys before, but has no broken watch to replace.
+    Additional,
 }
 
 #[derive(Clone, Copy)]
-pub(super) struct End {
+pub(super) struct WatchEnd {
     pub(super) at: Nanos,
-    pub(super) cause: Cause,
+    pub(super) cause: EndCause,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Cause {
+pub(super) enum EndCause {
     ClosedByProcess,
     Compaction,
     Failure,
 }
 
 impl Watch {
-    /// Its end, unless its process closed it.
-    pub(super) fn broke(&self) -> Option<End> {
-        self.end.filter(|end| end.cause != Cause::ClosedByProcess)
+    /// How the watch broke, or `None` if it is still open or its process closed it.
+    pub(super) fn involuntary_end(&self) -> Option<WatchEnd> {
+        self.end.filter(|end| end.cause != EndCause::ClosedByProcess)
     }
 
-    pub(super) fn subject(&self) -> (Process, Blob, Blob) {
+    /// The process, `key` and `range_end`. A watch can only replace another for which all three are the same.
+    pub(super) fn owner_and_keys(&self) -> (Process, Blob, Blob) {
         (self.process, self.opened.key.clone(), self.opened.range_end.clone())
     }
 }
 
 impl Watches {
-    pub(super) fn opened(&mut self, process: Process, opened: &WatchOpened) {
+    pub(super) fn observe_opened(&mut self, process: Process, opened: &WatchOpened) {
         self.unconfirmed.insert(opened.subscription, (process, opened.clone()));
     }
 
     /// The process whose watch this is.
     pub(super) fn owner(&self, subscription: u32) -> Option<Process> {
-        let of_open = self.open.get(&subscription).map(|position| self.all[*position].process);
-        of_open.or_else(|| self.unconfirmed.get(&subscription).map(|(process, _)| *process))
+        let open_owner = self.open.get(&subscription).map(|index| self.created[*index].process);
+        open_owner.or_else(|| self.unconfirmed.get(&subscription).map(|(process, _)| *process))
     }
 
-    /// Whether a process had a watch on a key at some time.
+    /// Whether a process has a watch on `key` that had not ended before `at`.
     pub(super) fn is_watching(&self, process: Process, key: &Blob, at: Nanos) -> bool {
-        let mut open = self.all.iter().filter(|watch| watch.process == process && watch.end.is_none_or(|end| end.at >= at));
+        let mut open = self.created.iter().filter(|watch| watch.process == process && watch.end.is_none_or(|end| end.at >= at));
         open.any(|watch| KeyRange::new(&watch.opened.key, &watch.opened.range_end).contains(key.as_bytes()))
     }
 
-    /// Why the rules about broken watches have nothing to judge, if they don't.
-    pub(super) fn none_broke(&self) -> Option<Unchecked> {
-        if self.all.is_empty() {
+    /// Returns why the rules about broken watches have nothing to check, or `None` if a watch broke.
+    pub(super) fn why_no_watch_broke(&self) -> Option<Unchecked> {
+        if self.created.is_empty() {
             return Some(Unchecked::NoWatches);
         }
-        self.all.iter().all(|watch| watch.broke().is_none()).then_some(Unchecked::NoBrokenWatch)
+        self.created.iter().all(|watch| watch.involuntary_end().is_none()).then_some(Unchecked::NoBrokenWatch)
     }
 
-    /// Returns the position of the watch if this message created it.
-    pub(super) fn received(&mut self, batch: &WatchBatch) -> Option<usize> {
+    /// Applies a watch message. If it confirms the creation of a watch, returns that watch's index.
+    pub(super) fn observe_batch(&mut self, batch: &WatchBatch) -> Option<usize> {
         if batch.body == WatchBody::Created {
             let (process, opened) = self.unconfirmed.remove(&batch.subscription)?;
             return Some(self.create(process, opened, batch.revision));
         }
-        let watch = &mut self.all[*self.open.get(&batch.subscription)?];
+        let watch = &mut self.created[*self.open.get(&batch.subscription)?];
         match &batch.body {
             WatchBody::Events(events) => {
-                // A watch from "now" may begin below the revision in its confirmation.
-                watch.start = watch.start.min(events.first()?.kv.mod_revision);
-                watch.until = watch.until.max(events.last()?.kv.mod_revision);
+                // A watch without a start revision may also receive revisions up to the one in its confirmation.
+                watch.first_revision = watch.first_revision.min(events.first()?.kv.mod_revision);
+                watch.last_revision = watch.last_revision.max(events.last()?.kv.mod_revision);
             }
-            WatchBody::Cancelled { compact_revision: 1.., .. } => watch.end = Some(End { at: batch.at, cause: Cause::Compaction }),
+            WatchBody::Cancelled { compact_revision: 1.., .. } => watch.end = Some(WatchEnd { at: batch.at, cause: EndCause::Compaction }),
             WatchBody::Created | WatchBody::Progress | WatchBody::Cancelled { .. } => {}
         }
         None
     }
 
-    pub(super) fn closed(&mut self, closed: &WatchClosed) {
+    /// Ends a watch. Unless its process closed it on purpose, it counts as broken and waits for a replacement.
+    pub(super) fn observe_closed(&mut self, closed: &WatchClosed) {
         self.unconfirmed.remove(&closed.subscription);
-        let Some(position) = self.open.remove(&closed.subscription) else { return };
-        let watch = &mut self.all[position];
-        let cause = if closed.is_intended() { Cause::ClosedByProcess } else { Cause::Failure };
-        if watch.end.get_or_insert(End { at: closed.at, cause }).cause != Cause::ClosedByProcess {
-            self.broken.entry(watch.subject()).or_default().push(position);
+        let Some(index) = self.open.remove(&closed.subscription) else { return };
+        let watch = &mut self.created[index];
+        let cause = if closed.is_intended() { EndCause::ClosedByProcess } else { EndCause::Failure };
+        if watch.end.get_or_insert(WatchEnd { at: closed.at, cause }).cause != EndCause::ClosedByProcess {
+            self.broken.entry(watch.owner_and_keys()).or_default().push(index);
         }
     }
 
-    fn create(&mut self, process: Process, opened: WatchOpened, now: Revision) -> usize {
-        let start = if opened.start_revision > 0 { opened.start_revision } else { now + 1 };
-        self.open.insert(opened.subscription, self.all.len());
-        let mut watch = Watch { process, opened, start, until: start - 1, origin: Origin::First, end: None };
-        match self.broken.get_mut(&watch.subject()) {
-            None => drop(self.broken.insert(watch.subject(), Vec::new())),
-            Some(broken) if broken.is_empty() => watch.origin = Origin::Further,
+    /// Adds a watch that etcd confirmed at `current_revision`, and returns its index. If the process has broken watches on the same keys,
+    /// the new watch replaces the one that it continues without a gap, or else the oldest.
+    fn create(&mut self, process: Process, opened: WatchOpened, current_revision: Revision) -> usize {
+        let first_revision = if opened.start_revision > 0 { opened.start_revision } else { current_revision + 1 };
+        self.open.insert(opened.subscription, self.created.len());
+        let mut watch = Watch { process, opened, first_revision, last_revision: first_revision - 1, origin: Origin::First, end: None };
+        match self.broken.get_mut(&watch.owner_and_keys()) {
+            None => drop(self.broken.insert(watch.owner_and_keys(), Vec::new())),
+            Some(broken) if broken.is_empty() => watch.origin = Origin::Additional,
             Some(broken) => {
-                let seamless = broken.iter().position(|position| self.all[*position].until + 1 == start);
-                watch.origin = Origin::Resumes(broken.remove(seamless.unwrap_or(0)));
+                let without_gap = broken.iter().position(|index| self.created[*index].last_revision + 1 == first_revision);
+                watch.origin = Origin::Resumes(broken.remove(without_gap.unwrap_or(0)));
             }
         }
-        self.all.push(watch);
-        self.all.len() - 1
+        self.created.push(watch);
+        self.created.len() - 1
     }
 }

@@ -64,7 +64,7 @@ fn find_or_add<Item>(items: &mut Vec<Item>, is_wanted: impl Fn(&Item) -> bool, n
     }
 }
 
-/// Why the log of revisions is not enough evidence about the shop. So many of its values could not be parsed.
+/// Why the log of revisions is not enough evidence about the shop. `malformed` is the number of its values that could not be parsed.
 fn gaps(end: &End<'_>, malformed: u64) -> Vec<String> {
     let mut reasons = Vec::new();
     let mut when = |so: bool, reason: &str| reasons.extend(so.then(|| reason.to_owned()));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use rustc_hash::FxHashMap;
 
 use crate::core::check::{SequencedRevision, View, Viewed};
-use crate::core::key_space::superseded;
+use crate::core::key_space::superseded_events;
 use ticketcd_history::Blob;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::watch::WatchEvent;
@@ -74,11 +74,11 @@ pub(super) struct ShopReplay {
 impl ShopReplay {
     /// Applies the events of a revision and returns one change per event. A record that is deleted and put again was never missing.
     fn apply(&mut self, events: &[WatchEvent]) -> Vec<ShopChange> {
-        let superseded = superseded(events);
+        let superseded_events = superseded_events(events);
         let mut changes = Vec::with_capacity(events.len());
         for (position, event) in events.iter().enumerate() {
             // The key of a lock loses its place in the queue when it is deleted.
-            if superseded.contains(&position) && !matches!(self.keys.parse(event.kv.key.as_bytes()), Some(ShopKey::Lock(_))) {
+            if superseded_events.contains(&position) && !matches!(self.keys.parse(event.kv.key.as_bytes()), Some(ShopKey::Lock(_))) {
                 changes.push(ShopChange::Other);
             } else {
                 changes.push(self.change(event).unwrap_or_else(|_| ShopChange::Malformed { key: event.kv.key.clone() }));

@@ -148,7 +148,7 @@ fn judge_history(directory: &Path, info: &RunInfo, mut observe: impl FnMut(&Even
                 *if members.contains(&response.member_id) { &mut has_own_responses } else { &mut has_foreign_responses } = true;
             }
         }
-        judge.take(&events);
+        judge.observe_batch(&events);
     }
     // Judged by another run's description, all orders would be lost. Members may be replaced in a run, but not all of them at once.
     // Behind a gateway, `run.json` has the id of whichever member happened to respond first.

@@ -27,7 +27,7 @@ const FIRST_SUBSCRIPTION: u32 = 1_000;
 /// The members with client watches. The mutations of a collector are at the third.
 const MEMBERS_WITH_WATCHES: usize = 2;
 
-/// One in so many deliveries is followed by a bookmark of the watch, or by one of its stream.
+/// The average number of deliveries per bookmark, which is sent for the watch or for its stream.
 const BOOKMARK_EVERY: u64 = 16;
 const STREAM_BOOKMARK_EVERY: u64 = 64;
 

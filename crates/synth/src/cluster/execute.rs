@@ -61,7 +61,7 @@ impl Cluster {
         body
     }
 
-    /// Answers a request that only reads, as a member would that is at this revision.
+    /// Responds to a read-only request as a member at this revision would.
     pub(crate) fn execute_at(&self, request: &Request, revision: Revision) -> ResponseBody {
         match request {
             Request::Range(range) => ResponseBody::Range(self.read(range, revision)),
@@ -94,7 +94,7 @@ impl Cluster {
         ResponseBody::Txn { succeeded, responses }
     }
 
-    /// Answers a transaction of puts and deletions as if it had written the next revision, and executes nothing.
+    /// Responds to a transaction of puts and deletions as if it had written the next revision, and executes nothing.
     pub(crate) fn pretend(&self, txn: &Txn) -> ResponseBody {
         let body = |operation: &TxnOp| match operation {
             TxnOp::Delete(delete) => {
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn a_guard_on_a_range_must_hold_for_every_key_and_on_a_missing_key_compares_zeros() {
+    fn a_compare_on_a_range_must_hold_for_every_key_and_on_a_missing_key_compares_zeros() {
         let mut cluster = Cluster::new(&RunInfo::default(), usize::MAX);
         cluster.execute_branch(&Txn { success: vec![put("a", "1"), put("b", "2")], ..Txn::default() }, true);
         let compare = |key: &str, range_end: &str, target| Compare {

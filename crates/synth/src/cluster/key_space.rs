@@ -36,7 +36,7 @@ struct Replaced {
 }
 
 impl KeySpace {
-    /// An empty key space, which keeps so many replaced values.
+    /// An empty key space, which keeps `retained` replaced values.
     pub(crate) fn new(retained: usize) -> Self {
         Self { revision: 1, retained, ..Self::default() }
     }

@@ -21,7 +21,7 @@ pub(crate) const RETAINED: usize = 2_048;
 /// The first lease that the cluster chooses itself.
 const FIRST_LEASE: i64 = 0x7001;
 
-/// Of a thousand requests so many come after writes of others, where others use the cluster too.
+/// The share of requests on a shared cluster that come after writes of other clients.
 const PRECEDED_PERMILLE: u64 = 400;
 
 /// Writes of others between two requests, at most.
@@ -46,7 +46,7 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// The cluster of a run, without keys: one of its own, or one that others use too. It keeps so many replaced values.
+    /// The cluster of a run, without keys: one of its own, or one that others use too. It keeps `retained` replaced values.
     pub(crate) fn new(info: &RunInfo, retained: usize) -> Self {
         let mut others = info.is_shared().then(|| Random::new(info.seed, 5));
         let mut keys = KeySpace::new(retained);

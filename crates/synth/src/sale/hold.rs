@@ -83,11 +83,11 @@ impl Sale<'_> {
                 shop.expire(held.lease);
                 shop.release(held);
                 shop.reserve_without_stock(held);
-                shop.release_unguarded(held);
+                shop.release_without_compares(held);
             }
             Mutation::ConfirmedAfterExpiry => {
                 shop.expire(held.lease);
-                shop.confirm_guarded(held, Vec::new(), RequestOutcome::Responded);
+                shop.confirm_with_compares(held, Vec::new(), RequestOutcome::Responded);
                 return true;
             }
             Mutation::UnreleasedPurchase => {

@@ -8,7 +8,7 @@ use crate::run::SECOND;
 const TTL_SECONDS: i64 = 10;
 const WAITING_TTL_SECONDS: i64 = 60;
 
-/// Of a thousand orders so many receive no response.
+/// The share of orders that receive no response.
 const UNKNOWN_PERMILLE: u64 = 10;
 
 impl Sale<'_> {

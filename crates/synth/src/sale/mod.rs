@@ -1,4 +1,4 @@
-//! A sale that is generated step by step: the steps are drawn, and the [`Simulation`] executes one after the other. Then responses and
+//! A sale that is generated step by step: the steps are random, and the [`Simulation`] executes one after the other. Then responses and
 //! deliveries are delayed, so that calls overlap.
 //!
 //! One file for each strategy: what its buyers do, and its mutations.
@@ -38,10 +38,10 @@ const OUTAGE_MAX: Nanos = 2 * SECOND;
 /// The time between two events: some four thousand operations a second.
 const PACE: Nanos = MILLISECOND / 10;
 
-/// Of a thousand steps so many are followed by a delivery of a collector.
+/// The share of steps that are followed by a delivery of a collector.
 const DELIVERED_PERMILLE: u64 = 400;
 
-/// Of a thousand orders so many are cancelled.
+/// The share of orders that are cancelled.
 const CANCELLED_PERMILLE: u64 = 60;
 
 /// A sale that is being generated.
@@ -88,7 +88,7 @@ impl<'sink> Sale<'sink> {
             };
         let stock = ((orders * 5 / 4) as i64 / i64::from(size.tickets)).max(6);
         let shape = Shape { events, kinds: kinds.iter().map(|kind| (*kind).to_owned()).collect(), stock, ..Shape::default() };
-        let mut shop = Simulation::of(info.clone(), &shape);
+        let mut shop = Simulation::with_info(info.clone(), &shape);
         shop.etcd.pace = PACE;
         shop.etcd.prompt_collectors = 0;
         Self {
@@ -175,7 +175,7 @@ impl<'sink> Sale<'sink> {
             if let Event::OrderClosed(closed) = &event {
                 self.made.sold += u64::from(matches!(closed.outcome, OrderOutcome::Sold { .. }) && closed.paid_cents > 0);
             }
-            self.delays.take(event, &mut self.writer);
+            self.delays.enqueue(event, &mut self.writer);
         }
         self.writer.plan.is_due = self.made.operations >= self.size.operations / 2;
     }

@@ -10,13 +10,13 @@ use ticketcd_history::{Blob, Revision};
 
 const READS: u8 = 4;
 
-/// Of a thousand searches so many read the page of an event.
+/// The share of searches that read the page of an event.
 const PAGES_PERMILLE: u64 = 150;
 
-/// Of a thousand pages that may be stale so many are.
+/// Among the pages that may be stale, the share that is.
 const STALE_PERMILLE: u64 = 500;
 
-/// Of a thousand reads so many are followed by an order: then about a tenth of all calls sells.
+/// The share of reads that are followed by an order. It is chosen so that about a tenth of all calls are sales.
 const ORDERS_PERMILLE: u64 = 135;
 
 /// The calls that an order and its rival make, at most.

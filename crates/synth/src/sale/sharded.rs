@@ -5,7 +5,7 @@ use crate::mutation::Mutation;
 
 pub(super) const SHARDS: u32 = 4;
 
-/// Of a thousand orders so many lose a race.
+/// The share of orders that lose a race.
 const RACES_PERMILLE: u64 = 100;
 
 impl Sale<'_> {

@@ -1,4 +1,4 @@
-//! A sale by guarded transactions from the tickets' own records: buyers order, lose races and cancel. `reads` is what they search.
+//! A sale by transactions with compares on the tickets' own records: buyers order, lose races and cancel. `reads` is what they search.
 
 use super::reads::name_revision;
 use super::{Demand, RequestOutcome, Sale};
@@ -11,7 +11,7 @@ use ticketcd_history::event::{Event, MemberChange};
 use ticketcd_history::member::ProcessExit;
 use ticketcd_history::request::{Request, Txn, TxnOp};
 
-/// Of a thousand orders so many lose a race.
+/// The share of orders that lose a race.
 const RACES_PERMILLE: u64 = 150;
 
 /// Tickets of a type that are not sold for good before the mutation has happened.

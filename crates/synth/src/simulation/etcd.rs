@@ -33,7 +33,7 @@ pub struct Etcd {
     pub(crate) now: Nanos,
     /// The time between two events.
     pub(crate) pace: Nanos,
-    /// The collectors of the first members, so many, deliver every revision at once.
+    /// How many collectors, counted from the first member's, deliver every revision at once.
     pub(crate) prompt_collectors: usize,
     /// How many calls each worker made.
     pub(super) calls: BTreeMap<u32, u32>,
@@ -51,7 +51,7 @@ impl Default for Etcd {
 }
 
 impl Etcd {
-    /// The cluster of a run before its members start. It keeps so many replaced values.
+    /// The cluster of a run before its members start. It keeps `retained` replaced values.
     pub(super) fn new(info: RunInfo, retained: usize) -> Self {
         let cluster = Cluster::new(&info, retained);
         let members = vec![Member { delivered: cluster.revision(), ..Member::default() }; info.members.len()];

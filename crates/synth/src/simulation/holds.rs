@@ -53,11 +53,11 @@ impl Simulation {
 
     /// Confirms a reservation: it becomes a purchase, unless it is over.
     pub fn confirm(&mut self, held: &HeldOrder, outcome: RequestOutcome) {
-        self.confirm_guarded(held, held.compares(true), outcome);
+        self.confirm_with_compares(held, held.compares(true), outcome);
     }
 
     /// Confirms a reservation with other compares than it should.
-    pub fn confirm_guarded(&mut self, held: &HeldOrder, compares: Vec<Compare>, outcome: RequestOutcome) {
+    pub fn confirm_with_compares(&mut self, held: &HeldOrder, compares: Vec<Compare>, outcome: RequestOutcome) {
         self.confirm_deleting(held, compares, &[&held.record, &held.alive], outcome);
     }
 
@@ -91,7 +91,7 @@ impl Simulation {
     }
 
     /// A reservation is released whatever its state: a strategy that forgets to look.
-    pub fn release_unguarded(&mut self, held: &HeldOrder) {
+    pub fn release_without_compares(&mut self, held: &HeldOrder) {
         self.give_back(held, (SEEDER, Purpose::Release), Vec::new(), &[&held.record, &held.alive]);
     }
 

@@ -95,11 +95,11 @@ pub struct Simulation {
 impl Simulation {
     /// A seeded shop, with a collector on every member that delivers every revision at once.
     pub fn new(shape: &Shape) -> Self {
-        Self::of(run_info(shape), shape)
+        Self::with_info(run_info(shape), shape)
     }
 
     /// The same with another `run.json`.
-    pub(crate) fn of(info: RunInfo, shape: &Shape) -> Self {
+    pub(crate) fn with_info(info: RunInfo, shape: &Shape) -> Self {
         let keys = Keyspace::new(info.prefix.as_str());
         let mut etcd = Etcd::new(info, RETAINED);
         etcd.indices().for_each(|member| etcd.start(member));

@@ -48,12 +48,12 @@ pub struct Basket {
     pub(crate) takes: Vec<(Blob, i64)>,
     cancels: Option<OrderKey>,
     seen: BTreeMap<Blob, Option<KeyValue>>,
-    /// The lock that its write is guarded by, instead of what was seen.
+    /// The lock whose key its transaction compares, instead of the keys that were read.
     fence: Option<Compare>,
 }
 
 impl Simulation {
-    /// An order, bought safely: read, decide, one guarded transaction.
+    /// An order, bought safely: read, decide, one transaction with compares.
     pub fn buy(&mut self, buyer: u32, user: &str, event: &str, items: &[(&str, i64)], outcome: RequestOutcome) -> OrderKey {
         self.read(buyer, user, event, items).map_or_else(|sold_out| sold_out, |basket| self.commit(basket, true, outcome))
     }
@@ -111,9 +111,9 @@ impl Simulation {
         self.fill(basket, others, serializable)
     }
 
-    /// The second half of an order: what was decided is written, guarded by what was seen or, naively, not.
-    pub fn commit(&mut self, basket: Basket, guarded: bool, outcome: RequestOutcome) -> OrderKey {
-        let compares = match (&basket.fence, guarded) {
+    /// The second half of an order: writes what was decided, with compares on what was read or, naively, without.
+    pub fn commit(&mut self, basket: Basket, with_compares: bool, outcome: RequestOutcome) -> OrderKey {
+        let compares = match (&basket.fence, with_compares) {
             (Some(fence), _) => vec![fence.clone()],
             (None, true) => basket.compares(),
             (None, false) => Vec::new(),
@@ -237,7 +237,7 @@ impl Simulation {
         OrderKey { buyer, sequence: *count }
     }
 
-    /// A guarded transaction: what it means for its order. `None` when the record ends before the response.
+    /// Sends a transaction with compares, and returns what it means for its order. `None` when the record ends before the response.
     pub(crate) fn transact(
         &mut self,
         caller: Caller,
@@ -302,7 +302,7 @@ impl Basket {
         self.seen.get(place)?.as_ref().map(quantity)
     }
 
-    /// Writes a record again with so many left.
+    /// Writes a record again with `left` tickets left.
     pub(super) fn with_left(&self, key: &Blob, left: i64) -> Option<TxnOp> {
         Some(put(key.clone(), with_quantity(self.seen.get(key)?.as_ref()?, left)))
     }

@@ -14,7 +14,7 @@ pub(crate) fn quantity(kv: &KeyValue) -> i64 {
     quantity_in(text).and_then(|place| text[place].parse().ok()).unwrap_or(0)
 }
 
-/// The same record with so many left.
+/// The same record with `quantity` tickets left.
 pub(crate) fn with_quantity(kv: &KeyValue, quantity: i64) -> Blob {
     let mut text = kv.value.to_text();
     if let Some(place) = quantity_in(&text) {

@@ -9,7 +9,7 @@ use ticketcd_history::{Blob, OrderKey, Revision};
 use ticketcd_model::records::Shard;
 
 impl Simulation {
-    /// Moves the stock of every ticket of an event into so many shards.
+    /// Moves the stock of every ticket of an event into this number of shards.
     pub fn open(&mut self, event: &str, shards: u32) {
         let tickets = self.under(self.keys.tickets_of(event));
         let basket = self.look_as_settler(tickets.iter().map(|(_, key)| key.clone()));

@@ -1,4 +1,4 @@
-//! Events that are processed together, and what they imply.
+//! A batch of events, and the facts that the engine derives from it for the checks.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -10,31 +10,31 @@ use ticketcd_history::event::Event;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchEvent};
 use ticketcd_history::{Nanos, Revision};
 
-/// Events that are processed together. Those that are kept for longer are shared where that is possible, and else copied.
+/// The events of a batch. An event that must outlive its batch is shared if the batch is in an `Arc`, and copied otherwise.
 #[derive(Clone, Copy)]
 pub(super) enum Events<'run> {
     Shared(&'run Arc<Vec<Event>>),
-    Alone(&'run Event),
+    Single(&'run Event),
 }
 
 impl<'run> Events<'run> {
     pub(super) fn as_slice(self) -> &'run [Event] {
         match self {
             Self::Shared(events) => events,
-            Self::Alone(event) => std::slice::from_ref(event),
+            Self::Single(event) => std::slice::from_ref(event),
         }
     }
 
-    /// One of these events, to keep it.
-    pub(super) fn keep(self, index: usize) -> KeptEvent {
+    /// Returns a handle that keeps the event at `index` alive after this batch has been processed.
+    pub(super) fn to_kept(self, index: usize) -> KeptEvent {
         match self {
             Self::Shared(events) => KeptEvent { batch: Arc::clone(events), index },
-            Self::Alone(event) => KeptEvent { batch: Arc::new(vec![event.clone()]), index: 0 },
+            Self::Single(event) => KeptEvent { batch: Arc::new(vec![event.clone()]), index: 0 },
         }
     }
 }
 
-/// An event that is kept for longer than it is processed, with its batch.
+/// An event that outlives the processing of its batch.
 #[derive(Clone)]
 pub(super) struct KeptEvent {
     batch: Arc<Vec<Event>>,
@@ -43,20 +43,22 @@ pub(super) struct KeptEvent {
 
 impl KeptEvent {
     pub(super) fn get(&self) -> &Event {
-        // The index is that of an event, and a batch never changes.
+        // The index was valid when the event was kept, and a batch never changes.
         &self.batch[self.index]
     }
 }
 
+/// Where to find the `Invoke` event of a call.
 pub(super) enum CallRequest {
-    /// It is at this index of the current batch. Most calls end in the batch in which they begin, and an index costs nothing to hand
-    /// over: nobody has to count the owners of a batch on several threads.
+    /// At this index of the current batch. Most calls end in the batch in which they begin, and an index avoids updating a reference count
+    /// that several threads share.
     Current(usize),
+    /// In an earlier batch.
     Earlier(KeptEvent),
 }
 
 impl CallRequest {
-    /// The request, of a call that ended among these events.
+    /// Looks up the request. `events` is the current batch.
     pub(super) fn invoke<'run>(&'run self, events: &'run [Event]) -> Option<&'run Invoke> {
         let event = match self {
             Self::Current(index) => events.get(*index)?,
@@ -65,25 +67,29 @@ impl CallRequest {
         if let Event::Invoke(invoke) = event { Some(invoke) } else { None }
     }
 
-    /// The request, to keep it.
-    pub(super) fn keep(&self, events: Events<'_>) -> KeptEvent {
+    /// Returns a handle that keeps the request alive after `events`, the current batch, has been processed.
+    pub(super) fn to_kept(&self, events: Events<'_>) -> KeptEvent {
         match self {
-            Self::Current(index) => events.keep(*index),
+            Self::Current(index) => events.to_kept(*index),
             Self::Earlier(event) => event.clone(),
         }
     }
 }
 
-/// What the event at an index of a batch implies. At the end of the record there is no event.
-pub(super) type Implied = (usize, Fact);
+/// A fact, and the event that implies it.
+pub(super) struct Implied {
+    /// The index of that event in its batch. Facts that follow from the end of the history come with an empty batch.
+    pub(super) event_index: usize,
+    pub(super) fact: Fact,
+}
 
-/// What an event, or the end of the record, implies.
+/// What the checks must be told because of an event, or because the history has ended.
 pub(super) enum Fact {
-    /// Itself: it is observed as it is.
+    /// The event itself is passed on.
     Event,
-    /// A call ended with it: the request. At the end of the record: the call never ended.
+    /// The event ends the call with this request. At the end of the history, it means that the call never ended.
     Call(CallRequest),
-    /// The key space begins with this watch, not at its first revision.
+    /// The event opens the watch with which the key space starts, on a cluster that already had revisions.
     KeySpaceStart,
     /// The next revision of the log.
     Revision(Box<LogEntry>),
@@ -103,14 +109,14 @@ pub(super) struct LogEntry {
 }
 
 pub(super) enum EntryEvents {
-    /// A part of the events of the message that delivered it.
+    /// These events of the watch message that delivered the revision.
     Within(Range<usize>),
-    /// They were held back until the revisions before them came.
+    /// A copy of the events, which were held back until the earlier revisions arrived.
     Held(Vec<WatchEvent>),
 }
 
 impl EntryEvents {
-    /// The events. `cause` is the event that implies the revision.
+    /// Looks up the revision's events. `cause` is the history event that implied the revision.
     pub(super) fn get<'run>(&'run self, cause: Option<&'run Event>) -> &'run [WatchEvent] {
         match (self, cause) {
             (Self::Held(events), _) => events,

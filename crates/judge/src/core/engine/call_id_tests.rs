@@ -43,7 +43,7 @@ fn without(sequences: std::ops::RangeInclusive<u32>) -> Vec<Event> {
 fn first_flaw(events: Vec<Event>) -> CallFlaw {
     let info = synth::run_info(&SIZE, None);
     let mut judge = Judge::in_parallel(&info, standard_checks(&info));
-    judge.take(&Arc::new(events));
+    judge.observe_batch(&Arc::new(events));
     let judgement = judge.finish(None);
     assert_eq!(judgement.verdict, Verdict::Unknown);
     assert!(judgement.findings.iter().all(|finding| finding.verdict == Verdict::Unknown), "{:#?}", judgement.findings);

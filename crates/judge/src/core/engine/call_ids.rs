@@ -1,7 +1,7 @@
-//! Verifies that the calls of each worker are numbered 1, 2, 3, … up to the number in its last event.
+//! Verifies that each worker's calls are numbered 1, 2, 3, … up to the number in the worker's last event.
 //!
-//! A run records them so. A history that was edited or merged may not, and checks would then attribute its bugs to etcd: a write
-//! whose request is missing has no author, and a response that is joined with another request contradicts it.
+//! A run always records them that way, but a history that was edited or merged may differ. The checks would then blame etcd for the flaws
+//! of the history: a write whose request is missing has no author, and a response that is paired with the wrong request contradicts it.
 
 use std::cmp::Ordering;
 
@@ -26,68 +26,71 @@ pub(super) struct CallIds {
 struct Worker {
     /// Its highest sequence number so far.
     last: u32,
-    /// Whether it belongs to the load. A run waits for each of these; helpers, such as a barrier that times out, may be dropped.
-    is_of_load: bool,
+    /// Whether it generates load. A run waits for such workers to close, but may drop helpers, such as a barrier that timed out.
+    is_load_worker: bool,
     is_closed: bool,
 }
 
 impl CallIds {
-    pub(super) fn invoked(&mut self, invoke: &Invoke) {
+    /// Checks that a request has its worker's next sequence number.
+    pub(super) fn observe_request(&mut self, invoke: &Invoke) {
         let CallId { worker, sequence } = invoke.id;
         let state = self.workers.entry(worker).or_default();
         let before = state.last;
         state.last = before.max(sequence);
-        state.is_of_load |= invoke.purpose == Purpose::Purchase && !invoke.orders.is_empty();
+        state.is_load_worker |= invoke.purpose == Purpose::Purchase && !invoke.orders.is_empty();
         if sequence <= before {
-            self.note(CallFlaw::Duplicate { worker, sequence });
+            self.record_flaw(CallFlaw::Duplicate { worker, sequence });
         } else if sequence - before > 1 {
-            self.note(CallFlaw::Missing { worker, first: before + 1, last: sequence - 1 });
+            self.record_flaw(CallFlaw::Missing { worker, first: before + 1, last: sequence - 1 });
         }
     }
 
-    /// A response has no open request.
-    pub(super) fn unmatched(&mut self, CallId { worker, sequence }: CallId) {
-        self.note(CallFlaw::ResponseWithoutRequest { worker, sequence });
+    /// Records a response for which no request is open.
+    pub(super) fn observe_unmatched_response(&mut self, CallId { worker, sequence }: CallId) {
+        self.record_flaw(CallFlaw::ResponseWithoutRequest { worker, sequence });
     }
 
-    pub(super) fn closed(&mut self, &WorkerClosed { worker, last_sequence }: &WorkerClosed) {
+    /// Checks that the history contains exactly as many calls as the worker says it made.
+    pub(super) fn observe_worker_closed(&mut self, &WorkerClosed { worker, last_sequence }: &WorkerClosed) {
         let state = self.workers.entry(worker).or_default();
         state.is_closed = true;
         let recorded = state.last;
         match recorded.cmp(&last_sequence) {
-            Ordering::Less => self.note(CallFlaw::Missing { worker, first: recorded + 1, last: last_sequence }),
-            Ordering::Greater => self.note(CallFlaw::BeyondEnd { worker, sequence: recorded, last: last_sequence }),
+            Ordering::Less => self.record_flaw(CallFlaw::Missing { worker, first: recorded + 1, last: last_sequence }),
+            Ordering::Greater => self.record_flaw(CallFlaw::BeyondEnd { worker, sequence: recorded, last: last_sequence }),
             Ordering::Equal => {}
         }
     }
 
-    /// A worker finished an operation of the load.
-    pub(super) fn operated(&mut self, worker: u32) {
-        self.workers.entry(worker).or_default().is_of_load = true;
+    /// Marks a worker as one that generates load, and must therefore be closed before the run ends.
+    pub(super) fn mark_as_load_worker(&mut self, worker: u32) {
+        self.workers.entry(worker).or_default().is_load_worker = true;
     }
 
-    pub(super) fn abandoned(&mut self) {
+    /// Records that the run gave up or lost a driver, so that unclosed workers are expected.
+    pub(super) fn mark_run_abandoned(&mut self) {
         self.was_abandoned = true;
     }
 
-    /// The run has ended by itself. A worker of the load without its last event may have lost any number of calls with it.
-    pub(super) fn ended(&mut self) {
+    /// At the end of a run, records a flaw for each load worker that was not closed, because any number of its calls may be missing too.
+    pub(super) fn check_workers_closed(&mut self) {
         if self.was_abandoned {
             return;
         }
-        let unclosed = self.workers.iter().filter(|(_, state)| state.is_of_load && !state.is_closed);
+        let unclosed = self.workers.iter().filter(|(_, state)| state.is_load_worker && !state.is_closed);
         for (worker, last) in unclosed.map(|(worker, state)| (*worker, state.last)).sorted_unstable() {
-            self.note(CallFlaw::NotClosed { worker, last });
+            self.record_flaw(CallFlaw::NotClosed { worker, last });
         }
     }
 
-    /// What is wrong with the calls so far.
+    /// The first flaw in the calls and the number of flaws so far, or `None` if there is none.
     pub(super) fn flaw(&self) -> Option<RecordFlaw> {
         self.first_flaw.map(|first| RecordFlaw::Calls { first, count: self.flaws })
     }
 
     #[cold]
-    fn note(&mut self, flaw: CallFlaw) {
+    fn record_flaw(&mut self, flaw: CallFlaw) {
         self.first_flaw.get_or_insert(flaw);
         self.flaws += 1;
     }

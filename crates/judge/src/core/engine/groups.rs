@@ -1,7 +1,7 @@
-//! Checks in groups, which run in parallel.
+//! Splits the checks into groups that run in parallel.
 //!
-//! Observations are collected in batches that all groups share. Each group processes them at its own pace, up to a bounded
-//! lag. Every check receives the same observations in the same order as on one thread, so the verdicts are the same.
+//! All groups share the same batches of events. Each group processes them at its own pace, up to a bounded lag. Every check receives the
+//! same observations in the same order as it would on one thread, so the verdicts are the same.
 
 use std::num::NonZero;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use ticketcd_history::event::Event;
 use ticketcd_history::read_ahead::{BYTES_AHEAD_MAX, encoded_bytes_max};
 use ticketcd_history::spares::Spares;
 
-/// Events and what they imply, on their way to the groups.
+/// A batch of events with the facts that they imply.
 pub(super) struct Batch {
     events: Arc<Vec<Event>>,
     implied: Arc<Vec<Implied>>,
@@ -28,51 +28,52 @@ impl Consumer for CheckGroup {
     type Item = Batch;
 
     fn consume(&mut self, batch: &Batch) {
-        self.take(Events::Shared(&batch.events), &batch.implied);
+        self.observe_batch(Events::Shared(&batch.events), &batch.implied);
     }
 }
 
 pub(super) struct Groups {
     pool: Pool<CheckGroup>,
-    /// What batches imply: their memory is used again.
+    /// The fact lists of earlier batches, whose memory is reused.
     spares: Spares<Vec<Implied>>,
 }
 
 impl Groups {
-    /// As many groups as there are processors. With only two, the checks that replay the key space share a group, because each
-    /// group keeps its own key space. Those that observe no calls are with them: they are busy only during the audits, when those that
-    /// replay have nothing to do.
+    /// Distributes the checks over as many groups as there are processors.
+    ///
+    /// Each group with a replaying check maintains its own key space, so those checks are confined to half of the groups. Checks that
+    /// observe no calls join them, because they are busy only during the audits, when there is nothing to replay.
     pub(super) fn new(checks: Vec<Box<dyn Check>>) -> Self {
         let processors = thread::available_parallelism().map_or(1, NonZero::get);
         let count = processors.clamp(1, checks.len().max(1));
         let half = (count / 2).max(1);
         let observes_calls = |check: &dyn Check| [Annotation, Read, Call].into_iter().any(|kind| check.observes(kind));
-        let (first, others): (Vec<_>, Vec<_>) = checks.into_iter().partition(|check| check.replays() || !observes_calls(check.as_ref()));
-        let mut shares: Vec<Vec<Box<dyn Check>>> = (0..count).map(|_| Vec::new()).collect();
-        first.into_iter().zip((0..half).cycle()).for_each(|(check, share)| shares[share].push(check));
-        others.into_iter().zip((count - half..count).cycle()).for_each(|(check, share)| shares[share].push(check));
-        // One processor is that of the caller.
+        let (replaying, others): (Vec<_>, Vec<_>) =
+            checks.into_iter().partition(|check| check.replays() || !observes_calls(check.as_ref()));
+        let mut groups: Vec<Vec<Box<dyn Check>>> = (0..count).map(|_| Vec::new()).collect();
+        replaying.into_iter().zip((0..half).cycle()).for_each(|(check, group_index)| groups[group_index].push(check));
+        others.into_iter().zip((count - half..count).cycle()).for_each(|(check, group_index)| groups[group_index].push(check));
+        // The calling thread occupies one processor.
         let threads = (processors - 1).min(count);
-        Self { pool: Pool::new(shares.into_iter().map(CheckGroup::new), threads, BYTES_AHEAD_MAX), spares: Spares::default() }
+        Self { pool: Pool::new(groups.into_iter().map(CheckGroup::new), threads, BYTES_AHEAD_MAX), spares: Spares::default() }
     }
 
-    /// Passes events to all checks, with what `imply` adds for them.
-    pub(super) fn take(&mut self, events: &Arc<Vec<Event>>, imply: impl FnOnce(&mut Vec<Implied>)) {
-        // What an earlier batch implied is dropped here, on the thread that made it: an allocator takes back its own memory at less
-        // cost than that of another thread.
+    /// Sends a batch of events to all groups, together with the facts that `imply` adds to the list that it is given.
+    pub(super) fn broadcast(&mut self, events: &Arc<Vec<Event>>, imply: impl FnOnce(&mut Vec<Implied>)) {
+        // Reusing a list drops the facts of an earlier batch on the thread that allocated them, which is cheaper for the allocator.
         let mut implied = self.spares.take().unwrap_or_default();
         let Some(unshared) = Arc::get_mut(&mut implied) else { unreachable!("nobody else has it yet") };
         unshared.clear();
         imply(unshared);
         let bytes = encoded_bytes_max(events);
-        // What a large event implies is not worth keeping until the list is used again.
+        // The facts of a very large event would hold too much memory until their list is reused.
         if bytes <= SHARED_FRAME_BYTES_MAX as u64 {
             self.spares.remember(&implied);
         }
         self.pool.broadcast(Batch { events: Arc::clone(events), implied }, bytes);
     }
 
-    /// Finishes every group on its own thread.
+    /// Waits until every group has processed all batches, then finishes each group on its own thread and collects the findings.
     pub(super) fn finish(self, end: &End<'_>) -> Vec<Finding> {
         thread::scope(|scope| {
             let finishing: Vec<_> = self.pool.finish().into_iter().map(|group| scope.spawn(move || group.finish(end))).collect();

@@ -1,4 +1,4 @@
-//! The judge: processes the events of a run one by one, live or from the files, and passes every check what it needs.
+//! The engine. It processes the events of a run in order, live or from the files, and gives every check the observations that it needs.
 
 mod batch;
 mod call_ids;
@@ -24,6 +24,7 @@ use ticketcd_history::event::Event;
 use ticketcd_history::integrity::RecordFlaw;
 use ticketcd_history::run_info::RunInfo;
 
+/// Runs a list of checks over a history. Pass it the events in order, then call [`Judge::finish`].
 pub struct Judge {
     info: RunInfo,
     checks: Vec<&'static CheckInfo>,
@@ -33,10 +34,10 @@ pub struct Judge {
 
 /// Where the checks run.
 enum Dispatch {
-    /// On this thread, immediately: their findings are available at any time. The list is empty between two events.
-    Here(Box<CheckGroup>, Vec<Implied>),
+    /// On the caller's thread, so that violations can be reported at any time. The list is a buffer that is reused for each event.
+    Inline(Box<CheckGroup>, Vec<Implied>),
     /// On a thread pool, with a delay.
-    Apart(Groups),
+    Parallel(Groups),
 }
 
 /// The result of judging a run.
@@ -44,7 +45,7 @@ enum Dispatch {
 pub struct Judgement {
     /// One finding for each check, the root causes first.
     pub findings: Vec<Finding>,
-    /// The checks that were not possible, because others used the cluster too.
+    /// The checks that were not possible because the cluster is shared.
     pub left_out: Vec<&'static CheckInfo>,
     /// A violation dominates unknown, unknown dominates pass. Without any finding: unknown.
     pub verdict: Verdict,
@@ -63,75 +64,76 @@ pub struct Judgement {
 }
 
 impl Judge {
-    /// A judge of a run that runs these checks on this thread.
+    /// Creates a judge that runs these checks on the caller's thread.
     pub fn new(info: &RunInfo, checks: Vec<Box<dyn Check>>) -> Self {
-        Self::with(info, checks, |checks| Dispatch::Here(Box::new(CheckGroup::new(checks)), Vec::new()))
+        Self::with_dispatch(info, checks, |checks| Dispatch::Inline(Box::new(CheckGroup::new(checks)), Vec::new()))
     }
 
-    /// A judge that runs its checks in parallel: faster, with the same verdicts. It cannot report a violation before
-    /// the end.
+    /// Creates a judge that runs these checks on a thread pool. It is faster and reaches the same verdicts, but [`Judge::violation`]
+    /// reports nothing.
     pub fn in_parallel(info: &RunInfo, checks: Vec<Box<dyn Check>>) -> Self {
-        Self::with(info, checks, |checks| Dispatch::Apart(Groups::new(checks)))
+        Self::with_dispatch(info, checks, |checks| Dispatch::Parallel(Groups::new(checks)))
     }
 
-    fn with(info: &RunInfo, checks: Vec<Box<dyn Check>>, dispatch: fn(Vec<Box<dyn Check>>) -> Dispatch) -> Self {
+    fn with_dispatch(info: &RunInfo, checks: Vec<Box<dyn Check>>, dispatch: fn(Vec<Box<dyn Check>>) -> Dispatch) -> Self {
         let infos: Vec<_> = checks.iter().map(|check| check.info()).collect();
         let view = infos.iter().find_map(|check| check.view).map(|make| make(info));
         Self { info: info.clone(), checks: infos, dispatch: dispatch(checks), replay: ReplayState::new(view) }
     }
 
-    /// Processes the next event of the record.
+    /// Processes the next event of the history.
     pub fn observe(&mut self, event: &Event) {
         match &mut self.dispatch {
-            Dispatch::Here(group, implied) => {
-                self.replay.follow(Events::Alone(event), implied);
-                group.take(Events::Alone(event), implied);
+            Dispatch::Inline(group, implied) => {
+                self.replay.process(Events::Single(event), implied);
+                group.observe_batch(Events::Single(event), implied);
                 implied.clear();
             }
-            Dispatch::Apart(_) => self.take(&Arc::new(vec![event.clone()])),
+            Dispatch::Parallel(_) => self.observe_batch(&Arc::new(vec![event.clone()])),
         }
     }
 
-    /// Processes the next events of the record. They are shared with the checks that keep them.
-    pub fn take(&mut self, events: &Arc<Vec<Event>>) {
+    /// Processes the next events of the history. A parallel judge shares the batch with its threads instead of copying it.
+    pub fn observe_batch(&mut self, events: &Arc<Vec<Event>>) {
         match &mut self.dispatch {
-            Dispatch::Here(..) => events.iter().for_each(|event| self.observe(event)),
-            Dispatch::Apart(groups) => groups.take(events, |implied| self.replay.follow(Events::Shared(events), implied)),
+            Dispatch::Inline(..) => events.iter().for_each(|event| self.observe(event)),
+            Dispatch::Parallel(groups) => groups.broadcast(events, |implied| self.replay.process(Events::Shared(events), implied)),
         }
     }
 
-    /// The first violation so far, in a sentence after the name of its check: polled during the load.
+    /// The first violation so far, as `check: explanation`. A run polls this during the load. It is `None` while calls are missing from the
+    /// history, because those could explain an anomaly.
     pub fn violation(&self) -> Option<String> {
         let has_all_calls = || self.replay.call_ids.flaw().is_none() && self.replay.lost_drivers.is_empty();
         match &self.dispatch {
-            Dispatch::Here(group, _) => group.checks.alarm().filter(|_| has_all_calls()),
-            Dispatch::Apart(_) => None,
+            Dispatch::Inline(group, _) => group.checks.alarm().filter(|_| has_all_calls()),
+            Dispatch::Parallel(_) => None,
         }
     }
 
-    /// Gives the verdict on a record whose files are intact. Checks of the members' logs read them from the run directory, if
-    /// there is one.
+    /// Returns the verdict on a history whose files are intact. If `directory` is given, the members' logs in it are checked too.
     pub fn finish(self, directory: Option<&Path>) -> Judgement {
         self.finish_flawed(directory, Vec::new())
     }
 
-    /// Gives the verdict on a record with these flaws: it is never a pass, and findings based on a file that was changed are
-    /// not evidence.
+    /// Returns the verdict on a run whose files have these `flaws`. A flawed run never passes, and findings that are based on a changed
+    /// file do not count as violations.
     pub fn finish_flawed(mut self, directory: Option<&Path>, mut flaws: Vec<RecordFlaw>) -> Judgement {
         flaws.extend(self.replay.call_ids.flaw());
         flaws.append(&mut self.replay.lost_drivers);
+        // The end of the history implies facts of its own, such as the calls that never returned.
         let no_events = Arc::default();
         match &mut self.dispatch {
-            Dispatch::Here(group, implied) => {
-                self.replay.end(implied);
-                group.take(Events::Shared(&no_events), implied);
+            Dispatch::Inline(group, implied) => {
+                self.replay.finish(implied);
+                group.observe_batch(Events::Shared(&no_events), implied);
             }
-            Dispatch::Apart(groups) => groups.take(&no_events, |implied| self.replay.end(implied)),
+            Dispatch::Parallel(groups) => groups.broadcast(&no_events, |implied| self.replay.finish(implied)),
         }
 
         let ReplayState { log, faults, triggers, complete, audited, audited_members, was_used_after_audit, events, .. } = self.replay;
         let is_history_whole = flaws.iter().all(|flaw| matches!(flaw, RecordFlaw::FileChanged { .. } | RecordFlaw::FileMissing { .. }));
-        let everyone = audited_members.count_ones() as usize == self.info.members.len();
+        let all_members_audited = audited_members.count_ones() as usize == self.info.members.len();
         let log = log.summary();
         let end = End {
             info: &self.info,
@@ -139,22 +141,23 @@ impl Judge {
             faults: &faults,
             log: &log,
             audited,
-            audited_last: everyone && !was_used_after_audit,
+            audited_last: all_members_audited && !was_used_after_audit,
             complete: complete && is_history_whole,
-            // Each group of checks has its own key space.
+            // Each group of checks replaces this with its own key space.
             versions: &Versions::default(),
         };
         let mut findings = match self.dispatch {
-            Dispatch::Here(group, _) => group.finish(&end),
-            Dispatch::Apart(groups) => groups.finish(&end),
+            Dispatch::Inline(group, _) => group.finish(&end),
+            Dispatch::Parallel(groups) => groups.finish(&end),
         };
+        // Restore the order of the checks, then work out which anomalies are only consequences of something else.
         findings.sort_by_key(|finding| self.checks.iter().position(|info| info.name == finding.name));
         let consequences = Consequences { checks: &self.checks, end: &end, flaws: &flaws };
-        let left_out = if self.info.is_shared() { consequences.restrict(&mut findings) } else { Vec::new() };
+        let left_out = if self.info.is_shared() { consequences.allow_for_other_clients(&mut findings) } else { Vec::new() };
         if self.info.program.is_some() {
-            consequences.allow_for_bypass(&mut findings);
+            consequences.allow_for_unrecorded_requests(&mut findings);
         }
-        consequences.mark(&mut findings);
+        consequences.assign_causes(&mut findings);
         triggers.attribute(&mut findings, &self.info);
         let verdict = findings.iter().map(|finding| finding.verdict).max().unwrap_or(Verdict::Unknown);
         Judgement {

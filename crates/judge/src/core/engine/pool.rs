@@ -1,7 +1,7 @@
 //! A thread pool that passes every item to each of several consumers, in order.
 //!
-//! A consumer belongs to no thread: any that has nothing else to do runs it, and so does the producer when it is too far ahead. So no
-//! CPU is idle while a consumer can run, whether producing or consuming is slower, and that needs no more threads than CPUs.
+//! Consumers are not tied to threads. Any idle thread runs any consumer that has work, and so does the producer when it is too far ahead.
+//! As a result no CPU is idle while there is work, whether producing or consuming is slower, and no more threads than CPUs are needed.
 
 use std::any::Any;
 use std::collections::VecDeque;
@@ -9,7 +9,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 
-/// Items that a consumer may lag behind. More would only take memory.
+/// The most items by which a consumer may lag behind. A longer backlog would only use more memory.
 const ITEMS_BEHIND_MAX: usize = 6;
 
 pub(super) trait Consumer: Send + 'static {
@@ -18,65 +18,67 @@ pub(super) trait Consumer: Send + 'static {
     fn consume(&mut self, item: &Self::Item);
 }
 
-pub(super) struct Pool<Of: Consumer> {
-    shared: Arc<Shared<Of>>,
+pub(super) struct Pool<C: Consumer> {
+    shared: Arc<Shared<C>>,
     threads: Vec<JoinHandle<()>>,
     bytes_behind_max: u64,
 }
 
-struct Shared<Of: Consumer> {
-    state: Mutex<State<Of>>,
-    /// For the threads of the pool: a consumer can run, or the pool is closed.
+struct Shared<C: Consumer> {
+    state: Mutex<State<C>>,
+    /// Wakes the pool's threads when a consumer can run or the pool is closed.
     work: Condvar,
-    /// For the producer: a consumer has finished an item, or panicked.
+    /// Wakes the producer when a consumer has finished an item or has panicked.
     progress: Condvar,
 }
 
-struct State<Of: Consumer> {
-    queues: Vec<Queue<Of>>,
-    /// That of a consumer: the producer resumes it.
+struct State<C: Consumer> {
+    queues: Vec<Queue<C>>,
+    /// The panic of a consumer, which the producer resumes on its own thread.
     panic: Option<Box<dyn Any + Send>>,
     is_closed: bool,
 }
 
 /// A consumer, and the items that it has not finished, each with its bytes.
-struct Queue<Of: Consumer> {
+struct Queue<C: Consumer> {
     /// `None` while a thread runs it.
-    consumer: Option<Of>,
-    backlog: VecDeque<(Arc<Of::Item>, u64)>,
+    consumer: Option<C>,
+    backlog: VecDeque<(Arc<C::Item>, u64)>,
 }
 
-type Locked<'pool, Of> = MutexGuard<'pool, State<Of>>;
+type Locked<'pool, C> = MutexGuard<'pool, State<C>>;
 
-impl<Of: Consumer> Pool<Of> {
-    /// A pool of so many threads beside that of the producer, which may be none.
-    pub(super) fn new(consumers: impl Iterator<Item = Of>, threads: usize, bytes_behind_max: u64) -> Self {
+impl<C: Consumer> Pool<C> {
+    /// Starts `threads` threads. With none, the producer runs all consumers itself. A consumer's backlog is limited to `bytes_behind_max`.
+    pub(super) fn new(consumers: impl Iterator<Item = C>, threads: usize, bytes_behind_max: u64) -> Self {
         let queues = consumers.map(|consumer| Queue { consumer: Some(consumer), backlog: VecDeque::new() }).collect();
         let state = Mutex::new(State { queues, panic: None, is_closed: false });
         let shared = Arc::new(Shared { state, work: Condvar::new(), progress: Condvar::new() });
         let start = |_| {
             let shared = Arc::clone(&shared);
-            thread::spawn(move || drop(shared.work_while(&shared.work, |state| !state.is_closed)))
+            thread::spawn(move || drop(shared.run_consumers_while(&shared.work, |state| !state.is_closed)))
         };
         let threads = (0..threads).map(start).collect();
         Self { shared, threads, bytes_behind_max }
     }
 
-    /// Passes on an item of so many bytes. Returns when no consumer is too far behind.
-    pub(super) fn broadcast(&mut self, item: Of::Item, bytes: u64) {
+    /// Queues an item whose size is `bytes` for every consumer. Returns once no consumer is too far behind.
+    pub(super) fn broadcast(&mut self, item: C::Item, bytes: u64) {
         let item = Arc::new(item);
         self.shared.lock().queues.iter_mut().for_each(|queue| queue.backlog.push_back((Arc::clone(&item), bytes)));
         drop(self.help_while(|queue| queue.backlog.len() > ITEMS_BEHIND_MAX || queue.bytes() > self.bytes_behind_max));
     }
 
-    /// The consumers, when they have had every item.
-    pub(super) fn finish(self) -> Vec<Of> {
+    /// Waits until the consumers have processed every item, and returns them.
+    pub(super) fn finish(self) -> Vec<C> {
         let mut state = self.help_while(|queue| !queue.backlog.is_empty());
         state.queues.drain(..).filter_map(|queue| queue.consumer).collect()
     }
 
-    fn help_while(&self, is_behind: impl Fn(&Queue<Of>) -> bool) -> Locked<'_, Of> {
-        let mut state = self.shared.work_while(&self.shared.progress, |state| state.panic.is_none() && state.queues.iter().any(&is_behind));
+    /// Runs consumers on the producer's thread while any queue `is_behind`. If a consumer has panicked, the panic continues here.
+    fn help_while(&self, is_behind: impl Fn(&Queue<C>) -> bool) -> Locked<'_, C> {
+        let mut state =
+            self.shared.run_consumers_while(&self.shared.progress, |state| state.panic.is_none() && state.queues.iter().any(&is_behind));
         if let Some(panic) = state.panic.take() {
             drop(state);
             resume_unwind(panic);
@@ -85,56 +87,56 @@ impl<Of: Consumer> Pool<Of> {
     }
 }
 
-impl<Of: Consumer> Drop for Pool<Of> {
+impl<C: Consumer> Drop for Pool<C> {
     fn drop(&mut self) {
         self.shared.lock().is_closed = true;
         self.shared.work.notify_all();
         for thread in self.threads.drain(..) {
-            // The panic of a consumer does not end its thread.
+            // Consumers' panics are caught, so joining has no error to report.
             let _ = thread.join();
         }
     }
 }
 
-impl<Of: Consumer> Shared<Of> {
-    fn lock(&self) -> Locked<'_, Of> {
+impl<C: Consumer> Shared<C> {
+    fn lock(&self) -> Locked<'_, C> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Runs consumers on this thread for as long as a condition holds, and waits for a signal while none can run.
-    fn work_while(&self, signal: &Condvar, condition: impl Fn(&State<Of>) -> bool) -> Locked<'_, Of> {
+    /// Runs consumers on this thread while `condition` holds, and waits for `signal` whenever none can run. Returns with the lock held.
+    fn run_consumers_while(&self, signal: &Condvar, condition: impl Fn(&State<C>) -> bool) -> Locked<'_, C> {
         let mut state = self.lock();
         while condition(&state) {
-            let Some((queue, mut consumer, item)) = state.take_most_behind() else {
+            let Some((index, mut consumer, item)) = state.take_most_behind() else {
                 state = signal.wait(state).unwrap_or_else(PoisonError::into_inner);
                 continue;
             };
-            self.wake_for_rest(&state);
+            self.wake_one_if_work_remains(&state);
             drop(state);
             // After a panic the consumer is dropped, so its inconsistent state is never used.
             let outcome = catch_unwind(AssertUnwindSafe(|| consumer.consume(&item)));
             state = self.lock();
             match outcome {
-                Ok(()) => state.queues[queue].give_back(consumer),
+                Ok(()) => state.queues[index].return_consumer(consumer),
                 Err(panic) => state.panic = Some(panic),
             }
             self.progress.notify_one();
         }
-        self.wake_for_rest(&state);
+        self.wake_one_if_work_remains(&state);
         state
     }
 
-    /// Wakes one thread if another consumer can run. That one wakes the next: with many CPUs, most threads would wake in vain.
-    fn wake_for_rest(&self, state: &State<Of>) {
+    /// Wakes one thread if a consumer can run. That thread wakes the next, because waking all would mostly be in vain with many CPUs.
+    fn wake_one_if_work_remains(&self, state: &State<C>) {
         if state.queues.iter().any(Queue::can_run) {
             self.work.notify_one();
         }
     }
 }
 
-impl<Of: Consumer> State<Of> {
-    /// Of the consumers that can run, the one with the longest backlog: its lane, itself and its next item.
-    fn take_most_behind(&mut self) -> Option<(usize, Of, Arc<Of::Item>)> {
+impl<C: Consumer> State<C> {
+    /// Takes the runnable consumer with the longest backlog out of its queue. Returns the queue's index, the consumer and its next item.
+    fn take_most_behind(&mut self) -> Option<(usize, C, Arc<C::Item>)> {
         let ready = self.queues.iter_mut().enumerate().filter(|(_, queue)| queue.can_run());
         let (index, queue) = ready.max_by_key(|(_, queue)| queue.backlog.len())?;
         let (item, _) = queue.backlog.front()?;
@@ -142,7 +144,7 @@ impl<Of: Consumer> State<Of> {
     }
 }
 
-impl<Of: Consumer> Queue<Of> {
+impl<C: Consumer> Queue<C> {
     fn can_run(&self) -> bool {
         self.consumer.is_some() && !self.backlog.is_empty()
     }
@@ -151,8 +153,8 @@ impl<Of: Consumer> Queue<Of> {
         self.backlog.iter().map(|(_, bytes)| bytes).sum()
     }
 
-    /// The consumer has finished its next item.
-    fn give_back(&mut self, consumer: Of) {
+    /// Puts a consumer back after it has processed the first item of its backlog, and removes that item.
+    fn return_consumer(&mut self, consumer: C) {
         self.consumer = Some(consumer);
         self.backlog.pop_front();
     }

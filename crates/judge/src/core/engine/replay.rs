@@ -1,11 +1,11 @@
-//! Follows a record: pairs requests with their responses, merges the log of revisions, and tracks the faults and the highest revision
-//! that the cluster is known to have reached.
+//! Derives what the checks need from the raw events. It pairs requests with their responses, merges the revision log, and tracks the faults
+//! and the highest revision that the cluster is known to have reached.
 
 use rustc_hash::FxHashMap;
 
 use super::batch::{CallRequest, EntryEvents, Events, Fact, Implied, LogEntry};
 use super::call_ids::CallIds;
-use crate::core::audits::{MemberSet, set_of};
+use crate::core::audits::{MemberSet, member_bit};
 use crate::core::check::{FaultWindow, View};
 use crate::core::revision_log::{Offer, RevisionLog};
 use crate::explain::fault_name;
@@ -18,7 +18,7 @@ use ticketcd_history::integrity::RecordFlaw;
 use ticketcd_history::request::Request;
 use ticketcd_history::watch::{WatchBatch, WatchBody};
 
-/// What is known of a record so far.
+/// What is known about the history so far.
 #[derive(Default)]
 pub(super) struct ReplayState {
     pub(super) events: u64,
@@ -27,7 +27,7 @@ pub(super) struct ReplayState {
     pub(super) call_ids: CallIds,
     pub(super) lost_drivers: Vec<RecordFlaw>,
     pub(super) log: RevisionLog,
-    /// The view of a revision beside its events.
+    /// Interprets each revision for the checks that need more than its events, such as those of the shop.
     view: Option<Box<dyn View>>,
     /// The kind of each planned fault, and whether etcd promises to survive it.
     planned: FxHashMap<u32, (String, bool)>,
@@ -40,8 +40,9 @@ pub(super) struct ReplayState {
     acknowledged: Revision,
     /// The highest revision that a member had when it was audited.
     pub(super) audited: Revision,
-    /// The members that were audited, and whether a call ended after that.
+    /// The members that were audited.
     pub(super) audited_members: MemberSet,
+    /// Whether a call ended after the first audit.
     pub(super) was_used_after_audit: bool,
 }
 
@@ -50,11 +51,11 @@ impl ReplayState {
         Self { view, ..Self::default() }
     }
 
-    /// Processes the next events, and adds what they imply.
-    pub(super) fn follow(&mut self, events: Events<'_>, implied: &mut Vec<Implied>) {
+    /// Processes the next batch of events, and appends the facts that the checks must be told to `implied`.
+    pub(super) fn process(&mut self, events: Events<'_>, implied: &mut Vec<Implied>) {
         for (index, event) in events.as_slice().iter().enumerate() {
             self.events += 1;
-            let mut imply = |fact| implied.push((index, fact));
+            let mut imply = |fact| implied.push(Implied { event_index: index, fact });
             // Two thirds of all events are requests and responses, which checks observe as calls.
             let is_traffic = matches!(event, Event::Invoke(_) | Event::Return(_));
             if !is_traffic || matches!(event, Event::Invoke(Invoke { request: Request::Compact(_), .. })) {
@@ -63,12 +64,12 @@ impl ReplayState {
             }
             match event {
                 Event::Invoke(invoke) => {
-                    self.call_ids.invoked(invoke);
+                    self.call_ids.observe_request(invoke);
                     self.open_calls.insert(invoke.id, CallRequest::Current(index));
                 }
                 Event::Return(returned) => match self.open_calls.remove(&returned.id) {
                     Some(request) => {
-                        self.note_revision(returned);
+                        self.observe_return(returned);
                         if let Some(error) = returned.outcome.api_error()
                             && let Some(invoke) = request.invoke(events.as_slice())
                         {
@@ -76,49 +77,50 @@ impl ReplayState {
                         }
                         imply(Fact::Call(request));
                     }
-                    None => self.call_ids.unmatched(returned.id),
+                    None => self.call_ids.observe_unmatched_response(returned.id),
                 },
-                Event::WorkerClosed(closed) => self.call_ids.closed(closed),
+                Event::WorkerClosed(closed) => self.call_ids.observe_worker_closed(closed),
                 Event::WatchOpened(opened) => {
-                    let begins_key_space = self.log.open(opened);
+                    let begins_key_space = self.log.observe_watch_opened(opened);
                     if begins_key_space {
                         imply(Fact::KeySpaceStart);
                     }
                 }
-                Event::WatchBatch(batch) => self.collect(batch, &mut imply),
-                Event::Fault(fault) => self.fault(fault),
-                Event::AuditPage(page) => self.log.compare(page),
+                Event::WatchBatch(batch) => self.observe_watch_batch(batch, &mut imply),
+                Event::Fault(fault) => self.observe_fault(fault),
+                Event::AuditPage(page) => self.log.observe_audit_page(page),
                 Event::AuditClosed(closed) => {
-                    self.log.audited(closed);
+                    self.log.observe_audit_end(closed);
                     if let Ok(facts) = &closed.outcome {
                         self.audited = self.audited.max(facts.after.revision);
-                        self.audited_members |= set_of(closed.member);
+                        self.audited_members |= member_bit(closed.member);
                     }
                 }
-                Event::QueryClosed(query) => self.call_ids.operated(query.worker),
-                Event::Invalid(_) => self.call_ids.abandoned(),
+                Event::QueryClosed(query) => self.call_ids.mark_as_load_worker(query.worker),
+                Event::Invalid(_) => self.call_ids.mark_run_abandoned(),
                 Event::DriverLost(lost) => {
-                    self.call_ids.abandoned();
+                    self.call_ids.mark_run_abandoned();
                     self.lost_drivers.push(RecordFlaw::DriverLost { driver: lost.driver.name(), cause: lost.cause });
                 }
                 Event::Ended(_) => {
-                    self.call_ids.ended();
+                    self.call_ids.check_workers_closed();
                     self.complete = true;
                 }
                 _ => {}
             }
         }
+        // Calls that are still open refer to their request by its index in this batch, so those requests must now be kept alive.
         for event in events.as_slice() {
             if let Event::Invoke(invoke) = event
                 && let Some(request @ CallRequest::Current(_)) = self.open_calls.get_mut(&invoke.id)
             {
-                *request = CallRequest::Earlier(request.keep(events));
+                *request = CallRequest::Earlier(request.to_kept(events));
             }
         }
     }
 
-    /// An acknowledged write proves that its revision was reached.
-    fn note_revision(&mut self, returned: &Return) {
+    /// Tracks the highest revision of an acknowledged write, which the log must reach, and whether a call ended after an audit.
+    fn observe_return(&mut self, returned: &Return) {
         if let CallOutcome::Ok(response) = &returned.outcome
             && response.revision > self.acknowledged
             && response.wrote()
@@ -128,25 +130,27 @@ impl ReplayState {
         self.was_used_after_audit |= self.audited_members != 0;
     }
 
-    /// The record ends: the revisions that were still held back, and the calls that never ended, in the order they were sent.
-    pub(super) fn end(&mut self, implied: &mut Vec<Implied>) {
-        let mut imply = |fact| implied.push((0, fact));
-        self.log.last_disagreements().into_iter().map(Box::new).map(Fact::Disagreement).for_each(&mut imply);
-        self.pass_on_held(true, &mut imply);
-        // A cluster that the run started has no other writers: every revision that it is known to have reached must have been delivered.
+    /// Appends the facts that follow from the end of the history: pending disagreements, the revisions that were still held back, and the
+    /// calls that never ended, in the order in which they were sent.
+    pub(super) fn finish(&mut self, implied: &mut Vec<Implied>) {
+        let mut imply = |fact| implied.push(Implied { event_index: 0, fact });
+        self.log.take_pending_disagreements().into_iter().map(Box::new).map(Fact::Disagreement).for_each(&mut imply);
+        self.release_held_revisions(true, &mut imply);
+        // Every revision that the run is known to have reached should have been delivered.
         self.log.end_at(self.acknowledged, self.audited);
         let mut never_ended: Vec<CallRequest> = self.open_calls.drain().map(|(_, request)| request).collect();
         never_ended.sort_unstable_by_key(|request| request.invoke(&[]).map(|invoke| (invoke.sent, invoke.id)));
         never_ended.into_iter().map(Fact::Call).for_each(imply);
     }
 
-    fn collect(&mut self, batch: &WatchBatch, imply: &mut impl FnMut(Fact)) {
-        let WatchBody::Events(events) = &batch.body else { return self.log.note(batch) };
+    /// Adds each revision in a collector's message to the log, and passes the resulting facts to `imply`. Other watches are ignored.
+    fn observe_watch_batch(&mut self, batch: &WatchBatch, imply: &mut impl FnMut(Fact)) {
+        let WatchBody::Events(events) = &batch.body else { return self.log.observe_status_message(batch) };
         let mut end = 0;
         for events in events.chunk_by(|one, next| one.kv.mod_revision == next.kv.mod_revision) {
             let (begin, revision) = (end, events[0].kv.mod_revision);
             end += events.len();
-            let Some(offer) = self.log.offer(batch.subscription, batch.at, revision, events) else { return };
+            let Some(offer) = self.log.add_delivery(batch.subscription, batch.at, revision, events) else { return };
             let Offer { is_next, irregularity, disagreement } = offer;
             if let Some(irregularity) = irregularity {
                 imply(Fact::Irregularity(Box::new(irregularity)));
@@ -160,25 +164,26 @@ impl ReplayState {
                 let events = EntryEvents::Within(begin..end);
                 imply(Fact::Revision(Box::new(LogEntry { revision, at: batch.at, events, view, after_hole })));
             }
-            self.pass_on_held(false, imply);
+            self.release_held_revisions(false, imply);
         }
     }
 
-    fn pass_on_held(&mut self, record_ends: bool, imply: &mut impl FnMut(Fact)) {
-        while let Some((revision, held)) = self.log.next_held(record_ends) {
+    /// Passes on the held-back revisions that need not wait any longer. If `record_ends`, that is all of them.
+    fn release_held_revisions(&mut self, record_ends: bool, imply: &mut impl FnMut(Fact)) {
+        while let Some((revision, held)) = self.log.release_next_held(record_ends) {
             let view = self.view.as_mut().map(|view| view.read(&held.events));
             let (events, after_hole) = (EntryEvents::Held(held.events), self.log.has_hole());
             imply(Fact::Revision(Box::new(LogEntry { revision, at: held.at, events, view, after_hole })));
         }
     }
 
-    /// Processes an event of a fault. A fault that was not recovered from stays in force.
-    fn fault(&mut self, event: &FaultEvent) {
+    /// Opens a fault's window when it is injected, and closes it when it is healed. A fault that is never healed stays in force.
+    fn observe_fault(&mut self, event: &FaultEvent) {
         let FaultEvent { fault, at, .. } = *event;
         match &event.stage {
             FaultStage::Planned { kind, survivable, .. } => drop(self.planned.insert(fault, (kind.clone(), *survivable))),
             FaultStage::Injected { actions, members, leader } => {
-                // A record that was truncated before its plan excuses nothing.
+                // If the plan is missing from the history, assume that the fault is survivable, so that it excuses nothing.
                 let (kind, survivable) = self.planned.get(&fault).map_or(("fault", true), |(kind, survivable)| (kind, *survivable));
                 let refusing_disks = actions.iter().filter_map(|action| match action {
                     FaultAction::Disk { member, change: DiskChange::Full | DiskChange::Failing } => Some(*member),

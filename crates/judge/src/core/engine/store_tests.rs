@@ -19,7 +19,7 @@ fn erase_versions(value: &mut Value) {
     }
 }
 
-/// A synthetic run as such a store would have answered it: without versions, and with previous values for the collectors.
+/// A synthetic run as such a store would have produced it: without versions, and with previous values for the collectors.
 fn record(mutation: Option<Mutation>) -> (RunInfo, Vec<Event>) {
     let (mut info, events) = record_of(Strategy::Optimistic, mutation);
     info.etcd.compatible = Some(CompatibleStore { lacks: [Feature::KeyVersions].into() });

@@ -310,7 +310,7 @@ struct Buggy {
 
 impl Check for Buggy {
     fn info(&self) -> &'static CheckInfo {
-        static CHECK: CheckInfo = test_check("defective");
+        static CHECK: CheckInfo = test_check("buggy");
         &CHECK
     }
 
@@ -329,7 +329,7 @@ fn a_check_that_panics_is_unknown() {
         let mut checks = online_checks(&valid().info);
         checks.insert(0, Box::new(Buggy { at_finish }));
         let judgement = judge_with(&valid(), checks);
-        let buggy = finding(&judgement, "defective");
+        let buggy = finding(&judgement, "buggy");
         assert_eq!(buggy.verdict, Verdict::Unknown);
         assert!(buggy.reason.as_ref().unwrap().contains(words));
         assert_eq!((finding(&judgement, "oversell").verdict, judgement.verdict), (Verdict::Pass, Verdict::Unknown));

@@ -1,27 +1,28 @@
 //! Merges the deliveries of all collectors into one log of revisions.
 //!
-//! Each revision is taken from the collector that delivers it first; later deliveries of it are compared by a hash. Nothing is
-//! merged by majority: a revision about which members disagree is reported, not repaired. Only the hash of a revision and its
-//! deliverers are kept; its events only for a while, to describe differences.
+//! Each revision is taken from the collector that delivers it first, and later deliveries are compared with it by hash. There is no
+//! majority vote: if members disagree about a revision, that is reported and not repaired. The log keeps each revision's hash and who
+//! delivered it. It keeps the events only for a while, to describe disagreements.
 //!
-//! On a cluster that others use too, collectors deliver only the keys under the run's prefix: `foreign` describes what then takes
-//! the place of consecutive numbers.
+//! On a shared cluster, collectors deliver only the keys under the run's prefix, so revision numbers are not consecutive. The module
+//! `prefix_log` explains how gaps are detected there.
 
-mod foreign;
+mod prefix_log;
 
 use std::collections::BTreeMap;
 use std::hash::BuildHasher;
 
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
-use self::foreign::{Audited, ForeignRevisions};
-use crate::core::audits::members_of;
+use self::prefix_log::{AuditResult, PrefixLog};
+use crate::core::audits::members_in;
 use crate::core::key_space::FIRST_REVISION;
 use ticketcd_history::audit::{AuditClosed, AuditPage};
 use ticketcd_history::request::KeyValue;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchEvent, WatchOpened, WatchRole};
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
+/// The merged log. It passes revisions on in order, and keeps only what it needs to compare later deliveries.
 #[derive(Default)]
 pub struct RevisionLog {
     collectors: BTreeMap<u32, Collector>,
@@ -29,24 +30,27 @@ pub struct RevisionLog {
     reached: FxHashMap<MemberIndex, Revision>,
     /// The compacted revision that each member reported. A watch delivers that revision without its deletions.
     compacted: FxHashMap<MemberIndex, Revision>,
-    /// The last revision that was passed on. `None` before any collector shows where the log starts.
-    position: Option<Revision>,
-    /// The state of each revision from `known_from` on.
-    known_from: Revision,
+    /// The last revision that was appended. `None` until a collector shows where the log starts.
+    head: Option<Revision>,
+    /// The revision that has slot 0 in `hashes` and `delivered_by`.
+    first_slot_revision: Revision,
+    /// The hash of each revision's events, by slot.
     hashes: Vec<u64>,
+    /// The members that delivered each revision, by slot and one bit each.
     delivered_by: Vec<u16>,
+    /// Revisions that arrived early, and wait for the ones before them.
     held: BTreeMap<Revision, Held>,
     /// The events of the last revisions.
-    recent: Recent,
-    /// Set where no collector watches everything: revisions of others are then not delivered.
-    foreign: Option<Box<ForeignRevisions>>,
-    /// The log is known to be complete up to this revision, because members had that content.
+    recent: RecentEvents,
+    /// Set if the collectors watch only a prefix, and so do not deliver the revisions of other clients.
+    prefix_log: Option<Box<PrefixLog>>,
+    /// An audit has confirmed that the log is complete up to this revision.
     complete_until: Revision,
-    /// What the log has come to, except for what [`RevisionLog::summary`] adds.
-    so_far: LogSummary,
+    /// The counts so far. [`RevisionLog::summary`] fills in the remaining fields.
+    summary: LogSummary,
 }
 
-/// What a log of revisions came to.
+/// How complete and consistent the revision log is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LogSummary {
     /// The last revision before which none is missing; 0 if there is none.
@@ -55,8 +59,8 @@ pub struct LogSummary {
     /// Revisions that no collector delivered.
     pub missing: u64,
     pub first_missing: Option<Revision>,
-    /// Where collectors do not watch everything, the first gap may show only at this later revision. Up to it, the checks took the log
-    /// for complete, and `first_missing` is the earliest place that the gap may have.
+    /// If collectors watch only a prefix, the first gap may be noticed only at this later revision. Until then the checks assumed that the
+    /// log was complete, and `first_missing` is the earliest revision that may be missing.
     pub gap_noticed_at: Option<Revision>,
     /// Deliveries: a revision that two collectors delivered counts twice.
     pub deliveries: u64,
@@ -67,8 +71,8 @@ pub struct LogSummary {
     pub members: usize,
     /// The lowest revision of which members delivered different content: the root cause of every finding there or later.
     pub diverged_from: Option<Revision>,
-    /// The first revision that was passed on only in part, because its first collector had split it: findings from there on
-    /// may be consequences.
+    /// The first revision of which the checks saw only a part, because its first collector split it over several messages. Findings from
+    /// there on may be consequences.
     pub partial_from: Option<Revision>,
     /// The first revision that was delivered only after later ones had been passed on, because a collector had skipped it: findings
     /// from there on may be consequences. Only where collectors do not watch everything.
@@ -78,43 +82,52 @@ pub struct LogSummary {
 }
 
 impl LogSummary {
-    /// Why a replay of the log does not cover everything, if it does not.
+    /// If revisions are missing, a sentence that says from where on the log was not checked.
     pub fn gap(&self) -> Option<String> {
         (self.missing > 0).then(|| format!("Revisions are missing after {}: later ones were not checked.", self.unbroken_until))
     }
 }
 
-/// A subscription that collects.
+/// A watch that collects every revision from one member.
 struct Collector {
     member: MemberIndex,
     /// The first revision that it must deliver.
     start: Revision,
-    /// The first revision that it may deliver. For a watch from "now" it is unknown: from etcd 3.4.38, 3.5.22 and 3.6.2 on,
-    /// the header of `created` is read after the watch was registered, so that revisions up to it may be delivered, too.
+    /// The first revision that it may deliver. This is 0 for a watch without a start revision: from etcd 3.4.38, 3.5.22 and 3.6.2 on, the
+    /// header of `created` is read after the watch is registered, so revisions up to that header's may be delivered too.
     lowest: Revision,
-    /// The last revision, and the hash of its last delivery.
-    last: Option<(Revision, u64)>,
+    last: Option<LastDelivery>,
     whole_key_space: bool,
-    /// The disagreement about its last revision: reported when that revision is complete, because the rest may still come.
+    /// A disagreement about its last revision. It is reported only when the next revision arrives, because the rest of a split revision may
+    /// still resolve it.
     disagreement: Option<Disagreement>,
+}
+
+/// The highest revision that a collector has delivered, and the hash of that delivery.
+#[derive(Clone, Copy)]
+struct LastDelivery {
+    revision: Revision,
+    hash: u64,
 }
 
 /// A revision that is held back until the ones before it come.
 pub struct Held {
     pub at: Nanos,
     pub events: Vec<WatchEvent>,
-    /// Where collectors do not watch everything: whether one that delivered it covers everything between the log and it.
+    /// Whether a collector that delivered it has watched since the end of the log, so that nothing can be missing in between. This is used
+    /// if collectors watch only a prefix.
     is_connected: bool,
 }
 
 /// The events of the last revisions, to describe differences. They are kept serialized, because hardly any is ever read.
 #[derive(Default)]
-struct Recent(BTreeMap<Revision, Vec<u8>>);
+struct RecentEvents(BTreeMap<Revision, Vec<u8>>);
 
-impl Recent {
-    /// Revisions that are kept.
+impl RecentEvents {
+    /// The most revisions that are kept.
     const COUNT_MAX: usize = 8_192;
 
+    /// Stores the events of a revision. When the store is full, the oldest revision is dropped and its buffer is reused.
     fn remember(&mut self, revision: Revision, events: &[WatchEvent]) {
         let oldest = if self.0.len() < Self::COUNT_MAX { None } else { self.0.pop_first() };
         let mut bytes = oldest.map(|(_, bytes)| bytes).unwrap_or_default();
@@ -133,7 +146,7 @@ impl Recent {
 /// The result of a delivery.
 #[derive(Default)]
 pub struct Offer {
-    /// Whether it is the next revision of the log. Otherwise it was delivered before, or is [held back](RevisionLog::next_held).
+    /// Whether the revision was appended to the log. Otherwise it was delivered before, or is [held back](RevisionLog::release_next_held).
     pub is_next: bool,
     /// How it is out of place in the collector's own stream.
     pub irregularity: Option<Irregularity>,
@@ -186,28 +199,28 @@ pub struct Disagreement {
 }
 
 impl RevisionLog {
-    /// A watch was opened; watches that are not collectors are ignored. Returns whether the key space begins with it: the record then does
-    /// not have its first revisions, and there was no key in the range.
-    pub fn open(&mut self, opened: &WatchOpened) -> bool {
+    /// Registers a collector, and ignores any other watch. Returns true if the key space starts with this watch, which means that it is the
+    /// first collector, has a start revision, and found its range empty.
+    pub fn observe_watch_opened(&mut self, opened: &WatchOpened) -> bool {
         if opened.role != WatchRole::Collector {
             return false;
         }
-        // Only such a watch delivers every revision.
+        // Only a watch of all keys delivers every revision.
         let whole_key_space = opened.is_of_everything();
         let mut began_empty = false;
         if self.collectors.is_empty() {
             began_empty = opened.keys_before == Some(0) && opened.start_revision > 0;
-            self.so_far.keys_before = opened.keys_before;
-            self.foreign = (!whole_key_space).then(|| Box::new(ForeignRevisions::new(began_empty)));
-            if self.foreign.is_some() && opened.keys_before.is_none() {
-                // Nothing shows what there was before.
-                self.miss(opened.start_revision);
+            self.summary.keys_before = opened.keys_before;
+            self.prefix_log = (!whole_key_space).then(|| Box::new(PrefixLog::new(began_empty)));
+            if self.prefix_log.is_some() && opened.keys_before.is_none() {
+                // Without a count of the keys under the prefix, their earlier state is unknown.
+                self.mark_missing(opened.start_revision);
             }
         }
         let (member, start) = (opened.member, opened.start_revision);
         let collector = Collector { member, start, lowest: start, last: None, whole_key_space, disagreement: None };
         self.collectors.insert(opened.subscription, collector);
-        self.so_far.subscriptions += 1;
+        self.summary.subscriptions += 1;
         self.reached.entry(opened.member).or_default();
         if opened.start_revision > 0 {
             self.begin_at(opened.start_revision);
@@ -215,9 +228,9 @@ impl RevisionLog {
         began_empty
     }
 
-    /// A message of a collector without events. A collector from "now" must deliver everything after the revision of its
-    /// `created` header, and one that starts below the compaction is cancelled.
-    pub fn note(&mut self, batch: &WatchBatch) {
+    /// Handles a collector's message that has no events. For a collector without a start revision, `created` shows from where on it must
+    /// deliver. A cancellation shows up to where its member has compacted.
+    pub fn observe_status_message(&mut self, batch: &WatchBatch) {
         let Some(collector) = self.collectors.get_mut(&batch.subscription) else { return };
         match batch.body {
             WatchBody::Created if collector.start == 0 => {
@@ -233,230 +246,245 @@ impl RevisionLog {
         }
     }
 
-    /// The log begins at the earliest start, as long as nothing was passed on.
+    /// Moves the start of the log back to `start`, unless a revision has already been appended.
     fn begin_at(&mut self, start: Revision) {
         let before_first = start.max(FIRST_REVISION) - 1;
-        if self.so_far.revisions == 0 && self.position.is_none_or(|position| before_first < position) {
-            self.position = Some(before_first);
+        if self.summary.revisions == 0 && self.head.is_none_or(|head| before_first < head) {
+            self.head = Some(before_first);
         }
     }
 
-    /// Processes all events that one message of a collector has for one revision. `None` if it belongs to no collector.
-    pub fn offer(&mut self, subscription: u32, at: Nanos, revision: Revision, events: &[WatchEvent]) -> Option<Offer> {
+    /// Adds what one message of a collector contains for one revision. Returns whether that revision is the next of the log, and what is
+    /// wrong with the delivery. Returns `None` if the subscription is not a collector.
+    pub fn add_delivery(&mut self, subscription: u32, at: Nanos, revision: Revision, events: &[WatchEvent]) -> Option<Offer> {
         let collector = self.collectors.get_mut(&subscription)?;
-        self.so_far.deliveries += 1;
+        self.summary.deliveries += 1;
         let member = collector.member;
         let hash = content_hash(events);
         let compacted = self.compacted.get(&member).copied().unwrap_or(0);
-        let skipped = self.foreign.as_ref().and_then(|foreign| foreign.between(collector.delivered_until().max(compacted), revision));
-        let own = collector.irregularity(revision, hash, compacted).or(skipped.map(|skipped| (IrregularityKind::Skipped, skipped)));
-        let mut irregularity = own.map(|(kind, against)| Irregularity { kind, member, subscription, revision, against, at });
-        if collector.last.is_none_or(|(last, _)| revision >= last) {
-            collector.last = Some((revision, hash));
+
+        // First check the delivery against the collector's own stream.
+        let delivered_until = collector.delivered_until().max(compacted);
+        let skipped = self.prefix_log.as_ref().and_then(|prefix_log| prefix_log.first_delivered_between(delivered_until, revision));
+        let flaw = collector.irregularity(revision, hash, compacted).or(skipped.map(|skipped| (IrregularityKind::Skipped, skipped)));
+        let mut irregularity = flaw.map(|(kind, against)| Irregularity { kind, member, subscription, revision, against, at });
+        if collector.last.is_none_or(|last| revision >= last.revision) {
+            collector.last = Some(LastDelivery { revision, hash });
         }
         let whole_key_space = collector.whole_key_space;
-        // What a compaction removed is not delivered.
+        // A collector cannot deliver what a compaction has removed.
         let covered_from = if whole_key_space { collector.start } else { collector.start.max(compacted.saturating_add(1)) };
         let reached = self.reached.entry(member).or_default();
         *reached = revision.max(*reached);
-
         if revision <= compacted {
-            // Not the complete revision, so no evidence of its content.
+            // A compacted revision lacks its deletions, so it is no evidence of the revision's content.
             return Some(Offer { irregularity, ..Offer::default() });
         }
-        let position = *self.position.get_or_insert(revision.saturating_sub(1));
-        let is_connected = covered_from <= position.saturating_add(1);
+
+        // Then merge it into the log. A revision without a slot is before the start of the log, or implausibly far ahead of it.
+        let head = *self.head.get_or_insert(revision.saturating_sub(1));
+        let is_connected = covered_from <= head.saturating_add(1);
         let (mut is_next, mut disagreement) = (false, None);
-        // Without a slot it is before the start of the log, or implausibly far ahead of it.
-        if let Some(slot) = self.slot(revision) {
+        if let Some(slot) = self.slot_of(revision) {
             let deliverers = self.delivered_by.get(slot).copied().unwrap_or(0);
             if deliverers != 0 && irregularity.as_ref().is_some_and(|irregularity| irregularity.kind == IrregularityKind::Split) {
-                if deliverers == bit(member) {
-                    self.complete(slot, revision, events);
+                // This is the rest of a revision that the collector split over several messages.
+                if deliverers == deliverer_bit(member) {
+                    self.extend_split_revision(slot, revision, events);
                 } else {
-                    self.reconcile(subscription, slot, events);
+                    self.retry_comparison_with_rest(subscription, slot, events);
                 }
                 return Some(Offer { irregularity, ..Offer::default() });
             } else if deliverers != 0 {
+                // The revision was delivered before, so the contents must agree.
                 if self.hashes.get(slot) == Some(&hash) {
-                    self.so_far.compared += 1;
-                    self.mark(slot, hash, member);
+                    self.summary.compared += 1;
+                    self.record_delivery(slot, hash, member);
                 } else {
-                    let others = members_of(deliverers.into()).collect();
+                    let others = members_in(deliverers.into()).collect();
                     let other_events = self.recent.get(revision);
                     disagreement = Some(Disagreement { revision, at, member, events: events.to_vec(), others, other_events });
                 }
                 if let Some(held) = self.held.get_mut(&revision) {
                     held.is_connected |= is_connected;
                 }
-            } else if revision > position {
-                self.mark(slot, hash, member);
+            } else if revision > head {
+                // The revision is new. It is held back if others may still come before it.
+                self.record_delivery(slot, hash, member);
                 self.recent.remember(revision, events);
-                let follows = if whole_key_space { revision == position.saturating_add(1) } else { is_connected };
-                is_next = follows && self.held.is_empty();
+                let follows_head = if whole_key_space { revision == head.saturating_add(1) } else { is_connected };
+                is_next = follows_head && self.held.is_empty();
                 if is_next {
-                    self.pass_on(revision, events);
+                    self.append(revision, events);
                 } else {
-                    self.held.insert(revision, Held { at, events: events.to_vec(), is_connected: follows });
+                    self.held.insert(revision, Held { at, events: events.to_vec(), is_connected: follows_head });
                 }
-            } else if self.foreign.is_some() {
-                self.mark(slot, hash, member);
+            } else if self.prefix_log.is_some() {
+                // The revision is new, but the log has already gone past it, so another collector must have skipped it.
+                self.record_delivery(slot, hash, member);
                 self.recent.remember(revision, events);
-                self.miss(revision);
-                lower(&mut self.so_far.late_from, revision);
-                irregularity = irregularity.or_else(|| self.skipping(subscription, revision, at));
+                self.mark_missing(revision);
+                keep_lowest(&mut self.summary.late_from, revision);
+                irregularity = irregularity.or_else(|| self.find_skipping_collector(subscription, revision, at));
             }
         }
-        // The revision that it delivered before is complete now.
+
+        // The collector's previous revision can get no more parts, so a disagreement about it is final.
         let collector = self.collectors.get_mut(&subscription)?;
-        let whole = std::mem::replace(&mut collector.disagreement, disagreement);
-        whole.iter().for_each(|whole| lower(&mut self.so_far.diverged_from, whole.revision));
-        Some(Offer { is_next, irregularity, disagreement: whole })
+        let confirmed = std::mem::replace(&mut collector.disagreement, disagreement);
+        if let Some(confirmed) = &confirmed {
+            keep_lowest(&mut self.summary.diverged_from, confirmed.revision);
+        }
+        Some(Offer { is_next, irregularity, disagreement: confirmed })
     }
 
-    /// The record ends: the disagreements about the revisions that were delivered last.
-    pub fn last_disagreements(&mut self) -> Vec<Disagreement> {
+    /// Returns the disagreements about each collector's last revision. Call this when the history ends, because no later delivery will
+    /// confirm them.
+    pub fn take_pending_disagreements(&mut self) -> Vec<Disagreement> {
         let last: Vec<Disagreement> = self.collectors.values_mut().filter_map(|collector| collector.disagreement.take()).collect();
-        last.iter().for_each(|last| lower(&mut self.so_far.diverged_from, last.revision));
+        last.iter().for_each(|last| keep_lowest(&mut self.summary.diverged_from, last.revision));
         last
     }
 
-    /// The next revision that was held back and is now next: the ones before it were delivered, or every member is past them,
-    /// or the record ends.
-    pub fn next_held(&mut self, record_ends: bool) -> Option<(Revision, Held)> {
+    /// Appends and returns the first held-back revision, if it need not wait any longer. It waits for missing earlier revisions until every
+    /// member is past them or the history ends, and then they are counted as missing.
+    pub fn release_next_held(&mut self, record_ends: bool) -> Option<(Revision, Held)> {
         let (&revision, held) = self.held.first_key_value()?;
-        let position = self.position?;
-        let missing_before = match &self.foreign {
-            None => u64::try_from(revision.saturating_sub(position).saturating_sub(1)).unwrap_or(0),
+        let head = self.head?;
+        let missing_before = match &self.prefix_log {
+            None => u64::try_from(revision.saturating_sub(head).saturating_sub(1)).unwrap_or(0),
             Some(_) => u64::from(!held.is_connected),
         };
         let everyone_is_past = || self.reached.values().all(|reached| *reached >= revision);
         if missing_before > 0 && !record_ends && !everyone_is_past() {
             return None;
         }
-        self.miss_after(position, missing_before);
+        self.mark_missing_after(head, missing_before);
         let held = self.held.remove(&revision)?;
-        self.pass_on(revision, &held.events);
+        self.append(revision, &held.events);
         Some((revision, held))
     }
 
-    /// The record ends: the highest revision that an acknowledged write had, and the highest that any member had. What is between
-    /// the log and them is missing.
+    /// Counts the revisions that are missing at the end of the log. `acknowledged` is the highest revision of an acknowledged write, and
+    /// `reached` is the highest revision that any member had.
     pub fn end_at(&mut self, acknowledged: Revision, reached: Revision) {
-        let Some(position) = self.position else { return };
-        if self.foreign.is_none() {
-            self.miss_after(position, u64::try_from(reached.max(acknowledged).saturating_sub(position)).unwrap_or(0));
-        } else if acknowledged > position.max(self.complete_until) {
-            // Members also reach revisions of other clients.
-            self.miss(acknowledged);
+        let Some(head) = self.head else { return };
+        if self.prefix_log.is_none() {
+            self.mark_missing_after(head, u64::try_from(reached.max(acknowledged).saturating_sub(head)).unwrap_or(0));
+        } else if acknowledged > head.max(self.complete_until) {
+            // `reached` proves nothing here, because it includes the revisions of other clients.
+            self.mark_missing(acknowledged);
         }
     }
 
-    /// A page of a member's content, which shows whether the log is complete where revisions of others are not delivered.
-    pub fn compare(&mut self, page: &AuditPage) {
-        if let Some(foreign) = &mut self.foreign {
-            foreign.compare(page);
+    /// Compares a page of a member's content with the log. This is needed only if collectors watch a prefix, to detect missing revisions.
+    pub fn observe_audit_page(&mut self, page: &AuditPage) {
+        if let Some(prefix_log) = &mut self.prefix_log {
+            prefix_log.observe_audit_page(page);
         }
     }
 
-    /// The end of a member's content.
-    pub fn audited(&mut self, closed: &AuditClosed) {
-        match self.foreign.as_mut().and_then(|foreign| foreign.audited(closed)) {
-            Some(Audited::Complete(revision)) => self.complete_until = self.complete_until.max(revision),
-            Some(Audited::Undelivered(revision)) if self.has_hole() => self.miss(revision),
-            Some(Audited::Undelivered(revision)) => self.notice_gap(revision, Revision::MAX),
+    /// Concludes from a member's finished audit whether the log is complete. This is needed only if collectors watch a prefix.
+    pub fn observe_audit_end(&mut self, closed: &AuditClosed) {
+        match self.prefix_log.as_mut().and_then(|prefix_log| prefix_log.observe_audit_end(closed)) {
+            Some(AuditResult::Complete(revision)) => self.complete_until = self.complete_until.max(revision),
+            Some(AuditResult::Undelivered(revision)) if self.has_hole() => self.mark_missing(revision),
+            Some(AuditResult::Undelivered(revision)) => self.notice_gap(revision, Revision::MAX),
             None => {}
         }
     }
 
     pub fn summary(&self) -> LogSummary {
-        let unbroken_until = match (self.so_far.revisions, self.so_far.first_missing) {
+        let unbroken_until = match (self.summary.revisions, self.summary.first_missing) {
             (0, _) => 0,
             (_, Some(missing)) => missing - 1,
-            (_, None) => self.position.unwrap_or(0).max(self.complete_until),
+            (_, None) => self.head.unwrap_or(0).max(self.complete_until),
         };
-        LogSummary { unbroken_until, members: self.reached.len(), ..self.so_far }
+        LogSummary { unbroken_until, members: self.reached.len(), ..self.summary }
     }
 
-    /// Whether the next revision comes after one that no collector delivered.
+    /// Whether any revision is known to be missing so far.
     pub fn has_hole(&self) -> bool {
-        self.so_far.missing > 0
+        self.summary.missing > 0
     }
 
-    fn pass_on(&mut self, revision: Revision, events: &[WatchEvent]) {
-        let next = self.position.unwrap_or(0).saturating_add(1);
-        match self.foreign.as_mut().and_then(|foreign| foreign.follow(events, next)) {
-            // The known gap explains it, and what was found before that gap stands.
-            Some(_) if self.has_hole() => self.miss(next),
+    /// Makes `revision` the head of the log. If collectors watch only a prefix, its events may reveal that an earlier revision is missing.
+    fn append(&mut self, revision: Revision, events: &[WatchEvent]) {
+        let next = self.head.unwrap_or(0).saturating_add(1);
+        match self.prefix_log.as_mut().and_then(|prefix_log| prefix_log.apply_and_find_gap(events, next)) {
+            // A known gap already explains this, so the findings from before that gap remain valid.
+            Some(_) if self.has_hole() => self.mark_missing(next),
             Some(earliest) => self.notice_gap(earliest, revision),
             None => {}
         }
-        self.position = Some(revision);
-        self.so_far.revisions += 1;
+        self.head = Some(revision);
+        self.summary.revisions += 1;
     }
 
-    /// The log has its first gap somewhere between these revisions.
+    /// Records the log's first gap, which lies somewhere from `earliest` up to `noticed_at`.
     fn notice_gap(&mut self, earliest: Revision, noticed_at: Revision) {
-        self.so_far.gap_noticed_at = Some(noticed_at);
-        self.miss(earliest);
+        self.summary.gap_noticed_at = Some(noticed_at);
+        self.mark_missing(earliest);
     }
 
-    /// At least one revision is missing, at or after this one.
-    fn miss(&mut self, revision: Revision) {
-        self.so_far.missing = self.so_far.missing.saturating_add(1);
-        lower(&mut self.so_far.first_missing, revision);
+    /// Records that at least one revision is missing, at or after `revision`.
+    fn mark_missing(&mut self, revision: Revision) {
+        self.summary.missing = self.summary.missing.saturating_add(1);
+        keep_lowest(&mut self.summary.first_missing, revision);
     }
 
-    /// So many revisions directly after this one are missing.
-    fn miss_after(&mut self, position: Revision, count: u64) {
+    /// Records that the `count` revisions directly after `head` are missing.
+    fn mark_missing_after(&mut self, head: Revision, count: u64) {
         if count > 0 {
-            self.so_far.missing = self.so_far.missing.saturating_add(count);
-            self.so_far.first_missing.get_or_insert(position + 1);
+            self.summary.missing = self.summary.missing.saturating_add(count);
+            self.summary.first_missing.get_or_insert(head + 1);
         }
     }
 
-    /// Another collector went past a revision without delivering it.
-    fn skipping(&self, deliverer: u32, skipped: Revision, at: Nanos) -> Option<Irregularity> {
+    /// Finds a collector other than `deliverer` that should have delivered the revision `skipped`, but went past it.
+    fn find_skipping_collector(&self, deliverer: u32, skipped: Revision, at: Nanos) -> Option<Irregularity> {
         let compacted = |member: &MemberIndex| self.compacted.get(member).copied().unwrap_or(0);
         self.collectors.iter().find_map(|(&subscription, &Collector { member, start, last, .. })| {
-            let (revision, _) = last.filter(|(last, _)| *last > skipped)?;
-            let must = start.max(compacted(&member).saturating_add(1)) <= skipped && subscription != deliverer;
-            must.then_some(Irregularity { kind: IrregularityKind::Skipped, member, subscription, revision, against: skipped, at })
+            let revision = last.map(|last| last.revision).filter(|last| *last > skipped)?;
+            let had_to_deliver = start.max(compacted(&member).saturating_add(1)) <= skipped && subscription != deliverer;
+            had_to_deliver.then_some(Irregularity { kind: IrregularityKind::Skipped, member, subscription, revision, against: skipped, at })
         })
     }
 
-    /// The index of a revision. `None` if it is before the log, or implausibly far ahead of it.
-    fn slot(&mut self, revision: Revision) -> Option<usize> {
-        /// More revisions than can be written while a watch is silent; a higher number is not a revision of this log.
+    /// The index of a revision in `hashes` and `delivered_by`. `None` if it is before the log, or implausibly far ahead of it.
+    fn slot_of(&mut self, revision: Revision) -> Option<usize> {
+        /// More revisions than can be written while a watch is silent. The limit keeps a corrupt number from exhausting memory.
         const FARTHEST_AHEAD: usize = 1 << 22;
-        if let Some(foreign) = &mut self.foreign {
-            return Some(foreign.index(revision));
+        if let Some(prefix_log) = &mut self.prefix_log {
+            return Some(prefix_log.slot_of(revision));
         }
         if self.hashes.is_empty() {
-            self.known_from = self.position.unwrap_or(0).saturating_add(1);
+            self.first_slot_revision = self.head.unwrap_or(0).saturating_add(1);
         }
-        let slot = usize::try_from(revision.checked_sub(self.known_from)?).ok()?;
+        let slot = usize::try_from(revision.checked_sub(self.first_slot_revision)?).ok()?;
         (slot <= self.hashes.len().saturating_add(FARTHEST_AHEAD)).then_some(slot)
     }
 
-    /// The rest of a revision that others delivered completely: together they may agree.
-    fn reconcile(&mut self, subscription: u32, slot: usize, rest: &[WatchEvent]) {
+    /// Handles the rest of a split revision that another member has also delivered. The first part looked like a disagreement, which is
+    /// withdrawn if the parts together match.
+    fn retry_comparison_with_rest(&mut self, subscription: u32, slot: usize, rest: &[WatchEvent]) {
         let Some(collector) = self.collectors.get_mut(&subscription) else { return };
         let Some(disagreement) = &mut collector.disagreement else { return };
         disagreement.events.extend_from_slice(rest);
         if self.hashes[slot] == content_hash(&disagreement.events) {
             collector.disagreement = None;
-            self.so_far.compared += 1;
-            self.delivered_by[slot] |= bit(collector.member);
+            self.summary.compared += 1;
+            self.delivered_by[slot] |= deliverer_bit(collector.member);
         }
     }
 
-    /// The rest of a revision that no other collector has delivered: later deliveries are compared with the complete one.
-    fn complete(&mut self, slot: usize, revision: Revision, rest: &[WatchEvent]) {
+    /// Handles the rest of a split revision that no other member has delivered yet, so that later deliveries are compared with the whole
+    /// revision. If the first part was already appended, the checks have seen an incomplete revision.
+    fn extend_split_revision(&mut self, slot: usize, revision: Revision, rest: &[WatchEvent]) {
         if let Some(held) = self.held.get_mut(&revision) {
             held.events.extend_from_slice(rest);
         } else {
-            lower(&mut self.so_far.partial_from, revision);
+            keep_lowest(&mut self.summary.partial_from, revision);
         }
         let mut events = self.recent.get(revision).unwrap_or_default();
         events.extend_from_slice(rest);
@@ -464,46 +492,48 @@ impl RevisionLog {
         self.hashes[slot] = self.hashes[slot].wrapping_add(content_hash(rest));
     }
 
-    fn mark(&mut self, slot: usize, hash: u64, member: MemberIndex) {
+    /// Records that `member` delivered the revision in `slot` with this hash.
+    fn record_delivery(&mut self, slot: usize, hash: u64, member: MemberIndex) {
         if slot >= self.hashes.len() {
             self.hashes.resize(slot + 1, 0);
             self.delivered_by.resize(slot + 1, 0);
         }
         self.hashes[slot] = hash;
-        self.delivered_by[slot] |= bit(member);
+        self.delivered_by[slot] |= deliverer_bit(member);
     }
 }
 
 impl Collector {
-    /// The revision up to which it has delivered everything, or need not.
+    /// The last revision that this collector has delivered, or the revision before its start.
     fn delivered_until(&self) -> Revision {
-        self.last.map_or(self.start.saturating_sub(1), |(last, _)| last)
+        self.last.map_or(self.start.saturating_sub(1), |last| last.revision)
     }
 
-    /// How a delivery is irregular within this subscription.
+    /// Checks a delivery against this collector's earlier ones. Returns what is wrong with it, and the revision that it conflicts with.
     fn irregularity(&self, revision: Revision, hash: u64, compacted: Revision) -> Option<(IrregularityKind, Revision)> {
         let first = self.start.max(FIRST_REVISION);
         match self.last {
             _ if revision < self.lowest => Some((IrregularityKind::BeforeStart, self.lowest)),
-            Some((last, content)) if revision == last && content == hash => Some((IrregularityKind::Duplicate, last)),
-            Some((last, _)) if revision == last => Some((IrregularityKind::Split, last)),
-            Some((last, _)) if revision < last => Some((IrregularityKind::OutOfOrder, last)),
+            Some(last) if revision == last.revision && hash == last.hash => Some((IrregularityKind::Duplicate, last.revision)),
+            Some(last) if revision == last.revision => Some((IrregularityKind::Split, last.revision)),
+            Some(last) if revision < last.revision => Some((IrregularityKind::OutOfOrder, last.revision)),
+            // A watch of a prefix is expected to skip the revisions of other keys.
             _ if !self.whole_key_space => None,
-            Some((last, _)) if revision > last.saturating_add(1) => Some((IrregularityKind::Gap, last)),
-            // Deletions at the compacted revision are not delivered: then the revision after it is the first.
+            Some(last) if revision > last.revision.saturating_add(1) => Some((IrregularityKind::Gap, last.revision)),
+            // A compacted revision that only deleted keys is not delivered, so the watch may begin with the revision after it.
             None if self.start > 0 && revision > first.max(compacted.saturating_add(1)) => Some((IrregularityKind::Gap, first - 1)),
             _ => None,
         }
     }
 }
 
-/// Lowers the first revision of a kind to this one.
-fn lower(first: &mut Option<Revision>, revision: Revision) {
+/// Sets `first` to `revision`, unless it already holds a lower one.
+fn keep_lowest(first: &mut Option<Revision>, revision: Revision) {
     *first = Some(first.map_or(revision, |first| first.min(revision)));
 }
 
-/// At most sixteen members are distinguished here; later ones share the last bit.
-fn bit(member: MemberIndex) -> u16 {
+/// A member's bit in `delivered_by`. Members beyond the sixteenth share the last bit.
+fn deliverer_bit(member: MemberIndex) -> u16 {
     1 << member.0.min(15)
 }
 
@@ -512,7 +542,7 @@ fn content_hash(events: &[WatchEvent]) -> u64 {
     events.iter().fold(events.len() as u64, |sum, event| sum.wrapping_add(event_hash(event.deleted, &event.kv)))
 }
 
-/// A hash of an event. Of a deletion only key and revision count.
+/// A hash of an event. For a deletion, only the key and the revision count.
 pub(crate) fn event_hash(deleted: bool, kv: &KeyValue) -> u64 {
     if deleted { FxBuildHasher.hash_one((true, &kv.key, kv.mod_revision)) } else { FxBuildHasher.hash_one((false, kv)) }
 }

@@ -46,7 +46,7 @@ impl Moment {
 }
 
 impl LeaseKeys {
-    pub(super) fn follow(&mut self, sequenced: &SequencedRevision<'_>) {
+    pub(super) fn observe_revision(&mut self, sequenced: &SequencedRevision<'_>) {
         for event in sequenced.events {
             let (key, lease) = (&event.kv.key, event.kv.lease);
             if let Some((old_lease, since)) = self.attached.remove(key) {

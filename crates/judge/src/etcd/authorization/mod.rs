@@ -127,7 +127,7 @@ impl Check for Authorization {
                 }
             }
             Observation::Event(Event::TokensRenewed(renewal)) if self.changes > 0 => self.tokens.renewed(renewal),
-            Observation::Revision(revision) if self.changes > 0 => self.lease_keys.follow(revision),
+            Observation::Revision(revision) if self.changes > 0 => self.lease_keys.observe_revision(revision),
             Observation::Revision(revision) => self.lease_keys.is_incomplete |= revision.events.iter().any(|event| event.kv.lease != 0),
             _ => {}
         }
@@ -148,7 +148,7 @@ impl Check for Authorization {
                 current.extend(std::iter::from_fn(|| ahead.pop_if(|grant| grant.period.may.start <= decision.during.end)));
                 current.retain(|grant| grant.period.may.end >= decision.during.start);
                 current.sort_by(|one, other| one.keys.cmp(&other.keys));
-                self.judge(user, decision, &current, &mut anomalies);
+                self.check_decision(user, decision, &current, &mut anomalies);
             }
         }
         let (allowed, denied) = self.decisions.values().flatten().fold((0, 0), |(allowed, denied), decision| match decision.allowed_at {
@@ -190,7 +190,7 @@ impl Authorization {
     fn auth_call(&mut self, request: &AuthRequest, invoke: &Invoke, returned: Option<&Return>) {
         if let AuthRequest::Authenticate { user } = request {
             self.sessions.insert(invoke.id.worker, Session { user: user.clone(), caught_up: None });
-        } else if let Some(change) = Change::of(invoke, returned) {
+        } else if let Some(change) = Change::from_call(invoke, returned) {
             self.changes += u64::from(self.roles.change(request, change));
         }
     }
@@ -232,7 +232,7 @@ impl Authorization {
         }
     }
 
-    fn judge(&self, user: &str, decision: &Decision, grants: &[Grant], anomalies: &mut Anomalies) {
+    fn check_decision(&self, user: &str, decision: &Decision, grants: &[Grant], anomalies: &mut Anomalies) {
         let Decision { call, during, needs, .. } = decision;
         let covers = |right: Right, keys: &Keys, holds: fn(&Period, &Range<Nanos>) -> bool| {
             keys.are_within(grants.iter().filter(|grant| grant.right == right && holds(&grant.period, during)).map(|grant| &grant.keys))

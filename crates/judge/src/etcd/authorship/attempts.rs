@@ -13,7 +13,7 @@ use rustc_hash::FxHashMap;
 use super::content::{Way, difference, event_anchors, lock_name, sent_anchor, ways};
 use super::{ALTERED, REFUSED_BUT_WRITTEN, TWICE_APPLIED, UNAUTHORED};
 use crate::core::anomaly_kind::AnomalyKind;
-use crate::core::compare::{failed, is_decidable, some_described};
+use crate::core::compare::{describe_compares, find_failure, is_decidable};
 use crate::core::key_space::{KeyRange, Versions};
 use crate::etcd::calls::Call;
 use ticketcd_history::call::Invoke;
@@ -87,13 +87,13 @@ impl Attempts {
     }
 
     /// The keys that decide which of the attempts so far wrote a revision, other than those it changes.
-    pub(super) fn guarded_keys(&self, delivered: &Delivered) -> Vec<Blob> {
+    pub(super) fn compared_keys(&self, delivered: &Delivered) -> Vec<Blob> {
         let is_needed =
             |compare: &&Compare| compare.range_end.is_empty() && delivered.events.iter().all(|event| event.kv.key != compare.key);
         let is_same = |way: &Way| difference(&way.operations, &delivered.events, None).is_none();
         let candidates = self.candidates(&delivered.events).map(|index| &self.all[index]);
-        let guarded = candidates.filter(|attempt| attempt.compares.iter().any(|compare| is_needed(&compare)));
-        let deciding = guarded.filter(|attempt| attempt.ways.iter().flatten().any(is_same));
+        let comparing = candidates.filter(|attempt| attempt.compares.iter().any(|compare| is_needed(&compare)));
+        let deciding = comparing.filter(|attempt| attempt.ways.iter().flatten().any(is_same));
         deciding.flat_map(|attempt| &attempt.compares).filter(is_needed).map(|compare| &compare.key).unique().cloned().collect()
     }
 
@@ -195,16 +195,16 @@ impl Attempt {
                 return None;
             }
             if versions.covers(before) {
-                return failed(compare, versions.range(KeyRange::new(&compare.key, &compare.range_end), before));
+                return find_failure(compare, versions.range(KeyRange::new(&compare.key, &compare.range_end), before));
             }
             let kept = delivered.kept.iter().find(|kept| compare.range_end.is_empty() && kept.key == compare.key);
             is_unknown |= kept.is_none();
-            failed(compare, std::iter::once(kept?).filter(|kept| !kept.is_bare()))
+            find_failure(compare, std::iter::once(kept?).filter(|kept| !kept.is_bare()))
         });
         let reason = match first_failed {
             Some(failed) if !same.contains(&false) => format!("sent this content, but {}", failed.describe(before)),
             None if !is_unknown && !same.contains(&true) => {
-                let compares = if self.compares.is_empty() { "it has no compares".to_owned() } else { some_described(&self.compares) };
+                let compares = if self.compares.is_empty() { "it has no compares".to_owned() } else { describe_compares(&self.compares) };
                 format!("sends this content only if one of its compares does not hold; at revision {before} all of them held: {compares}")
             }
             _ => return Fit::Fits,
@@ -237,7 +237,7 @@ impl Delivered {
     }
 
     /// Keeps the keys that it changes, and these, from the revision before it.
-    pub(super) fn keep(&mut self, further: Vec<Blob>, versions: &Versions) {
+    pub(super) fn save_previous_versions(&mut self, further: Vec<Blob>, versions: &Versions) {
         let keys = self.events.iter().map(|event| event.kv.key.clone()).chain(further);
         let before = |key: &Blob| versions.get(key.as_bytes(), self.revision - 1).cloned();
         self.kept = keys.map(|key| before(&key).unwrap_or_else(|| KeyValue { key, ..KeyValue::default() })).collect();

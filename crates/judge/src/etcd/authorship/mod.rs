@@ -174,13 +174,13 @@ impl Authorship {
         self.revisions += 1;
         self.unclaimed.insert(revision, Delivered::new(revision, at, events, versions));
         // The last time at which the key space before this revision is known.
-        if let Some(leaving) = versions.leaving()
-            && let Some(delivered) = self.unclaimed.get_mut(&leaving)
+        if let Some(next_to_leave_window) = versions.next_to_leave_window()
+            && let Some(delivered) = self.unclaimed.get_mut(&next_to_leave_window)
         {
             // Keeps no buffer of the record any longer, only its own bytes.
             delivered.events = delivered.events.clone();
             if delivered.lease.is_none() {
-                delivered.keep(self.attempts.guarded_keys(delivered), versions);
+                delivered.save_previous_versions(self.attempts.compared_keys(delivered), versions);
             }
         }
     }

@@ -352,14 +352,14 @@ fn compares_that_did_not_hold_exclude_an_attempt() {
     assert_eq!(kinds(&denied(Request::Put(put("k", "1")), false)), (Verdict::Pass, vec![]));
     assert_eq!(kinds(&denied(compare_and_set("k", "3", "1"), true)), (Verdict::Violation, vec![("refused_but_written", 1)]));
     // All of its compares must have held, also those on ranges and on missing keys.
-    let guarded = |compare: Compare| {
+    let verdict_with = |compare: Compare| {
         let success = vec![TxnOp::Put(put("k", "1"))];
         denied(Request::Txn(Txn { compares: vec![holds("k", "3"), compare], success, failure: Vec::new() }), false).verdict
     };
     let every = |version| Compare { range_end: "l".into(), target: CompareTarget::Version(version), ..holds("k", "") };
     let absent = |relation| Compare { target: CompareTarget::CreateRevision(0), relation, ..holds("nothing", "") };
-    assert_eq!((guarded(every(1)), guarded(every(2))), (Verdict::Pass, Verdict::Violation));
-    assert_eq!((guarded(absent(Relation::Equal)), guarded(absent(Relation::Greater))), (Verdict::Pass, Verdict::Violation));
+    assert_eq!((verdict_with(every(1)), verdict_with(every(2))), (Verdict::Pass, Verdict::Violation));
+    assert_eq!((verdict_with(absent(Relation::Equal)), verdict_with(absent(Relation::Greater))), (Verdict::Pass, Verdict::Violation));
 }
 
 #[test]

@@ -14,7 +14,7 @@ use super::calls::Call;
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind, ReplayedCall};
-use crate::core::compare::{Failed, failed, is_decidable, some_described};
+use crate::core::compare::{FailedCompare, describe_compares, find_failure, is_decidable};
 use crate::core::key_space::KeyRange;
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
@@ -100,7 +100,7 @@ impl Branch {
         Self { records_every_write: info.records_every_write(), run_tag: info.run_tag.clone(), ..Self::default() }
     }
 
-    fn judge(&mut self, call: &ReplayedCall<'_>, txn: &Txn, succeeded: bool) {
+    fn check_branch_taken(&mut self, call: &ReplayedCall<'_>, txn: &Txn, succeeded: bool) {
         if (txn.compares.is_empty() && succeeded) || !txn.compares.iter().all(is_decidable) {
             return;
         }
@@ -115,7 +115,7 @@ impl Branch {
         let first = txn
             .compares
             .iter()
-            .find_map(|compare| failed(compare, call.versions.range(KeyRange::new(&compare.key, &compare.range_end), at)));
+            .find_map(|compare| find_failure(compare, call.versions.range(KeyRange::new(&compare.key, &compare.range_end), at)));
         if first.is_some() == succeeded {
             self.add(call, at, first, txn);
         }
@@ -123,7 +123,7 @@ impl Branch {
 
     /// A transaction, and those nested in it: etcd evaluates all their compares before it executes any operation.
     fn judge_nested(&mut self, call: &ReplayedCall<'_>, txn: &Txn, succeeded: bool, responses: &[TxnResponse]) {
-        self.judge(call, txn, succeeded);
+        self.check_branch_taken(call, txn, succeeded);
         for (operation, response) in txn.branch(succeeded).iter().zip(responses) {
             if let (TxnOp::Txn(nested), ResponseOp::Txn { succeeded, responses }) = (operation, &response.body) {
                 self.judge_nested(call, nested, *succeeded, responses);
@@ -132,11 +132,11 @@ impl Branch {
     }
 
     /// The response contradicts a compare that failed, or else all of them.
-    fn add(&mut self, call: &ReplayedCall<'_>, at: Revision, failed: Option<Failed<'_>>, txn: &Txn) {
+    fn add(&mut self, call: &ReplayedCall<'_>, at: Revision, failed: Option<FailedCompare<'_>>, txn: &Txn) {
         let (kind, reported, compares, contradiction) = match failed {
             Some(failed) => (&COMPARE_IGNORED, "held", std::slice::from_ref(failed.compare), format!("It {}.", failed.describe(at))),
             None => {
-                let contradiction = format!("At revision {at} all of its compares held: {}.", some_described(&txn.compares));
+                let contradiction = format!("At revision {at} all of its compares held: {}.", describe_compares(&txn.compares));
                 (&COMPARES_HELD, "did not hold", txn.compares.as_slice(), contradiction)
             }
         };

@@ -24,7 +24,7 @@ fn put(key: &str, value: &str) -> Put {
 }
 
 /// A transaction that writes `success` or reads.
-fn guarded(compares: Vec<Compare>) -> Request {
+fn txn_with(compares: Vec<Compare>) -> Request {
     let failure = vec![TxnOp::Range(Range { key: "a".into(), ..Range::default() })];
     Request::Txn(Txn { compares, success: vec![TxnOp::Put(put("success", "1"))], failure })
 }
@@ -59,7 +59,7 @@ fn every_branch() -> Etcd {
     etcd.call(1, Request::Put(put("b", "2")));
     etcd.call(1, Request::Put(Put { lease: 3, ..put("a", "3") }));
     for compare in every_compare() {
-        etcd.call(2, guarded(vec![compare]));
+        etcd.call(2, txn_with(vec![compare]));
     }
     etcd
 }
@@ -96,7 +96,7 @@ fn a_branch_that_contradicts_its_compares_is_rejected() {
     let mut etcd = every_branch();
     let old = written(&etcd);
     etcd.call(1, Request::Put(put("a", "newer")));
-    let at = etcd.call(2, guarded(vec![unchanged(written(&etcd))])).revision;
+    let at = etcd.call(2, txn_with(vec![unchanged(written(&etcd))])).revision;
     for event in &mut etcd.events {
         if let ticketcd_history::event::Event::Invoke(invoke) = event
             && let Request::Txn(txn) = &mut invoke.request
@@ -118,7 +118,7 @@ fn a_branch_that_contradicts_its_compares_is_rejected() {
     // It did not write, though nothing had changed.
     let mut etcd = every_branch();
     let stale = unchanged(written(&etcd) - 1);
-    etcd.call(2, guarded(vec![stale]));
+    etcd.call(2, txn_with(vec![stale]));
     assert_eq!(kinds(&judge(&etcd.finish())).0, Verdict::Pass);
     let mut etcd = every_branch();
     etcd.call(2, Request::Txn(Txn { compares: vec![unchanged(written(&etcd))], ..Txn::default() }));

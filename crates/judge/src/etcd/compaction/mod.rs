@@ -129,7 +129,7 @@ impl Compaction {
         // etcd rejects a compaction at the compacted revision itself, which can still be read.
         self.require_uncompacted(invoke, done, compact.revision - 1, &format!("compacted at revision {}", compact.revision));
         self.compactions += 1;
-        self.acknowledged.note(done, compact.revision, response.revision);
+        self.acknowledged.record(done, compact.revision, response.revision);
     }
 
     /// A call succeeded, which it can only while this revision is available.

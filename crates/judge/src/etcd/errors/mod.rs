@@ -1,4 +1,4 @@
-//! Errors: an error of etcd's API has its cause, and a request that cannot be carried out fails.
+//! Errors: an error of etcd's API has its cause, and a request that cannot be executed fails.
 //!
 //! Source: etcd's API, and the validation in its `api/v3rpc/key.go`. Errors that report the health of the cluster, such as a timeout, are
 //! never wrong. Whether a revision is compacted is the subject of the check `compaction`, and whether a lease exists that of `leases`.
@@ -105,7 +105,7 @@ impl Errors {
     }
 
     fn succeeded(&mut self, invoke: &Invoke, done: Nanos, response: &Response) {
-        self.bounds.note(done, response.revision);
+        self.bounds.record(done, response.revision);
         let highest = match &invoke.request {
             Request::Compact(compact) => Some(compact.revision),
             request => revisions_requested(request, response).into_iter().max(),

@@ -198,7 +198,7 @@ impl Book {
     fn responded(&mut self, invoke: &Invoke, done: Nanos, response: &Response) {
         // Most runs have no lease.
         if !self.leases.is_empty() {
-            self.bounds.note(done, response.revision);
+            self.bounds.record(done, response.revision);
             while let Some((revisions, (id, used, keys))) = self.bounds.next_bounded_by(invoke, response) {
                 self.leases.entry(id).or_default().key_lists.push((used, keys, revisions));
             }

@@ -229,7 +229,7 @@ fn leased() -> (Etcd, i64) {
     (etcd, lease)
 }
 
-/// Writes twice a second, for so many seconds.
+/// Writes twice a second, for `seconds`.
 fn keep_writing(etcd: &mut Etcd, seconds: u64) {
     for _ in 0..2 * seconds {
         etcd.wait(SECOND / 2);

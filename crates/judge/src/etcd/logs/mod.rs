@@ -271,7 +271,7 @@ impl<'run> Scan<'run> {
             let parsed: Line<'_> = serde_json::from_str(&text).unwrap_or_default();
             at = self.moment(parsed.ts).or(at);
             self.precursors.logged(member, &text);
-            let Some(kind) = judge(&parsed, &text).filter(|_| !self.is_torn_snapshot(member, at, &parsed, &text)) else {
+            let Some(kind) = classify_line(&parsed, &text).filter(|_| !self.is_torn_snapshot(member, at, &parsed, &text)) else {
                 trace &= parsed.level.is_empty();
                 continue;
             };
@@ -326,7 +326,7 @@ impl<'run> Scan<'run> {
 }
 
 /// The kind of anomaly that a line is, if any.
-fn judge(line: &Line<'_>, text: &str) -> Option<&'static AnomalyKind> {
+fn classify_line(line: &Line<'_>, text: &str) -> Option<&'static AnomalyKind> {
     let corruption = || CORRUPTION_WORDS.iter().any(|words| text.contains(words)).then_some(&CORRUPTION);
     match line.level {
         // A line of Go's runtime or the race detector; etcd 3.4 without zap marks critical lines with a C.

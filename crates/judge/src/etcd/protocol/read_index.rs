@@ -1,4 +1,4 @@
-//! `ReadIndex`: before a linearizable read returns, a quorum has answered a heartbeat that the leader sent after the read began. The
+//! `ReadIndex`: before a linearizable read returns, a quorum has responded to a heartbeat that the leader sent after the read began. The
 //! leader sends it only after it has committed an entry of its term (section 6.4 of Ongaro's dissertation).
 
 use std::collections::{BTreeMap, VecDeque};
@@ -25,9 +25,9 @@ const ROUNDS_MAX: usize = 256;
 pub(super) struct ReadIndex {
     /// The term, the context and the first heartbeat of the latest rounds.
     rounds: VecDeque<(u64, u64, Nanos)>,
-    /// For each term and follower, when the latest round began that it answered.
+    /// For each term and follower, when the latest round began that it responded to.
     responded: BTreeMap<u64, BTreeMap<Peer, Nanos>>,
-    /// When the latest round began that a quorum answered.
+    /// When the latest round began that a quorum responded to.
     confirmed: Option<Nanos>,
     pub(super) reads: u64,
 }

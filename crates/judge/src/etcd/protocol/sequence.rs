@@ -10,7 +10,7 @@ use crate::core::verdict::SequenceStep;
 const CLIENT: &str = "client";
 
 /// The line of a step, if it has one. A delayed message has two, and its arrow is in the second.
-pub(super) fn drawn(event: &ProtocolEvent) -> Option<SequenceStep> {
+pub(super) fn to_sequence_step(event: &ProtocolEvent) -> Option<SequenceStep> {
     let label = match &event.step {
         Step::Sent(message) if message.delayed => format!("{}, to {}, delayed", message_label(message), message.to.name()),
         Step::Sent(message) | Step::Delivered(message) => message_label(message),

@@ -251,7 +251,7 @@ fn a_quorum_does_not_commit_an_entry_of_an_earlier_term() {
 }
 
 #[test]
-fn a_read_needs_an_answered_round_that_began_after_it() {
+fn a_read_needs_a_confirmed_round_that_began_after_it() {
     assert_eq!(Script::new().call(read(), |script| script).kinds(), ["unconfirmed_read"]);
     assert_eq!(Script::new().call(read(), |script| script.heartbeat(1).echo(1).dropped()).kinds(), ["unconfirmed_read"]);
     assert_eq!(Script::new().heartbeat(1).call(read(), |script| script.heartbeat(1).echo(1)).kinds(), ["unconfirmed_read"]);

@@ -6,7 +6,7 @@ use ticketcd_history::Nanos;
 use ticketcd_history::call::Invoke;
 use ticketcd_history::protocol::{Message, MessageBody, ProtocolEvent, Step};
 
-use super::sequence::{drawn, with_call};
+use super::sequence::{to_sequence_step, with_call};
 use crate::core::anomalies::Anomalies;
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::verdict::{Anomaly, SequenceStep};
@@ -34,7 +34,7 @@ impl Trace {
     pub(super) fn report(&mut self, kind: &'static AnomalyKind, anomaly: Anomaly, is_related: impl Fn(&ProtocolEvent) -> bool) {
         let Some(last) = self.recent.front() else { return };
         let mut sequence = related(self.recent.iter().skip(1), is_related);
-        sequence.extend(drawn(last));
+        sequence.extend(to_sequence_step(last));
         self.anomalies.add(kind, last.at, Anomaly { sequence, ..anomaly });
     }
 
@@ -56,7 +56,7 @@ fn related<'trace>(
     latest_first: impl Iterator<Item = &'trace ProtocolEvent>,
     is_related: impl Fn(&ProtocolEvent) -> bool,
 ) -> Vec<SequenceStep> {
-    let mut steps: Vec<_> = latest_first.filter(|event| is_related(event)).filter_map(drawn).take(SHOWN_MAX).collect();
+    let mut steps: Vec<_> = latest_first.filter(|event| is_related(event)).filter_map(to_sequence_step).take(SHOWN_MAX).collect();
     steps.reverse();
     steps
 }

@@ -10,7 +10,7 @@ use ticketcd_history::protocol::{Command, LogPosition, Message, MessageBody, Pro
 use ticketcd_history::request::{Response, ResponseBody};
 use ticketcd_history::{MemberIndex, Nanos};
 
-use super::sequence::{drawn, with_call};
+use super::sequence::{to_sequence_step, with_call};
 use super::trace::is_vote;
 use crate::core::verdict::SequenceStep;
 
@@ -83,7 +83,7 @@ impl Walkthroughs {
             Event::Protocol(event) => {
                 self.is_recorded = true;
                 self.follow_election(event);
-                self.followed.iter_mut().chain(&mut self.write).for_each(|write| write.follow(event));
+                self.followed.iter_mut().chain(&mut self.write).for_each(|write| write.record_step(event));
             }
             Event::Invoke(invoke) if self.is_recorded && self.followed.is_none() => self.followed = self.better_write(invoke),
             Event::Return(Return { id, done, outcome, .. }) => {
@@ -101,7 +101,7 @@ impl Walkthroughs {
     }
 
     pub fn finish(self) -> Vec<Walkthrough> {
-        let steps = self.election.iter().filter_map(drawn).collect_vec();
+        let steps = self.election.iter().filter_map(to_sequence_step).collect_vec();
         let election = (!steps.is_empty()).then_some(Walkthrough { subject: Subject::Election, steps });
         self.write.and_then(Write::into_walkthrough).into_iter().chain(election).collect()
     }
@@ -146,7 +146,7 @@ fn term_of(step: &Step) -> Option<u64> {
 }
 
 impl Write {
-    fn follow(&mut self, event: &ProtocolEvent) {
+    fn record_step(&mut self, event: &ProtocolEvent) {
         if self.done.is_some_and(|done| event.at > done.saturating_add(FOLLOW_ON_TIME)) {
             return;
         }
@@ -175,7 +175,7 @@ impl Write {
 
     fn into_walkthrough(self) -> Option<Walkthrough> {
         let subject = if self.invoke.purpose == Purpose::Purchase { Subject::Purchase } else { Subject::Write };
-        let steps = self.steps.iter().filter_map(|(_, event)| drawn(event)).collect();
+        let steps = self.steps.iter().filter_map(|(_, event)| to_sequence_step(event)).collect();
         Some(Walkthrough { subject, steps: with_call(steps, &self.invoke, self.done?) })
     }
 }

@@ -9,7 +9,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::{MISSING_KEY, PHANTOM_KEY, TORN_READ, WRONG_COUNT, WRONG_ORDER, WRONG_PREV_KV, WRONG_VALUE};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::galloping::partition_point_from_end;
-use crate::core::key_space::{KeyRange, Versions, at};
+use crate::core::key_space::{KeyRange, Versions, version_at};
 use ticketcd_history::program::is_hashed;
 use ticketcd_history::request::{KeyValue, Range, RangeResponse, RevisionFilter, Sort, SortOrder, SortTarget, TxnOp, TxnResponse};
 use ticketcd_history::{Blob, Revision};
@@ -44,14 +44,14 @@ impl View<'_> {
 
     /// The version that it sees among those of one key.
     fn version<'chain>(&self, chain: &'chain [KeyValue]) -> Option<&'chain KeyValue> {
-        let Some(own_writes) = self.own_writes else { return at(chain, self.revision) };
-        let before = at(chain, self.revision - 1);
+        let Some(own_writes) = self.own_writes else { return version_at(chain, self.revision) };
+        let before = version_at(chain, self.revision - 1);
         let changes = count_changes(own_writes, &chain.first()?.key, before.is_some());
         if changes == 0 {
             return before;
         }
         let earlier = partition_point_from_end(chain, chain.len(), |version| version.mod_revision < self.revision);
-        at(&chain[..chain.len().min(earlier + changes)], self.revision)
+        version_at(&chain[..chain.len().min(earlier + changes)], self.revision)
     }
 }
 
@@ -194,7 +194,7 @@ fn differing(kv: &KeyValue, right: Option<&KeyValue>, versions: &Versions) -> Mi
 
 /// Whether a key was returned correctly. The keys are already known to be equal.
 ///
-/// From 3.7.0 on, etcd answers a read of keys only from its index, which knows neither values nor leases: such a key has its lease or none
+/// From 3.7.0 on, etcd serves a keys-only read from its index, which knows neither values nor leases: such a key has its lease or none
 /// (etcd#22209; `FastKeysOnly` in etcd's `server/storage/mvcc/kvstore_txn.go`).
 fn same(responded: &KeyValue, right: &KeyValue, keys_only: bool) -> bool {
     let KeyValue { key: _, value, create_revision, mod_revision, version, lease } = responded;

@@ -204,7 +204,7 @@ impl Check for RealTime {
         let Observation::Call(invoke, Some(returned)) = observation else { return };
         let CallOutcome::Ok(response) = &returned.outcome else { return };
         self.learn(invoke, returned, response);
-        self.judge(invoke, response);
+        self.track_linearizable_call(invoke, response);
     }
 
     fn alarm(&self) -> Option<String> {
@@ -275,7 +275,7 @@ impl RealTime {
         self.anomalies.add(kind, judged.at, Anomaly { explanation, table, severity, revision, orders, members, ..Anomaly::default() });
     }
 
-    fn judge(&mut self, invoke: &Invoke, response: &Response) {
+    fn track_linearizable_call(&mut self, invoke: &Invoke, response: &Response) {
         if !invoke.request.is_linearizable() {
             return;
         }

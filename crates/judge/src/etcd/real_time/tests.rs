@@ -90,7 +90,7 @@ fn a_valid_history_passes() {
 }
 
 #[test]
-fn a_read_that_misses_an_answered_write_is_stale() {
+fn a_read_that_misses_an_acknowledged_write_is_stale() {
     let finding = History::default().put((10, 20), 7).range((21, 30), newest(), 6).judge();
     assert_eq!(verdict(&finding), (Verdict::Violation, vec![("stale_read", 1)]));
     let anomaly = &finding.anomalies[0].first;
@@ -105,7 +105,7 @@ fn a_read_that_misses_an_answered_write_is_stale() {
 }
 
 #[test]
-fn the_worst_of_all_answers_before_is_the_bound_in_whatever_order_they_are_recorded() {
+fn the_worst_of_all_earlier_responses_is_the_bound_in_whatever_order_they_are_recorded() {
     let finding = History::default().range((50, 60), newest(), 8).put((30, 41), 9).put((10, 45), 5).judge();
     assert_eq!(verdict(&finding), (Verdict::Violation, vec![("stale_read", 1)]));
     assert_eq!(finding.anomalies[0].first.severity, 1);
@@ -120,7 +120,7 @@ fn operations_that_overlap_are_in_any_order() {
 }
 
 #[test]
-fn a_write_must_go_beyond_what_was_answered_before_it() {
+fn a_write_must_go_beyond_every_earlier_response() {
     let equal = History::default().range((10, 20), newest(), 7).put((21, 30), 7).judge();
     assert_eq!(verdict(&equal), (Verdict::Violation, vec![("write_went_back", 1)]));
     let beyond = History::default().range((10, 20), newest(), 7).put((21, 30), 8).range((31, 40), newest(), 8).judge();
@@ -192,7 +192,7 @@ fn a_quadratic_comparison_agrees_on_histories_in_any_order() {
 }
 
 #[test]
-fn an_answer_of_what_never_existed_is_the_cause_of_what_looks_old_beside_it() {
+fn a_revision_that_never_existed_is_the_cause_of_what_looks_old_beside_it() {
     let mut etcd = Etcd::default();
     let put = || Request::Put(Put { key: "a".into(), value: "1".into(), ..Put::default() });
     etcd.call(1, put());

@@ -145,7 +145,7 @@ impl Check for Recovery {
         }
         for (fault, after_fault) in &self.faults {
             let Some(fault) = end.faults.iter().find(|window| window.fault == *fault && window.survivable) else { continue };
-            match self.judge(fault, after_fault, end.faults) {
+            match self.why_not_recovered(fault, after_fault, end.faults) {
                 Some((Some(at), reason)) => {
                     let members = fault.members.iter().map(|member| member.name()).collect();
                     let anomaly = Anomaly { explanation: vec![reason.clone()], severity: 1, members, ..Anomaly::default() };
@@ -223,7 +223,12 @@ impl Recovery {
     }
 
     /// Why the recovery from an injected fault is not shown, if it is not.
-    fn judge(&self, FaultWindow { name, .. }: &FaultWindow, after_fault: &AfterFault, faults: &[FaultWindow]) -> Option<Lacking> {
+    fn why_not_recovered(
+        &self,
+        FaultWindow { name, .. }: &FaultWindow,
+        after_fault: &AfterFault,
+        faults: &[FaultWindow],
+    ) -> Option<Lacking> {
         if let Some((at, reason)) = &after_fault.not_recovered {
             return Some((Some(*at), format!("The cluster did not recover from {name}: {reason}.")));
         }

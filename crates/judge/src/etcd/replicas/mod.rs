@@ -26,10 +26,10 @@ use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use crate::core::anomalies::{Anomalies, evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
-use crate::core::audits::{Audits, MemberSet, set_of, stage_name};
+use crate::core::audits::{Audits, MemberSet, member_bit, stage_name};
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::excerpt::{excerpt, first_difference};
-use crate::core::key_space::superseded;
+use crate::core::key_space::superseded_events;
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
 use ticketcd_history::audit::{AuditFacts, AuditPage, AuditStage, MemberList};
@@ -109,9 +109,12 @@ impl Check for Replicas {
             Observation::Revision(revision) => {
                 self.now = self.now.max(revision.at);
                 if self.auditing {
-                    let superseded = superseded(revision.events);
-                    let deletions =
-                        revision.events.iter().enumerate().filter(|(position, event)| event.deleted && !superseded.contains(position));
+                    let superseded_events = superseded_events(revision.events);
+                    let deletions = revision
+                        .events
+                        .iter()
+                        .enumerate()
+                        .filter(|(position, event)| event.deleted && !superseded_events.contains(position));
                     self.deleted.extend(deletions.map(|(_, event)| (event.kv.key.clone(), revision.revision)));
                 }
             }
@@ -159,7 +162,7 @@ impl Replicas {
             let is_next = self.contents.get_index(next).is_some_and(|(known, _)| known == kv);
             let known = if is_next { Some(next) } else { self.contents.get_index_of(kv) };
             let index = known.unwrap_or_else(|| self.contents.insert_full(kv.clone(), [0; 2]).0);
-            self.contents[index][page.stage as usize] |= set_of(page.member);
+            self.contents[index][page.stage as usize] |= member_bit(page.member);
             next = index + 1;
         }
     }
@@ -251,7 +254,7 @@ impl Replicas {
             // A member that was behind may have applied a change of membership since.
             if let (Some(old), Some(new)) = (&before.facts.members, &after.facts.members)
                 && old != new
-                && up_to_date & set_of(before.member) != 0
+                && up_to_date & member_bit(before.member) != 0
             {
                 let what = format!("{name} listed {} before all members were restarted, and {} afterwards.", describe(old), describe(new));
                 anomalies.add(&LOST_AFTER_RESTART, self.now, Anomaly::of_member(before.member, vec![what]));
@@ -303,7 +306,7 @@ type Replicated<'run> = (&'run KeyValue, [MemberSet; 2]);
 impl Reading<'_> {
     /// What the member had of a key, of which these are all versions.
     fn version_of<'run>(self, versions: &[Replicated<'run>]) -> Option<&'run KeyValue> {
-        versions.iter().find(|(_, replicas)| replicas[self.stage as usize] & set_of(self.member) != 0).map(|(kv, _)| *kv)
+        versions.iter().find(|(_, replicas)| replicas[self.stage as usize] & member_bit(self.member) != 0).map(|(kv, _)| *kv)
     }
 }
 

@@ -150,14 +150,14 @@ impl Responses {
         {
             self.add(&WRONG_PARTS, invoke, done, response, contradiction);
         }
-        self.bounds.note(done, response.revision);
+        self.bounds.record(done, response.revision);
         if matches!(&invoke.request, Request::Range(range) if range.revision > 0 && !range.serializable) {
             let known = self.bounds.lowest(invoke);
             if response.revision < known {
                 self.add(&STALE_HEADER, invoke, done, response, format!("Revision {known} existed before it was sent."));
             }
         }
-        if !self.is_shared && self.responders.of(invoke, response).is_some() {
+        if !self.is_shared && self.responders.identify(invoke, response).is_some() {
             self.header(invoke, done, response);
         }
     }

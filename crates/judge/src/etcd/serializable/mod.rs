@@ -88,7 +88,7 @@ impl Check for Serializable {
     }
 
     fn applies(&self) -> bool {
-        // etcd's `grpc-proxy` answers such reads from a cache, which may go back.
+        // etcd's `grpc-proxy` serves such reads from a cache, which may go back.
         self.judged > 0 && self.responders.gateway != Some(Gateway::Proxy)
     }
 
@@ -111,7 +111,7 @@ impl Serializable {
     }
 
     fn responded(&mut self, invoke: &Invoke, at: Nanos, response: &Response) {
-        let (source, responder) = (Call { order: None, ..Call::new(invoke) }, self.responders.of(invoke, response));
+        let (source, responder) = (Call { order: None, ..Call::new(invoke) }, self.responders.identify(invoke, response));
         if let Some(revision) = serializable_read(&invoke.request, response) {
             let read = Mark { at, revision, source };
             self.judged += 1;
@@ -136,7 +136,7 @@ impl Serializable {
                 }
             }
         }
-        self.shown.note(at, response.revision, ());
+        self.shown.record(at, response.revision, ());
         self.shown.keep_last(MARKS_MAX);
         // The response to a defragmentation has no header.
         if let Some((member, since)) = responder.filter(|_| response.revision > 0) {
@@ -145,7 +145,7 @@ impl Serializable {
             if std::mem::replace(of, since) != since {
                 *reached = Reached::default();
             }
-            reached.note(at, response.revision, source);
+            reached.record(at, response.revision, source);
             reached.keep_last(MARKS_MAX);
         }
     }

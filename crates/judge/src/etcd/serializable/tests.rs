@@ -127,6 +127,6 @@ fn behind_one_address_each_member_is_compared_with_itself() {
     assert_eq!(kinds(&judge(&record(&one_is_behind, Some(Gateway::Balancer)))), (Verdict::Pass, vec![]));
     let one_goes_back = [(71, 5), (72, 4), (71, 5), (72, 3)];
     assert_eq!(kinds(&judge(&record(&one_goes_back, Some(Gateway::Balancer)))).1, [("member_went_back", 1)]);
-    // A proxy answers from its cache.
+    // A proxy responds from its cache.
     assert_eq!(found(&record(&one_goes_back, Some(Gateway::Proxy))), None);
 }

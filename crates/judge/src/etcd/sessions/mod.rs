@@ -71,7 +71,7 @@ pub struct Sessions {
 struct Session {
     read: Option<Seen>,
     written: Option<Seen>,
-    /// The newest of each member that answered it.
+    /// The newest of each member that responded to it.
     members: Vec<(u64, Seen)>,
 }
 
@@ -126,7 +126,7 @@ impl Sessions {
         if !is_about_keys || (read.is_none() && !wrote) {
             return;
         }
-        let responder = self.responders.of(invoke, response);
+        let responder = self.responders.identify(invoke, response);
         let session = self.workers.entry(invoke.id.worker).or_default();
         let seen = Seen { at: done, revision: response.revision, source: invoke.id.sequence };
         let before = |seen: &Option<Seen>| seen.filter(|seen| self.are_calls_widened || seen.at <= invoke.sent);

@@ -116,7 +116,7 @@ fn serializable_reads_are_monotonic_at_one_member_while_its_process_lives() {
 }
 
 #[test]
-fn one_answer_is_no_session() {
+fn one_response_is_no_session() {
     let mut etcd = Etcd::default();
     etcd.call(1, put());
     assert_eq!(kinds(&judge(&etcd.finish())), (Verdict::Unknown, vec![]));

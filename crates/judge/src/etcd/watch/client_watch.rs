@@ -32,7 +32,7 @@ pub(super) struct Dialect {
 }
 
 impl Dialect {
-    pub(super) fn of(store: &EtcdInfo) -> Self {
+    pub(super) fn for_store(store: &EtcdInfo) -> Self {
         Self {
             lacks_versions: !store.supports(Feature::KeyVersions),
             volunteers_previous: !store.supports(Feature::OptionalPrevKv),
@@ -204,7 +204,7 @@ impl ClientWatch {
     }
 
     /// Processes the next message, now that the log has reached it.
-    pub(super) fn take(&mut self, message: Message, range: &WatchedRange, report: &mut Report) {
+    pub(super) fn check_message(&mut self, message: Message, range: &WatchedRange, report: &mut Report) {
         self.next = self.next.or(self.first).map(|next| next.max(range.known_from));
         match message {
             Message::Events(at, events, compacted) => {

@@ -36,7 +36,7 @@ pub(super) struct Member {
 }
 
 impl Members {
-    pub(super) fn of(&mut self, member: MemberIndex) -> &mut Member {
+    pub(super) fn get_or_insert(&mut self, member: MemberIndex) -> &mut Member {
         self.members.entry(member).or_default()
     }
 
@@ -56,21 +56,21 @@ impl Members {
         let CallOutcome::Ok(response) = &returned.outcome else { return self.requested.ended(invoke, returned) };
         let compacted = match invoke.request {
             Request::Compact(Compact { revision, .. }) => {
-                self.compactions.note(returned.done, revision, ());
+                self.compactions.record(returned.done, revision, ());
                 revision
             }
             // Asked last: it looks at every operation of a transaction.
             _ if self.compactions.newest() > 0 && invoke.request.is_linearizable() => self.compactions.revision_before(invoke.sent),
             _ => 0,
         };
-        let member = self.of(invoke.member);
+        let member = self.get_or_insert(invoke.member);
         if compacted > member.compacted.newest() {
-            member.compacted.note(returned.done, compacted, ());
+            member.compacted.record(returned.done, compacted, ());
             member.compacted.forget_before(returned.done.saturating_sub(REMEMBERED));
         }
         // The header of every response carries the revision of the member that sent it.
         if matches!(invoke.request, Request::Range(_) | Request::Put(_) | Request::Delete(_) | Request::Txn(_)) {
-            member.note(returned.done, response.revision);
+            member.record_reached(returned.done, response.revision);
         }
     }
 }
@@ -79,13 +79,13 @@ impl Member {
     /// An event received from the member at this time shows that it had reached the revision before that of the event: etcd
     /// notifies watches before it raises its own revision, and up to 3.5.21 a watch from "now" starts above the latter.
     pub(super) fn note_delivery(&mut self, at: Nanos, revision: Revision) {
-        self.note(at, revision - 1);
+        self.record_reached(at, revision - 1);
     }
 
     /// A header received from the member at this time shows that it had reached the revision.
-    pub(super) fn note(&mut self, at: Nanos, revision: Revision) {
+    pub(super) fn record_reached(&mut self, at: Nanos, revision: Revision) {
         if at >= self.since {
-            self.reached.note(at, revision, ());
+            self.reached.record(at, revision, ());
             self.reached.forget_before(at.saturating_sub(REMEMBERED));
         }
     }
@@ -105,9 +105,9 @@ mod tests {
     #[test]
     fn only_what_was_received_by_the_moment_counts() {
         let mut member = Member::default();
-        member.note(10, 5);
-        member.note(30, 9);
-        member.note(20, 7);
+        member.record_reached(10, 5);
+        member.record_reached(30, 9);
+        member.record_reached(20, 7);
         assert_eq!([9, 10, 29, 30].map(|by| member.reached.revision_by(by)), [0, 5, 5, 9]);
         assert_eq!(member.reached.newest(), 9);
     }
@@ -122,11 +122,11 @@ mod tests {
     #[test]
     fn a_new_process_is_bound_by_nothing() {
         let mut member = Member::default();
-        member.note(10, 5);
+        member.record_reached(10, 5);
         member.restarted(20);
-        member.note(15, 6);
+        member.record_reached(15, 6);
         assert_eq!(member.reached.revision_by(100), 0);
-        member.note(25, 3);
+        member.record_reached(25, 3);
         assert_eq!(member.reached.revision_by(100), 3);
     }
 }

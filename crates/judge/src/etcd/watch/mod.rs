@@ -190,7 +190,7 @@ impl Check for Watch {
                     }
                     self.trim();
                 }
-                self.look(sequenced.versions);
+                self.check_waiting_messages(sequenced.versions);
             }
             Observation::Call(_, None) | Observation::Replayed(_) | Observation::Irregularity(_) | Observation::Disagreement(_) => {}
         }
@@ -211,7 +211,7 @@ impl Check for Watch {
     }
 
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
-        self.look(end.versions);
+        self.check_waiting_messages(end.versions);
         let unchecked: usize = self.watches.values().map(|watch| watch.waiting.len()).sum();
         for Stall { kind, from, at, anomaly } in std::mem::take(&mut self.stalls) {
             if !end.faults.iter().any(|fault| fault.is_in_force(from, at)) {
@@ -245,7 +245,7 @@ impl Watch {
     pub fn new(info: &RunInfo) -> Self {
         Self {
             release: info.etcd.release().map(str::to_owned),
-            dialect: Dialect::of(&info.etcd),
+            dialect: Dialect::for_store(&info.etcd),
             is_shared: info.is_shared(),
             is_of_program: info.program.is_some(),
             ..Self::default()
@@ -255,7 +255,7 @@ impl Watch {
     fn event(&mut self, event: &Event) {
         match event {
             Event::Invoke(Invoke { request: Request::Compact(compact), .. }) => self.members.requested.sent(compact.revision),
-            Event::Member(event) => self.members.of(event.member).restarted(event.at),
+            Event::Member(event) => self.members.get_or_insert(event.member).restarted(event.at),
             Event::WatchOpened(opened) if opened.role == WatchRole::Collector => {
                 self.collectors.insert(opened.subscription, opened.member);
             }
@@ -292,9 +292,9 @@ impl Watch {
         match &batch.body {
             WatchBody::Events(events) => {
                 let Some(revision) = events.last().map(|event| event.kv.mod_revision) else { return };
-                let member = self.members.of(member);
+                let member = self.members.get_or_insert(member);
                 member.note_delivery(batch.at, revision);
-                member.collected.note(batch.at, revision, ());
+                member.collected.record(batch.at, revision, ());
                 // Only deliveries of a while ago are looked up.
                 member.collected.forget_before(batch.at.saturating_sub(2 * PATIENCE));
             }
@@ -305,7 +305,7 @@ impl Watch {
 
     fn open(&mut self, opened: &WatchOpened) {
         self.opened += 1;
-        let member = self.members.of(opened.member);
+        let member = self.members.get_or_insert(opened.member);
         let newest = member.reached.newest();
         let certain = member.compacted.revision_by(opened.at);
         // A member that was restarted unnoticed may have gone back.
@@ -338,7 +338,7 @@ impl Watch {
         let Some(watch) = self.watches.get_mut(&batch.subscription) else { return };
         let message = match &batch.body {
             WatchBody::Created => {
-                self.members.of(watch.opened.member).note(batch.at, batch.revision);
+                self.members.get_or_insert(watch.opened.member).record_reached(batch.at, batch.revision);
                 return watch.create(batch.at, batch.revision);
             }
             WatchBody::Events(_) if watch.cancelled || watch.is_closed => {
@@ -349,7 +349,7 @@ impl Watch {
             WatchBody::Events(events) => {
                 let last = events.iter().map(|event| event.kv.mod_revision).max().unwrap_or(0);
                 watch.delivered(last);
-                self.members.of(watch.opened.member).note_delivery(batch.at, last);
+                self.members.get_or_insert(watch.opened.member).note_delivery(batch.at, last);
                 self.unsynced.received(batch.subscription, last, batch.at);
                 if let Some(compacted) = watch.compacted.take() {
                     let (opened, start) = (watch.opened.clone(), watch.opened.start_revision);
@@ -416,7 +416,11 @@ impl Watch {
             }
             _ if !closed.is_intended() => Message::Broken,
             _ => {
-                let owed = if had_time { self.members.of(opened.member).collected.revision_by(until.saturating_sub(PATIENCE)) } else { 0 };
+                let owed = if had_time {
+                    self.members.get_or_insert(opened.member).collected.revision_by(until.saturating_sub(PATIENCE))
+                } else {
+                    0
+                };
                 Message::Closed { at: closed.at, read_until: until, owed }
             }
         };
@@ -460,16 +464,16 @@ impl Watch {
     }
 
     /// Judges the waiting messages that the log has reached.
-    fn look(&mut self, versions: &Versions) {
+    fn check_waiting_messages(&mut self, versions: &Versions) {
         for subscription in std::mem::take(&mut self.listed) {
             let Some(watch) = self.watches.get_mut(&subscription) else { continue };
             if !versions.includes(KeyRange::new(&watch.opened.key, &watch.opened.range_end)) {
                 watch.waiting.clear();
                 continue;
             }
-            let index = *watch.range.get_or_insert_with(|| self.ranges.of(&watch.opened, versions));
+            let index = *watch.range.get_or_insert_with(|| self.ranges.index_or_insert(&watch.opened, versions));
             while let Some(message) = watch.waiting.pop_front_if(|message| message.needs() <= self.newest) {
-                watch.take(message, self.ranges.get(index), &mut self.received);
+                watch.check_message(message, self.ranges.get(index), &mut self.received);
             }
             if let Some(next) = watch.waiting.front() {
                 self.held.entry(next.needs()).or_default().push(subscription);

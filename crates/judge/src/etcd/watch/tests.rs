@@ -367,7 +367,7 @@ fn a_watch_from_now_is_bound_by_what_its_member_had_and_by_no_other() {
     assert!(!opened_after(Some(MemberChange::Started { incarnation: 2, pid: 2 }), 3), "m1 began anew");
 }
 
-/// A store may ignore progress requests: those that are long unanswered excuse no early notification there (kine#731).
+/// A store may ignore progress requests: those that have long had no response excuse no early notification there (kine#731).
 #[test]
 fn ignored_progress_requests_excuse_nothing_on_another_store() {
     let verdict = |compatible, after: Nanos| {

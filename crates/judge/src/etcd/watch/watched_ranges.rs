@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use rustc_hash::FxHashMap;
 
 use crate::core::galloping::partition_point_from_end;
-use crate::core::key_space::{KeyRange, Versions, at};
+use crate::core::key_space::{KeyRange, Versions, version_at};
 use crate::core::revision_log::event_hash;
 use ticketcd_history::request::{KeyValue, prefix_end};
 use ticketcd_history::watch::{WatchEvent, WatchOpened};
@@ -44,8 +44,8 @@ pub(super) enum Previous {
 }
 
 impl Previous {
-    /// Of a change, given the known versions of its key.
-    fn of(deleted: bool, kv: &KeyValue, chain: &[KeyValue]) -> Self {
+    /// The previous value that the event of a change should carry, given the known versions of its key.
+    fn expected_for(deleted: bool, kv: &KeyValue, chain: &[KeyValue]) -> Self {
         let is_creation = |kv: &KeyValue| kv.version == 1 || kv.create_revision == kv.mod_revision;
         if !deleted && is_creation(kv) {
             return Self::None;
@@ -53,7 +53,7 @@ impl Previous {
         match chain.first() {
             // The first version that is kept: the one before it is known only if there was none.
             Some(first) if first.mod_revision == kv.mod_revision && !is_creation(first) => Self::Forgotten,
-            _ => at(chain, kv.mod_revision - 1).map_or(Self::None, |kv| Self::Some(event_hash(false, kv))),
+            _ => version_at(chain, kv.mod_revision - 1).map_or(Self::None, |kv| Self::Some(event_hash(false, kv))),
         }
     }
 }
@@ -97,7 +97,7 @@ pub(super) struct WatchedRanges {
 
 impl WatchedRanges {
     /// The index of a range; a new one starts with the changes that are still known.
-    pub(super) fn of(&mut self, watch: &WatchOpened, versions: &Versions) -> usize {
+    pub(super) fn index_or_insert(&mut self, watch: &WatchOpened, versions: &Versions) -> usize {
         let WatchOpened { key, range_end: end, options, .. } = watch;
         let selection = Selection { key: key.clone(), end: end.clone(), no_put: options.no_put, no_delete: options.no_delete };
         *self.by_range.entry(selection).or_insert_with_key(|selection| {
@@ -123,7 +123,8 @@ impl WatchedRanges {
             for &index in starts.flatten() {
                 let range = &mut self.ranges[index];
                 if range.selection.range().contains(key) && !range.selection.is_filtered_out(event.deleted) {
-                    let new = || Change::new(event.deleted, &event.kv, Previous::of(event.deleted, &event.kv, versions.chain(key)));
+                    let new =
+                        || Change::new(event.deleted, &event.kv, Previous::expected_for(event.deleted, &event.kv, versions.chain(key)));
                     range.changes.push(change.get_or_insert_with(new).clone());
                 }
             }
@@ -164,7 +165,7 @@ fn past(selection: &Selection, versions: &Versions) -> Vec<Change> {
         for version in chain.iter().filter(|version| version.mod_revision >= versions.known_from()) {
             let deleted = version.is_bare();
             if !selection.is_filtered_out(deleted) {
-                changes.push(Change::new(deleted, version, Previous::of(deleted, version, chain)));
+                changes.push(Change::new(deleted, version, Previous::expected_for(deleted, version, chain)));
             }
         }
     }

@@ -104,7 +104,7 @@ impl<'text> Reader<'text> {
         Ok(Form { kind, at })
     }
 
-    /// Forms up to a closing bracket, after an opening one of so many bytes.
+    /// Forms up to a closing bracket, after an opening bracket that is `opening_bytes` long.
     fn forms_until(&mut self, opening_bytes: usize, end: char, depth: u32) -> Result<Vec<Form>, EdnError> {
         self.at += opening_bytes;
         let mut forms = Vec::new();

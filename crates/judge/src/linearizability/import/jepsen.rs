@@ -145,7 +145,7 @@ impl<'text> Line<'text> {
         let Entry { process, stage, function, value, value_at, has_reason } = entry;
         let unknown_function =
             || self.error(function.at, format!("expected one of the functions :read, :write and :cas, found :{}", function.text));
-        let function = Function::of(function.text).ok_or_else(unknown_function)?;
+        let function = Function::from_name(function.text).ok_or_else(unknown_function)?;
         let (key, value) = split_key(function, value.as_ref());
         let wrong_value = |expected: &str| {
             let at = value.map_or(*value_at, |value| value.at);

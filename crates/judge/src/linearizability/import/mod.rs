@@ -52,7 +52,7 @@ enum Function {
 }
 
 impl Function {
-    fn of(name: &str) -> Option<Self> {
+    fn from_name(name: &str) -> Option<Self> {
         [Self::Read, Self::Write, Self::CompareAndSet].into_iter().find(|function| function.name() == name)
     }
 

@@ -33,7 +33,7 @@ pub struct Judgement {
     pub explanation: Vec<String>,
 }
 
-/// Judges the histories of registers within a time. If no operation was answered they are linearizable, which shows nothing.
+/// Judges the histories of registers within a time. If no operation got a response, they are linearizable, which shows nothing.
 pub fn judge(registers: &Registers, time_max: Duration) -> Judgement {
     let (model, limits) = (registers.model(), Limits::of_time(time_max));
     let outcome = check_with_evidence(&model, &registers.histories, &limits);
@@ -95,9 +95,9 @@ fn explain(outcome: &Outcome<Register>, history: &History<Action>, registers: &R
 }
 
 fn explain_evidence(evidence: &Evidence<Register>, of: &str, registers: &Registers) -> Vec<String> {
-    let Evidence { prefix, invalid, states } = evidence;
+    let Evidence { prefix, invalid_index, states } = evidence;
     let Registers { values, initial, .. } = registers;
-    let operation = &prefix[*invalid];
+    let operation = &prefix[*invalid_index];
     let line = operation.done.unwrap_or_default();
     let mut explanation = vec![
         format!(
@@ -112,7 +112,7 @@ fn explain_evidence(evidence: &Evidence<Register>, of: &str, registers: &Registe
     if let Some(Err(conflict)) = unique_values::decide(prefix, *initial) {
         explanation.extend(contradiction(conflict, prefix, *initial, values));
     }
-    let others = prefix.iter().enumerate().filter(|(index, _)| index != invalid).map(|(_, other)| other);
+    let others = prefix.iter().enumerate().filter(|(index, _)| index != invalid_index).map(|(_, other)| other);
     let overlapping = others.filter(|other| other.done.is_none_or(|done| done > operation.call));
     let (unknown, known): (Vec<_>, Vec<_>) = overlapping.partition(|other| other.done.is_none());
     for (others, what) in

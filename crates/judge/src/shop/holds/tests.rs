@@ -76,7 +76,7 @@ fn a_purchase_of_what_had_expired_is_rejected() {
         if released {
             shop.release(&first);
         }
-        shop.confirm_guarded(&first, Vec::new(), RequestOutcome::Responded);
+        shop.confirm_with_compares(&first, Vec::new(), RequestOutcome::Responded);
         let finding = judge(&shop.cut());
         assert_eq!(kinds(&finding), [("confirmed_after_expiry", 1)], "{finding:#?}");
         let words = if released { "its reservation had been released at revision" } else { "its reservation had expired at revision" };
@@ -102,7 +102,7 @@ fn a_reservation_that_is_given_back_twice_is_rejected() {
     shop.expire(first.lease);
     shop.release(&first);
     shop.write(vec![(first.record.clone(), value)]);
-    shop.release_unguarded(&first);
+    shop.release_without_compares(&first);
     let finding = judge(&shop.cut());
     assert_eq!(kinds(&finding), [("double_release", 1)], "{finding:#?}");
 }

@@ -87,12 +87,12 @@ impl Indexes {
         let Some(content) = self.reading.remove(&(stage, member)) else { return };
         // Only a complete audit at rest counts as a content.
         if self.audits.facts(stage).any(|(read, _)| read == member) && !self.judged.contains(&content) {
-            self.judge(&content, closed);
+            self.check_audited_indexes(&content, closed);
             self.judged.insert(content);
         }
     }
 
-    fn judge(&mut self, content: &Content, audited: &AuditClosed) {
+    fn check_audited_indexes(&mut self, content: &Content, audited: &AuditClosed) {
         let mut events: BTreeMap<&str, EventRecord> = BTreeMap::new();
         for (key, value) in &content.events {
             match (self.keys.parse(key.as_bytes()), serde_json::from_slice(value.as_bytes())) {

@@ -9,7 +9,7 @@ use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::order::{Acknowledgement, ReplicaSet};
 use super::{DUPLICATE_ORDER, Ledger, Occurrence};
-use crate::core::audits::{members_of, set_of, stage_name};
+use crate::core::audits::{member_bit, members_in, stage_name};
 use ticketcd_history::audit::{AuditPage, AuditStage};
 use ticketcd_history::{Blob, MemberIndex, OrderKey};
 use ticketcd_model::ShopKey;
@@ -43,7 +43,7 @@ impl ValueCache {
         self.values.get_mut(place).filter(|read| read.key == *key)
     }
 
-    fn keep(&mut self, read: ReadValue) {
+    fn insert(&mut self, read: ReadValue) {
         let place = *self.positions.entry(FxBuildHasher.hash_one(&read.key)).or_insert(self.values.len());
         self.next = place + 1;
         match self.values.get_mut(place) {
@@ -59,7 +59,7 @@ impl Ledger {
         for kv in &page.kvs {
             if let Some(read) = cache.find(&kv.key) {
                 // A value that the member had already is parsed again: its orders may be duplicates.
-                if read.value == kv.value && read.had.add(page.stage, set_of(page.member)) == 0 {
+                if read.value == kv.value && read.had.add(page.stage, member_bit(page.member)) == 0 {
                     continue;
                 }
                 self.update_orders(read);
@@ -77,8 +77,8 @@ impl Ledger {
             if self.reported == reported {
                 let orders = purchases.iter().filter_map(|purchase| self.order_key(purchase)).collect();
                 let mut had = ReplicaSet::default();
-                had.add(page.stage, set_of(page.member));
-                cache.keep(ReadValue { key: kv.key.clone(), value: kv.value.clone(), orders, had, added: had });
+                had.add(page.stage, member_bit(page.member));
+                cache.insert(ReadValue { key: kv.key.clone(), value: kv.value.clone(), orders, had, added: had });
             }
         }
         self.values_read = cache;
@@ -96,8 +96,8 @@ impl Ledger {
         for key in &read.orders {
             for stage in ReplicaSet::STAGES {
                 let Some(order) = self.orders.get_mut(key) else { continue };
-                let again = order.replicas.add(stage, read.had.of(stage) & !read.added.of(stage));
-                members_of(again).for_each(|member| self.found_in_second_key(*key, stage, member, read));
+                let again = order.replicas.add(stage, read.had.members_at(stage) & !read.added.members_at(stage));
+                members_in(again).for_each(|member| self.found_in_second_key(*key, stage, member, read));
             }
         }
         read.added = read.had;
@@ -120,7 +120,7 @@ impl Ledger {
         if order.acknowledgement == Acknowledgement::Unplaced && order.at == 0 {
             order.at = self.now;
         }
-        let twice = order.replicas.add(stage, set_of(member)) != 0;
+        let twice = order.replicas.add(stage, member_bit(member)) != 0;
         // Pages of an audit that was restarted repeat those of the first attempt.
         if twice && !self.audits.repeated(stage, member) {
             let explanation = format!("{} has it more than once, {} (revision {revision})", member.name(), stage_name(stage));

@@ -6,7 +6,7 @@ use super::order::{Acknowledgement, Order, ReplicaSet};
 use super::{ALTERED_ORDER, CHECK, DIVERGENT_ORDER, LOST_ORDER, Ledger, Location, PHANTOM_ORDER, REFUSED_BUT_APPLIED, steps};
 use crate::core::anomalies::{evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
-use crate::core::audits::{MemberSet, names_of, stage_name};
+use crate::core::audits::{MemberSet, member_names, stage_name};
 use crate::core::check::End;
 use crate::core::verdict::{Anomaly, Finding};
 use crate::shop::anomaly;
@@ -41,7 +41,7 @@ struct Violation {
     members: MemberSet,
 }
 
-pub(super) fn judge(mut ledger: Ledger, end: &End<'_>) -> Finding {
+pub(super) fn build_finding(mut ledger: Ledger, end: &End<'_>) -> Finding {
     ledger.update_all_orders();
     let witnesses: Vec<Witnesses> = ReplicaSet::STAGES.into_iter().filter_map(|stage| ledger.witnesses(stage, end)).collect();
     let mut counts = Counts::default();
@@ -100,7 +100,7 @@ impl Ledger {
             }
             Acknowledgement::Refused => counts.refused += 1,
             Acknowledgement::Unknown => {
-                let held = witnesses.iter().any(|witnesses| order.replicas.of(witnesses.stage) & witnesses.present != 0);
+                let held = witnesses.iter().any(|witnesses| order.replicas.members_at(witnesses.stage) & witnesses.present != 0);
                 counts.unknown += 1;
                 counts.unknown_applied += u64::from(order.log_revision != 0 || held);
             }
@@ -131,7 +131,7 @@ impl Ledger {
             }
             Acknowledgement::Refused if order.is_present() => {
                 let explanation = match written {
-                    0 => format!("it was rejected at {at:.3} s, but is present on {}", names_of(members).join(", ")),
+                    0 => format!("it was rejected at {at:.3} s, but is present on {}", member_names(members).join(", ")),
                     _ => format!("it was rejected at {at:.3} s, but was written at revision {written}"),
                 };
                 Some(Violation { kind: &REFUSED_BUT_APPLIED, revision: written, explanation, members })
@@ -158,7 +158,7 @@ impl Ledger {
         let sentence = format!("Order {id}{who}: {}.", violation.explanation);
         let purchases = is_known.then(|| self.keys.purchase(&user, &event));
         let anomaly = anomaly((violation.revision != 0).then_some(violation.revision), purchases.as_slice(), vec![id], vec![sentence]);
-        let members = names_of(violation.members);
+        let members = member_names(violation.members);
         let table = match violation.kind {
             kind if *kind == REFUSED_BUT_APPLIED => Some(steps::rejected_but_written(key, order)),
             kind if *kind != LOST_ORDER => None,
@@ -173,10 +173,11 @@ impl Ledger {
         for (kind, anomaly) in self.anomalies.shown_mut() {
             let order = anomaly.orders.first().and_then(|order| order.parse::<OrderId>().ok());
             let Some(Location { in_log, replicas }) = order.and_then(|id| self.locations.get(&(id.key, kind))) else { continue };
-            anomaly.members = names_of(replicas.in_any_audit());
-            let audits = ReplicaSet::STAGES.into_iter().filter(|stage| replicas.of(*stage) != 0);
-            if u32::from(*in_log) + audits.clone().map(|stage| replicas.of(stage).count_ones()).sum::<u32>() > 1 {
-                let mut shown = audits.map(|stage| format!("on {} {}", names_of(replicas.of(stage)).join(", "), stage_name(stage)));
+            anomaly.members = member_names(replicas.in_any_audit());
+            let audits = ReplicaSet::STAGES.into_iter().filter(|stage| replicas.members_at(*stage) != 0);
+            if u32::from(*in_log) + audits.clone().map(|stage| replicas.members_at(stage).count_ones()).sum::<u32>() > 1 {
+                let mut shown =
+                    audits.map(|stage| format!("on {} {}", member_names(replicas.members_at(stage)).join(", "), stage_name(stage)));
                 anomaly.explanation.push(format!("It was found {}.", shown.join(", and ")));
             }
         }
@@ -191,7 +192,7 @@ impl Ledger {
         for stage in ReplicaSet::STAGES {
             if stage == AuditStage::Healed || self.audits.any(stage) {
                 reasons.extend(self.audits.missing(stage, end.info));
-                let behind = names_of(self.audits.complete(stage) & !self.audits.up_to_date(stage));
+                let behind = member_names(self.audits.complete(stage) & !self.audits.up_to_date(stage));
                 reasons.extend(behind.iter().map(|member| format!("Member {member} was behind the others {}.", stage_name(stage))));
             }
         }
@@ -230,18 +231,18 @@ impl Order {
 
 /// The violation of a placed order in an audit, if any.
 fn violation_at(order: &Order, Witnesses { stage, present, until }: Witnesses) -> Option<Violation> {
-    let having = order.replicas.of(stage) & present;
+    let having = order.replicas.members_at(stage) & present;
     let lacking = present & !having;
     let when = stage_name(stage);
     let revision = order.acknowledged_revision.max(order.log_revision);
     if having != 0 && lacking != 0 {
-        let (have, lack) = (names_of(having).join(", "), names_of(lacking).join(", "));
+        let (have, lack) = (member_names(having).join(", "), member_names(lacking).join(", "));
         let explanation = format!("{}; {when} it is present on {have} and absent on {lack}", order.in_words());
         return Some(Violation { kind: &DIVERGENT_ORDER, revision, explanation, members: lacking });
     }
     let happened = order.acknowledgement == Acknowledgement::Sold || order.log_revision != 0;
     (happened && having == 0 && revision <= until).then(|| {
-        let explanation = format!("{}; {when} it is absent on {}", order.in_words(), names_of(lacking).join(", "));
+        let explanation = format!("{}; {when} it is absent on {}", order.in_words(), member_names(lacking).join(", "));
         Violation { kind: &LOST_ORDER, revision, explanation, members: lacking }
     })
 }

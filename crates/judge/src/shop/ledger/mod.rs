@@ -34,7 +34,7 @@ use super::{Demand, anomaly};
 use crate::core::anomalies::Anomalies;
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::anomaly_table::AnomalyTable;
-use crate::core::audits::{Audits, set_of, stage_name};
+use crate::core::audits::{Audits, member_bit, stage_name};
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
@@ -165,7 +165,7 @@ impl Check for Ledger {
     }
 
     fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
-        judgement::judge(*self, end)
+        judgement::build_finding(*self, end)
     }
 }
 
@@ -306,7 +306,7 @@ impl Ledger {
         let location = self.locations.entry((occurrence.key, kind)).or_default();
         match occurrence.audit {
             None => location.in_log = true,
-            Some((stage, member)) => drop(location.replicas.add(stage, set_of(member))),
+            Some((stage, member)) => drop(location.replicas.add(stage, member_bit(member))),
         }
     }
 

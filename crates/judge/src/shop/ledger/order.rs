@@ -29,7 +29,7 @@ pub(super) struct ReplicaSet([MemberSet; 2]);
 impl ReplicaSet {
     pub(super) const STAGES: [AuditStage; 2] = [AuditStage::Healed, AuditStage::Restarted];
 
-    pub(super) fn of(&self, stage: AuditStage) -> MemberSet {
+    pub(super) fn members_at(&self, stage: AuditStage) -> MemberSet {
         self.0[stage as usize]
     }
 

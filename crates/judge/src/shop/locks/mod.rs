@@ -106,7 +106,7 @@ impl Locks {
                 let holders = self.unclaimed.remove(&response.revision);
                 let Some(written) = self.written(invoke, txn, returned.done) else { return };
                 match holders {
-                    Some(holders) => self.judge(response.revision, &written, &holders),
+                    Some(holders) => self.check_lock_was_held(response.revision, &written, &holders),
                     None => drop(self.waiting.insert(response.revision, written)),
                 }
             }
@@ -139,7 +139,7 @@ impl Locks {
         }
         if !holders.is_empty() {
             match self.waiting.remove(&revision.revision) {
-                Some(written) => self.judge(revision.revision, &written, &holders),
+                Some(written) => self.check_lock_was_held(revision.revision, &written, &holders),
                 None => drop(self.unclaimed.insert(revision.revision, holders)),
             }
         }
@@ -159,7 +159,7 @@ impl Locks {
     }
 
     /// Compares a purchase with the holder of the lock before its revision.
-    fn judge(&mut self, revision: Revision, written: &Written, holders: &Holders) {
+    fn check_lock_was_held(&mut self, revision: Revision, written: &Written, holders: &Holders) {
         let Some((_, holder)) = holders.iter().find(|(event, _)| *event == written.event) else { return };
         self.fenced += u64::from(written.is_fenced);
         self.unfenced += u64::from(!written.is_fenced);

@@ -109,11 +109,11 @@ impl Refusal {
 
     fn judge_reached(&mut self) {
         while let Some(refused) = self.pending.pop_front_if(|refused| refused.until <= self.position) {
-            self.judge(refused);
+            self.check_refusal(refused);
         }
     }
 
-    fn judge(&mut self, refused: Refused) {
+    fn check_refusal(&mut self, refused: Refused) {
         let Refused { order: OpenOrder { placed, from }, until, done } = refused;
         let mut enough = Vec::new();
         for (kind, quantity) in &placed.items {
@@ -164,7 +164,7 @@ impl Check for Refusal {
             }
             Observation::Event(Event::OrderClosed(closed)) => self.closed(closed),
             Observation::Call(_, Some(Return { outcome: CallOutcome::Ok(response), done, .. })) => {
-                self.revealed.note(*done, response.revision, ());
+                self.revealed.record(*done, response.revision, ());
                 self.revealed.keep_last(KEPT);
             }
             Observation::Revision(revision) if !revision.after_hole => self.revision(revision),

@@ -62,7 +62,7 @@ impl Book {
     }
 
     /// Notes the stock as that of this second. An event of which nothing is ever sold needs no memory for it.
-    pub(super) fn note(&mut self, second: u64) {
+    pub(super) fn record_stock(&mut self, second: u64) {
         if self.sold == 0 && self.seconds.is_empty() {
             return;
         }

@@ -232,13 +232,13 @@ impl Revenue {
                         u64::from(matches!((before, after), (Some(before), Some(after)) if before.price != after.price));
                     let book = self.book(event);
                     book.write_ticket(kind, before.as_ref(), after.as_ref());
-                    book.note(second);
+                    book.record_stock(second);
                 }
                 ShopChange::Shard { event, kind, before, after, .. } => {
                     let moved = after.unwrap_or(0).saturating_sub(before.unwrap_or(0));
                     let book = self.book(event);
                     book.put_aside(kind.as_bytes(), moved, None);
-                    book.note(second);
+                    book.record_stock(second);
                 }
                 ShopChange::Hold { event, before, after, .. } => {
                     let book = self.book(event);
@@ -247,13 +247,13 @@ impl Revenue {
                             book.put_aside(line.kind.as_bytes(), line.quantity.saturating_mul(sign), line.price);
                         }
                     }
-                    book.note(second);
+                    book.record_stock(second);
                 }
                 ShopChange::Purchases { event, added, removed, .. } => {
                     self.has_purchases = true;
                     added.iter().for_each(|purchase| self.record(event, purchase, 1));
                     removed.iter().for_each(|purchase| self.record(event, purchase, -1));
-                    self.book(event).note(second);
+                    self.book(event).record_stock(second);
                 }
                 _ => {}
             }

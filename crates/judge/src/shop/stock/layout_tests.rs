@@ -154,7 +154,7 @@ fn a_reservation_whose_stock_is_given_back_twice_is_rejected() {
     let held = shop.reserve(1, "ann", "e1", &[("pink", 3)], 5).unwrap();
     shop.expire(held.lease);
     shop.release(&held);
-    shop.release_unguarded(&held);
+    shop.release_without_compares(&held);
     shop.buy(2, "bob", "e1", &[("pink", 1)], RequestOutcome::Responded);
     let judgement = judge(&shop.finish());
     assert_eq!(kinds(&judgement, "conservation"), ["surplus_tickets"]);

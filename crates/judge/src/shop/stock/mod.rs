@@ -256,7 +256,7 @@ impl StockBook {
             let ticket = self.ticket(event, line.kind.as_bytes(), revision);
             ticket.count_sold(line.quantity.saturating_mul(sign), is_own);
             if sign > 0 {
-                ticket.note(id, user, line.quantity, 0);
+                ticket.record_sale(id, user, line.quantity, 0);
             }
         }
     }
@@ -264,7 +264,7 @@ impl StockBook {
     fn count_hold(&mut self, revision: Revision, event: &Blob, order: &Blob, record: &HoldRecord, sign: i64) {
         let (order, user) = (order.to_text(), Blob::from(record.user.as_str()));
         for line in &record.tickets {
-            self.ticket(event, line.kind.as_bytes(), revision).note(Some(&order), &user, 0, line.quantity.saturating_mul(sign));
+            self.ticket(event, line.kind.as_bytes(), revision).record_sale(Some(&order), &user, 0, line.quantity.saturating_mul(sign));
         }
     }
 }

@@ -29,11 +29,11 @@ fn kinds(finding: &Finding) -> Vec<&str> {
 }
 
 /// Two buyers read the same stock, and both write the stock computed from it.
-fn race(shop: &mut Simulation, quantities: (i64, i64), guarded: bool) {
+fn race(shop: &mut Simulation, quantities: (i64, i64), with_compares: bool) {
     let first = shop.read(1, "ann", "e1", &[("pink", quantities.0)]).unwrap();
     let second = shop.read(2, "bob", "e1", &[("pink", quantities.1)]).unwrap();
-    shop.commit(first, guarded, RequestOutcome::Responded);
-    shop.commit(second, guarded, RequestOutcome::Responded);
+    shop.commit(first, with_compares, RequestOutcome::Responded);
+    shop.commit(second, with_compares, RequestOutcome::Responded);
 }
 
 #[test]

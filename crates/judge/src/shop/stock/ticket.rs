@@ -123,7 +123,7 @@ impl TicketStock {
 
     /// Records what an order bought or held, and counts what it held. All changes of one revision for one order, such as turning its hold
     /// into a purchase, are one sale.
-    pub(super) fn note(&mut self, order: Option<&str>, user: &Blob, bought: i64, held: i64) {
+    pub(super) fn record_sale(&mut self, order: Option<&str>, user: &Blob, bought: i64, held: i64) {
         self.held = self.held.saturating_add(held);
         self.held_in_revision = self.held_in_revision.saturating_add(held);
         let mut in_revision = self.sales.iter_mut().rev().take_while(|sale| sale.revision == self.revision);
