@@ -53,12 +53,14 @@ test-all:
 test-cluster: export TEST_JOBS ?= $(shell echo $$((2 * $$(nproc))))
 test-cluster: export TICKETCD_TEST_RELEASES ?= $(shell find $(CURDIR)/$(RELEASES)/etcd -name etcd -type f 2>/dev/null | paste -sd, -)
 
-# This builds the program too. `cargo build` would compile it a second time, because the tests switch on features of its dependencies.
+# This builds the program too.
 build-tests:
 	$(CARGO) test --locked --workspace --tests --no-run
 
+# The tests switch on more features of some dependencies. With --examples, Cargo selects those features here too, so that the tests reuse
+# this build instead of compiling the program again.
 build:
-	$(CARGO) build --locked
+	$(CARGO) build --locked --workspace --bin ticketcd --examples
 
 # The screens that snapshot tests hold; review the difference before you commit it.
 snapshots:
