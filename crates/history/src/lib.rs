@@ -10,6 +10,8 @@
 //!
 //! A run directory ([`run_dir`], [`run_info`]) is what people share. Its history file is written ([`writer`]) and read
 //! ([`reader`], [`read_ahead`]) in frames, and the reader reports any change after the run ([`integrity`]).
+//!
+//! The package also holds what both the recording and the evaluating half need to know: etcd's [`known_bugs`], and how to print a [`quantity`].
 
 pub mod annotation;
 pub mod api_error;
@@ -32,6 +34,7 @@ pub mod integrity;
 pub mod invalid;
 mod key_range;
 mod known;
+pub mod known_bugs;
 pub mod leadership;
 pub mod maintenance;
 pub mod member;
@@ -40,6 +43,7 @@ pub mod merging;
 pub mod metrics;
 pub mod program;
 pub mod protocol;
+pub mod quantity;
 pub mod read_ahead;
 pub mod reader;
 pub mod releases;

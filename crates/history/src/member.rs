@@ -1,5 +1,7 @@
 //! What happened to members' processes, as data.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 
 use crate::coding::recorded;
@@ -57,4 +59,35 @@ impl ProcessExit {
             Self::Unknown => false,
         }
     }
+}
+
+impl fmt::Display for ProcessExit {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Self::Code(code) => write!(formatter, "exit code {code}"),
+            Self::Signal(signal) => match signal_name(signal) {
+                Some(name) => formatter.write_str(name),
+                None => write!(formatter, "signal {signal}"),
+            },
+            Self::WithSupervisor => formatter.write_str("SIGKILL, because its supervisor had exited"),
+            Self::Unknown => formatter.write_str("exit status unknown"),
+        }
+    }
+}
+
+/// The names of signals that end processes; their numbers are the same on every architecture.
+fn signal_name(signal: i32) -> Option<&'static str> {
+    Some(match signal {
+        1 => "SIGHUP",
+        2 => "SIGINT",
+        3 => "SIGQUIT",
+        4 => "SIGILL",
+        6 => "SIGABRT",
+        8 => "SIGFPE",
+        9 => "SIGKILL",
+        11 => "SIGSEGV",
+        13 => "SIGPIPE",
+        15 => "SIGTERM",
+        _ => return None,
+    })
 }

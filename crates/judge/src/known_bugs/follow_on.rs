@@ -2,14 +2,14 @@
 //!
 //! Their findings look like those of any other bug, so they are attributed to the known one only if all of this holds:
 //!
-//! * The bug has occurred. Either a member logged its fatal error, or the run has both its *onset* (the events that trigger it, on a
+//! * The bug has occurred. Either a member logged its fatal error, or the run has both its *trigger* (the events that set it off, on a
 //!   release that has it) and, afterwards, its effect. A trigger alone is usually harmless.
 //! * They come after the trigger.
 //! * The bug can cause them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{DIVERGES_ON_OLD_READS, KnownBug, SNAPSHOT_INSTALL};
+use super::{DIVERGES_ON_OLD_READS, FollowOnFailures, KnownBug, QuotesLogs as _, SNAPSHOT_INSTALL};
 use crate::core::cause::Cause;
 use crate::core::verdict::{Anomaly, AnomalyGroup, Finding};
 use ticketcd_history::api_error::ApiError;
@@ -23,25 +23,6 @@ use ticketcd_history::{MemberIndex, Nanos, seconds};
 
 /// ext4 commits its journal at least this often, and with it every rename.
 const JOURNAL_INTERVAL: Nanos = 5_000_000_000;
-
-/// The state in which a bug leaves a cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FollowOnFailures {
-    MemberDown,
-    MembersDiffer,
-}
-
-impl KnownBug {
-    /// Whether its aftermath can leave this check without the evidence that it needs. That is true of more checks than it can make
-    /// fail: without a member, or without one log that all members agree on, there is little to replay.
-    pub fn can_starve(&self, check: &str) -> bool {
-        match self.follow_on {
-            None => false,
-            Some(FollowOnFailures::MemberDown) => check != "logs",
-            Some(FollowOnFailures::MembersDiffer) => !["logs", "raft", "durability", "authorization", "alarms"].contains(&check),
-        }
-    }
-}
 
 /// Finds the triggers that are events of a run.
 #[derive(Default)]
@@ -96,7 +77,7 @@ impl Triggers {
         *first = at.min(*first);
     }
 
-    /// Names the bug in each group of anomalies that belongs to its aftermath. Of two bugs, the earlier one is named.
+    /// Names the bug in each group of anomalies that follows from it. Of two bugs, the earlier one is named.
     pub(crate) fn attribute(&self, findings: &mut [Finding], info: &RunInfo) {
         let triggered = self.triggered(info).filter(|trigger| self.has_effect(trigger, findings));
         let mut occurred: Vec<Trigger> = triggered.chain(logged_exits(findings)).collect();
@@ -146,7 +127,7 @@ const MEMBERS_DIFFER: [&str; 5] = ["members_disagree", "revision_rewritten", "di
 /// Those that show a rejected transaction that was applied.
 const REJECTED_BUT_APPLIED: [&str; 2] = ["refused_but_written", "refused_but_applied"];
 
-/// A bug with an aftermath, and when it began.
+/// A bug that has follow-on failures, and when it was triggered.
 struct Trigger {
     bug: &'static KnownBug,
     at_seconds: f64,
@@ -159,7 +140,8 @@ impl Trigger {
 
     /// Whether these lines of the members' logs are the bug's own fatal error.
     fn is_logged_in(&self, group: &AnomalyGroup) -> bool {
-        self.bug.kind == Some(group.kind.as_str()) || self.bug.is_panic_in(&group.first) && self.bug.is_panic_in(&group.last)
+        self.bug.kind == Some(group.kind.as_str())
+            || self.bug.panic.is_some_and(|panic| group.first.quotes(panic) && group.last.quotes(panic))
     }
 
     /// Whether the bug can cause these anomalies, in a run in which members logged its fatal error `exits` times.
@@ -278,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn an_onset_without_its_effect_explains_nothing() {
+    fn a_trigger_without_its_effect_explains_nothing() {
         for bug in [DIVERGES_ON_OLD_READS, SNAPSHOT_INSTALL] {
             let findings = [finding("ledger", "lost_order", 5), finding("real_time", "stale_read", 5)];
             assert_eq!(attributed(&triggered(bug), "3.6.18", findings), ["", ""], "{bug}");

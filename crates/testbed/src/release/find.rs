@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use itertools::Itertools as _;
 use serde::Serialize;
-use ticketcd_judge::known_bugs::{KnownBug, bugs_of};
+use ticketcd_history::known_bugs::{KnownBug, bugs_of};
 
 use super::install::{Request, install};
 use super::versions::{fixed_by, is_good, may_be_default};

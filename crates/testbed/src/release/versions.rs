@@ -2,7 +2,7 @@
 
 use itertools::Itertools as _;
 use ticketcd_base::settings::units::ReleaseLine;
-use ticketcd_judge::known_bugs::{KnownBug, Severity, serious_bugs};
+use ticketcd_history::known_bugs::{KnownBug, Severity, serious_bugs};
 
 use super::Version;
 
@@ -73,7 +73,7 @@ pub const DEBIAN_SUITES_FOR_NEWEST: [&str; 3] = ["forky", "trixie", "bookworm"];
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::known_bugs::NEWEST_IN_TABLE;
+    use ticketcd_history::known_bugs::NEWEST_IN_TABLE;
 
     use super::{NEWEST, NEWEST_KNOWN_GOOD, is_good, known_bad, may_be_default};
 

@@ -6,7 +6,7 @@ use std::fmt;
 
 use ticketcd_base::printable;
 use ticketcd_base::settings::units::ReleaseLine;
-use ticketcd_judge::explain::quantity::counted;
+use ticketcd_history::quantity::counted;
 
 use super::Destination;
 use super::database::Database;

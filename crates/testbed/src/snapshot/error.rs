@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use itertools::Itertools as _;
 use ticketcd_base::settings::units::ReleaseLine;
 use ticketcd_history::io_reason;
-use ticketcd_judge::explain::quantity::count;
+use ticketcd_history::quantity::count;
 
 use super::{Blocker, size};
 use crate::bolt::BoltError;

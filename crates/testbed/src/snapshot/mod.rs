@@ -22,8 +22,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use ticketcd_history::Blob;
+use ticketcd_history::quantity::{count, counted};
 use ticketcd_history::run_info::Restored;
-use ticketcd_judge::explain::quantity::{count, counted};
 
 pub use blockers::Blocker;
 pub use error::{Problem, SnapshotError};

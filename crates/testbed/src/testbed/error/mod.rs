@@ -10,7 +10,6 @@ use ticketcd_base::printable;
 use ticketcd_client::etcd::ClientError;
 use ticketcd_history::member::ProcessExit;
 use ticketcd_history::{MemberIndex, io_reason};
-use ticketcd_judge::explain::Explain;
 
 use hazard::Hazard;
 
@@ -57,7 +56,7 @@ pub enum TestbedError {
     #[error(transparent)]
     Client(#[from] ClientError),
     /// A member ended while the testbed waited for its health.
-    #[error("{} exited ({}){}; see its log {}", member.name(), exit.in_words(), quoted(reason.as_deref()), log.display())]
+    #[error("{} exited ({exit}){}; see its log {}", member.name(), quoted(reason.as_deref()), log.display())]
     Exited {
         member: MemberIndex,
         exit: ProcessExit,

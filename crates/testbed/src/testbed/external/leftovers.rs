@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use ticketcd_base::printable::shell;
 use ticketcd_client::etcd::{Client, Endpoint};
 use ticketcd_history::Blob;
+use ticketcd_history::quantity::counted;
 use ticketcd_history::request::{Range, ResponseBody, prefix_end};
-use ticketcd_judge::explain::quantity::counted;
 
 use super::{DEFAULT_PREFIX, heal};
 use crate::release;

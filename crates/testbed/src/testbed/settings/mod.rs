@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::explain::quantity::counted;
+use ticketcd_history::quantity::counted;
 
 pub use external::{External, Maintenance};
 pub use kubernetes::{Kubernetes, SecretKeys};
