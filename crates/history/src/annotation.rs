@@ -24,7 +24,7 @@ pub enum Purpose {
     Revenue,
     /// Cancelling an order.
     Cancel,
-    /// Traffic of the scenario that is no shop business: the transactions guarded by a range compare.
+    /// Traffic of the scenario that is no shop business: the transactions with a range compare.
     #[serde(rename = "range_guard")]
     RangeCompare,
     /// Writing or verifying the dataset.
@@ -33,7 +33,7 @@ pub enum Purpose {
     Barrier,
     /// Compaction.
     Housekeeping,
-    /// Opening a stock board: a watch.
+    /// A watcher opens its watch.
     #[serde(rename = "board")]
     Watcher,
     /// Defragmentation.
@@ -98,7 +98,7 @@ pub struct OrderPlaced {
 recorded!(OrderPlaced { order, user, event, items, due, sent });
 
 /// The cancellation of an earlier order. It is an order of its own, with its own id and
-/// its own entry in the purchases; it ends with an [`OrderClosed`] like any other, `Sold` meaning that it was carried out.
+/// its own entry in the purchases; it ends with an [`OrderClosed`] like any other, `Sold` meaning that it was executed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CancelPlaced {
     /// The cancellation's own key.

@@ -1,6 +1,6 @@
 //! The errors that are part of etcd's API: the request and the state of the key space determine them, not the health of the cluster.
 
-/// An error that a working etcd returns for a request that cannot be carried out.
+/// An error that a working etcd returns for a request that cannot be executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ApiError {
     /// The revision is below the last compaction.

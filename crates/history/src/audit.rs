@@ -48,13 +48,13 @@ recorded!(AuditClosed { stage, member, at, outcome });
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
 pub enum AuditFailure {
-    /// It answered, but its state changed during each attempt. These are from before and after the content was read the last time.
+    /// It responded, but its state changed during each attempt. These are from before and after the content was read the last time.
     #[error(
         "not quiescent: applied index {} then {}, revision {} then {}, hash {} then {}",
         before.applied_index, after.applied_index, before.revision, after.revision, before.hash, after.hash
     )]
     NotAtRest { before: AuditStatus, after: AuditStatus },
-    /// It did not answer the last attempt.
+    /// It did not respond the last attempt.
     #[error("{detail}")]
     #[serde(rename = "not_answered")]
     NoResponse { detail: String },

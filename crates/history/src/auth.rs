@@ -1,4 +1,4 @@
-//! etcd's auth service, as requests and answers. Passwords and tokens are not recorded.
+//! etcd's auth service, as requests and responses. Passwords and tokens are not recorded.
 
 use serde::{Deserialize, Serialize};
 

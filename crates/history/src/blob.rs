@@ -25,7 +25,7 @@ pub struct Blob(Bytes);
 const SHORT_MAX: usize = 22;
 
 enum Bytes {
-    /// The first bytes of these, so many.
+    /// The first `length` of these bytes.
     Short { length: u8, bytes: [u8; SHORT_MAX] },
     /// A part of a buffer that others use too.
     Part { buffer: Arc<Vec<u8>>, start: u32, length: u32 },

@@ -29,12 +29,12 @@ pub struct Held {
 }
 
 impl ByteBudget {
-    /// A budget of so many bytes.
+    /// A budget of this many bytes.
     pub fn new(bytes_max: u64) -> Self {
         Self { shared: Arc::default(), bytes_max }
     }
 
-    /// Holds so many bytes, once there is room for them.
+    /// Holds this many bytes, once there is room for them.
     pub fn hold(&self, bytes: u64) -> Held {
         let held = self.shared.held.lock().unwrap_or_else(PoisonError::into_inner);
         let is_full = |held: &mut Amount| held.bytes > 0 && held.bytes.saturating_add(bytes) > self.bytes_max;

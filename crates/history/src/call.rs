@@ -28,7 +28,7 @@ pub struct Invoke {
     pub member: MemberIndex,
     pub sent: Nanos,
     pub purpose: Purpose,
-    /// An annotation: the orders it would carry out. None for a read, several for a batch.
+    /// An annotation: the orders it would execute. None for a read, several for a batch.
     pub orders: Vec<OrderKey>,
     pub request: Request,
 }

@@ -88,7 +88,7 @@ pub(crate) struct Input<'frame> {
 }
 
 impl<'frame> Input<'frame> {
-    /// The first bytes of a buffer, so many. What was read before is forgotten, and only its memory used again.
+    /// Reads the first `bytes` bytes of a buffer. What was read before is forgotten, and only its memory used again.
     pub(crate) fn new(buffer: &'frame Arc<Vec<u8>>, bytes: usize, read: &'frame mut Read) -> Self {
         read.clear();
         Self { buffer, content: buffer.get(..bytes).unwrap_or_default(), position: 0, lists: 0, read }
@@ -124,7 +124,7 @@ impl<'frame> Input<'frame> {
         is_next
     }
 
-    /// Passes over the next bytes, so many. Returns their positions.
+    /// Passes over the next `bytes` bytes. Returns their positions.
     #[inline]
     fn pass(&mut self, bytes: u64) -> Option<Range<usize>> {
         let start = self.position;
@@ -626,7 +626,7 @@ mod tests {
         }
     }
 
-    /// A transaction with so many within each other.
+    /// A transaction nested to this depth.
     fn nested_txn(depth: u8) -> Request {
         let put = TxnOp::Put(Put { key: "a".into(), ..Put::default() });
         let innermost = Txn { success: vec![put], ..Txn::default() };

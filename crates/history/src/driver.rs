@@ -23,7 +23,7 @@ impl DriverIndex {
     /// Numbers of workers, and of watches, that each process may give out.
     const IDS_EACH: u32 = 50_000_000;
 
-    /// The first so many.
+    /// The first N.
     pub fn all(count: u8) -> impl Iterator<Item = Self> {
         (0..count).map(|position| Self { position })
     }
@@ -49,7 +49,7 @@ pub struct DriverInfo {
 }
 
 impl DriverInfo {
-    /// So many drivers, with equal shares of the buyers.
+    /// This many drivers, with equal shares of the buyers.
     pub fn sharing(buyers: u32, drivers: u8) -> Vec<Self> {
         // It is at most `buyers`.
         let first = |position: u8| (u64::from(buyers) * u64::from(position) / u64::from(drivers)) as u32;

@@ -1,4 +1,4 @@
-//! etcd's election service, as requests and answers. A candidate queues with a key, like a client that waits for a lock.
+//! etcd's election service, as requests and responses. A candidate queues with a key, like a client that waits for a lock.
 
 use serde::{Deserialize, Serialize};
 

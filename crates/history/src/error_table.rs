@@ -181,7 +181,7 @@ static TABLE: &[Row] = &[
     etcd(Code::InvalidArgument, "etcdserver: user name is empty").of(Scope::SingleStep).because(Cause::TokenNotAccepted),
     etcd(Code::InvalidArgument, "etcdserver: authentication failed, invalid user ID or password").because(Cause::WrongPassword),
     etcd(Code::FailedPrecondition, "etcdserver: authentication is not enabled").because(Cause::NoUsers),
-    // Permission is checked before a request is carried out, by every member alike. The second is the first before etcd had a code for it.
+    // Permission is checked before a request is executed, by every member alike. The second is the first before etcd had a code for it.
     etcd(Code::InvalidArgument, "etcdserver: revision of auth store is old").of(Scope::SingleStep).because(Cause::TokenNotAccepted),
     etcd(Code::Unknown, "auth: revision in header is old").of(Scope::SingleStep).because(Cause::TokenNotAccepted),
     etcd(Code::PermissionDenied, "etcdserver: permission denied").of(Scope::SingleStep).because(Cause::NotPermitted),
@@ -224,7 +224,7 @@ static TABLE: &[Row] = &[
     etcd(Code::InvalidArgument, "etcdserver: invalid downgrade target version"),
     etcd(Code::FailedPrecondition, "etcdserver: cluster has a downgrade job in progress"),
     etcd(Code::FailedPrecondition, "etcdserver: no inflight downgrade job"),
-    // The write that crosses the quota is applied and still answered with this (measured: 39 of 40 on 3.5.30).
+    // The write that crosses the quota is applied and still gets this error (measured: 39 of 40 on 3.5.30).
     etcd(Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded").of(Scope::Nothing).because(Cause::NoSpace),
     // The proposal may still be committed. The last text is also the beginning of etcd's other timeouts, so it follows them.
     etcd(Code::Unavailable, "etcdserver: leader changed").of(Scope::Nothing).because(Cause::Election),

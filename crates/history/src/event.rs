@@ -164,11 +164,11 @@ recorded!(PhaseBegan { at, phase });
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberSample {
     pub member: MemberIndex,
-    /// When it answered, or was given up.
+    /// When it responded, or was given up.
     pub at: Nanos,
-    /// Its response; `None` when it did not answer.
+    /// Its response; `None` when it did not respond.
     pub status: Option<MemberStatus>,
-    /// How long it took to answer; 0 in records of earlier builds of the tool.
+    /// How long it took to respond; 0 in records of earlier builds of the tool.
     #[serde(default, skip_serializing_if = "is_default")]
     pub took: Nanos,
 }

@@ -310,7 +310,7 @@ pub enum ActionFailure {
     AlreadyRunning,
     /// The operating system or the testbed refused.
     Refused { detail: String },
-    /// The signal was sent, but etcd still ran, or this process still answered for the member.
+    /// The signal was sent, but etcd still ran, or this process still responded for the member.
     WithoutEffect { pid: u32 },
 }
 

@@ -19,7 +19,8 @@ pub enum Tail {
     Closed(Closing),
     /// With a whole frame that is not the closing one: its writer was killed or still runs, or its end was removed.
     NotClosed,
-    /// Somewhere inside a frame, or with damage: its writer was killed, or the file was cut or changed. So many bytes could not be read.
+    /// Somewhere inside a frame, or with damage: its writer was killed, or the file was cut or changed.
+    /// The field counts the unreadable bytes.
     CutOff { bytes: u64 },
     /// With a frame that does not follow the one before it and should have this number, from 0. Nothing from there on is read.
     Broken { frame: u32, broken: ChainBreak },

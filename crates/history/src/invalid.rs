@@ -28,9 +28,9 @@ pub enum InvalidReason {
     NotRecorded,
     /// A step of the run failed.
     StepFailed { step: RunStep, detail: String },
-    /// A fault was not carried out to its end, because of an internal error.
+    /// A fault was not completed, because of an internal error.
     FaultAborted { detail: String },
-    /// The process that answers on a member's socket is none of those that were started for the member: no fault can reach it.
+    /// The process that responds on a member's socket is none of those that were started for the member: no fault can reach it.
     ForeignProcess { member: MemberIndex, pid: u32 },
     /// A member's container was removed, by someone else, while the run used it.
     ContainerRemoved { member: MemberIndex, container: String },

@@ -213,7 +213,7 @@ impl Read {
         self.key_value_at(place.into())
     }
 
-    /// The one that was read in full after so many others: what format version 4 refers to.
+    /// The one that was read in full after this many others: what format version 4 refers to.
     pub(crate) fn key_value_at(&mut self, place: u64) -> Option<KeyValueSpans> {
         self.references = self.references.checked_add(1).filter(|references| *references <= REFERENCES_MAX)?;
         self.key_values.get(usize::try_from(place).ok()?).copied()

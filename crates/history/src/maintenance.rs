@@ -1,4 +1,4 @@
-//! etcd's maintenance service, as requests and answers.
+//! etcd's maintenance service, as requests and responses.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! etcd's cluster service, as requests and answers.
+//! etcd's cluster service, as requests and responses.
 
 use serde::{Deserialize, Serialize};
 
@@ -38,7 +38,7 @@ pub struct ClusterMember {
 
 recorded!(ClusterMember { id, name, peer_urls, client_urls, is_learner });
 
-/// What the cluster service answered.
+/// What the cluster service returned.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MembershipResponse {
     /// The id of the member that was added; none when none was.

@@ -76,7 +76,7 @@ pub struct MetricsSample {
     /// How often it had been started; totals begin anew with each.
     pub incarnation: u32,
     pub at: Nanos,
-    /// Its metrics; `None` when it did not answer.
+    /// Its metrics; `None` when it did not respond.
     pub metrics: Option<Box<MemberMetrics>>,
 }
 

@@ -82,7 +82,7 @@ pub enum ProgramChange {
         stream: u32,
         process: u32,
     },
-    /// So many requests were passed on without a record: their gRPC method, or what else they were.
+    /// This many requests were passed on without a record: their gRPC method, or what else they were.
     Unrecorded {
         method: String,
         requests: u64,

@@ -172,7 +172,7 @@ mod tests {
     use crate::request::{KeyValue, Request, Txn, TxnOp};
     use crate::writer::HistoryWriter;
 
-    /// A history of so many events, without its last bytes.
+    /// A history of this many events, without its last bytes.
     fn history(events: u64, cut: u64) -> (tempfile::TempDir, std::path::PathBuf) {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("history.zst");

@@ -1,4 +1,4 @@
-//! Requests and answers at etcd's level. They know nothing of tickets, so that any etcd history can be judged.
+//! Requests and responses at etcd's level. They know nothing of tickets, so that any etcd history can be judged.
 
 use serde::{Deserialize, Serialize};
 
@@ -19,7 +19,7 @@ pub enum Request {
     Put(Put),
     /// A deletion of a key or a range.
     Delete(Delete),
-    /// Operations that are carried out together.
+    /// Operations that are executed together.
     Txn(Txn),
     /// Old revisions are removed.
     Compact(Compact),
@@ -29,7 +29,7 @@ pub enum Request {
     LeaseKeepAlive { id: i64 },
     /// The end of a lease and of every key attached to it.
     LeaseRevoke { id: i64 },
-    /// etcd's own lock: it waits until it holds the lock and answers with the key that proves it, `name/lease`. The key goes
+    /// etcd's own lock: it waits until it holds the lock and returns the key that proves it, `name/lease`. The key goes
     /// away with the lease, or by a plain deletion.
     Lock { name: Blob, lease: i64 },
     /// The end of a lock, or of waiting for it, by the key that holds it.
@@ -61,7 +61,7 @@ recorded!(enum Request {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Compact {
     pub revision: Revision,
-    /// Answered only when it is carried out on disk too.
+    /// etcd responds only once the compaction has reached the disk.
     #[serde(default, skip_serializing_if = "is_default")]
     pub physical: bool,
 }
@@ -79,7 +79,7 @@ pub struct Range {
     pub revision: Revision,
     /// At most this many keys; 0 for all.
     pub limit: i64,
-    /// May be answered from the member's own state, which may be stale.
+    /// May be served from the member's own state, which may be stale.
     pub serializable: bool,
     /// Without values.
     pub keys_only: bool,
@@ -191,7 +191,7 @@ pub struct Delete {
 
 recorded!(Delete { key, range_end, prev_kv });
 
-/// A transaction: when every compare holds the `success` operations are carried out, else the `failure` ones.
+/// A transaction: when every compare holds the `success` operations are executed, else the `failure` ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Txn {
     #[serde(rename = "guards")]
@@ -209,7 +209,7 @@ pub enum TxnOp {
     Range(Range),
     Put(Put),
     Delete(Delete),
-    /// A transaction of its own. Its compares are evaluated before anything of the outer one is carried out; its reads see what
+    /// A transaction of its own. Its compares are evaluated before anything of the outer one is executed; its reads see what
     /// the operations before it wrote (`compareToPath` and `applyTxn` in etcd's `apply.go`).
     Txn(Box<Txn>),
 }
@@ -261,7 +261,7 @@ recorded!(number Relation { 0 => Equal, 1 => NotEqual, 2 => Greater, 3 => Less }
 /// A response, with the header every response of etcd carries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Response {
-    /// The id of the member that answered, as it reports.
+    /// The id of the member that responded, as it reports.
     pub member_id: u64,
     /// The revision of the key space when the response was made; for a write, the write's own.
     pub revision: Revision,
@@ -420,7 +420,7 @@ pub(crate) fn lease_in_hex(lease: i64) -> String {
 }
 
 impl Request {
-    /// A compaction at this revision, answered when it is decided.
+    /// A compaction at this revision, acknowledged once it is committed.
     pub fn compact(revision: Revision) -> Self {
         Self::Compact(Compact { revision, physical: false })
     }
@@ -476,7 +476,7 @@ impl Txn {
         }
     }
 
-    /// The operations that are carried out when the compares hold, or do not hold.
+    /// The operations that are executed when the compares hold, or do not hold.
     pub fn branch(&self, succeeded: bool) -> &[TxnOp] {
         if succeeded { &self.success } else { &self.failure }
     }
@@ -496,15 +496,15 @@ impl Txn {
         })
     }
 
-    /// Whether etcd answers it from the member's own state. It decides by each operation, and a nested transaction counts as one
+    /// Whether etcd serves it from the member's own state. It decides by each operation, and a nested transaction counts as one
     /// that needs consensus (`isTxnSerializable` in etcd's `v3_server.go`).
     fn is_serializable(&self) -> bool {
         self.success.iter().chain(&self.failure).all(|operation| matches!(operation, TxnOp::Range(range) if range.serializable))
     }
 }
 
-/// The operations that an answered transaction carried out, each with its response; those of nested transactions in their place.
-/// Stops where there are more operations than answers.
+/// The operations that a completed transaction executed, each with its response; those of nested transactions in their place.
+/// Stops where there are more operations than responses.
 pub fn executed<'call>(txn: &'call Txn, succeeded: bool, responses: &'call [TxnResponse]) -> CarriedOut<'call> {
     CarriedOut { innermost: (txn.branch(succeeded).iter(), responses.iter()), outer: Vec::new() }
 }
@@ -537,13 +537,13 @@ impl<'call> Iterator for CarriedOut<'call> {
 }
 
 impl Response {
-    /// Whether the answered request wrote: it then is the author of the revision its header names.
+    /// Whether the completed request wrote: it then is the author of the revision its header names.
     pub fn wrote(&self) -> bool {
         match &self.body {
             ResponseBody::Put { .. } => true,
             ResponseBody::Delete { deleted, .. } => *deleted > 0,
             ResponseBody::Txn { responses, .. } => responses.iter().any(TxnResponse::wrote),
-            // A lock writes its key, but answers with the revision at which it came to hold it. The end of a lock deletes its key,
+            // A lock writes its key, but responds with the revision at which it came to hold it. The end of a lock deletes its key,
             // if there was one.
             _ => false,
         }

@@ -206,7 +206,7 @@ pub struct TestbedInfo {
     /// Whether the members' Raft messages were to be recorded (`cluster.record_protocol`). Runs of earlier versions do not state it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub records_protocol: bool,
-    /// Set where several members answered at one address, so that a request could not be sent to a certain one.
+    /// Set where several members responded at one address, so that a request could not be sent to a certain one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway: Option<Gateway>,
     /// Set where the members began with a user's data. Runs of earlier versions do not state it.
@@ -233,7 +233,7 @@ pub struct Restored {
 pub enum Gateway {
     /// A load balancer or a Kubernetes service: each connection leads to a member of its choice.
     Balancer,
-    /// etcd's own `grpc-proxy`: it answers serializable reads from a cache, with the headers that the responses had when they were new.
+    /// etcd's own `grpc-proxy`: it serves serializable reads from a cache, with the headers that the responses had when they were new.
     Proxy,
 }
 

@@ -7,7 +7,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::units::Span;
 
-/// Draws values from a random stream.
+/// Samples values from a random stream.
 #[derive(Debug)]
 pub struct Generator<'a> {
     random: &'a mut ChaCha8Rng,

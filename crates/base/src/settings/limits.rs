@@ -44,9 +44,9 @@ pub const TXN_OPERATIONS_MAX: u32 = 10_000;
 pub const TXN_OPERATIONS_OF_ETCD: u32 = 128;
 /// Most shards of a ticket: the ticket and all its shards are written in one transaction.
 pub const SHARDS_MAX: u8 = 64;
-/// Most stock boards at the same time.
+/// Most watchers at the same time.
 pub const WATCHERS_MAX: u32 = 10_000;
-/// Most streams of stock boards to one member.
+/// Most watch streams of watchers to one member.
 pub const WATCH_STREAMS_MAX: u8 = 64;
 /// Most revisions that compactions keep: more than any run writes.
 pub const REVISIONS_MAX: u32 = 100_000_000;

@@ -1,4 +1,4 @@
-//! Named random streams: one for each purpose and worker, so that a draw added to one does not move another.
+//! Named random streams: one for each purpose and worker, so that a sample added to one does not move another.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;

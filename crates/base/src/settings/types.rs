@@ -209,7 +209,7 @@ pub struct Lesson {
 }
 
 impl Lesson {
-    /// Whether the response is one of the guesses.
+    /// Whether the answer is one of the guesses.
     pub fn check(&self) -> Checked {
         if (1..=self.guesses.len()).contains(&usize::from(self.answer)) {
             return Ok(());

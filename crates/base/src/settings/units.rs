@@ -80,12 +80,12 @@ fn leading_number(text: &str) -> Option<(f64, &str)> {
 pub struct Span(pub Duration);
 
 impl Span {
-    /// A span of so many milliseconds.
+    /// A span of this many milliseconds.
     pub const fn milliseconds(count: u64) -> Self {
         Self(Duration::from_millis(count))
     }
 
-    /// A span of so many seconds.
+    /// A span of this many seconds.
     pub const fn seconds(count: u64) -> Self {
         Self(Duration::from_secs(count))
     }

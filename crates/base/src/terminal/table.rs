@@ -35,7 +35,7 @@ impl Table {
         Self { columns: headings.iter().map(column).collect(), rows: Vec::new(), indent: 0 }
     }
 
-    /// The same, indented by so many blanks.
+    /// The same, indented by this many spaces.
     #[must_use]
     pub fn indented(mut self, indent: usize) -> Self {
         self.indent = indent;

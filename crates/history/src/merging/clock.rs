@@ -18,7 +18,7 @@ use crate::driver::DriverLoss;
 use crate::event::Event;
 use crate::{Nanos, OrderKey};
 
-/// Two clocks drift apart by at most one part in so many: NTP slews each by up to 500 ppm.
+/// Two clocks drift apart by at most one part in this many: NTP slews each by up to 500 ppm.
 const DRIFT_ONE_IN: i64 = 1_000;
 
 /// The widest interval of an offset. A member takes longer than this to restart, and a compaction waits as long before it is sent: the

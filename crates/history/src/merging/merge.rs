@@ -50,12 +50,12 @@ impl Stream {
     }
 }
 
-/// Merges the events of several processes, each in a lane.
+/// Merges the events of several processes, each in its own stream.
 pub struct Merge {
     streams: Vec<Stream>,
-    /// The lanes that have an event, by its time.
+    /// The streams that have an event, by its time.
     turns: BinaryHeap<Reverse<(Nanos, usize)>>,
-    /// The time up to which all lanes are complete.
+    /// The time up to which all streams are complete.
     complete_until: Nanos,
 }
 
@@ -64,7 +64,7 @@ impl Merge {
         Self { streams: (0..streams).map(|_| Stream::default()).collect(), turns: BinaryHeap::new(), complete_until: 0 }
     }
 
-    /// Adds the next events of a lane. With them it has all that its process recorded before `complete_until`: [`Nanos::MAX`] ends it.
+    /// Adds the next events of a stream. With them it has all that its process recorded before `complete_until`: [`Nanos::MAX`] ends it.
     pub fn add(&mut self, index: usize, mut events: Vec<Placed>, complete_until: Nanos) {
         let Some(stream) = self.streams.get_mut(index) else { return };
         // Time passes between reading a clock and recording. A request is sent after both, so the later time still precedes it.
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
     use crate::event::Calibrated;
 
-    /// Events at these times, each marked with its lane.
+    /// Events at these times, each marked with its stream.
     fn add(merge: &mut Merge, stream: usize, times: &[Nanos], complete_until: Nanos) {
         let event = |at: &Nanos| Event::Calibrated(Calibrated { at: *at, millihertz: stream as u64 }).into();
         merge.add(stream, times.iter().map(event).collect(), complete_until);

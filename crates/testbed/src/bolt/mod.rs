@@ -1,6 +1,6 @@
 //! Reads a file of bbolt, etcd's storage engine: buckets of keys and values, each a B+tree of pages.
 //!
-//! The file may be cut off or damaged anywhere, which bbolt itself answers with a segmentation fault. So it is not mapped, and every
+//! The file may be cut off or damaged anywhere, which crashes bbolt itself with a segmentation fault. So it is not mapped, and every
 //! position in it is checked.
 
 use std::collections::BTreeMap;

@@ -118,9 +118,9 @@ impl FaultExecutor {
                     control.pause().await.inspect_err(|_| _ = lock(&self.ownership).resume(self.fault, member))?;
                 }
                 ProcessOperation::Resume => {
-                    let hindrance = lock(&self.ownership).resume(self.fault, member);
-                    match hindrance {
-                        Some(hindrance) => return Ok(hindrance),
+                    let early_outcome = lock(&self.ownership).resume(self.fault, member);
+                    match early_outcome {
+                        Some(outcome) => return Ok(outcome),
                         None if control.is_running() => control.resume().await?,
                         None => return Ok(ActionOutcome::ProcessEnded),
                     }
@@ -164,7 +164,7 @@ impl FaultExecutor {
         (action, output)
     }
 
-    /// Carries out one operation on a member's process.
+    /// Executes one operation on a member's process.
     async fn operate(
         &self,
         member: MemberIndex,

@@ -12,10 +12,10 @@ use super::process_faults::{CrashLoop, Kill, Pause, Restart, SlowCpu, Terminate}
 use super::{Direction, Disk, DiskTrouble, Inject, LinkSet, Partition, PowerLoss};
 use crate::testbed::NameOrder;
 
-/// Draws a fault that passes its `check`.
+/// Generates a fault that passes its `check`.
 type GenerateFault = fn(&mut FaultGenerator<'_>) -> Inject;
 
-/// The faults of random scenarios, each with the fewest members among which it has a target. What a seed draws depends on their order.
+/// The faults of random scenarios, each with the fewest members among which it has a target. What a seed generates depends on their order.
 ///
 /// Random scenarios are for any testbed and any etcd. So they have no `disconnect`, which needs containers, and neither `replace` nor
 /// `cluster_version`, which need a second etcd, nor the faults of instances, which need a program.
@@ -52,19 +52,19 @@ const GENERATED: &[(&str, u8, GenerateFault)] = &[
     }),
 ];
 
-/// How many times as often as another fault a power cut is drawn: no other one shows whether etcd syncs what it acknowledges.
+/// How many times as often as another fault a power cut is generated: no other one shows whether etcd syncs what it acknowledges.
 const POWER_LOSS_WEIGHT: usize = 3;
 
 impl Inject {
-    /// How many faults are ever drawn.
+    /// How many faults are ever generated.
     pub const GENERATED_COUNT: usize = GENERATED.len();
 
-    /// The names of those that are drawn for a cluster of so many members.
+    /// The names of those that are generated for a cluster of this many members.
     pub fn generated(members: u8) -> Vec<&'static str> {
         GENERATED.iter().filter(|(_, members_min, _)| members >= *members_min).map(|(name, ..)| *name).collect()
     }
 
-    /// One of these faults with random settings, for a cluster of the size that `draws` knows.
+    /// One of these faults with random settings, for a cluster of the size that `generator` knows.
     pub fn generate_among(generator: &mut FaultGenerator<'_>, names: &[&str]) -> Self {
         let fitting = GENERATED.iter().filter(|(name, members_min, _)| names.contains(name) && generator.members >= *members_min);
         let weight = |name| if name == "power_loss" { POWER_LOSS_WEIGHT } else { 1 };
@@ -79,14 +79,14 @@ impl Inject {
     }
 }
 
-/// Draws settings of faults for a cluster of so many members.
+/// Generates settings of faults for a cluster of this many members.
 pub struct FaultGenerator<'a> {
     values: settings::Generator<'a>,
     members: u8,
 }
 
 impl<'a> FaultGenerator<'a> {
-    /// Draws from a stream, for a cluster of so many members.
+    /// Takes its randomness from a stream, for a cluster of this many members.
     pub fn new(random: &'a mut ChaCha8Rng, members: u8) -> Self {
         Self { values: settings::Generator::new(random), members }
     }
@@ -199,7 +199,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_fault_is_drawn_by_its_name_or_left_out_on_purpose() {
+    fn every_fault_is_generated_by_its_name_or_left_out_on_purpose() {
         let mut names = Inject::NAMES.to_vec();
         let of_instances = ["pause_instance", "kill_instance", "cut_instance", "lose_responses", "break_watches"];
         names.retain(|name| !["disconnect", "replace", "cluster_version"].contains(name) && !of_instances.contains(name));

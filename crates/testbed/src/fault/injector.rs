@@ -1,4 +1,4 @@
-//! Carries out the plan: waits, resolves, injects, watches, heals, waits for recovery, and records each step.
+//! Executes the plan: waits, resolves, injects, watches, heals, waits for recovery, and records each step.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -152,7 +152,7 @@ impl Injector {
         self.has_given_up.load(Ordering::Relaxed)
     }
 
-    /// Carries out the plan and records each step. Begins by recording every fault as planned: call it before the load begins.
+    /// Executes the plan and records each step. Begins by recording every fault as planned: call it before the load begins.
     ///
     /// Returns when every fault of it is healed and recovered from, or given up.
     pub async fn run(self: &Arc<Self>, plan: &Plan) {
@@ -203,7 +203,7 @@ impl Injector {
                 continue;
             };
             let due = Duration::from_nanos(self.sink.now().saturating_sub(self.measurement_began));
-            // What has no target is answered, and is no fault of the run.
+            // A fault without a target is reported to the caller, and does not count as a fault of the run.
             let target = self.executor.of_fault(next).resolve(inject.aim(), &self.view.borrow(), None);
             // Who asked may have gone.
             let _ = response.send(target.as_ref().map(|_| next).map_err(|reason| *reason));

@@ -14,8 +14,8 @@ use super::{Aim, Facts, Fault, FaultExecutor, Injected, Injection, Pending, Reso
 
 /// The instances of a program, as faults reach them.
 pub trait Instances: Debug + Send + Sync {
-    /// `draw` decides where the target leaves a choice.
-    fn inject(&self, operation: InstanceOperation, on: OnInstances, generate: u64) -> Pending<'_, Injection>;
+    /// The `random` number decides where the target leaves a choice.
+    fn inject(&self, operation: InstanceOperation, on: OnInstances, random: u64) -> Pending<'_, Injection>;
 }
 
 /// Which instances of the program a fault hits, and for how long.

@@ -1,6 +1,6 @@
 //! Faults: what breaks, when, and the record of what really happened.
 //!
-//! A run draws a [`Plan`] from the scenario and the seed, and an [`Injector`] carries it out beside the load: each fault waits
+//! A run generates a [`Plan`] from the scenario and the seed, and an [`Injector`] executes it beside the load: each fault waits
 //! until it is due, triggered and its target is there, is injected, watched, healed, and counts as healed when the members it
 //! hit follow the cluster's leader again. Every step is an event; only what really happened is recorded.
 //!

@@ -59,7 +59,7 @@ impl PlannedFault {
 }
 
 impl Plan {
-    /// The plan of a timetable, and of what the seed draws from a pool for a load that lasts so long. Of faults that are due
+    /// The plan of a timetable, and of what the seed generates from a pool for a load that lasts this long. Of faults that are due
     /// at the same moment, those of the timetable come first.
     pub fn generate(timetable: &[ScheduledFault], random: Option<&RandomFaults>, load: Span, seed: u64) -> Self {
         let mut faults = in_sequence(timetable);
@@ -152,7 +152,7 @@ fn sorted(faults: &[PlannedFault]) -> Vec<PlannedFault> {
     order.iter().map(|position| moved(&faults[*position])).collect()
 }
 
-/// A fault of a plan that the testbed cannot carry out.
+/// A fault of a plan that the testbed does not support.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("fault {fault}, `{name}`, cannot be injected: {missing}")]
 pub struct UnavailableFault {
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn the_timetable_does_not_move_what_is_drawn() {
+    fn the_timetable_does_not_move_what_is_generated() {
         let generated = generate(&[], Some(&random(1000, 2000, true)), 7);
         let fault = ScheduledFault::at(Span::seconds(20), pause(Span::seconds(1)));
         let mut both = generate(&[fault], Some(&random(1000, 2000, true)), 7);
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_that_the_testbed_cannot_carry_out_is_refused_by_name() {
+    fn a_fault_that_the_testbed_does_not_support_is_refused_by_name() {
         let all = local::CAPABILITIES;
         let black_hole = Inject::BlackHole(BlackHole { on: LinkSet::Clients(Target::All), lasts: Span::seconds(1) });
         let at = |inject| ScheduledFault::at(Span::seconds(1), inject);

@@ -1,4 +1,4 @@
-//! When faults come: the timetable, and what is drawn from the seed; and whether their settings make sense.
+//! When faults come: the timetable, and what is generated from the seed; and whether their settings make sense.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -73,7 +73,7 @@ fn two_seconds() -> Span {
     Span::seconds(2)
 }
 
-/// Whether a timetable makes sense for a load that lasts so long, on a cluster of so many members.
+/// Whether a timetable makes sense for a load that lasts this long, on a cluster of this many members.
 pub fn check_timetable(timetable: &[ScheduledFault], load: Span, members: u8) -> Checked {
     for (index, fault) in timetable.iter().enumerate() {
         if fault.after_previous && index == 0 {
@@ -115,7 +115,7 @@ fn check_trigger(trigger: &Trigger, scope: &Scope<'_>) -> Checked {
     }
 }
 
-/// Whether random faults make sense for a load that lasts so long, on a cluster of so many members.
+/// Whether random faults make sense for a load that lasts this long, on a cluster of this many members.
 pub fn check_random(random: &RandomFaults, load: Span, members: u8) -> Checked {
     span("random_faults.every_min", random.every_min, limits::SPAN_MAX)?;
     span("random_faults.every_max", random.every_max, limits::SPAN_MAX)?;
@@ -137,7 +137,7 @@ pub fn check_random(random: &RandomFaults, load: Span, members: u8) -> Checked {
     Ok(())
 }
 
-/// Whether the settings of a fault make sense on a cluster of so many members.
+/// Whether the settings of a fault make sense on a cluster of this many members.
 pub fn check_fault(path: &str, inject: &Inject, members: u8) -> Checked {
     inject.check(&Scope { path: &format!("{path}.{}", inject.name()), members })
 }

@@ -138,7 +138,7 @@ enum Needs {
 pub struct ClusterState {
     pub health: Vec<MemberHealth>,
     pub leader: Option<MemberIndex>,
-    /// All members, as [`order`] draws them.
+    /// All members, as [`order`] orders them.
     pub order: Vec<MemberIndex>,
 }
 
@@ -189,7 +189,7 @@ impl ClusterState {
         }
     }
 
-    /// So many of the members that are up.
+    /// This many of the members that are up.
     fn choose(&self, count: usize, target: Target, taken: &[MemberIndex]) -> Result<Vec<MemberIndex>, NoTarget> {
         let members: Vec<_> = self.up().filter(|member| !taken.contains(member)).take(count).sorted().collect();
         if members.len() < count {

@@ -31,7 +31,7 @@ pub struct LinkState {
     pub flow: Flow,
     /// Added latency.
     pub delay: Duration,
-    /// Largest further latency, drawn evenly. Order is kept.
+    /// Largest further latency, sampled uniformly. Order is kept.
     pub jitter: Duration,
     /// How many of a hundred packets are lost. TCP sends them again.
     pub loss_percent: u8,

@@ -315,7 +315,7 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
         let is_immediate = bytes.is_empty() || self.port.state.is_immediate() && self.queue.is_empty();
         let written = if is_immediate { self.delivering(&std::mem::take(&mut recorded), |pump| pump.write(bytes))? } else { 0 };
         if let Some(rest) = bytes.get(written..).filter(|rest| !rest.is_empty()) {
-            let due = self.draw_due(rest.len());
+            let due = self.sample_due(rest.len());
             self.queue.push(rest, recorded, due);
         }
         Ok(())
@@ -335,13 +335,13 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
         if self.port.state.flow == Flow::Lost {
             self.connection.lose(self.direction);
         } else {
-            let due = self.draw_due(0);
+            let due = self.sample_due(0);
             self.queue.push_end(due);
         }
     }
 
-    /// When so many bytes that arrive now are due.
-    fn draw_due(&mut self, length: usize) -> Instant {
+    /// When `length` bytes that arrive now are due.
+    fn sample_due(&mut self, length: usize) -> Instant {
         let (state, now) = (self.port.state, Instant::now());
         let jitter = if state.jitter.is_zero() { Duration::ZERO } else { state.jitter.mul_f64(rand::random_range(0.0..1.0)) };
         let mut sent = now;
@@ -356,7 +356,7 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
         sent + state.delay + jitter
     }
 
-    /// How long so many bytes take longer because packets are lost. Losses that the packets behind them show are repaired without a pause.
+    /// The extra time that `length` bytes take because packets are lost. A loss that later packets reveal is repaired without a pause.
     fn resending(&self, length: usize) -> Duration {
         let loss = f64::from(self.port.state.loss_percent) / 100.0;
         if loss == 0.0 {

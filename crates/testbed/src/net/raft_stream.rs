@@ -80,7 +80,7 @@ pub(super) fn asks_for_appends(request: &[u8]) -> bool {
 }
 
 impl RaftStream {
-    /// What the listener answers to a connection's first request, if that asks for a stream of messages.
+    /// What the listener responds to a connection's first request, if that asks for a stream of messages.
     pub(super) fn responding(request: &[u8]) -> Option<Self> {
         request.starts_with(REQUEST).then(|| Self::Head(Vec::new()))
     }

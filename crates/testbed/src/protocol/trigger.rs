@@ -220,7 +220,7 @@ impl Triggers {
         for Waiting { fire, .. } in self.0.lock().unwrap_or_else(PoisonError::into_inner).extract_if(.., is_due) {
             let in_place = CancellationToken::new();
             hold.0.push(in_place.clone());
-            // If the fault has stopped waiting, this drops the compare, which ends the hold.
+            // If the fault has stopped waiting, this drops the guard, which ends the hold.
             let _ = fire.send(Fired { member, _holding: Some(in_place.drop_guard()) });
         }
         hold

@@ -128,7 +128,7 @@ mod tests {
         let url = format!("http://{}", listener.local_addr().unwrap());
         let name = archive_name(&Version::new(3, 5, 16), OS, ARCH).unwrap();
         let sums = format!("{}  {name}\n", "0".repeat(64));
-        // It answers one request: the archive must not be asked for.
+        // It serves one request: the archive must not be asked for.
         let server = std::thread::spawn(move || {
             let (mut stream, _) = listener.accept().unwrap();
             let mut request = BufReader::new(stream.try_clone().unwrap());

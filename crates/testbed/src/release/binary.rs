@@ -12,7 +12,7 @@ use ticketcd_history::{integrity, io_reason};
 use super::process::{ProcessError, run_checked};
 use super::{ReleaseError, Version, known_bad};
 
-/// `etcd --version` answers at once; a busy machine is given time.
+/// `etcd --version` responds at once; a busy machine is given time.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An etcd binary that runs here.

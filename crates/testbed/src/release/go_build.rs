@@ -101,7 +101,7 @@ impl Go {
     /// Builds a release and returns the binary.
     pub(super) fn build(&self, version: &Version) -> Result<PathBuf, FetchError> {
         let server = format!("{SERVER}@v{version}");
-        // A small question first: a place that does not have the version, or does not answer, is noticed at once.
+        // A small question first: a place that does not have the version, or does not respond, is noticed at once.
         self.ask(&["list", "-m", &server])?;
         note(format_args!("no ready binary of etcd {version}: building it with Go, which takes some minutes …"));
         self.download(&[server])?;

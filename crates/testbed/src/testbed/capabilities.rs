@@ -19,7 +19,7 @@ pub struct Capabilities {
     pub restarts_for_audit: bool,
     /// Whether the members run on this machine, so that they share its processors.
     pub members_on_this_host: bool,
-    /// Set where several members answer at one address, so that a request cannot be sent to a certain one.
+    /// Set where several members respond at one address, so that a request cannot be sent to a certain one.
     pub gateway: Option<Gateway>,
 }
 

@@ -38,13 +38,13 @@ pub(super) async fn await_healthy(members: &[MemberControl], timeout: Duration) 
     Ok(())
 }
 
-/// Whether a member is healthy, and the process that answers for it is its own.
+/// Whether a member is healthy, and the process that responds for it is its own.
 async fn serves(member: &Member) -> Result<bool, TestbedError> {
     let is_healthy = is_healthy(member).await;
     match member.server() {
         Server::Foreign(pid) => Err(TestbedError::ForeignProcess { member: member.index(), pid }),
         Server::Own => Ok(is_healthy),
-        // Which process answers is known a moment after it does.
+        // Which process responds is known a moment after it does.
         Server::None => Ok(false),
     }
 }

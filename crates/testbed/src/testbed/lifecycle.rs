@@ -1,4 +1,4 @@
-//! The processes of a member, one after the other: each is started, answers and ends, and the record says so.
+//! The processes of a member, one after the other: each is started, responds and ends, and the record says so.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use super::TestbedError;
 
-/// How long a member may take to answer others; it takes less than a tenth of a second unless the machine is busy.
+/// How long a member may take to respond to others; it takes less than a tenth of a second unless the machine is busy.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A response has a few dozen bytes.
@@ -107,10 +107,10 @@ impl Lifecycle {
         let _ = process.wait_for(|now| !now.is_running() || now.incarnation != incarnation).await;
     }
 
-    /// Waits until a member that was just started answers others at its own address, has ended, or has had time enough. One that does not
-    /// answer is found by the look at the testbed's health.
+    /// Waits until a member that was just started responds to others at its own address, has ended, or has had time enough.
+    /// The health check of the testbed finds a member that does not respond.
     ///
-    /// A new member asks the others whether it is known already. One that listens but does not answer yet holds it up for two seconds; one
+    /// A new member asks the others whether it is known already. One that listens but does not respond yet holds it up for two seconds; one
     /// that cannot be reached does not.
     pub(super) async fn await_response(&self, address: &Endpoint) {
         let responded = async {
@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_member_that_listens_is_awaited_until_it_answers() {
+    async fn a_member_that_listens_is_awaited_until_it_responds() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = Endpoint::Url(format!("http://{}", listener.local_addr().unwrap()));
         let has_responded = Cell::new(false);

@@ -53,7 +53,7 @@ impl Member {
         self.runner.is_paused().await
     }
 
-    /// Whether the process that answers for it is one that was started for it.
+    /// Whether the process that responds for it is one that was started for it.
     pub fn server(&self) -> Server {
         self.runner.server(&self.lifecycle)
     }
@@ -90,7 +90,7 @@ impl Member {
         self.runner.end(signal, &self.lifecycle).await
     }
 
-    /// Whether the process that answered has ended.
+    /// Whether the process that responded has ended.
     fn check_gone(&self) -> Result<(), TestbedError> {
         self.runner.still_responds().map_or(Ok(()), |pid| Err(self.lifecycle.without_effect(pid)))
     }

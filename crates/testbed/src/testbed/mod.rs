@@ -1,10 +1,10 @@
 //! Where a run happens: members, how clients reach them, and what may be done to them.
 //!
 //! Other modules ask a [`Testbed`] for its [`Capabilities`] and for the [`MemberControl`] of each member, and never for its kind: a backend
-//! is a folder here that implements `Source` (`prepare.rs`) and `MemberRunner` (`driver.rs`), and a line in `backends.rs`. No backend knows another.
+//! is a folder here that implements `Source` (`prepare.rs`) and `MemberRunner` (`runner.rs`), and a line in `backends.rs`. No backend knows another.
 //!
 //! A testbed is used in two steps. [`Prepared`] has found everything that a start needs and knows the capabilities, so that
-//! a run that the testbed cannot carry out is refused before anything runs. [`Prepared::start`] starts the members.
+//! a run that the testbed does not support is refused before anything runs. [`Prepared::start`] starts the members.
 
 mod backends;
 mod capabilities;
@@ -91,7 +91,7 @@ pub struct Access {
 }
 
 impl Access {
-    /// A client of the member, with so many connections; connecting itself is lazy.
+    /// A client of the member, with this many connections; connecting itself is lazy.
     pub async fn connect(&self, channels: u8) -> Result<Client, ClientError> {
         Client::connect(&self.endpoint, &self.security, channels).await
     }

@@ -10,10 +10,10 @@ use super::lifecycle::Lifecycle;
 use super::{Capability, MissingCapability, TestbedError};
 use crate::release::EtcdBinary;
 
-/// The process that answers on a member's socket.
+/// The process that responds on a member's socket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Server {
-    /// None has answered so far.
+    /// None has responded so far.
     None,
     /// It was started for the member.
     Own,
@@ -49,12 +49,12 @@ pub(super) trait MemberRunner: Send + Sync {
         None
     }
 
-    /// Which process answers for it. Usually nothing else can be behind its address.
+    /// Which process responds for it. Usually nothing else can be behind its address.
     fn server(&self, lifecycle: &Lifecycle) -> Server {
         if lifecycle.is_running() { Server::Own } else { Server::None }
     }
 
-    /// The process that answered for it, if that has survived its end.
+    /// The process that responded for it, if that has survived its end.
     fn still_responds(&self) -> Option<u32> {
         None
     }

@@ -103,7 +103,7 @@ impl DockerMember {
         tokio::spawn(async move { ending.exited(await_end(&docker, &id).await).await });
         if let Some(address) = address {
             if lifecycle.incarnation() == 1 {
-                // Its proxies are there already: until it answers, others must not reach it through them.
+                // Its proxies are there already: until it responds, others must not reach it through them.
                 lifecycle.await_response(&Endpoint::Url(format!("http://{address}:{PEER_PORT}"))).await;
             }
             self.redirect(&address);
@@ -176,7 +176,7 @@ impl MemberRunner for DockerMember {
         Ok(())
     }
 
-    /// Whether the engine shows it frozen. `None` where the engine does not answer.
+    /// Whether the engine shows it frozen. `None` where the engine does not respond.
     async fn is_paused(&self) -> Option<bool> {
         self.inspect().await.ok()?.state?.paused
     }

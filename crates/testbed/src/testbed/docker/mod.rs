@@ -83,7 +83,7 @@ impl Source for Image {
     }
 }
 
-/// Finds out whether the engine answers and has an etcd to run. It blocks, on a thread where that is allowed.
+/// Finds out whether the engine responds and has an etcd to run. It blocks, on a thread where that is allowed.
 pub(super) fn prepare(cluster: &Cluster) -> Result<Prepared, TestbedError> {
     // Elsewhere the engine runs in a virtual machine, whose networks the link proxies cannot listen on.
     if !platform::current().is_linux() {

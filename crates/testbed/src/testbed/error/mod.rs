@@ -64,10 +64,10 @@ pub enum TestbedError {
         reason: Option<String>,
         log: PathBuf,
     },
-    /// A signal was sent, but the process that answers for the member still runs.
+    /// A signal was sent, but the process that responds for the member still runs.
     #[error("{member} still runs as process {pid}")]
     WithoutEffect { member: String, pid: u32 },
-    /// The process that answers on a member's socket is none of those that were started for it.
+    /// The process that responds on a member's socket is none of those that were started for it.
     #[error("process {pid} listens on the socket of {}, and it was not started for this member", member.name())]
     ForeignProcess { member: MemberIndex, pid: u32 },
     /// A member did not become healthy in time.
@@ -154,7 +154,7 @@ impl KubernetesError {
     }
 }
 
-/// The user's command did not carry out a request of the coordinator, which has no access to the API server.
+/// The user's command did not execute a request of the coordinator, which has no access to the API server.
 #[derive(Debug, thiserror::Error, serde::Serialize, serde::Deserialize)]
 pub enum RelayError {
     #[error("the command that started the run is gone")]

@@ -1,4 +1,4 @@
-//! An external cluster that was looked at before a run: its members answer, and the run may do what it needs.
+//! An external cluster that was looked at before a run: its members respond, and the run may do what it needs.
 
 use std::any::Any;
 use std::fs;
@@ -57,7 +57,7 @@ impl ExternalCluster {
         let security = security(settings)?;
         let endpoints = settings.endpoints().map_err(|error| ExternalError(error.to_string()))?;
         let discovered = discover(&endpoints, &security, &security.readable).await.inspect_err(|_| {
-            // A member that does not answer may have been broken by an earlier run.
+            // A member that does not respond may have been broken by an earlier run.
             leftovers::broken_at(&endpoints).iter().for_each(|leftover| tracing::warn!("{leftover}"));
         })?;
         let mut members = preflight::describe(&discovered.used, &security).await?;
@@ -75,7 +75,7 @@ impl ExternalCluster {
 
     /// A client of its first member.
     async fn client(&self) -> Result<Client, ClientError> {
-        // Without an endpoint that answers there is no such cluster.
+        // Without an endpoint that responds there is no such cluster.
         Client::connect(&self.members[0].endpoint, &self.security, 1).await
     }
 }
@@ -149,7 +149,7 @@ impl Prepared {
     /// Finds out how the responses of a store that is not etcd differ, with a key of the run that is deleted again. Nothing is sent to etcd.
     ///
     /// # Errors
-    /// When the store does not carry out the requests of a Kubernetes API server.
+    /// When the store does not support the requests of a Kubernetes API server.
     pub async fn try_writes(&mut self, keys: &Keyspace) -> Result<(), TestbedError> {
         let Some(cluster) = self.existing().filter(|cluster| cluster.compatible.is_some()) else { return Ok(()) };
         let mut others = Vec::new();
@@ -179,7 +179,7 @@ impl Prepared {
         open.register(run_tag).inspect_err(|error| tracing::debug!("the run is not registered: {error}")).ok()
     }
 
-    /// How many writes a second a cluster that exists already takes from so many clients, about. Nothing is written.
+    /// How many writes a second a cluster that exists already takes from this many clients, about. Nothing is written.
     pub async fn write_rate(&self, keys: &Keyspace, clients: u32) -> Result<f64, TestbedError> {
         let Some(cluster) = self.existing() else { return Ok(0.0) };
         Ok(preflight::write_rate(&cluster.client().await?, keys, clients).await)

@@ -1,9 +1,9 @@
 //! Which members are behind the addresses that a run is given.
 //!
 //! `etcdctl` accepts one endpoint of several members, a load balancer, a Kubernetes service and etcd's own `grpc-proxy`. A run has one
-//! client for each member where it can: it asks the cluster for its members, and uses those that answer at an address that they
+//! client for each member where it can: it asks the cluster for its members, and uses those that respond at an address that they
 //! advertise, by the same certificates. Where they do not, it uses the address as it is, and the judge knows that several members
-//! answer there.
+//! respond there.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,10 +22,10 @@ use super::ExternalError;
 /// How long a member may take for one response.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a member that no endpoint names may take to answer: what does not answer is left out.
+/// How long a member that no endpoint names may take to respond: what does not respond is left out.
 const REACH_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Connections by which it is found out whether an address leads to several members. A Kubernetes service draws one at random for each:
+/// Connections by which it is found out whether an address leads to several members. A Kubernetes service picks one at random for each:
 /// with three members, all eight lead to the same one in 1 of 2,187 cases.
 const CONNECTIONS: usize = 8;
 
@@ -76,13 +76,13 @@ pub enum Notice {
     Replaced(Endpoint),
     /// An endpoint leads to members that cannot be reached directly.
     Gateway(Endpoint, Gateway),
-    /// A member does not answer at any address that it advertises, and is left out.
+    /// A member does not respond at any address that it advertises, and is left out.
     LeftOut { name: String, urls: Vec<String> },
     /// A member has no vote, and is left out.
     Learner { name: String },
 }
 
-/// Finds out who answers at these endpoints, and who else is a member. `key` is one that the user may read. Nothing is changed.
+/// Finds out who responds at these endpoints, and who else is a member. `key` is one that the user may read. Nothing is changed.
 ///
 /// # Errors
 /// When the cluster is not fit for a run: the first reason.
@@ -102,7 +102,7 @@ pub(super) async fn discover(endpoints: &[Endpoint], security: &Security, key: &
     // A proxy lists itself, without an id.
     listed.retain(|member| member.id != 0);
     let mut found = Found::default();
-    // The endpoints that lead to more than one member, with those that answered there.
+    // The endpoints that lead to more than one member, with those that responded there.
     let mut gateways: Vec<(Used, BTreeSet<u64>)> = Vec::new();
     for asked in named {
         let id = asked.status.member_id;
@@ -163,9 +163,9 @@ async fn ask(endpoint: &Endpoint, security: &Security) -> Result<Used, ExternalE
     Ok(Used { client, status, gateway: None, name: String::new() })
 }
 
-/// What an endpoint is, and the members that answer there, unless it is the address of one member.
+/// What an endpoint is, and the members that respond there, unless it is the address of one member.
 async fn gateway(asked: &Used, listed: &[ListedMember], security: &Security, key: &str) -> Option<(Gateway, BTreeSet<u64>)> {
-    // Without ids, nothing shows who answers.
+    // Without ids, nothing shows who responds.
     if asked.status.lacks_raft() {
         return None;
     }
@@ -190,8 +190,8 @@ async fn gateway(asked: &Used, listed: &[ListedMember], security: &Security, key
     (members.len() > 1).then_some((Gateway::Balancer, members))
 }
 
-/// The members that answer at an address that they advertise, and those that do not. An address counts only if no other member has
-/// it, and if the member answers there.
+/// The members that respond at an address that they advertise, and those that do not. An address counts only if no other member has
+/// it, and if the member responds there.
 async fn reach(
     wanted: impl Iterator<Item = &ListedMember>,
     listed: &[ListedMember],

@@ -86,7 +86,7 @@ fn runs() -> Vec<(PathBuf, OpenRun, bool)> {
     files.filter_map(|entry| run(entry.path())).collect()
 }
 
-/// The members that runs of this user have left broken, for endpoints that do not answer.
+/// The members that runs of this user have left broken, for endpoints that do not respond.
 pub fn broken_at(endpoints: &[Endpoint]) -> Vec<Leftover> {
     let is_here = |run: &OpenRun| endpoints.iter().any(|endpoint| run.endpoints.contains(&endpoint.to_string()));
     let ended = runs().into_iter().filter(|(_, run, goes_on)| !goes_on && is_here(run));
@@ -155,7 +155,7 @@ fn prefix_of_run(key: &str) -> Option<String> {
 /// How many keys there are below a prefix; `None` where that cannot be read.
 async fn count(client: &Client, prefix: &str) -> Option<u64> {
     let (key, range_end) = (Blob::from(prefix), prefix_end(prefix.as_bytes()));
-    // Any member may answer: what a run broke may have been the leader.
+    // Any member may respond: what a run broke may have been the leader.
     let range = Range { key, range_end, count_only: true, serializable: true, ..Range::default() };
     let ResponseBody::Range(found) = client.range(&range, TIMEOUT).await.ok()?.body else { return None };
     u64::try_from(found.count).ok()

@@ -43,7 +43,7 @@ impl ExternalMember {
         self.client.status(RESPONSE_TIMEOUT).await.is_ok()
     }
 
-    /// Runs a command. One that heals counts only when the member answers afterwards, and one that breaks when it does not.
+    /// Runs a command. One that heals counts only when the member responds afterwards, and one that breaks when it does not.
     async fn run(&self, kind: HookKind) -> Result<(), TestbedError> {
         let (index, timeout, healer) = (self.found.index, self.hooks.timeout, kind.healer());
         let is_healing = kind == healer;
@@ -76,14 +76,14 @@ impl ExternalMember {
 
 #[async_trait]
 impl MemberRunner for ExternalMember {
-    /// Starts it again; returns when it answers.
+    /// Starts it again; returns when it responds.
     async fn start(&self, lifecycle: &Lifecycle) -> Result<(), TestbedError> {
         self.run(HookKind::Start).await?;
         lifecycle.started(0).await;
         Ok(())
     }
 
-    /// Ends it as this signal does; returns when it does not answer any more.
+    /// Ends it as this signal does; returns when it does not respond any more.
     async fn end(&self, signal: Signal, lifecycle: &Lifecycle) -> Result<(), TestbedError> {
         let kind = if signal == Signal::SIGKILL { HookKind::Kill } else { HookKind::Terminate };
         self.run(kind).await?;
@@ -92,12 +92,12 @@ impl MemberRunner for ExternalMember {
         Ok(())
     }
 
-    /// Pauses it; returns when it does not answer any more.
+    /// Pauses it; returns when it does not respond any more.
     async fn pause(&self, _: &Lifecycle) -> Result<(), TestbedError> {
         self.run(HookKind::Pause).await
     }
 
-    /// Lets it continue; returns when it answers. Nothing happens to one that is not paused.
+    /// Lets it continue; returns when it responds. Nothing happens to one that is not paused.
     async fn resume(&self, _: &Lifecycle) -> Result<(), TestbedError> {
         if self.is_paused.load(Ordering::Relaxed) { self.run(HookKind::Resume).await } else { Ok(()) }
     }

@@ -38,14 +38,14 @@ pub struct FoundMember {
     pub database_bytes: u64,
     /// The size at which it refuses writes, bytes; `None` where it does not show it.
     pub quota_bytes: Option<u64>,
-    /// Set where this is not one member but an address that leads to several: the rest is about the one that answered.
+    /// Set where this is not one member but an address that leads to several: the rest is about the one that responded.
     pub gateway: Option<Gateway>,
 }
 
 /// Describes what a run uses of a cluster.
 ///
 /// # Errors
-/// When a member does not answer any more, or does not vote.
+/// When a member does not respond any more, or does not vote.
 pub(super) async fn describe(used: &[Used], security: &Security) -> Result<Vec<FoundMember>, ExternalError> {
     let mut members = Vec::new();
     for (position, Used { client, status, gateway, name }) in used.iter().enumerate() {
@@ -74,7 +74,7 @@ pub(super) async fn describe(used: &[Used], security: &Security) -> Result<Vec<F
     Ok(members)
 }
 
-/// The median time of a read that the member answers by itself.
+/// The median time of a read that the member serves by itself.
 async fn response_time(client: &Client) -> Duration {
     let nothing = Range { key: "ticketcd/".into(), serializable: true, count_only: true, ..Range::default() };
     let mut times = Vec::new();
@@ -88,7 +88,7 @@ async fn response_time(client: &Client) -> Duration {
     times[PROBES / 2]
 }
 
-/// How many writes a second the cluster takes from so many clients, by a short measurement with transactions that can never succeed:
+/// How many writes a second the cluster takes from this many clients, by a short measurement with transactions that can never succeed:
 /// they go through consensus and onto the disk like others, and change nothing.
 pub(super) async fn write_rate(client: &Client, keys: &Keyspace, clients: u32) -> f64 {
     let began = Instant::now();
@@ -116,7 +116,7 @@ fn never(key: Blob) -> Txn {
 /// can never succeed, so that nothing is written; etcd checks the permissions for both of its branches nevertheless.
 ///
 /// # Errors
-/// When it may not, or the member does not answer.
+/// When it may not, or the member does not respond.
 pub(super) async fn keys_below(client: &Client, keys: &Keyspace, user: Option<&str>) -> Result<u64, ExternalError> {
     let write = never(keys.meta("permission"));
     let everything = Range { count_only: true, ..keys.everything() };

@@ -57,7 +57,7 @@ pub(super) struct LocalMember {
 pub(super) struct Supervised {
     /// The first process that was started, and all that came of it.
     tree: ProcessTree,
-    /// The process that answers on the socket, once one does.
+    /// The process that responds on the socket, once one does.
     server: Arc<OnceLock<Responding>>,
     _pipe: ChildStdin,
 }
@@ -127,19 +127,19 @@ impl MemberRunner for LocalMember {
         self.signal(Signal::SIGCONT, lifecycle)
     }
 
-    /// Whether the operating system shows all its processes stopped, and the one that answers is among them. `None` where there
+    /// Whether the operating system shows all its processes stopped, and the one that responds is among them. `None` where there
     /// is no process.
     async fn is_paused(&self) -> Option<bool> {
         let is_foreign = self.responding().is_some_and(|responding| matches!(responding.server, Server::Foreign(_)));
         self.tree().map(|tree| tree.is_stopped() && !is_foreign)
     }
 
-    /// The process that answers for it.
+    /// The process that responds for it.
     fn server(&self, _: &Lifecycle) -> Server {
         self.responding().map_or(Server::None, |responding| responding.server)
     }
 
-    /// The process that answered, if it runs on.
+    /// The process that responded, if it runs on.
     fn still_responds(&self) -> Option<u32> {
         self.responding().map(|responding| responding.process).filter(Process::still_runs).map(|process| process.pid)
     }
@@ -225,7 +225,7 @@ impl LocalMember {
     }
 }
 
-/// Waits until a process answers on the socket, and keeps which.
+/// Waits until a process responds on the socket, and keeps which.
 async fn find_server(socket: &Path, tree: ProcessTree, server: &OnceLock<Responding>, lifecycle: &Lifecycle) {
     let responding = loop {
         if let Some(responding) = responding_on(socket, tree).await {
@@ -249,7 +249,7 @@ async fn responding_on(socket: &Path, tree: ProcessTree) -> Option<Responding> {
     let pid = peer.pid().and_then(|pid| u32::try_from(pid).ok()).unwrap_or_default();
     let server = if tree.contains(pid) { Server::Own } else { Server::Foreign(pid) };
     // There is nothing to read about one of another name space. One that has ended meanwhile, by a kill right after its start for example,
-    // answers no more, and is no foreign one because it is missing among those that run.
+    // responds no more, and is no foreign one because it is missing among those that run.
     let process = platform::current().process(pid).or_else(|| (pid == 0).then(Process::default));
     process.filter(Process::is_alive).map(|process| Responding { process, server })
 }

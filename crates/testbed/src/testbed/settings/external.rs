@@ -130,7 +130,7 @@ impl External {
         self.keep_data || self.prefix.as_deref() == Some("")
     }
 
-    /// Whether the settings make sense for so many members.
+    /// Whether the settings make sense for this many members.
     pub(in crate::testbed) fn check(&self, members: u8) -> Checked {
         let endpoints = self.endpoints().map_err(|error| match error {
             EndpointError::Empty => Problem::new(path("endpoints"), "is empty")

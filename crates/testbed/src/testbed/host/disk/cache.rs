@@ -24,7 +24,7 @@ pub(super) enum Power {
     On,
     /// Syncs hang. An error would let etcd react, which it cannot when its machine has no power.
     Off,
-    /// Syncs fail, because the process was killed: the kernel ends no process before its requests to FUSE are answered.
+    /// Syncs fail, because the process was killed: the kernel ends no process before its requests to FUSE have a reply.
     OffAndKilled,
 }
 

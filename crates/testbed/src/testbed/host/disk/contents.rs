@@ -30,7 +30,7 @@ const SURVIVING_PERCENT: [u32; 4] = [0, 10, 50, 90];
 /// Changes of files since their last sync.
 #[derive(Debug, Default)]
 pub(super) struct Contents {
-    /// By the numbers of the files. The order is fixed, so that a seed draws the same for the same changes.
+    /// By the numbers of the files. The order is fixed, so that a seed chooses the same for the same changes.
     files: BTreeMap<u64, DirtyFile>,
     /// How many changes there were so far.
     count: u64,
@@ -60,7 +60,7 @@ struct Change {
 /// Which of the sectors that were written to a file survive.
 #[derive(Clone, Copy, Debug)]
 enum Survivors {
-    /// So many, in the order in which they were written.
+    /// This many, in the order in which they were written.
     First(usize),
     /// Each with this probability.
     Percent(u32),

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use super::{NameOrder, SyncScope};
 
-/// Beyond so many changes the oldest is committed, as a journal does after some seconds.
+/// Beyond this many changes the oldest is committed, as a journal does after some seconds.
 const CHANGES_MAX: usize = 32;
 
 /// The same for the size of the removed files that are kept for them, unless it is one file.

@@ -1,4 +1,4 @@
-//! What etcd asks of its disk, answered from a directory of ours.
+//! What etcd asks of its disk, served from a directory of ours.
 
 use std::collections::HashMap;
 use std::ffi::OsStr;
@@ -256,7 +256,7 @@ impl Files {
         Ok(())
     }
 
-    /// Answers what the kernel wants to know about a name.
+    /// Replies with what the kernel wants to know about a name.
     fn response_entry(&self, reply: ReplyEntry, path: io::Result<PathBuf>) {
         match path.and_then(|path| self.attributes(&path)) {
             Ok(attributes) => reply.entry(&VALID, &attributes, Generation(0)),

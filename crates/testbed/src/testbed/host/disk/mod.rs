@@ -1,6 +1,6 @@
 //! A member's disk that a fault can make slow, full or broken, or switch off so that it loses what was not synced.
 //!
-//! etcd sees its data through FUSE: this program answers every request from a directory of its own, unless a fault says otherwise. Members
+//! etcd sees its data through FUSE: this program serves every request from a directory of its own, unless a fault says otherwise. Members
 //! have such a disk only in runs with a fault that needs it, and in runs that record the protocol.
 //!
 //! The model differs from Linux in two known ways:
@@ -269,10 +269,10 @@ impl Shared {
         })
     }
 
-    /// Carries out an operation, and holds it before or after that for the faults that it triggers.
+    /// Executes an operation, and holds it before or after that for the faults that it triggers.
     ///
     /// # Errors
-    /// Those of the operation. It is not carried out if the member was killed while it was held.
+    /// Those of the operation. It is not executed if the member was killed while it was held.
     fn triggering(&self, event: Option<TriggerEvent>, operation: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
         let Some((event, Observed { member, triggers, .. })) = event.zip(self.observed.get()) else { return operation() };
         let kills = self.kills.load(Ordering::SeqCst);

@@ -56,7 +56,7 @@ impl DeletionGuard {
         let survey = self.survey()?;
         let names: Vec<&str> = deleted.keys().map(String::as_str).collect();
         let uid = survey.check_deletion(name, &names, silent)?.uid().to_owned();
-        // A request that fails may still have been carried out.
+        // A request that fails may still have been executed.
         deleted.insert(name.to_owned(), Deletion { uid, is_replaced: false });
         self.kubectl.delete("pod", name, (!is_graceful).then_some(ABRUPT_SECONDS))
     }
