@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use ticketcd_history::MemberIndex;
 pub use ticketcd_history::fault::Link;
+use ticketcd_history::fault::RaftMessage;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::peer_header::{self, PeerHeader};
-use super::raft_stream::RaftMessages;
 use crate::protocol::trigger::Hold;
-use crate::protocol::{InTransit, Observer, PeerTap};
+use crate::protocol::{Observer, Parcel, PeerTap};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Flow {
@@ -24,6 +24,29 @@ pub enum Flow {
     Held,
     /// It drops traffic. A connection that lost bytes is cut when the link opens again.
     Lost,
+}
+
+/// A set of Raft message types.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RaftMessages(u16);
+
+impl RaftMessages {
+    pub const NONE: Self = Self(0);
+
+    pub fn contains(self, message: RaftMessage) -> bool {
+        self.0 & 1 << message as u16 != 0
+    }
+
+    #[must_use]
+    pub fn or(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+}
+
+impl FromIterator<RaftMessage> for RaftMessages {
+    fn from_iter<T: IntoIterator<Item = RaftMessage>>(messages: T) -> Self {
+        Self(messages.into_iter().fold(0, |all, message| all | 1 << message as u16))
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -94,14 +117,14 @@ pub(super) struct Connection {
     lost: [AtomicBool; 2],
     /// Cancelled when it is cut.
     cut: CancellationToken,
-    /// Decodes its Raft messages, where the protocol is recorded.
-    tap: Mutex<Option<PeerTap>>,
+    /// Decodes its Raft messages; `None` for the connection of a client.
+    tap: Option<Mutex<PeerTap>>,
 }
 
 impl Connection {
     /// A connection to a member; it ends when `cut` is cancelled.
-    pub(super) fn new(listener: MemberIndex, dialer: Dialer, cut: CancellationToken) -> Self {
-        Self { listener, dialer, lost: [AtomicBool::new(false), AtomicBool::new(false)], cut, tap: Mutex::default() }
+    pub(super) fn new(listener: MemberIndex, dialer: Dialer, tap: Option<PeerTap>, cut: CancellationToken) -> Self {
+        Self { listener, dialer, lost: [AtomicBool::new(false), AtomicBool::new(false)], cut, tap: tap.map(Mutex::new) }
     }
 
     /// Bytes were lost: the connection is of no use once the link is open again.
@@ -223,21 +246,22 @@ impl LinkTable {
         self.observer.as_ref()
     }
 
-    /// Reports the Raft messages that these bytes complete; `flow` is what becomes of the bytes. They must not be forwarded before the hold is released.
-    pub(super) fn observe(&self, connection: &Connection, direction: Direction, bytes: &[u8], flow: Flow) -> (InTransit, Hold) {
-        let Some(observer) = self.observer().filter(|_| connection.dialer != Dialer::Client) else { return Default::default() };
+    /// Decodes the Raft messages that these bytes complete, and records them if there is an observer. `flow` is what becomes of the
+    /// bytes. They must not be forwarded before the hold is released.
+    pub(super) fn decode_and_record(&self, connection: &Connection, direction: Direction, bytes: &[u8], flow: Flow) -> (Vec<Parcel>, Hold) {
+        let Some(tap) = &connection.tap else { return Default::default() };
         let dropped = flow == Flow::Lost;
         let identify = |head: &[u8]| match self.dialer(&peer_header::parse(head)) {
             Dialer::Member(member) => Some(member),
             Dialer::Client | Dialer::Id(_) | Dialer::Unidentified => None,
         };
-        let mut tap = connection.tap.lock().unwrap_or_else(PoisonError::into_inner);
-        let tap = tap.get_or_insert_with(|| PeerTap::new(connection.listener));
-        let steps = match direction {
+        let mut tap = tap.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut parcels = match direction {
             Direction::Forward => tap.requested(bytes, dropped, identify),
             Direction::Backward => tap.responded(bytes, dropped),
         };
-        observer.read(steps, flow == Flow::Held)
+        let hold = self.observer().map(|observer| observer.record_arrival(&mut parcels, flow == Flow::Held));
+        (parcels, hold.unwrap_or_default())
     }
 
     /// Sets the state of a link; open connections obey it at once.

@@ -9,13 +9,11 @@ pub mod peer_header;
 mod proxy;
 mod pump;
 mod queue;
-mod raft_stream;
 
 use std::net::SocketAddr;
 
-pub use link_table::{Flow, Link, LinkState, LinkTable};
+pub use link_table::{Flow, Link, LinkState, LinkTable, RaftMessages};
 pub use proxy::{Proxy, ProxyOptions, Side};
-pub use raft_stream::RaftMessages;
 
 /// The process at the other end of a loopback connection; none if it is another user's. If it is not found, the result is 0, which the
 /// history has for an unknown process.

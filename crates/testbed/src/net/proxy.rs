@@ -17,6 +17,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::link_table::{Connection, Dialer, Direction, Flow, LinkTable};
 use super::peer_header::{self, HEADER_BYTES_MAX};
 use super::pump::{Cut, Pump, Stream};
+use crate::protocol::PeerTap;
 
 /// Pause after a failed accept: the process is out of descriptors, and some other connection has to end first.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
@@ -121,12 +122,13 @@ async fn serve(mut dialer: TcpStream, from: SocketAddr, route: Arc<Route>, cut: 
 async fn carry(dialer: &mut TcpStream, route: &Route, cut: &CancellationToken) -> Result<(), Cut> {
     // Small messages must not wait for each other; without it they are only slower.
     let _ = dialer.set_nodelay(true);
-    let (mut first, mut who) = (Vec::new(), Dialer::Client);
+    let (mut first, mut who, mut tap) = (Vec::new(), Dialer::Client, None);
     if route.side == Side::Peers {
         first = read_header(dialer).await.map_err(|_| Cut)?;
         who = route.links.dialer(&peer_header::parse(&first));
+        tap = Some(PeerTap::new(route.member, &first, route.links.observer().is_some()));
     }
-    let connection = route.links.register(Connection::new(route.member, who, cut.clone()));
+    let connection = route.links.register(Connection::new(route.member, who, tap, cut.clone()));
     await_handshake(&route.links, &connection, first.len()).await?;
     let mut upstream = route.upstream.subscribe();
     let address = upstream.borrow_and_update().clone();

@@ -12,11 +12,10 @@ use ticketcd_history::fault::RaftMessage;
 use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::watch;
 
-use super::link_table::{Connection, Direction, Flow, LinkTable, Port};
+use super::link_table::{Connection, Direction, Flow, LinkTable, Port, RaftMessages};
 use super::queue::Queue;
-use super::raft_stream::{RaftMessages, RaftStream, asks_for_appends};
-use crate::protocol::InTransit;
 use crate::protocol::trigger::Hold;
+use crate::protocol::{InTransit, Parcel, asks_for_appends, asks_for_messages};
 
 /// One read takes at most this much.
 const READ_BYTES_MAX: usize = 64 * 1024;
@@ -100,15 +99,15 @@ pub(super) struct Pump<'a, R, W> {
     /// Changes of the table since `port` was looked up.
     changes: watch::Receiver<()>,
     queue: Queue,
-    /// Splits the stream into Raft messages; `None` on other connections.
-    messages: Option<RaftStream>,
+    /// Whether it is a stream of Raft messages. It is then forwarded parcel by parcel, so that single messages can be held back.
+    has_messages: bool,
     /// Whether it has nothing but new entries of the log, which are held back together.
     has_appends: bool,
     held: Vec<HeldMessage>,
     /// The faults that a message has triggered. Nothing goes on until they are in place.
     hold: Hold,
-    /// The bytes with that message, if it is held before its delivery.
-    triggering: Option<(Vec<u8>, InTransit)>,
+    /// The bytes with that message and their parcels, if it is held before its delivery.
+    triggering: Option<(Vec<u8>, Vec<Parcel>)>,
     /// When all bytes before are sent, on a link of limited bandwidth.
     free_at: Instant,
     /// Nothing more can be read: the end is in the queue, or was lost.
@@ -147,7 +146,7 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
             port,
             changes,
             queue: Queue::default(),
-            messages: None,
+            has_messages: false,
             has_appends: false,
             held: Vec::new(),
             hold: Hold::default(),
@@ -159,7 +158,7 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
 
     /// The same for the response to this request: the Raft messages in it can be held back one by one.
     pub(super) fn responding(self, request: &[u8]) -> Self {
-        Self { messages: RaftStream::responding(request), has_appends: asks_for_appends(request), ..self }
+        Self { has_messages: asks_for_messages(request), has_appends: asks_for_appends(request), ..self }
     }
 
     /// Pumps until the end of the stream is delivered or the receiver is gone, `first` before anything that is read.
@@ -183,9 +182,9 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
             if !self.hold.is_released() {
                 std::mem::take(&mut self.hold).released().await;
             }
-            if let Some((bytes, recorded)) = self.triggering.take() {
-                self.follow();
-                self.forward(&bytes, recorded)?;
+            if let Some((bytes, parcels)) = self.triggering.take() {
+                self.apply_link_changes();
+                self.forward(&bytes, parcels)?;
             }
             let is_blocked = self.obey()?;
             if !self.hold.is_released() {
@@ -216,8 +215,8 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
         Ok(false)
     }
 
-    /// Takes note of a change of the table that was announced by now.
-    fn follow(&mut self) {
+    /// Looks the link's state up again if the table has announced a change.
+    fn apply_link_changes(&mut self) {
         // The link table is borrowed here, so its channel cannot close.
         if self.changes.has_changed().unwrap_or(false) {
             self.changes.mark_unchanged();
@@ -252,7 +251,7 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
         SCRATCH.with_borrow_mut(|scratch| {
             let read = if ready { self.reader.try_read(scratch) } else { Ok(0) };
             // What arrives after a link was changed obeys the change, also where both are noticed at the same moment.
-            self.follow();
+            self.apply_link_changes();
             match read {
                 Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => {}
                 Ok(0) | Err(_) => self.arrive_end(),
@@ -270,18 +269,18 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
         let state = self.port.state;
         let is_direct = state.is_immediate() && state.held == RaftMessages::NONE && self.queue.is_empty();
         let flow = if is_direct { Flow::Open } else { state.flow.max(Flow::Held) };
-        let (recorded, hold) = self.links.observe(self.connection, self.direction, bytes, flow);
+        let (parcels, hold) = self.links.decode_and_record(self.connection, self.direction, bytes, flow);
         // What is recorded as dropped must not outlast the fault that drops it.
         if flow == Flow::Lost || hold.is_released() {
-            return self.forward(bytes, recorded);
+            return self.forward(bytes, parcels);
         }
         self.hold = hold;
-        self.triggering = Some((bytes.to_vec(), recorded));
+        self.triggering = Some((bytes.to_vec(), parcels));
         Ok(())
     }
 
-    /// Does with bytes what the link's state asks for.
-    fn forward(&mut self, bytes: &[u8], mut recorded: InTransit) -> Result<(), End> {
+    /// Drops, holds or delivers bytes, as the link's state demands. `parcels` are those that the bytes complete.
+    fn forward(&mut self, bytes: &[u8], parcels: Vec<Parcel>) -> Result<(), End> {
         let state = self.port.state;
         match state.flow {
             Flow::Lost => {
@@ -295,19 +294,18 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
             Flow::Open if self.connection.has_lost(self.direction) => return Ok(()),
             Flow::Open => {}
         }
-        let Some(messages) = &mut self.messages else { return self.pass_on(bytes, recorded) };
-        let mut others = Vec::with_capacity(bytes.len());
-        for parcel in messages.take_apart(bytes) {
-            match parcel.message.filter(|message| state.held.contains(*message)) {
-                Some(kind) => {
-                    self.port.counters.held_messages.fetch_add(1, Ordering::Relaxed);
-                    let recorded = recorded.split_off(parcel.encoded_message().unwrap_or_default());
-                    self.held.push(HeldMessage { kind, bytes: parcel.bytes, recorded, due: None });
-                }
-                None => others.extend(parcel.bytes),
+        let mut passing = Vec::new();
+        let mut recorded = InTransit::default();
+        for parcel in parcels {
+            if let Some(kind) = parcel.kind.filter(|kind| self.has_messages && state.held.contains(*kind)) {
+                self.port.counters.held_messages.fetch_add(1, Ordering::Relaxed);
+                self.held.push(HeldMessage { kind, bytes: parcel.bytes, recorded: InTransit::from_step(parcel.step), due: None });
+            } else {
+                passing.extend(parcel.bytes);
+                recorded.append(&mut InTransit::from_step(parcel.step));
             }
         }
-        self.pass_on(&others, recorded)
+        self.pass_on(if self.has_messages { &passing } else { bytes }, recorded)
     }
 
     /// Delivers bytes, now or when they are due.
@@ -485,13 +483,13 @@ mod tests {
     async fn bytes_that_arrive_after_a_change_obey_it_even_if_it_was_not_noticed_yet() {
         let (links, written) = (LinkTable::new(), Kept::default());
         let sender = ChangedMeanwhile(&links, Flow::Held);
-        let connection = Connection::new(MEMBER, Dialer::Client, CancellationToken::new());
+        let connection = Connection::new(MEMBER, Dialer::Client, None, CancellationToken::new());
         let mut pump = Pump::new(&sender, &written, &links, &connection, Direction::Forward);
         assert_eq!(pump.take_in(true), Ok(()));
         assert!(pump.obey().is_ok());
         assert_eq!((links.stopped_bytes(Link::ToMember(MEMBER)), written.0.lock().unwrap().len()), (4, 0));
         links.heal_all();
-        pump.follow();
+        pump.apply_link_changes();
         assert!(pump.obey().is_ok());
         assert_eq!(*written.0.lock().unwrap(), b"sent");
     }
@@ -501,7 +499,7 @@ mod tests {
         let (links, written) = (LinkTable::new(), Kept::default());
         links.set(Link::ToMember(MEMBER), LinkState::of(Flow::Lost));
         let sender = ChangedMeanwhile(&links, Flow::Open);
-        let connection = Connection::new(MEMBER, Dialer::Client, CancellationToken::new());
+        let connection = Connection::new(MEMBER, Dialer::Client, None, CancellationToken::new());
         let mut pump = Pump::new(&sender, &written, &links, &connection, Direction::Forward);
         assert_eq!(pump.arrive(b"lost"), Ok(()));
         // The link opens while the next bytes are read.

@@ -1,9 +1,17 @@
-//! The framing of HTTP/1.1, for bytes that arrive in pieces and are only looked at.
+//! The framing of HTTP/1.1, for bytes that arrive in pieces.
 
 use super::Undecodable;
 
 /// A longer head is none of etcd's.
-pub(crate) const HEAD_BYTES_MAX: usize = 16 * 1024;
+pub(super) const HEAD_BYTES_MAX: usize = 16 * 1024;
+
+/// The end of a chunked body.
+pub(super) const LAST_CHUNK: &[u8] = b"0\r\n\r\n";
+
+/// Encodes `content` as one chunk of a chunked body.
+pub(super) fn chunk(content: &[u8]) -> Vec<u8> {
+    [format!("{:x}\r\n", content.len()).as_bytes(), content, b"\r\n"].concat()
+}
 
 /// Moves bytes to a head until it is complete, and returns whether it is.
 pub(super) fn read_head(head: &mut Vec<u8>, bytes: &mut &[u8]) -> Result<bool, Undecodable> {
@@ -21,7 +29,7 @@ pub(super) fn read_head(head: &mut Vec<u8>, bytes: &mut &[u8]) -> Result<bool, U
 
 /// What is still to come of a body.
 #[derive(Debug)]
-pub(crate) enum Body {
+pub(super) enum Body {
     Sized {
         left: usize,
     },
@@ -35,7 +43,7 @@ pub(crate) enum Body {
 
 impl Body {
     /// The body that follows this head.
-    pub(crate) fn after(head: &[u8]) -> Self {
+    pub(super) fn after(head: &[u8]) -> Self {
         let head = String::from_utf8_lossy(head).to_ascii_lowercase();
         let field = |name| head.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
         if field("transfer-encoding:") == Some("chunked") {
@@ -45,12 +53,12 @@ impl Body {
     }
 
     /// Moves its content from `bytes` to `content`, and returns whether it has ended.
-    pub(crate) fn read(&mut self, bytes: &mut &[u8], content: &mut Vec<u8>) -> bool {
+    pub(super) fn read(&mut self, bytes: &mut &[u8], content: &mut Vec<u8>) -> bool {
         let (line, left) = match self {
-            Self::Sized { left } => return take(left, bytes, content),
+            Self::Sized { left } => return move_content(left, bytes, content),
             Self::Chunked { line, left } => (line, left),
         };
-        while take(left, bytes, content)
+        while move_content(left, bytes, content)
             && let Some(byte) = bytes.split_off_first()
         {
             line.push(*byte);
@@ -71,7 +79,7 @@ impl Body {
 }
 
 /// Moves at most `left` bytes, and returns whether none is left to move.
-fn take(left: &mut usize, bytes: &mut &[u8], content: &mut Vec<u8>) -> bool {
+fn move_content(left: &mut usize, bytes: &mut &[u8], content: &mut Vec<u8>) -> bool {
     let (taken, rest) = bytes.split_at(bytes.len().min(*left));
     content.extend_from_slice(taken);
     *left -= taken.len();

@@ -2,7 +2,7 @@
 //!
 //! What cannot be decoded is recorded as such, so that the checks report unknown and not a violation.
 
-pub(crate) mod http;
+mod http;
 pub(crate) mod log_lines;
 mod peer_tap;
 pub(crate) mod raftpb;
@@ -18,7 +18,7 @@ use ticketcd_history::MemberIndex;
 use ticketcd_history::event::Event;
 use ticketcd_history::protocol::{ProtocolEvent, Step};
 
-pub(crate) use peer_tap::PeerTap;
+pub(crate) use peer_tap::{Parcel, PeerTap, asks_for_appends, asks_for_messages};
 pub(crate) use storage_tap::StorageTap;
 pub(crate) use transit::InTransit;
 use trigger::Triggers;

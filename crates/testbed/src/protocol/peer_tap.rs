@@ -1,132 +1,120 @@
-//! The Raft messages on one peer connection.
+//! The decoder of one peer connection. Link faults use it to hold single Raft messages back, and the recorder to record them.
 //!
-//! Members reuse connections, so a health probe may precede a snapshot or a stream. Every request is therefore read, not only the first.
+//! Members reuse connections, so a health probe may precede a snapshot or a stream. The recorder therefore needs every request, not only
+//! the first.
 
-use ticketcd_history::MemberIndex;
 use ticketcd_history::protocol::{Message, Step};
+use ticketcd_history::{MemberIndex, fault};
 
 use super::Undecodable;
 use super::http::{Body, read_head};
-use super::raftpb::RaftMessage;
-use super::streams::Codec;
+use super::streams::{BodyDecoder, Codec, Frame, ResponseDecoder};
 
-/// Decodes both directions of a connection. Its methods return the steps that bytes complete, each with its member.
+/// Whether this request asks for the stream of Raft messages, each of which a link can hold back on its own.
+pub(crate) fn asks_for_messages(request: &[u8]) -> bool {
+    request.starts_with(b"GET /raft/stream/message/")
+}
+
+/// Whether this request asks for the stream of new log entries. Each append on it is encoded relative to the one before, so a link can
+/// only hold the whole stream back.
+pub(crate) fn asks_for_appends(request: &[u8]) -> bool {
+    request.starts_with(b"GET /raft/stream/msgapp/")
+}
+
+/// Bytes that must stay together, with the Raft message in them.
+///
+/// The parcels of a response can be forwarded in its place. Each message is an HTTP chunk of its own, so they may be reordered.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Parcel {
+    pub(crate) bytes: Vec<u8>,
+    /// The type of the message, if a link may hold it back.
+    pub(crate) kind: Option<fault::RaftMessage>,
+    /// What to record, and for which member.
+    pub(crate) step: Option<(MemberIndex, Step)>,
+}
+
+/// Decodes both directions of a connection into [`Parcel`]s.
 #[derive(Debug)]
 pub(crate) struct PeerTap {
     listener: MemberIndex,
     /// Unknown until a request names its sender: a probe does not.
     dialer: Option<MemberIndex>,
-    request: Half,
-    response: Half,
-    has_failed: bool,
-}
-
-/// A request or a response, as far as it has arrived.
-#[derive(Debug)]
-struct Half {
-    head: Vec<u8>,
-    /// Set once the head is complete.
-    body: Option<Body>,
-    codec: Codec,
-    /// What is not decoded yet.
-    content: Vec<u8>,
-}
-
-impl Half {
-    fn new(codec: Codec) -> Self {
-        Self { head: Vec::new(), body: None, codec, content: Vec::new() }
-    }
-
-    fn read_body(&mut self, bytes: &mut &[u8]) -> Result<Vec<RaftMessage>, Undecodable> {
-        let Some(body) = &mut self.body else { return Ok(Vec::new()) };
-        let has_ended = body.read(bytes, &mut self.content);
-        let messages = self.codec.decode(&mut self.content, has_ended)?;
-        if has_ended {
-            *self = Self::new(Codec::Other);
-        }
-        Ok(messages)
-    }
+    /// The head of the current request, as far as it has arrived.
+    request_head: Vec<u8>,
+    /// Set from the end of that head to the end of the request.
+    request_body: Option<BodyDecoder>,
+    response: ResponseDecoder,
+    /// Cleared at the first traffic that cannot be decoded.
+    is_recording: bool,
+    /// Whether the link proxy forwards the parcels of responses. It then needs them even if nothing is recorded.
+    is_splitting: bool,
 }
 
 impl PeerTap {
-    pub(crate) fn new(listener: MemberIndex) -> Self {
-        Self { listener, dialer: None, request: Half::new(Codec::Other), response: Half::new(Codec::Other), has_failed: false }
+    pub(crate) fn new(listener: MemberIndex, first_request: &[u8], is_recording: bool) -> Self {
+        let is_splitting = asks_for_messages(first_request);
+        let response = ResponseDecoder::new(if is_splitting { Codec::Messages { is_recorded: is_recording } } else { Codec::Other });
+        Self { listener, dialer: None, request_head: Vec::new(), request_body: None, response, is_recording, is_splitting }
     }
 
-    /// Takes in bytes of the dialer. `identify` finds the sender in the head of a request.
-    pub(crate) fn requested(
-        &mut self,
-        bytes: &[u8],
-        dropped: bool,
-        identify: impl Fn(&[u8]) -> Option<MemberIndex>,
-    ) -> Vec<(MemberIndex, Step)> {
-        if self.has_failed {
+    /// Returns the parcels that these bytes of the dialer complete. `identify` finds the sender in the head of a request.
+    pub(crate) fn requested(&mut self, bytes: &[u8], dropped: bool, identify: impl Fn(&[u8]) -> Option<MemberIndex>) -> Vec<Parcel> {
+        if !self.is_recording {
             return Vec::new();
         }
-        let messages = self.read_requests(bytes, identify);
-        self.steps(messages, self.dialer.map(|dialer| (dialer, self.listener)), dropped)
+        let frames = self.read_requests(bytes, identify).unwrap_or_else(|_| vec![Frame::undecodable(Vec::new())]);
+        self.parcels(frames, self.dialer.map(|dialer| (dialer, self.listener)), dropped)
     }
 
-    /// Takes in bytes of the listener.
-    pub(crate) fn responded(&mut self, bytes: &[u8], dropped: bool) -> Vec<(MemberIndex, Step)> {
-        if self.has_failed || matches!(self.response.codec, Codec::Other) {
+    /// Returns the parcels that these bytes of the listener complete.
+    pub(crate) fn responded(&mut self, bytes: &[u8], dropped: bool) -> Vec<Parcel> {
+        if !self.is_recording && !self.is_splitting {
             return Vec::new();
         }
-        let messages = self.read_stream(bytes);
-        self.steps(messages, self.dialer.map(|dialer| (self.listener, dialer)), dropped)
+        let frames = self.response.read(bytes);
+        self.parcels(frames, self.dialer.map(|dialer| (self.listener, dialer)), dropped)
     }
 
-    fn read_requests(
-        &mut self,
-        mut bytes: &[u8],
-        identify: impl Fn(&[u8]) -> Option<MemberIndex>,
-    ) -> Result<Vec<RaftMessage>, Undecodable> {
-        let mut messages = Vec::new();
+    fn read_requests(&mut self, mut bytes: &[u8], identify: impl Fn(&[u8]) -> Option<MemberIndex>) -> Result<Vec<Frame>, Undecodable> {
+        let mut frames = Vec::new();
         while !bytes.is_empty() {
-            if self.request.body.is_none() && read_head(&mut self.request.head, &mut bytes)? {
-                let (of_request, of_response) = Codec::of(&self.request.head)?;
-                self.dialer = self.dialer.or_else(|| identify(&self.request.head));
-                self.request.body = Some(Body::after(&self.request.head));
-                self.request.codec = of_request;
-                self.response = Half::new(of_response);
+            if self.request_body.is_none() && read_head(&mut self.request_head, &mut bytes)? {
+                let head = std::mem::take(&mut self.request_head);
+                let (request_codec, response_codec) = Codec::for_request_and_response(&head)?;
+                self.dialer = self.dialer.or_else(|| identify(&head));
+                self.request_body = Some(BodyDecoder::new(Body::after(&head), request_codec));
+                self.response = ResponseDecoder::new(response_codec);
             }
-            messages.extend(self.request.read_body(&mut bytes)?);
+            if let Some(body) = &mut self.request_body {
+                let (completed, has_ended) = body.read(&mut bytes);
+                frames.extend(completed);
+                if has_ended {
+                    self.request_body = None;
+                }
+            }
         }
-        Ok(messages)
+        Ok(frames)
     }
 
-    fn read_stream(&mut self, mut bytes: &[u8]) -> Result<Vec<RaftMessage>, Undecodable> {
-        if self.response.body.is_none() && read_head(&mut self.response.head, &mut bytes)? {
-            if !self.response.head.starts_with(b"HTTP/1.1 200") {
-                self.response = Half::new(Codec::Other);
-                return Ok(Vec::new());
-            }
-            let body @ Body::Chunked { .. } = Body::after(&self.response.head) else { return Err(Undecodable) };
-            self.response.body = Some(body);
+    /// Pairs each frame with the step to record. `link` is the sender and the receiver, where both are known.
+    ///
+    /// A frame that cannot be decoded, or a message from an unknown member, ends the recording with one [`Step::UndecodedTraffic`].
+    fn parcels(&mut self, frames: Vec<Frame>, link: Option<(MemberIndex, MemberIndex)>, dropped: bool) -> Vec<Parcel> {
+        let mut parcels = Vec::new();
+        let is_unrecordable = |frame: &Frame| frame.message.as_ref().map_or(true, |message| message.is_some() && link.is_none());
+        if self.is_recording && frames.iter().any(is_unrecordable) {
+            self.is_recording = false;
+            parcels.push(Parcel { bytes: Vec::new(), kind: None, step: Some((self.listener, Step::UndecodedTraffic)) });
         }
-        self.response.read_body(&mut bytes)
-    }
-
-    /// `link` is the sender and the receiver, where both are known.
-    fn steps(
-        &mut self,
-        messages: Result<Vec<RaftMessage>, Undecodable>,
-        link: Option<(MemberIndex, MemberIndex)>,
-        dropped: bool,
-    ) -> Vec<(MemberIndex, Step)> {
-        match (messages, link) {
-            (Ok(messages), Some((from, to))) => {
-                let step = |message: &RaftMessage| {
-                    let body = message.recorded()?;
-                    Some(Step::Sent(Message { to, term: message.term, body, dropped, sender_id: message.from, delayed: false }))
-                };
-                messages.iter().filter_map(step).map(|step| (from, step)).collect()
-            }
-            (Ok(messages), None) if messages.is_empty() => Vec::new(),
-            _ => {
-                self.has_failed = true;
-                vec![(self.listener, Step::UndecodedTraffic)]
-            }
+        for Frame { bytes, kind, message } in frames {
+            let step = match (message, link) {
+                (Ok(Some(message)), Some((from, to))) if self.is_recording => message.recorded().map(|body| {
+                    (from, Step::Sent(Message { to, term: message.term, body, dropped, sender_id: message.from, delayed: false }))
+                }),
+                _ => None,
+            };
+            parcels.push(Parcel { bytes, kind, step });
         }
+        parcels
     }
 }

@@ -2,6 +2,7 @@
 
 use prost::Message;
 use prost::bytes::Bytes;
+use ticketcd_history::fault;
 use ticketcd_history::protocol::{self, Command, LogPosition, MessageBody, hash};
 
 /// etcd rejects a longer message.
@@ -17,6 +18,7 @@ pub(crate) const REQUEST: u64 = 0;
 const CONF_CHANGE: u64 = 1;
 
 /// The types of messages.
+const PROPOSAL: u64 = 2;
 pub(super) const APPEND: u64 = 3;
 const APPEND_RESPONSE: u64 = 4;
 const VOTE: u64 = 5;
@@ -24,6 +26,10 @@ const VOTE_RESPONSE: u64 = 6;
 const SNAPSHOT: u64 = 7;
 const HEARTBEAT: u64 = 8;
 const HEARTBEAT_RESPONSE: u64 = 9;
+const READ_INDEX: u64 = 15;
+const READ_INDEX_RESPONSE: u64 = 16;
+const PRE_VOTE: u64 = 17;
+const PRE_VOTE_RESPONSE: u64 = 18;
 
 #[derive(Message)]
 pub(super) struct RaftMessage {
@@ -151,6 +157,27 @@ pub(crate) struct SnapshotRecord {
     pub(crate) term: u64,
     #[prost(message, required, tag = "3")]
     pub(crate) membership: Membership,
+}
+
+/// The type of an encoded [`RaftMessage`], if it is one that a link may hold back.
+///
+/// Only the first two fields are read, which are the type and the receiver. A message without a receiver only keeps a stream alive.
+pub(super) fn holdable_type(encoded: &[u8]) -> Option<fault::RaftMessage> {
+    const TYPE_TAG: u8 = 1 << 3;
+    const RECEIVER_TAG: u8 = 2 << 3;
+    let [TYPE_TAG, kind, RECEIVER_TAG, 1..=u8::MAX, ..] = *encoded else { return None };
+    Some(match u64::from(kind) {
+        PROPOSAL => fault::RaftMessage::Proposal,
+        APPEND => fault::RaftMessage::Append,
+        APPEND_RESPONSE => fault::RaftMessage::AppendResponse,
+        VOTE | PRE_VOTE => fault::RaftMessage::Vote,
+        VOTE_RESPONSE | PRE_VOTE_RESPONSE => fault::RaftMessage::VoteResponse,
+        HEARTBEAT => fault::RaftMessage::Heartbeat,
+        HEARTBEAT_RESPONSE => fault::RaftMessage::HeartbeatResponse,
+        READ_INDEX => fault::RaftMessage::ReadIndex,
+        READ_INDEX_RESPONSE => fault::RaftMessage::ReadIndexResponse,
+        _ => return None,
+    })
 }
 
 impl RaftMessage {

@@ -1,20 +1,143 @@
 //! The encodings of Raft messages on the routes of etcd's `rafthttp`.
+//!
+//! Most messages travel on *streams*: a member sends a `GET` request to a peer, whose chunked response never ends.
 
 use prost::Message as _;
+use ticketcd_history::fault;
 
 use super::Undecodable;
-use super::raftpb::{APPEND, Entry, MESSAGE_BYTES_MAX, RaftMessage};
+use super::http::{Body, LAST_CHUNK, chunk, read_head};
+use super::raftpb::{APPEND, Entry, MESSAGE_BYTES_MAX, RaftMessage, holdable_type};
 
 /// The kinds of frames on a `msgappv2` stream.
 const KEEP_ALIVE: u8 = 0;
 const ENTRIES: u8 = 1;
 const WHOLE_MESSAGE: u8 = 2;
 
-/// What the body of a request or a response contains.
+/// The size of a length or another number, which is big-endian.
+const LENGTH_BYTES: usize = 8;
+
+/// The smallest piece of a request or a response that can be decoded, with its bytes.
 #[derive(Debug)]
+pub(super) struct Frame {
+    pub(super) bytes: Vec<u8>,
+    /// The type of the message, if a link may hold it back.
+    pub(super) kind: Option<fault::RaftMessage>,
+    pub(super) message: Result<Option<RaftMessage>, Undecodable>,
+}
+
+impl Frame {
+    fn without_message(bytes: Vec<u8>) -> Self {
+        Self { bytes, kind: None, message: Ok(None) }
+    }
+
+    pub(super) fn undecodable(bytes: Vec<u8>) -> Self {
+        Self { bytes, kind: None, message: Err(Undecodable) }
+    }
+}
+
+/// Splits a response into frames as it arrives. Together, their bytes are an equivalent response with one chunk for each message.
+#[derive(Debug)]
+pub(super) enum ResponseDecoder {
+    /// The head as far as it has arrived, and what the request has asked for.
+    Head {
+        head: Vec<u8>,
+        codec: Codec,
+    },
+    Stream(BodyDecoder),
+    /// The response is not a stream, so its bytes stay as they are.
+    Opaque,
+}
+
+impl ResponseDecoder {
+    pub(super) fn new(codec: Codec) -> Self {
+        Self::Head { head: Vec::new(), codec }
+    }
+
+    /// The decoder for what follows this head, in response to a request for a stream. The peer may have refused the request.
+    fn for_body(head: &[u8], codec: Codec) -> Result<Self, Undecodable> {
+        match Body::after(head) {
+            _ if !head.starts_with(b"HTTP/1.1 200") => Ok(Self::Opaque),
+            body @ Body::Chunked { .. } => Ok(Self::Stream(BodyDecoder::new(body, codec))),
+            Body::Sized { .. } => Err(Undecodable),
+        }
+    }
+
+    /// Returns the frames that these bytes complete.
+    pub(super) fn read(&mut self, mut bytes: &[u8]) -> Vec<Frame> {
+        let mut frames = Vec::new();
+        while !bytes.is_empty() {
+            match self {
+                Self::Head { head, codec } => {
+                    let is_complete = read_head(head, &mut bytes);
+                    if is_complete == Ok(false) {
+                        break;
+                    }
+                    let next =
+                        if *codec == Codec::Other { Ok(Self::Opaque) } else { is_complete.and_then(|_| Self::for_body(head, *codec)) };
+                    let head = std::mem::take(head);
+                    frames.push(if next.is_ok() { Frame::without_message(head) } else { Frame::undecodable(head) });
+                    *self = next.unwrap_or(Self::Opaque);
+                }
+                Self::Stream(body) => {
+                    let (completed, has_ended) = body.read(&mut bytes);
+                    frames.extend(completed.into_iter().map(|frame| Frame { bytes: chunk(&frame.bytes), ..frame }));
+                    if has_ended {
+                        frames.push(Frame::without_message(LAST_CHUNK.to_vec()));
+                        *self = Self::new(Codec::Other);
+                    }
+                }
+                Self::Opaque => frames.push(Frame::without_message(std::mem::take(&mut bytes).to_vec())),
+            }
+        }
+        frames
+    }
+}
+
+/// Splits the content of a body into frames as it arrives.
+#[derive(Debug)]
+pub(super) struct BodyDecoder {
+    body: Body,
+    codec: Codec,
+    /// The beginning of the next frame.
+    content: Vec<u8>,
+}
+
+impl BodyDecoder {
+    pub(super) fn new(body: Body, codec: Codec) -> Self {
+        Self { body, codec, content: Vec::new() }
+    }
+
+    /// Consumes `bytes` up to the end of the body. Returns the frames that they complete, and whether the body has ended.
+    pub(super) fn read(&mut self, bytes: &mut &[u8]) -> (Vec<Frame>, bool) {
+        let has_ended = self.body.read(bytes, &mut self.content);
+        let mut frames = Vec::new();
+        let mut rest = self.content.as_slice();
+        while !rest.is_empty() {
+            let mut after_frame = rest;
+            let message = match self.codec.decode_frame(&mut after_frame, has_ended) {
+                Ok(message) => Ok(message),
+                Err(Stop::Undecodable) => Err(Undecodable),
+                Err(Stop::Incomplete) => break,
+            };
+            let (frame, _) = rest.split_at(rest.len() - after_frame.len());
+            let kind = match self.codec {
+                Codec::Messages { .. } => frame.get(LENGTH_BYTES..).and_then(holdable_type),
+                _ => None,
+            };
+            frames.push(Frame { bytes: frame.to_vec(), kind, message });
+            rest = after_frame;
+        }
+        self.content.drain(..self.content.len() - rest.len());
+        (frames, has_ended)
+    }
+}
+
+/// What the body of a request or a response contains.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Codec {
-    /// The response to `GET /raft/stream/message/…`: messages, each behind its length.
-    Messages,
+    /// The response to `GET /raft/stream/message/…`: messages, each behind its length. Only the recorder needs their fields.
+    Messages { is_recorded: bool },
     /// The response to `GET /raft/stream/msgapp/…`. An append that continues the one before it, which ended here, has only its entries and
     /// its commit index.
     Appends { term: u64, index: u64 },
@@ -39,41 +162,26 @@ impl From<prost::DecodeError> for Stop {
 }
 
 impl Codec {
-    /// Those of a request with this head and of its response.
-    pub(super) fn of(head: &[u8]) -> Result<(Self, Self), Undecodable> {
+    /// The codecs for the body of a request with this head and for the body of its response.
+    pub(super) fn for_request_and_response(head: &[u8]) -> Result<(Self, Self), Undecodable> {
         let mut words = head.splitn(3, |byte| *byte == b' ').skip(1);
         let path = words.next().unwrap_or_default();
         match path {
             _ if !words.next().is_some_and(|rest| rest.starts_with(b"HTTP/1.1")) => Err(Undecodable),
             b"/raft" => Ok((Self::Pipeline, Self::Other)),
             b"/raft/snapshot" => Ok((Self::Snapshot, Self::Other)),
-            _ if path.starts_with(b"/raft/stream/message/") => Ok((Self::Other, Self::Messages)),
+            _ if path.starts_with(b"/raft/stream/message/") => Ok((Self::Other, Self::Messages { is_recorded: true })),
             _ if path.starts_with(b"/raft/stream/msgapp/") => Ok((Self::Other, Self::Appends { term: 0, index: 0 })),
             _ if path.starts_with(b"/raft/") && path != b"/raft/probing" => Err(Undecodable),
             _ => Ok((Self::Other, Self::Other)),
         }
     }
 
-    /// Removes the complete messages from the content of a body.
-    pub(super) fn decode(&mut self, content: &mut Vec<u8>, has_ended: bool) -> Result<Vec<RaftMessage>, Undecodable> {
-        let mut messages = Vec::new();
-        let mut rest = content.as_slice();
-        while !rest.is_empty() {
-            let mut attempt = rest;
-            match self.frame(&mut attempt, has_ended) {
-                Ok(message) => messages.extend(message),
-                Err(Stop::Incomplete) => break,
-                Err(Stop::Undecodable) => return Err(Undecodable),
-            }
-            rest = attempt;
-        }
-        content.drain(..content.len() - rest.len());
-        Ok(messages)
-    }
-
-    fn frame(&mut self, bytes: &mut &[u8], has_ended: bool) -> Result<Option<RaftMessage>, Stop> {
+    /// Consumes one frame, even an undecodable one, and returns its message if it has one.
+    fn decode_frame(&mut self, bytes: &mut &[u8], has_ended: bool) -> Result<Option<RaftMessage>, Stop> {
         match self {
-            Self::Messages => Ok(Some(RaftMessage::decode(sized(bytes)?)?)),
+            Self::Messages { is_recorded: true } => Ok(Some(RaftMessage::decode(sized(bytes)?)?)),
+            Self::Messages { is_recorded: false } => sized(bytes).map(|_| None),
             Self::Appends { term, index } => {
                 let message = match bytes.split_off_first().copied() {
                     Some(KEEP_ALIVE) => return Ok(None),
@@ -109,13 +217,17 @@ fn continued_append(bytes: &mut &[u8], term: u64, index: u64) -> Result<RaftMess
 }
 
 fn number(bytes: &mut &[u8]) -> Result<u64, Stop> {
-    let (number, rest) = bytes.split_first_chunk().ok_or(Stop::Incomplete)?;
+    let (number, rest) = bytes.split_first_chunk::<LENGTH_BYTES>().ok_or(Stop::Incomplete)?;
     *bytes = rest;
     Ok(u64::from_be_bytes(*number))
 }
 
-/// Bytes behind their length.
+/// Consumes a length and that many bytes. An impossible length consumes everything, because the end of its frame is unknown.
 fn sized<'content>(bytes: &mut &'content [u8]) -> Result<&'content [u8], Stop> {
     let length = Some(number(bytes)?).filter(|length| *length <= MESSAGE_BYTES_MAX).and_then(|length| usize::try_from(length).ok());
-    bytes.split_off(..length.ok_or(Stop::Undecodable)?).ok_or(Stop::Incomplete)
+    let Some(length) = length else {
+        *bytes = &[];
+        return Err(Stop::Undecodable);
+    };
+    bytes.split_off(..length).ok_or(Stop::Incomplete)
 }

@@ -1,24 +1,22 @@
 //! Raft messages in a link proxy: each is recorded when it is read, and a delayed one again when it is delivered.
 
-use prost::Message as _;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::protocol::{Message, Step};
 
-use super::Observer;
-use super::raftpb::RaftMessage;
 use super::trigger::{Hold, Moment};
+use super::{Observer, Parcel};
 
 /// The messages that end in some bytes, with their senders. It travels with those bytes, and is dropped if they are.
 #[derive(Debug, Default)]
 pub(crate) struct InTransit(Vec<(MemberIndex, Message)>);
 
 impl InTransit {
-    /// Takes out the message that is encoded like this, if it is among them.
-    pub(crate) fn split_off(&mut self, encoded: &[u8]) -> Self {
-        let Ok(wanted) = RaftMessage::decode(encoded) else { return Self::default() };
-        let body = wanted.recorded();
-        let place = self.0.iter().position(|(_, message)| message.term == wanted.term && Some(&message.body) == body.as_ref());
-        Self(place.map(|place| self.0.remove(place)).into_iter().collect())
+    /// The message that this step sends, if any.
+    pub(crate) fn from_step(step: Option<(MemberIndex, Step)>) -> Self {
+        match step {
+            Some((sender, Step::Sent(message))) => Self(vec![(sender, message)]),
+            _ => Self::default(),
+        }
     }
 
     pub(crate) fn append(&mut self, other: &mut Self) {
@@ -27,19 +25,18 @@ impl InTransit {
 }
 
 impl Observer {
-    /// Records the steps in bytes that a link proxy has read. It may forward them when the hold is released.
-    pub(crate) fn read(&self, steps: Vec<(MemberIndex, Step)>, is_link_delaying: bool) -> (InTransit, Hold) {
+    /// Records the steps in parcels that a link proxy has read, and marks the messages that must wait as delayed. The proxy may forward
+    /// the parcels when the hold is released.
+    pub(crate) fn record_arrival(&self, parcels: &mut [Parcel], is_link_delaying: bool) -> Hold {
         let mut hold = Hold::default();
-        let mut messages = InTransit::default();
-        for (member, mut step) in steps {
-            if let Step::Sent(message) = &mut step {
-                hold.join(self.triggers.pass_message(member, message, Moment::Before));
+        for (member, step) in parcels.iter_mut().filter_map(|parcel| parcel.step.as_mut()) {
+            if let Step::Sent(message) = step {
+                hold.join(self.triggers.pass_message(*member, message, Moment::Before));
                 message.delayed = !message.dropped && (is_link_delaying || !hold.is_released());
-                messages.0.push((member, message.clone()));
             }
-            self.record(member, step);
+            self.record(*member, step.clone());
         }
-        (messages, hold)
+        hold
     }
 
     /// Delivers messages with `write`. What follows them on their connection must wait for the hold.

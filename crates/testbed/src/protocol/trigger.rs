@@ -132,7 +132,7 @@ impl Trigger {
 }
 
 impl MessageType {
-    fn of(body: &MessageBody) -> Self {
+    fn of_body(body: &MessageBody) -> Self {
         match body {
             MessageBody::VoteRequest { .. } => Self::VoteRequest,
             MessageBody::VoteGranted => Self::VoteGranted,
@@ -207,7 +207,7 @@ impl Triggers {
 
     /// The same for a message.
     pub(super) fn pass_message(&self, sender: MemberIndex, message: &Message, moment: Moment) -> Hold {
-        let event = TriggerEvent::Send(MessageType::of(&message.body));
+        let event = TriggerEvent::Send(MessageType::of_body(&message.body));
         let receivers = [None, Some(Target::Any), Some(Target::Member(message.to.0))];
         self.fire(sender, |trigger| trigger.event == event && trigger.hold == moment && receivers.contains(&trigger.to))
     }
