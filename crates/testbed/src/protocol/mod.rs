@@ -12,6 +12,7 @@ mod streams;
 mod tests;
 mod transit;
 pub mod trigger;
+pub(crate) mod wal;
 mod wal_tap;
 
 use ticketcd_history::MemberIndex;

@@ -6,16 +6,11 @@ use ticketcd_history::fault;
 use ticketcd_history::protocol::{self, Command, LogPosition, MessageBody, hash};
 
 /// etcd rejects a longer message.
-pub(crate) const MESSAGE_BYTES_MAX: u64 = 512 << 20;
-
-/// The kinds of records in the WAL.
-pub(crate) const ENTRY_RECORD: u64 = 2;
-pub(crate) const STATE_RECORD: u64 = 3;
-pub(crate) const SNAPSHOT_RECORD: u64 = 5;
+pub(super) const MESSAGE_BYTES_MAX: u64 = 512 << 20;
 
 /// The kind of entry that has a request. The others change the membership.
 pub(crate) const REQUEST: u64 = 0;
-const CONF_CHANGE: u64 = 1;
+pub(crate) const CONF_CHANGE: u64 = 1;
 
 /// The types of messages.
 const PROPOSAL: u64 = 2;
@@ -68,11 +63,11 @@ pub(crate) struct Entry {
 }
 
 #[derive(Message)]
-struct ConfChange {
+pub(crate) struct ConfChange {
     #[prost(uint64, tag = "2")]
-    kind: u64,
+    pub(crate) kind: u64,
     #[prost(uint64, tag = "3")]
-    member_id: u64,
+    pub(crate) member_id: u64,
 }
 
 #[derive(Message)]
@@ -127,15 +122,6 @@ pub(crate) struct Membership {
     pub(crate) voters: Vec<u64>,
     #[prost(uint64, repeated, tag = "2")]
     pub(crate) learners: Vec<u64>,
-}
-
-/// A record of the WAL.
-#[derive(Message)]
-pub(crate) struct Record {
-    #[prost(uint64, tag = "1")]
-    pub(crate) kind: u64,
-    #[prost(bytes = "bytes", tag = "3")]
-    pub(crate) data: Bytes,
 }
 
 #[derive(Message)]

@@ -6,8 +6,9 @@ use ticketcd_history::fault;
 use ticketcd_history::protocol::{LogPosition, Message, MessageBody, WalRecord};
 
 use super::http::{HEAD_BYTES_MAX, LAST_CHUNK, chunk};
-use super::raftpb::{APPEND, ENTRY_RECORD, Entry, RaftMessage, Record};
+use super::raftpb::{APPEND, Entry, RaftMessage};
 use super::trigger::{Moment, TriggerEvent};
+use super::wal::{ENTRY_RECORD, Record};
 use super::*;
 
 const LISTENER: MemberIndex = MemberIndex(0);

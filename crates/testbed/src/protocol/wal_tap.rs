@@ -4,24 +4,18 @@
 
 use std::collections::HashMap;
 use std::fs::File;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use prost::Message as _;
-use prost::bytes::Bytes;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::protocol::{LogPosition, Step, WalRecord};
 
 use super::Observer;
-use super::raftpb::{ENTRY_RECORD, Entry, HardState, MESSAGE_BYTES_MAX, Record, SNAPSHOT_RECORD, STATE_RECORD, SnapshotRecord};
-
-/// A record follows its length. The highest byte of the length says how much padding follows the record.
-const LENGTH_BYTES: usize = 8;
-const PADDING_SHIFT: u32 = 56;
-const PADDING_MASK: u64 = 0b111;
+use super::raftpb::{HardState, SnapshotRecord};
+use super::wal::{Payload, Record};
 
 /// Records the WAL of one member. Its disk knows each file by a number.
 #[derive(Debug)]
@@ -110,37 +104,21 @@ impl Unsynced {
     fn read(&mut self, segment: &File, until: u64) -> io::Result<()> {
         let size = segment.metadata()?.len().min(until);
         while self.end < size {
-            let mut header = [0; LENGTH_BYTES];
-            segment.read_exact_at(&mut header, self.end)?;
-            let header = u64::from_le_bytes(header);
-            let length = header & ((1 << PADDING_SHIFT) - 1);
-            if length == 0 {
-                break;
-            }
-            let length_in_memory = usize::try_from(length).ok().filter(|_| length <= MESSAGE_BYTES_MAX.min(size));
-            let mut bytes = vec![0; length_in_memory.ok_or(ErrorKind::InvalidData)?];
-            let start = self.end + LENGTH_BYTES as u64;
-            segment.read_exact_at(&mut bytes, start)?;
-            self.records.extend(decode(bytes.into())?);
-            self.end = start + length + (header >> PADDING_SHIFT & PADDING_MASK);
+            let mut offset = self.end;
+            let read_exact = |buffer: &mut [u8]| segment.read_exact_at(buffer, offset).map(|()| offset += buffer.len() as u64);
+            let Some((record, padding)) = Record::read(read_exact, size)? else { break };
+            self.records.extend(record.into_payload()?.map(recorded));
+            self.end = offset + u64::from(padding);
         }
         Ok(())
     }
 }
 
-/// `None` for checksums and metadata.
-fn decode(bytes: Bytes) -> Result<Option<WalRecord>, prost::DecodeError> {
-    let Record { kind, data } = Record::decode(bytes)?;
-    Ok(Some(match kind {
-        ENTRY_RECORD => WalRecord::Entry(Entry::decode(data)?.recorded()),
-        STATE_RECORD => {
-            let HardState { term, vote, commit } = HardState::decode(data)?;
-            WalRecord::HardState { term, vote, commit }
-        }
-        SNAPSHOT_RECORD => {
-            let SnapshotRecord { term, index, .. } = SnapshotRecord::decode(data)?;
-            WalRecord::Snapshot(LogPosition { term, index })
-        }
-        _ => return Ok(None),
-    }))
+/// What the history keeps of a record.
+fn recorded(payload: Payload) -> WalRecord {
+    match payload {
+        Payload::Entry(entry) => WalRecord::Entry(entry.recorded()),
+        Payload::HardState(HardState { term, vote, commit }) => WalRecord::HardState { term, vote, commit },
+        Payload::Snapshot(SnapshotRecord { term, index, .. }) => WalRecord::Snapshot(LogPosition { term, index }),
+    }
 }

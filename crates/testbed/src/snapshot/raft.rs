@@ -13,17 +13,14 @@ use super::Problem;
 use super::database::Database;
 use super::files::Files;
 use super::progress::Progress;
-use crate::protocol::raftpb::{
-    ENTRY_RECORD, Entry, HardState, Membership, Metadata, REQUEST, RaftSnapshot, Record, SNAPSHOT_RECORD, STATE_RECORD, SnapshotRecord,
-};
+use crate::protocol::raftpb::{CONF_CHANGE, ConfChange, Entry, Membership, Metadata, REQUEST, RaftSnapshot, SnapshotRecord};
+use crate::protocol::wal::{Payload, Record};
 
-/// The kind of entry that changes the membership.
-const MEMBERSHIP_CHANGE: u64 = 1;
 /// The kinds of changes of the membership. A promotion adds a voter.
 const ADD_VOTER: u64 = 0;
 const REMOVE: u64 = 1;
 const ADD_LEARNER: u64 = 3;
-/// More is the length of a torn record, or a v2 store that etcd itself could not send to a member.
+/// A larger `.snap` file has a v2 store that etcd itself could not send to a member.
 const BYTES_MAX: u64 = 512 << 20;
 /// From this release line on, a member starts from the WAL's record of a snapshot and ignores the `.snap` files.
 const WITHOUT_SNAP_FILES: ReleaseLine = ReleaseLine { major: 3, minor: 7 };
@@ -36,14 +33,6 @@ struct SnapshotFile {
     /// A [`RaftSnapshot`].
     #[prost(bytes = "bytes", tag = "2")]
     data: Bytes,
-}
-
-#[derive(Message)]
-struct MembershipChange {
-    #[prost(uint64, tag = "2")]
-    kind: u64,
-    #[prost(uint64, tag = "3")]
-    member: u64,
 }
 
 /// A request of the v2 API. One of v3 has no method.
@@ -96,7 +85,7 @@ impl V2Node {
 
 /// The entries of the log that matter here.
 enum Notable {
-    Change(MembershipChange),
+    Change(ConfChange),
     V2(V2Request),
 }
 
@@ -147,8 +136,8 @@ impl RaftState {
     fn read_wal(&mut self, segments: &[File]) -> Result<BTreeMap<u64, Notable>, Problem> {
         let snapshot_index = self.last_index;
         let mut notable = BTreeMap::new();
-        for_each_record(segments, |record| {
-            let Some(entry) = (record.kind == ENTRY_RECORD).then(|| Entry::decode(record.data).ok()).flatten() else { return Ok(()) };
+        for_each_payload(segments, |payload| {
+            let Payload::Entry(entry) = payload else { return Ok(()) };
             if entry.index > self.last_index.saturating_add(1) {
                 return Err(Problem::WalIncomplete(self.last_index + 1));
             }
@@ -165,16 +154,16 @@ impl RaftState {
         Ok(notable)
     }
 
-    fn apply(&mut self, change: &MembershipChange, is_in_database: bool) {
+    fn apply(&mut self, change: &ConfChange, is_in_database: bool) {
         if matches!(change.kind, ADD_VOTER | ADD_LEARNER) {
-            self.members.insert(change.member);
+            self.members.insert(change.member_id);
         }
         if is_in_database && change.kind == ADD_VOTER {
-            self.voters.insert(change.member);
+            self.voters.insert(change.member_id);
         }
         if is_in_database && change.kind == REMOVE {
-            self.members.remove(&change.member);
-            self.voters.remove(&change.member);
+            self.members.remove(&change.member_id);
+            self.voters.remove(&change.member_id);
         }
     }
 }
@@ -201,11 +190,11 @@ fn starting_snapshot(files: &Files, line: Option<ReleaseLine>) -> Result<Option<
 fn committed_snapshots(segments: &[File]) -> Result<Vec<SnapshotRecord>, Problem> {
     let mut snapshots = Vec::new();
     let mut commit = 0;
-    for_each_record(segments, |record| {
-        match record.kind {
-            SNAPSHOT_RECORD => snapshots.extend(SnapshotRecord::decode(record.data).ok()),
-            STATE_RECORD => commit = HardState::decode(record.data).map_or(commit, |state| state.commit),
-            _ => {}
+    for_each_payload(segments, |payload| {
+        match payload {
+            Payload::Snapshot(snapshot) => snapshots.push(snapshot),
+            Payload::HardState(state) => commit = state.commit,
+            Payload::Entry(_) => {}
         }
         Ok(())
     })?;
@@ -231,19 +220,22 @@ pub(super) fn crc32c(bytes: &[u8]) -> u32 {
 fn notable_of(entry: &Entry) -> Option<Notable> {
     match entry.kind {
         REQUEST => V2Request::decode(entry.data.as_ref()).ok().filter(V2Request::is_of_client).map(Notable::V2),
-        MEMBERSHIP_CHANGE => MembershipChange::decode(entry.data.as_ref()).ok().map(Notable::Change),
+        CONF_CHANGE => ConfChange::decode(entry.data.as_ref()).ok().map(Notable::Change),
         _ => None,
     }
 }
 
-fn for_each_record(segments: &[File], mut visit: impl FnMut(Record) -> Result<(), Problem>) -> Result<(), Problem> {
+/// Visits the content of each record. A record whose data is malformed is skipped.
+fn for_each_payload(segments: &[File], mut visit: impl FnMut(Payload) -> Result<(), Problem>) -> Result<(), Problem> {
     let mut progress = Progress::of("reading its WAL");
     for segment in segments {
         let mut segment = BufReader::new(segment);
         segment.rewind()?;
         while let Some(record) = next_record(&mut segment) {
             progress.add(record.data.len());
-            visit(record)?;
+            if let Ok(Some(payload)) = record.into_payload() {
+                visit(payload)?;
+            }
         }
     }
     Ok(())
@@ -251,13 +243,7 @@ fn for_each_record(segments: &[File], mut visit: impl FnMut(Record) -> Result<()
 
 /// `None` at the end of a segment, at its unused space, and at a record that a crash has torn.
 fn next_record(segment: &mut impl Read) -> Option<Record> {
-    let mut frame = [0; 8];
-    segment.read_exact(&mut frame).ok()?;
-    // Seven bytes of length, and in the last one the number of bytes that pad the record.
-    let padding = usize::from(std::mem::take(&mut frame[7]) & 7);
-    let length = Some(u64::from_le_bytes(frame)).filter(|length| (1..=BYTES_MAX).contains(length))?;
-    let mut bytes = vec![0; usize::try_from(length).ok()? + padding];
-    segment.read_exact(&mut bytes).ok()?;
-    bytes.truncate(bytes.len() - padding);
-    Record::decode(Bytes::from(bytes)).ok()
+    let (record, padding) = Record::read(|buffer| segment.read_exact(buffer), u64::MAX).ok()??;
+    segment.read_exact(&mut [0; 7][..usize::from(padding)]).ok()?;
+    Some(record)
 }
