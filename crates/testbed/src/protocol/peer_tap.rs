@@ -53,7 +53,8 @@ pub(crate) struct PeerTap {
 impl PeerTap {
     pub(crate) fn new(listener: MemberIndex, first_request: &[u8], is_recording: bool) -> Self {
         let is_splitting = asks_for_messages(first_request);
-        let response = ResponseDecoder::new(if is_splitting { Codec::Messages { is_recorded: is_recording } } else { Codec::Other });
+        // While recording, each request replaces this decoder with one for its own response.
+        let response = ResponseDecoder::new(if is_splitting { Codec::Messages { is_recorded: false } } else { Codec::Other });
         Self { listener, dialer: None, request_head: Vec::new(), request_body: None, response, is_recording, is_splitting }
     }
 
