@@ -43,30 +43,8 @@ pub fn all_missing(missing: &[HealthGap]) -> String {
 
 impl Explain for ProcessExit {
     fn in_words(&self) -> String {
-        match self {
-            Self::Code(code) => format!("exit code {code}"),
-            Self::Signal(signal) => signal_name(*signal).map_or_else(|| format!("signal {signal}"), str::to_owned),
-            Self::WithSupervisor => "SIGKILL, because its supervisor had exited".to_owned(),
-            Self::Unknown => "exit status unknown".to_owned(),
-        }
+        self.to_string()
     }
-}
-
-/// The names of signals that end processes; their numbers are the same on every architecture.
-fn signal_name(signal: i32) -> Option<&'static str> {
-    Some(match signal {
-        1 => "SIGHUP",
-        2 => "SIGINT",
-        3 => "SIGQUIT",
-        4 => "SIGILL",
-        6 => "SIGABRT",
-        8 => "SIGFPE",
-        9 => "SIGKILL",
-        11 => "SIGSEGV",
-        13 => "SIGPIPE",
-        15 => "SIGTERM",
-        _ => return None,
-    })
 }
 
 /// The releases of members, each with the versions that it ran one after the other: `3.6.17`, or `3.6.17 (m1, m2), 3.7.4 (m3)` where

@@ -8,7 +8,6 @@ mod fault;
 mod invalid;
 mod member;
 mod order;
-pub mod quantity;
 mod store;
 
 use itertools::Itertools;
@@ -18,6 +17,7 @@ pub use fault::{applied, fault_name, healed, not_recovered};
 pub use member::{all_missing, releases};
 pub use order::{call_name, order_names};
 pub use store::{store, version};
+pub use ticketcd_history::quantity;
 
 /// A recorded fact that can be described in words.
 pub trait Explain {
