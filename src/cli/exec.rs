@@ -9,7 +9,7 @@ use ticketcd_history::io_reason;
 use ticketcd_testbed::testbed::program;
 
 use crate::run::RunOptions;
-use crate::scenario::{self, Override};
+use crate::scenario::{self, Override, RunKind};
 
 use super::load_flags::not_applicable;
 use super::output::Judged;
@@ -79,7 +79,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     })?;
     args.command.first().map_or(Ok(()), |file| check_program(file))?;
     let options = RunOptions::new(scenario, args.seed.unwrap_or_else(new_seed), args.out);
-    let options = RunOptions { program: Some(args.command), fail_fast: args.fail_fast, ..options };
+    let options = RunOptions { kind: RunKind::Program { command: args.command }, fail_fast: args.fail_fast, ..options };
     if args.dry_run {
         return dry_run::execute(vec![options], 1, args.judged.json).await;
     }

@@ -6,7 +6,6 @@ use clap::ValueHint;
 use clap::builder::{Resettable, Str};
 
 use crate::run::{self, RunOptions};
-use crate::scenario::Scenario;
 
 use super::matrix;
 use super::output::{Judged, conclude};
@@ -42,12 +41,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
 /// Validates the scenario with every strategy and etcd that the flags ask for, and prints its plan.
 pub(super) async fn dry_run(name: &str, flags: &RunFlags, judged: &Judged) -> Result<Exit, Failure> {
     let seed = flags.seed.unwrap_or_else(new_seed);
-    let options = |(_, scenario): (String, Scenario)| {
-        // Faults that target a program only make sense under `exec`, so that is what such a scenario is validated for.
-        let program = scenario.fault_plan(seed).of_instances().next().map(|_| Vec::new());
-        RunOptions { program, ..flags.options(scenario, seed) }
-    };
-    let variants = matrix::variants(name, flags)?.into_iter().map(options).collect();
+    let variants = matrix::variants(name, flags)?.into_iter().map(|(_, scenario)| flags.options(scenario, seed)).collect();
     super::dry_run::execute(variants, flags.runs.unwrap_or(1), judged.json).await
 }
 

@@ -31,6 +31,7 @@ use super::protocol::{Assignment, Command, Connection, Status};
 pub const SKEW_VARIABLE: &str = "TICKETCD_DRIVER_SKEW";
 
 /// Where the drivers of a run are.
+#[derive(Clone)]
 pub enum Placement {
     /// Children of this process, which are yet to be started from this file.
     Processes { program: PathBuf },
@@ -67,18 +68,17 @@ struct Driver {
 }
 
 impl Drivers {
-    /// Connects to one driver for each lane, and polls it from then on.
+    /// Connects to one driver for each queue, and polls it from then on.
     ///
     /// # Errors
     /// When one cannot be started or reached.
     pub async fn start(placement: Placement, queues: Vec<DriverQueue>, sink: &Sink) -> Result<Self, DriverError> {
         let mut skews = skews(&std::env::var(SKEW_VARIABLE).unwrap_or_default())?.into_iter();
-        let placement = Arc::new(placement);
         let (progress, shed) = (Arc::default(), Arc::default());
         let mut drivers = Vec::new();
         for (index, queue) in DriverIndex::all(u8::MAX).zip(queues) {
             let not_started = |error| DriverError::NotStarted(index, error);
-            let placement = Arc::clone(&placement);
+            let placement = placement.clone();
             let connected = tokio::task::spawn_blocking(move || placement.connect(index)).await;
             let (connection, process) = connected.map_err(|error| not_started(error.into()))??;
             let (commands, received) = mpsc::channel();

@@ -17,7 +17,7 @@ use super::context::{failed, start_drivers, start_testbed, target};
 use super::control_plane::ControlPlane;
 use super::phases::run_phases;
 use super::quota_brake::{self, Stopped};
-use super::setup::{RunError, Setup, blocking};
+use super::setup::{LoadGenerator, RunError, Setup, blocking};
 use super::{capacity, interrupt, readers};
 use crate::live::Progress;
 
@@ -28,7 +28,7 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, interrupted: Option<C
         |error: io::Error| RunError::NotCarriedOut(format!("cannot record in {}: {}", setup.directory.display(), io_reason(&error)));
     let watches_ctrl_c = interrupted.is_none();
     let progress = if is_alone { Progress::default() } else { Progress::of_one_of_many() };
-    let progress = progress.restoring(setup.prepared.snapshot().is_some()).beside_output(setup.exec.is_some());
+    let progress = progress.restoring(setup.prepared.snapshot().is_some()).beside_output(matches!(setup.load, LoadGenerator::Program(_)));
     let interrupted = interrupted.unwrap_or_default();
     let stop = interrupted.child_token();
     let (steps, outcomes) = capacity::judge(&setup.options.scenario);

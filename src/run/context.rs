@@ -26,8 +26,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::control_plane::ControlPlane;
 use super::host;
-use super::setup::{Setup, purchase_date};
-use crate::drivers::{Assignment, Drivers, Placement};
+use super::setup::{LoadGenerator, Setup, purchase_date};
+use crate::drivers::{Assignment, Drivers};
 use crate::scenario::Scenario;
 
 /// How long the members get to elect a leader when the cluster is new, and after everything was healed.
@@ -95,16 +95,10 @@ pub(super) fn target(clients: Vec<Client>, sink: Sink, stop: CancellationToken) 
     Target { clients, sink, timeout: SEED_TIMEOUT, retry_timeout: RETRY_TIMEOUT, stop }
 }
 
-/// Starts the drivers of a run, or connects to their pods, if it has any. Each has a lane in the record.
+/// Starts the drivers of a run, or connects to their pods, if it has any. Each has its own queue in the recorder.
 pub(super) async fn start_drivers(setup: &Setup, queues: Vec<DriverQueue>, sink: &Sink) -> Result<Option<Arc<Drivers>>, InvalidReason> {
-    if queues.is_empty() {
-        return Ok(None);
-    }
-    let placement = match &setup.in_pod {
-        Some(in_pod) => Placement::Pods { addresses: in_pod.drivers.clone(), token: in_pod.token.clone() },
-        None => Placement::Processes { program: setup.supervisor.clone() },
-    };
-    let drivers = Drivers::start(placement, queues, sink).await.map_err(failed(RunStep::Start))?;
+    let LoadGenerator::Drivers(placement) = &setup.load else { return Ok(None) };
+    let drivers = Drivers::start(placement.clone(), queues, sink).await.map_err(failed(RunStep::Start))?;
     Ok(Some(Arc::new(drivers)))
 }
 
@@ -123,9 +117,11 @@ pub(super) async fn start_testbed<'run>(
         shape_clients: setup.plan.shapes_clients(),
         shape_disks: setup.plan.shapes_disks(),
         run_directory: Some(setup.directory.clone()),
-        listed_urls: setup.exec.iter().flat_map(|exec| exec.urls.clone()).collect(),
         ..StartOptions::new(setup.supervisor.clone())
     };
+    if let LoadGenerator::Program(exec) = &setup.load {
+        options.listed_urls.clone_from(&exec.urls);
+    }
     if let Some(in_pod) = &setup.in_pod {
         options.listen = in_pod.address;
     }
@@ -168,7 +164,7 @@ pub(super) async fn start_testbed<'run>(
     let metrics = MetricsReader::start(metrics_sources(&testbed), &sink);
     let host = AbortOnDropHandle::new(tokio::spawn(host::watch(sink.clone())));
     let mut watches = None;
-    if let Some(settings) = scenario.load.watches().filter(|_| setup.exec.is_none() && drivers.is_none()) {
+    if let (LoadGenerator::Workers, Some(settings)) = (&setup.load, scenario.load.watches()) {
         // Watches take the load's route to a member, and are subject to the same faults.
         let clients = testbed.clients(Route::Load, 1).await.map_err(failed(RunStep::Connect))?;
         watches =

@@ -2,16 +2,21 @@
 
 use std::path::Path;
 
+use ticketcd_testbed::fault::Plan;
+
 use super::launcher::Launcher;
-use super::setup::check_capabilities;
-use super::{Preflight, RunError, RunOptions, check_program_settings, inspect, kubernetes, note_left_out, prepare};
-use crate::scenario::Scenario;
+use super::planned::PlannedRun;
+use super::{Preflight, RunError, RunOptions, inspect, kubernetes, note_left_out, prepare};
+use crate::scenario::{RunKind, Scenario};
 
 /// What a run would do.
 #[derive(Clone, Debug)]
 pub struct DryRun {
     /// The scenario, without the faults that the run would skip.
     pub scenario: Scenario,
+    pub kind: RunKind,
+    pub plan: Plan,
+    pub seed: u64,
     pub details: Option<DryRunDetails>,
 }
 
@@ -28,21 +33,27 @@ pub enum DryRunDetails {
 ///
 /// # Errors
 /// When the run would be refused.
-pub async fn dry_run(mut options: RunOptions) -> Result<DryRun, RunError> {
-    check_program_settings(&options)?;
-    let details = if !Launcher::of(&options.scenario).is_local() {
-        Some(DryRunDetails::Manifests(kubernetes::manifests(&mut options)?))
-    } else if let Some(capabilities) = options.scenario.cluster.known_capabilities() {
-        note_left_out(&options.leave_out(&capabilities));
-        check_capabilities(&options.scenario, options.seed, &capabilities)?;
-        check_files_exist(&options.scenario)?;
+pub async fn dry_run(options: RunOptions) -> Result<DryRun, RunError> {
+    let mut run = PlannedRun::new(options);
+    if run.options.kind == RunKind::Workload && run.plan.of_instances().next().is_some() {
+        // Faults that target a program only make sense under `exec`, so that is what such a scenario is validated for.
+        run.options.kind = RunKind::Program { command: Vec::new() };
+    }
+    run.check_program()?;
+    let details = if !Launcher::of(&run.options.scenario).is_local() {
+        Some(DryRunDetails::Manifests(kubernetes::manifests(&mut run)?))
+    } else if let Some(capabilities) = run.options.scenario.cluster.known_capabilities() {
+        note_left_out(&run.skip_unavailable(&capabilities));
+        run.check_capabilities(&capabilities)?;
+        check_files_exist(&run.options.scenario)?;
         None
     } else {
-        let prepared = prepare(&mut options.scenario, options.seed, None).await?;
-        note_left_out(&options.leave_out(&prepared.capabilities()));
-        inspect(&options, &prepared).await?.map(DryRunDetails::Preflight)
+        let prepared = prepare(&mut run, None).await?;
+        note_left_out(&run.skip_unavailable(&prepared.capabilities()));
+        inspect(&run, &prepared).await?.map(DryRunDetails::Preflight)
     };
-    Ok(DryRun { scenario: options.scenario, details })
+    let RunOptions { scenario, kind, seed, .. } = run.options;
+    Ok(DryRun { scenario, kind, plan: run.plan, seed, details })
 }
 
 /// A version of etcd could only be checked by downloading it, but a path can be checked now.

@@ -5,8 +5,9 @@
 use ticketcd_testbed::testbed::{CoordinatorSite, Prepared};
 use tokio_util::sync::CancellationToken;
 
+use super::planned::PlannedRun;
 use super::setup::blocking;
-use super::{Recorded, RunError, RunOptions, kubernetes, prepare, record};
+use super::{Recorded, RunError, kubernetes, prepare, record};
 use crate::scenario::Scenario;
 
 /// Starts the coordinator of a run, and leaves the record in a directory of this machine.
@@ -24,13 +25,13 @@ impl Launcher {
     }
 
     /// Makes a run. Without `interrupted` it watches for Ctrl-C by itself.
-    pub(super) async fn launch(self, mut options: RunOptions, interrupted: Option<CancellationToken>) -> Result<Recorded, RunError> {
+    pub(super) async fn launch(self, mut run: PlannedRun, interrupted: Option<CancellationToken>) -> Result<Recorded, RunError> {
         match self.0 {
             CoordinatorSite::ThisMachine => {
-                let prepared = prepare(&mut options.scenario, options.seed, None).await?;
-                record(options, prepared, None, interrupted).await
+                let prepared = prepare(&mut run, None).await?;
+                record(run, prepared, None, interrupted).await
             }
-            CoordinatorSite::Pod => kubernetes::launch(options, interrupted).await,
+            CoordinatorSite::Pod => kubernetes::launch(run, interrupted).await,
         }
     }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use ticketcd_history::Nanos;
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_testbed::fault::Instances;
@@ -11,9 +12,12 @@ use tokio_util::sync::CancellationToken;
 use super::drain_and_audit::OpenShop;
 
 /// A source of load that has written its keys and is warmed up.
-pub(super) trait LoadSource {
+#[async_trait]
+pub(super) trait LoadSource: Send {
     /// Whether the load may end before the fault plan does. The faults that remain are skipped then.
-    const MAY_END_EARLY: bool;
+    fn may_end_early(&self) -> bool {
+        false
+    }
 
     /// When the steady phase began. The duration of the load and the times of faults count from then.
     fn measurement_began(&self) -> Nanos;
@@ -32,5 +36,5 @@ pub(super) trait LoadSource {
     async fn generate(&mut self, over: &CancellationToken);
 
     /// Cleans up once every fault is healed. Returns the shop, if its stock is to be restored before the audit.
-    async fn close(self) -> Result<Option<OpenShop>, InvalidReason>;
+    async fn close(self: Box<Self>) -> Result<Option<OpenShop>, InvalidReason>;
 }

@@ -19,6 +19,7 @@ mod launcher;
 mod load_source;
 mod open_files;
 mod phases;
+mod planned;
 mod preflight;
 mod quota_brake;
 mod readers;
@@ -27,7 +28,6 @@ mod setup;
 pub mod suite;
 mod workload_load;
 
-use std::ffi::OsString;
 use std::path::PathBuf;
 
 use ticketcd_base::terminal::{Screen, note};
@@ -38,19 +38,19 @@ use ticketcd_model::Keyspace;
 use ticketcd_report::RunResult;
 use ticketcd_testbed::fault;
 use ticketcd_testbed::testbed::kubernetes::RunPods;
-use ticketcd_testbed::testbed::{Backend, Capabilities, Prepared, Provided};
+use ticketcd_testbed::testbed::{Backend, Prepared, Provided};
 use tokio_util::sync::CancellationToken;
 
 use crate::live::Page;
-use crate::scenario::types::Scenario;
-use crate::scenario::{self, Unavailable};
+use crate::scenario::{self, RunKind, Scenario, Unavailable};
 
 pub use dry_run::{DryRun, DryRunDetails, dry_run};
 use kubernetes::InPod;
 use launcher::Launcher;
+use planned::PlannedRun;
 pub use preflight::Preflight;
 pub use setup::RunError;
-use setup::{Setup, blocking, check_capabilities, new_run_tag};
+use setup::{Setup, blocking, new_run_tag};
 pub(crate) use setup::{base36, purchase_date};
 
 #[derive(Clone, Debug)]
@@ -70,8 +70,7 @@ pub struct RunOptions {
     pub is_quiet: bool,
     /// Where the run is shown while it happens.
     pub page: Option<Page>,
-    /// The command of a user's program, which makes the load in the place of the scenario's workload.
-    pub program: Option<Vec<OsString>>,
+    pub kind: RunKind,
 }
 
 impl RunOptions {
@@ -86,16 +85,8 @@ impl RunOptions {
             only_checks: None,
             is_quiet: false,
             page: None,
-            program: None,
+            kind: RunKind::Workload,
         }
-    }
-
-    /// Leaves out what the testbed cannot do and the run may skip. Returns the names, each with the reason.
-    fn leave_out(&mut self, testbed: &Capabilities) -> Vec<(&'static str, Unavailable)> {
-        if !self.skip_unavailable_faults {
-            return self.scenario.leave_out_optional(testbed);
-        }
-        [self.scenario.leave_out_unavailable(testbed), self.scenario.leave_out_housekeeping(testbed)].concat()
     }
 }
 
@@ -112,12 +103,7 @@ pub struct Finished {
 /// # Errors
 /// When nothing could be run, with nothing changed; or when the record could not be kept.
 pub async fn run(options: RunOptions) -> Result<Finished, RunError> {
-    run_in(options, None).await
-}
-
-/// The same for a run of a suite, which watches for Ctrl-C itself: `stopped` ends the run.
-async fn run_until(options: RunOptions, stopped: CancellationToken) -> Result<Finished, RunError> {
-    run_in(options, Some(stopped)).await
+    run_until(options, None).await
 }
 
 /// Looks at the existing cluster of a scenario, as a run does before it begins; `None` for one that the run starts for itself. Nothing
@@ -125,16 +111,17 @@ async fn run_until(options: RunOptions, stopped: CancellationToken) -> Result<Fi
 ///
 /// # Errors
 /// What the run would be refused for.
-pub async fn preflight(mut options: RunOptions) -> Result<Option<Preflight>, RunError> {
-    let prepared = prepare(&mut options.scenario, options.seed, None).await?;
-    options.leave_out(&prepared.capabilities());
-    inspect(&options, &prepared).await
+pub async fn preflight(options: RunOptions) -> Result<Option<Preflight>, RunError> {
+    let mut run = PlannedRun::new(options);
+    let prepared = prepare(&mut run, None).await?;
+    run.skip_unavailable(&prepared.capabilities());
+    inspect(&run, &prepared).await
 }
 
 /// Checks that a prepared cluster allows the run, and looks at it if it already exists.
-async fn inspect(options: &RunOptions, prepared: &Prepared) -> Result<Option<Preflight>, RunError> {
-    check_capabilities(&options.scenario, options.seed, &prepared.capabilities())?;
-    Preflight::of(&options.scenario, options.seed, prepared, &Keyspace::new(prepared.prefix(&new_run_tag()))).await
+async fn inspect(run: &PlannedRun, prepared: &Prepared) -> Result<Option<Preflight>, RunError> {
+    run.check_capabilities(&prepared.capabilities())?;
+    Preflight::inspect(run, prepared, &Keyspace::new(prepared.prefix(&new_run_tag()))).await
 }
 
 /// Finds out which etcd the cluster of a scenario has, and what may be done to it. On Kubernetes that takes a start of its pods.
@@ -154,12 +141,13 @@ pub fn note_left_out(faults: &[(&'static str, Unavailable)]) {
 
 /// Finds what the testbed of a scenario needs, and writes it into the scenario: the record names what ran, so that running it again runs
 /// the same.
-async fn prepare(scenario: &mut Scenario, seed: u64, pods: Option<RunPods>) -> Result<Prepared, RunError> {
+async fn prepare(run: &mut PlannedRun, pods: Option<RunPods>) -> Result<Prepared, RunError> {
+    let scenario = &mut run.options.scenario;
     let wanted = scenario.cluster.clone();
     let mut later = Vec::new();
     // No other testbed replaces a member's etcd.
     if wanted.backend == Backend::Local {
-        let plan = scenario.fault_plan(seed);
+        let plan = run.plan.clone();
         later = blocking(move || fault::replacements(&plan)).await?.map_err(|error| RunError::Refused(error.to_string()))?;
     }
     let prepared = blocking(move || Prepared::with(&wanted, &Provided { later, pods })).await??;
@@ -178,8 +166,8 @@ async fn prepare(scenario: &mut Scenario, seed: u64, pods: Option<RunPods>) -> R
 ///
 /// # Errors
 /// When etcd does not support them together, or one after the other.
-async fn check_releases(options: &RunOptions, prepared: &Prepared) -> Result<(), RunError> {
-    let (plan, versions) = (options.scenario.fault_plan(options.seed), prepared.versions());
+async fn check_releases(run: &PlannedRun, prepared: &Prepared) -> Result<(), RunError> {
+    let (plan, versions) = (run.plan.clone(), prepared.versions());
     if versions.iter().any(|version| Some(version) != versions.first()) {
         let names: Vec<String> = versions.iter().map(ToString::to_string).collect();
         let members = (0..).map(MemberIndex).zip(names.iter().map(|name| vec![name.as_str()]));
@@ -199,34 +187,25 @@ struct Recorded {
     conducted: Result<(), RunError>,
 }
 
-/// Checks that a user's program can run where the scenario says, and that the faults which target a program have one.
-fn check_program_settings(options: &RunOptions) -> Result<(), RunError> {
-    if options.program.is_some() && (!Launcher::of(&options.scenario).is_local() || options.scenario.load.drivers.is_some()) {
-        return Err(RunError::Refused(
-            "exec runs one program on this machine; remove load.drivers and the backend \"kubernetes\"".to_owned(),
-        ));
-    }
-    let instances = options.program.as_ref().map(|_| options.scenario.program.instances.unwrap_or(1));
-    exec::check_targets(&options.scenario.fault_plan(options.seed), instances)
-}
-
-async fn run_in(options: RunOptions, interrupted: Option<CancellationToken>) -> Result<Finished, RunError> {
+/// Runs a scenario and judges it. `interrupted` ends the run; without that token, the run watches for Ctrl-C itself.
+async fn run_until(options: RunOptions, interrupted: Option<CancellationToken>) -> Result<Finished, RunError> {
     let launcher = Launcher::of(&options.scenario);
-    check_program_settings(&options)?;
     let page = options.page.clone();
-    let recorded = launcher.launch(options, interrupted).await?;
-    judge(recorded, page).await
+    let run = PlannedRun::new(options);
+    run.check_program()?;
+    let recorded = launcher.launch(run, interrupted).await?;
+    evaluate(recorded, page).await
 }
 
 /// Conducts a run in this process, unless it is refused.
 async fn record(
-    mut options: RunOptions,
+    mut run: PlannedRun,
     mut prepared: Prepared,
     in_pod: Option<InPod>,
     interrupted: Option<CancellationToken>,
 ) -> Result<Recorded, RunError> {
-    let is_alone = in_pod.as_ref().map_or(!options.is_quiet, |in_pod| in_pod.is_alone);
-    note_left_out(&options.leave_out(&prepared.capabilities()));
+    let is_alone = in_pod.as_ref().map_or(!run.options.is_quiet, |in_pod| in_pod.is_alone);
+    note_left_out(&run.skip_unavailable(&prepared.capabilities()));
     let etcd = prepared.etcd();
     if let Some(bug) = etcd.known_bad.as_ref().filter(|_| is_alone) {
         tracing::warn!("etcd {} {bug}. Choose another release with --etcd, unless you want to reproduce it", etcd.version);
@@ -236,18 +215,19 @@ async fn record(
     }
     let run_tag = new_run_tag();
     let keys = Keyspace::new(prepared.prefix(&run_tag));
-    check_capabilities(&options.scenario, options.seed, &prepared.capabilities())?;
-    check_releases(&options, &prepared).await?;
-    if let Some(preflight) = Preflight::of(&options.scenario, options.seed, &prepared, &keys).await? {
+    run.check_capabilities(&prepared.capabilities())?;
+    check_releases(&run, &prepared).await?;
+    if let Some(preflight) = Preflight::inspect(&run, &prepared, &keys).await? {
         note(preflight.render(Screen::of_stderr()).trim_end());
     }
     prepared.try_writes(&keys).await?;
-    let setup = Setup::new(options, prepared, run_tag, keys, in_pod)?;
+    let setup = Setup::new(run, prepared, run_tag, keys, in_pod)?;
     let conducted = conduct::conduct(&setup, is_alone, interrupted).await;
     Ok(Recorded { directory: setup.directory, conducted })
 }
 
-async fn judge(Recorded { directory: path, conducted }: Recorded, page: Option<Page>) -> Result<Finished, RunError> {
+/// Checks the history of a run and writes its reports.
+async fn evaluate(Recorded { directory: path, conducted }: Recorded, page: Option<Page>) -> Result<Finished, RunError> {
     let directory = path.clone();
     // The record is worth judging even when it could not be completed.
     let judge = move || {

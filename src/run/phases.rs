@@ -19,26 +19,32 @@ use super::context::{RunContext, failed};
 use super::drain_and_audit::{OpenShop, drain_and_audit};
 use super::exec::ProgramLoad;
 use super::load_source::LoadSource;
+use super::setup::LoadGenerator;
 use super::workload_load::WorkloadLoad;
 
 pub(super) async fn run_phases(context: &RunContext<'_>, outcomes: Outcomes) -> Result<(), InvalidReason> {
     context.read_snapshot(SnapshotStage::Before).await.map_err(failed(RunStep::ReadSnapshot))?;
     let clients = context.connect().await?;
-    let shop = match &context.setup.exec {
-        Some(exec) => run_load(context, &clients, ProgramLoad::start(context, exec).await?).await?,
-        None => run_load(context, &clients, WorkloadLoad::start(context, &clients, outcomes).await?).await?,
+    // There is no source if the run was stopped before its load began.
+    let source: Option<Box<dyn LoadSource + '_>> = match &context.setup.load {
+        LoadGenerator::Program(exec) => ProgramLoad::start(context, exec).await?.map(|load| Box::new(load) as _),
+        LoadGenerator::Workers | LoadGenerator::Drivers(_) => {
+            WorkloadLoad::start(context, &clients, outcomes).await?.map(|load| Box::new(load) as _)
+        }
+    };
+    let shop = match source {
+        Some(source) => run_load(context, &clients, source).await?,
+        None => None,
     };
     drain_and_audit(context, shop.as_ref()).await
 }
 
-/// Runs a load while faults are injected. There is no `source` if the run was stopped before its load. When this returns, every fault
-/// is healed and nothing of the source is left.
-async fn run_load<Source: LoadSource>(
+/// Runs a load while faults are injected. When this returns, every fault is healed and nothing of the source is left.
+async fn run_load(
     context: &RunContext<'_>,
     clients: &[Client],
-    source: Option<Source>,
+    mut source: Box<dyn LoadSource + '_>,
 ) -> Result<Option<OpenShop>, InvalidReason> {
-    let Some(mut source) = source else { return Ok(None) };
     let settings = &context.scenario.load;
     let housekeeping = Housekeeping::new(&settings.housekeeping, clients, context.collectors.collector_progress(), &context.sink);
     let began = source.measurement_began();
@@ -46,7 +52,7 @@ async fn run_load<Source: LoadSource>(
     let ends = Ends { cancel: context.stop.clone(), load_over: load_over.clone() };
     let seed = context.setup.options.seed;
     let injector = Injector::with_instances(seed, &context.testbed, context.sampler.view(), &context.sink, began, ends, source.instances());
-    let faults = inject_faults::<Source>(context, injector, source.calm_after_faults(), &load_over);
+    let faults = inject_faults(context, injector, source.may_end_early(), source.calm_after_faults(), &load_over);
     let generating = async {
         source.generate(&load_over).await;
         load_over.cancel();
@@ -68,16 +74,17 @@ async fn end_load(context: &RunContext<'_>, began: Nanos, load_over: &Cancellati
 }
 
 /// Injects the faults of the plan, and those of the live page's buttons.
-async fn inject_faults<Source: LoadSource>(
+async fn inject_faults(
     context: &RunContext<'_>,
     injector: Arc<Injector>,
+    load_may_end_early: bool,
     calm: Duration,
     load_over: &CancellationToken,
 ) {
     let setup = context.setup;
     let plan = &setup.plan;
     let planned = async {
-        if Source::MAY_END_EARLY {
+        if load_may_end_early {
             injector.run_until(plan, load_over).await;
         } else {
             injector.run(plan).await;

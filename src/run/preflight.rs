@@ -12,6 +12,7 @@ use ticketcd_report::numbers::{counted, duration};
 use ticketcd_testbed::testbed::Prepared;
 use ticketcd_testbed::testbed::external::{FoundMember, Notice};
 
+use super::planned::PlannedRun;
 use super::quota_brake::{NO_QUOTA, limit, quota_of, size};
 use super::setup::RunError;
 use crate::scenario::types::{Arrivals, Load, Scenario};
@@ -29,7 +30,7 @@ pub struct Preflight {
 }
 
 /// What the load of a scenario writes with a number of operations.
-fn planned(scenario: &Scenario, seed: u64, keys: &Keyspace, operations: f64) -> Result<Footprint, RunError> {
+fn footprint(scenario: &Scenario, seed: u64, keys: &Keyspace, operations: f64) -> Result<Footprint, RunError> {
     let footprint = scenario.load.workload_settings().footprint(&scenario.workload_plan(seed, keys), operations);
     footprint.map_err(|error| RunError::Refused(error.to_string()))
 }
@@ -57,10 +58,11 @@ impl Preflight {
     ///
     /// # Errors
     /// When the run may not use its prefix, or its keys would fill more than half of the free space.
-    pub(super) async fn of(scenario: &Scenario, seed: u64, prepared: &Prepared, keys: &Keyspace) -> Result<Option<Self>, RunError> {
+    pub(super) async fn inspect(run: &PlannedRun, prepared: &Prepared, keys: &Keyspace) -> Result<Option<Self>, RunError> {
         if prepared.found().is_empty() {
             return Ok(None);
         }
+        let (scenario, seed) = (&run.options.scenario, run.options.seed);
         let leftovers = prepared.leftovers().await;
         if let Err(error) = prepared.check_keys(keys).await {
             // They may be the keys that are in the way.
@@ -69,16 +71,16 @@ impl Preflight {
         }
         let (members, buyers) = (prepared.found(), scenario.load.buyers);
         // Nothing is measured on a cluster that has no room for the keys.
-        check_space(members, planned(scenario, seed, keys, 0.0)?.bytes)?;
+        check_space(members, footprint(scenario, seed, keys, 0.0)?.bytes)?;
         let load = scenario.load.warm_up.0 + scenario.load.duration.0;
         let rate = offered_rate(&scenario.load).min(prepared.write_rate(keys, buyers).await?);
-        let planned = planned(scenario, seed, keys, rate * load.as_secs_f64())?;
+        let planned = footprint(scenario, seed, keys, rate * load.as_secs_f64())?;
 
         let afterwards = if prepared.removes_keys() { "removed at the end" } else { "kept" };
         let written =
             format!("under {:?}, {afterwards}; {} ({}) before the load", keys.prefix(), counted(planned.keys, "key"), size(planned.bytes));
         let (buyers, load) = (counted(buyers.into(), "client"), duration(nanos(load)));
-        let faults: Vec<String> = scenario.fault_plan(seed).names().iter().map(|name| name.replace('_', " ")).collect();
+        let faults: Vec<String> = run.plan.names().iter().map(|name| name.replace('_', " ")).collect();
         let mut lines: Vec<(&str, String)> = prepared.notices().iter().map(|notice| ("address   ", sentence(notice))).collect();
         lines.extend(explain::store(&prepared.etcd()).into_iter().map(|sentence| ("store     ", sentence)));
         lines.extend([
@@ -186,7 +188,7 @@ mod tests {
         let planned_keys = |range| {
             let mut scenario = Scenario::new("large");
             scenario.load.workload = Workload::Kv(KvSettings { range, key_space_size: 10_000_000, ..KvSettings::default() });
-            planned(&scenario, 1, &Keyspace::new(""), 0.0).unwrap().keys
+            footprint(&scenario, 1, &Keyspace::new(""), 0.0).unwrap().keys
         };
         assert_eq!([0, 1].map(planned_keys), [0, 10_000_000]);
     }

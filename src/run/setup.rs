@@ -10,14 +10,15 @@ use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::run_info::{FORMAT_VERSION, Profile, RunInfo, TestbedInfo, WorkloadKind};
 use ticketcd_model::Keyspace;
 use ticketcd_testbed::fault::{Plan, UnavailableFault};
-use ticketcd_testbed::testbed::{Capabilities, Capability, MissingCapability, Prepared, TestbedError};
+use ticketcd_testbed::testbed::{MissingCapability, Prepared, TestbedError};
 
 use super::directory::{self, DirectoryError};
 use super::exec::Exec;
 use super::kubernetes::InPod;
+use super::planned::PlannedRun;
 use super::{RunOptions, host};
-use crate::scenario::types::{Housekeeping, Scenario};
-use crate::scenario::{describe_problem, fingerprint};
+use crate::drivers::Placement;
+use crate::scenario::{RunKind, fingerprint};
 
 /// A run that could not be made.
 #[derive(Debug, thiserror::Error)]
@@ -28,12 +29,12 @@ pub enum RunError {
     /// The testbed cannot be prepared: there is no etcd to run.
     #[error("{0}")]
     Testbed(#[from] TestbedError),
-    /// The testbed cannot carry out the plan.
+    /// The testbed cannot inject a fault of the plan.
     #[error(
         "{0}. Skip what the cluster does not allow with --skip-unavailable-faults; `cluster.external.hooks` or --allow delete-pod allows more"
     )]
     Unavailable(#[from] UnavailableFault),
-    /// The testbed cannot carry out the maintenance of the load.
+    /// The testbed does not allow the load's housekeeping.
     #[error("{0}; allow it with --allow, set load.housekeeping to 0s, or skip it with --skip-unavailable-faults")]
     NotAllowed(#[from] MissingCapability),
     /// The run would not fit an existing cluster.
@@ -57,10 +58,20 @@ pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
     tokio::task::spawn_blocking(work).await.map_err(|error| RunError::Internal(error.to_string()))
 }
 
+/// What sends the load of a run, with what it needs to start.
+pub(super) enum LoadGenerator {
+    /// The scenario's workload, on workers of this process.
+    Workers,
+    /// The scenario's workload, on other processes.
+    Drivers(Placement),
+    /// The user's program, behind the recording proxy.
+    Program(Exec),
+}
+
 /// What a run needs before anything is started.
 pub(super) struct Setup {
     pub(super) options: RunOptions,
-    /// What breaks and when, drawn from the seed.
+    /// What breaks, and when.
     pub(super) plan: Plan,
     /// The run directory, absolute.
     pub(super) directory: PathBuf,
@@ -70,8 +81,7 @@ pub(super) struct Setup {
     pub(super) keys: Keyspace,
     /// The content of `run.json`, without the members.
     pub(super) info: RunInfo,
-    /// The user's program, if one makes the load.
-    pub(super) exec: Option<Exec>,
+    pub(super) load: LoadGenerator,
     /// Set where this process is the coordinator of a run on Kubernetes.
     pub(super) in_pod: Option<InPod>,
 }
@@ -79,7 +89,7 @@ pub(super) struct Setup {
 impl Setup {
     /// Makes the run directory and writes the resolved scenario into it. Every key of the run is one of `keys`.
     pub(super) fn new(
-        options: RunOptions,
+        PlannedRun { options, plan }: PlannedRun,
         prepared: Prepared,
         run_tag: String,
         keys: Keyspace,
@@ -87,12 +97,19 @@ impl Setup {
     ) -> Result<Self, RunError> {
         let supervisor = platform::current().this_program();
         let scenario = &options.scenario;
-        let exec = options.program.as_deref().map(|command| Exec::prepare(command, scenario, &prepared.capabilities())).transpose()?;
+        let capabilities = prepared.capabilities();
+        let load = match (&options.kind, scenario.load.drivers.unwrap_or(0)) {
+            (RunKind::Program { command }, _) => LoadGenerator::Program(Exec::prepare(command, scenario, &capabilities)?),
+            (RunKind::Workload, 0) => LoadGenerator::Workers,
+            (RunKind::Workload, _) => LoadGenerator::Drivers(match &in_pod {
+                Some(in_pod) => Placement::Pods { addresses: in_pod.drivers.clone(), token: in_pod.token.clone() },
+                None => Placement::Processes { program: supervisor.clone() },
+            }),
+        };
         let directory = directory::create_for(options.directory.as_deref(), &scenario.name)?;
         let unwritable = |error| DirectoryError::Unwritable { path: directory.clone(), error };
         fs::create_dir(RunDir::new(&directory).members()).map_err(unwritable)?;
         fs::write(RunDir::new(&directory).scenario(), scenario.to_toml()).map_err(unwritable)?;
-        let capabilities = prepared.capabilities();
         let mut info = RunInfo {
             format_version: FORMAT_VERSION,
             scenario: scenario.name.clone(),
@@ -124,8 +141,10 @@ impl Setup {
             pods: in_pod.as_ref().map(|in_pod| in_pod.pods.clone()).unwrap_or_default(),
             program: None,
         };
-        exec.iter().for_each(|exec| exec.describe(scenario, &mut info));
-        let setup = Self { plan: scenario.fault_plan(options.seed), options, directory, prepared, supervisor, keys, info, exec, in_pod };
+        if let LoadGenerator::Program(exec) = &load {
+            exec.describe(scenario, &mut info);
+        }
+        let setup = Self { options, plan, directory, prepared, supervisor, keys, info, load, in_pod };
         // Written again once the members are known. Written now so that a failure before that leaves a readable record.
         setup.write_info(&setup.info)?;
         Ok(setup)
@@ -136,16 +155,6 @@ impl Setup {
         let text = serde_json::to_vec_pretty(info).map_err(|error| RunError::Internal(error.to_string()))?;
         fs::write(&path, text).map_err(|error| DirectoryError::Unwritable { path, error }.into())
     }
-}
-
-/// Whether a testbed can carry out the faults and the maintenance of a scenario.
-pub(super) fn check_capabilities(scenario: &Scenario, seed: u64, capabilities: &Capabilities) -> Result<(), RunError> {
-    scenario.fault_plan(seed).check(capabilities)?;
-    scenario.check_faults().map_err(|problem| RunError::Refused(describe_problem(&problem)))?;
-    let Housekeeping { compact_every, defragment_every, .. } = scenario.load.housekeeping;
-    let maintenance = [(compact_every, Capability::Compact), (defragment_every, Capability::Defragment)];
-    let needed: Vec<Capability> = maintenance.into_iter().filter(|(every, _)| !every.0.is_zero()).map(|(_, needed)| needed).collect();
-    Ok(capabilities.require(&needed)?)
 }
 
 /// A tag that no other run has: it begins every order id of the run.

@@ -95,7 +95,7 @@ fn named_span(directory: Option<&Path>) -> Span {
 async fn timed_run(options: RunOptions, stopped: CancellationToken, span: Span) -> Ended {
     let began = Instant::now();
     // A task of its own, so that the suite learns which run has panicked.
-    let task = tokio::spawn(run_until(options, stopped).instrument(span).with_current_subscriber());
+    let task = tokio::spawn(run_until(options, Some(stopped)).instrument(span).with_current_subscriber());
     Ended { outcome: task.await.map_err(panicked).flatten(), took: began.elapsed() }
 }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use ticketcd_client::etcd::{Client, RecordingClient};
 use ticketcd_history::event::Phase;
 use ticketcd_history::invalid::{InvalidReason, RunStep};
@@ -60,9 +61,8 @@ impl<'run> WorkloadLoad<'run> {
     }
 }
 
+#[async_trait]
 impl LoadSource for WorkloadLoad<'_> {
-    const MAY_END_EARLY: bool = false;
-
     fn measurement_began(&self) -> Nanos {
         self.measurement_began
     }
@@ -75,7 +75,7 @@ impl LoadSource for WorkloadLoad<'_> {
         }
     }
 
-    async fn close(self) -> Result<Option<OpenShop>, InvalidReason> {
+    async fn close(self: Box<Self>) -> Result<Option<OpenShop>, InvalidReason> {
         self.load.close().await;
         let Some(sale) = self.sale else { return Ok(None) };
         sale.over.cancel();

@@ -41,7 +41,7 @@ pub use budget::BudgetError;
 pub use error::{ScenarioError, describe_problem};
 pub use library::{CANARIES, Embedded, LESSON_PREFIX, LESSONS, LOCAL_SUITE, RUSH_SUITE, STORE_SUITE, SUITE, library};
 pub use overrides::Override;
-pub use plan::LoadSource;
+pub use program::RunKind;
 pub use reference::reference;
 pub use source::{Source, lesson_names, similar_file};
 pub use suggestions::key_called;
@@ -49,6 +49,9 @@ pub use types::Scenario;
 
 pub use ticketcd_base::settings::{limits, metric, nearest, streams, units};
 pub use ticketcd_report::expectation::Expectation;
+
+#[deprecated(note = "renamed to `RunKind`")]
+pub type LoadSource = RunKind;
 
 /// The scenario of the library with this name, or the one in the file at this path, with arguments of `--set` such as
 /// `load.buyers=500` applied in their order.

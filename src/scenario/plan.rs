@@ -9,37 +9,30 @@ use ticketcd_base::printable;
 use ticketcd_base::terminal::Screen;
 use ticketcd_history::nanos;
 use ticketcd_report::numbers::{count, counted, duration};
-use ticketcd_testbed::fault::PlannedFault;
+use ticketcd_testbed::fault::{Plan, PlannedFault};
 use ticketcd_testbed::testbed::Backend;
 
+use super::RunKind;
 use super::types::{Arrivals, Objective, Scenario, Workload};
 use super::units::{Rate, Span};
 
 /// A long run can have thousands of random faults.
 const FAULTS_SHOWN_MAX: usize = 20;
 
-/// What generates the load of a run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LoadSource {
-    Workload,
-    /// The user's program, under `ticketcd exec`.
-    Program,
-}
-
 impl Scenario {
-    /// Describes what a run with this seed would do.
-    pub fn render_plan(&self, seed: u64, source: LoadSource, screen: Screen) -> String {
+    /// Describes what a run would do. `plan` is the fault plan that `seed` generates.
+    pub fn render_plan(&self, kind: &RunKind, plan: &Plan, seed: u64, screen: Screen) -> String {
         let title = if self.description.is_empty() { self.name.clone() } else { format!("{}: {}", self.name, self.description) };
-        let (has_shop, load) = match source {
-            LoadSource::Workload => (self.load.workload == Workload::Shop, self.load_lines()),
-            LoadSource::Program => (self.program_sells(), vec![self.program_line()]),
+        let (has_shop, load) = match kind {
+            RunKind::Workload => (self.load.workload == Workload::Shop, self.load_lines()),
+            RunKind::Program { .. } => (self.program_sells(), vec![self.program_line()]),
         };
         let sections = [
             ("Scenario", vec![title]),
             ("Cluster", self.cluster_lines()),
             ("Dataset", if has_shop { vec![self.dataset_line()] } else { Vec::new() }),
             ("Load", load),
-            ("Faults", self.fault_lines(seed)),
+            ("Faults", self.fault_lines(&plan.faults, seed)),
             ("Objectives", self.objectives.iter().map(objective_line).collect()),
         ];
         let mut text = String::new();
@@ -109,9 +102,8 @@ impl Scenario {
         if self.load.ends_with_faults { format!("until the last fault is over (at most {length})") } else { format!("for {length}") }
     }
 
-    fn fault_lines(&self, seed: u64) -> Vec<String> {
-        let faults = self.fault_plan(seed).faults;
-        let shown = (1..).zip(&faults).take(FAULTS_SHOWN_MAX);
+    fn fault_lines(&self, faults: &[PlannedFault], seed: u64) -> Vec<String> {
+        let shown = (1..).zip(faults).take(FAULTS_SHOWN_MAX);
         let mut lines: Vec<String> =
             shown.map(|(number, fault)| format!("{number}. {}: {}", start_time(fault), describe_choice(&fault.inject))).collect();
         if faults.len() > FAULTS_SHOWN_MAX {

@@ -1,5 +1,7 @@
 //! The settings of a run whose load is a user's program.
 
+use std::ffi::OsString;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::problem::{Checked, Problem, between, span};
@@ -9,6 +11,15 @@ use super::limits;
 use super::units::Span;
 
 const INSTANCES_MAX: u32 = 16;
+
+/// What generates the load of a run. The command decides this, not the scenario.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RunKind {
+    /// The scenario's workload.
+    Workload,
+    /// The user's program, under `ticketcd exec`. A dry run may leave the command empty.
+    Program { command: Vec<OsString> },
+}
 
 /// How `ticketcd exec` runs your program. With `exec`, the only `load` settings that apply are `duration`, `ends_with_faults` and
 /// `housekeeping`.

@@ -9,13 +9,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use itertools::Itertools as _;
 use ticketcd_base::printable;
 use ticketcd_client::etcd::{Security, variables};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Phase;
-use ticketcd_history::fault::InstanceRole;
 use ticketcd_history::invalid::{InvalidReason, RunStep};
 use ticketcd_history::program::{ProgramInfo, ProgramStop};
 use ticketcd_history::request::Request;
@@ -24,7 +24,7 @@ use ticketcd_history::{MemberIndex, Nanos, io_reason};
 use ticketcd_load::write_dataset;
 use ticketcd_model::Keyspace;
 use ticketcd_proxy::{Gates, Options, Ports, Proxy, Tls, TlsFiles, Values};
-use ticketcd_testbed::fault::{self, Plan};
+use ticketcd_testbed::fault;
 use ticketcd_testbed::net::own_process;
 use ticketcd_testbed::testbed::{Capabilities, Route, local, program};
 use tokio::task::JoinSet;
@@ -80,18 +80,6 @@ impl Exec {
         info.testbed.records_every_compaction = false;
         info.program = Some(ProgramInfo { name, hashes_values: !scenario.program.record_values });
     }
-}
-
-/// Whether the instances exist that the faults of a plan hit. `instances` is none without a program.
-pub(super) fn check_targets(plan: &Plan, instances: Option<u8>) -> Result<(), RunError> {
-    let problem = plan.of_instances().find_map(|(name, role)| match (role, instances) {
-        (_, None) => Some(format!("the fault {name} hits a program; run this scenario with `ticketcd exec`")),
-        (InstanceRole::Instance(instance), Some(count)) if instance.position >= count => {
-            Some(format!("the fault {name} hits {}, and --instances is {count}; name another target, or start more", instance.name()))
-        }
-        _ => None,
-    });
-    problem.map_or(Ok(()), |problem| Err(RunError::Refused(problem)))
 }
 
 /// The values that a run with a program records as they are.
@@ -156,8 +144,11 @@ impl<'context> ProgramLoad<'context> {
     }
 }
 
+#[async_trait]
 impl LoadSource for ProgramLoad<'_> {
-    const MAY_END_EARLY: bool = true;
+    fn may_end_early(&self) -> bool {
+        true
+    }
 
     fn measurement_began(&self) -> Nanos {
         self.measurement_began
@@ -185,7 +176,7 @@ impl LoadSource for ProgramLoad<'_> {
         proxy.stop().await;
     }
 
-    async fn close(self) -> Result<Option<OpenShop>, InvalidReason> {
+    async fn close(self: Box<Self>) -> Result<Option<OpenShop>, InvalidReason> {
         revoke_leases(self.context).await;
         Ok(None)
     }

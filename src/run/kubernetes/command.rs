@@ -23,7 +23,8 @@ use super::api::Api;
 use super::existing::ExistingPods;
 use super::protocol::{FromCoordinator, Job, Order, Outbox, ToCoordinator, VERSION};
 use super::{loss, mirror};
-use crate::run::setup::{blocking, check_capabilities};
+use crate::run::planned::PlannedRun;
+use crate::run::setup::blocking;
 use crate::run::{Recorded, RunError, RunOptions, directory, interrupt, note_left_out};
 use crate::scenario::Scenario;
 
@@ -37,25 +38,25 @@ impl From<KubernetesError> for RunError {
 ///
 /// # Errors
 /// What the run would be refused for.
-pub(in crate::run) fn manifests(options: &mut RunOptions) -> Result<serde_json::Value, RunError> {
-    Ok(plan(options, &Token::random())?.list())
+pub(in crate::run) fn manifests(run: &mut PlannedRun) -> Result<serde_json::Value, RunError> {
+    Ok(plan_objects(run, &Token::random())?.list())
 }
 
 /// Makes a run, and copies its record into a directory of this machine. Without `interrupted` it watches for Ctrl-C by itself.
-pub(in crate::run) async fn launch(mut options: RunOptions, interrupted: Option<CancellationToken>) -> Result<Recorded, RunError> {
-    if options.page.is_some() {
+pub(in crate::run) async fn launch(mut run: PlannedRun, interrupted: Option<CancellationToken>) -> Result<Recorded, RunError> {
+    if run.options.page.is_some() {
         return Err(RunError::Refused("--live shows a run on this machine, and this one runs on Kubernetes".to_owned()));
     }
     let token = Token::random();
-    let manifests = plan(&mut options, &token)?;
-    let directory = directory::create_for(options.directory.as_deref(), &options.scenario.name)?;
-    let is_default_directory = options.directory.is_none();
+    let manifests = plan_objects(&mut run, &token)?;
+    let directory = directory::create_for(run.options.directory.as_deref(), &run.options.scenario.name)?;
+    let is_default_directory = run.options.directory.is_none();
     let job = if interrupted.is_none() { Job::RunAlone } else { Job::RunOneOfMany };
     let interrupted = interrupted.unwrap_or_default();
     let watch = || interrupt::watch(interrupted.clone(), "stopping the load, fetching what was recorded and deleting the pods");
     let watching = (job == Job::RunAlone).then(watch).transpose();
     let watching = watching.map_err(|error| RunError::Internal(format!("cannot watch for Ctrl-C: {}", io_reason(&error))))?;
-    let launch = Launch { options, manifests, token, job, directory: Some(directory.clone()), interrupted: interrupted.clone() };
+    let launch = Launch { run, manifests, token, job, directory: Some(directory.clone()), interrupted: interrupted.clone() };
     let conducted = blocking(move || launch.execute()).await?.map(drop);
     if let Some(watching) = watching {
         watching.abort();
@@ -95,37 +96,38 @@ pub async fn clean(scenario: &Scenario, prefix: String) -> Result<(), RunError> 
 
 /// Starts the pods of a cluster for a job that records nothing.
 async fn without_run(name: &str, cluster: Cluster, job: Job) -> Result<Served, RunError> {
-    let mut options = RunOptions::new(Scenario { cluster, ..Scenario::new(name) }, 0, None);
+    let mut run = PlannedRun::new(RunOptions::new(Scenario { cluster, ..Scenario::new(name) }, 0, None));
     let token = Token::random();
-    let manifests = plan(&mut options, &token)?;
+    let manifests = plan_objects(&mut run, &token)?;
     let interrupted = CancellationToken::new();
     let watching = interrupt::watch(interrupted.clone(), "deleting the pods").map_err(|error| RunError::Internal(io_reason(&error)))?;
-    let launch = Launch { options, manifests, token, job, directory: None, interrupted };
+    let launch = Launch { run, manifests, token, job, directory: None, interrupted };
     let served = blocking(move || launch.execute()).await?;
     watching.abort();
     served
 }
 
-/// Rejects what pods cannot do, before anything is created.
-fn plan(options: &mut RunOptions, token: &Token) -> Result<Manifests, RunError> {
-    let scenario = &mut options.scenario;
-    let capabilities = kubernetes::capabilities(&scenario.cluster);
-    // How many members an existing cluster has is known to the coordinator only.
-    if options.skip_unavailable_faults && !scenario.cluster.exists() {
-        note_left_out(&scenario.leave_out_unavailable(&capabilities));
+/// Rejects what pods cannot do, and then describes the objects to create.
+fn plan_objects(run: &mut PlannedRun, token: &Token) -> Result<Manifests, RunError> {
+    let capabilities = kubernetes::capabilities(&run.options.scenario.cluster);
+    let may_skip = run.options.skip_unavailable_faults;
+    if !run.options.scenario.cluster.exists() {
+        if may_skip {
+            note_left_out(&run.skip_unavailable(&capabilities));
+        }
+        run.check_capabilities(&capabilities)?;
+    } else if !may_skip {
+        // The other checks need the number of members, which only the coordinator knows for an existing cluster.
+        run.plan.check(&capabilities)?;
     }
-    if !scenario.cluster.exists() {
-        check_capabilities(scenario, options.seed, &capabilities)?;
-    } else if !options.skip_unavailable_faults {
-        scenario.fault_plan(options.seed).check(&capabilities)?;
-    }
+    let scenario = &run.options.scenario;
     // Waits for a cluster that does not recover take minutes, and the record has yet to be fetched.
     let deadline = 2 * (UNUSED_TIMEOUT + scenario.predicted());
     Ok(Manifests::new(&scenario.cluster, scenario.load.drivers.unwrap_or(0), deadline, token.digest())?)
 }
 
 struct Launch {
-    options: RunOptions,
+    run: PlannedRun,
     manifests: Manifests,
     token: Token,
     job: Job,
@@ -150,12 +152,12 @@ impl Launch {
             announce(&format!("Kubernetes context {context} ({server}), namespace {namespace}"));
         }
         // The record names where the run was, and a rerun goes there again.
-        let cluster = &mut self.options.scenario.cluster;
+        let cluster = &mut self.run.options.scenario.cluster;
         let settings = cluster.kubernetes.insert(self.manifests.settings.clone());
         settings.context = Some(context.clone());
         settings.namespace = Some(namespace.clone());
         Deployment::check_permissions(&kubectl, cluster.deletes_pods())?;
-        let existing = ExistingPods::find(&kubectl, &self.options)?;
+        let existing = ExistingPods::find(&kubectl, &self.run)?;
 
         let deployment = Deployment::create(kubectl.clone(), self.manifests.clone())?;
         if self.job == Job::RunAlone {
@@ -166,12 +168,12 @@ impl Launch {
         let coordinator = kubectl.exec(pods.first().map_or("", Pod::name), COORDINATOR, &["ticketcd", "pod", "coordinate"])?;
         let ExistingPods { guard, survives_quorum_loss, .. } = existing;
         let api = Arc::new(Api::new(deployment, pods, guard));
-        let mut stream = Stream::of(coordinator)?;
-        let followed = self.follow(&mut stream, order, &api).map_err(|error| loss::cause(&api, &error));
+        let mut stream = Stream::new(coordinator)?;
+        let served = self.serve_coordinator(&mut stream, order, &api).map_err(|error| loss::cause(&api, &error));
         drop(stream);
         let directory = self.directory.as_deref();
-        let keys = directory.and_then(|directory| loss::settle_keys(&api, &self.options.scenario, directory, &self.interrupted));
-        let etcd = match followed {
+        let keys = directory.and_then(|directory| loss::settle_keys(&api, &self.run.options.scenario, directory, &self.interrupted));
+        let etcd = match served {
             Ok(outcome) => outcome?,
             Err(cause) => loss::record(directory, &cause, keys).map(|()| None)?,
         };
@@ -180,7 +182,7 @@ impl Launch {
 
     /// `pods` are those of the run: the coordinator, the members, the drivers.
     fn order(&self, pods: &[Pod], existing: &ExistingPods) -> Result<Order, RunError> {
-        let RunOptions { scenario, seed, skip_unavailable_faults, fail_fast, only_checks, .. } = self.options.clone();
+        let RunOptions { scenario, seed, skip_unavailable_faults, fail_fast, only_checks, .. } = self.run.options.clone();
         let mut addresses = pods.iter().filter_map(Pod::address);
         let coordinator = addresses.next().ok_or_else(|| RunError::Internal("the coordinator has no address".to_owned()))?;
         let members = addresses.by_ref().take(if scenario.cluster.exists() { 0 } else { scenario.cluster.members.into() }).collect();
@@ -209,7 +211,7 @@ impl Launch {
     }
 
     /// Serves the coordinator until it is done, and returns how that went. Fails when the stream does.
-    fn follow(&self, stream: &mut Stream, order: Order, api: &Arc<Api>) -> io::Result<Result<Option<EtcdInfo>, RunError>> {
+    fn serve_coordinator(&self, stream: &mut Stream, order: Order, api: &Arc<Api>) -> io::Result<Result<Option<EtcdInfo>, RunError>> {
         let version: String = control::receive(&mut stream.input)?;
         if version != VERSION {
             let other =
@@ -264,7 +266,7 @@ struct Stream {
 }
 
 impl Stream {
-    fn of(mut kubectl: Child) -> Result<Self, RunError> {
+    fn new(mut kubectl: Child) -> Result<Self, RunError> {
         let pipes = kubectl.stdout.take().zip(kubectl.stdin.take());
         let (input, output) = pipes.ok_or_else(|| RunError::Internal("kubectl has no pipes".to_owned()))?;
         Ok(Self { kubectl, input: BufReader::new(input), output: Outbox::new(output) })

@@ -26,6 +26,7 @@ use super::api::ApiClient;
 use super::mirror::Original;
 use super::protocol::{FromCoordinator, Job, Order, Outbox, Request, ToCoordinator, VERSION};
 use crate::run::context::target;
+use crate::run::planned::PlannedRun;
 use crate::run::{RunError, RunOptions, prepare, record};
 use crate::scenario;
 
@@ -180,22 +181,22 @@ async fn execute(
     launcher: &Outbox,
     interrupted: CancellationToken,
 ) -> Result<(), RunError> {
-    let mut scenario = scenario::parse("scenario", &order.scenario).map_err(|error| RunError::Refused(error.to_string()))?;
-    let pods = RunPods { layout: order.layout.clone(), deleter: Arc::clone(&api) as _ };
-    let prepared = prepare(&mut scenario, order.seed, Some(pods)).await?;
-    match order.job {
+    let Order { scenario, seed, skip_unavailable_faults, fail_fast, only_checks, job, layout, pods } = order;
+    let scenario = scenario::parse("scenario", &scenario).map_err(|error| RunError::Refused(error.to_string()))?;
+    let options = RunOptions { skip_unavailable_faults, fail_fast, only_checks, ..RunOptions::new(scenario, seed, Some(directory)) };
+    let mut run = PlannedRun::new(options);
+    let prepared = prepare(&mut run, Some(RunPods { layout: layout.clone(), deleter: Arc::clone(&api) as _ })).await?;
+    match job {
         Job::Describe => {
             return launcher.send(&FromCoordinator::Etcd(prepared.etcd())).map_err(|error| RunError::NotCarriedOut(error.to_string()));
         }
         Job::Clean => return clean(&prepared, interrupted).await,
         Job::RunAlone | Job::RunOneOfMany => {}
     }
-    let Order { seed, skip_unavailable_faults, fail_fast, only_checks, job, layout, pods, .. } = order;
     let Layout { coordinator: address, token, drivers, .. } = layout;
-    let password_file = kubernetes::password_file(&scenario.cluster);
-    let options = RunOptions { skip_unavailable_faults, fail_fast, only_checks, ..RunOptions::new(scenario, seed, Some(directory)) };
+    let password_file = kubernetes::password_file(&run.options.scenario.cluster);
     let in_pod = InPod { address, token, drivers, pods, password_file, is_alone: job == Job::RunAlone, api };
-    record(options, prepared, Some(in_pod), Some(interrupted)).await?.conducted
+    record(run, prepared, Some(in_pod), Some(interrupted)).await?.conducted
 }
 
 /// Removes the keys below the prefix that the settings name.

@@ -4,7 +4,8 @@ use ticketcd_testbed::fault::{Plan, PlannedFault};
 use ticketcd_testbed::testbed::kubernetes::{self, DeletionGuard, Kubectl, Pod};
 use ticketcd_testbed::testbed::{Capabilities, Capability};
 
-use crate::run::{RunError, RunOptions};
+use crate::run::RunError;
+use crate::run::planned::PlannedRun;
 use crate::scenario::limits;
 
 pub(super) struct ExistingPods {
@@ -19,7 +20,8 @@ pub(super) struct ExistingPods {
 impl ExistingPods {
     /// # Errors
     /// When they are no cluster, or might not come back after the deletions that the run plans.
-    pub(super) fn find(kubectl: &Kubectl, options: &RunOptions) -> Result<Self, RunError> {
+    pub(super) fn find(kubectl: &Kubectl, run: &PlannedRun) -> Result<Self, RunError> {
+        let PlannedRun { options, plan } = run;
         let cluster = &options.scenario.cluster;
         let pods = cluster.selector().map(|selector| running_members(kubectl, selector)).transpose()?.unwrap_or_default();
         let Some(selector) = cluster.selector().filter(|_| cluster.deletes_pods()) else {
@@ -31,7 +33,7 @@ impl ExistingPods {
         // A fault that is not skipped is rejected here, where the cause is known.
         let injected =
             kubernetes::capabilities(cluster).with(Capability::LoseQuorum, survives_quorum_loss || !options.skip_unavailable_faults);
-        survey.check_plan(most_down_at_once(&options.scenario.fault_plan(options.seed), &injected, pods.len()))?;
+        survey.check_plan(most_down_at_once(plan, &injected, pods.len()))?;
         Ok(Self { pods, guard: Some(guard), survives_quorum_loss })
     }
 }

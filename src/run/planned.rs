@@ -1,0 +1,73 @@
+//! A run with its fault plan, and the checks of that plan which come before anything is started.
+
+use ticketcd_base::settings::types::Housekeeping;
+use ticketcd_history::fault::InstanceRole;
+use ticketcd_testbed::fault::Plan;
+use ticketcd_testbed::testbed::{Capabilities, Capability};
+
+use super::launcher::Launcher;
+use super::{RunError, RunOptions};
+use crate::scenario::{RunKind, Unavailable, describe_problem};
+
+/// The options of a run, and the fault plan that follows from them. The checks and the injector all read this one plan.
+pub(super) struct PlannedRun {
+    pub(super) options: RunOptions,
+    pub(super) plan: Plan,
+}
+
+impl PlannedRun {
+    pub(super) fn new(options: RunOptions) -> Self {
+        Self { plan: options.scenario.fault_plan(options.seed), options }
+    }
+
+    /// Removes what the testbed cannot do and the run is allowed to skip. Returns the names of what it removed, each with the reason.
+    pub(super) fn skip_unavailable(&mut self, testbed: &Capabilities) -> Vec<(&'static str, Unavailable)> {
+        let RunOptions { scenario, seed, skip_unavailable_faults, .. } = &mut self.options;
+        let skipped = if *skip_unavailable_faults {
+            [scenario.leave_out_unavailable(testbed), scenario.leave_out_housekeeping(testbed)].concat()
+        } else {
+            scenario.leave_out_optional(testbed)
+        };
+        if !skipped.is_empty() {
+            // The run records the reduced scenario, and a rerun must generate the same plan from it. Filtering the plan would not give that.
+            self.plan = scenario.fault_plan(*seed);
+        }
+        skipped
+    }
+
+    /// Checks that a user's program can run where the scenario says, and that every fault of a program's instance has its target.
+    pub(super) fn check_program(&self) -> Result<(), RunError> {
+        let scenario = &self.options.scenario;
+        let mut instance_faults = self.plan.of_instances();
+        let problem = match self.options.kind {
+            RunKind::Workload => {
+                instance_faults.next().map(|(name, _)| format!("the fault {name} hits a program; run this scenario with `ticketcd exec`"))
+            }
+            RunKind::Program { .. } if !Launcher::of(scenario).is_local() || scenario.load.drivers.is_some() => {
+                Some("exec runs one program on this machine; remove load.drivers and the backend \"kubernetes\"".to_owned())
+            }
+            RunKind::Program { .. } => {
+                let count = scenario.program.instances.unwrap_or(1);
+                instance_faults.find_map(|(name, role)| match role {
+                    InstanceRole::Instance(instance) if instance.position >= count => Some(format!(
+                        "the fault {name} hits {}, and --instances is {count}; name another target, or start more",
+                        instance.name()
+                    )),
+                    _ => None,
+                })
+            }
+        };
+        problem.map_or(Ok(()), |problem| Err(RunError::Refused(problem)))
+    }
+
+    /// Checks that a testbed supports the run's faults and its housekeeping.
+    pub(super) fn check_capabilities(&self, testbed: &Capabilities) -> Result<(), RunError> {
+        let scenario = &self.options.scenario;
+        self.plan.check(testbed)?;
+        scenario.check_faults().map_err(|problem| RunError::Refused(describe_problem(&problem)))?;
+        let Housekeeping { compact_every, defragment_every, .. } = scenario.load.housekeeping;
+        let maintenance = [(compact_every, Capability::Compact), (defragment_every, Capability::Defragment)];
+        let needed: Vec<Capability> = maintenance.into_iter().filter(|(every, _)| !every.0.is_zero()).map(|(_, needed)| needed).collect();
+        Ok(testbed.require(&needed)?)
+    }
+}
