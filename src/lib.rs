@@ -1,6 +1,8 @@
 //! Sells tickets on an etcd cluster while things break, and proves from the record that none was oversold or lost.
 //!
-//! Data flows one way, and every module uses only those before it in this list: scenario, drivers, live, run, hunt, cli.
+//! Data flows one way, and every module uses only those before it in this list: tasks, scenario, drivers, live, run, hunt, cli.
+
+mod tasks;
 
 pub mod scenario;
 

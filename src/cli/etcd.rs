@@ -6,6 +6,7 @@ use ticketcd_judge::known_bugs::outdated_table_remark;
 use ticketcd_testbed::release::{self, BuildState, Installed, ReleaseError, VerifiedBuild};
 
 use super::{Exit, Failure, block_on, interruptible, note_wrapped, print, print_as};
+use crate::tasks::blocking;
 
 #[derive(Subcommand)]
 pub(super) enum Command {
@@ -63,7 +64,7 @@ async fn install(request: String) -> Result<Exit, Failure> {
     note(format_args!("installing etcd {request} …"));
     let interrupted = interruptible("removing what was downloaded or built so far")?;
     let (asked, token) = (request.clone(), interrupted.clone());
-    let installed = tokio::task::spawn_blocking(move || release::install_until(&asked, &token)).await;
+    let installed = blocking(move || release::install_until(&asked, &token)).await;
     let binary = match installed? {
         Err(_) if interrupted.is_cancelled() => return Ok(Exit::INTERRUPTED),
         installed => installed?,

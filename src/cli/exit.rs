@@ -161,7 +161,7 @@ impl From<RunError> for Failure {
         match error {
             RunError::Directory(_) | RunError::Unavailable(_) | RunError::NotAllowed(_) | RunError::Refused(_) => Self::usage(error),
             RunError::Testbed(error) => error.into(),
-            RunError::NotCarriedOut(text) => Self::NotCarriedOut(text),
+            RunError::Unrecordable { .. } | RunError::NotCarriedOut(_) => Self::NotCarriedOut(error.to_string()),
             RunError::Interrupted => Self::Interrupted(error.to_string()),
             RunError::Internal(text) => Self::Internal(text),
         }

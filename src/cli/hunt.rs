@@ -23,6 +23,7 @@ use super::output::{Judged, conclude};
 use super::run::new_seed;
 use super::series::keep_violation;
 use super::{Exit, Failure, interruptible, note_wrapped, offered, print, print_json, shown, shrink};
+use crate::tasks::blocking;
 
 /// The default total time of a hunt.
 const FOR_DEFAULT: Span = Span::seconds(20 * 60);
@@ -125,7 +126,7 @@ pub(super) fn default_jobs() -> u8 {
 }
 
 pub(super) async fn resolve(wanted: Option<String>) -> Result<EtcdBinary, Failure> {
-    Ok(tokio::task::spawn_blocking(move || release::resolve(wanted.as_deref())).await??)
+    Ok(blocking(move || release::resolve(wanted.as_deref())).await??)
 }
 
 async fn hunt(options: HuntOptions, is_json: bool, shrinks: bool) -> Result<Exit, Failure> {

@@ -15,6 +15,7 @@ use crate::scenario::{self, Expectation, Scenario, types::Lesson};
 use super::run_flags::{ClusterFlags, LiveFlags};
 use super::scenario::list;
 use super::{Exit, Failure, offered, print};
+use crate::tasks::blocking;
 
 /// Asks a question, waits for a guess, runs a scenario that shows the answer, and explains what happened from the record of that run. A class
 /// votes by hand. Without a name, the lessons are listed.
@@ -111,5 +112,5 @@ async fn guess(lesson: &Lesson) -> Result<Option<u8>, Failure> {
     print(&format!("  Your guess (1 to {}), then Enter: ", lesson.guesses.len()))?;
     let read = || std::io::stdin().lines().next()?.ok()?.trim().parse().ok();
     // Without a line there is no guess.
-    Ok(tokio::task::spawn_blocking(read).await?)
+    Ok(blocking(read).await?)
 }

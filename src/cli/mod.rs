@@ -45,6 +45,7 @@ mod verify;
 use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::os::fd::{BorrowedFd, RawFd};
+use std::pin::Pin;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
@@ -280,6 +281,8 @@ pub fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
 }
 
 fn block_on(work: impl Future<Output = Result<Exit, Failure>>) -> Result<Exit, Failure> {
+    // With the type erased, all commands share one copy of the runtime's generic code.
+    let work: Pin<Box<dyn Future<Output = _> + '_>> = Box::pin(work);
     runtime().map_err(cannot(Failure::Internal, "start the runtime"))?.block_on(work)
 }
 

@@ -17,6 +17,7 @@ use super::run::{new_seed, run_once};
 use super::run_flags::{LiveFlags, RunFlags};
 use super::scenario_flags::ScenarioFlags;
 use super::{Exit, Failure, note_wrapped, offered};
+use crate::tasks::blocking;
 
 const NO_FAILOVER: &str = "warning: the clients of this scenario keep sending to a member that is down; to see what an application would, \
                            add --set load.members=failover";
@@ -64,7 +65,7 @@ pub(super) struct Args {
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let (from, to, back) = (args.from.clone(), args.to.clone(), args.back);
     // It may install a release.
-    let path = tokio::task::spawn_blocking(move || upgrade_path(&from, &to, back)).await?;
+    let path = blocking(move || upgrade_path(&from, &to, back)).await?;
     let path = path.map_err(|error| if error.is_usage() { Failure::usage(error) } else { Failure::not_executed(error) })?;
     path.warnings.iter().for_each(|warning| note_wrapped(&format!("warning: {warning}")));
     let scenario = scenario_of(&args, &path)?;

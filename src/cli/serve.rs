@@ -17,6 +17,7 @@ use ticketcd_report::index::index;
 
 use super::run_flags::listen_address;
 use super::{Exit, Failure, cannot};
+use crate::tasks::blocking;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -61,7 +62,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
 }
 
 async fn runs(State(directory): State<Arc<PathBuf>>) -> Response {
-    match tokio::task::spawn_blocking(move || index(&directory)).await {
+    match blocking(move || index(&directory)).await {
         Ok(Ok(page)) => Html(page).into_response(),
         _ => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
     }
@@ -76,7 +77,7 @@ async fn file(State(directory): State<Arc<PathBuf>>, UrlPath(path): UrlPath<Stri
     if folders.any(|folder| folder.is_empty() || folder.contains(['\\', '\0']) || folder.starts_with('.')) {
         return StatusCode::NOT_FOUND.into_response();
     }
-    match tokio::task::spawn_blocking(move || run_file::read(&directory, &path, FILE_BYTES_MAX)).await {
+    match blocking(move || run_file::read(&directory, &path, FILE_BYTES_MAX)).await {
         Ok(Ok(content)) => ([(header::CONTENT_TYPE, *kind), (header::X_CONTENT_TYPE_OPTIONS, "nosniff")], content).into_response(),
         _ => StatusCode::NOT_FOUND.into_response(),
     }

@@ -23,6 +23,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::protocol::{Assignment, Command, Connection, POLL_TIMEOUT, Poll, SHED_PER_STATUS_MAX, Status, Welcome};
 use crate::scenario;
+use crate::tasks::spawn;
 
 /// Why the workers could not be made.
 type NotAssigned = Box<dyn Error + Send + Sync>;
@@ -67,7 +68,7 @@ pub async fn serve(mut coordinator: Connection) -> io::Result<()> {
             ended => ended,
         },
         never = obey(driver, received, &shared, &sink) => never,
-        never = tokio::spawn(measure_lateness(Arc::clone(&shared))) => Ok(never?),
+        never = spawn(measure_lateness(Arc::clone(&shared))) => Ok(never?),
     }
 }
 

@@ -26,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::poller::Poller;
 use super::protocol::{Assignment, Command, Connection, Status};
+use crate::tasks::blocking;
 
 /// Makes the clocks of drivers wrong, to test the checks: `OFFSET_MS:DRIFT_PPM` for each, separated by commas.
 pub const SKEW_VARIABLE: &str = "TICKETCD_DRIVER_SKEW";
@@ -79,7 +80,7 @@ impl Drivers {
         for (index, queue) in DriverIndex::all(u8::MAX).zip(queues) {
             let not_started = |error| DriverError::NotStarted(index, error);
             let placement = placement.clone();
-            let connected = tokio::task::spawn_blocking(move || placement.connect(index)).await;
+            let connected = blocking(move || placement.connect(index)).await;
             let (connection, process) = connected.map_err(|error| not_started(error.into()))??;
             let (commands, received) = mpsc::channel();
             let status = watch::Sender::default();

@@ -16,6 +16,7 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
 use super::page::{InterventionError, Page};
+use crate::tasks::{blocking, spawn};
 
 /// Largest report that is handed over, bytes.
 const REPORT_BYTES_MAX: u64 = 256 << 20;
@@ -56,7 +57,7 @@ pub async fn open(address: Address) -> std::io::Result<(Page, JoinHandle<()>)> {
         .merge(guarded)
         .with_state(page.clone());
     let over = page.over.clone();
-    let server = tokio::spawn(async move {
+    let server = spawn(async move {
         // It ends with the run; until then it only waits for connections.
         let _ = axum::serve(listener, routes).with_graceful_shutdown(over.cancelled_owned()).await;
     });
@@ -115,7 +116,7 @@ async fn figures(State(page): State<Page>) -> impl IntoResponse {
 
 async fn report(State(page): State<Page>, uri: Uri) -> Response {
     let Some(directory) = page.leave(query(&uri, "viewer")) else { return StatusCode::NOT_FOUND.into_response() };
-    match tokio::task::spawn_blocking(move || run_file::read(&directory, "report.html", REPORT_BYTES_MAX)).await {
+    match blocking(move || run_file::read(&directory, "report.html", REPORT_BYTES_MAX)).await {
         Ok(Ok(content)) => ([(header::CONTENT_TYPE, "text/html; charset=utf-8")], content).into_response(),
         _ => StatusCode::NOT_FOUND.into_response(),
     }

@@ -32,7 +32,7 @@ struct StepJudge {
 }
 
 /// What judges the steps of a scenario, if its load searches, and the channel on which it reports each.
-pub(super) fn judge(scenario: &Scenario) -> (Option<Box<dyn Reader>>, Outcomes) {
+pub(super) fn step_judge(scenario: &Scenario) -> (Option<Box<dyn Reader>>, Outcomes) {
     let (outcomes, reported) = unbounded_channel();
     let judge = || Box::new(StepJudge { statistics: Statistics::default(), objectives: scenario.objectives.clone(), outcomes }) as _;
     (scenario.load.arrivals.is_search().then(judge), reported)

@@ -1,7 +1,5 @@
 //! A run from the first process to the last event: the record and the testbed around its phases, and the cleanup after them.
 
-use std::io;
-
 use ticketcd_base::terminal::note;
 use ticketcd_client::etcd::Client;
 use ticketcd_client::record::{Recorder, Sink};
@@ -17,21 +15,21 @@ use super::context::{failed, start_drivers, start_testbed, target};
 use super::control_plane::ControlPlane;
 use super::phases::run_phases;
 use super::quota_brake::{self, Stopped};
-use super::setup::{LoadGenerator, RunError, Setup, blocking};
+use super::setup::{LoadGenerator, RunError, Setup};
 use super::{capacity, interrupt, readers};
 use crate::live::Progress;
+use crate::tasks::{blocking, spawn};
 
 /// Conducts a run, which `interrupted` ends; without that it watches for Ctrl-C by itself. What goes wrong on the way is part of the
 /// record: it makes the run invalid.
 pub(super) async fn conduct(setup: &Setup, is_alone: bool, interrupted: Option<CancellationToken>) -> Result<(), RunError> {
-    let unrecordable =
-        |error: io::Error| RunError::NotCarriedOut(format!("cannot record in {}: {}", setup.directory.display(), io_reason(&error)));
+    let unrecordable = |error| RunError::Unrecordable { directory: setup.directory.clone(), error };
     let watches_ctrl_c = interrupted.is_none();
     let progress = if is_alone { Progress::default() } else { Progress::of_one_of_many() };
     let progress = progress.restoring(setup.prepared.snapshot().is_some()).beside_output(matches!(setup.load, LoadGenerator::Program(_)));
     let interrupted = interrupted.unwrap_or_default();
     let stop = interrupted.child_token();
-    let (steps, outcomes) = capacity::judge(&setup.options.scenario);
+    let (steps, outcomes) = capacity::step_judge(&setup.options.scenario);
     let mut readers = readers::readers(setup, progress, &stop).map_err(unrecordable)?;
     readers.extend(steps);
     let (sink, queues, recorder) = Recorder::with_drivers(readers, setup.info.drivers.len()).map_err(unrecordable)?;
@@ -54,7 +52,7 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, interrupted: Option<C
             in_pod.register_keys(&setup.keys).await.map_err(failed(RunStep::Start))?;
         }
         let brake = quota_brake::watch(setup.prepared.found().to_vec(), context.sampler.view(), stop, stopped.clone());
-        let _brake = AbortOnDropHandle::new(tokio::spawn(brake));
+        let _brake = AbortOnDropHandle::new(spawn(brake));
         let outcome = tokio::select! {
             outcome = run_phases(&context, outcomes) => outcome,
             // Nothing brings it back: no drain or audit would succeed.

@@ -29,6 +29,7 @@ use super::host;
 use super::setup::{LoadGenerator, Setup, purchase_date};
 use crate::drivers::{Assignment, Drivers};
 use crate::scenario::Scenario;
+use crate::tasks::spawn;
 
 /// How long the members get to elect a leader when the cluster is new, and after everything was healed.
 pub(super) const HEALTH_TIMEOUT: Duration = Duration::from_secs(60);
@@ -162,7 +163,7 @@ pub(super) async fn start_testbed<'run>(
     collected.previous = !setup.info.etcd.supports(Feature::KeyVersions);
     let collectors = Collectors::start(&direct, &sink, collected);
     let metrics = MetricsReader::start(metrics_sources(&testbed), &sink);
-    let host = AbortOnDropHandle::new(tokio::spawn(host::watch(sink.clone())));
+    let host = AbortOnDropHandle::new(spawn(host::watch(sink.clone())));
     let mut watches = None;
     if let (LoadGenerator::Workers, Some(settings)) = (&setup.load, scenario.load.watches()) {
         // Watches take the load's route to a member, and are subject to the same faults.

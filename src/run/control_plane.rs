@@ -10,6 +10,8 @@ use std::time::Duration;
 
 use tokio::runtime::{Builder, Handle, Runtime};
 
+use crate::tasks::blocking;
+
 /// How long the end of a run waits for blocking work that nothing needs any more.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -39,7 +41,7 @@ impl ControlPlane {
     pub(super) async fn stop(mut self) {
         let Some(runtime) = self.runtime.take() else { return };
         // Nothing of the run depends on it any more, whether it succeeds or not.
-        let _ = tokio::task::spawn_blocking(move || runtime.shutdown_timeout(SHUTDOWN_TIMEOUT)).await;
+        let _ = blocking(move || runtime.shutdown_timeout(SHUTDOWN_TIMEOUT)).await;
     }
 }
 

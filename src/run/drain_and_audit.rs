@@ -21,6 +21,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::context::{HEALTH_TIMEOUT, RunContext, failed};
+use crate::tasks::boxed;
 
 /// What etcd gives a request, beside two election timeouts, before it gives it up itself. A write that was sent before
 /// cannot be applied later than that, once nothing holds it back.
@@ -184,17 +185,16 @@ async fn outlast_outstanding(context: &RunContext<'_>) {
         tokio::time::sleep_until(over(unconditional)).await;
     }
     let now = Instant::now();
-    let mut reads = JoinSet::new();
+    let mut waits = JoinSet::new();
     for (write, over) in while_unchanged.into_iter().map(|(write, at)| (write, over(at))).filter(|(_, over)| *over > now) {
         let clients = context.direct.clone();
-        reads.spawn(async move {
-            let is_unchanged = tokio::time::timeout_at(over, is_unchanged(&clients, &write)).await;
-            is_unchanged.unwrap_or(true).then_some(over)
-        });
+        waits.spawn(boxed(async move {
+            if tokio::time::timeout_at(over, is_unchanged(&clients, &write)).await.unwrap_or(true) {
+                tokio::time::sleep_until(over).await;
+            }
+        }));
     }
-    if let Some(over) = reads.join_all().await.into_iter().flatten().max() {
-        tokio::time::sleep_until(over).await;
-    }
+    waits.join_all().await;
 }
 
 /// Whether a write is still the last one of its key, as far as any member can tell.
@@ -217,8 +217,10 @@ async fn restart_all(context: &RunContext<'_>) -> Result<(), InvalidReason> {
         let mut stopping = JoinSet::new();
         for member in members {
             let control = context.testbed.member(member).map_err(failed(RunStep::Restart))?;
-            // A member that is not running has been stopped already.
-            stopping.spawn(async move { control.terminate(TERMINATION_GRACE).await.is_ok() });
+            stopping.spawn(boxed(async move {
+                // A member that is not running has been stopped already.
+                let _ = control.terminate(TERMINATION_GRACE).await;
+            }));
         }
         while stopping.join_next().await.is_some() {}
     }

@@ -4,6 +4,8 @@ use ticketcd_base::terminal::{Screen, note};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
+use crate::tasks::spawn;
+
 /// The exit code on the second interrupt.
 const EXIT_INTERRUPTED: i32 = 130;
 
@@ -12,7 +14,7 @@ const EXIT_INTERRUPTED: i32 = 130;
 pub fn watch(token: CancellationToken, what_happens_now: &'static str) -> std::io::Result<tokio::task::AbortHandle> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
-    let task = tokio::spawn(async move {
+    let task = spawn(async move {
         let mut next = async || {
             tokio::select! {
                 _ = interrupt.recv() => {}

@@ -6,9 +6,9 @@ use ticketcd_testbed::testbed::{CoordinatorSite, Prepared};
 use tokio_util::sync::CancellationToken;
 
 use super::planned::PlannedRun;
-use super::setup::blocking;
 use super::{Recorded, RunError, kubernetes, prepare, record};
 use crate::scenario::Scenario;
+use crate::tasks::blocking;
 
 /// Starts the coordinator of a run, and leaves the record in a directory of this machine.
 #[derive(Clone, Copy)]

@@ -50,7 +50,9 @@ use launcher::Launcher;
 use planned::PlannedRun;
 pub use preflight::Preflight;
 pub use setup::RunError;
-use setup::{Setup, blocking, new_run_tag};
+use setup::{Setup, new_run_tag};
+
+use crate::tasks::blocking;
 pub(crate) use setup::{base36, purchase_date};
 
 #[derive(Clone, Debug)]

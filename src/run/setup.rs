@@ -1,16 +1,18 @@
 //! What a run needs before anything is started.
 
-use std::fs;
 use std::path::PathBuf;
+use std::{fs, io};
 
 use ticketcd_base::platform;
 use ticketcd_client::record::clock::wall_time;
 use ticketcd_history::driver::DriverInfo;
+use ticketcd_history::io_reason;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::run_info::{FORMAT_VERSION, Profile, RunInfo, TestbedInfo, WorkloadKind};
 use ticketcd_model::Keyspace;
 use ticketcd_testbed::fault::{Plan, UnavailableFault};
 use ticketcd_testbed::testbed::{MissingCapability, Prepared, TestbedError};
+use tokio::task::JoinError;
 
 use super::directory::{self, DirectoryError};
 use super::exec::Exec;
@@ -37,25 +39,28 @@ pub enum RunError {
     /// The testbed does not allow the load's housekeeping.
     #[error("{0}; allow it with --allow, set load.housekeeping to 0s, or skip it with --skip-unavailable-faults")]
     NotAllowed(#[from] MissingCapability),
-    /// The run would not fit an existing cluster.
+    /// The history cannot be written to the run directory.
+    #[error("cannot record in {}: {}", directory.display(), io_reason(error))]
+    Unrecordable { directory: PathBuf, error: io::Error },
+    /// Any other reason for which the user has to change the scenario or the flags (exit code 64).
     #[error("{0}")]
     Refused(String),
-    /// The run could not be started or recorded.
+    /// Any other failure of the environment (exit code 6).
     #[error("{0}")]
     NotCarriedOut(String),
     /// Ctrl-C came before there was anything to record.
     #[error("interrupted before the run began")]
     Interrupted,
+    /// A bug in ticketcd.
     #[error("{0}")]
     Internal(String),
 }
 
-/// Does work that blocks, on a thread for that.
-///
-/// # Errors
-/// When it panics.
-pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, RunError> {
-    tokio::task::spawn_blocking(work).await.map_err(|error| RunError::Internal(error.to_string()))
+/// A task of the run has panicked.
+impl From<JoinError> for RunError {
+    fn from(error: JoinError) -> Self {
+        Self::Internal(error.to_string())
+    }
 }
 
 /// What sends the load of a run, with what it needs to start.

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use ticketcd_report::RunVerdict;
-use tokio::task::{JoinError, JoinSet};
+use tokio::task::{Id, JoinSet};
 use tokio_util::sync::CancellationToken;
 use tracing::instrument::WithSubscriber as _;
 use tracing::{Instrument as _, Span};
@@ -43,12 +43,11 @@ pub struct Ended {
 /// The first error of the suite. A panic in the suite is an internal error.
 pub async fn run_suite<S: Suite>(suite: &mut S, jobs: u8, interrupted: &CancellationToken) -> Result<(), S::Error> {
     let stopped = interrupted.child_token();
-    let mut running = JoinSet::new();
+    let mut running = Running { tasks: JoinSet::new(), runs: Vec::new() };
     let outcome = schedule(suite, jobs, &mut running, &stopped).await;
     stopped.cancel();
-    while let Some(joined) = running.join_next().await {
-        let has_violation = |ended: &Ended| ended.outcome.as_ref().is_ok_and(|run| run.result.verdict == RunVerdict::Violation);
-        if let Some((key, ended)) = joined.ok().filter(|(_, ended)| outcome.is_err() && has_violation(ended)) {
+    while let Some((key, ended)) = running.next_ended().await {
+        if outcome.is_err() && ended.outcome.as_ref().is_ok_and(|run| run.result.verdict == RunVerdict::Violation) {
             // The first error is the one that is returned.
             let _ = without_panic(|| suite.observe(key, ended));
         }
@@ -63,23 +62,17 @@ fn without_panic<T, E: From<RunError>>(step: impl FnOnce() -> Result<T, E>) -> R
         .unwrap_or_else(|_| Err(RunError::Internal("the suite panicked between two runs".to_owned()).into()))
 }
 
-async fn schedule<S: Suite>(
-    suite: &mut S,
-    jobs: u8,
-    running: &mut JoinSet<(S::Key, Ended)>,
-    stopped: &CancellationToken,
-) -> Result<(), S::Error> {
+async fn schedule<S: Suite>(suite: &mut S, jobs: u8, running: &mut Running<S::Key>, stopped: &CancellationToken) -> Result<(), S::Error> {
     loop {
-        while running.len() < usize::from(jobs)
+        while running.runs.len() < usize::from(jobs)
             && !stopped.is_cancelled()
-            && let Some((key, options)) = without_panic(|| suite.plan(running.len()))?
+            && let Some((key, options)) = without_panic(|| suite.plan(running.runs.len()))?
         {
             let span = if jobs > 1 { named_span(options.directory.as_deref()) } else { Span::none() };
-            let run = timed_run(options, stopped.clone(), span);
-            running.spawn(async move { (key, run.await) }.with_current_subscriber());
+            let task = spawn_run(&mut running.tasks, options, stopped.clone(), span);
+            running.runs.push(StartedRun { task, key, began: Instant::now() });
         }
-        let Some(joined) = running.join_next().await else { return Ok(()) };
-        let (key, ended) = joined.map_err(panicked)?;
+        let Some((key, ended)) = running.next_ended().await else { return Ok(()) };
         if without_panic(|| suite.observe(key, ended))?.is_break() {
             return Ok(());
         }
@@ -92,15 +85,38 @@ fn named_span(directory: Option<&Path>) -> Span {
     tracing::warn_span!("run", name = %name.display())
 }
 
-async fn timed_run(options: RunOptions, stopped: CancellationToken, span: Span) -> Ended {
-    let began = Instant::now();
-    // A task of its own, so that the suite learns which run has panicked.
-    let task = tokio::spawn(run_until(options, Some(stopped)).instrument(span).with_current_subscriber());
-    Ended { outcome: task.await.map_err(panicked).flatten(), took: began.elapsed() }
+fn spawn_run(tasks: &mut JoinSet<Ended>, options: RunOptions, stopped: CancellationToken, span: Span) -> Id {
+    let run = async move {
+        let began = Instant::now();
+        Ended { outcome: Box::pin(run_until(options, Some(stopped))).await, took: began.elapsed() }
+    };
+    tasks.spawn(run.instrument(span).with_current_subscriber()).id()
 }
 
-fn panicked(error: JoinError) -> RunError {
-    RunError::Internal(format!("the run panicked: {error}"))
+/// The runs in progress. Their keys stay outside of the tasks, so that the suite also learns which run has panicked.
+struct Running<Key> {
+    tasks: JoinSet<Ended>,
+    runs: Vec<StartedRun<Key>>,
+}
+
+struct StartedRun<Key> {
+    task: Id,
+    key: Key,
+    began: Instant,
+}
+
+impl<Key> Running<Key> {
+    /// Waits until any run has ended. `None` if no run is in progress.
+    async fn next_ended(&mut self) -> Option<(Key, Ended)> {
+        let joined = self.tasks.join_next_with_id().await?;
+        let task = joined.as_ref().map_or_else(|error| error.id(), |(task, _)| *task);
+        let run = self.runs.swap_remove(self.runs.iter().position(|run| run.task == task)?);
+        let ended = match joined {
+            Ok((_, ended)) => ended,
+            Err(error) => Ended { outcome: Err(RunError::Internal(format!("the run panicked: {error}"))), took: run.began.elapsed() },
+        };
+        Some((run.key, ended))
+    }
 }
 
 #[cfg(test)]

@@ -21,6 +21,7 @@ use super::drain_and_audit::OpenShop;
 use super::load_source::LoadSource;
 use super::setup::purchase_date;
 use crate::scenario::types::{Arrivals, Load as LoadSettings};
+use crate::tasks::spawn;
 
 pub(super) struct WorkloadLoad<'run> {
     settings: &'run LoadSettings,
@@ -91,7 +92,7 @@ impl Sale {
         let client = RecordingClient::new(clients.to_vec(), MemberIndex(0), settings.timeout.0, context.sink.clone());
         let client = client.through(balancer(settings, clients));
         let over = context.stop.child_token();
-        let sweeper = tokio::spawn({
+        let sweeper = spawn({
             let shop = shop.clone();
             let over = over.clone();
             async move { shop.sweep_expired(client, over).await }

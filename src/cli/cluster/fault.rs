@@ -26,6 +26,7 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::cli::{Exit, Failure, print};
+use crate::tasks::spawn;
 
 /// A request has a few dozen bytes.
 const REQUEST_BYTES_MAX: u64 = 4096;
@@ -162,7 +163,7 @@ impl ControlSocket {
         let path = socket_of(std::process::id());
         // An earlier process of this id may have left one.
         let _ = fs::remove_file(&path);
-        let serving = tokio::spawn(serve(UnixListener::bind(&path)?, Arc::clone(testbed)));
+        let serving = spawn(serve(UnixListener::bind(&path)?, Arc::clone(testbed)));
         Ok(Self { path, _serving: AbortOnDropHandle::new(serving) })
     }
 }
@@ -181,7 +182,7 @@ async fn serve(listener: UnixListener, testbed: Arc<Testbed>) {
     loop {
         match listener.accept().await {
             Ok((stream, _)) => {
-                tokio::spawn(response(stream, Arc::clone(&testbed)));
+                spawn(response(stream, Arc::clone(&testbed)));
             }
             Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
         }

@@ -21,6 +21,8 @@ use super::run_flags::ClusterFlags;
 use super::{Exit, Failure, cannot, interruptible, note_wrapped, print};
 use fault::ControlSocket;
 
+use crate::tasks::blocking;
+
 /// How long a healthy member may take to describe itself.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -81,13 +83,13 @@ async fn run(up: Up) -> Result<Exit, Failure> {
     if up.listen.is_some_and(|address| !address.is_loopback()) && !settings.tls && !settings.auth {
         note_wrapped("warning: everyone on the network can read and write this cluster; --tls and --auth restrict it");
     }
-    let prepared = tokio::task::spawn_blocking(move || Prepared::new(&settings)).await??;
+    let prepared = blocking(move || Prepared::new(&settings)).await??;
     let (sink, recorder) = Recorder::start(vec![Box::new(ExitReporter)]).map_err(cannot(Failure::Internal, "start the recorder"))?;
     let mut options = StartOptions { shape_peers: true, shape_clients: true, ..StartOptions::new(platform::current().this_program()) };
     options.listen = up.listen.unwrap_or(options.listen);
     let outcome = keep(&prepared, options, sink, &interrupted).await;
     // It ends when every sink is gone, and each member's goes with its process.
-    tokio::task::spawn_blocking(|| recorder.finish()).await?.map_err(|error| Failure::Internal(error.to_string()))?;
+    blocking(|| recorder.finish()).await?.map_err(|error| Failure::Internal(error.to_string()))?;
     outcome
 }
 

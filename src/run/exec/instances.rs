@@ -26,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 use super::output::Output;
 use crate::run::context::failed;
 use crate::scenario::types;
+use crate::tasks::boxed;
 
 /// The free ports of an instance: the placeholder and the variable of each.
 const PORTS: [(&str, &str); 3] = [("{port}", "TICKETCD_PORT"), ("{port2}", "TICKETCD_PORT2"), ("{port3}", "TICKETCD_PORT3")];
@@ -122,7 +123,7 @@ impl Instances {
         for instance in self.all() {
             let output = self.is_named().then(|| Output::create(&self.launch.logs, instance)).transpose()?;
             let program = self.start_one(instance).await?;
-            tasks.spawn(Arc::clone(self).keep(instance, program, output));
+            tasks.spawn(boxed(Arc::clone(self).supervise(instance, program, output)));
         }
         Ok(tasks)
     }
@@ -217,7 +218,8 @@ impl Instances {
         Ok(program)
     }
 
-    async fn keep(self: Arc<Self>, instance: Instance, mut program: Program, mut output: Option<Output>) {
+    /// Waits for an instance to exit, and starts it again for as long as it is meant to run.
+    async fn supervise(self: Arc<Self>, instance: Instance, mut program: Program, mut output: Option<Output>) {
         while self.run(instance, program, output.as_mut()).await {
             match self.start_one(instance).await {
                 Ok(started) => program = started,

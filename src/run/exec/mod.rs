@@ -38,6 +38,7 @@ use super::drain_and_audit::OpenShop;
 use super::load_source::LoadSource;
 use super::setup::RunError;
 use crate::scenario::Scenario;
+use crate::tasks::boxed;
 
 /// Workers that revoke the leases that the program has left.
 const REVOKING_WORKERS: usize = 16;
@@ -259,7 +260,7 @@ async fn revoke_leases(context: &RunContext<'_>) {
     let mut workers = JoinSet::new();
     for ids in leases.chunks(leases.len().div_ceil(REVOKING_WORKERS).max(1)).map(<[i64]>::to_vec) {
         let mut caller = context.caller(SEED_TIMEOUT);
-        workers.spawn(async move {
+        workers.spawn(boxed(async move {
             for id in ids {
                 let outcome = caller.call(Purpose::Settle, &[], Request::LeaseRevoke { id }).await;
                 if matches!(outcome, CallOutcome::Unknown { .. }) {
@@ -267,7 +268,7 @@ async fn revoke_leases(context: &RunContext<'_>) {
                 }
             }
             caller.close().await;
-        });
+        }));
     }
     workers.join_all().await;
 }

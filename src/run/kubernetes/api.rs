@@ -14,6 +14,7 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::protocol::{FromCoordinator, Outbox, Request};
+use crate::tasks::blocking;
 
 /// A command that takes longer to respond counts as gone: a connection can break without being closed.
 const RESPONSE_TIMEOUT: Duration = REPLACEMENT_TIMEOUT.saturating_mul(2);
@@ -90,7 +91,7 @@ impl ApiClient {
         lock(&self.waiting).insert(number, responder);
         let launcher = self.launcher.clone();
         // It may have to wait for a part of the run directory.
-        tokio::task::spawn_blocking(move || launcher.send(&FromCoordinator::Request(number, request))).await.ok()?.ok()?;
+        blocking(move || launcher.send(&FromCoordinator::Request(number, request))).await.ok()?.ok()?;
         response.await.ok()
     }
 

@@ -15,7 +15,6 @@ use ticketcd_testbed::net::control::{self, Token};
 use ticketcd_testbed::testbed::kubernetes::manifests::{COORDINATOR, Manifests};
 use ticketcd_testbed::testbed::kubernetes::{self, Deployment, Kubectl, KubernetesError, Layout, Pod, RelayError, UNUSED_TIMEOUT};
 use ticketcd_testbed::testbed::{Capability, Cluster, CoordinatorSite, Prepared, TestbedError};
-use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -24,9 +23,9 @@ use super::existing::ExistingPods;
 use super::protocol::{FromCoordinator, Job, Order, Outbox, ToCoordinator, VERSION};
 use super::{loss, mirror};
 use crate::run::planned::PlannedRun;
-use crate::run::setup::blocking;
 use crate::run::{Recorded, RunError, RunOptions, directory, interrupt, note_left_out};
 use crate::scenario::Scenario;
+use crate::tasks::{blocking, spawn};
 
 impl From<KubernetesError> for RunError {
     fn from(error: KubernetesError) -> Self {
@@ -219,7 +218,7 @@ impl Launch {
             return Ok(Err(RunError::Refused(other)));
         }
         stream.output.send(&ToCoordinator::Order(Box::new(order)))?;
-        let _passing_on = AbortOnDropHandle::new(Handle::current().spawn(pass_on(self.interrupted.clone(), stream.output.clone())));
+        let _passing_on = AbortOnDropHandle::new(spawn(pass_on(self.interrupted.clone(), stream.output.clone())));
         let mut etcd = None;
         loop {
             match control::receive(&mut stream.input)? {
@@ -227,11 +226,7 @@ impl Launch {
                     let bytes = control::receive_bytes(&mut stream.input)?;
                     let directory = self.directory.as_deref().ok_or(ErrorKind::InvalidData)?;
                     if let Err(error) = mirror::apply(directory, &name, offset, &bytes) {
-                        return Ok(Err(RunError::NotCarriedOut(format!(
-                            "cannot record in {}: {}",
-                            directory.display(),
-                            io_reason(&error)
-                        ))));
+                        return Ok(Err(RunError::Unrecordable { directory: directory.to_owned(), error }));
                     }
                 }
                 FromCoordinator::Request(number, request) => {

@@ -76,5 +76,5 @@ pub(super) fn record(directory: Option<&Path>, cause: &str, keys: Option<Keys>) 
         Some(Keys::MayRemain(command)) => format!("{cause}. The run's keys may still be in the cluster; remove them with: `{command}`"),
     };
     let marked = mirror::mark_invalid(directory, InvalidReason::PodLost { role, detail });
-    marked.map_err(|error| RunError::NotCarriedOut(format!("cannot record in {}: {}", directory.display(), io_reason(&error))))
+    marked.map_err(|error| RunError::Unrecordable { directory: directory.to_owned(), error })
 }
