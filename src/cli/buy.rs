@@ -3,6 +3,8 @@
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 use ticketcd_base::printable;
+use ticketcd_base::settings::nearest;
+use ticketcd_base::settings::streams::stream;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::{OrderKey, Revision};
 use ticketcd_model::Cents;
@@ -15,8 +17,6 @@ use super::connection::{Access, COMMAND_TIMEOUT, ShopSession};
 use super::exit::CodeMeaning;
 use super::{Exit, Failure, print_as};
 use crate::run::{base36, purchase_date};
-use crate::scenario::nearest;
-use crate::scenario::streams::stream;
 
 /// The exit codes of `buy`. A refusal is neither an error nor a verdict, but scripts must be able to detect it.
 pub(super) const EXIT_CODES: [CodeMeaning; 6] = [

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use clap::ValueHint;
 use ticketcd_base::printable;
+use ticketcd_base::settings::types::Canary;
 use ticketcd_base::terminal::note;
 use ticketcd_judge::known_bugs::{KNOWN_BUGS, KnownBug};
 use ticketcd_report::canary::{BugResult, CanaryResult, CanaryRun, Outcome, render};
@@ -13,17 +14,15 @@ use ticketcd_report::numbers::seconds;
 use ticketcd_testbed::release::EtcdBinary;
 use ticketcd_testbed::testbed::local;
 
-use crate::run::RunOptions;
-use crate::run::directory::DEFAULT_PARENT;
-use crate::run::suite::{Ended, Suite, run_suite};
-use crate::scenario::types::Canary;
-use crate::scenario::{Scenario, canaries};
-
 use super::hunt::{known_bug, resolve};
 use super::output::create_directory;
 use super::report::refresh_index;
 use super::series::{keep_violation, save};
 use super::{Exit, Failure, interruptible, note_wrapped, offered, print_as};
+use crate::run::RunOptions;
+use crate::run::directory::DEFAULT_PARENT;
+use crate::run::suite::{Ended, Suite, run_suite};
+use crate::scenario::{Scenario, canaries};
 
 /// The name of the suite in `matrix.json`.
 const NAME: &str = "canary";

@@ -8,6 +8,7 @@ use std::time::Duration;
 use clap::ValueHint;
 use clap::builder::BoolishValueParser;
 use itertools::Itertools;
+use ticketcd_base::settings::units::Span;
 use ticketcd_client::etcd::errors::is_refusal;
 use ticketcd_client::etcd::{Client, ClientError, Endpoint, RecordingClient, Security, variables};
 use ticketcd_client::record::Sink;
@@ -21,7 +22,6 @@ use ticketcd_testbed::testbed::external::{leftovers, password};
 use tokio::time::{Instant, timeout_at};
 
 use super::{Failure, note_wrapped};
-use crate::scenario::units::Span;
 
 /// Time limit for the whole command [default: 2m, or 1h for `dataset`]
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -6,6 +6,8 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Value, json};
 use ticketcd_base::printable;
+use ticketcd_base::settings::types;
+use ticketcd_base::settings::units::Span;
 use ticketcd_base::terminal::note;
 use ticketcd_client::record::Sink;
 use ticketcd_model::Keyspace;
@@ -15,8 +17,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::connection::{Access, Connection};
 use super::{Exit, Failure, interruptible, print_as};
-use crate::scenario::types;
-use crate::scenario::units::Span;
 
 /// How long a request may take: longer than etcd itself waits for an election.
 const TIMEOUT: Duration = Duration::from_secs(10);

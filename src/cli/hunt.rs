@@ -5,24 +5,22 @@ use std::path::{Path, PathBuf};
 
 use clap::ValueHint;
 use ticketcd_base::printable;
+use ticketcd_base::settings::units::Span;
 use ticketcd_base::terminal::{Screen, note};
 use ticketcd_judge::known_bugs::{KNOWN_BUGS, KnownBug, outdated_table_remark};
 use ticketcd_report::numbers::counted;
 use ticketcd_testbed::release::{self, EtcdBinary};
-use ticketcd_testbed::testbed::{Capability, local};
+use ticketcd_testbed::testbed::{Capability, Cluster, local};
 use tokio_util::sync::CancellationToken;
-
-use crate::hunt::generate::generate_for;
-use crate::hunt::shrink::{Tried, occurrences};
-use crate::hunt::{Hunt, HuntError, HuntOptions, Limit, Outcome, Record, Summary, render};
-use crate::run::{self, RunOptions, directory};
-use crate::scenario::types::Cluster;
-use crate::scenario::units::Span;
 
 use super::output::{Judged, conclude};
 use super::run::new_seed;
 use super::series::keep_violation;
 use super::{Exit, Failure, interruptible, note_wrapped, offered, print, print_json, shown, shrink};
+use crate::hunt::generate::generate_for;
+use crate::hunt::shrink::{Tried, occurrences};
+use crate::hunt::{Hunt, HuntError, HuntOptions, Limit, Outcome, Record, Summary, render};
+use crate::run::{self, RunOptions, directory};
 use crate::tasks::blocking;
 
 /// The default total time of a hunt.

@@ -4,17 +4,18 @@ use std::io::IsTerminal;
 use std::path::PathBuf;
 
 use clap::ValueHint;
+use ticketcd_base::settings::types::Lesson;
 use ticketcd_base::terminal::{GOOD, Screen, TITLE, WARNING};
 use ticketcd_report::decide::unmet;
+use ticketcd_report::expectation::Expectation;
 use ticketcd_report::{PAGE, drawing, summary, with_escaped_text};
-
-use crate::live::Page;
-use crate::run::{self, RunOptions};
-use crate::scenario::{self, Expectation, Scenario, types::Lesson};
 
 use super::run_flags::{ClusterFlags, LiveFlags};
 use super::scenario::list;
 use super::{Exit, Failure, offered, print};
+use crate::live::Page;
+use crate::run::{self, RunOptions};
+use crate::scenario::{self, Scenario};
 use crate::tasks::blocking;
 
 /// Asks a question, waits for a guess, runs a scenario that shows the answer, and explains what happened from the record of that run. A class

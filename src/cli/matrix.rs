@@ -4,18 +4,17 @@ use std::path::Path;
 
 use itertools::Itertools;
 use rand::RngExt;
+use ticketcd_base::settings::streams::stream;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_report::index::read_matrix;
 use ticketcd_report::is_plain_name;
 use ticketcd_report::matrix::{MatrixResult, MatrixRow, render};
 
-use crate::scenario::streams::stream;
-use crate::scenario::{self, Scenario};
-
 use super::output::Judged;
 use super::run_flags::{RunFlags, etcd_override};
 use super::series::{PlannedRun, Policy, run_series};
 use super::{Exit, Failure, note_wrapped, print_as, shown};
+use crate::scenario::{self, Scenario};
 
 /// The variant of a plan that only repeats: nothing varies but the seed.
 const UNVARIED: &str = "run";

@@ -6,12 +6,14 @@ use std::str::FromStr;
 use clap::builder::{PossibleValue, StringValueParser, TypedValueParser};
 use clap::{Arg, Command, Error};
 use itertools::Itertools;
+use ticketcd_base::settings::nearest;
 use ticketcd_judge::checks::check_names;
 use ticketcd_judge::known_bugs::KNOWN_BUGS;
+use ticketcd_report::expectation::Expectation;
+use ticketcd_shop::shop::purchase::Strategy;
 use ticketcd_synth::Mutation;
 
-use crate::scenario::types::Strategy;
-use crate::scenario::{self, Expectation};
+use crate::scenario;
 
 /// A parser, and the values that are offered for it.
 #[derive(Clone)]
@@ -47,7 +49,7 @@ pub(super) fn lesson() -> Offered<impl TypedValueParser<Value = String>> {
         if scenario::lesson_names().any(|lesson| lesson == name) || scenario::Source::is_name_or_path(name) {
             return Ok(name.to_owned());
         }
-        let hint = scenario::nearest(name, scenario::lesson_names()).map(|near| format!("Did you mean `{near}`? ")).unwrap_or_default();
+        let hint = nearest(name, scenario::lesson_names()).map(|near| format!("Did you mean `{near}`? ")).unwrap_or_default();
         Err(format!("there is no such lesson. {hint}The lessons are {}", scenario::lesson_names().join(", ")))
     };
     Offered { parser, values: || scenario::lesson_names().map(str::to_owned).collect() }

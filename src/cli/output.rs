@@ -9,12 +9,12 @@ use serde::de::DeserializeOwned;
 use ticketcd_base::printable;
 use ticketcd_base::terminal::{Screen, note};
 use ticketcd_report::decide::unmet;
+use ticketcd_report::expectation::Expectation;
 use ticketcd_report::summary::Verbosity;
 use ticketcd_report::{PAGE, RunResult, markdown, summary, with_escaped_text};
 
 use super::{Exit, Failure, cannot, offered};
 use crate::run::directory;
-use crate::scenario::Expectation;
 
 /// Prints a result. A closed pipe (`| head`) is no failure.
 pub(super) fn print(text: &str) -> Result<Exit, Failure> {

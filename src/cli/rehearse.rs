@@ -3,12 +3,9 @@
 use std::path::PathBuf;
 
 use clap::ValueHint;
+use ticketcd_base::settings::types::Pinning;
 use ticketcd_report::numbers::counted;
 use ticketcd_testbed::release::{UpgradePath, upgrade_path};
-
-use crate::run::rehearsal;
-use crate::scenario::types::Pinning;
-use crate::scenario::{self, Override, Scenario};
 
 use super::capacity::{SHOP, lasting_shop};
 use super::load_flags::not_applicable;
@@ -17,6 +14,8 @@ use super::run::{new_seed, run_once};
 use super::run_flags::{LiveFlags, RunFlags};
 use super::scenario_flags::ScenarioFlags;
 use super::{Exit, Failure, note_wrapped, offered};
+use crate::run::rehearsal;
+use crate::scenario::{self, Override, Scenario};
 use crate::tasks::blocking;
 
 const NO_FAILOVER: &str = "warning: the clients of this scenario keep sending to a member that is down; to see what an application would, \

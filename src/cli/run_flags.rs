@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::ValueHint;
 use clap::builder::PossibleValuesParser;
+use ticketcd_base::settings::units::Span;
 use ticketcd_base::terminal::note;
 use ticketcd_client::etcd::{Endpoint, variables};
 use ticketcd_history::{io_reason, nanos};
@@ -18,7 +19,6 @@ use super::scenario_flags::ScenarioFlags;
 use super::{Failure, offered};
 use crate::live::{Address, Page, open};
 use crate::run::{self, RunOptions};
-use crate::scenario::units::Span;
 use crate::scenario::{self, Override, Scenario};
 
 /// The backends that start a cluster. An existing one is named by its endpoints.

@@ -1,11 +1,11 @@
 //! `ticketcd scenario`.
 
 use clap::{Subcommand, ValueHint};
+use ticketcd_base::settings::metric::Metric;
 use ticketcd_base::terminal::{Screen, Table};
 
 use super::load_flags::LoadFlags;
 use super::{Exit, Failure, offered, print};
-use crate::scenario::metric::Metric;
 use crate::scenario::{self, Embedded};
 
 #[derive(Subcommand)]

@@ -64,9 +64,10 @@ fn objective(text: &str) -> Result<Table, Failure> {
 
 #[cfg(test)]
 mod tests {
+    use ticketcd_base::settings::types::Known;
+
     use super::*;
     use crate::scenario::load_adjusted;
-    use crate::scenario::types::Known;
 
     fn load(name: &str, flags: &ScenarioFlags) -> Scenario {
         load_adjusted(name, &flags.overrides().unwrap(), |scenario| flags.extend(scenario)).unwrap()

@@ -11,6 +11,7 @@ use ticketcd_base::printable::shell;
 use ticketcd_base::terminal::{Screen, note};
 use ticketcd_judge::known_bugs::KnownBug;
 use ticketcd_report::decide::unmet;
+use ticketcd_report::expectation::Expectation;
 use ticketcd_report::matrix::{MATRIX, MatrixResult};
 use ticketcd_report::verification::RepeatedRun;
 use ticketcd_report::waivers::cut_short_by;
@@ -18,15 +19,14 @@ use ticketcd_report::{PAGE, RunResult, RunVerdict, summary, with_escaped_text};
 use ticketcd_testbed::testbed::Backend;
 use tokio_util::sync::CancellationToken;
 
-use crate::hunt::record::findings;
-use crate::run::suite::{Ended, Suite, run_suite};
-use crate::run::{self, Finished, RunOptions};
-use crate::scenario::{Expectation, Scenario};
-
 use super::output::create_directory;
 use super::report::refresh_matrix;
 use super::run_flags::RunFlags;
 use super::{Exit, Failure, cannot_write, interruptible, note_wrapped, to_json};
+use crate::hunt::record::findings;
+use crate::run::suite::{Ended, Suite, run_suite};
+use crate::run::{self, Finished, RunOptions};
+use crate::scenario::Scenario;
 
 /// What a run takes beside its load: the start, the drain, the audits and the checks.
 const AROUND_LOAD: Duration = Duration::from_secs(25);

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use clap::ValueHint;
 use ticketcd_base::printable;
+use ticketcd_base::settings::units::Span;
 use ticketcd_base::terminal::note;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_judge::known_bugs::KnownBug;
@@ -13,13 +14,11 @@ use ticketcd_report::index;
 use ticketcd_report::numbers::counted;
 use tokio_util::sync::CancellationToken;
 
-use crate::hunt::record::{Found, findings};
-use crate::hunt::shrink::{RUNS, Shrinking, Tried};
-use crate::scenario::types::Scenario;
-use crate::scenario::units::Span;
-
 use super::hunt::{JOBS_MAX, default_jobs};
 use super::{Exit, Failure, cannot_write, interruptible, print};
+use crate::hunt::record::{Found, findings};
+use crate::hunt::shrink::{RUNS, Shrinking, Tried};
+use crate::scenario::Scenario;
 
 /// The default total time.
 pub(super) const FOR_DEFAULT: Span = Span::seconds(10 * 60);

@@ -7,8 +7,9 @@ use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, Command, Error};
 use itertools::Itertools;
 use ticketcd_base::printable::shell;
+use ticketcd_base::settings::nearest;
 
-use crate::scenario::{Source, key_called, lesson_names, nearest};
+use crate::scenario::{Source, key_called, lesson_names};
 
 /// Flags of other tools, with ours for the same purpose. The first of ours that the command has is suggested.
 const FLAG_SYNONYMS: [(&[&str], &[&str]); 16] = [

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ValueHint;
+use ticketcd_base::settings::units::Span;
 use ticketcd_judge::known_bugs::{bugs_of, outdated_table_remark};
 use ticketcd_report::matrix::MatrixResult;
 use ticketcd_report::summary::Verbosity;
@@ -11,18 +12,15 @@ use ticketcd_report::verification::Verification;
 use ticketcd_report::{RunResult, RunVerdict, verification_text};
 use ticketcd_testbed::testbed::Backend;
 
-use crate::run;
-use crate::scenario::suite::{self, Target};
-use crate::scenario::types::Scenario;
-use crate::scenario::units::Span;
-use crate::scenario::{self, CANARIES, Embedded, LOCAL_SUITE, RUSH_SUITE, STORE_SUITE, SUITE};
-
 use super::kubernetes_flags::KubernetesFlags;
 use super::output::{Judged, append_step_summary};
 use super::run::new_seed;
 use super::run_flags::{BackendFlags, EXISTING, ExternalFlags, RunFlags, etcd_override};
 use super::series::{PlannedRun, Policy, run_series};
 use super::{Exit, Failure, matrix, print_as, shown};
+use crate::run;
+use crate::scenario::suite::{self, Target};
+use crate::scenario::{self, CANARIES, Embedded, LOCAL_SUITE, RUSH_SUITE, STORE_SUITE, SUITE, Scenario};
 
 /// The name of the suite in `matrix.json`, and of its directory.
 const NAME: &str = "verify";

@@ -13,6 +13,7 @@ use ticketcd_client::record::Reader;
 use ticketcd_history::event::Event;
 use ticketcd_history::fault::NoTarget;
 use ticketcd_judge::explain::Explain;
+use ticketcd_load::table::Workload;
 use ticketcd_report::summary::verdict_word;
 use ticketcd_report::{RunResult, headline};
 use ticketcd_shop::dataset::Catalogue;
@@ -26,7 +27,6 @@ use tokio_util::sync::CancellationToken;
 use super::metrics;
 use super::picture::{OnSale, Painter, Picture};
 use crate::scenario::Scenario;
-use crate::scenario::types::Workload;
 
 /// How often the picture is drawn anew.
 const INTERVAL: Duration = Duration::from_millis(250);

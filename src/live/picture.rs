@@ -7,6 +7,7 @@ use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use serde::Serialize;
 use ticketcd_base::printable;
+use ticketcd_base::settings::metric::Clock;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::event::{Event, FaultStage};
 use ticketcd_history::fault::{FaultAction, Link, LinkChange};
@@ -17,7 +18,6 @@ use ticketcd_report::operations::{Operations, Sample};
 use ticketcd_shop::dataset::Catalogue;
 
 use super::state::{MemberState, Orders, State};
-use crate::scenario::metric::Clock;
 
 /// How many seconds of the load are drawn.
 const SECONDS_SHOWN: usize = 60;

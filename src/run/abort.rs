@@ -2,6 +2,8 @@
 
 use std::io;
 
+use ticketcd_base::settings::metric::{Clock, Metric};
+use ticketcd_base::settings::types::Objective;
 use ticketcd_base::terminal::{Screen, note};
 use ticketcd_client::record::Reader;
 use ticketcd_history::Nanos;
@@ -11,9 +13,6 @@ use ticketcd_report::distribution::Distribution;
 use ticketcd_report::numbers::with_unit;
 use ticketcd_report::operations::{EndedOperation, Operations, Sample};
 use tokio_util::sync::CancellationToken;
-
-use crate::scenario::metric::{Clock, Metric};
-use crate::scenario::types::Objective;
 
 /// How often the figures are compared.
 const PERIOD_NANOS: Nanos = 1_000_000_000;

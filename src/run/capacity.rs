@@ -3,6 +3,7 @@
 use std::io;
 use std::time::Duration;
 
+use ticketcd_base::settings::types::Objective;
 use ticketcd_client::record::Reader;
 use ticketcd_history::event::Event;
 use ticketcd_load::Load;
@@ -13,7 +14,6 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio_util::sync::CancellationToken;
 
 use crate::scenario::Scenario;
-use crate::scenario::types::Objective;
 
 /// How many times longer the response is measured than other rates.
 const CONFIRMATION: u32 = 3;

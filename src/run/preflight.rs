@@ -2,10 +2,13 @@
 
 use itertools::Itertools;
 use ticketcd_base::printable;
+use ticketcd_base::settings::types::Arrivals;
+use ticketcd_base::settings::units::Rate;
 use ticketcd_base::terminal::{Screen, Table};
 use ticketcd_history::nanos;
 use ticketcd_history::run_info::Gateway;
 use ticketcd_judge::explain;
+use ticketcd_load::settings::Load;
 use ticketcd_load::workload::Footprint;
 use ticketcd_model::Keyspace;
 use ticketcd_report::numbers::{counted, duration};
@@ -15,8 +18,7 @@ use ticketcd_testbed::testbed::external::{FoundMember, Notice};
 use super::planned::PlannedRun;
 use super::quota_brake::{NO_QUOTA, limit, quota_of, size};
 use super::setup::RunError;
-use crate::scenario::types::{Arrivals, Load, Scenario};
-use crate::scenario::units::Rate;
+use crate::scenario::Scenario;
 
 /// The share of the free space that the keys before the load may fill.
 const SPACE_SHARE_MAX: f64 = 0.5;
@@ -180,8 +182,9 @@ fn sentence(notice: &Notice) -> String {
 
 #[cfg(test)]
 mod tests {
+    use ticketcd_load::table::{KvSettings, Workload};
+
     use super::*;
-    use crate::scenario::types::{KvSettings, Workload};
 
     #[test]
     fn a_key_space_takes_room_before_the_load_only_if_it_is_read() {

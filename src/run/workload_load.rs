@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use ticketcd_base::settings::types::Arrivals;
 use ticketcd_client::etcd::{Client, RecordingClient};
 use ticketcd_history::event::Phase;
 use ticketcd_history::invalid::{InvalidReason, RunStep};
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::{MemberIndex, Nanos};
+use ticketcd_load::settings::Load as LoadSettings;
 use ticketcd_load::workload::{ActiveWorkload, Started, WorkloadContext};
 use ticketcd_load::{Load, ShopWorkload, balancer};
 use ticketcd_shop::dataset::Catalogue;
@@ -20,7 +22,6 @@ use super::context::{RunContext, failed, unless_stopped};
 use super::drain_and_audit::OpenShop;
 use super::load_source::LoadSource;
 use super::setup::purchase_date;
-use crate::scenario::types::{Arrivals, Load as LoadSettings};
 use crate::tasks::spawn;
 
 pub(super) struct WorkloadLoad<'run> {

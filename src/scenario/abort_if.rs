@@ -2,9 +2,10 @@
 
 use itertools::Itertools as _;
 use ticketcd_base::settings::problem::Problem;
+use ticketcd_base::settings::types::Objective;
+use ticketcd_base::settings::units::Bound;
 
-use super::types::{Objective, Scenario};
-use super::units::Bound;
+use super::Scenario;
 use super::validate::validate;
 
 /// A condition of `--abort-if` that cannot be used.

@@ -1,7 +1,9 @@
 //! Settings of a scenario that are allowed, but probably not intended. None is an error: the scenario runs.
 
+use ticketcd_load::table::Workload;
+use ticketcd_shop::shop::purchase::Retry;
+
 use super::Scenario;
-use super::types::{Retry, Workload};
 
 impl Scenario {
     /// Warnings for the author of the scenario, in sentences that name what to set instead.
@@ -56,8 +58,9 @@ impl Scenario {
 
 #[cfg(test)]
 mod tests {
-    use super::super::types::{OptimisticSettings, Strategy};
-    use super::super::units::Span;
+    use ticketcd_base::settings::units::Span;
+    use ticketcd_shop::shop::purchase::{OptimisticSettings, Strategy};
+
     use super::*;
 
     fn optimistic(retry: Retry) -> Strategy {

@@ -1,12 +1,13 @@
 //! Leaving out the faults that a testbed cannot inject.
 
+use ticketcd_base::settings::limits;
+use ticketcd_base::settings::units::Span;
 use ticketcd_testbed::fault::settings::check_fault;
 use ticketcd_testbed::fault::{Inject, trigger_available};
 use ticketcd_testbed::protocol::trigger::Trigger;
 use ticketcd_testbed::testbed::{Capabilities, Capability};
 
-use super::units::Span;
-use super::{Scenario, limits};
+use super::Scenario;
 
 /// Why a fault cannot be injected: the testbed lacks something, or the cluster has no such members.
 pub type Unavailable = String;

@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use itertools::Itertools;
 use ticketcd_base::settings::problem::Problem;
+use ticketcd_base::settings::units::Span;
 use ticketcd_history::nanos;
 use ticketcd_report::numbers::{counted, duration};
+use ticketcd_testbed::fault::settings::ScheduledFault;
 
-use super::types::{Scenario, ScheduledFault};
-use super::units::Span;
+use super::Scenario;
 use super::validate::validate;
 
 /// What a cluster takes until it is healthy, on a slow machine.
@@ -124,7 +125,7 @@ mod tests {
     #[test]
     fn objectives_about_faults_that_are_left_out_are_left_out_too() {
         let mut scenario = flash_sale();
-        let objective = |phase: &str| scenario::types::Objective {
+        let objective = |phase: &str| ticketcd_base::settings::types::Objective {
             operations_min: None,
             abort: false,
             metric: "purchase.response.p99".to_owned(),

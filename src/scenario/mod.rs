@@ -47,8 +47,7 @@ pub use source::{Source, lesson_names, similar_file};
 pub use suggestions::key_called;
 pub use types::Scenario;
 
-pub use ticketcd_base::settings::{limits, metric, nearest, streams, units};
-pub use ticketcd_report::expectation::Expectation;
+pub use ticketcd_base::settings::{metric, streams, units};
 
 #[deprecated(note = "renamed to `RunKind`")]
 pub type LoadSource = RunKind;

@@ -6,15 +6,16 @@ use itertools::Itertools;
 use serde::Serialize;
 use serde_json::Value;
 use ticketcd_base::printable;
+use ticketcd_base::settings::types::{Arrivals, Objective};
+use ticketcd_base::settings::units::{Rate, Span};
 use ticketcd_base::terminal::Screen;
 use ticketcd_history::nanos;
+use ticketcd_load::table::Workload;
 use ticketcd_report::numbers::{count, counted, duration};
 use ticketcd_testbed::fault::{Plan, PlannedFault};
 use ticketcd_testbed::testbed::Backend;
 
-use super::RunKind;
-use super::types::{Arrivals, Objective, Scenario, Workload};
-use super::units::{Rate, Span};
+use super::{RunKind, Scenario};
 
 /// A long run can have thousands of random faults.
 const FAULTS_SHOWN_MAX: usize = 20;

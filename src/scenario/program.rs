@@ -4,11 +4,10 @@ use std::ffi::OsString;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, Problem, between, span};
+use ticketcd_base::settings::units::Span;
 use ticketcd_judge::program::{Acceptance, WARNINGS};
-
-use super::limits;
-use super::units::Span;
 
 const INSTANCES_MAX: u32 = 16;
 

@@ -5,10 +5,11 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use itertools::Itertools;
+use ticketcd_base::settings::limits::FILE_BYTES_MAX;
+use ticketcd_base::settings::nearest;
 use ticketcd_history::{io_reason, text};
 
-use super::limits::FILE_BYTES_MAX;
-use super::{CANARIES, Embedded, LESSON_PREFIX, LESSONS, LOCAL_SUITE, RUSH_SUITE, STORE_SUITE, SUITE, ScenarioError, library, nearest};
+use super::{CANARIES, Embedded, LESSON_PREFIX, LESSONS, LOCAL_SUITE, RUSH_SUITE, STORE_SUITE, SUITE, ScenarioError, library};
 
 /// The file in which a run keeps its scenario.
 const RUN_SCENARIO: &str = "scenario.toml";

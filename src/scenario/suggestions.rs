@@ -1,10 +1,10 @@
 //! What the author of a scenario probably meant by a key or a metric that does not exist.
 
 use itertools::Itertools;
+use ticketcd_base::settings::metric::Metric;
+use ticketcd_base::settings::nearest;
 
 use super::keys::paths;
-use super::metric::Metric;
-use super::nearest;
 
 /// A key such as `for` exists in too many tables to list them all.
 const PLACES_MAX: usize = 12;

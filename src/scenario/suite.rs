@@ -3,12 +3,12 @@
 use itertools::Itertools as _;
 use ticketcd_history::run_info::EtcdInfo;
 use ticketcd_judge::known_bugs::{DIVERGES_ON_OLD_READS, KnownBug, serious_bugs};
+use ticketcd_load::table::Workload;
 use ticketcd_testbed::release::Version;
 use ticketcd_testbed::testbed::{Backend, Capabilities, Capability};
 
 use super::library::SUITE_PREFIX;
-use super::types::{Scenario, Workload};
-use super::waivers;
+use super::{Scenario, waivers};
 
 /// etcd's flag for how far behind a follower may be before it is sent a snapshot. Until 3.5 `--snapshot-count` had that effect too.
 pub const CATCH_UP: &str = "--snapshot-catchup-entries";
@@ -107,10 +107,10 @@ impl Scenario {
 
 #[cfg(test)]
 mod tests {
+    use ticketcd_base::settings::types::Known;
     use ticketcd_testbed::testbed::{Capability, local};
 
     use super::*;
-    use crate::scenario::types::Known;
     use crate::scenario::{SUITE, load};
 
     fn adapted(version: &str, capabilities: Capabilities) -> (Vec<Scenario>, Vec<String>) {

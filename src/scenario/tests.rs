@@ -1,10 +1,11 @@
 use std::fmt::Write;
 
 use proptest::prelude::*;
+use ticketcd_base::settings::types::{Arrivals, Closed, Popularity, Ramp};
+use ticketcd_base::settings::units::{Rate, Span};
 use ticketcd_judge::known_bugs::KNOWN_BUGS;
 use ticketcd_testbed::testbed::PerMember;
 
-use super::units::{Rate, Span};
 use super::{CANARIES, LESSONS, LOCAL_SUITE, RUSH_SUITE, STORE_SUITE, SUITE, Scenario, library, load, parse};
 
 /// The error of a scenario that cannot be used.
@@ -241,15 +242,15 @@ fn overrides_change_what_they_name() {
     let each = PerMember::Each(["3.6.17", "3.7.4", "3.6.17"].map(str::to_owned).to_vec());
     assert_eq!(set(&["cluster.etcd=[\"3.6.17\", \"3.7.4\", \"3.6.17\"]"]).cluster.etcd, Some(each));
     assert_eq!(set(&["fault.0.at=3s"]).faults[0].at, Span::seconds(3));
-    assert_eq!(set(&["dataset.popularity=uniform"]).dataset.popularity, super::types::Popularity::Uniform);
+    assert_eq!(set(&["dataset.popularity=uniform"]).dataset.popularity, Popularity::Uniform);
     let closed = set(&["load.arrivals.closed.think=5ms"]).load.arrivals;
-    assert_eq!(closed, super::types::Arrivals::Closed(super::types::Closed { think: Span::milliseconds(5) }));
+    assert_eq!(closed, Arrivals::Closed(Closed { think: Span::milliseconds(5) }));
     let ramp = set(&["load.arrivals.ramp.from=1", "load.arrivals.ramp.to=50%"]).load.arrivals;
-    assert_eq!(ramp, super::types::Arrivals::Ramp(super::types::Ramp { from: Rate::PerSecond(1.0), to: Rate::Share(0.5) }));
+    assert_eq!(ramp, Arrivals::Ramp(Ramp { from: Rate::PerSecond(1.0), to: Rate::Share(0.5) }));
 }
 
 /// The strategy of a scenario with these overrides.
-fn strategy(text: &str, overrides: &[&str]) -> super::types::Strategy {
+fn strategy(text: &str, overrides: &[&str]) -> ticketcd_shop::shop::purchase::Strategy {
     let mut file = tempfile::NamedTempFile::with_suffix(".toml").unwrap();
     std::io::Write::write_all(&mut file, format!("name = \"mine\"\n[load]\n{text}").as_bytes()).unwrap();
     let overrides: Vec<String> = overrides.iter().map(|text| (*text).to_owned()).collect();
@@ -258,7 +259,7 @@ fn strategy(text: &str, overrides: &[&str]) -> super::types::Strategy {
 
 #[test]
 fn a_strategy_is_a_name_or_a_table_with_its_settings() {
-    use super::types::{HoldSettings, Strategy};
+    use ticketcd_shop::shop::purchase::{HoldSettings, Strategy};
     assert_eq!(strategy("strategy = \"hold\"", &[]), Strategy::Hold(HoldSettings::default()));
     let settings = HoldSettings { ttl: Span::seconds(4), ..HoldSettings::default() };
     assert_eq!(strategy("strategy.hold = { ttl = \"4s\" }", &[]), Strategy::Hold(settings));
@@ -277,7 +278,7 @@ fn a_strategy_is_a_name_or_a_table_with_its_settings() {
 
 #[test]
 fn another_strategy_takes_its_settings_from_the_alternatives() {
-    use super::types::{HoldSettings, NaiveSettings, Strategy};
+    use ticketcd_shop::shop::purchase::{HoldSettings, NaiveSettings, Strategy};
     let text = "strategy.naive = { pause = \"5ms\" }\nalternatives.hold = { ttl = \"4s\" }";
     let hold = |ttl| Strategy::Hold(HoldSettings { ttl: Span::seconds(ttl), ..HoldSettings::default() });
     let naive = Strategy::Naive(NaiveSettings { pause: Span::milliseconds(5), ..NaiveSettings::default() });

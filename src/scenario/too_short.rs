@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use ticketcd_base::settings::limits::SPAN_MAX;
+use ticketcd_base::settings::types::Arrivals;
+use ticketcd_base::settings::units::Span;
+
+use super::Scenario;
 use super::budget::RECOVERY;
-use super::limits::SPAN_MAX;
-use super::types::{Arrivals, Scenario};
-use super::units::Span;
 use super::validate::validate;
 
 /// Why a scenario needs a longer load, and which remedies are known to make it valid.

@@ -1,8 +1,7 @@
 //! The entries of `[[known]]` that waive a known bug of etcd for good.
 
+use ticketcd_base::settings::types::Known;
 use ticketcd_judge::known_bugs::KnownBug;
-
-use super::types::Known;
 
 /// For whatever the checks report that may find the bug, and for its aftermath.
 pub fn of_checks(bug: &KnownBug) -> Vec<Known> {

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use serde_json::json;
 use ticketcd_base::printable;
+use ticketcd_base::settings::units::Span;
 use ticketcd_base::terminal::{Screen, note};
 use ticketcd_history::text::TextReader;
 use ticketcd_judge::linearizability::import::{jepsen, json_lines};
@@ -13,12 +14,11 @@ use ticketcd_judge::linearizability::register::{Judgement, judge};
 use ticketcd_judge::linearizability::{Decision, Limit};
 use ticketcd_report::RunVerdict;
 use ticketcd_report::decide::unmet;
+use ticketcd_report::expectation::Expectation;
 use ticketcd_report::numbers::{count, counted};
 
 use super::{Args, Format};
 use crate::cli::{Exit, Failure, cannot, print_as};
-use crate::scenario::Expectation;
-use crate::scenario::units::Span;
 
 /// The default time limit of the search.
 const TIMEOUT: Span = Span::seconds(60);

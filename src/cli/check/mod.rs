@@ -9,15 +9,15 @@ use std::path::{Path, PathBuf};
 use clap::{ValueEnum, ValueHint};
 use itertools::Itertools;
 use ticketcd_base::printable::shell;
+use ticketcd_base::settings::units::Span;
 use ticketcd_history::reader::HistoryError;
 use ticketcd_history::run_dir::{RunDir, RunDirError};
 use ticketcd_report::{Report, ReportError, RunResult};
 
-use crate::scenario::{self, units::Span};
-
 use super::memory::Memory;
 use super::output::{Judged, conclude};
 use super::{Exit, Failure};
+use crate::scenario;
 
 #[derive(clap::Args)]
 pub(super) struct Args {

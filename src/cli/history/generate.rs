@@ -6,17 +6,18 @@ use std::time::Instant;
 
 use clap::ValueHint;
 use ticketcd_base::printable::shell;
+use ticketcd_base::settings::nearest;
 use ticketcd_base::terminal::{Screen, Table};
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_report::numbers::{counted, seconds};
 use ticketcd_report::synthetic;
+use ticketcd_shop::shop::purchase::Strategy as PurchaseStrategy;
 use ticketcd_synth::{Mutation, Size, Strategy, run_info, run_info_of, write_run};
 
 use crate::cli::{Exit, Failure, cannot, offered, print};
 use crate::run::directory;
-use crate::scenario::types::Strategy as PurchaseStrategy;
-use crate::scenario::{Scenario, nearest};
+use crate::scenario::Scenario;
 
 #[derive(clap::Args)]
 pub struct Args {

@@ -1,12 +1,12 @@
 //! The pods of an existing cluster, as the user's command checks them before it creates anything.
 
+use ticketcd_base::settings::limits;
 use ticketcd_testbed::fault::{Plan, PlannedFault};
 use ticketcd_testbed::testbed::kubernetes::{self, DeletionGuard, Kubectl, Pod};
 use ticketcd_testbed::testbed::{Capabilities, Capability};
 
 use crate::run::RunError;
 use crate::run::planned::PlannedRun;
-use crate::scenario::limits;
 
 pub(super) struct ExistingPods {
     /// None without a selector.

@@ -1,14 +1,17 @@
 //! The load.
 
+use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{span, span_or_none, within_load};
+use ticketcd_base::settings::types::{Arrivals, Cancellations, Dataset, Housekeeping, Pinning, Queries, Watchers};
+use ticketcd_base::settings::units::Rate;
 use ticketcd_history::driver::DRIVERS_MAX;
+use ticketcd_load::settings::Load;
+use ticketcd_load::table::Workload;
 use ticketcd_load::workload::check_weights;
-use ticketcd_shop::shop::purchase::StrategyScope;
+use ticketcd_shop::shop::purchase::{Strategy, StrategyScope};
 use ticketcd_testbed::testbed::{Backend, CoordinatorSite};
 
-use super::super::limits;
-use super::super::types::{Arrivals, Cancellations, Dataset, Housekeeping, Load, Pinning, Queries, Scenario, Strategy, Watchers, Workload};
-use super::super::units::Rate;
+use super::super::Scenario;
 use super::{Checked, Problem, between};
 
 pub(super) fn load(Scenario { load, dataset, cluster, .. }: &Scenario) -> Checked {

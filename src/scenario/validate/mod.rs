@@ -3,12 +3,13 @@
 mod load;
 mod objectives;
 
+use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, Problem, between};
+use ticketcd_base::settings::types::{Dataset, Lesson};
+use ticketcd_report::expectation::Expectation;
 use ticketcd_testbed::fault::settings::{check_random, check_timetable};
 
-use super::Expectation;
-use super::limits;
-use super::types::{Dataset, Lesson, Scenario};
+use super::Scenario;
 
 /// The first thing that does not make sense, in the order of the file format.
 pub(super) fn validate(scenario: &Scenario) -> Checked {

@@ -2,13 +2,14 @@
 
 use chrono::NaiveDate;
 use itertools::Itertools;
+use ticketcd_base::settings::metric::{Metric, Unit};
+use ticketcd_base::settings::types::{Arrivals, Canary, Known, Objective};
+use ticketcd_base::settings::{limits, nearest};
 use ticketcd_judge::checks::{check_infos, check_names};
 use ticketcd_judge::known_bugs::{KNOWN_BUGS, KnownBug};
 
-use super::super::metric::{Metric, Unit};
+use super::super::Scenario;
 use super::super::suggestions::metric_like;
-use super::super::types::{Arrivals, Canary, Known, Objective, Scenario};
-use super::super::{limits, nearest};
 use super::{Checked, Problem, between};
 
 pub(super) fn objectives(scenario: &Scenario) -> Checked {
