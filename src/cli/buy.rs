@@ -96,7 +96,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
         strategy: strategy(&event).start(&StrategyContext::of(1)),
     };
     let mut cache = StockCache::new(stream(milliseconds, "back-off", order.key.buyer));
-    // When the time is up, what was sent may have been carried out.
+    // When the time is up, what was sent may have been applied.
     let bought = deadline.reached_by(shop.buy(&mut session.caller, &mut cache, &order)).await;
     let bought = bought.unwrap_or(PurchaseResult { outcome: OrderOutcome::Unknown, paid: Cents(0), attempts: 0 });
     let left = match bought.outcome {

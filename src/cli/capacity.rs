@@ -11,7 +11,7 @@ use super::output::Judged;
 use super::run_flags::{LiveFlags, RunFlags};
 use super::{Exit, Failure, offered, run};
 
-/// So many keep a rate while some wait for a response.
+/// Enough clients to keep up a rate while some of them wait for a response.
 const BUYERS_MIN: u32 = 512;
 
 /// What is demanded when nothing is named.

@@ -126,7 +126,7 @@ impl Connection {
             leftovers::broken_at(&endpoints).iter().for_each(warn);
             return Err(Failure::NotCarriedOut(format!("no member is available: {}", errors.join("; "))));
         };
-        // A member that refused to answer has not shown which cluster it is of.
+        // A member that refused the request has not shown which cluster it is of.
         let clusters = clients.iter().filter(|client| client.cluster_id() != 0).unique_by(|client| client.cluster_id());
         if let Some((one, other)) = clusters.map(Client::endpoint).next_tuple() {
             return Err(Failure::Usage(format!("{one} and {other} are members of different clusters: pass the endpoints of one")));
@@ -210,7 +210,7 @@ fn warn(warning: impl Display) {
     note_wrapped(&format!("ticketcd: warning: {warning}"));
 }
 
-/// A client of a member that answers. It is asked for what every user of the shop may read: its status is for `root` only in some
+/// A client of a member that responds. It is asked for what every user of the shop may read: its status is for `root` only in some
 /// releases. Whether the user may read the shop is for the command to find out, with a request that needs it.
 async fn connect(endpoint: &Endpoint, security: &Security, keys: &Keyspace) -> Result<Client, ClientError> {
     let client = Client::connect(endpoint, security, CHANNELS).await?;
@@ -242,7 +242,7 @@ impl ShopSession {
         let keys = connection.keyspace();
         let clients = connection.connect().await?;
         let members = clients.len();
-        // A member that does not answer is to be reported before the time of the command is up.
+        // A member that does not respond is to be reported before the time of the command is up.
         let timeout = REQUEST_TIMEOUT.min(connection.limit(COMMAND_TIMEOUT).0.mul_f64(0.2));
         let mut caller = RecordingClient::new(clients, MemberIndex(0), timeout, Sink::discarding());
         if let Some(unfinished) = unfinished(&keys, &mut caller).await {
@@ -251,7 +251,7 @@ impl ShopSession {
         Ok(Self { keys, caller, members })
     }
 
-    /// Runs a query against one member after the other until one responses.
+    /// Runs a query against one member after the other until one responds.
     pub(super) async fn ask<T>(
         &mut self,
         question: impl AsyncFn(&Keyspace, &mut RecordingClient) -> Result<T, QueryError>,

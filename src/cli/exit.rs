@@ -88,7 +88,7 @@ pub enum Failure {
     /// 64: the scenario is invalid; shown with the place.
     #[error(transparent)]
     Scenario(#[from] ScenarioError),
-    /// 6: the command could not be carried out: something it needs is missing or cannot be written.
+    /// 6: the command could not be executed: something it needs is missing or cannot be written.
     #[error("{0}")]
     NotCarriedOut(String),
     /// 130: interrupted before there was anything to check.

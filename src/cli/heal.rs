@@ -45,9 +45,9 @@ fn is_confirmed() -> Result<bool, Failure> {
         return Ok(false);
     }
     note("run these commands? [y/N]");
-    let mut response = String::new();
-    std::io::stdin().read_line(&mut response).map_err(cannot(Failure::NotCarriedOut, "read the answer"))?;
-    Ok(matches!(response.trim(), "y" | "Y" | "yes"))
+    let mut answer = String::new();
+    std::io::stdin().read_line(&mut answer).map_err(cannot(Failure::NotCarriedOut, "read the answer"))?;
+    Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
 }
 
 async fn apply(directory: &Path, due: &[Heal]) -> Result<Exit, Failure> {

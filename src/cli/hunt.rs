@@ -1,4 +1,4 @@
-//! `ticketcd hunt`: run random scenarios, drawn from one seed.
+//! `ticketcd hunt`: run random scenarios, generated from one seed.
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};

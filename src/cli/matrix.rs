@@ -101,12 +101,12 @@ pub(super) fn distinct<T>(name: &str, others: &[(String, T)]) -> String {
     candidates.into_iter().find(|candidate| !is_taken(candidate)).unwrap_or_else(|| format!("{name}-{}", others.len() + 1))
 }
 
-/// So many seeds that follow from the first, which is one of them.
+/// Generates `count` distinct seeds, starting with `first`.
 pub(super) fn seeds(first: u64, count: u32) -> Vec<u64> {
     let mut random = stream(first, "repetitions", 0);
-    // Short enough to type, as those that are drawn for a single run.
-    let drawn = std::iter::repeat_with(|| random.random_range(0..1_000_000));
-    std::iter::once(first).chain(drawn).unique().take(count as usize).collect()
+    // Short enough to type, like the seed of a single run.
+    let generated = std::iter::repeat_with(|| random.random_range(0..1_000_000));
+    std::iter::once(first).chain(generated).unique().take(count as usize).collect()
 }
 
 /// Makes one run after the other, and shows them in one table.

@@ -89,7 +89,7 @@ enum Command {
     Demo(demo::Args),
     /// Teach a concept with a question, a live run and an explanation
     ///
-    /// A lesson asks a question and waits for your guess. It then runs a scenario that shows the response, and explains what happened using
+    /// A lesson asks a question and waits for your guess. It then runs a scenario that shows the answer, and explains what happened using
     /// the history of that run. Without a name, this command lists the lessons.
     Lesson(lesson::Args),
     /// Test and rank the purchase scripts that a class has submitted

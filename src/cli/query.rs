@@ -52,11 +52,11 @@ pub(super) enum Command {
 
 pub(super) async fn execute(command: Command) -> Result<Exit, Failure> {
     let (Command::Purchases { access, .. } | Command::Revenue { access, .. } | Command::Search { access, .. }) = &command;
-    access.connection.deadline(COMMAND_TIMEOUT).bound(response(&command, access)).await
+    access.connection.deadline(COMMAND_TIMEOUT).bound(query_and_print(&command, access)).await
 }
 
-/// Runs a query and prints its response.
-async fn response(command: &Command, access: &Access) -> Result<Exit, Failure> {
+/// Runs a query and prints its result.
+async fn query_and_print(command: &Command, access: &Access) -> Result<Exit, Failure> {
     let (begin, as_json) = (|| ShopSession::begin(&access.connection), access.is_json());
     match command {
         Command::Purchases { user, .. } => purchases(&mut begin().await?, user, as_json).await,

@@ -79,7 +79,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
 fn default_load(with_faults: bool) -> Vec<Override> {
     let mut overrides = vec![Override::new("load.buyers", 300), Override::new("load.arrivals.poisson.rate", "20%")];
     if with_faults {
-        // Transactions that are guarded by a range are the quickest to show that a killed member has lost its place.
+        // Transactions that compare a range are the quickest to show that a killed member has lost its place.
         overrides.extend([Override::new("load.mix.purchase", 60), Override::new("load.mix.range_guard", 40)]);
     }
     overrides

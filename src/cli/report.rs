@@ -9,7 +9,7 @@ use clap::ValueHint;
 
 use ticketcd_report::{export, index, matrix, matrix_page};
 
-use super::check::judge;
+use super::check::build_report;
 use super::{Exit, Failure, cannot_write, note_wrapped, print};
 
 /// The program that opens a file with the user's default application.
@@ -87,7 +87,7 @@ fn warn(failure: &Failure) {
 }
 
 fn write_report(args: &Args) -> Result<PathBuf, Failure> {
-    let report = judge(&args.path, None, "report on")?;
+    let report = build_report(&args.path, None, "report on")?;
     ticketcd_report::write(&report, &args.path).map_err(|error| Failure::NotCarriedOut(format!("cannot write the report: {error}")))?;
     if let Some(path) = &args.csv {
         let written = File::create(path).and_then(|file| export::write_operations(&report, &mut BufWriter::new(file)));

@@ -256,7 +256,7 @@ impl RunFlags {
         RunOptions { skip_unavailable_faults, fail_fast, ..RunOptions::new(scenario, seed, self.out.clone()) }
     }
 
-    /// Makes a scenario fit the budget, of which each of so many runs has an equal part. Returns how long it will take and what was
+    /// Makes a scenario fit the budget, which `runs` runs share equally. Returns how long it will take and what was
     /// shortened, a line each.
     pub(super) fn fit(&self, scenario: &mut Scenario, runs: usize) -> Result<Vec<String>, Failure> {
         let Some(budget) = self.budget else { return Ok(Vec::new()) };

@@ -28,7 +28,7 @@ use crate::tasks::spawn;
 /// Why the workers could not be made.
 type NotAssigned = Box<dyn Error + Send + Sync>;
 
-/// What the task that carries out commands shares with the thread that responds to polls.
+/// What the task that executes commands shares with the thread that responds to polls.
 #[derive(Default)]
 struct Shared {
     status: Mutex<Status>,
@@ -142,7 +142,7 @@ impl Responder {
     }
 }
 
-/// Carries out commands. It never returns.
+/// Executes commands. It never returns.
 async fn obey(driver: DriverIndex, mut commands: mpsc::UnboundedReceiver<Command>, shared: &Shared, sink: &Sink) -> io::Result<()> {
     let mut next = commands.recv().await;
     while let Some(command) = next.take() {

@@ -66,7 +66,7 @@ impl Reader for Progress {
     fn observe(&mut self, event: &Event) -> io::Result<()> {
         self.count(event);
         if let Some((at, text)) = self.state.observe(event) {
-            self.note(at, &text);
+            self.print_event(at, &text);
         }
         Ok(())
     }
@@ -140,7 +140,7 @@ impl Progress {
         parts
     }
 
-    fn note(&self, at: Nanos, text: &str) {
+    fn print_event(&self, at: Nanos, text: &str) {
         if self.terse {
             return;
         }

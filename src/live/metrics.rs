@@ -17,13 +17,13 @@ pub(super) fn text(picture: &Picture, is_violated: bool) -> String {
     let members = |is: fn(MemberState) -> bool| -> Vec<(String, f64)> {
         (1..).zip(&picture.members).map(|(number, state)| (format!("{{member=\"m{number}\"}}"), f64::from(u8::from(is(*state))))).collect()
     };
-    let responses = members(|state| matches!(state, MemberState::Leads | MemberState::Follows));
+    let responding = members(|state| matches!(state, MemberState::Leads | MemberState::Follows));
     let in_force = picture.faults.iter().filter(|fault| fault.in_force).count();
     add("ticketcd_orders_total", "counter", "Orders of the current phase by outcome", &orders);
     add("ticketcd_answered_per_second", "gauge", "Operations that succeeded in the last second", &plain(latest.responded as f64));
     add("ticketcd_failed_per_second", "gauge", "Operations without a response in the last second", &plain(latest.failed as f64));
     add("ticketcd_response_seconds", "summary", "Response times in the last second", &quantiles);
-    add("ticketcd_member_up", "gauge", "Whether a member responds", &responses);
+    add("ticketcd_member_up", "gauge", "Whether a member responds", &responding);
     add("ticketcd_member_leads", "gauge", "Whether a member leads", &members(|state| state == MemberState::Leads));
     add("ticketcd_faults_in_force", "gauge", "Faults that are injected and not healed", &plain(in_force as f64));
     add("ticketcd_violation", "gauge", "Whether a check has found a violation so far", &plain(f64::from(u8::from(is_violated))));

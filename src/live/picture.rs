@@ -118,7 +118,7 @@ struct LiveFault {
 pub(super) struct Painter {
     state: State,
     open: FxHashMap<OrderKey, OpenOrder>,
-    /// Tickets that are certainly sold: an order without an answer does not count, and one that is being cancelled no longer does.
+    /// Tickets that are certainly sold: an order without a response does not count, and one that is being cancelled no longer does.
     sold: FxHashMap<(Blob, Blob), i64>,
     operations: Operations,
     second: Second,
@@ -154,7 +154,7 @@ impl Painter {
                 let is_known = closed.outcome != OrderOutcome::Unknown;
                 match order.is_cancellation {
                     false if is_sold => self.count_sold(&order.event, &order.items, 1),
-                    // It was not carried out after all.
+                    // It was not applied after all.
                     true if is_known && !is_sold => self.count_sold(&order.event, &order.items, -1),
                     _ => {}
                 }
@@ -218,7 +218,7 @@ impl Painter {
     /// The picture at this time of the run, with what is on sale and how long each fault lasts.
     pub(super) fn picture(&mut self, now: Duration, on_sale: &[OnSale], lasts: &BTreeMap<u32, Duration>) -> Picture {
         if !self.load.is_empty() || self.second != Second::default() {
-            // Also when nothing is answered: that is what an outage looks like.
+            // Even when there are no responses: that is what an outage looks like.
             self.begin_second(now.as_secs());
         }
         let left = |until: Nanos| seconds(until) - now.as_secs_f64();

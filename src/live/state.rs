@@ -40,7 +40,7 @@ struct Member {
     responds: bool,
     /// Its process has ended, and no later one has responded.
     has_exited: bool,
-    /// Another process has begun since: an answer before that came from the one that ended.
+    /// Another process has begun since: a response before that came from the one that ended.
     has_restarted: bool,
 }
 
@@ -51,7 +51,7 @@ pub(super) enum MemberState {
     Follows,
     /// Its process does not run.
     Down,
-    /// Its process runs, and it does not answer: it is paused, or cannot be reached.
+    /// Its process runs, and it does not respond: it is paused, or cannot be reached.
     Unresponsive,
     /// Stopped on purpose after the load.
     Stopped,
@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_arrives_after_the_process_ended_does_not_bring_it_back() {
+    fn a_response_that_arrives_after_the_process_ended_does_not_bring_it_back() {
         let mut state = State::default();
         let responded = Event::Sample(MemberSample { member: MemberIndex(0), at: 21, status: Some(MemberStatus::default()), took: 0 });
         let mut after = |event: &Event| {

@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::scenario::Scenario;
 
-/// How many times longer the response is measured than other rates.
+/// How many times longer the highest rate is measured than the other rates.
 const CONFIRMATION: u32 = 3;
 
 /// Operations without which a 99th percentile is a matter of chance: ten lie beyond it. Low rates are measured longer for that.
@@ -51,7 +51,7 @@ impl Reader for StepJudge {
     }
 }
 
-/// Keeps one rate after the other until the response is known, or until `over`. `peak` is what buyers reach who do not think.
+/// Keeps one rate after the other until the highest sustainable rate is known, or until `over`. `peak` is what buyers reach who do not think.
 pub(super) async fn search(load: &mut Load, peak: f64, step: Duration, outcomes: &mut Outcomes, over: &CancellationToken) {
     let mut search = Search::new(peak);
     let mut number = 0;

@@ -172,7 +172,7 @@ async fn after_interrupt(context: &RunContext<'_>) {
     tokio::time::sleep(INTERRUPTED_TIMEOUT).await;
 }
 
-/// Waits until no request without a response can be carried out any more: etcd itself gives it up after a time.
+/// Waits until no request without a response can still be applied: etcd itself gives it up after a time.
 ///
 /// There is no need to wait for a transaction that writes only while a key is unchanged when the key has changed meanwhile. A revision
 /// never comes again, so that its compare fails from then on: if it was applied at all, then before that change, and the barrier that

@@ -23,7 +23,7 @@ pub(super) const NO_QUOTA: u64 = u64::MAX;
 /// etcd's own default, bytes: assumed where a member does not show its quota.
 const DEFAULT_QUOTA: u64 = 2 << 30;
 
-/// One part in so many of the quota stays free: the drain writes too, and so do others.
+/// A tenth of the quota stays free, because the drain and other clients write too.
 const RESERVE_PARTS: u64 = 10;
 
 /// Why the load was stopped, if it was. Cloning shares it.

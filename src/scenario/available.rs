@@ -20,7 +20,7 @@ enum Scope {
 }
 
 impl Scenario {
-    /// Leaves out every fault that a testbed with these capabilities and so many members cannot inject, and every objective about faults
+    /// Leaves out every fault that a testbed with these capabilities and the scenario's number of members cannot inject, and every objective about faults
     /// when their numbers change by that. Returns the names of the faults, each with the reason.
     pub fn leave_out_unavailable(&mut self, testbed: &Capabilities) -> Vec<(&'static str, Unavailable)> {
         let members = self.cluster.members;

@@ -73,7 +73,7 @@ impl Scenario {
             let named = |fault: ScheduledFault| format!("{} at {}", fault.inject.name().replace('_', " "), time(fault.at));
             lost.push_str(&format!("; skipped: {}", self.faults.extract_if(.., |fault| fault.at >= first).map(named).join(", ")));
         }
-        // Parts of the run are named after the faults. Those of faults that are drawn at random are known only later.
+        // Parts of the run are named after the faults. Those of random faults are known only later.
         let fault_of = |phase: &str| phase.rsplit_once(" fault ").and_then(|(_, number)| number.parse::<usize>().ok());
         let is_left_out = |number| self.random_faults.is_none() && number > self.faults.len();
         let objectives = self.objectives.extract_if(.., |objective| fault_of(&objective.phase).is_some_and(is_left_out)).count();

@@ -226,7 +226,7 @@ fn objectives_and_known_bugs_are_read() {
                 fault = [{ at = \"1s\", inject.restart = { target = \"any\" } }]";
     let scenario = with(text).unwrap();
     assert_eq!(parse("resolved", &scenario.to_toml()).unwrap(), scenario);
-    // How many faults are drawn at random is not known beforehand.
+    // The number of random faults is not known beforehand.
     let random = "random_faults = { every_min = \"1s\", every_max = \"1s\", pool = [{ restart = { target = \"any\" } }] }";
     with(&format!("objective = [{{ metric = \"purchase.service.max\", phase = \"during fault 7\", below = \"1s\" }}]\n{random}")).unwrap();
     let error = with("known = [{ issue = \"etcd#1\", check = \"legder\", until = \"2026-12-31\" }]").unwrap_err().to_string();

@@ -3,7 +3,7 @@
 use ticketcd_base::settings::types::Known;
 use ticketcd_judge::known_bugs::KnownBug;
 
-/// For whatever the checks report that may find the bug, and for its aftermath.
+/// Waives every check that may detect the bug, and any check if the bug has follow-on failures.
 pub fn of_checks(bug: &KnownBug) -> Vec<Known> {
     let follow_on = bug.follow_on.map(|_| Known::ANY_CHECK);
     bug.checks.iter().copied().chain(follow_on).map(|check| Known::forever(bug.name, check)).collect()

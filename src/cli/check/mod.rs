@@ -58,14 +58,14 @@ pub(super) fn execute(args: Args) -> Result<Exit, Failure> {
     if let Some(what) = args.timeout.map(|_| "--timeout limits the search").or(args.initial.map(|_| "--initial sets the registers")) {
         return Err(Failure::Usage(format!("{what} of an imported history (--format jepsen-etcd or jsonl); omit it for a run directory")));
     }
-    let report = judge(&args.path, args.memory, "check")?;
+    let report = build_report(&args.path, args.memory, "check")?;
     // It is judged here and now: that the run was interrupted is part of what is reported, but no reason to fail.
     let result = RunResult { exit_code: report.result.verdict.exit_code(), ..report.result };
     conclude(&result, &args.path, &args.judged)
 }
 
 /// Judges a run directory within this much memory. `verb` is what a failure says cannot be done with it.
-pub(super) fn judge(directory: &Path, memory: Option<Memory>, verb: &str) -> Result<Report, Failure> {
+pub(super) fn build_report(directory: &Path, memory: Option<Memory>, verb: &str) -> Result<Report, Failure> {
     let refused = |error| Failure::Usage(format!("cannot {verb} {}: {error}\n{}", directory.display(), remedy(directory, &error)));
     let path = directory.to_owned();
     Memory::bound(memory, move || ticketcd_report::build(&path, scenario::terms))?.map_err(refused)

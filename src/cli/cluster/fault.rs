@@ -123,7 +123,7 @@ fn socket_of(pid: u32) -> PathBuf {
     directory().join(format!("{pid}.sock"))
 }
 
-/// Sends a request and waits for the reply: that it was carried out, or a sentence for the one who asked.
+/// Sends a request and waits for the reply: either success, or an error message for the user.
 fn ask(socket: &Path, action: Action) -> io::Result<Result<(), String>> {
     let mut stream = BlockingStream::connect(socket)?;
     stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
@@ -182,15 +182,15 @@ async fn serve(listener: UnixListener, testbed: Arc<Testbed>) {
     loop {
         match listener.accept().await {
             Ok((stream, _)) => {
-                spawn(response(stream, Arc::clone(&testbed)));
+                spawn(respond(stream, Arc::clone(&testbed)));
             }
             Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
         }
     }
 }
 
-/// Answers one request. A client that is gone needs no response.
-async fn response(mut stream: UnixStream, testbed: Arc<Testbed>) {
+/// Responds to one request. A client that is gone needs no response.
+async fn respond(mut stream: UnixStream, testbed: Arc<Testbed>) {
     let mut line = String::new();
     let (reader, mut writer) = stream.split();
     if tokio::io::BufReader::new(reader.take(REQUEST_BYTES_MAX)).read_line(&mut line).await.is_err() {
@@ -223,7 +223,7 @@ async fn apply(action: Action, testbed: &Testbed) -> Result<(), Box<dyn Error + 
     Ok(())
 }
 
-/// Opens the links, resumes and starts every member, whatever some of them answer. Returns when all serve: the user's next command
+/// Opens the links, resumes and starts every member, even if that fails for some of them. Returns when all serve: the user's next command
 /// may need them.
 async fn heal(testbed: &Testbed) -> Result<(), String> {
     testbed.links().heal_all();

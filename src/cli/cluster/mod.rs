@@ -87,14 +87,19 @@ async fn run(up: Up) -> Result<Exit, Failure> {
     let (sink, recorder) = Recorder::start(vec![Box::new(ExitReporter)]).map_err(cannot(Failure::Internal, "start the recorder"))?;
     let mut options = StartOptions { shape_peers: true, shape_clients: true, ..StartOptions::new(platform::current().this_program()) };
     options.listen = up.listen.unwrap_or(options.listen);
-    let outcome = keep(&prepared, options, sink, &interrupted).await;
+    let outcome = run_until_interrupted(&prepared, options, sink, &interrupted).await;
     // It ends when every sink is gone, and each member's goes with its process.
     blocking(|| recorder.finish()).await?.map_err(|error| Failure::Internal(error.to_string()))?;
     outcome
 }
 
 /// Starts the cluster and keeps it until it is interrupted; no process is needed any more when this returns.
-async fn keep(prepared: &Prepared, options: StartOptions, sink: Sink, interrupted: &CancellationToken) -> Result<Exit, Failure> {
+async fn run_until_interrupted(
+    prepared: &Prepared,
+    options: StartOptions,
+    sink: Sink,
+    interrupted: &CancellationToken,
+) -> Result<Exit, Failure> {
     let testbed = Arc::new(prepared.start(options, sink).await?);
     let is_healthy = tokio::select! {
         healthy = testbed.await_healthy(HEALTH_TIMEOUT) => healthy.map(|()| true)?,

@@ -115,7 +115,7 @@ fn nothing_to_run(export: &Path, submissions: &[Submission]) -> Failure {
     Failure::Usage(format!("there is no script to run in {}: {hint}{reasons}", export.display()))
 }
 
-/// Runs each submission with each seed. A run that fails becomes the obstacle of its submission, and the others go on.
+/// Runs each submission with each seed. If a run fails, the failure is reported for its submission, and the other runs go on.
 struct Grading<'a> {
     args: &'a Args,
     /// The index of the submission and the seed of each run that has not begun.

@@ -17,7 +17,7 @@ const INTERPRETERS: [(&str, &str); 5] = [("py", "python3"), ("js", "node"), ("rb
 const LIBRARIES: [&str; 3] = ["o", "so", "node"];
 const ELF: &[u8] = b"\x7fELF";
 
-/// The first line of a script is looked for in so many bytes, as by Linux.
+/// How many bytes are searched for the first line of a script. Linux has the same limit.
 const HEAD_BYTES: u64 = 256;
 
 /// A file that can be run.

@@ -1,4 +1,4 @@
-//! Carries out the faults of instances: chooses the target, and acts on its processes or on its gate in the proxy.
+//! Injects the faults of instances: chooses the target, and acts on its processes or on its gate in the proxy.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -57,9 +57,9 @@ enum Undo {
 }
 
 impl fault::Instances for InstanceFaults {
-    fn inject(&self, operation: InstanceOperation, on: OnInstances, generate: u64) -> Pending<'_, Injection> {
+    fn inject(&self, operation: InstanceOperation, on: OnInstances, random: u64) -> Pending<'_, Injection> {
         Box::pin(async move {
-            let (targets, closed) = self.choose(on.target.0, operation, generate).await;
+            let (targets, closed) = self.choose(on.target.0, operation, random).await;
             let mut undo = Vec::new();
             for instance in &targets {
                 undo.push(self.apply(operation, *instance).await);
@@ -76,7 +76,7 @@ impl fault::Instances for InstanceFaults {
 
 impl InstanceFaults {
     /// The instances to hit, and the gate of one that is already cut off in front of a write. Without a holder, it is any that runs.
-    async fn choose(&self, role: InstanceRole, operation: InstanceOperation, generate: u64) -> (Vec<Instance>, Option<Closed>) {
+    async fn choose(&self, role: InstanceRole, operation: InstanceOperation, random: u64) -> (Vec<Instance>, Option<Closed>) {
         let holders = match role {
             InstanceRole::All => return (self.instances.all().collect(), None),
             InstanceRole::Instance(instance) => return (vec![instance], None),
@@ -93,8 +93,8 @@ impl InstanceFaults {
             }
         };
         let candidates = if holders.is_empty() { self.instances.running().await } else { holders };
-        let generated = generate.checked_rem(candidates.len() as u64).map(|position| candidates[position as usize]);
-        (vec![generated.unwrap_or_default()], None)
+        let chosen = random.checked_rem(candidates.len() as u64).map(|position| candidates[position as usize]);
+        (vec![chosen.unwrap_or_default()], None)
     }
 
     async fn await_holders(&self) -> Vec<Instance> {

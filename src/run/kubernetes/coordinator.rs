@@ -113,7 +113,7 @@ fn connect_to_holder() -> io::Result<UnixStream> {
     }
 }
 
-/// Carries out the order that comes on standard input.
+/// Executes the order that comes on standard input.
 ///
 /// # Errors
 /// When the command that sent it is gone. How the run itself went is reported to that command.

@@ -186,7 +186,7 @@ fn positive(path: &str, some: Rate) -> Checked {
     if number(some) > 0.0 { Ok(()) } else { Err(Problem::new(path, "the rate must be above 0, or no request would be sent")) }
 }
 
-/// Cancellations guard their writes but take no lock. With a strategy that relies on locks alone, the run would report violations
+/// Cancellations protect their writes with compares but take no lock. With a strategy that relies on locks alone, the run would report violations
 /// that etcd did not cause.
 fn cancel(load: &Load) -> Checked {
     if load.strategy.relies_on_locks() && load.mix.cancel > 0 {

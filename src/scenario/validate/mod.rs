@@ -31,7 +31,7 @@ pub(super) fn validate(scenario: &Scenario) -> Checked {
     faults(scenario, if is_external { *limits::MEMBERS.end() } else { scenario.cluster.members })
 }
 
-/// Whether the faults make sense on a cluster of so many members.
+/// Whether the faults make sense on a cluster of this size.
 fn faults(scenario: &Scenario, members: u8) -> Checked {
     let load = scenario.load.duration;
     check_timetable(&scenario.faults, load, members)?;

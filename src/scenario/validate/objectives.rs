@@ -78,7 +78,7 @@ fn phase(path: &str, objective: &Objective, metric: Metric, scenario: &Scenario)
     if !metric.has_parts() {
         return Err(Problem::new(path, format!("`{metric}` is only measured for the whole load")).help("remove the phase"));
     }
-    // How many faults are drawn at random is not known before they are.
+    // The number of random faults depends on the seed, which is not known yet.
     if number > scenario.faults.len() && scenario.random_faults.is_none() {
         let there_are = match scenario.faults.len() {
             0 => "no faults".to_owned(),
