@@ -17,7 +17,7 @@ use ticketcd_report::index::index;
 
 use super::run_flags::listen_address;
 use super::{Exit, Failure, cannot};
-use crate::tasks::blocking;
+use crate::tasks::{blocking, boxed};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -53,10 +53,10 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let address = listener.local_addr().map_err(unavailable)?;
     let routes = Router::new().route("/", get(runs)).route("/{*path}", get(file)).with_state(Arc::new(args.directory));
     note(format_args!("http://{address}/ (Ctrl-C ends it)"));
-    let served = axum::serve(listener, routes).with_graceful_shutdown(async {
+    let served = axum::serve(listener, routes).with_graceful_shutdown(boxed(async {
         // Without a handler for Ctrl-C the process ends at once, which is as well.
         let _ = tokio::signal::ctrl_c().await;
-    });
+    }));
     served.await.map_err(cannot(Failure::NotCarriedOut, "serve"))?;
     Ok(Exit::PASS)
 }

@@ -16,7 +16,7 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
 use super::page::{InterventionError, Page};
-use crate::tasks::{blocking, spawn};
+use crate::tasks::{blocking, boxed, spawn};
 
 /// Largest report that is handed over, bytes.
 const REPORT_BYTES_MAX: u64 = 256 << 20;
@@ -59,7 +59,7 @@ pub async fn open(address: Address) -> std::io::Result<(Page, JoinHandle<()>)> {
     let over = page.over.clone();
     let server = spawn(async move {
         // It ends with the run; until then it only waits for connections.
-        let _ = axum::serve(listener, routes).with_graceful_shutdown(over.cancelled_owned()).await;
+        let _ = axum::serve(listener, routes).with_graceful_shutdown(boxed(over.cancelled_owned())).await;
     });
     Ok((page, server))
 }

@@ -2,8 +2,8 @@
 
 use toml::{Table, Value};
 
+use super::Scenario;
 use super::keys::{Key, Kind, Section, join, sections};
-use super::{Scenario, in_toml};
 
 impl Scenario {
     /// The whole scenario for people: every key with its value, the settings that `--strategy` would take for each strategy
@@ -11,14 +11,19 @@ impl Scenario {
     pub fn to_resolved_toml(&self) -> String {
         let mut filled = self.clone();
         filled.load.alternatives = self.load.alternatives.with_defaults_beside(&self.load.strategy);
-        content(&in_toml(Table::try_from(filled)), "", "", &sections())
+        content(&filled.to_table(), "", "", &sections())
     }
 
     /// The scenario without the keys that have their default. Reading it gives the same scenario.
     pub fn to_short_toml(&self) -> String {
         let text = |table: &Table| content(table, "", "", &[]);
         let is_same = |table: &Table| super::parse(&self.name, &text(table)).is_ok_and(|read| read == *self);
-        text(&pruned(in_toml(Table::try_from(self)), &is_same))
+        text(&pruned(self.to_table(), &is_same))
+    }
+
+    /// This goes through the text, because `Table::try_from` would compile a second serializer for every type of a scenario.
+    fn to_table(&self) -> Table {
+        toml::from_str(&self.to_toml()).unwrap_or_else(|error| unreachable!("a scenario is written as valid TOML: {error}"))
     }
 }
 

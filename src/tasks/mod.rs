@@ -13,7 +13,7 @@ pub(crate) fn spawn(task: impl Future<Output = ()> + Send + 'static) -> JoinHand
     tokio::spawn(boxed(task))
 }
 
-/// Erases the type of a task, for a [`tokio::task::JoinSet`].
+/// Erases the type of a task, for generic code that runs it, such as a [`tokio::task::JoinSet`].
 pub(crate) fn boxed(task: impl Future<Output = ()> + Send + 'static) -> Pin<Box<dyn Future<Output = ()> + Send>> {
     Box::pin(task)
 }

@@ -4,10 +4,12 @@ mod generate;
 mod pack;
 
 use std::io::{self, BufWriter, Write};
+use std::mem::discriminant;
 use std::path::PathBuf;
 
 use clap::builder::PossibleValuesParser;
 use clap::{Subcommand, ValueHint};
+use rustc_hash::FxHashMap;
 use ticketcd_base::printable;
 use ticketcd_base::terminal::note;
 use ticketcd_history::event::Event;
@@ -102,12 +104,14 @@ fn cat_events(cat: &Cat) -> Result<Exit, Failure> {
     let mut history = HistoryReader::open(&run.history()).map_err(Failure::usage)?;
     let mut output = BufWriter::with_capacity(1 << 16, io::stdout().lock());
     let (mut ended_seen, mut written) = (false, Ok(()));
+    // Finding the kind of an event means encoding it, so that is done only for the first event of each kind.
+    let mut is_selected = FxHashMap::default();
     while written.is_ok()
         && let Some(event) = history.next()
     {
         let event = event.map_err(Failure::usage)?;
         ended_seen |= matches!(event, Event::Ended(_));
-        if cat.kind.is_empty() || cat.kind.contains(&kind_of(&event)) {
+        if cat.kind.is_empty() || *is_selected.entry(discriminant(&event)).or_insert_with(|| cat.kind.contains(&kind_of(&event))) {
             written = writeln!(output, "{}", printable::json(&serde_json::to_string(&event)?));
         }
     }
@@ -122,18 +126,17 @@ fn cat_events(cat: &Cat) -> Result<Exit, Failure> {
     Ok(Exit::PASS)
 }
 
-/// The kind of an event: the first word of its line, of which no more is written.
+/// The kind of an event, which is the first word of its JSON line.
 fn kind_of(event: &Event) -> String {
-    let mut start = [0; 24];
-    // It fails when this is full, which is what it is for.
-    let _ = serde_json::to_writer(&mut start[..], event);
-    String::from_utf8_lossy(&start).split('"').nth(1).unwrap_or_default().to_owned()
+    serde_json::to_string(event).unwrap_or_default().split('"').nth(1).unwrap_or_default().to_owned()
 }
 
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
 
+    use serde::Deserialize;
+    use serde::de::value::{Error, StrDeserializer};
     use ticketcd_history::event::Ended;
 
     use super::*;
@@ -141,9 +144,8 @@ mod tests {
     #[test]
     fn kinds_have_the_names_of_the_printed_lines() {
         assert_eq!(kind_of(&Event::Ended(Ended { at: 1, interrupted: false, stopped: None })), "ended");
-        assert!(KINDS.iter().all(|kind| kind.len() < 20), "a longer one is cut off");
-        // The error names every kind that there is.
-        let error = serde_json::from_str::<Event>(r#"{"nothing":0}"#).unwrap_err().to_string();
+        // The error lists every kind. serde_json would give the same list, but its parser for all events takes long to compile.
+        let error = Event::deserialize(StrDeserializer::<Error>::new("nothing")).unwrap_err().to_string();
         assert_eq!(error.split('`').skip(3).step_by(2).collect::<BTreeSet<_>>(), KINDS.into());
     }
 }
