@@ -15,7 +15,7 @@ use super::context::{failed, start_drivers, start_testbed, target};
 use super::control_plane::ControlPlane;
 use super::phases::run_phases;
 use super::quota_brake::{self, Stopped};
-use super::setup::{LoadGenerator, RunError, Setup};
+use super::setup::{LoadOrigin, RunError, Setup};
 use super::{capacity, interrupt, readers};
 use crate::live::Progress;
 use crate::tasks::{blocking, spawn};
@@ -26,7 +26,7 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, interrupted: Option<C
     let unrecordable = |error| RunError::Unrecordable { directory: setup.directory.clone(), error };
     let watches_ctrl_c = interrupted.is_none();
     let progress = if is_alone { Progress::default() } else { Progress::of_one_of_many() };
-    let progress = progress.restoring(setup.prepared.snapshot().is_some()).beside_output(matches!(setup.load, LoadGenerator::Program(_)));
+    let progress = progress.restoring(setup.prepared.snapshot().is_some()).beside_output(matches!(setup.load, LoadOrigin::Program(_)));
     let interrupted = interrupted.unwrap_or_default();
     let stop = interrupted.child_token();
     let (steps, outcomes) = capacity::step_judge(&setup.options.scenario);

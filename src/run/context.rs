@@ -26,7 +26,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::control_plane::ControlPlane;
 use super::host;
-use super::setup::{LoadGenerator, Setup, purchase_date};
+use super::setup::{LoadOrigin, Setup, purchase_date};
 use crate::drivers::{Assignment, Drivers};
 use crate::scenario::Scenario;
 use crate::tasks::spawn;
@@ -98,7 +98,7 @@ pub(super) fn target(clients: Vec<Client>, sink: Sink, stop: CancellationToken) 
 
 /// Starts the drivers of a run, or connects to their pods, if it has any. Each has its own queue in the recorder.
 pub(super) async fn start_drivers(setup: &Setup, queues: Vec<DriverQueue>, sink: &Sink) -> Result<Option<Arc<Drivers>>, InvalidReason> {
-    let LoadGenerator::Drivers(placement) = &setup.load else { return Ok(None) };
+    let LoadOrigin::Drivers(placement) = &setup.load else { return Ok(None) };
     let drivers = Drivers::start(placement.clone(), queues, sink).await.map_err(failed(RunStep::Start))?;
     Ok(Some(Arc::new(drivers)))
 }
@@ -120,7 +120,7 @@ pub(super) async fn start_testbed<'run>(
         run_directory: Some(setup.directory.clone()),
         ..StartOptions::new(setup.supervisor.clone())
     };
-    if let LoadGenerator::Program(exec) = &setup.load {
+    if let LoadOrigin::Program(exec) = &setup.load {
         options.listed_urls.clone_from(&exec.urls);
     }
     if let Some(in_pod) = &setup.in_pod {
@@ -165,7 +165,7 @@ pub(super) async fn start_testbed<'run>(
     let metrics = MetricsReader::start(metrics_sources(&testbed), &sink);
     let host = AbortOnDropHandle::new(spawn(host::watch(sink.clone())));
     let mut watches = None;
-    if let (LoadGenerator::Workers, Some(settings)) = (&setup.load, scenario.load.watches()) {
+    if let (LoadOrigin::Workers, Some(settings)) = (&setup.load, scenario.load.watches()) {
         // Watches take the load's route to a member, and are subject to the same faults.
         let clients = testbed.clients(Route::Load, 1).await.map_err(failed(RunStep::Connect))?;
         watches =

@@ -19,7 +19,7 @@ use super::context::{RunContext, failed};
 use super::drain_and_audit::{OpenShop, drain_and_audit};
 use super::exec::ProgramLoad;
 use super::load_source::LoadSource;
-use super::setup::LoadGenerator;
+use super::setup::LoadOrigin;
 use super::workload_load::WorkloadLoad;
 
 pub(super) async fn run_phases(context: &RunContext<'_>, outcomes: Outcomes) -> Result<(), InvalidReason> {
@@ -27,8 +27,8 @@ pub(super) async fn run_phases(context: &RunContext<'_>, outcomes: Outcomes) -> 
     let clients = context.connect().await?;
     // There is no source if the run was stopped before its load began.
     let source: Option<Box<dyn LoadSource + '_>> = match &context.setup.load {
-        LoadGenerator::Program(exec) => ProgramLoad::start(context, exec).await?.map(|load| Box::new(load) as _),
-        LoadGenerator::Workers | LoadGenerator::Drivers(_) => {
+        LoadOrigin::Program(exec) => ProgramLoad::start(context, exec).await?.map(|load| Box::new(load) as _),
+        LoadOrigin::Workers | LoadOrigin::Drivers(_) => {
             WorkloadLoad::start(context, &clients, outcomes).await?.map(|load| Box::new(load) as _)
         }
     };

@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::abort::Abort;
 use super::quota_brake::NoSpaceStop;
-use super::setup::{LoadGenerator, Setup};
+use super::setup::{LoadOrigin, Setup};
 use super::{RunOptions, exec};
 use crate::live::{Page, Progress};
 
@@ -30,7 +30,7 @@ pub(super) fn readers(setup: &Setup, progress: Progress, stop: &CancellationToke
     let is_shop = setup.info.workload == WorkloadKind::Shop;
     readers.extend(setup.options.page.as_ref().map(|page| boxed(page.begin(&setup.options.scenario, &setup.plan, is_shop))));
     readers.extend(OnlineJudge::new(setup, stop).map(boxed));
-    if matches!(setup.load, LoadGenerator::Program(_)) {
+    if matches!(setup.load, LoadOrigin::Program(_)) {
         return Ok(vec![boxed(Recordable::new(readers, exec::recorded_values(&setup.options.scenario, &setup.keys)))]);
     }
     Ok(readers)

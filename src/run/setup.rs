@@ -64,7 +64,7 @@ impl From<JoinError> for RunError {
 }
 
 /// What sends the load of a run, with what it needs to start.
-pub(super) enum LoadGenerator {
+pub(super) enum LoadOrigin {
     /// The scenario's workload, on workers of this process.
     Workers,
     /// The scenario's workload, on other processes.
@@ -86,7 +86,7 @@ pub(super) struct Setup {
     pub(super) keys: Keyspace,
     /// The content of `run.json`, without the members.
     pub(super) info: RunInfo,
-    pub(super) load: LoadGenerator,
+    pub(super) load: LoadOrigin,
     /// Set where this process is the coordinator of a run on Kubernetes.
     pub(super) in_pod: Option<InPod>,
 }
@@ -104,9 +104,9 @@ impl Setup {
         let scenario = &options.scenario;
         let capabilities = prepared.capabilities();
         let load = match (&options.kind, scenario.load.drivers.unwrap_or(0)) {
-            (RunKind::Program { command }, _) => LoadGenerator::Program(Exec::prepare(command, scenario, &capabilities)?),
-            (RunKind::Workload, 0) => LoadGenerator::Workers,
-            (RunKind::Workload, _) => LoadGenerator::Drivers(match &in_pod {
+            (RunKind::Program { command }, _) => LoadOrigin::Program(Exec::prepare(command, scenario, &capabilities)?),
+            (RunKind::Workload, 0) => LoadOrigin::Workers,
+            (RunKind::Workload, _) => LoadOrigin::Drivers(match &in_pod {
                 Some(in_pod) => Placement::Pods { addresses: in_pod.drivers.clone(), token: in_pod.token.clone() },
                 None => Placement::Processes { program: supervisor.clone() },
             }),
@@ -146,7 +146,7 @@ impl Setup {
             pods: in_pod.as_ref().map(|in_pod| in_pod.pods.clone()).unwrap_or_default(),
             program: None,
         };
-        if let LoadGenerator::Program(exec) = &load {
+        if let LoadOrigin::Program(exec) = &load {
             exec.describe(scenario, &mut info);
         }
         let setup = Self { options, plan, directory, prepared, supervisor, keys, info, load, in_pod };

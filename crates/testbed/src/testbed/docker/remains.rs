@@ -4,6 +4,7 @@
 //! testbed does, and removes it when the pipe closes. What is left even so, after a power failure for example, the next run removes.
 
 use std::collections::HashMap;
+use std::pin::Pin;
 
 use testcontainers::bollard::Docker;
 use testcontainers::bollard::query_parameters::{
@@ -44,9 +45,13 @@ pub(super) fn labels(run: &str) -> HashMap<String, String> {
 }
 
 /// Removes everything of a run, once that has ended.
-pub async fn remove_run(run: &str) -> Result<(), EngineError> {
-    let docker = super::connect().await?;
-    remove(&docker, |labels| labels.get(RUN).is_some_and(|of| of == run)).await
+///
+/// The future is boxed because the caller's package would otherwise compile its own copy of the Docker client.
+pub fn remove_run(run: &str) -> Pin<Box<dyn Future<Output = Result<(), EngineError>> + '_>> {
+    Box::pin(async move {
+        let docker = super::connect().await?;
+        remove(&docker, |labels| labels.get(RUN).is_some_and(|of| of == run)).await
+    })
 }
 
 /// Removes what earlier runs left.
