@@ -1,8 +1,9 @@
 //! The operations that faults are made of, on one testbed. Faults overlap, so operations know for which fault they act.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use ticketcd_client::etcd::sampler::View;
 use ticketcd_history::fault::{ActionFailure, ActionOutcome, NoTarget, ProcessAction, ProcessOperation};
 use ticketcd_history::{MemberIndex, nanos};
@@ -13,7 +14,7 @@ use super::links::Links;
 use super::ownership::FaultOwnership;
 use super::target::{self, Aim, Claim, ClusterState, MemberHealth, ResolvedTarget};
 use crate::release::EtcdBinary;
-use crate::testbed::{Termination, Testbed, TestbedError, lock};
+use crate::testbed::{Termination, Testbed, TestbedError};
 
 /// How long a member may take to exit after SIGTERM. A leader without followers may hang.
 const TERMINATION_GRACE: Duration = Duration::from_secs(5);
@@ -59,7 +60,7 @@ impl FaultExecutor {
         let mut order = target::order(self.testbed.size(), self.seed, self.fault);
         order.sort_by_key(|member| Some(*member) != cause);
         // Locked until the target is claimed, so that two faults do not choose the same member.
-        let mut ownership = lock(&self.ownership);
+        let mut ownership = self.ownership.lock();
         let health = |member: MemberIndex| {
             let is_running = self.testbed.member(member).is_ok_and(|control| control.is_running());
             let is_responding = Some(member) == cause || view.member(member).is_some_and(|entry| entry.responding);
@@ -78,7 +79,7 @@ impl FaultExecutor {
 
     /// Gives up the fault's claim on a member.
     pub fn release(&self, member: MemberIndex) {
-        lock(&self.ownership).release(self.fault, member);
+        self.ownership.lock().release(self.fault, member);
     }
 
     /// Does something to several members at the same time.
@@ -105,7 +106,7 @@ impl FaultExecutor {
             match operation {
                 ProcessOperation::Kill => {
                     control.kill().await?;
-                    lock(&self.ownership).process_ended(member);
+                    self.ownership.lock().process_ended(member);
                 }
                 ProcessOperation::Terminate => {
                     let termination = control.terminate(TERMINATION_GRACE).await?;
@@ -114,11 +115,11 @@ impl FaultExecutor {
                 ProcessOperation::Start if control.is_running() => return Ok(ActionOutcome::AlreadyRunning),
                 ProcessOperation::Start => control.start().await?,
                 ProcessOperation::Pause => {
-                    lock(&self.ownership).claim(self.fault, member, Claim::Paused);
-                    control.pause().await.inspect_err(|_| _ = lock(&self.ownership).resume(self.fault, member))?;
+                    self.ownership.lock().claim(self.fault, member, Claim::Paused);
+                    control.pause().await.inspect_err(|_| _ = self.ownership.lock().resume(self.fault, member))?;
                 }
                 ProcessOperation::Resume => {
-                    let early_outcome = lock(&self.ownership).resume(self.fault, member);
+                    let early_outcome = self.ownership.lock().resume(self.fault, member);
                     match early_outcome {
                         Some(outcome) => return Ok(outcome),
                         None if control.is_running() => control.resume().await?,
@@ -156,7 +157,7 @@ impl FaultExecutor {
         let mut output = None;
         let killed = async {
             self.testbed.member(member)?.kill().await?;
-            lock(&self.ownership).process_ended(member);
+            self.ownership.lock().process_ended(member);
             output = Some(afterwards.await);
             Ok(ActionOutcome::Done)
         };
@@ -184,7 +185,7 @@ impl FaultExecutor {
 
     /// How a member's process ended that was asked to, and killed after `grace`.
     fn ended(&self, member: MemberIndex, termination: Termination, grace: Duration) -> ActionOutcome {
-        lock(&self.ownership).process_ended(member);
+        self.ownership.lock().process_ended(member);
         match termination {
             Termination::Graceful => ActionOutcome::Done,
             Termination::Killed => ActionOutcome::KilledAfter { grace: nanos(grace) },

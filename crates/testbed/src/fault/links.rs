@@ -1,12 +1,11 @@
 //! Sets of links, and what several faults together demand of one link.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 
+use parking_lot::Mutex;
 use ticketcd_history::MemberIndex;
 
 use crate::net::{Link, LinkState, LinkTable};
-use crate::testbed::lock;
 
 /// The links between these members and all others, both ways.
 pub fn isolating(members: &[MemberIndex], size: usize) -> Vec<Link> {
@@ -70,7 +69,7 @@ impl Links {
     }
 
     pub fn demand(&self, fault: u32, links: &[Link], state: LinkState) {
-        let mut demands = lock(&self.demands);
+        let mut demands = self.demands.lock();
         for link in links {
             let of_link = demands.entry(*link).or_default();
             of_link.insert(fault, state);
@@ -79,7 +78,7 @@ impl Links {
     }
 
     pub fn withdraw(&self, fault: u32) {
-        lock(&self.demands).retain(|link, of_link| {
+        self.demands.lock().retain(|link, of_link| {
             if of_link.remove(&fault).is_some() {
                 self.table.set(*link, strongest(of_link.values()));
             }
@@ -138,7 +137,7 @@ mod tests {
         }
         links.withdraw(0);
         assert_eq!(table.state(shared), LinkState::default());
-        assert!(lock(&links.demands).is_empty());
+        assert!(links.demands.lock().is_empty());
     }
 
     #[test]

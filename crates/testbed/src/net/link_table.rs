@@ -3,9 +3,10 @@
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use ticketcd_history::MemberIndex;
 pub use ticketcd_history::fault::Link;
 use ticketcd_history::fault::RaftMessage;
@@ -255,7 +256,7 @@ impl LinkTable {
             Dialer::Member(member) => Some(member),
             Dialer::Client | Dialer::Id(_) | Dialer::Unidentified => None,
         };
-        let mut tap = tap.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tap = tap.lock();
         let mut parcels = match direction {
             Direction::Forward => tap.requested(bytes, dropped, identify),
             Direction::Backward => tap.responded(bytes, dropped),
@@ -266,13 +267,13 @@ impl LinkTable {
 
     /// Sets the state of a link; open connections obey it at once.
     pub fn set(&self, link: Link, state: LinkState) {
-        self.table().links.entry(link).or_default().state = state;
+        self.table.lock().links.entry(link).or_default().state = state;
         self.cut_what_lost();
         self.announce();
     }
 
     pub fn state(&self, link: Link) -> LinkState {
-        self.table().state(link)
+        self.table.lock().state(link)
     }
 
     /// Cuts every connection that carries one of these links, both ways; returns how many.
@@ -282,7 +283,7 @@ impl LinkTable {
 
     /// Opens every link and cuts every connection that lost bytes; returns how many.
     pub fn heal_all(&self) -> usize {
-        self.table().links.values_mut().for_each(|port| port.state = LinkState::default());
+        self.table.lock().links.values_mut().for_each(|port| port.state = LinkState::default());
         let cut = self.cut_what_lost();
         self.announce();
         cut
@@ -310,24 +311,24 @@ impl LinkTable {
 
     /// How many connections carry this link now, either way.
     pub fn connections(&self, link: Link) -> usize {
-        self.table().connections_where(|table, connection, direction| table.link(connection, direction) == Some(link)).len()
+        self.table.lock().connections_where(|table, connection, direction| table.link(connection, direction) == Some(link)).len()
     }
 
     /// A member advertises a peer URL with this `host:port`.
     pub fn advertise(&self, authority: String, member: MemberIndex) {
-        self.table().members_by_authority.insert(authority, member);
+        self.table.lock().members_by_authority.insert(authority, member);
         self.announce();
     }
 
     /// A member has this id. Connections that named it before count as that member's from now on.
     pub fn learn(&self, member_id: u64, member: MemberIndex) {
-        self.table().members_by_id.insert(member_id, member);
+        self.table.lock().members_by_id.insert(member_id, member);
         self.announce();
     }
 
     /// The dialer of a peer connection, by the header of its first request.
     pub(super) fn dialer(&self, header: &PeerHeader) -> Dialer {
-        let table = self.table();
+        let table = self.table.lock();
         let by_authority = header.authorities.iter().find_map(|authority| table.members_by_authority.get(authority));
         match (by_authority, header.id) {
             (Some(member), _) => Dialer::Member(*member),
@@ -338,7 +339,7 @@ impl LinkTable {
 
     /// The state that one direction of a connection obeys now.
     pub(super) fn port(&self, connection: &Connection, direction: Direction) -> Port {
-        self.table().port(connection, direction)
+        self.table.lock().port(connection, direction)
     }
 
     /// Changes at every change of the table.
@@ -349,14 +350,14 @@ impl LinkTable {
     /// Registers a connection until it is dropped.
     pub(super) fn register(&self, connection: Connection) -> Arc<Connection> {
         let connection = Arc::new(connection);
-        let connections = &mut self.table().connections;
+        let connections = &mut self.table.lock().connections;
         connections.retain(|other| other.strong_count() > 0);
         connections.push(Arc::downgrade(&connection));
         connection
     }
 
     fn counters(&self, link: Link) -> Arc<Counters> {
-        Arc::clone(&self.table().links.entry(link).or_default().counters)
+        Arc::clone(&self.table.lock().links.entry(link).or_default().counters)
     }
 
     /// Pumps look at the table only after an announcement, so that a count of connections cut before it is exact.
@@ -371,10 +372,6 @@ impl LinkTable {
     }
 
     fn cut_where(&self, is_chosen: impl Fn(&mut Table, &Connection, Direction) -> bool) -> usize {
-        self.table().connections_where(is_chosen).iter().inspect(|connection| connection.cut.cancel()).count()
-    }
-
-    fn table(&self) -> MutexGuard<'_, Table> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+        self.table.lock().connections_where(is_chosen).iter().inspect(|connection| connection.cut.cancel()).count()
     }
 }

@@ -2,8 +2,8 @@
 
 use std::fs::{self, File};
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::protocol::Step;
 
@@ -55,7 +55,7 @@ impl StorageTap {
     }
 
     fn read_backend(&self, file: &File) {
-        let mut last = self.consistent_index.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.consistent_index.lock();
         let index = consistent_index(file).ok().flatten();
         if std::mem::replace(&mut *last, index) != index {
             self.observer.record(self.member, Step::BackendCommitted { index });

@@ -2,10 +2,11 @@
 
 use std::ffi::OsStr;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use rand::RngExt as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -196,7 +197,7 @@ impl Triggers {
     pub(crate) fn arm(&self, trigger: Trigger) -> Armed {
         let (fire, fired) = oneshot::channel();
         let occurred = Arc::new(AtomicU32::new(0));
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(Waiting { trigger, occurred: Arc::clone(&occurred), fire });
+        self.0.lock().push(Waiting { trigger, occurred: Arc::clone(&occurred), fire });
         Armed { fired, occurred }
     }
 
@@ -217,7 +218,7 @@ impl Triggers {
             trigger.concerns(member) && is_awaited(trigger) && occurred.fetch_add(1, Ordering::Relaxed) + 1 >= trigger.nth
         };
         let mut hold = Hold::default();
-        for Waiting { fire, .. } in self.0.lock().unwrap_or_else(PoisonError::into_inner).extract_if(.., is_due) {
+        for Waiting { fire, .. } in self.0.lock().extract_if(.., is_due) {
             let in_place = CancellationToken::new();
             hold.0.push(in_place.clone());
             // If the fault has stopped waiting, this drops the guard, which ends the hold.

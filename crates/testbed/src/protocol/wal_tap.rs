@@ -8,8 +8,8 @@ use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::protocol::{LogPosition, Step, WalRecord};
 
@@ -58,7 +58,7 @@ impl WalTap {
 
     /// A segment was opened, as each is after a restart.
     pub(crate) fn opened(&self, number: u64, segment: &File) {
-        self.segments().entry(number).or_default().written = 0;
+        self.segments.lock().entry(number).or_default().written = 0;
         let Unsynced { records, .. } = self.read(number, segment, u64::MAX);
         if !records.is_empty() {
             self.observer.record(self.member, Step::Recovered(records));
@@ -67,7 +67,7 @@ impl WalTap {
 
     /// A part of a segment is written. After a crash during a cut, etcd overwrites the segment that it had prepared.
     pub(crate) fn written(&self, number: u64, part: Range<u64>) {
-        let mut segments = self.segments();
+        let mut segments = self.segments.lock();
         let offsets = segments.entry(number).or_default();
         offsets.written = part.end;
         if part.start < offsets.recorded {
@@ -77,12 +77,12 @@ impl WalTap {
 
     /// What a sync that begins now will cover.
     pub(crate) fn unsynced(&self, number: u64, segment: &File) -> Unsynced {
-        let written = self.segments().entry(number).or_default().written;
+        let written = self.segments.lock().entry(number).or_default().written;
         self.read(number, segment, written)
     }
 
     fn read(&self, number: u64, segment: &File, until: u64) -> Unsynced {
-        let end = self.segments().entry(number).or_default().recorded;
+        let end = self.segments.lock().entry(number).or_default().recorded;
         let mut unsynced = Unsynced { number, records: Vec::new(), end, is_whole: false };
         unsynced.is_whole = unsynced.read(segment, until).is_ok();
         unsynced
@@ -90,12 +90,8 @@ impl WalTap {
 
     /// That sync has completed.
     pub(crate) fn synced(&self, Unsynced { number, records, end, is_whole }: Unsynced) {
-        self.segments().entry(number).or_default().recorded = end;
+        self.segments.lock().entry(number).or_default().recorded = end;
         self.observer.record(self.member, if is_whole { Step::Synced(records) } else { Step::UndecodedWal });
-    }
-
-    fn segments(&self) -> MutexGuard<'_, HashMap<u64, Offsets>> {
-        self.segments.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -11,7 +11,7 @@ use ticketcd_history::MemberIndex;
 
 use super::lifecycle::Lifecycle;
 use super::runner::{MemberRunner, Server};
-use super::{Access, Capability, Disk, MissingCapability, TestbedError, lock};
+use super::{Access, Capability, Disk, MissingCapability, TestbedError};
 use crate::release::EtcdBinary;
 
 /// The control of one member. Cloning shares it.
@@ -178,7 +178,7 @@ impl Member {
             Err(TestbedError::NotRunning(_)) => Termination::Graceful,
             ended => ended?,
         };
-        lock(next).clone_from(etcd);
+        next.lock().clone_from(etcd);
         self.start().await.map(|()| termination)
     }
 

@@ -26,9 +26,9 @@ use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use ticketcd_history::MemberIndex;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -224,7 +224,7 @@ impl Testbed {
         self.links.heal_all();
         let mut ends: JoinSet<()> = self.members.iter().cloned().map(|member| async move { member.stop().await }).collect();
         while ends.join_next().await.is_some() {}
-        let cleaners = std::mem::take(&mut *lock(&self.cleaners));
+        let cleaners = std::mem::take(&mut *self.cleaners.lock());
         // It waits for the processes that remove it.
         let _ = tokio::task::spawn_blocking(|| drop(cleaners)).await;
     }
@@ -248,9 +248,4 @@ async fn start_proxy(side: Side, member: MemberIndex, listen: IpAddr, to: Endpoi
 /// What is not there needs no removal.
 fn ignore_missing(removed: io::Result<()>) -> io::Result<()> {
     removed.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
-}
-
-/// Locks what has no state that half a change could leave behind: it is usable after a panic.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,9 +1,10 @@
 //! What a backend does to one member. What only some backends can do has a default, and a [`Capability`] that faults ask for.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use nix::sys::signal::Signal;
+use parking_lot::Mutex;
 
 use super::host::disk::Disk;
 use super::lifecycle::Lifecycle;

@@ -2,8 +2,8 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::units::Span;
 use ticketcd_history::MemberIndex;
@@ -12,7 +12,7 @@ use ticketcd_history::run_file;
 use super::ExternalError;
 use super::hooks;
 use crate::testbed::settings::hooks::HookKind;
-use crate::testbed::{TestbedError, ignore_missing, lock};
+use crate::testbed::{TestbedError, ignore_missing};
 
 /// The file in a run directory. It is there while something is broken.
 pub const FILE: &str = "heal.json";
@@ -53,7 +53,7 @@ impl PendingHeals {
     /// When that cannot be written down; then it must not be broken.
     pub(super) fn set(&self, member: MemberIndex, heal: Option<Heal>) -> Result<(), TestbedError> {
         // Each change is made as a whole before the file is written.
-        let mut due = lock(&self.due);
+        let mut due = self.due.lock();
         due.retain(|heal| heal.member != member.name());
         due.extend(heal);
         let Some(file) = &self.file else { return Ok(()) };

@@ -4,12 +4,12 @@ use std::fs::OpenOptions;
 use std::io::{self, BufReader, PipeWriter, Write as _};
 use std::net::{IpAddr, Shutdown, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use nix::sys::signal::Signal;
+use parking_lot::Mutex;
 use ticketcd_history::member::ProcessExit;
 use ticketcd_history::{MemberIndex, io_reason};
 use tokio::runtime::Handle;
@@ -22,7 +22,7 @@ use crate::release::Reported;
 use crate::testbed::host::capped_log;
 use crate::testbed::lifecycle::Lifecycle;
 use crate::testbed::runner::MemberRunner;
-use crate::testbed::{Cluster, TestbedError, lock};
+use crate::testbed::{Cluster, TestbedError};
 
 /// A supervisor that is silent for so long is lost.
 const SILENCE_MAX: Duration = HEARTBEAT.saturating_mul(20);
@@ -79,7 +79,7 @@ impl PodMember {
 
     /// A request has a few hundred bytes at most, so this does not block.
     fn request(&self, request: &Request) -> Result<(), TestbedError> {
-        control::send(&mut *lock(&self.supervisor), request).map_err(TestbedError::io(format!("reach the pod of {}", self.name)))
+        control::send(&mut *self.supervisor.lock(), request).map_err(TestbedError::io(format!("reach the pod of {}", self.name)))
     }
 
     /// Waits until the state is as wanted, or the supervisor is lost.
@@ -101,7 +101,7 @@ impl PodMember {
 impl Drop for PodMember {
     fn drop(&mut self) {
         // It may have ended already.
-        let _ = lock(&self.supervisor).shutdown(Shutdown::Both);
+        let _ = self.supervisor.lock().shutdown(Shutdown::Both);
     }
 }
 

@@ -18,10 +18,11 @@ mod pod;
 pub mod supervisor;
 
 use std::net::{IpAddr, SocketAddr, TcpStream};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::run_info::EtcdInfo;
@@ -42,7 +43,7 @@ use super::host::scratch;
 use super::lifecycle::Lifecycle;
 use super::member::Member;
 use super::prepare::Source;
-use super::{Access, Capabilities, Capability, Cluster, Prepared, StartOptions, Testbed, TestbedError, lock, start_proxy};
+use super::{Access, Capabilities, Capability, Cluster, Prepared, StartOptions, Testbed, TestbedError, start_proxy};
 use crate::net::control::Token;
 use crate::net::{LinkTable, Side};
 use crate::release::{Reported, Version, known_bad};
@@ -135,7 +136,7 @@ struct Supervisors(Mutex<Vec<(IpAddr, TcpStream)>>);
 #[async_trait]
 impl Source for Supervisors {
     async fn start(&self, prepared: &Prepared, options: StartOptions, sink: Sink) -> Result<Testbed, TestbedError> {
-        let supervisors = std::mem::take(&mut *lock(&self.0));
+        let supervisors = std::mem::take(&mut *self.0.lock());
         let mut cleaners = Vec::new();
         let log_directory = scratch::directory(options.log_directory, &options.supervisor, &mut cleaners)?;
         let links = LinkTable::new();

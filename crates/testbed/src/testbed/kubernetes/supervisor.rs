@@ -9,7 +9,7 @@ use std::net::TcpStream;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Child, ChildStderr, Command, Stdio};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
@@ -17,13 +17,14 @@ use nix::errno::Errno;
 use nix::sys::signal::{SigSet, Signal, killpg};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::platform;
 use ticketcd_history::io_reason;
 use ticketcd_history::member::ProcessExit;
 
 use crate::net::control;
-use crate::testbed::{flags, lock};
+use crate::testbed::flags;
 
 /// How often a supervisor shows that it is there.
 pub(super) const HEARTBEAT: Duration = Duration::from_secs(1);
@@ -95,11 +96,11 @@ struct Coordinator(Arc<Mutex<TcpStream>>);
 
 impl Coordinator {
     fn notify(&self, notice: &Notice) -> io::Result<()> {
-        control::send(&mut *lock(&self.0), notice)
+        control::send(&mut *self.0.lock(), notice)
     }
 
     fn log(&self, bytes: &[u8]) -> io::Result<()> {
-        let mut stream = lock(&self.0);
+        let mut stream = self.0.lock();
         control::send(&mut *stream, &Notice::Log)?;
         control::send_bytes(&mut *stream, bytes)
     }

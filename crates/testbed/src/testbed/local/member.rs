@@ -5,11 +5,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::process::Stdio;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use nix::sys::signal::Signal;
+use parking_lot::Mutex;
 use ticketcd_base::platform::{self, Process};
 use ticketcd_client::etcd::unix_socket;
 use ticketcd_history::event::{Event, Invalid};
@@ -26,7 +27,7 @@ use crate::testbed::host::process_tree::ProcessTree;
 use crate::testbed::host::supervisor::Report;
 use crate::testbed::lifecycle::Lifecycle;
 use crate::testbed::runner::MemberRunner;
-use crate::testbed::{Server, TestbedError, ignore_missing, lock};
+use crate::testbed::{Server, TestbedError, ignore_missing};
 
 /// How long a supervisor may take to start its member; it takes milliseconds unless the machine is stuck.
 const SUPERVISOR_TIMEOUT: Duration = Duration::from_secs(20);
@@ -86,7 +87,7 @@ impl MemberRunner for LocalMember {
         let supervisor = child.id().ok_or_else(|| self.supervisor_failed("it has ended"))?;
         let group = self.read_pid(&mut reports).await?;
         let (tree, server) = (ProcessTree { supervisor, group }, Arc::new(OnceLock::new()));
-        *lock(&self.process) = Some(Supervised { tree, server: Arc::clone(&server), _pipe: pipe });
+        *self.process.lock() = Some(Supervised { tree, server: Arc::clone(&server), _pipe: pipe });
         lifecycle.started(group).await;
         let (lifecycle, socket) = (lifecycle.clone(), self.directory.join(CLIENT_SOCKET));
         tokio::spawn(async move {
@@ -156,13 +157,13 @@ impl MemberRunner for LocalMember {
             None => remove_content(&data),
         };
         removed.map_err(TestbedError::io(format!("remove {}", data.display())))?;
-        let mut setting = lock(&self.setting);
+        let mut setting = self.setting.lock();
         (setting.members, setting.joins) = (members, true);
         Ok(())
     }
 
     fn peer_url(&self) -> Option<String> {
-        Some(lock(&self.setting).peer_url.clone())
+        Some(self.setting.lock().peer_url.clone())
     }
 
     fn disk(&self) -> Option<Arc<Disk>> {
@@ -172,7 +173,7 @@ impl MemberRunner for LocalMember {
 
 impl LocalMember {
     fn responding(&self) -> Option<Responding> {
-        lock(&self.process).as_ref()?.server.get().copied()
+        self.process.lock().as_ref()?.server.get().copied()
     }
 
     /// Sends a signal to all its processes.
@@ -190,22 +191,22 @@ impl LocalMember {
     }
 
     fn tree(&self) -> Option<ProcessTree> {
-        lock(&self.process).as_ref().map(|process| process.tree)
+        self.process.lock().as_ref().map(|process| process.tree)
     }
 
     fn spawn(&self) -> Result<Child, TestbedError> {
         let what = format!("open the log file {}", self.log.display());
         let log = OpenOptions::new().create(true).append(true).open(&self.log).map_err(TestbedError::io(what))?;
         let mut command = Command::new(&self.supervisor);
-        let etcd = lock(&self.etcd);
-        command.arg0("ticketcd").arg("supervisor").arg("--").arg(&etcd.path).args(flags::arguments(&lock(&self.setting), &etcd.version));
+        let etcd = self.etcd.lock();
+        command.arg0("ticketcd").arg("supervisor").arg("--").arg(&etcd.path).args(flags::arguments(&self.setting.lock(), &etcd.version));
         command.current_dir(&self.directory).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log);
         // Ctrl-C in the terminal is for the harness alone.
         command.process_group(0);
         for (name, _) in std::env::vars_os().filter(|(name, _)| flags::is_withheld(&name.to_string_lossy())) {
             command.env_remove(name);
         }
-        command.envs(lock(&self.setting).cluster.variables());
+        command.envs(self.setting.lock().cluster.variables());
         command.spawn().map_err(|error| self.supervisor_failed(io_reason(&error)))
     }
 

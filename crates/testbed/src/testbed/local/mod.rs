@@ -10,9 +10,10 @@ mod member;
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use async_trait::async_trait;
+use parking_lot::Mutex;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::run_info::EtcdInfo;
 

@@ -7,19 +7,19 @@ use std::io;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use fuser::{
     BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, LockOwner, OpenFlags, Owner,
     RenameFlags, ReplyAttr, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyWrite, Request, TimeOrNow, WriteFlags,
 };
+use parking_lot::Mutex;
 
 use super::{Refusal, Shared, SyncScope};
 use crate::protocol::trigger::{FileKind, TriggerEvent};
 use crate::protocol::{StorageTap, WalTap};
-use crate::testbed::lock;
 
 /// How long the kernel may cache names and attributes: not at all, because a power loss changes files without its knowledge.
 const VALID: Duration = Duration::ZERO;
@@ -88,7 +88,7 @@ impl Files {
 
     /// The path of a file on the disk.
     fn path(&self, file: INodeNo) -> io::Result<PathBuf> {
-        lock(&self.disk.names).paths.get(&file.0).cloned().ok_or_else(|| nix::errno::Errno::ENOENT.into())
+        self.disk.names.lock().paths.get(&file.0).cloned().ok_or_else(|| nix::errno::Errno::ENOENT.into())
     }
 
     fn child(&self, directory: INodeNo, name: &OsStr) -> io::Result<PathBuf> {
@@ -97,7 +97,7 @@ impl Files {
 
     fn attributes(&self, path: &Path) -> io::Result<FileAttr> {
         let attributes = FileAttr::try_from(&fs::symlink_metadata(self.storage.join(path))?)?;
-        Ok(FileAttr { ino: INodeNo(lock(&self.disk.names).number(path)), ..attributes })
+        Ok(FileAttr { ino: INodeNo(self.disk.names.lock().number(path)), ..attributes })
     }
 
     /// What the kernel wants to know about a file. One that was removed or replaced has no path any more, and may still be open.
@@ -105,12 +105,12 @@ impl Files {
         if let Some(attributes) = self.path(file).ok().and_then(|path| self.attributes(&path).ok()) {
             return Ok(attributes);
         }
-        let open = lock(&self.open).values().find(|open| open.number == file.0).cloned().ok_or(nix::errno::Errno::ENOENT)?;
+        let open = self.open.lock().values().find(|open| open.number == file.0).cloned().ok_or(nix::errno::Errno::ENOENT)?;
         Ok(FileAttr { ino: file, ..FileAttr::try_from(&open.file.metadata()?)? })
     }
 
     fn opened(&self, handle: FileHandle) -> io::Result<Open> {
-        lock(&self.open).get(&handle.0).cloned().ok_or_else(|| nix::errno::Errno::EBADF.into())
+        self.open.lock().get(&handle.0).cloned().ok_or_else(|| nix::errno::Errno::EBADF.into())
     }
 
     /// Opened for everything, because what a write replaces is read before.
@@ -158,7 +158,7 @@ impl Files {
         let Open { number, file } = self.opened(handle)?;
         let length = bytes.len() as u64;
         self.disk.check_write(&file, offset + length)?;
-        lock(&self.disk.cache).contents.before_write(number, &file, offset..offset + length)?;
+        self.disk.cache.lock().contents.before_write(number, &file, offset..offset + length)?;
         if let Some(tap) = self.wal_tap(number) {
             tap.written(number, offset..offset + length);
         }
@@ -168,7 +168,7 @@ impl Files {
     fn set_length(&self, file: INodeNo, handle: Option<FileHandle>, length: u64) -> io::Result<()> {
         let Open { number, file } = handle.map_or_else(|| self.open_file(file), |handle| self.opened(handle))?;
         self.check_change()?;
-        lock(&self.disk.cache).contents.before_resize(number, &file, length)?;
+        self.disk.cache.lock().contents.before_resize(number, &file, length)?;
         file.set_len(length)
     }
 
@@ -176,14 +176,14 @@ impl Files {
         let Open { number, file } = self.opened(handle)?;
         self.disk.check_write(&file, offset + length)?;
         let new_length = file.metadata()?.len().max(offset + length);
-        lock(&self.disk.cache).contents.before_resize(number, &file, new_length)?;
+        self.disk.cache.lock().contents.before_resize(number, &file, new_length)?;
         ticketcd_base::platform::current().allocate(&file, mode, offset, length)
     }
 
     fn sync(&self, handle: FileHandle, scope: SyncScope) -> io::Result<()> {
         let Open { number, file } = self.opened(handle)?;
-        let content_changes = lock(&self.disk.cache).contents.count();
-        let name_changes = lock(&self.disk.cache).directories.count();
+        let content_changes = self.disk.cache.lock().contents.count();
+        let name_changes = self.disk.cache.lock().directories.count();
         let wal = self.wal_tap(number).map(|tap| (tap, tap.unsynced(number, &file)));
         file.sync_data()?;
         let mut cache = self.disk.complete_sync()?;
@@ -205,33 +205,33 @@ impl Files {
 
     fn sync_directory(&self, directory: INodeNo) -> io::Result<()> {
         let path = self.storage.join(self.path(directory)?);
-        let name_changes = lock(&self.disk.cache).directories.count();
+        let name_changes = self.disk.cache.lock().directories.count();
         self.disk.complete_sync()?.directories.directory_synced(&path, name_changes);
         Ok(())
     }
 
     fn make(&self, directory: INodeNo, name: &OsStr, make: impl FnOnce(PathBuf) -> io::Result<()>) -> io::Result<PathBuf> {
         self.check_change()?;
-        let mut cache = lock(&self.disk.cache);
+        let mut cache = self.disk.cache.lock();
         let path = self.child(directory, name)?;
         make(self.storage.join(&path))?;
-        cache.directories.created(lock(&self.disk.names).number(&path), self.storage.join(&path));
+        cache.directories.created(self.disk.names.lock().number(&path), self.storage.join(&path));
         Ok(path)
     }
 
     fn remove(&self, directory: INodeNo, name: &OsStr, remove: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<()> {
-        let mut cache = lock(&self.disk.cache);
+        let mut cache = self.disk.cache.lock();
         let path = self.child(directory, name)?;
         cache.directories.remove(&self.storage.join(&path), remove)?;
         cache.contents.forget_removed();
-        lock(&self.disk.names).remove(&path);
+        self.disk.names.lock().remove(&path);
         Ok(())
     }
 
     fn move_to(&self, from: &Path, to: &Path) -> io::Result<()> {
         self.check_change()?;
-        let mut cache = lock(&self.disk.cache);
-        let mut names = lock(&self.disk.names);
+        let mut cache = self.disk.cache.lock();
+        let mut names = self.disk.names.lock();
         cache.directories.rename(names.number(from), &self.storage.join(from), &self.storage.join(to))?;
         cache.contents.forget_removed();
         names.rename(from, to);
@@ -248,7 +248,7 @@ impl Files {
         entries.sort_by_key(fs::DirEntry::file_name);
         for (next, entry) in (1..).zip(entries) {
             let Some(kind) = FileType::from_std(entry.file_type()?) else { continue };
-            let file = INodeNo(lock(&self.disk.names).number(&path.join(entry.file_name())));
+            let file = INodeNo(self.disk.names.lock().number(&path.join(entry.file_name())));
             if next > offset && reply.add(file, next, kind, entry.file_name()) {
                 break;
             }
@@ -382,7 +382,7 @@ impl Filesystem for Files {
                     tap.opened(&path, &open.file);
                 }
                 let handle = u64::from(open.file.as_raw_fd().cast_unsigned());
-                lock(&self.open).insert(handle, open);
+                self.open.lock().insert(handle, open);
                 // Without a flag that keeps it, the kernel drops what it remembers of the file.
                 reply.opened(FileHandle(handle), FopenFlags::empty());
             }
@@ -427,7 +427,7 @@ impl Filesystem for Files {
     }
 
     fn release(&self, _: &Request, _: INodeNo, handle: FileHandle, _: OpenFlags, _: Option<LockOwner>, _: bool, reply: ReplyEmpty) {
-        lock(&self.open).remove(&handle.0);
+        self.open.lock().remove(&handle.0);
         reply.ok();
     }
 

@@ -20,11 +20,12 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::Duration;
 
 use fuser::{BackgroundSession, Config, MountOption};
 use nix::errno::Errno;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -33,7 +34,6 @@ use ticketcd_history::MemberIndex;
 
 use crate::protocol::trigger::{Moment, TriggerEvent, Triggers};
 use crate::protocol::{Observer, StorageTap, WalTap};
-use crate::testbed::lock;
 use cache::{Cache, Power};
 use files::{Files, Names};
 
@@ -192,20 +192,20 @@ impl Disk {
 
     /// Demands a state for a fault. The disk has the worst that any fault demands.
     pub fn demand(&self, fault: u32, state: DiskState) {
-        lock(&self.shared.demands).insert(fault, state);
+        self.shared.demands.lock().insert(fault, state);
     }
 
     pub fn withdraw(&self, fault: u32) {
-        lock(&self.shared.demands).remove(&fault);
+        self.shared.demands.lock().remove(&fault);
     }
 
     pub fn counts(&self) -> DiskCounts {
-        *lock(&self.shared.counts)
+        *self.shared.counts.lock()
     }
 
     /// Makes everything durable that was written so far, as the kernel does by itself after a while.
     pub fn write_back(&self) {
-        lock(&self.shared.cache).write_back();
+        self.shared.cache.lock().write_back();
     }
 
     /// Turns it into a new disk with `remove_all`: the removals are not recorded as the member's, and no power loss takes them back.
@@ -235,15 +235,15 @@ impl Disk {
     }
 
     pub fn switch_on(&self) {
-        lock(&self.shared.cache).power = Power::On;
+        self.shared.cache.lock().power = Power::On;
         self.shared.power_changed.notify_all();
     }
 
     /// Takes back all that was not synced, or a random part of it, as a power cut does. Nothing may use the disk.
     pub fn lose_unsynced(&self, order: NameOrder, loses_all: bool, random: &mut impl Rng) -> io::Result<Loss> {
-        let loss = lock(&self.shared.cache).lose(order, loses_all, random);
+        let loss = self.shared.cache.lock().lose(order, loses_all, random);
         // A name may belong to another file now.
-        lock(&self.shared.names).forget();
+        self.shared.names.lock().forget();
         loss
     }
 
@@ -251,7 +251,7 @@ impl Disk {
     pub fn unmount(&self) {
         self.user_killed();
         // Dropping a session ends it.
-        drop(lock(&self.session).take());
+        drop(self.session.lock().take());
     }
 }
 
@@ -263,7 +263,7 @@ impl Drop for Disk {
 
 impl Shared {
     fn state(&self) -> DiskState {
-        lock(&self.demands).values().fold(DiskState::default(), |one, other| DiskState {
+        self.demands.lock().values().fold(DiskState::default(), |one, other| DiskState {
             sync_delay: one.sync_delay.max(other.sync_delay),
             refusal: one.refusal.max(other.refusal),
         })
@@ -294,12 +294,12 @@ impl Shared {
             Refusal::Full if end > file.metadata()?.blocks() * BLOCK_BYTES => Errno::ENOSPC,
             Refusal::None | Refusal::Full => return Ok(()),
         };
-        lock(&self.counts).refused_writes += 1;
+        self.counts.lock().refused_writes += 1;
         Err(errno.into())
     }
 
     fn switch(&self, from: Power, to: Power) {
-        let mut cache = lock(&self.cache);
+        let mut cache = self.cache.lock();
         if cache.power == from {
             cache.power = to;
             self.power_changed.notify_all();
@@ -309,15 +309,15 @@ impl Shared {
     /// Waits as long as a sync takes longer now, and while the disk is off. Returns the cache, in which the sync may count.
     fn complete_sync(&self) -> io::Result<MutexGuard<'_, Cache>> {
         let DiskState { sync_delay, refusal } = self.state();
-        lock(&self.counts).delayed_syncs += u64::from(!sync_delay.is_zero());
-        let delayed = self.power_changed.wait_timeout_while(lock(&self.cache), sync_delay, |cache| cache.power != Power::OffAndKilled);
-        let (cache, _) = delayed.unwrap_or_else(PoisonError::into_inner);
-        let cache = self.power_changed.wait_while(cache, |cache| cache.power == Power::Off).unwrap_or_else(PoisonError::into_inner);
+        self.counts.lock().delayed_syncs += u64::from(!sync_delay.is_zero());
+        let mut cache = self.cache.lock();
+        self.power_changed.wait_while_for(&mut cache, |cache| cache.power != Power::OffAndKilled, sync_delay);
+        self.power_changed.wait_while(&mut cache, |cache| cache.power == Power::Off);
         if cache.power == Power::OffAndKilled {
             return Err(Errno::EIO.into());
         }
         if refusal == Refusal::Failing {
-            lock(&self.counts).refused_writes += 1;
+            self.counts.lock().refused_writes += 1;
             return Err(Errno::EIO.into());
         }
         Ok(cache)

@@ -2,12 +2,12 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use super::super::{Kubectl, KubernetesError, Pod};
 use super::survey::Survey;
-use crate::testbed::lock;
 
 /// How long a StatefulSet may take to replace a pod, and the replacement to become ready.
 pub const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(120);
@@ -52,7 +52,7 @@ impl DeletionGuard {
     /// Requests the deletion of a pod, with its own grace period or the shortest. The members in `silent` do not respond.
     pub fn delete(&self, name: &str, is_graceful: bool, silent: &[String]) -> Result<(), KubernetesError> {
         // Held throughout, so that overlapping deletions count each other.
-        let mut deleted = lock(&self.deleted);
+        let mut deleted = self.deleted.lock();
         let survey = self.survey()?;
         let names: Vec<&str> = deleted.keys().map(String::as_str).collect();
         let uid = survey.check_deletion(name, &names, silent)?.uid().to_owned();
@@ -64,7 +64,7 @@ impl DeletionGuard {
     /// Waits until the pod that replaces a deleted one runs, and returns its address.
     pub fn await_replacement(&self, name: &str) -> Result<IpAddr, KubernetesError> {
         let address = self.await_pod(name, "running", Instant::now(), Pod::address)?;
-        if let Some(deletion) = lock(&self.deleted).get_mut(name) {
+        if let Some(deletion) = self.deleted.lock().get_mut(name) {
             deletion.is_replaced = true;
         }
         Ok(address)
@@ -74,11 +74,11 @@ impl DeletionGuard {
     /// replaced it returns at once: the wait would keep clients from that member.
     pub fn await_readiness(&self) -> Result<(), KubernetesError> {
         let replaced = |(name, deletion): (&String, &Deletion)| deletion.is_replaced.then(|| name.clone());
-        let names: Option<Vec<String>> = lock(&self.deleted).iter().map(replaced).collect();
+        let names: Option<Vec<String>> = self.deleted.lock().iter().map(replaced).collect();
         let began = Instant::now();
         for name in names.unwrap_or_default() {
             self.await_pod(&name, "ready", began, |pod| pod.is_ready().then_some(()))?;
-            lock(&self.deleted).retain(|other, deletion| *other != name || !deletion.is_replaced);
+            self.deleted.lock().retain(|other, deletion| *other != name || !deletion.is_replaced);
         }
         Ok(())
     }
@@ -91,7 +91,7 @@ impl DeletionGuard {
         began: Instant,
         reached: impl Fn(&Pod) -> Option<T>,
     ) -> Result<T, KubernetesError> {
-        let old_uid = lock(&self.deleted).get(name).map(|deletion| deletion.uid.clone()).unwrap_or_default();
+        let old_uid = self.deleted.lock().get(name).map(|deletion| deletion.uid.clone()).unwrap_or_default();
         loop {
             let pods = self.kubectl.member_pods(&self.selector);
             if let Some(found) = pods.iter().flatten().find(|pod| pod.name() == name && pod.uid() != old_uid).and_then(&reached) {
