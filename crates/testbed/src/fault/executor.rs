@@ -45,11 +45,6 @@ impl FaultExecutor {
         Self { fault: 0, seed: 0, testbed: Arc::clone(testbed), links, instances: None, ownership: Arc::default(), member_locks }
     }
 
-    /// The same, for a run with this seed.
-    pub(super) fn seeded(self, seed: u64) -> Self {
-        Self { seed, ..self }
-    }
-
     /// The operations of another fault on the same testbed.
     pub(super) fn of_fault(&self, fault: u32) -> Self {
         Self { fault, ..self.clone() }

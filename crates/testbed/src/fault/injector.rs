@@ -131,7 +131,8 @@ impl Injector {
         for disk in testbed.members().filter_map(|member| testbed.member(member).ok()?.disk().ok()) {
             disk.write_back();
         }
-        let mut executor = FaultExecutor::new(testbed).seeded(seed);
+        let mut executor = FaultExecutor::new(testbed);
+        executor.seed = seed;
         executor.instances = instances;
         let sink = sink.clone();
         Arc::new(Self {

@@ -1,5 +1,7 @@
 //! The flags and the environment that a member is started with.
 
+use std::process::Command;
+
 use super::Cluster;
 use crate::release::Version;
 use crate::release::flags::translate;
@@ -10,10 +12,13 @@ pub(super) const PROXY_VARIABLES: [&str; 6] = ["HTTP_PROXY", "http_proxy", "HTTP
 /// Variables that etcd reads and that stand for no flag.
 const NO_FLAGS: [&str; 2] = ["ETCD_VERIFY", "ETCD_UNSUPPORTED_ARCH"];
 
-/// Whether a variable of the user's environment is not passed to members. etcd takes every flag from the environment too, and the user's
-/// own settings are not meant for these members.
-pub(super) fn is_withheld(variable: &str) -> bool {
-    PROXY_VARIABLES.contains(&variable) || (variable.starts_with("ETCD_") && !NO_FLAGS.contains(&variable))
+/// Removes the variables of the user's environment that members must not get. etcd takes every flag from the environment too, and the
+/// user's own settings are not meant for these members.
+pub(super) fn withhold_variables(member: &mut Command) {
+    let is_withheld = |name: &str| PROXY_VARIABLES.contains(&name) || (name.starts_with("ETCD_") && !NO_FLAGS.contains(&name));
+    for (name, _) in std::env::vars_os().filter(|(name, _)| is_withheld(&name.to_string_lossy())) {
+        member.env_remove(name);
+    }
 }
 
 /// What the flags of a member depend on, besides its release.

@@ -100,16 +100,15 @@ impl Access {
 impl Testbed {
     /// Members that nothing else belongs to.
     fn new(members: Vec<MemberControl>, links: LinkTable, capabilities: Capabilities) -> Self {
-        let (demands_user, cleaners) = (AtomicBool::new(false), Mutex::default());
         Self {
             members,
             links,
             capabilities,
-            demands_user,
+            demands_user: AtomicBool::new(false),
             loading_time: Duration::ZERO,
             leaving: watch::Sender::new(None),
             _proxies: Vec::new(),
-            cleaners,
+            cleaners: Mutex::default(),
         }
     }
 

@@ -65,36 +65,32 @@ fn capabilities(settings: &External, found: &[FoundMember]) -> Capabilities {
 
 #[async_trait]
 impl Source for ExternalCluster {
+    /// Connects to the members. There is a proxy in front of each, for the load, when a fault shapes client links.
     async fn start(&self, prepared: &Prepared, options: StartOptions, sink: Sink) -> Result<Testbed, TestbedError> {
-        start(prepared, self, options, sink).await
-    }
-}
-
-/// Connects to the members. There is a proxy in front of each, for the load, when a fault shapes client links.
-async fn start(prepared: &Prepared, cluster: &ExternalCluster, start: StartOptions, sink: Sink) -> Result<Testbed, TestbedError> {
-    let links = LinkTable::new();
-    let heals = Arc::new(PendingHeals::new(start.run_directory.as_deref()));
-    let hooks = prepared.cluster.external.as_ref().map(|external| external.hooks.clone()).unwrap_or_default();
-    let (mut members, mut proxies) = (Vec::new(), Vec::new());
-    for found in &cluster.members {
-        let harness = Access { endpoint: found.endpoint.clone(), security: cluster.security.clone() };
-        let client = harness.connect(1).await?;
-        let mut load = harness.clone();
-        if start.shape_clients {
-            let proxy = start_proxy(Side::Clients, found.index, start.listen, found.endpoint.clone(), &links).await?;
-            load.endpoint = Endpoint::Url(proxy.url());
-            if let Some(parts) = found.endpoint.parts().filter(|parts| parts.with_tls) {
-                load.endpoint = Endpoint::Url(format!("https://{}", proxy.address()));
-                // The certificate is the member's, and does not name the proxy.
-                load.security.server_name.get_or_insert_with(|| parts.host.to_owned());
+        let links = LinkTable::new();
+        let heals = Arc::new(PendingHeals::new(options.run_directory.as_deref()));
+        let hooks = prepared.cluster.external.as_ref().map(|external| external.hooks.clone()).unwrap_or_default();
+        let (mut members, mut proxies) = (Vec::new(), Vec::new());
+        for found in &self.members {
+            let harness = Access { endpoint: found.endpoint.clone(), security: self.security.clone() };
+            let client = harness.connect(1).await?;
+            let mut load = harness.clone();
+            if options.shape_clients {
+                let proxy = start_proxy(Side::Clients, found.index, options.listen, found.endpoint.clone(), &links).await?;
+                load.endpoint = Endpoint::Url(proxy.url());
+                if let Some(parts) = found.endpoint.parts().filter(|parts| parts.with_tls) {
+                    load.endpoint = Endpoint::Url(format!("https://{}", proxy.address()));
+                    // The certificate is the member's, and does not name the proxy.
+                    load.security.server_name.get_or_insert_with(|| parts.host.to_owned());
+                }
+                proxies.push(proxy);
             }
-            proxies.push(proxy);
+            let runner = ExternalMember::new(found.clone(), client, hooks.clone(), Arc::clone(&heals));
+            // It was started before the run.
+            let (lifecycle, runner) = (Lifecycle::new(found.index, sink.clone(), 1), Box::new(runner));
+            let advertised_url = found.endpoint.to_string();
+            members.push(Arc::new(Member { lifecycle, runner, load, harness, advertised_url, log: None, starting: Default::default() }));
         }
-        let runner = ExternalMember::new(found.clone(), client, hooks.clone(), Arc::clone(&heals));
-        // It was started before the run.
-        let (lifecycle, runner) = (Lifecycle::new(found.index, sink.clone(), 1), Box::new(runner));
-        let advertised_url = found.endpoint.to_string();
-        members.push(Arc::new(Member { lifecycle, runner, load, harness, advertised_url, log: None, starting: Default::default() }));
+        Ok(Testbed { _proxies: proxies, ..Testbed::new(members, links, prepared.capabilities) })
     }
-    Ok(Testbed { _proxies: proxies, ..Testbed::new(members, links, prepared.capabilities) })
 }

@@ -151,9 +151,7 @@ fn exit_on_termination() -> io::Result<()> {
 
 fn etcd() -> Command {
     let mut etcd = Command::new(ETCD);
-    for (name, _) in std::env::vars_os().filter(|(name, _)| flags::is_withheld(&name.to_string_lossy())) {
-        etcd.env_remove(name);
-    }
+    flags::withhold_variables(&mut etcd);
     etcd.stdin(Stdio::null()).stderr(Stdio::piped()).process_group(0);
     etcd
 }

@@ -203,9 +203,7 @@ impl LocalMember {
         command.current_dir(&self.directory).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log);
         // Ctrl-C in the terminal is for the harness alone.
         command.process_group(0);
-        for (name, _) in std::env::vars_os().filter(|(name, _)| flags::is_withheld(&name.to_string_lossy())) {
-            command.env_remove(name);
-        }
+        flags::withhold_variables(command.as_std_mut());
         command.envs(self.setting.lock().cluster.variables());
         command.spawn().map_err(|error| self.supervisor_failed(io_reason(&error)))
     }
