@@ -21,10 +21,6 @@ pub struct Anomalies {
 }
 
 impl Anomalies {
-    pub fn new() -> Self {
-        Self::default()
-    }
-
     /// Adds an anomaly that happened at time `at`, and fills in its `at_seconds` if that is not set.
     ///
     /// Of two anomalies at the same time, the one that was added earlier counts as the first. Of two equally severe anomalies, the earlier
@@ -166,7 +162,7 @@ mod tests {
 
     #[test]
     fn first_worst_and_last_are_kept_whatever_the_order_of_arrival() {
-        let mut anomalies = Anomalies::new();
+        let mut anomalies = Anomalies::default();
         for (at, severity) in [(5_000_000_000, 2), (1_000_000_000, 1), (3_000_000_000, 9), (8_000_000_000, 9)] {
             anomalies.add(&LATE, at, anomaly(severity));
         }
@@ -186,9 +182,9 @@ mod tests {
         let verdict = |anomalies: Anomalies, lacking: Option<&str>| {
             anomalies.into_finding(&CHECK, BTreeMap::new(), lacking.map(str::to_owned)).verdict
         };
-        assert_eq!(verdict(Anomalies::new(), Some("Nothing was seen.")), Verdict::Unknown);
-        assert_eq!(verdict(Anomalies::new(), None), Verdict::Pass);
-        let mut anomalies = Anomalies::new();
+        assert_eq!(verdict(Anomalies::default(), Some("Nothing was seen.")), Verdict::Unknown);
+        assert_eq!(verdict(Anomalies::default(), None), Verdict::Pass);
+        let mut anomalies = Anomalies::default();
         anomalies.add(&LATE, 1, anomaly(1));
         assert_eq!(verdict(anomalies, Some("Nothing was seen.")), Verdict::Violation);
     }

@@ -11,9 +11,9 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Bound;
-use std::sync::{Mutex, PoisonError};
 
 use itertools::Itertools;
+use parking_lot::Mutex;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::core::excerpt::first_difference;
@@ -231,7 +231,7 @@ impl PrefixIndex {
 impl SortedKeys {
     /// The keys of a range, in order. If no index covers the range yet, one is built from `all`, which must be every key.
     fn keys_in_range<'all>(&self, range: KeyRange<'_>, all: impl Iterator<Item = &'all Blob>) -> Vec<Blob> {
-        let mut indexes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut indexes = self.0.lock();
         let mut prefix = common_prefix(range);
         let position = indexes.iter().position(|index| prefix.starts_with(index.prefix.as_bytes())).unwrap_or_else(|| {
             // The new index replaces those that it covers. If too many would remain, a single index of all keys replaces them all.
@@ -260,8 +260,7 @@ impl SortedKeys {
     }
 
     fn indexes_with_key(&mut self, key: &Blob) -> impl Iterator<Item = &mut PrefixIndex> {
-        let indexes = self.0.get_mut().unwrap_or_else(PoisonError::into_inner);
-        indexes.iter_mut().filter(|index| key.as_bytes().starts_with(index.prefix.as_bytes()))
+        self.0.get_mut().iter_mut().filter(|index| key.as_bytes().starts_with(index.prefix.as_bytes()))
     }
 }
 

@@ -74,7 +74,7 @@ impl Check for Alarms {
     }
 
     fn finish(self: Box<Self>, _: &End<'_>) -> Finding {
-        let mut anomalies = Anomalies::new();
+        let mut anomalies = Anomalies::default();
         for (member_id, switch) in &self.switches {
             self.check_against_alarm_periods(*member_id, &switch.periods().collect::<Vec<_>>(), &mut anomalies);
         }

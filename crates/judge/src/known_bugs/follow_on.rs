@@ -186,7 +186,7 @@ mod tests {
 
     fn finding(check: &str, kind: &str, second: u64) -> Finding {
         let check = check_infos().into_iter().find(|info| info.name == check).unwrap();
-        let mut anomalies = Anomalies::new();
+        let mut anomalies = Anomalies::default();
         anomalies.add(
             check.kinds.iter().find(|declared| declared.name == kind).unwrap(),
             second * SECOND,

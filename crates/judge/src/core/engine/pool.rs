@@ -6,8 +6,10 @@
 use std::any::Any;
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread::{self, JoinHandle};
+
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 /// The most items by which a consumer may lag behind. A longer backlog would only use more memory.
 const ITEMS_BEHIND_MAX: usize = 6;
@@ -65,7 +67,7 @@ impl<C: Consumer> Pool<C> {
     /// Queues an item whose size is `bytes` for every consumer. Returns once no consumer is too far behind.
     pub(super) fn broadcast(&mut self, item: C::Item, bytes: u64) {
         let item = Arc::new(item);
-        self.shared.lock().queues.iter_mut().for_each(|queue| queue.backlog.push_back((Arc::clone(&item), bytes)));
+        self.shared.state.lock().queues.iter_mut().for_each(|queue| queue.backlog.push_back((Arc::clone(&item), bytes)));
         drop(self.help_while(|queue| queue.backlog.len() > ITEMS_BEHIND_MAX || queue.bytes() > self.bytes_behind_max));
     }
 
@@ -89,7 +91,7 @@ impl<C: Consumer> Pool<C> {
 
 impl<C: Consumer> Drop for Pool<C> {
     fn drop(&mut self) {
-        self.shared.lock().is_closed = true;
+        self.shared.state.lock().is_closed = true;
         self.shared.work.notify_all();
         for thread in self.threads.drain(..) {
             // Consumers' panics are caught, so joining has no error to report.
@@ -99,23 +101,19 @@ impl<C: Consumer> Drop for Pool<C> {
 }
 
 impl<C: Consumer> Shared<C> {
-    fn lock(&self) -> Locked<'_, C> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Runs consumers on this thread while `condition` holds, and waits for `signal` whenever none can run. Returns with the lock held.
     fn run_consumers_while(&self, signal: &Condvar, condition: impl Fn(&State<C>) -> bool) -> Locked<'_, C> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         while condition(&state) {
             let Some((index, mut consumer, item)) = state.take_most_behind() else {
-                state = signal.wait(state).unwrap_or_else(PoisonError::into_inner);
+                signal.wait(&mut state);
                 continue;
             };
             self.wake_one_if_work_remains(&state);
             drop(state);
             // After a panic the consumer is dropped, so its inconsistent state is never used.
             let outcome = catch_unwind(AssertUnwindSafe(|| consumer.consume(&item)));
-            state = self.lock();
+            state = self.state.lock();
             match outcome {
                 Ok(()) => state.queues[index].return_consumer(consumer),
                 Err(panic) => state.panic = Some(panic),

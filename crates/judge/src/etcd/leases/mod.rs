@@ -183,7 +183,7 @@ impl Check for Leases {
         let early = review.early_across_leader_change;
         let remark = format!("{} ended early, but the leader may have changed in between.", counted(early, "lease"));
         // A log that starts late lacks the attachments before it.
-        let anomalies = if end.info.records_every_write() { review.anomalies } else { Anomalies::new() };
+        let anomalies = if end.info.records_every_write() { review.anomalies } else { Anomalies::default() };
         let finding = anomalies.into_finding(&CHECK, counts, one_reason(&reasons));
         Finding { reason: finding.reason.or((early > 0).then_some(remark)), ..finding }
     }
@@ -218,7 +218,7 @@ impl Leases {
             never_expired: false,
             early_across_leader_change: 0,
             lateness: Delays::default(),
-            anomalies: Anomalies::new(),
+            anomalies: Anomalies::default(),
         };
         let granted_ttl = |used: &Use| if let UseResult::Granted { ttl, .. } = used.result { Some(ttl) } else { None };
         let ttl_min = self.book.leases.values().flat_map(|lease| &lease.uses).filter_map(granted_ttl).min().unwrap_or(0);

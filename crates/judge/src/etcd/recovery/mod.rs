@@ -118,8 +118,8 @@ impl Check for Recovery {
     }
 
     fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
-        let mut violations = Anomalies::new();
-        let mut loud = Anomalies::new();
+        let mut violations = Anomalies::default();
+        let mut loud = Anomalies::default();
         let mut reasons = Vec::new();
         let machine_trouble = if self.crashes.is_empty() { BTreeMap::new() } else { machine_trouble(end) };
         for (member, at, exit) in &self.crashes {

@@ -143,7 +143,7 @@ impl Check for Revenue {
             unknown_applied += 1;
         }
         let mut reasons = self.reasons(end);
-        let mut anomalies = Anomalies::new();
+        let mut anomalies = Anomalies::default();
         let judged = end.log.missing == 0;
         let whole = judged && end.complete && self.last_acknowledged <= self.last_revision && self.unpriced_lines == 0;
         let counted = judged && self.unpriced_lines == 0 && self.repriced_tickets == 0;
