@@ -77,6 +77,25 @@ pub(super) fn whole(value: f64) -> String {
     count(value.round().max(0.0) as u64)
 }
 
+/// A count and its noun, followed by the verb: `1 order was`, `2 orders were`.
+pub(crate) fn counted_were(number: u64, noun: &str) -> String {
+    format!("{} {}", counted(number, noun), if number == 1 { "was" } else { "were" })
+}
+
+/// Each count that is not zero, with its label: `3 sold`.
+pub(crate) fn nonzero_counts(counts: &[(u64, &str)]) -> Vec<String> {
+    counts.iter().filter(|(number, _)| *number > 0).map(|(number, label)| format!("{} {label}", count(*number))).collect()
+}
+
+/// `a, b and c`.
+pub(crate) fn list(items: impl Iterator<Item = impl AsRef<str>>, conjunction: &str) -> String {
+    let items: Vec<String> = items.map(|item| item.as_ref().to_owned()).collect();
+    match items.split_last() {
+        Some((last, others)) if !others.is_empty() => format!("{} {conjunction} {last}", others.join(", ")),
+        _ => items.concat(),
+    }
+}
+
 /// A figure of three digits: one decimal below 10.
 fn rounded(value: f64) -> String {
     let tenths = (value * 10.0).round();

@@ -2,14 +2,13 @@
 
 use super::expectation::Expectation;
 use itertools::Itertools as _;
-use ticketcd_judge::checks::check_infos;
 use ticketcd_judge::core::cause::{Cause, Standing};
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, Verdict};
 use ticketcd_judge::known_bugs::{FollowOnFailures, KnownBug};
 
 use crate::deciding::objectives::ObjectiveOutcome;
 use crate::deciding::program::ProgramResult;
-use crate::deciding::result::{RunResult, RunVerdict};
+use crate::deciding::result::{RunResult, RunVerdict, meaning_of_kind};
 use crate::deciding::waivers::{WaiverResult, WaiverState, cut_short_by, is_waived, standing};
 use crate::measuring::in_flight::InFlight;
 use crate::measuring::statistics::{self, LoadResult, Statistics};
@@ -92,8 +91,7 @@ fn violations(findings: &[Finding], known: &[WaiverResult]) -> Vec<String> {
 
 /// What went wrong, how often, and which check says so.
 pub(crate) fn describe_violation(finding: &Finding, group: &AnomalyGroup, known: &[WaiverResult]) -> String {
-    let kinds = check_infos().into_iter().filter(|check| check.name == finding.name).flat_map(|check| check.kinds);
-    let meaning = kinds.into_iter().find(|kind| kind.name == group.kind).map_or("A guarantee was violated.", |kind| kind.meaning);
+    let meaning = meaning_of_kind(&finding.name, &group.kind).unwrap_or("A guarantee was violated.");
     let expired = known.iter().find(|waiver| waiver.state == WaiverState::Expired && waiver.covers(finding, group));
     let remark = match (expired, &group.known_bug) {
         (Some(WaiverResult { issue, until, .. }), _) => {

@@ -155,6 +155,11 @@ pub struct RunResult {
 }
 
 impl RunResult {
+    /// The finding of the check with this name, if that check ran.
+    pub(crate) fn finding(&self, check: &str) -> Option<&Finding> {
+        self.checks.iter().find(|finding| finding.name == check)
+    }
+
     pub(crate) fn kind(&self) -> RunKind {
         RunKind::new(self.program.is_some(), self.load.orders() > 0)
     }
@@ -203,6 +208,12 @@ impl RunKind {
 /// What a check found that is no consequence of something else.
 pub fn causes(finding: &Finding) -> impl Iterator<Item = &AnomalyGroup> {
     finding.anomalies.iter().filter(|group| group.consequence_of.is_none())
+}
+
+/// The sentences that say what a kind of anomaly means, or `None` if this version has no such check or kind.
+pub(crate) fn meaning_of_kind(check: &str, kind: &str) -> Option<&'static str> {
+    let info = check_infos().into_iter().find(|info| info.name == check)?;
+    info.kinds.iter().find(|known| known.name == kind).map(|known| known.meaning)
 }
 
 /// Every kind of anomaly that was found, with the finding that it belongs to.

@@ -23,6 +23,7 @@ use ticketcd_judge::not_checked::{self, NotChecked};
 
 use crate::measuring::coverage_points::CoveragePoint;
 use crate::measuring::windows::{FaultHistory, SECOND};
+use crate::numbers::list;
 use crate::table::{DOUBTFUL, GOOD, Table};
 
 /// The resolution in which responses are related to faults.
@@ -265,15 +266,6 @@ fn fault_plural(kind: &str) -> String {
         "lose_responses" => "lost responses".to_owned(),
         "break_watches" => "broken watches".to_owned(),
         other => format!("{} faults", other.replace('_', " ")),
-    }
-}
-
-/// `a, b and c`.
-fn list(items: impl Iterator<Item = impl AsRef<str>>, conjunction: &str) -> String {
-    let items: Vec<String> = items.map(|item| item.as_ref().to_owned()).collect();
-    match items.split_last() {
-        Some((last, others)) if !others.is_empty() => format!("{} {conjunction} {last}", others.join(", ")),
-        _ => items.concat(),
     }
 }
 

@@ -176,8 +176,12 @@ pub(crate) fn line_of<'lines>(lines: &'lines [LatencyLine], operation: Timed, ph
 
 /// The latency of the most important operation of the load in one phase, on one clock: of purchases, where there are any.
 pub(crate) fn main_line<'lines>(lines: &'lines [LatencyLine], phase: &str, clock: Clock) -> Option<&'lines LatencyLine> {
-    let is_load = |operation: Timed| matches!(operation, Timed::All(_)) && !operation.is_housekeeping();
     lines.iter().find(|line| line.phase == phase && line.clock == clock && is_load(line.operation))
+}
+
+/// Whether the operation is part of the load, and not housekeeping, a watch delivery or a subset of another operation.
+pub(crate) fn is_load(operation: Timed) -> bool {
+    matches!(operation, Timed::All(_)) && !operation.is_housekeeping()
 }
 
 /// The operations that were due in a window. The whole load has all of them, even those that began while it was being stopped.

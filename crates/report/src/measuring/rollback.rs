@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::Revision;
 
-use crate::numbers::{count, counted};
+use crate::numbers::{count, counted_were};
 
 /// The cluster went back to an earlier revision, and lost the writes after it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -31,7 +31,7 @@ impl Rollback {
         let [from, to] = [self.from_revision, self.to_revision].map(|revision| count(revision.unsigned_abs()));
         let times = if self.times > 1 { format!("{} times, first ", count(self.times)) } else { String::new() };
         let at_least = if self.is_lower_bound { "at least " } else { "" };
-        let (writes, were) = (counted(self.lost_writes, "acknowledged write"), if self.lost_writes == 1 { "was" } else { "were" });
-        format!("The revision went back {times}from {from} to {to}, and {at_least}{writes} {were} lost.")
+        let writes_were = counted_were(self.lost_writes, "acknowledged write");
+        format!("The revision went back {times}from {from} to {to}, and {at_least}{writes_were} lost.")
     }
 }

@@ -10,7 +10,7 @@ use crate::measuring::bottleneck::{LimitKind, disturbance};
 use crate::measuring::latency::{Clock, Statistic};
 use crate::measuring::statistics::{LoadResult, WarmUpResult};
 use crate::measuring::windows::FaultResult;
-use crate::numbers::{count, counted, mebibytes, money, percent, precise_percent, rate, seconds};
+use crate::numbers::{count, counted, counted_were, list, mebibytes, money, nonzero_counts, percent, precise_percent, rate, seconds};
 use crate::rendering::conclusion::{Oversold, oversold};
 use crate::rendering::placement;
 use crate::table::Table;
@@ -92,7 +92,7 @@ pub(crate) fn as_table(lines: impl IntoIterator<Item = Line>) -> Table {
     Table::new(&["", "result"]).with(lines.into_iter().map(|(label, parts)| [label.to_owned(), parts.join(" · ")]))
 }
 
-fn has_load(load: &LoadResult) -> bool {
+pub(crate) fn has_load(load: &LoadResult) -> bool {
     load.offered > 0 || load.achieved > 0
 }
 
@@ -152,11 +152,9 @@ pub(crate) fn receipts_cents(row: &RevenueRow) -> i128 {
 /// One amount if its sources agree, and otherwise that of each source.
 fn revenue(result: &RunResult) -> Vec<String> {
     let sources = revenue_by_source(result);
-    match (sources.iter().map(|(_, cents)| *cents).all_equal_value(), sources.split_last()) {
-        (Ok(cents), Some(((last, _), others))) => {
-            vec![format!("{} ({} and {last} agree)", money(cents), others.iter().map(|(source, _)| source).join(", "))]
-        }
-        _ => sources.iter().map(|(source, cents)| format!("{} by {source}", money(*cents))).collect(),
+    match sources.iter().map(|(_, cents)| *cents).all_equal_value() {
+        Ok(cents) => vec![format!("{} ({} agree)", money(cents), list(sources.iter().map(|(source, _)| source), "and"))],
+        Err(_) => sources.iter().map(|(source, cents)| format!("{} by {source}", money(*cents))).collect(),
     }
 }
 
@@ -175,25 +173,20 @@ fn outcomes(load: &LoadResult) -> Vec<Line> {
         let failed = load.achieved - load.succeeded();
         let unfinished = load.outcomes.as_ref().map_or(0, |outcomes| outcomes.unfinished);
         let shed = format!("shed ({busy})");
-        let parts = present(&[(load.succeeded(), "succeeded"), (failed, "failed"), (unfinished, "unfinished"), (load.shed, &shed)]);
+        let parts = nonzero_counts(&[(load.succeeded(), "succeeded"), (failed, "failed"), (unfinished, "unfinished"), (load.shed, &shed)]);
         return vec![("Operations", vec![as_sum(load.achieved + unfinished + load.shed, &parts)])];
     }
     // The shop itself declines some orders, such as an unpaid reservation. Those are no failures of the cluster.
     let not_served = load.rejected + load.unknown;
     let failed = failed_orders(load).unwrap_or(not_served).min(not_served);
-    let parts = present(&[
+    let parts = nonzero_counts(&[
         (load.sold, "sold"),
         (load.sold_out, "sold out"),
         (load.conflict, "gave up"),
         (not_served - failed, "declined"),
         (failed, "failed"),
     ]);
-    let shed = (load.shed > 0).then(|| {
-        format!(
-            "{} {busy}",
-            if load.shed == 1 { "1 more operation was".to_owned() } else { format!("{} more operations were", count(load.shed)) }
-        )
-    });
+    let shed = (load.shed > 0).then(|| format!("{} {busy}", counted_were(load.shed, "more operation")));
     vec![("Orders", vec![as_sum(load.orders(), &parts)]), ("Shed", Vec::from_iter(shed))]
 }
 
@@ -283,11 +276,6 @@ pub(crate) fn failed(load: &LoadResult, faults: &[FaultResult]) -> Vec<String> {
     parts
 }
 
-/// The numbers of which there are any, each with its name.
-fn present(numbers: &[(u64, &str)]) -> Vec<String> {
-    numbers.iter().filter(|(number, _)| *number > 0).map(|(number, name)| format!("{} {name}", count(*number))).collect()
-}
-
 /// Evidence of the ledger, which knows every order of the run.
 fn of_ledger(checks: &[Finding], name: &str) -> Option<u64> {
     checks.iter().find(|finding| finding.name == "ledger")?.evidence.get(name).copied()
@@ -320,7 +308,7 @@ fn without_response(counted_unknown: u64, checks: &[Finding]) -> String {
         return sentence;
     };
     let unresolved = all.saturating_sub(applied + absent);
-    let outcomes = present(&[(applied, "applied"), (absent, "not applied"), (unresolved, "cannot be resolved")]).join(", ");
+    let outcomes = nonzero_counts(&[(applied, "applied"), (absent, "not applied"), (unresolved, "cannot be resolved")]).join(", ");
     if all == counted_unknown {
         format!("{sentence}; found by order id: {outcomes}")
     } else {
@@ -341,7 +329,7 @@ pub(crate) fn whole_run(result: &RunResult) -> String {
     if of_ledger(&result.checks, "acknowledged") != Some(sum) || sum == load.sold {
         return "(of the whole run)".to_owned();
     }
-    format!("(of the whole run: {} acknowledged = {})", counted(sum, "order"), present(&parts).join(" + "))
+    format!("(of the whole run: {} acknowledged = {})", counted(sum, "order"), nonzero_counts(&parts).join(" + "))
 }
 
 #[cfg(test)]

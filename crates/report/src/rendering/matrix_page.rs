@@ -58,8 +58,7 @@ fn write_junit(directory: &Path, matrix: &MatrixResult) -> Result<(), ReportErro
     let results: Vec<Option<RunResult>> = matrix.rows.iter().map(|row| read(row).map(|result| with_escaped_text(&result))).collect();
     let made = matrix.rows.iter().zip(&results).map(|(row, result)| (row.directory.as_str(), result.as_ref()));
     let junit = JUnit::of_several(made.chain(matrix.not_run.iter().map(|name| (name.as_str(), None))));
-    write_file(&directory.join("junit.xml"), &|output| write!(output, "{junit}"))?;
-    Ok(())
+    write_file(&directory.join("junit.xml"), &|output| write!(output, "{junit}"))
 }
 
 fn write_verification(directory: &Path, matrix: &MatrixResult, verification: &Verification) -> Result<PathBuf, ReportError> {

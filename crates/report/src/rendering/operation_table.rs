@@ -1,7 +1,7 @@
 //! The throughput and latency of each kind of operation of a benchmark, as a table for the terminal and for Markdown.
 
 use crate::deciding::result::RunResult;
-use crate::measuring::latency::{Clock, LatencyFigure, LatencyLine, Statistic, Timed};
+use crate::measuring::latency::{Clock, LatencyFigure, LatencyLine, Statistic, Timed, is_load};
 use crate::numbers::{count, rate};
 use crate::table::Table;
 
@@ -55,10 +55,6 @@ pub(crate) fn operation_title(operation: Timed) -> String {
         Timed::Delivery(Some(member)) => format!("· at {}", member.name()),
         operation => operation.name().replace('_', " "),
     }
-}
-
-fn is_load(operation: Timed) -> bool {
-    matches!(operation, Timed::All(_)) && !operation.is_housekeeping()
 }
 
 fn measured_lines(result: &RunResult) -> impl Iterator<Item = &LatencyLine> {

@@ -8,7 +8,7 @@ use ticketcd_judge::program::{NotChecked, NotCheckedCause, WARNINGS};
 use crate::deciding::program::{AcceptedWarnings, ProgramResult};
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::deciding::waivers::WaiverState;
-use crate::numbers::count;
+use crate::numbers::{count, list};
 use crate::rendering::anomaly_table;
 use crate::rendering::facts::{Verbosity, explanation, group_title};
 use crate::table::{DOUBTFUL, Tone};
@@ -106,24 +106,20 @@ pub(crate) fn heading(result: &RunResult) -> Option<&'static str> {
     (result.verdict == RunVerdict::Pass && !warnings(result).is_empty()).then_some("warning")
 }
 
-fn has_waived_violation(result: &RunResult) -> bool {
+pub(crate) fn has_waived_violation(result: &RunResult) -> bool {
     result.known.iter().any(|waiver| waiver.state == WaiverState::Waived)
 }
 
 /// What the program did wrong, and whose fault that is. None without warnings.
 pub(crate) fn headline_and_blame(result: &RunResult) -> Option<(String, String)> {
-    let program = result.program.as_ref()?;
-    let mistakes = program.warnings.iter().map(|group| mistake(&group.kind)).unique().collect_vec();
-    let headline = match mistakes.split_last()? {
-        (only, []) => format!("Your program {only}."),
-        (last, others) => format!("Your program {} and {last}.", others.join(", ")),
-    };
+    let program = result.program.as_ref().filter(|program| !program.warnings.is_empty())?;
+    let mistakes = list(program.warnings.iter().map(|group| mistake(&group.kind)).unique(), "and");
     let blame = match program.etcd {
         Verdict::Pass if !has_waived_violation(result) => "etcd kept its guarantees, so the fix belongs in the program.",
         Verdict::Unknown => "The requests point to the program, but this run has too little evidence to rule out etcd.",
         Verdict::Pass | Verdict::Violation => "The requests point to the program, but the checks found a violation in this run too.",
     };
-    Some((headline, blame.to_owned()))
+    Some((format!("Your program {mistakes}."), blame.to_owned()))
 }
 
 /// What a program with this kind of warning did.

@@ -14,7 +14,7 @@ use ticketcd_history::reader::{HistoryError, HistoryReader};
 use ticketcd_history::request::{KeyValue, Request, TxnOp};
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchEvent, WatchOpened, WatchRole};
-use ticketcd_history::{Blob, MemberIndex, Nanos, OrderId, OrderKey, Revision};
+use ticketcd_history::{Blob, KeyRange, MemberIndex, Nanos, OrderId, OrderKey, Revision};
 use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Finding};
 
 use crate::deciding::result::groups;
@@ -340,13 +340,7 @@ impl WatchDeliveries {
 /// Whether a watch has asked for a change.
 fn is_watched(opened: &WatchOpened, event: &WatchEvent) -> bool {
     let is_left_out = if event.deleted { opened.options.no_delete } else { opened.options.no_put };
-    let (key, from) = (event.kv.key.as_bytes(), opened.key.as_bytes());
-    match opened.range_end.as_bytes() {
-        _ if is_left_out => false,
-        [] => key == from,
-        [0] => key >= from,
-        end => (from..end).contains(&key),
-    }
+    !is_left_out && KeyRange::new(&opened.key, &opened.range_end).contains(event.kv.key.as_bytes())
 }
 
 impl CallFact {

@@ -10,7 +10,7 @@ use ticketcd_judge::known_bugs::KnownBug;
 use crate::deciding::result::RunVerdict;
 use crate::deciding::verification::{FailedRun, MatchedBug, OpenBug, Verification};
 use crate::measuring::coverage::fault_names;
-use crate::numbers::{count, counted};
+use crate::numbers::{count, counted, counted_were};
 use crate::rendering::document::{self, Block, Format, labelled};
 use crate::rendering::facts::Verbosity;
 use crate::rendering::files::PAGE;
@@ -59,7 +59,7 @@ impl Verification {
         let all = made + (matrix.not_run.len() + self.left_out.len()) as u64;
         let place = |failed: &FailedRun| {
             let position = self.runs.iter().position(|run| *run == failed.run).map(|index| format!("{} of {}", index + 1, count(all)));
-            let rest = (all > made).then(|| format!("{} not run", were(all - made, "other")));
+            let rest = (all > made).then(|| format!("{} not run", counted_were(all - made, "other")));
             let details = position.into_iter().chain(rest).join("; ");
             if details.is_empty() { format!("`{}`", failed.run) } else { format!("`{}` ({details})", failed.run) }
         };
@@ -120,11 +120,6 @@ impl Verification {
         ];
         lines.into_iter().filter(|(_, text, _)| !text.is_empty()).map(|(label, text, remark)| (label, text + remark)).collect()
     }
-}
-
-/// `1 other was`, `2 others were`.
-fn were(number: u64, noun: &str) -> String {
-    format!("{} {}", counted(number, noun), if number == 1 { "was" } else { "were" })
 }
 
 impl FailedRun {

@@ -98,7 +98,7 @@ impl Revisions {
     /// Adds the rollback to a result whose verdict is decided, if there was one, and makes it the first reason of a violation.
     pub(crate) fn explain(mut self, result: &mut RunResult) {
         let has = |kind: &str| result.checks.iter().flat_map(|finding| &finding.anomalies).any(|group| group.kind == kind);
-        let replicas = result.checks.iter().find(|finding| finding.name == "replicas");
+        let replicas = result.finding("replicas");
         let members_differ = replicas.is_some_and(|finding| finding.anomalies.iter().any(|group| group.kind != "lost_after_restart"));
         if !has("write_went_back") || members_differ {
             return;

@@ -12,7 +12,7 @@ use ticketcd_history::{Nanos, OrderKey};
 
 use self::shedding::ShedOperations;
 use crate::measuring::failures::{FailedOperation, Failures};
-use crate::numbers::count;
+use crate::numbers::nonzero_counts;
 
 /// What became of an operation that was due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,14 +100,13 @@ impl OutcomeCounts {
 
     /// The counts that are not zero, each with its name: `1,392 succeeded`, `8 timed out`.
     pub fn parts(&self) -> Vec<String> {
-        let parts = [
+        nonzero_counts(&[
             (self.succeeded, "succeeded"),
             (self.errors, "ended with an error"),
             (self.timed_out, "timed out"),
             (self.shed, "shed"),
             (self.unfinished, "unfinished"),
-        ];
-        parts.into_iter().filter(|(number, _)| *number > 0).map(|(number, name)| format!("{} {name}", count(number))).collect()
+        ])
     }
 }
 

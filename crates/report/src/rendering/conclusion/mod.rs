@@ -13,7 +13,7 @@ use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
 pub use self::shop::{Oversold, oversold};
 use crate::deciding::decide::inconclusive_sentence;
 use crate::deciding::objectives::ObjectiveOutcome;
-use crate::deciding::result::{RunResult, RunVerdict, groups};
+use crate::deciding::result::{RunResult, RunVerdict, groups, meaning_of_kind};
 use crate::deciding::waivers::{self, WaiverState};
 use crate::measuring::bottleneck::disturbance;
 use crate::numbers::seconds;
@@ -67,9 +67,8 @@ impl<'run> Cause<'run> {
 
     /// What its kind means, in one sentence.
     fn meaning(&self) -> String {
-        let check = check_infos().into_iter().find(|check| check.name == self.finding.name);
-        match check.and_then(|check| check.kinds.iter().find(|kind| kind.name == self.group.kind)) {
-            Some(kind) => kind.meaning.split_inclusive(". ").next().unwrap_or_default().trim_end().to_owned(),
+        match meaning_of_kind(&self.finding.name, &self.group.kind) {
+            Some(meaning) => meaning.split_inclusive(". ").next().unwrap_or_default().trim_end().to_owned(),
             None => format!("The check {} found: {}.", self.finding.name, self.group.kind.replace('_', " ")),
         }
     }
@@ -116,7 +115,7 @@ fn program_failed(result: &RunResult) -> Conclusion<'_> {
 }
 
 fn pass(result: &RunResult) -> Conclusion<'_> {
-    if result.known.iter().any(|waiver| waiver.state == WaiverState::Waived) {
+    if program::has_waived_violation(result) {
         return with_reasons("No violation was found, apart from known bugs that the scenario waives.", &[]);
     }
     let mut claims = claims::sentences(result).into_iter();

@@ -2,12 +2,12 @@
 
 use itertools::Itertools as _;
 use ticketcd_judge::checks::is_of_shop;
-use ticketcd_judge::core::verdict::{Finding, RevenueRow, Verdict};
+use ticketcd_judge::core::verdict::{RevenueRow, Verdict};
 use ticketcd_judge::shop::oversell::{TICKETS_OF_OVERSOLD_TYPES, TICKETS_OVERSOLD, TYPES_OVERSOLD};
 
 use super::{Cause, Conclusion};
 use crate::deciding::result::{RunKind, RunResult};
-use crate::numbers::{count, counted, money, times};
+use crate::numbers::{count, counted, counted_were, money, times};
 use crate::table::capitalized;
 
 /// The anomalies that follow when the stock no longer matches the purchases.
@@ -57,7 +57,7 @@ pub struct Oversold {
 
 /// None unless the check `oversell` reports an oversell that lasted until the end.
 pub fn oversold(result: &RunResult) -> Option<Oversold> {
-    let finding = finding(result, "oversell").filter(|finding| finding.anomalies.iter().any(|group| group.kind == "oversold"))?;
+    let finding = result.finding("oversell").filter(|finding| finding.anomalies.iter().any(|group| group.kind == "oversold"))?;
     let [types, stock, excess] =
         [TYPES_OVERSOLD, TICKETS_OF_OVERSOLD_TYPES, TICKETS_OVERSOLD].map(|name| finding.evidence.get(name).copied());
     Some(Oversold { types: types?, stock: stock?, excess: excess? }).filter(|_| finding.verdict == Verdict::Violation)
@@ -115,7 +115,7 @@ fn oversell(result: &RunResult) -> Option<String> {
 /// What went wrong, where no ticket is oversold at the end.
 fn damage(cause: &Cause<'_>) -> String {
     let number = cause.group.count;
-    let orders = format!("{} {}", counted(number, "order"), if number == 1 { "was" } else { "were" });
+    let orders = counted_were(number, "order");
     match cause.group.kind.as_str() {
         "lost_update" => format!("The stock is wrong: one sale overwrote another {}.", times(number)),
         "duplicate_order" => format!("{orders} carried out twice."),
@@ -127,7 +127,7 @@ fn damage(cause: &Cause<'_>) -> String {
 
 /// By how much the purchase records differ from the stock counters or from the receipts, whichever is more.
 fn revenue_error(result: &RunResult) -> Option<String> {
-    finding(result, "revenue").filter(|finding| finding.verdict == Verdict::Violation)?;
+    result.finding("revenue").filter(|finding| finding.verdict == Verdict::Violation)?;
     let sum = |cents: fn(&RevenueRow) -> i128| result.revenue.iter().map(cents).sum::<i128>();
     let records = sum(|row| row.records_cents.into());
     let receipts = if result.kind() == RunKind::Program {
@@ -154,14 +154,10 @@ fn doubt_about_etcd(result: &RunResult, cause: &Cause<'_>) -> Option<String> {
     }
     // Only a comparison of the members with the log shows that etcd kept what was written.
     let needed = CHECKS_THAT_CLEAR_ETCD.into_iter().chain(cause.is("lost_order").then_some("replicas"));
-    let not_run = needed.filter(|name| finding(result, name).is_none());
+    let not_run = needed.filter(|name| result.finding(name).is_none());
     let not_passed = result.checks.iter().filter(|finding| finding.verdict != Verdict::Pass && !is_of_shop(&finding.name));
     let open = not_passed.map(|finding| finding.name.as_str()).chain(not_run.map(|name| -> &str { name })).join(", ");
     (!open.is_empty()).then(|| format!("these checks of etcd did not pass or could not run: {open}"))
-}
-
-fn finding<'run>(result: &'run RunResult, name: &str) -> Option<&'run Finding> {
-    result.checks.iter().find(|finding| finding.name == name)
 }
 
 /// A well-known mistake in purchase code.
@@ -175,7 +171,7 @@ enum Mistake {
 
 impl Mistake {
     fn behind(cause: &Cause<'_>, result: &RunResult) -> Option<Self> {
-        let late_writes = finding(result, "locks").and_then(|locks| locks.evidence.get("writes_after_lock_was_lost"));
+        let late_writes = result.finding("locks").and_then(|locks| locks.evidence.get("writes_after_lock_was_lost"));
         let has_lost_lock = late_writes.is_some_and(|writes| *writes > 0);
         match cause.group.kind.as_str() {
             // After a long stall, the overwritten sale is too old to be known, and only the surplus shows.

@@ -1,12 +1,11 @@
 //! What the checks found, and the warnings about a program: each cause once and in short, and then every kind of anomaly in full.
 
 use askama::Template;
-use ticketcd_judge::checks::check_infos;
 use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup};
 use ticketcd_judge::known_bugs::KnownBug;
 
 use super::evidence::{self, Requests};
-use crate::deciding::result::{RunResult, groups};
+use crate::deciding::result::{RunResult, groups, meaning_of_kind};
 use crate::rendering::conclusion::Cause;
 use crate::rendering::facts::{group_title, sentences, short_sentences, worst_case};
 use crate::rendering::surroundings::Surroundings;
@@ -78,17 +77,13 @@ pub(super) struct FindingDetails<'run> {
 }
 
 pub(super) fn all<'run>(result: &'run RunResult, surroundings: &'run [Surroundings]) -> Vec<FindingDetails<'run>> {
-    let infos = check_infos();
-    let found = groups(&result.checks).map(|(finding, group)| {
-        let mut kinds = infos.iter().filter(|check| check.name == finding.name).flat_map(|check| check.kinds);
-        FindingDetails {
-            result,
-            source: &finding.name,
-            class: if group.consequence_of.is_some() { "soft" } else { "violation" },
-            meaning: kinds.find(|kind| kind.name == group.kind).map_or("", |kind| kind.meaning),
-            group,
-            around: surroundings.iter().find(|around| around.check == finding.name && around.kind == group.kind),
-        }
+    let found = groups(&result.checks).map(|(finding, group)| FindingDetails {
+        result,
+        source: &finding.name,
+        class: if group.consequence_of.is_some() { "soft" } else { "violation" },
+        meaning: meaning_of_kind(&finding.name, &group.kind).unwrap_or_default(),
+        group,
+        around: surroundings.iter().find(|around| around.check == finding.name && around.kind == group.kind),
     });
     let warnings = program::warnings(result).iter().map(|group| FindingDetails {
         result,

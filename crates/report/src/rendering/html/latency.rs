@@ -3,7 +3,7 @@
 use super::chart::{Band, CLASSES, Chart, Line};
 use super::faults;
 use crate::deciding::result::RunResult;
-use crate::measuring::latency::{Clock, PercentileDistribution, Statistic, clock_name};
+use crate::measuring::latency::{Clock, PercentileDistribution, Statistic, clock_name, line_of};
 use crate::measuring::rate_search::{CapacityResult, CapacityStep};
 use crate::numbers::count;
 use crate::rendering::fault_table::fault_name;
@@ -33,8 +33,7 @@ pub(super) fn caveats(result: &RunResult) -> Vec<String> {
 
 /// The latency from which on the points of a spectrum are only lower bounds.
 fn shortest_bound_ms(result: &RunResult, distribution: &PercentileDistribution) -> Option<f64> {
-    let mut lines = result.latency.iter().filter(|line| line.operation == distribution.operation && line.clock == distribution.clock);
-    lines.find(|line| line.phase == distribution.phase)?.unmeasured.shortest_bound_ms
+    line_of(&result.latency, distribution.operation, &distribution.phase, distribution.clock)?.unmeasured.shortest_bound_ms
 }
 
 /// All percentiles of the most important operation: over the whole measurement window, and then around each fault.

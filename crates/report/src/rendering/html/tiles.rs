@@ -9,7 +9,7 @@ use crate::deciding::result::{RunKind, RunResult};
 use crate::measuring::latency::{Clock, Statistic, Timed};
 use crate::numbers::{count, counted, money, precise_percent, rate, seconds, with_unit};
 use crate::rendering::conclusion::oversold;
-use crate::rendering::load_lines::{revenue_by_source, sold_out};
+use crate::rendering::load_lines::{has_load, revenue_by_source, sold_out};
 use crate::rendering::operation_table::operation_title;
 use crate::table::{BAD, DOUBTFUL};
 
@@ -36,7 +36,7 @@ impl Tile {
 /// The tiles in the order of the summary. A missed objective highlights the tile of its figure, or gets a tile of its own.
 pub(super) fn tiles(result: &RunResult) -> Vec<Tile> {
     let of_load = [throughput, errors, latency, write_outage, concurrency, watch_latency].map(|tile| tile(result));
-    let has_load = result.load.offered > 0 || result.load.achieved > 0;
+    let has_load = has_load(&result.load);
     let mut tiles: Vec<Tile> =
         [tickets(result), revenue(result)].into_iter().chain(of_load.into_iter().filter(|_| has_load)).flatten().collect();
     for objective in result.objectives.iter().filter(|objective| objective.outcome == ObjectiveOutcome::Missed) {
