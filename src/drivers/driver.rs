@@ -2,8 +2,9 @@
 
 use std::error::Error;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
 use ticketcd_base::platform;
 use ticketcd_client::etcd::collector::MirroredProgress;
 use ticketcd_client::etcd::{Client, Watches};
@@ -41,12 +42,6 @@ struct AssignedLoad {
     collectors: MirroredProgress,
 }
 
-impl Shared {
-    fn status(&self) -> MutexGuard<'_, Status> {
-        self.status.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 /// Is a driver until the coordinator has all its events.
 ///
 /// # Errors
@@ -76,7 +71,7 @@ pub async fn serve(mut coordinator: Connection) -> io::Result<()> {
 async fn measure_lateness(shared: Arc<Shared>) {
     loop {
         let late = oversleep().await;
-        shared.status().late_us += nanos(late) / 1_000;
+        shared.status.lock().late_us += nanos(late) / 1_000;
     }
 }
 
@@ -117,7 +112,7 @@ impl Responder {
     }
 
     fn status(&self) -> Status {
-        let mut status = self.shared.status().clone();
+        let mut status = self.shared.status.lock().clone();
         if let Some(load) = self.shared.load.get() {
             status.counts = load.workers.counts();
             status.shed = load.workers.take_shed(SHED_PER_STATUS_MAX);
@@ -149,7 +144,7 @@ async fn obey(driver: DriverIndex, mut commands: mpsc::UnboundedReceiver<Command
         match (command, shared.load.get()) {
             (Command::Assign(assignment), _) => match assign(driver, *assignment, sink).await {
                 Ok(load) => drop(shared.load.get_or_init(|| load)),
-                Err(error) => shared.status().failure = Some(error.to_string()),
+                Err(error) => shared.status.lock().failure = Some(error.to_string()),
             },
             (Command::Generate(interval), Some(load)) => next = generate(&load.workers, interval, &mut commands).await,
             (Command::CloseWorkers, Some(load)) => load.workers.close().await,
@@ -157,11 +152,11 @@ async fn obey(driver: DriverIndex, mut commands: mpsc::UnboundedReceiver<Command
                 if let Some(watches) = load.and_then(|load| load.watches.as_ref()) {
                     watches.close(revision, grace).await;
                 }
-                shared.status().is_finished = true;
+                shared.status.lock().is_finished = true;
             }
             (Command::Stop, _) | (Command::Generate(_) | Command::CloseWorkers, None) => {}
         }
-        shared.status().completed += 1;
+        shared.status.lock().completed += 1;
         if next.is_none() {
             next = commands.recv().await;
         }

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use serde_json::json;
 use ticketcd_base::printable;
 use ticketcd_base::settings::problem::Problem;
@@ -120,7 +121,7 @@ impl Page {
             }
             None => (&scenario.name, scenario.description.clone()),
         };
-        let mut state = self.state();
+        let mut state = self.state.lock();
         *state = PageState {
             title: printable::text(title).into_owned(),
             description: printable::text(&description).into_owned(),
@@ -134,25 +135,25 @@ impl Page {
     /// Shows a run that begins. The reader keeps the picture up to date.
     pub fn begin(&self, scenario: &Scenario, plan: &Plan, is_shop: bool) -> Viewer {
         self.introduce(scenario);
-        self.state().is_shop = is_shop;
-        self.state().lasts = (0..).zip(&plan.faults).map(|(number, planned)| (number, planned.inject.lasts())).collect();
+        self.state.lock().is_shop = is_shop;
+        self.state.lock().lasts = (0..).zip(&plan.faults).map(|(number, planned)| (number, planned.inject.lasts())).collect();
         Viewer { painter: Painter::default(), began: Instant::now(), drawn: Instant::now(), page: self.clone() }
     }
 
     /// Shows what is on sale.
     pub fn sells(&self, catalogue: &Catalogue) {
-        self.state().on_sale = OnSale::all_of(catalogue);
+        self.state.lock().on_sale = OnSale::all_of(catalogue);
     }
 
     /// Shows a violation that was found while the load runs.
     pub fn accuse(&self, violation: &str) {
-        self.state().violation = Some(printable::text(violation).into_owned());
+        self.state.lock().violation = Some(printable::text(violation).into_owned());
     }
 
     /// Enables the buttons until the load ends, and returns the receiver of their requests.
     pub fn interventions(&self, capabilities: Capabilities, members: u8) -> mpsc::Receiver<Intervention> {
         let (asked, interventions) = mpsc::channel(ASKED_MAX);
-        self.state().controls = Some(Controls { asked, capabilities, members });
+        self.state.lock().controls = Some(Controls { asked, capabilities, members });
         interventions
     }
 
@@ -163,12 +164,12 @@ impl Page {
 
     /// Shows the answer of a lesson in place of the verdict.
     pub fn answer(&self, answer: String, explanation: &str) {
-        self.state().verdict = Some([answer.as_str(), explanation].map(|text| printable::text(text).into_owned()));
+        self.state.lock().verdict = Some([answer.as_str(), explanation].map(|text| printable::text(text).into_owned()));
     }
 
     /// Hands the report of the last run to everyone who looks at the page, and closes it.
     pub async fn close(self, server: JoinHandle<()>, run_directory: &Path) {
-        self.state().report = Some(run_directory.to_owned());
+        self.state.lock().report = Some(run_directory.to_owned());
         let since = Instant::now();
         while self.has_viewers() && since.elapsed() < REPORT_TIMEOUT {
             tokio::time::sleep(INTERVAL / 4).await;
@@ -180,12 +181,12 @@ impl Page {
 
     /// Whether somebody looks at the page who does not have the report yet.
     fn has_viewers(&self) -> bool {
-        self.state().viewers.values().any(|asked| asked.elapsed() < GONE_AFTER)
+        self.state.lock().viewers.values().any(|asked| asked.elapsed() < GONE_AFTER)
     }
 
     /// The picture as JSON, for a browser that has this name.
     pub(super) fn show(&self, viewer: Option<&str>) -> String {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.viewers.retain(|_, asked| asked.elapsed() < GONE_AFTER);
         state.viewers.extend(viewer.map(|viewer| (viewer.to_owned(), Instant::now())));
         let shown = json!({
@@ -206,13 +207,13 @@ impl Page {
 
     /// The figures in Prometheus' text format.
     pub(super) fn metrics(&self) -> String {
-        let state = self.state();
+        let state = self.state.lock();
         metrics::text(&state.picture, state.violation.is_some())
     }
 
     /// The directory of the last run, for a browser that fetches its report and leaves.
     pub(super) fn leave(&self, viewer: Option<&str>) -> Option<PathBuf> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if let Some(viewer) = viewer {
             state.viewers.remove(viewer);
         }
@@ -229,7 +230,7 @@ impl Page {
         let (response, responded) = oneshot::channel();
         controls.send(Intervention::Inject { inject, response })?;
         let number = responded.await.map_err(|_| InterventionError::LoadOver)?.map_err(InterventionError::NoTarget)?;
-        self.state().lasts.insert(number, lasts);
+        self.state.lock().lasts.insert(number, lasts);
         Ok(())
     }
 
@@ -239,12 +240,7 @@ impl Page {
     }
 
     fn controls(&self) -> Result<Controls, InterventionError> {
-        self.state().controls.clone().ok_or(InterventionError::NotBegun)
-    }
-
-    fn state(&self) -> MutexGuard<'_, PageState> {
-        // Whatever panicked under it, the next picture is whole again.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().controls.clone().ok_or(InterventionError::NotBegun)
     }
 }
 
@@ -258,7 +254,7 @@ pub struct Viewer {
 
 impl Viewer {
     fn draw(&mut self) {
-        let mut state = self.page.state();
+        let mut state = self.page.state.lock();
         state.picture = self.painter.picture(self.began.elapsed(), &state.on_sale, &state.lasts);
         self.drawn = Instant::now();
     }

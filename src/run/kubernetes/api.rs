@@ -3,10 +3,10 @@
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use ticketcd_testbed::testbed::kubernetes::{DeletionGuard, Deployment, KubernetesError, Pod, PodDeleter, REPLACEMENT_TIMEOUT, RelayError};
@@ -42,20 +42,16 @@ impl Api {
             Request::Replacement { name } => return Ok(json!(guard()?.await_replacement(&name)?)),
             Request::DeletePod { name, is_graceful, silent } => guard()?.delete(&name, is_graceful, &silent)?,
             Request::Readiness => guard()?.await_readiness()?,
-            Request::WritingKeys { prefix } => *lock(&self.unremoved_prefix) = Some(prefix),
-            Request::RemovedKeys => *lock(&self.unremoved_prefix) = None,
+            Request::WritingKeys { prefix } => *self.unremoved_prefix.lock() = Some(prefix),
+            Request::RemovedKeys => *self.unremoved_prefix.lock() = None,
         }
         Ok(Value::Null)
     }
 
     /// The prefix of the run's keys in an existing cluster, until the coordinator reports that it has removed them.
     pub(super) fn unremoved_prefix(&self) -> Option<String> {
-        lock(&self.unremoved_prefix).clone()
+        self.unremoved_prefix.lock().clone()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 type Responder = oneshot::Sender<Result<Value, RelayError>>;
@@ -88,7 +84,7 @@ impl ApiClient {
     async fn exchange(&self, request: Request) -> Option<Result<Value, RelayError>> {
         let number = self.requests.fetch_add(1, Ordering::Relaxed);
         let (responder, response) = oneshot::channel();
-        lock(&self.waiting).insert(number, responder);
+        self.waiting.lock().insert(number, responder);
         let launcher = self.launcher.clone();
         // It may have to wait for a part of the run directory.
         blocking(move || launcher.send(&FromCoordinator::Request(number, request))).await.ok()?.ok()?;
@@ -97,7 +93,7 @@ impl ApiClient {
 
     pub(super) fn receive(&self, number: u64, response: Result<Value, RelayError>) {
         // The fault that made the request may have been given up.
-        let _ = lock(&self.waiting).remove(&number).map(|responder| responder.send(response));
+        let _ = self.waiting.lock().remove(&number).map(|responder| responder.send(response));
     }
 }
 

@@ -1,8 +1,9 @@
 //! What the user's command and the coordinator send each other. The coordinator begins, with its version.
 
 use std::io::{self, Write};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::run_info::{EtcdInfo, PodInfo};
 use ticketcd_testbed::net::control;
@@ -125,19 +126,19 @@ impl Outbox {
     }
 
     pub(super) fn send(&self, message: &impl Serialize) -> io::Result<()> {
-        control::send(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner), message)
+        control::send(&mut *self.0.lock(), message)
     }
 
     /// Sends a message and the bytes that follow it.
     pub(super) fn send_with(&self, message: &impl Serialize, bytes: &[u8]) -> io::Result<()> {
-        let mut stream = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut stream = self.0.lock();
         control::send(&mut *stream, message)?;
         control::send_bytes(&mut *stream, bytes)
     }
 
     /// Ends the stream. What is sent afterwards goes nowhere.
     pub(super) fn close(&self) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Box::new(io::sink());
+        *self.0.lock() = Box::new(io::sink());
     }
 }
 
