@@ -4,9 +4,8 @@ use std::path::Path;
 
 use ticketcd_testbed::fault::Plan;
 
-use super::launcher::Launcher;
 use super::planned::PlannedRun;
-use super::{Preflight, RunError, RunOptions, inspect, kubernetes, note_left_out, prepare};
+use super::{Preflight, RunError, RunOptions, inspect, kubernetes, launcher, note_left_out, prepare};
 use crate::scenario::{RunKind, Scenario};
 
 /// What a run would do.
@@ -40,7 +39,7 @@ pub async fn dry_run(options: RunOptions) -> Result<DryRun, RunError> {
         run.options.kind = RunKind::Program { command: Vec::new() };
     }
     run.check_program()?;
-    let details = if !Launcher::of(&run.options.scenario).is_local() {
+    let details = if !launcher::is_local(&run.options.scenario) {
         Some(DryRunDetails::Manifests(kubernetes::manifests(&mut run)?))
     } else if let Some(capabilities) = run.options.scenario.cluster.known_capabilities() {
         note_left_out(&run.skip_unavailable(&capabilities));

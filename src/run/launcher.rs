@@ -10,39 +10,33 @@ use super::{Recorded, RunError, kubernetes, prepare, record};
 use crate::scenario::Scenario;
 use crate::tasks::blocking;
 
-/// Starts the coordinator of a run, and leaves the record in a directory of this machine.
-#[derive(Clone, Copy)]
-pub(super) struct Launcher(CoordinatorSite);
+/// Whether the coordinator runs in this process. Only then can the load be a program of this machine.
+pub(super) fn is_local(scenario: &Scenario) -> bool {
+    scenario.cluster.backend.coordinator_site() == CoordinatorSite::ThisMachine
+}
 
-impl Launcher {
-    pub(super) fn of(scenario: &Scenario) -> Self {
-        Self(scenario.cluster.backend.coordinator_site())
-    }
-
-    /// Whether the load can be a program of this machine.
-    pub(super) fn is_local(self) -> bool {
-        self.0 == CoordinatorSite::ThisMachine
-    }
-
-    /// Makes a run. Without `interrupted` it watches for Ctrl-C by itself.
-    pub(super) async fn launch(self, mut run: PlannedRun, interrupted: Option<CancellationToken>) -> Result<Recorded, RunError> {
-        match self.0 {
-            CoordinatorSite::ThisMachine => {
-                let prepared = prepare(&mut run, None).await?;
-                record(run, prepared, None, interrupted).await
-            }
-            CoordinatorSite::Pod => kubernetes::launch(run, interrupted).await,
+/// Starts the coordinator of a run, and leaves the record in a directory of this machine. Without `interrupted` it watches for Ctrl-C
+/// by itself.
+pub(super) async fn launch(mut run: PlannedRun, interrupted: Option<CancellationToken>) -> Result<Recorded, RunError> {
+    match run.options.scenario.cluster.backend.coordinator_site() {
+        CoordinatorSite::ThisMachine => {
+            let prepared = prepare(&mut run, None).await?;
+            record(run, prepared, None, interrupted).await
         }
+        CoordinatorSite::Pod => kubernetes::launch(run, interrupted).await,
     }
+}
 
-    /// Finds out which etcd the cluster has, and what may be done to it.
-    pub(super) async fn describe(self, scenario: &Scenario) -> Result<Prepared, RunError> {
-        match self.0 {
-            CoordinatorSite::ThisMachine => {
-                let cluster = scenario.cluster.clone();
-                Ok(blocking(move || Prepared::new(&cluster)).await??)
-            }
-            CoordinatorSite::Pod => kubernetes::describe(scenario).await,
+/// Finds out which etcd the cluster of a scenario has, and what may be done to it. On Kubernetes that takes a start of its pods.
+///
+/// # Errors
+/// What a run on it would be refused for.
+pub async fn describe(scenario: &Scenario) -> Result<Prepared, RunError> {
+    match scenario.cluster.backend.coordinator_site() {
+        CoordinatorSite::ThisMachine => {
+            let cluster = scenario.cluster.clone();
+            Ok(blocking(move || Prepared::new(&cluster)).await??)
         }
+        CoordinatorSite::Pod => kubernetes::describe(scenario).await,
     }
 }

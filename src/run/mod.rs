@@ -46,7 +46,7 @@ use crate::scenario::{self, RunKind, Scenario, Unavailable};
 
 pub use dry_run::{DryRun, DryRunDetails, dry_run};
 use kubernetes::InPod;
-use launcher::Launcher;
+pub use launcher::describe;
 use planned::PlannedRun;
 pub use preflight::Preflight;
 pub use setup::RunError;
@@ -126,14 +126,6 @@ async fn inspect(run: &PlannedRun, prepared: &Prepared) -> Result<Option<Preflig
     Preflight::inspect(run, prepared, &Keyspace::new(prepared.prefix(&new_run_tag()))).await
 }
 
-/// Finds out which etcd the cluster of a scenario has, and what may be done to it. On Kubernetes that takes a start of its pods.
-///
-/// # Errors
-/// What a run on it would be refused for.
-pub async fn describe(scenario: &Scenario) -> Result<Prepared, RunError> {
-    Launcher::of(scenario).describe(scenario).await
-}
-
 /// Names the faults that were left out.
 pub fn note_left_out(faults: &[(&'static str, Unavailable)]) {
     for (name, why) in faults {
@@ -191,11 +183,10 @@ struct Recorded {
 
 /// Runs a scenario and judges it. `interrupted` ends the run; without that token, the run watches for Ctrl-C itself.
 async fn run_until(options: RunOptions, interrupted: Option<CancellationToken>) -> Result<Finished, RunError> {
-    let launcher = Launcher::of(&options.scenario);
     let page = options.page.clone();
     let run = PlannedRun::new(options);
     run.check_program()?;
-    let recorded = launcher.launch(run, interrupted).await?;
+    let recorded = launcher::launch(run, interrupted).await?;
     evaluate(recorded, page).await
 }
 

@@ -5,8 +5,7 @@ use ticketcd_history::fault::InstanceRole;
 use ticketcd_testbed::fault::Plan;
 use ticketcd_testbed::testbed::{Capabilities, Capability};
 
-use super::launcher::Launcher;
-use super::{RunError, RunOptions};
+use super::{RunError, RunOptions, launcher};
 use crate::scenario::{RunKind, Unavailable, describe_problem};
 
 /// The options of a run, and the fault plan that follows from them. The checks and the injector all read this one plan.
@@ -43,7 +42,7 @@ impl PlannedRun {
             RunKind::Workload => {
                 instance_faults.next().map(|(name, _)| format!("the fault {name} hits a program; run this scenario with `ticketcd exec`"))
             }
-            RunKind::Program { .. } if !Launcher::of(scenario).is_local() || scenario.load.drivers.is_some() => {
+            RunKind::Program { .. } if !launcher::is_local(scenario) || scenario.load.drivers.is_some() => {
                 Some("exec runs one program on this machine; remove load.drivers and the backend \"kubernetes\"".to_owned())
             }
             RunKind::Program { .. } => {
