@@ -20,17 +20,13 @@ const INTERVAL: Duration = Duration::from_millis(5);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Memory(u64);
 
-#[derive(Debug, thiserror::Error)]
-#[error("{0:?} is not an amount of memory, such as 512MiB or 4GiB")]
-pub(super) struct InvalidMemory(String);
-
 impl FromStr for Memory {
-    type Err = InvalidMemory;
+    type Err = String;
 
-    fn from_str(text: &str) -> Result<Self, InvalidMemory> {
+    fn from_str(text: &str) -> Result<Self, String> {
         match text.parse() {
             Ok(Size(bytes)) if (1.0..u64::MAX as f64).contains(&bytes) => Ok(Self(bytes as u64)),
-            _ => Err(InvalidMemory(text.to_owned())),
+            _ => Err(format!("{text:?} is not an amount of memory, such as 512MiB or 4GiB")),
         }
     }
 }

@@ -51,7 +51,7 @@ pub(super) fn shown<Facts: Serialize + DeserializeOwned>(facts: &Facts) -> Resul
 
 /// The directory for what a command writes: the one that is given, or a new one with a name.
 pub(super) fn create_directory(out: Option<&Path>, name: &str) -> Result<PathBuf, Failure> {
-    out.map_or_else(|| directory::create_default(name), directory::create).map_err(Failure::usage)
+    directory::create_for(out, name).map_err(Failure::usage)
 }
 
 /// The failure of a file or directory that cannot be written.

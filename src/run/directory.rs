@@ -41,7 +41,7 @@ pub fn create(path: &Path) -> Result<PathBuf, DirectoryError> {
 }
 
 /// Makes the directory that is named, or the default one for a scenario.
-pub(super) fn create_for(named: Option<&Path>, scenario: &str) -> Result<PathBuf, DirectoryError> {
+pub fn create_for(named: Option<&Path>, scenario: &str) -> Result<PathBuf, DirectoryError> {
     named.map_or_else(|| create_default(scenario), create)
 }
 

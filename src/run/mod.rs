@@ -55,7 +55,7 @@ use setup::{Setup, new_run_tag};
 use crate::tasks::blocking;
 pub(crate) use setup::{base36, purchase_date};
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct RunOptions {
     /// The scenario, overrides applied.
     pub scenario: Scenario,
@@ -78,17 +78,7 @@ pub struct RunOptions {
 impl RunOptions {
     /// A run of a whole scenario to its end.
     pub fn new(scenario: Scenario, seed: u64, directory: Option<PathBuf>) -> Self {
-        Self {
-            scenario,
-            seed,
-            directory,
-            skip_unavailable_faults: false,
-            fail_fast: false,
-            only_checks: None,
-            is_quiet: false,
-            page: None,
-            kind: RunKind::Workload,
-        }
+        Self { scenario, seed, directory, ..Self::default() }
     }
 }
 

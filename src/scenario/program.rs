@@ -12,9 +12,10 @@ use ticketcd_judge::program::{Acceptance, WARNINGS};
 const INSTANCES_MAX: u32 = 16;
 
 /// What generates the load of a run. The command decides this, not the scenario.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum RunKind {
     /// The scenario's workload.
+    #[default]
     Workload,
     /// The user's program, under `ticketcd exec`. A dry run may leave the command empty.
     Program { command: Vec<OsString> },
