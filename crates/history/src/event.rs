@@ -93,6 +93,12 @@ recorded!(enum Event {
 });
 
 impl Event {
+    /// The event as one line of JSON. This is compiled here, because the program's own package is optimised for size, and encoding would
+    /// take three times as long there.
+    pub fn to_json(&self) -> serde_json::Result<String> {
+        serde_json::to_string(self)
+    }
+
     /// When it happened, as far as that decides its place among the events of several processes.
     pub fn time(&self) -> Option<Nanos> {
         Some(match self {

@@ -112,7 +112,7 @@ fn cat_events(cat: &Cat) -> Result<Exit, Failure> {
         let event = event.map_err(Failure::usage)?;
         ended_seen |= matches!(event, Event::Ended(_));
         if cat.kind.is_empty() || *is_selected.entry(discriminant(&event)).or_insert_with(|| cat.kind.contains(&kind_of(&event))) {
-            written = writeln!(output, "{}", printable::json(&serde_json::to_string(&event)?));
+            written = writeln!(output, "{}", printable::json(&event.to_json()?));
         }
     }
     match written.and_then(|()| output.flush()) {
@@ -128,7 +128,7 @@ fn cat_events(cat: &Cat) -> Result<Exit, Failure> {
 
 /// The kind of an event, which is the first word of its JSON line.
 fn kind_of(event: &Event) -> String {
-    serde_json::to_string(event).unwrap_or_default().split('"').nth(1).unwrap_or_default().to_owned()
+    event.to_json().unwrap_or_default().split('"').nth(1).unwrap_or_default().to_owned()
 }
 
 #[cfg(test)]
