@@ -143,9 +143,9 @@ impl Shrinking {
         self.repeat(scenario, |tried| RUNS - tried.runs).await
     }
 
-    /// Runs a scenario until no further runs are `wanted`.
-    async fn repeat(&self, scenario: Scenario, wanted: fn(&Tried) -> usize) -> Result<Tried, RunError> {
-        let mut repetitions = Repetitions { shrinking: self, wanted, begun: 0, tried: Tried { scenario, runs: 0, shown: Vec::new() } };
+    /// Runs a scenario until `runs_needed` returns 0.
+    async fn repeat(&self, scenario: Scenario, runs_needed: fn(&Tried) -> usize) -> Result<Tried, RunError> {
+        let mut repetitions = Repetitions { shrinking: self, runs_needed, begun: 0, tried: Tried { scenario, runs: 0, shown: Vec::new() } };
         // Members that do not come back are expected here, and worth no warning.
         run_suite(&mut repetitions, self.jobs, &self.interrupted).with_subscriber(NoSubscriber::new()).await?;
         Ok(repetitions.tried)
@@ -155,8 +155,8 @@ impl Shrinking {
 /// The runs of one scenario.
 struct Repetitions<'a> {
     shrinking: &'a Shrinking,
-    /// How many further runs are wanted.
-    wanted: fn(&Tried) -> usize,
+    /// How many further runs are needed.
+    runs_needed: fn(&Tried) -> usize,
     begun: usize,
     tried: Tried,
 }
@@ -166,8 +166,9 @@ impl Suite for Repetitions<'_> {
     type Key = PathBuf;
     type Error = RunError;
 
+    /// Plans one more run of the scenario, or none while the runs in progress may be enough to decide.
     fn plan(&mut self, running: usize) -> Result<Option<(PathBuf, RunOptions)>, RunError> {
-        if running >= (self.wanted)(&self.tried) {
+        if running >= (self.runs_needed)(&self.tried) {
             return Ok(None);
         }
         let Shrinking { wanted, seed, directory, .. } = self.shrinking;
@@ -179,9 +180,9 @@ impl Suite for Repetitions<'_> {
             Some(bug) => bug.checks.iter().map(ToString::to_string).collect(),
             None => vec![wanted.check.clone()],
         };
-        let whole = RunOptions::new(self.tried.scenario.clone(), *seed, Some(directory.clone()));
-        // Members that differ would keep the end of the run waiting until they agree.
-        Ok(Some((directory, RunOptions { fail_fast: true, only_checks: Some(checks), is_quiet: true, ..whole })))
+        let defaults = RunOptions::new(self.tried.scenario.clone(), *seed, Some(directory.clone()));
+        // Only the violation that we look for may end the load early. All checks still judge the run afterwards.
+        Ok(Some((directory, RunOptions { fail_fast: true, only_online_checks: Some(checks), is_quiet: true, ..defaults })))
     }
 
     fn observe(&mut self, directory: PathBuf, ended: Ended) -> Result<ControlFlow<()>, RunError> {
@@ -193,7 +194,7 @@ impl Suite for Repetitions<'_> {
         let found = findings(&ended.outcome?.result, &self.tried.scenario);
         self.tried.shown.extend(found.into_iter().find(|found| !found.is_waived && found.is_like(&self.shrinking.wanted)));
         self.tried.runs += 1;
-        Ok(if (self.wanted)(&self.tried) == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+        Ok(if (self.runs_needed)(&self.tried) == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
     }
 }
 

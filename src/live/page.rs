@@ -212,7 +212,7 @@ impl Page {
     }
 
     /// The directory of the last run, for a browser that fetches its report and leaves.
-    pub(super) fn leave(&self, viewer: Option<&str>) -> Option<PathBuf> {
+    pub(super) fn report_for_leaving_viewer(&self, viewer: Option<&str>) -> Option<PathBuf> {
         let mut state = self.state.lock();
         if let Some(viewer) = viewer {
             state.viewers.remove(viewer);

@@ -114,8 +114,10 @@ async fn figures(State(page): State<Page>) -> impl IntoResponse {
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], page.metrics())
 }
 
+/// Serves the last run's report, or 404 until there is one. The server waits for each viewer to fetch the report before it shuts down, so
+/// this also removes the viewer.
 async fn report(State(page): State<Page>, uri: Uri) -> Response {
-    let Some(directory) = page.leave(query(&uri, "viewer")) else { return StatusCode::NOT_FOUND.into_response() };
+    let Some(directory) = page.report_for_leaving_viewer(query(&uri, "viewer")) else { return StatusCode::NOT_FOUND.into_response() };
     match blocking(move || run_file::read(&directory, "report.html", REPORT_BYTES_MAX)).await {
         Ok(Ok(content)) => ([(header::CONTENT_TYPE, "text/html; charset=utf-8")], content).into_response(),
         _ => StatusCode::NOT_FOUND.into_response(),

@@ -67,7 +67,7 @@ pub struct RunOptions {
     /// Whether the load stops as soon as a check that runs meanwhile finds a violation.
     pub fail_fast: bool,
     /// The only checks that run meanwhile, if not all of them do.
-    pub only_checks: Option<Vec<String>>,
+    pub only_online_checks: Option<Vec<String>>,
     /// Whether progress is shown on a terminal only, and the caller is the one to say that the etcd is known to be bad.
     pub is_quiet: bool,
     /// Where the run is shown while it happens.

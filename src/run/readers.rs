@@ -79,17 +79,17 @@ struct OnlineJudge {
 impl OnlineJudge {
     /// Runs the checks that are cheap enough, if anybody wants to know. What is known and waived is no finding.
     fn new(setup: &Setup, stop: &CancellationToken) -> Option<Self> {
-        let Setup { options: RunOptions { scenario, fail_fast, only_checks, page, .. }, info, .. } = setup;
+        let Setup { options: RunOptions { scenario, fail_fast, only_online_checks, page, .. }, info, .. } = setup;
         let stop = fail_fast.then(|| stop.clone());
         if stop.is_none() && page.is_none() {
             return None;
         }
         let is_waived = |name: &str| scenario.known.iter().any(|known| known.check == name && is_in_force(&known.until, &info.started));
-        let is_wanted = |name: &str| only_checks.as_ref().is_none_or(|only| only.iter().any(|check| check == name));
+        let is_wanted = |name: &str| only_online_checks.as_ref().is_none_or(|only| only.iter().any(|check| check == name));
         let is_run = |name: &str| is_wanted(name) && !is_waived(name);
         let checks = online_checks(info).into_iter().filter(|check| is_run(check.info().name)).collect();
         let shows_waived_bug = scenario.canary.as_ref().is_some_and(|canary| scenario.known.iter().any(|known| known.issue == canary.bug));
-        let is_news = only_checks.is_none() && !shows_waived_bug;
+        let is_news = only_online_checks.is_none() && !shows_waived_bug;
         Some(Self { judge: Some(Judge::new(info, checks)), stop, is_news, page: page.clone() })
     }
 }

@@ -158,7 +158,7 @@ fn has(result: &Value, check: &str) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_endpoint_leads_to_every_member_that_answers() {
+async fn one_endpoint_leads_to_every_member_that_responds() {
     let cluster = Cluster::start(3, &[]).await;
     let mut follower = 0;
     eventually("there is a follower", async || {

@@ -70,7 +70,7 @@ async fn every_kind_of_request_makes_the_round_trip() {
 }
 
 #[tokio::test]
-async fn guards_choose_the_branch_and_each_operation_is_answered() {
+async fn compares_choose_the_branch_and_each_operation_has_a_response() {
     let member = Member::start(&[]).await;
     let client = member.client().await;
     let written = ok(&client, Request::Put(put("k/1", "v"))).await.revision;

@@ -92,7 +92,7 @@ fn expected(wrong: Wrong, command: &[&str]) -> (i32, &'static str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_command_ends_in_time_whatever_is_answered() {
+async fn every_command_ends_in_time_whatever_the_response() {
     let cases = std::iter::once(Wrong::Nothing).chain(EVERY).flat_map(|wrong| COMMANDS.map(|command| (wrong, command)));
     let mut running = JoinSet::new();
     let mut unexpected = Vec::new();

@@ -80,7 +80,7 @@ fn every_fault_is_documented_with_an_example() {
 }
 
 #[test]
-fn a_history_without_an_answer_shows_nothing() {
+fn a_history_without_a_response_shows_nothing() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("log");
     std::fs::write(&file, "INFO  jepsen.util - 0 :invoke :write 1\nINFO  jepsen.util - 0 :info :write :timed-out\n").unwrap();

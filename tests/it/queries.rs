@@ -223,7 +223,7 @@ async fn buy_and_cancel(fixture: Arc<Fixture>, buyer: u32, sold: Arc<AtomicUsize
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_answer_is_right_while_tickets_are_sold_and_cancelled() {
+async fn every_response_is_right_while_tickets_are_sold_and_cancelled() {
     let fixture = Arc::new(Fixture::new(Fixture::small()).await);
     let (sold, cancelled) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
     let stop = CancellationToken::new();
@@ -294,7 +294,7 @@ fn largest_response(events: &[Event]) -> (usize, usize) {
 }
 
 #[tokio::test]
-async fn no_answer_is_huge_however_large_the_shop() {
+async fn no_response_is_huge_however_large_the_shop() {
     let spec = types::Dataset { users: 50, events: 1500, ticket_types: 5, ..types::Dataset::default() };
     let fixture = Fixture::new(spec).await;
     let (kept, mut caller) = fixture.caller();

@@ -112,7 +112,7 @@ async fn orders_of_one_user_are_one_write() {
 }
 
 #[tokio::test]
-async fn a_lost_answer_leaves_every_order_of_the_batch_unknown() {
+async fn a_lost_response_leaves_every_order_of_the_batch_unknown() {
     let fixture = ShopFixture::new(&[], &[("pink", 9)], &load()).await;
     let (kept, sink, recorder) = Kept::start();
     let buy = async |buyer: u32| -> PurchaseResult {

@@ -221,7 +221,7 @@ async fn a_watch_from_a_future_revision_receives_nothing_before_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn progress_is_requested_and_answered_for_the_whole_stream() {
+async fn progress_is_requested_and_reported_for_the_whole_stream() {
     let single = Single::start(&types::Watchers { streams: 1, ..settings() }).await;
     let last = single.write(5).await;
     single.open(below("b:", Start::Now)).await;
@@ -244,7 +244,7 @@ async fn progress_is_requested_and_answered_for_the_whole_stream() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stream_without_a_due_answer_is_not_closed() {
+async fn a_stream_without_a_due_response_is_not_closed() {
     let single = Single::start(&types::Watchers { streams: 1, ..settings() }).await;
     single.write(5).await;
     single.open(below("a:", Start::Now)).await;

@@ -181,7 +181,7 @@ impl Launch {
 
     /// `pods` are those of the run: the coordinator, the members, the drivers.
     fn order(&self, pods: &[Pod], existing: &ExistingPods) -> Result<Order, RunError> {
-        let RunOptions { scenario, seed, skip_unavailable_faults, fail_fast, only_checks, .. } = self.run.options.clone();
+        let RunOptions { scenario, seed, skip_unavailable_faults, fail_fast, only_online_checks, .. } = self.run.options.clone();
         let mut addresses = pods.iter().filter_map(Pod::address);
         let coordinator = addresses.next().ok_or_else(|| RunError::Internal("the coordinator has no address".to_owned()))?;
         let members = addresses.by_ref().take(if scenario.cluster.exists() { 0 } else { scenario.cluster.members.into() }).collect();
@@ -202,7 +202,7 @@ impl Launch {
             seed,
             skip_unavailable_faults,
             fail_fast,
-            only_checks,
+            only_online_checks,
             job: self.job,
             layout,
             pods: pods.iter().map(|pod| (pod.role(), pod)).chain(of_existing).map(info).collect(),

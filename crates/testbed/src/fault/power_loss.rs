@@ -13,7 +13,7 @@ use ticketcd_history::fault::{ActionFailure, ActionResult, DiskChange, FaultActi
 use ticketcd_history::{MemberIndex, io_reason};
 use tokio::task::{JoinSet, spawn_blocking};
 
-use super::process_faults::{sort_out, undo};
+use super::process_faults::{injection_from_actions, undo};
 use super::settings::{Scope, one_second};
 use super::{Aim, Facts, Fault, FaultExecutor, Healing, Injected, Injection, Pending, ResolvedTarget};
 use crate::testbed::{Capabilities, Capability, Disk, Loss, NameOrder};
@@ -75,7 +75,8 @@ impl Fault for PowerLoss {
             let mut cuts = cuts.join_all().await;
             cuts.sort_by_key(|cut| cut.kill.member);
 
-            let Injection { members, actions: kills, .. } = sort_out(&executor, cuts.iter().map(|cut| cut.kill.clone()).collect())?;
+            let Injection { members, actions: kills, .. } =
+                injection_from_actions(&executor, cuts.iter().map(|cut| cut.kill.clone()).collect())?;
             let switched_off = members.iter().map(|member| FaultAction::Disk { member: *member, change: DiskChange::PoweredOff });
             let actions = switched_off.chain(kills).collect();
             let effects = cuts.iter().flat_map(Cut::effects).collect();

@@ -126,8 +126,9 @@ impl Fault for CrashLoop {
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
         Box::pin(async move {
-            let injection = sort_out(&executor, executor.all(&target.members, ProcessOperation::Kill).await)?;
-            let heal = keep_up(|stop| crash(executor, injection.members.clone(), self.every.0, stop));
+            let injection = injection_from_actions(&executor, executor.all(&target.members, ProcessOperation::Kill).await)?;
+            // The loop starts now. Awaiting `heal` stops it and leaves the members running.
+            let heal = spawn_until_healed(|stop| crash(executor, injection.members.clone(), self.every.0, stop));
             Ok(Injection { heal, ..injection })
         })
     }
@@ -216,7 +217,7 @@ impl Fault for Disconnect {
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
         Box::pin(async move {
-            let injection = sort_out(&executor, executor.each(&target.members, ProcessOperation::Disconnect).await)?;
+            let injection = injection_from_actions(&executor, executor.each(&target.members, ProcessOperation::Disconnect).await)?;
             Ok(Injection { heal: Box::pin(undo(executor, injection.members.clone(), ProcessOperation::Reconnect)), ..injection })
         })
     }
@@ -238,7 +239,7 @@ fn needs_to_terminate(target: Target) -> &'static [Capability] {
 
 /// Ends the processes of members; healing starts them again.
 pub(super) async fn take_down(executor: FaultExecutor, members: Vec<MemberIndex>, end: ProcessOperation) -> Injected {
-    let Injection { members, actions, .. } = sort_out(&executor, executor.all(&members, end).await)?;
+    let Injection { members, actions, .. } = injection_from_actions(&executor, executor.all(&members, end).await)?;
     let effects = members.iter().map(|member| FaultEffect::ProcessEnded { member: *member, times: 1 }).collect();
     let heal = Box::pin(undo(executor, members.clone(), ProcessOperation::Start));
     Ok(Injection::new(members, actions, effects, heal))
@@ -253,7 +254,7 @@ pub(super) async fn undo(executor: FaultExecutor, members: Vec<MemberIndex>, ope
 }
 
 /// A fault of these actions, without healing. It hits the members on which they did not fail; the claim on the others is released.
-pub(super) fn sort_out(executor: &FaultExecutor, actions: Vec<ProcessAction>) -> Injected {
+pub(super) fn injection_from_actions(executor: &FaultExecutor, actions: Vec<ProcessAction>) -> Injected {
     let (done, failed): (Vec<&ProcessAction>, Vec<_>) = actions.iter().partition(|action| action.result.is_ok());
     failed.iter().for_each(|action| executor.release(action.member));
     let members: Vec<_> = done.iter().map(|action| action.member).collect();
@@ -262,7 +263,9 @@ pub(super) fn sort_out(executor: &FaultExecutor, actions: Vec<ProcessAction>) ->
 }
 
 /// Starts a task that keeps a fault up until it is stopped, and heals it then. Returns what stops it.
-fn keep_up<Task: Future<Output = Healing> + Send + 'static>(task: impl FnOnce(CancellationToken) -> Task) -> Pending<'static, Healing> {
+fn spawn_until_healed<Task: Future<Output = Healing> + Send + 'static>(
+    task: impl FnOnce(CancellationToken) -> Task,
+) -> Pending<'static, Healing> {
     let stop = CancellationToken::new();
     let task = AbortOnDropHandle::new(tokio::spawn(task(stop.clone())));
     Box::pin(async move {
@@ -292,9 +295,9 @@ async fn crash(executor: FaultExecutor, members: Vec<MemberIndex>, every: Durati
 
 /// Pauses members and lets them run in turn, until it is healed.
 async fn pause(executor: FaultExecutor, members: Vec<MemberIndex>, paused: Duration, running: Duration) -> Injected {
-    let injection = sort_out(&executor, executor.each(&members, ProcessOperation::Pause).await)?;
+    let injection = injection_from_actions(&executor, executor.each(&members, ProcessOperation::Pause).await)?;
     let members = injection.members.clone();
-    let heal = keep_up(|stop| async move {
+    let heal = spawn_until_healed(|stop| async move {
         // How often the operating system showed each member paused, and for how long: not what was asked for.
         let mut shown: BTreeMap<MemberIndex, (u32, Nanos)> = BTreeMap::new();
         loop {

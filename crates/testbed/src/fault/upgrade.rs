@@ -16,7 +16,7 @@ use ticketcd_history::fault::{ActionFailure, FaultAction, FaultEffect, NotRecove
 use ticketcd_history::{MemberIndex, nanos};
 use tokio::time::Instant;
 
-use super::process_faults::sort_out;
+use super::process_faults::injection_from_actions;
 use super::{Aim, Facts, Fault, FaultExecutor, Injected, Injection, Pending, ResolvedTarget, Scope};
 use crate::release;
 use crate::release::versions::DOWNGRADES_FROM;
@@ -78,7 +78,7 @@ impl Fault for Replace {
                 executor.release(member);
                 actions.push(action);
             }
-            let Injection { members, actions, .. } = sort_out(&executor, actions)?;
+            let Injection { members, actions, .. } = injection_from_actions(&executor, actions)?;
             let effects = members.iter().map(|member| FaultEffect::ProcessEnded { member: *member, times: 1 }).collect();
             Ok(Injection::over(members, actions, effects))
         })

@@ -177,7 +177,7 @@ impl Replicas {
         let position = |facts: &AuditFacts| (facts.read_at, facts.after.applied_index, facts.after.revision);
         let Some(ours) = self.readings(stage).min_by_key(|reading| Reverse(position(reading.facts))) else { return };
         let others = self.readings(stage).filter(|other| other.member != ours.member).collect_vec();
-        others.iter().for_each(|theirs| self.compare_positions(ours, *theirs, found));
+        others.iter().for_each(|theirs| self.compare_metadata(ours, *theirs, found));
         found.count += others.len() as u64;
         let all = self.audits.complete(stage);
         // Healthy members do not differ, so this comparison usually suffices.
@@ -196,7 +196,9 @@ impl Replicas {
         }
     }
 
-    fn compare_positions(&self, first: Reading<'_>, other: Reading<'_>, Comparisons { anomalies, reasons, .. }: &mut Comparisons) {
+    /// Compares two members' revisions, leases, member lists and hashes as of the end of their audits. If they were not read at the same
+    /// point, it records that as a reason why the verdict is unknown.
+    fn compare_metadata(&self, first: Reading<'_>, other: Reading<'_>, Comparisons { anomalies, reasons, .. }: &mut Comparisons) {
         let (a, b) = (&first.facts.after, &other.facts.after);
         let (one, two, when) = (first.member.name(), other.member.name(), stage_name(first.stage));
         let mut add = |kind, severity, sentence: String| {
@@ -204,6 +206,7 @@ impl Replicas {
             let members = vec![one.clone(), two.clone()];
             anomalies.add(kind, self.now, Anomaly { explanation, severity, members, revision: Some(b.revision), ..Anomaly::default() });
         };
+        // `read_at` is set only on a shared cluster, where no member is ever idle and only the content can be compared.
         if let (Some(one_revision), Some(two_revision)) = (first.facts.read_at, other.facts.read_at) {
             if one_revision != two_revision {
                 reasons.push(format!("{one} was read at revision {one_revision} and {two} at revision {two_revision}."));

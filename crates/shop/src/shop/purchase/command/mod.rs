@@ -88,10 +88,11 @@ impl StrategySettings for CommandSettings {
         self.read
     }
 
+    /// Creates an empty pool of script processes. `prepare` starts the first one, and the others start on demand.
     fn start(&self, context: &StrategyContext<'_>) -> Arc<dyn ActiveStrategy> {
-        let run = context.supervision.map(|run| (run.supervisor.to_owned(), Arc::new(ScriptLog::new(run.log))));
+        let supervision = context.supervision.map(|given| (given.supervisor.to_owned(), Arc::new(ScriptLog::new(given.log))));
         Arc::new(Command {
-            program: Program { command: self.run.clone(), run },
+            program: Program { command: self.run.clone(), supervision },
             settings: self.clone(),
             idle: Mutex::default(),
             permits: Semaphore::new(context.buyers.clamp(1, PROCESSES_MAX) as usize),
@@ -146,7 +147,7 @@ impl ActiveStrategy for Command {
     /// Starts the first process, so that a script that cannot start fails before the load.
     fn prepare<'a>(&'a self, _: &'a Shop, _: &'a mut RecordingClient, _events: &'a [String]) -> MovingStock<'a> {
         Box::pin(async {
-            if let Some((_, log)) = &self.program.run {
+            if let Some((_, log)) = &self.program.supervision {
                 log.open()?;
             }
             let script = self.program.start()?;
@@ -166,7 +167,7 @@ impl Command {
     /// Warns of a script that failed before it reported anything, and rejects its order.
     fn failed(&self, checkout: &Checkout<'_>, error: &ScriptError) -> OrderOutcome {
         let mut reason = error.to_string();
-        if let Some((_, log)) = &self.program.run {
+        if let Some((_, log)) = &self.program.supervision {
             reason.push_str(&format!("; the standard error of the script is in {} of the run directory", log.name()));
         }
         if self.warnings.fetch_add(1, Ordering::Relaxed) < WARNINGS_MAX {

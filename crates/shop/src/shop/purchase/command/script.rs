@@ -32,8 +32,8 @@ const EXIT_WAIT: Duration = Duration::from_millis(200);
 pub struct Program {
     /// The program and its arguments.
     pub command: Vec<String>,
-    /// In a run, this program, which supervises the script so that it does not outlive us, and where its standard error is kept.
-    pub run: Option<(PathBuf, Arc<ScriptLog>)>,
+    /// The supervisor that ends the script when ticketcd ends, and the log of its standard error. `None` outside a run.
+    pub supervision: Option<(PathBuf, Arc<ScriptLog>)>,
 }
 
 /// A running script. Dropping it ends its process group. In a run a supervisor does that, also when this program is killed, and
@@ -54,7 +54,7 @@ impl Program {
         let not_started = |error: io::Error| ScriptError::NotStarted { script: name.clone(), error };
         let program = self.command.first().map_or("", String::as_str);
         let mut command = Command::new(program);
-        if let Some((supervisor, _)) = &self.run {
+        if let Some((supervisor, _)) = &self.supervision {
             // The supervisor could report that there is no such program only when the script is needed.
             find(program, std::env::var_os("PATH").as_deref().map(std::env::split_paths).into_iter().flatten())
                 .map_err(|code| not_started(code.into()))?;
@@ -65,12 +65,12 @@ impl Program {
         let mut child = command.spawn().map_err(not_started)?;
         let pipes = child.stdin.take().zip(child.stdout.take());
         let (input, output) = pipes.ok_or_else(|| not_started(io::ErrorKind::BrokenPipe.into()))?;
-        if let (Some((_, log)), Some(errors)) = (&self.run, child.stderr.take()) {
+        if let (Some((_, log)), Some(errors)) = (&self.supervision, child.stderr.take()) {
             let log = Arc::clone(log);
             // It ends with the last process that holds the other end of the pipe.
             tokio::spawn(async move { log.keep(errors).await });
         }
-        Ok(Script { name, is_supervised: self.run.is_some(), child, input, output: BufReader::new(output) })
+        Ok(Script { name, is_supervised: self.supervision.is_some(), child, input, output: BufReader::new(output) })
     }
 }
 
