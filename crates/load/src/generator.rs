@@ -2,9 +2,9 @@
 
 use std::collections::VecDeque;
 use std::ops::{Add, Sub};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::types::Arrivals;
 use ticketcd_history::Nanos;
@@ -35,12 +35,12 @@ pub struct ShedQueue(Mutex<VecDeque<ShedOperation>>);
 impl ShedQueue {
     /// Appends operations to the queue.
     pub fn extend(&self, shed: impl Iterator<Item = ShedOperation>) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).extend(shed);
+        self.0.lock().extend(shed);
     }
 
     /// Removes and returns up to `limit` of the oldest operations.
     pub fn take(&self, limit: usize) -> Vec<ShedOperation> {
-        let mut queue = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut queue = self.0.lock();
         let count = limit.min(queue.len());
         queue.drain(..count).collect()
     }

@@ -6,9 +6,10 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::panic::resume_unwind;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rand_distr::Exp1;
@@ -64,7 +65,8 @@ pub struct Workers {
     workload: Arc<dyn ActiveWorkload>,
     /// Holds the workers between intervals, and is empty while an interval runs.
     idle: Mutex<Vec<CountedWorker>>,
-    counters: Arc<Counters>,
+    /// The counts so far, shared by all workers.
+    counters: Arc<Mutex<Counts>>,
     shed: ShedQueue,
     share: Share,
     seed: u64,
@@ -83,7 +85,7 @@ impl LoadGenerator for Workers {
                 let rng = stream(self.seed, "arrivals", interval.stream);
                 self.run_open_loop(workers, Arrivals::new(interval.arrivals, interval.base_rate, interval.duration, rng), stop).await
             };
-            *self.idle.lock().unwrap_or_else(PoisonError::into_inner) = workers;
+            *self.idle.lock() = workers;
         })
     }
 
@@ -116,7 +118,7 @@ impl Workers {
         sink: Sink,
     ) -> Self {
         let workload: Arc<dyn ActiveWorkload> = workload.into();
-        let counters = Arc::new(Counters::default());
+        let counters = Arc::new(Mutex::new(Counts::default()));
         let balancer = balancer(settings, clients);
         let new_worker = |number: u32| {
             let member = member_of_worker(number as usize, clients);
@@ -133,7 +135,7 @@ impl Workers {
     }
 
     fn take_idle_workers(&self) -> Vec<CountedWorker> {
-        std::mem::take(&mut self.idle.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.idle.lock())
     }
 
     /// Runs an open-loop load until `stop` is cancelled. Each arrival goes to the worker that has been idle the longest, and is shed if
@@ -205,7 +207,7 @@ struct CountedWorker {
     worker: Box<dyn Worker>,
     think_time_rng: ChaCha8Rng,
     pinning: Pinning,
-    counters: Arc<Counters>,
+    counters: Arc<Mutex<Counts>>,
 }
 
 impl CountedWorker {
@@ -243,15 +245,5 @@ impl CountedWorker {
             think_factor = if think_mean.is_zero() { 0.0 } else { self.think_time_rng.sample(Exp1) };
             pause_min = if responded { Duration::ZERO } else { NO_RESPONSE_PAUSE };
         }
-    }
-}
-
-/// The counts so far, shared by all workers.
-#[derive(Default)]
-struct Counters(Mutex<Counts>);
-
-impl Counters {
-    fn lock(&self) -> MutexGuard<'_, Counts> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

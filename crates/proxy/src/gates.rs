@@ -1,9 +1,10 @@
 //! What faults do to the connections of one instance of the program, and what they need to know to choose it.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 use ticketcd_history::program::Instance;
 use tokio::sync::{oneshot, watch};
@@ -86,13 +87,13 @@ impl Gates {
     /// Closes the gate of the next instance that writes a key without a lease, in front of that write. A later call supersedes this one.
     pub async fn close_at_next_write(&self) -> Option<Closed> {
         let (sender, closed) = oneshot::channel();
-        *lock(&self.awaited_write) = Some(sender);
+        *self.awaited_write.lock() = Some(sender);
         closed.await.ok()
     }
 
     /// Ends the connections of an instance.
     pub fn reset(&self, instance: Instance) {
-        std::mem::take(&mut *lock(&self.of(instance).connections)).cancel();
+        std::mem::take(&mut *self.of(instance).connections.lock()).cancel();
     }
 
     pub fn lose_responses(&self, instance: Instance) -> Losing {
@@ -103,11 +104,11 @@ impl Gates {
 
     /// The leases that may be alive.
     pub fn leases(&self) -> Vec<GrantedLease> {
-        lock(&self.leases).values().filter(|lease| lease.may_be_alive()).copied().collect()
+        self.leases.lock().values().filter(|lease| lease.may_be_alive()).copied().collect()
     }
 
     pub(crate) fn writes(&self, instance: Instance) {
-        if let Some(waiting) = lock(&self.awaited_write).take() {
+        if let Some(waiting) = self.awaited_write.lock().take() {
             // If nobody waits any more, the gate opens again.
             let _ = waiting.send(self.close(instance));
         }
@@ -115,7 +116,7 @@ impl Gates {
 
     /// etcd has granted or renewed a lease; with a TTL of 0, it is gone.
     pub(crate) fn lease(&self, instance: Instance, id: i64, ttl: i64) {
-        let mut leases = lock(&self.leases);
+        let mut leases = self.leases.lock();
         let Ok(ttl @ 1..) = u32::try_from(ttl) else {
             leases.remove(&id);
             return;
@@ -147,7 +148,7 @@ impl Gate {
 
     /// Cancelled by the next reset.
     pub(crate) fn until_reset(&self) -> CancellationToken {
-        lock(&self.connections).clone()
+        self.connections.lock().clone()
     }
 
     /// Whether the response to a write is to be lost. It counts as lost then.
@@ -155,7 +156,7 @@ impl Gate {
         if self.losing.load(Ordering::Relaxed) == 0 {
             return false;
         }
-        let mut last = lock(&self.last_loss);
+        let mut last = self.last_loss.lock();
         let is_due = last.is_none_or(|last| last.elapsed() >= LOSS_INTERVAL);
         if is_due {
             *last = Some(Instant::now());
@@ -188,9 +189,4 @@ impl Drop for Losing {
     fn drop(&mut self) {
         self.gate.losing.fetch_sub(1, Ordering::Relaxed);
     }
-}
-
-/// Each change is made as a whole.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -4,10 +4,11 @@
 //! is idle, or a new one.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 use ticketcd_client::etcd::CollectorProgress;
 use ticketcd_client::record::Sink;
@@ -20,7 +21,7 @@ use ticketcd_history::{Blob, MemberIndex, Nanos, Revision};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use crate::gates::{Gate, Gates, lock};
+use crate::gates::{Gate, Gates};
 
 /// Kinds of unrecorded requests that are counted apart, and the letters of each name: a path may be anything.
 const UNRECORDED_MAX: usize = 64;
@@ -92,7 +93,7 @@ impl Traffic {
     }
 
     pub(crate) async fn record_unrecorded(&self) {
-        let unrecorded = std::mem::take(&mut *lock(&self.unrecorded));
+        let unrecorded = std::mem::take(&mut *self.unrecorded.lock());
         for (method, requests) in unrecorded {
             let change = ProgramChange::Unrecorded { method, requests };
             self.sink.record(Event::Program(ProgramEvent { at: self.sink.now(), change })).await;
@@ -130,7 +131,7 @@ pub(crate) struct Journal {
 impl Journal {
     /// `instance` is none for a program that has no named ones.
     pub(crate) fn open(traffic: Arc<Traffic>, process: u32, instance: Option<Instance>, member: MemberIndex) -> Self {
-        lock(&traffic.processes).entry(process).or_default().connections += 1;
+        traffic.processes.lock().entry(process).or_default().connections += 1;
         let mut journal = Self {
             now: traffic.sink.now(),
             traffic,
@@ -182,7 +183,7 @@ impl Journal {
     /// Counts a request that is passed on without a record.
     pub(crate) fn pass(&self, what: &str) {
         let name: String = what.chars().take(NAME_LETTERS_MAX).collect();
-        let mut unrecorded = lock(&self.traffic.unrecorded);
+        let mut unrecorded = self.traffic.unrecorded.lock();
         let name = if unrecorded.len() < UNRECORDED_MAX || unrecorded.contains_key(&name) { name } else { OTHER_METHODS.to_owned() };
         *unrecorded.entry(name).or_default() += 1;
     }
@@ -252,7 +253,7 @@ impl Journal {
             sink.record(event).await;
         }
         if !self.freed.is_empty() {
-            lock(processes).entry(self.process).or_default().idle.append(&mut self.freed);
+            processes.lock().entry(self.process).or_default().idle.append(&mut self.freed);
         }
         // What is compacted before a collector has it would be missing in the evidence.
         if let (revision @ 1.., Some(collected)) = (std::mem::take(&mut self.compacts_at), collected) {
@@ -273,7 +274,7 @@ impl Journal {
     }
 
     fn leave(&self) -> Vec<CallId> {
-        let mut processes = lock(&self.traffic.processes);
+        let mut processes = self.traffic.processes.lock();
         let process = processes.entry(self.process).or_default();
         process.connections -= 1;
         if process.connections > 0 { Vec::new() } else { processes.remove(&self.process).unwrap_or_default().idle }
@@ -284,7 +285,7 @@ impl Journal {
     }
 
     fn take_worker(&mut self) -> CallId {
-        let idle = self.freed.pop().or_else(|| lock(&self.traffic.processes).get_mut(&self.process)?.idle.pop());
+        let idle = self.freed.pop().or_else(|| self.traffic.processes.lock().get_mut(&self.process)?.idle.pop());
         idle.unwrap_or_else(|| {
             let worker = self.traffic.sink.next_worker();
             self.push_change(ProgramChange::Worker { worker, process: self.process });

@@ -6,9 +6,10 @@
 //! any request that the server ends with `Canceled` or `DeadlineExceeded` while the caller's context is still live.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use ticketcd_base::settings::types::KeepAlive;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::call::CallOutcome;
@@ -147,7 +148,7 @@ impl Subchannel {
         loop {
             let failure = self.connect(&remote).await.err();
             let is_connected = failure.is_none();
-            *self.failure.lock().unwrap_or_else(PoisonError::into_inner) = failure;
+            *self.failure.lock() = failure;
             if is_connected {
                 // With a user, the connection was ready before the client was.
                 changed.notify_waiters();
@@ -181,7 +182,7 @@ impl Subchannel {
     }
 
     fn failure(&self) -> Option<String> {
-        match self.failure.lock().unwrap_or_else(PoisonError::into_inner).as_ref()? {
+        match self.failure.lock().as_ref()? {
             // Without the next step, which is for those who named the endpoint.
             ClientError::NotConnected { failure, .. } => Some(failure.to_string()),
             other => Some(other.to_string()),

@@ -5,12 +5,13 @@ use std::io;
 use std::net::SocketAddr;
 use std::os::fd::AsFd as _;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use etcd_client::{ConnectOptions, Error};
+use parking_lot::Mutex;
 use ticketcd_base::platform;
 use ticketcd_base::settings::types::KeepAlive;
 use ticketcd_base::settings::units::Span;
@@ -117,11 +118,6 @@ impl Remote {
             Ok(Err(error)) => Err(explain(self, &error).await),
             Err(_) => Err(ClientError::Timeout { endpoint: self.endpoint.clone(), after: limit }),
         }
-    }
-
-    fn failure(&self) -> MutexGuard<'_, Option<ConnectFailure>> {
-        // Each change is made as a whole.
-        self.failure.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -241,7 +237,7 @@ async fn tcp(host: &str, port: u16, user_timeout: Option<Duration>) -> Result<Bo
 /// What an error means: the member's response, or why there is no connection to it.
 async fn explain(remote: &Remote, error: &Error) -> ClientError {
     let Remote { endpoint, security, .. } = remote;
-    let failure = errors::connect_failure(error).cloned().or_else(|| remote.failure().take());
+    let failure = errors::connect_failure(error).cloned().or_else(|| remote.failure.lock().take());
     let Some(mut failure) = failure else { return ClientError::from_etcd(endpoint, error) };
     // A member that has served before does so still: it has ended, or something between it and this machine has cut the connection.
     if failure.may_be_other_scheme() && !remote.has_responded.load(Ordering::Relaxed) {
@@ -288,7 +284,7 @@ impl FirstResponse {
     fn noted(&self, error: io::Error) -> io::Error {
         let Some(remote) = &self.waiting else { return error };
         let failure = self.tls.as_ref().map_or(ConnectFailure::Closed, |tls| connect_failure::of_tls(&error, tls, &remote.security));
-        let mut known = remote.failure();
+        let mut known = remote.failure.lock();
         // Reading may find a reason after writing has failed without one.
         if known.is_none() || failure != ConnectFailure::Closed {
             *known = Some(failure);
@@ -305,7 +301,7 @@ impl AsyncRead for FirstResponse {
             self.noted(io::ErrorKind::UnexpectedEof.into());
         } else if let Some(remote) = self.waiting.take() {
             let is_http_1 = buffer.filled()[before..].starts_with(HTTP_1);
-            *remote.failure() = is_http_1.then_some(ConnectFailure::OtherProtocol);
+            *remote.failure.lock() = is_http_1.then_some(ConnectFailure::OtherProtocol);
             remote.has_responded.fetch_or(!is_http_1, Ordering::Relaxed);
         }
         Poll::Ready(Ok(()))

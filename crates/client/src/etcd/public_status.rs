@@ -3,9 +3,9 @@
 //! of each response.
 
 use std::sync::atomic::AtomicBool;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use ticketcd_history::event::MemberStatus;
 use ticketcd_history::request::Range;
 use tokio::time::timeout;
@@ -51,14 +51,12 @@ impl PublicStatus {
     }
 
     async fn database_bytes(&self, client: &Client) -> i64 {
-        // Each change is made as a whole.
-        let known = || self.size.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, bytes)) = known().filter(|(read, _)| read.elapsed() < SIZE_AGE_MAX) {
+        if let Some((_, bytes)) = self.size.lock().filter(|(read, _)| read.elapsed() < SIZE_AGE_MAX) {
             return bytes;
         }
         let metrics = metrics::read(client.endpoint(), client.security()).await;
         let bytes = metrics.and_then(|metrics| i64::try_from(metrics.database_bytes).ok()).unwrap_or_default();
-        *known() = Some((Instant::now(), bytes));
+        *self.size.lock() = Some((Instant::now(), bytes));
         bytes
     }
 }

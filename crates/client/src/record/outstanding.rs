@@ -2,8 +2,8 @@
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use ticketcd_history::request::{Compare, CompareTarget, Relation, Request, TxnOp};
 use ticketcd_history::{Blob, Nanos, Revision};
 
@@ -44,7 +44,7 @@ impl OutstandingCalls {
             }
             _ => None,
         };
-        let mut given_up = self.lock();
+        let mut given_up = self.given_up.lock();
         let last = match condition {
             Some((key, revision)) => given_up.while_unchanged.entry(LastWrite { key: key.clone(), revision }).or_default(),
             None => &mut given_up.unconditional,
@@ -54,17 +54,13 @@ impl OutstandingCalls {
 
     /// A request that may be applied whatever the key space has become was given up, by another process.
     pub fn note_any(&self, at: Nanos) {
-        let mut given_up = self.lock();
+        let mut given_up = self.given_up.lock();
         given_up.unconditional = given_up.unconditional.max(at);
     }
 
     /// Those so far.
     pub fn given_up(&self) -> GivenUp {
-        self.lock().clone()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, GivenUp> {
-        self.given_up.lock().unwrap_or_else(PoisonError::into_inner)
+        self.given_up.lock().clone()
     }
 }
 

@@ -12,10 +12,11 @@ mod requests;
 mod settings;
 mod watches;
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use rand_chacha::ChaCha8Rng;
 use ticketcd_base::settings::generator::Generator;
 use ticketcd_base::settings::streams::stream;
@@ -118,7 +119,7 @@ impl ApiWorkload {
 
     /// Returns true if the large values are due to be written, and schedules the next round. Only one caller per round gets true.
     fn claim_large_values_round(&self) -> bool {
-        let mut due = self.large_values_due.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut due = self.large_values_due.lock();
         let is_due = *due <= Instant::now();
         if is_due {
             *due = Instant::now() + LARGE_VALUES_INTERVAL;

@@ -6,9 +6,10 @@
 
 mod settings;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use rand_chacha::ChaCha8Rng;
 use rustc_hash::FxHashMap;
 use ticketcd_base::settings::streams::stream;
@@ -321,7 +322,7 @@ struct CachedObject {
 impl ObjectCache {
     /// Records that an object was written at `revision`, unless the cache already has a later revision for it.
     fn insert_or_advance(&self, key: &Blob, revision: Revision) {
-        let mut objects = self.lock();
+        let mut objects = self.0.lock();
         let CachedObjects { list, index_by_key } = &mut *objects;
         let index = *index_by_key.entry(key.clone()).or_insert(list.len());
         match list.get_mut(index) {
@@ -332,7 +333,7 @@ impl ObjectCache {
 
     /// Removes a deleted object from the cache, if it is there. The last object in the list takes its place.
     fn remove(&self, key: &Blob) {
-        let mut objects = self.lock();
+        let mut objects = self.0.lock();
         let Some(index) = objects.index_by_key.remove(key) else { return };
         objects.list.swap_remove(index);
         if let Some(moved) = objects.list.get(index).cloned() {
@@ -342,13 +343,8 @@ impl ObjectCache {
 
     /// Samples one object uniformly. Returns `None` if the cache is empty.
     fn sample(&self, rng: &mut ChaCha8Rng) -> Option<CachedObject> {
-        let objects = self.lock();
+        let objects = self.0.lock();
         objects.list.get(random_index(objects.list.len(), rng)?).cloned()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, CachedObjects> {
-        // Poisoning can be ignored, because no method panics halfway through a change.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

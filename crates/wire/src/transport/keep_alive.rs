@@ -1,10 +1,11 @@
 //! gRPC's keep-alive: a connection that has calls in flight and receives nothing is pinged, and closed if there is no response.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use h2::{Ping, PingPong};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -24,7 +25,7 @@ impl KeepAlive {
     /// Returns when a ping has failed.
     pub(super) async fn until_dead(self, mut pings: PingPong, activity: &Activity) {
         loop {
-            let due = activity.last_read() + self.interval;
+            let due = *activity.last_read.lock() + self.interval;
             if Instant::now() < due {
                 sleep_until(due).await;
             } else if activity.calls.load(Ordering::Acquire) == 0 {
@@ -60,11 +61,7 @@ impl Activity {
     }
 
     pub(super) fn note_read(&self) {
-        *self.last_read.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
-    }
-
-    fn last_read(&self) -> Instant {
-        *self.last_read.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.last_read.lock() = Instant::now();
     }
 
     pub(super) fn begin_call(self: &Arc<Self>) -> Call {

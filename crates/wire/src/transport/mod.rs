@@ -10,7 +10,7 @@ mod response;
 
 use std::error::Error;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -19,6 +19,7 @@ use h2::SendStream;
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue, TE, USER_AGENT};
 use http::uri::PathAndQuery;
 use http::{Method, Request, Response, Uri};
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 use tonic::Status;
@@ -113,7 +114,7 @@ impl Transport {
 
     /// Sets etcd's auth token for all further calls.
     pub fn set_token(&self, token: HeaderValue) {
-        *self.token.lock().unwrap_or_else(PoisonError::into_inner) = Some(token);
+        *self.token.lock() = Some(token);
     }
 
     /// Calls a method that takes one message, and waits for the whole response.
@@ -161,7 +162,7 @@ impl Transport {
         uri.authority = self.origin.authority().cloned();
         *request.uri_mut() = Uri::from_parts(uri).map_err(|error| Status::internal(error.to_string()))?;
         request.headers_mut().insert(USER_AGENT, AGENT);
-        if let Some(token) = &*self.token.lock().unwrap_or_else(PoisonError::into_inner)
+        if let Some(token) = &*self.token.lock()
             && request.uri().path() != AUTHENTICATE
         {
             request.headers_mut().insert(TOKEN, token.clone());
@@ -172,7 +173,7 @@ impl Transport {
     /// The connection that takes calls. All calls that find none wait for the same attempt.
     async fn connection(&self) -> Result<Connection, TransportError> {
         let mut attempt = {
-            let mut latest = self.attempt.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut latest = self.attempt.lock();
             let connecting = match latest.as_ref().map(Attempt::borrow).as_deref() {
                 Some(Some(Ok(connection))) if let Some(open) = connection.if_open() => return Ok(open),
                 Some(None) => latest.clone(),

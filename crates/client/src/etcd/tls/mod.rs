@@ -10,10 +10,11 @@ mod verifier;
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 
+use parking_lot::Mutex;
 use ticketcd_history::io_reason;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::client::ResolvesClientCert;
@@ -99,13 +100,11 @@ impl Tls {
         type Kept = ((Endpoint, bool, Files), Arc<Tls>);
         static KEPT: Mutex<Vec<Kept>> = Mutex::new(Vec::new());
         let key = (server.clone(), security.skip_verification, files(security));
-        // Each change is made as a whole.
-        let kept = || KEPT.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, tls)) = kept().iter().find(|(known, _)| *known == key) {
+        if let Some((_, tls)) = KEPT.lock().iter().find(|(known, _)| *known == key) {
             return Ok(Arc::clone(tls));
         }
         let tls = Arc::new(Self::read(security)?);
-        let mut kept = kept();
+        let mut kept = KEPT.lock();
         if kept.len() == KEPT_MAX {
             kept.remove(0);
         }

@@ -16,10 +16,11 @@
 //! **Cost.** As `lock`: four round trips, one buyer of an event at a time. The fence costs nothing. Comparing the
 //! revisions of what is written instead would be as safe without any lock: that is `optimistic`.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -141,7 +142,7 @@ impl Locking {
     async fn admit(&self, event: &str) -> Result<Option<OwnedSemaphorePermit>, OrderOutcome> {
         let Some(waiters) = self.settings.waiters else { return Ok(None) };
         let semaphore = {
-            let mut semaphores = self.admission.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut semaphores = self.admission.lock();
             Arc::clone(semaphores.entry(event.to_owned()).or_insert_with(|| Arc::new(Semaphore::new(waiters as usize))))
         };
         // The semaphore is never closed.

@@ -23,8 +23,9 @@
 mod batch;
 mod batcher;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -127,7 +128,7 @@ impl ActiveStrategy for Batched {
     /// Lets the batchers serve the queued orders and finish their records. Propagates a panic of a batcher.
     fn close(&self) -> Pending<'_, ()> {
         Box::pin(async {
-            let Batchers { queues, tasks } = std::mem::take(&mut *self.batchers.lock().unwrap_or_else(PoisonError::into_inner));
+            let Batchers { queues, tasks } = std::mem::take(&mut *self.batchers.lock());
             drop(queues);
             tasks.join_all().await;
         })
@@ -138,7 +139,7 @@ impl Batched {
     /// The queue of an event's batcher, which is started by the first order for its event.
     fn queue(&self, checkout: &Checkout<'_>) -> mpsc::Sender<Job> {
         let (shop, event) = (checkout.shop, &checkout.order.event);
-        let mut batchers = self.batchers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut batchers = self.batchers.lock();
         if let Some(queue) = batchers.queues.get(event) {
             return queue.clone();
         }

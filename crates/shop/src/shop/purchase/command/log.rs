@@ -7,8 +7,8 @@ use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
 
 use super::error::ScriptError;
@@ -40,7 +40,7 @@ impl ScriptLog {
     /// Creates the file.
     pub fn open(&self) -> Result<(), ScriptError> {
         let file = File::create(&self.path).map_err(|error| ScriptError::Log { path: self.path.clone(), error })?;
-        *self.kept.lock().unwrap_or_else(PoisonError::into_inner) = Some((file, 0));
+        *self.kept.lock() = Some((file, 0));
         Ok(())
     }
 
@@ -56,7 +56,7 @@ impl ScriptLog {
     }
 
     fn write(&self, process: u32, line: &[u8]) {
-        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = self.kept.lock();
         let Some((file, bytes)) = &mut *kept else { return };
         let mut text = [format!("{process}: ").as_bytes(), line.strip_suffix(b"\n").unwrap_or(line), b"\n"].concat();
         let is_full = *bytes + text.len() > BYTES_MAX;

@@ -18,9 +18,10 @@ mod log;
 mod protocol;
 mod script;
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::problem::{Checked, Problem};
@@ -151,14 +152,14 @@ impl ActiveStrategy for Command {
                 log.open()?;
             }
             let script = self.program.start()?;
-            self.idle().push(script);
+            self.idle.lock().push(script);
             Ok(())
         })
     }
 
     /// Stops the processes.
     fn close(&self) -> Pending<'_, ()> {
-        self.idle().clear();
+        self.idle.lock().clear();
         Box::pin(std::future::ready(()))
     }
 }
@@ -180,7 +181,7 @@ impl Command {
     /// another process serves the next order.
     async fn serve(&self, checkout: &mut Checkout<'_>, sent: &mut Sent) -> Result<Reported, ScriptError> {
         let deadline = Instant::now() + self.settings.timeout.0;
-        let idle = self.idle().pop();
+        let idle = self.idle.lock().pop();
         let mut script = idle.map_or_else(|| self.program.start(), Ok)?;
         script.send(&order_line(checkout.shop, checkout.order), deadline).await?;
         let reported = loop {
@@ -194,7 +195,7 @@ impl Command {
             };
             script.send(&reply(&outcome), deadline).await?;
         };
-        self.idle().push(script);
+        self.idle.lock().push(script);
         Ok(reported)
     }
 
@@ -219,10 +220,6 @@ impl Command {
             CallOutcome::Refused { .. } => {}
         }
         Ok(outcome)
-    }
-
-    fn idle(&self) -> MutexGuard<'_, Vec<Script>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
