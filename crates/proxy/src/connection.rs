@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ticketcd_client::etcd::{Endpoint, unix_socket};
+use ticketcd_wire::transport::Stream;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, split};
 use tokio::net::TcpStream;
 use tokio::sync::Mutex;
@@ -15,7 +16,7 @@ use crate::frames::Side;
 use crate::gates::Gate;
 use crate::journal::Journal;
 use crate::tap::Tap;
-use crate::tls::{Socket, Tls};
+use crate::tls::Tls;
 
 /// Bytes that are read at once, and written at once: under load, many messages.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -58,8 +59,8 @@ pub(crate) async fn carry(program: TcpStream, member: &Endpoint, tls: Option<&Tl
     connection.tap.into_inner().close(connection.ended_by.into_inner().unwrap_or(Side::Program)).await;
 }
 
-async fn connect(program: TcpStream, member: &Endpoint, tls: Option<&Tls>) -> io::Result<(Box<dyn Socket>, Box<dyn Socket>)> {
-    let member: Box<dyn Socket> = if let Endpoint::Unix(path) = member {
+async fn connect(program: TcpStream, member: &Endpoint, tls: Option<&Tls>) -> io::Result<(Box<dyn Stream>, Box<dyn Stream>)> {
+    let member: Box<dyn Stream> = if let Endpoint::Unix(path) = member {
         Box::new(unix_socket::connect(path).await?)
     } else {
         let parts = member.parts().ok_or(io::ErrorKind::InvalidInput)?;

@@ -4,7 +4,8 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite};
+use ticketcd_wire::transport::Stream;
+use tokio::io::AsyncBufReadExt as _;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
@@ -57,7 +58,7 @@ impl Tls {
     }
 
     /// Makes both handshakes. The member is offered the application protocol that the program speaks.
-    pub(crate) async fn between<Program: Socket, Member: Socket>(
+    pub(crate) async fn between<Program: Stream, Member: Stream>(
         &self,
         program: Program,
         member: Member,
@@ -74,7 +75,3 @@ impl Tls {
         Ok((program, TlsConnector::from(Arc::new(client)).connect(name, member).await?))
     }
 }
-
-pub(crate) trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<Any: AsyncRead + AsyncWrite + Send + Unpin> Socket for Any {}
