@@ -167,7 +167,8 @@ async fn hunt(options: HuntOptions, is_json: bool, shrinks: bool) -> Result<Exit
     exit(&summary, ended, interrupted.is_cancelled())
 }
 
-/// Shortens a scenario for each finding, one after the other. Where few of its runs show it again, another one is tried.
+/// For each distinct finding, shrinks the scenario of a run that showed it. If the result does not reproduce the finding reliably, it
+/// tries the next such run.
 async fn shrink_findings(summary: &Summary, jobs: u8, interrupted: &CancellationToken) -> Result<(), Failure> {
     for runs in occurrences(&summary.runs) {
         for (kept, found) in runs.into_iter().take(RUNS_SHRUNK_MAX).take_while(|_| !interrupted.is_cancelled()) {

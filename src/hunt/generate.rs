@@ -339,7 +339,9 @@ fn add_faults(generator: &mut Generator<'_>, scenario: &mut Scenario) {
         _ => {
             let count = generator.number(1..=4_usize);
             let pool = (0..count).map(|_| inject(generator)).collect();
-            break_often(scenario, pool, generator.milliseconds(&[300, 1_000, 2_000]), generator.percent(60));
+            let every_min = generator.milliseconds(&[300, 1_000, 2_000]);
+            let overlap = generator.percent(60);
+            break_often(scenario, pool, every_min, overlap);
         }
     }
 }

@@ -38,11 +38,12 @@ impl Sale<'_> {
         self.maybe_cancel(order, is_needed);
     }
 
-    /// Mutates a member, a read, or an order, if this is the occasion.
+    /// Plants a violation in a member, a read or an order. Returns `false` if the sale is not in a suitable state, so that the caller tries
+    /// again later.
     pub(super) fn mutate_sale(&mut self, mutation: Mutation) -> bool {
         if mutation == Mutation::Crash {
             self.shop.etcd.stop(BROKEN, Some(MemberChange::Exited { exit: ProcessExit::Code(2), expected: false }));
-            // What it misses is not kept: it never comes back.
+            // The member never restarts. Mark everything as delivered, so that the cluster keeps no changes for its watch.
             self.shop.etcd.member(BROKEN).delivered = Revision::MAX;
             return true;
         }

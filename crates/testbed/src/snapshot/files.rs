@@ -33,6 +33,8 @@ pub(super) struct Files {
 }
 
 impl Files {
+    /// Opens a member's files from a data directory, a database file or an archive. An archive is unpacked into temporary files, which
+    /// count against the byte budget `room`.
     pub(super) fn at(path: &Path, room: &mut Room) -> Result<Self, Problem> {
         if fs::metadata(path)?.is_dir() {
             let member = [path.join("member"), path.to_owned()].into_iter().find(|member| member.join("snap/db").is_file());

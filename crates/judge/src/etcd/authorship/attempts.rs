@@ -214,6 +214,7 @@ impl Attempt {
     }
 }
 
+/// A revision that a collector has delivered and that no response has claimed yet.
 pub(super) struct Delivered {
     pub(super) revision: Revision,
     pub(super) at: Nanos,
@@ -232,7 +233,7 @@ impl Delivered {
             kv.map(|kv| kv.lease).filter(|lease| *lease != 0)
         };
         let lease = events.first().and_then(lease_of).filter(|lease| events.iter().all(|event| lease_of(event) == Some(*lease)));
-        // Nearly always the author is known at once.
+        // Share the history's buffers instead of copying them, because a response nearly always claims the revision at once.
         Self { revision, at, events: events.iter().map(WatchEvent::share).collect(), lease, kept: Vec::new() }
     }
 

@@ -105,6 +105,7 @@ impl Mix {
             *purpose
         });
         let free_again = due.saturating_add(waited);
-        Sample::new(purpose, due, free_again, free_again, false).with_outcome(Outcome::Shed)
+        let sold = false;
+        Sample::new(purpose, due, free_again, free_again, sold).with_outcome(Outcome::Shed)
     }
 }
