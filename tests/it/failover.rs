@@ -209,7 +209,12 @@ fn without_any_member_requests_wait_for_their_timeout_and_the_outage_misses_its_
     moments.sort_unstable();
     let in_history = moments.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap() as f64 / 1e9;
     let reported = run.result.faults[0].availability.as_ref().unwrap().write_outage.unwrap().seconds;
-    assert!(reported > 3.0 && reported <= in_history + 0.002 && in_history - reported < 0.5, "{reported} of {in_history}");
+    assert!(reported > 3.0 && in_history - reported < 0.5, "{reported} of {in_history}");
+    // A response to a request that was in flight at the kill proves nothing, so the outage may begin with the last response before it.
+    let last_before_kill = moments.iter().rfind(|done| **done <= run.after_injection(0.0)).unwrap();
+    let first_after_restart = moments.iter().find(|done| **done > run.after_injection(3.0)).unwrap();
+    let at_most = (first_after_restart - last_before_kill) as f64 / 1e9;
+    assert!(reported <= at_most + 0.002, "{reported} is more than {at_most}");
 
     // Pinned clients would have been refused at once, again and again.
     let waited = run.result.load.failures.iter().find(|group| group.cause == FailureCause::NoMember).unwrap().operations;
