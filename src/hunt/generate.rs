@@ -361,7 +361,7 @@ fn keep_from_starving(scenario: &mut Scenario) {
     }
 }
 
-/// Waives those of these bugs of etcd that a scenario can meet.
+/// Waives each of these etcd bugs that the scenario can run into.
 fn waive(scenario: &mut Scenario, bugs: &[KnownBug]) {
     let met = bugs.iter().filter(|bug| can_meet(scenario, bug));
     let all: Vec<Known> = met.flat_map(waivers::of_checks).collect();

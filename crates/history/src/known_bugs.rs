@@ -286,7 +286,7 @@ pub const KNOWN_BUGS: [KnownBug; 47] = [
         .panicking_with(DATABASE_TOO_OLD),
     // `OpenSnapshotBackend` of storage/backend.go; see docs/findings/power-cut-after-snapshot-loses-data.md. It loses data, on ext4 too.
     // But no release is without it, and it needs a power cut within seconds of a snapshot.
-    // Its checks are those of etcd#18667, plus `compaction`, `leases`, `logs` and `recovery`.
+    // It lists the same checks as etcd#18667, plus `compaction`, `leases`, `logs` and `recovery`.
     bug(
         SNAPSHOT_INSTALL,
         "a member that loses power just after it installed a snapshot goes back to its old data",

@@ -1,7 +1,7 @@
 //! etcd's messages, their conversion to and from the history's types, and the gRPC transport that carries them.
 //!
 //! The requests of a load bypass `etcd-client` and `tonic`, whose layers cost more CPU time than deciding a purchase does. This package is
-//! optimised in every build. Its futures are boxed, because those of an `async fn` would be compiled by the caller.
+//! optimised in every build. Its futures are boxed, because an `async fn` would be compiled in the caller's package.
 
 pub mod pb;
 pub mod request;

@@ -15,7 +15,7 @@ use super::{Clock, QUEUE_LENGTH, QUEUE_RESERVE, Sink};
 
 /// Batches of all drivers that may wait for the recorder before their polls have to.
 const DELIVERIES_MAX: usize = 256;
-/// The queue of this process in a merge; those of the drivers follow.
+/// The index of this process's queue in a merge. The drivers' queues come after it.
 const OWN_QUEUE: usize = 0;
 /// Events handed out between two looks at the clock.
 const BATCH_LENGTH: usize = 1024;
@@ -65,8 +65,8 @@ impl Recorder {
         Self::with_drivers(readers, 0).map(|(sink, _, recorder)| (sink, recorder))
     }
 
-    /// The same for a run with drivers, whose events are merged with those of the sink. Each has a queue; the thread ends when
-    /// these are gone too.
+    /// Starts the recorder for a run with drivers, and merges the drivers' events with the sink's events. Each driver has a queue, and
+    /// the thread keeps running until those queues have been dropped too.
     pub fn with_drivers(readers: Vec<Box<dyn Reader>>, drivers: usize) -> std::io::Result<(Sink, Vec<DriverQueue>, Self)> {
         let (sender, own) = mpsc::channel(QUEUE_LENGTH + QUEUE_RESERVE);
         let sink = Sink::new(Some(sender), drivers > 0);

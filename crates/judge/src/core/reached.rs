@@ -24,7 +24,7 @@ impl<Source> Default for Reached<Source> {
 
 impl<Source> Reached<Source> {
     /// Records that `revision` had been reached at time `at`, unless that or a higher revision is already known. A time that is out of
-    /// order is raised to that of the previous mark, which is safe because it only makes us know less.
+    /// order is moved up to the previous mark's time. That is safe, because a later time is a weaker claim.
     pub(crate) fn record(&mut self, at: Nanos, revision: Revision, source: Source) {
         match self.0.back() {
             None => self.0.push_back(Mark { at, revision, source }),

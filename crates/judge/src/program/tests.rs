@@ -225,7 +225,7 @@ fn a_write_is_applied_twice_only_if_both_attempts_were_committed() {
     assert_eq!(lost().without_response(1, "a").warnings(), NONE, "the retry was not committed");
     assert_eq!(History::new().without_response(1, "a").put(1, "a").warnings(), NONE, "the first attempt was not committed");
     assert_eq!(lost().put(2, "a").warnings(), NONE, "another process");
-    assert_eq!(lost().without_response(2, "a").put(1, "a").warnings(), NONE, "the revision may be that of the other process");
+    assert_eq!(lost().without_response(2, "a").put(1, "a").warnings(), NONE, "the other process may have written the revision");
     assert_eq!(lost().put(1, "a").put(1, "a").warnings(), NONE, "a heartbeat");
 }
 

@@ -33,7 +33,7 @@ const PAUSE_BETWEEN_CHANGES: Duration = Duration::from_millis(30);
 const CYCLE: Duration = Duration::from_millis(4_500);
 const CHANGING_PART_OF_CYCLE: Duration = Duration::from_secs(2);
 /// When the alarm is active, in milliseconds within each pair of cycles. A member that is down during the changes of the first cycle
-/// misses the raising of the alarm, and one that is down during those of the second misses its disarming.
+/// does not see the alarm being raised, and a member that is down during the second cycle's changes does not see it being disarmed.
 const ALARM_PERIODS_MS: [ops::Range<u128>; 2] = [1_200..3_500, 4_500..5_500];
 /// Once in this many changes, a user is deleted. The next change adds it again.
 const CHANGES_PER_USER_DELETION: u64 = 19;

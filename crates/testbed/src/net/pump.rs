@@ -156,7 +156,7 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
         }
     }
 
-    /// The same for the response to this request: the Raft messages in it can be held back one by one.
+    /// Makes this the pump for the response to `request`, so that its Raft messages can be held back one by one.
     pub(super) fn responding(self, request: &[u8]) -> Self {
         Self { has_messages: asks_for_messages(request), has_appends: asks_for_appends(request), ..self }
     }

@@ -83,7 +83,7 @@ pub(super) struct Implied {
     pub(super) fact: Fact,
 }
 
-/// What the checks must be told because of an event, or because the history has ended.
+/// A fact that the engine derives for the checks from an event, or from the end of the history.
 pub(super) enum Fact {
     /// The event itself is passed on.
     Event,

@@ -62,7 +62,7 @@ impl CheckGroup {
         if replayed.response.revision <= self.versions.newest() {
             self.checks.observe(&Observation::Replayed(&replayed));
         } else if self.versions.is_broken() {
-            // The log has a gap, so it will never reach this call's revision or those of the waiting calls.
+            // The log has a gap, so it will never reach the revision of this call or of any waiting call.
             self.waiting_for_log.clear();
         } else {
             let call = WaitingCall { request: request.to_kept(events), returned: events.to_kept(index) };

@@ -27,7 +27,7 @@ pub(super) struct ReplayState {
     pub(super) call_ids: CallIds,
     pub(super) lost_drivers: Vec<RecordFlaw>,
     pub(super) log: RevisionLog,
-    /// Interprets each revision for the checks that need more than its events, such as those of the shop.
+    /// Interprets each revision for the checks that need more than its events, such as the shop's checks.
     view: Option<Box<dyn View>>,
     /// The kind of each planned fault, and whether etcd promises to survive it.
     planned: FxHashMap<u32, (String, bool)>,
@@ -51,7 +51,7 @@ impl ReplayState {
         Self { view, ..Self::default() }
     }
 
-    /// Processes the next batch of events, and appends the facts that the checks must be told to `implied`.
+    /// Processes the next batch of events, and appends the facts that it derives for the checks to `implied`.
     pub(super) fn process(&mut self, events: Events<'_>, implied: &mut Vec<Implied>) {
         for (index, event) in events.as_slice().iter().enumerate() {
             self.events += 1;

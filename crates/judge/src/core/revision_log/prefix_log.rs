@@ -1,5 +1,5 @@
-//! Detects gaps in the log on a shared cluster. The revisions of other clients lie between those of the run, and no collector delivers
-//! them.
+//! Detects gaps in the log on a shared cluster. Other clients' revisions lie between the run's own revisions, and no collector
+//! delivers them.
 //!
 //! Since revision numbers are not consecutive, three other rules show that none of the run's revisions is missing:
 //!
