@@ -25,7 +25,9 @@ async fn a_data_directory_is_not_changed_and_its_addresses_are_never_dialled() {
     origin.put_keys(25, b"mine").await;
     let id = origin.client.status().await.unwrap().header().unwrap().member_id();
     origin.client.member_update(id, own).await.unwrap();
-    origin.client.member_add(other, Some(MemberAddOptions::new().with_is_learner())).await.unwrap();
+    origin.finish_membership_change().await;
+    let added = origin.client.member_add(other, Some(MemberAddOptions::new().with_is_learner()));
+    tokio::time::timeout(PATIENCE, added).await.unwrap().unwrap();
     listeners.iter().for_each(|listener| listener.set_nonblocking(true).unwrap());
     eventually("a member on this directory dials its peer", async || listeners[1].accept().is_ok()).await;
     let directory = origin.stop().await;
@@ -126,13 +128,14 @@ async fn a_member_of_an_earlier_cluster_in_the_database_is_stale() {
 
 /// A cluster whose third member was removed, added again as a learner, and promoted.
 async fn with_promoted_member(etcd: &EtcdBinary) -> Origin {
-    let origin = Origin::start(etcd, 3, &["--strict-reconfig-check=false"]).await;
+    let mut origin = Origin::start(etcd, 3, &["--strict-reconfig-check=false"]).await;
     let client = origin.testbed.clients(Route::Harness, 1).await.unwrap().remove(M1.index());
     let third = origin.testbed.member(MemberIndex(2)).unwrap();
     let listed = client.member_list(PATIENCE).await.unwrap();
     third.terminate(PATIENCE).await.unwrap();
     let removed = listed.iter().find(|member| member.name == "m3").unwrap();
     eventually("m3 is removed", async || client.remove_member(removed.id, PATIENCE).await.is_ok()).await;
+    origin.finish_membership_change().await;
     let id = client.add_learner(removed.peer_urls.clone(), PATIENCE).await.unwrap();
     third.rejoin(listed.iter().map(|member| (member.name.clone(), member.peer_urls[0].clone())).collect()).await.unwrap();
     eventually("m3 has published its name", async || {

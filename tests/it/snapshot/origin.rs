@@ -60,6 +60,12 @@ impl Origin {
         }
     }
 
+    /// Waits until Raft accepts another change of membership. etcd 3.5 responds to a change before Raft has noted it as applied, and Raft
+    /// drops the next change meanwhile, so that its request never gets a response (etcd#15528). A read takes Raft past that point.
+    pub async fn finish_membership_change(&mut self) {
+        eventually("a linearizable read succeeds", async || self.client.get("any", None).await.is_ok()).await;
+    }
+
     /// What `etcdctl snapshot save` writes.
     pub async fn save(&mut self) -> PathBuf {
         let mut stream = self.client.snapshot().await.unwrap();
