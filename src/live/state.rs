@@ -125,6 +125,9 @@ impl State {
                 return Some((lost.at, format!("driver {} was lost: {}", lost.driver.name(), lost.cause.in_words())));
             }
             Event::Fault(fault) => {
+                if event.restore().is_some() {
+                    self.leaders.restart();
+                }
                 return describe_stage(&fault.stage).map(|text| (fault.at, format!("fault {}: {text}", fault.fault + 1)));
             }
             Event::Member(member) => {

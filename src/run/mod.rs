@@ -200,6 +200,8 @@ async fn record(
     let keys = Keyspace::new(prepared.prefix(&run_tag));
     run.check_capabilities(&prepared.capabilities())?;
     check_releases(&run, &prepared).await?;
+    let (plan, cluster) = (run.plan.clone(), run.options.scenario.cluster.clone());
+    blocking(move || fault::prepare_restores(&plan, &cluster)).await?.map_err(|error| RunError::Refused(error.to_string()))?;
     if let Some(preflight) = Preflight::inspect(&run, &prepared, &keys).await? {
         note(preflight.render(Screen::of_stderr()).trim_end());
     }

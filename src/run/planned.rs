@@ -63,6 +63,10 @@ impl PlannedRun {
     pub(super) fn check_capabilities(&self, testbed: &Capabilities) -> Result<(), RunError> {
         let scenario = &self.options.scenario;
         self.plan.check(testbed)?;
+        if scenario.load.drivers.is_some_and(|drivers| drivers > 0) && self.plan.faults.iter().any(|fault| fault.inject.restores()) {
+            let problem = "load drivers would keep using the revisions from before a restore; remove load.drivers from this run";
+            return Err(RunError::Refused(problem.to_owned()));
+        }
         scenario.check_faults().map_err(|problem| RunError::Refused(describe_problem(&problem)))?;
         let Housekeeping { compact_every, defragment_every, .. } = scenario.load.housekeeping;
         let maintenance = [(compact_every, Capability::Compact), (defragment_every, Capability::Defragment)];

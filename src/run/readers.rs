@@ -67,7 +67,7 @@ impl Reader for Files {
 /// Runs the cheap checks while the load runs: an oversell shows within a second of happening. Shows the first violation on the page of the
 /// run, and may stop the load. The final verdict is made from the whole record all the same.
 struct OnlineJudge {
-    /// Gone once it has found something.
+    /// Gone once it has found something, or the cluster was restored.
     judge: Option<Judge>,
     /// Ends the load, when the run is to end with its first violation.
     stop: Option<CancellationToken>,
@@ -96,6 +96,8 @@ impl OnlineJudge {
 
 impl Reader for OnlineJudge {
     fn observe(&mut self, event: &Event) -> io::Result<()> {
+        // What follows a restore can be checked only when it is known what the restore lost.
+        self.judge.take_if(|_| event.restore().is_some());
         let Some(judge) = &mut self.judge else { return Ok(()) };
         judge.observe(event);
         let Some(alarm) = judge.violation() else { return Ok(()) };

@@ -6,6 +6,7 @@ mod lifetime;
 mod liveness;
 mod processes;
 mod recording;
+mod restore;
 mod tls;
 mod warnings;
 mod watches;

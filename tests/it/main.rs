@@ -64,6 +64,7 @@ mod queries;
 mod rehearse;
 mod report_page;
 mod reset_connections;
+mod restore;
 mod rush;
 mod screens;
 mod seeded_bugs;

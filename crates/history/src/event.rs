@@ -99,6 +99,14 @@ impl Event {
         serde_json::to_string(self)
     }
 
+    /// The restore that this event announces, if it announces one.
+    pub fn restore(&self) -> Option<crate::restore::Restore> {
+        match self {
+            Self::Fault(FaultEvent { stage: FaultStage::Effect(crate::fault::FaultEffect::Restored(restore)), .. }) => Some(*restore),
+            _ => None,
+        }
+    }
+
     /// When it happened, as far as that decides its place among the events of several processes.
     pub fn time(&self) -> Option<Nanos> {
         Some(match self {

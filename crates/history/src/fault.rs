@@ -84,11 +84,14 @@ pub enum FaultTarget {
     ClientsOf(TargetRole),
     /// Instances of the user's program.
     Instances(InstanceRole),
+    /// The whole cluster, which is rebuilt from this member.
+    Survivor(TargetRole),
 }
 
 recorded!(enum FaultTarget {
     0 => Members(value), 1 => Isolate(value), 2 => Split(value), 3 => OneWay { from, to }, 4 => PeersOf(value), 5 => ClientsOf(value),
     6 => Instances(value),
+    8 => Survivor(value),
 });
 
 /// Instances of a program, as a scenario names them.
@@ -160,11 +163,14 @@ pub enum FaultAction {
     Membership { member: MemberIndex, change: MembershipChange, result: ActionResult },
     /// To an instance of the user's program.
     Instance { instance: Instance, operation: InstanceOperation },
+    /// To a member's data, for a disaster recovery.
+    Recovery { member: MemberIndex, step: RecoveryStep, result: ActionResult },
 }
 
 recorded!(enum FaultAction {
     0 => Process(value), 1 => Links { links, change }, 2 => ClusterVersion { to }, 3 => Disk { member, change },
     4 => Membership { member, change, result }, 5 => Instance { instance, operation },
+    8 => Recovery { member, step, result },
 });
 
 impl FaultAction {
@@ -173,6 +179,17 @@ impl FaultAction {
         if let Self::Instance { instance, .. } = self { Some(*instance) } else { None }
     }
 }
+
+/// A step of a disaster recovery.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RecoveryStep {
+    SaveSnapshot,
+    RestoreSnapshot,
+    ForceNewCluster,
+}
+
+recorded!(number RecoveryStep { 0 => SaveSnapshot, 1 => RestoreSnapshot, 2 => ForceNewCluster });
 
 /// What a disk does since an action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -294,9 +311,13 @@ pub enum ActionOutcome {
     StillPaused,
     /// Nothing was to be done: the process has ended meanwhile.
     ProcessEnded,
+    /// Nothing was to be done: a disaster recovery is replacing its data, and will start it.
+    LeftToRecovery,
 }
 
-recorded!(enum ActionOutcome { 0 => Done, 1 => KilledAfter { grace }, 2 => AlreadyRunning, 3 => StillPaused, 4 => ProcessEnded });
+recorded!(enum ActionOutcome {
+    0 => Done, 1 => KilledAfter { grace }, 2 => AlreadyRunning, 3 => StillPaused, 4 => ProcessEnded, 5 => LeftToRecovery,
+});
 
 /// Why an action failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -427,6 +448,10 @@ pub enum FaultEffect {
     ResponsesLost { responses: u64 },
     /// The revisions before this one were compacted.
     Compacted { revision: Revision },
+    /// A snapshot of this revision and size was saved.
+    SnapshotSaved { revision: Revision, bytes: u64 },
+    /// The cluster is about to continue from an earlier state.
+    Restored(crate::restore::Restore),
 }
 
 recorded!(enum FaultEffect {
@@ -437,6 +462,7 @@ recorded!(enum FaultEffect {
     13 => MessagesHeld { messages }, 14 => TrafficStalled { stalls }, 15 => MemberReplaced { member, id },
     16 => VoteWithoutPromotion { member }, 17 => NameChangesLost { member, changes }, 18 => PromotedUnstarted { member },
     19 => ResponsesLost { responses }, 20 => Compacted { revision },
+    25 => SnapshotSaved { revision, bytes }, 26 => Restored(value),
 });
 
 /// Why a fault was not injected.

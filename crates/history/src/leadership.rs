@@ -32,6 +32,11 @@ impl LeaderTracker {
         Self { reports: vec![None; members], leaders: BTreeMap::new() }
     }
 
+    /// Forgets everything, because the cluster was restored and its terms start again.
+    pub fn restart(&mut self) {
+        *self = Self::with_members(self.members());
+    }
+
     /// How many members the cluster has.
     pub fn members(&self) -> usize {
         self.reports.len()

@@ -48,6 +48,7 @@ pub mod read_ahead;
 pub mod reader;
 pub mod releases;
 pub mod request;
+pub mod restore;
 pub mod run_dir;
 pub mod run_file;
 pub mod run_info;

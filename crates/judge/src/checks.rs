@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use crate::core::check::{Check, CheckInfo};
-use crate::core::engine::{Judge, Judgement};
+use crate::core::engine::Judgement;
+use crate::core::restores::RunJudge;
 use crate::{etcd, shop};
 use ticketcd_history::read_ahead::ReadAhead;
 use ticketcd_history::reader::{HistoryError, HistoryReader};
@@ -111,16 +112,17 @@ pub fn check_run(directory: &Path) -> Result<Judgement, CheckError> {
     let run = RunDir::new(directory);
     let info = run.read_info()?;
     let mut history = ReadAhead::new(HistoryReader::open(&run.history())?);
-    let mut judge = Judge::in_parallel(&info, standard_checks(&info));
+    let mut judge = RunJudge::new(&info, standard_checks);
     for events in &mut history {
         judge.observe_batch(&events?);
     }
-    Ok(judge.finish_flawed(Some(directory), history.tail().flaws(directory)))
+    Ok(judge.finish(directory, history.tail().flaws(directory))?)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::core::engine::Judge;
 
     #[test]
     fn a_load_without_a_shop_is_judged_by_what_etcd_promises() {

@@ -8,6 +8,8 @@ use ticketcd_base::settings::problem::{Checked, Problem, between};
 use ticketcd_base::settings::types::{Dataset, Lesson};
 use ticketcd_report::expectation::Expectation;
 use ticketcd_testbed::fault::settings::{check_random, check_timetable};
+use ticketcd_testbed::protocol::{Trigger, TriggerEvent};
+use ticketcd_testbed::testbed::Backend;
 
 use super::Scenario;
 
@@ -35,7 +37,11 @@ pub(super) fn validate(scenario: &Scenario) -> Checked {
 fn faults(scenario: &Scenario, members: u8) -> Checked {
     let load = scenario.load.duration;
     check_timetable(&scenario.faults, load, members)?;
-    if let Some(index) = scenario.faults.iter().position(|fault| fault.when.is_some()).filter(|_| !scenario.cluster.record_protocol) {
+    // The logs of local members can be read in any case.
+    let is_local = scenario.cluster.backend == Backend::Local;
+    let needs_protocol = |trigger: &Trigger| !(is_local && matches!(trigger.event, TriggerEvent::Log(_)));
+    let waiting = scenario.faults.iter().position(|fault| fault.when.as_ref().is_some_and(needs_protocol));
+    if let Some(index) = waiting.filter(|_| !scenario.cluster.record_protocol) {
         let problem = Problem::new(format!("fault.{index}.when"), "a fault can only wait for an event if the Raft protocol is recorded");
         return Err(problem.help("set cluster.record_protocol = true"));
     }

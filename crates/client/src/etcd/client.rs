@@ -16,6 +16,7 @@ use ticketcd_history::maintenance::{MaintenanceRequest, MaintenanceResponse};
 use ticketcd_history::request::{Range, RangeResponse, Request, Response, ResponseBody};
 use ticketcd_wire as wire;
 use ticketcd_wire::response::{Decoded, Malformed, Reply};
+use tokio::io::AsyncWriteExt as _;
 use tokio::time::{Instant, timeout_at};
 
 use super::channel::{Boxed, Channel, Sent};
@@ -332,6 +333,21 @@ impl Client {
             is_learner: member.is_learner(),
         };
         Ok(response.members().iter().map(listed).collect())
+    }
+
+    /// Writes the member's database to a file, as `etcdctl snapshot save` does, and returns its size in bytes.
+    pub async fn save_snapshot(&self, path: &std::path::Path, timeout: Duration) -> Result<u64, ClientError> {
+        self.ask(timeout, |etcd| async {
+            let mut stream = etcd.maintenance_client().snapshot().await?;
+            let (mut file, mut bytes) = (tokio::fs::File::create(path).await?, 0);
+            while let Some(part) = stream.message().await? {
+                file.write_all(part.blob()).await?;
+                bytes += part.blob().len() as u64;
+            }
+            file.flush().await?;
+            Ok(bytes)
+        })
+        .await
     }
 
     /// Removes a member from the cluster.

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{Range, prefix_end};
+use ticketcd_history::restore::Restore;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchOpened, WatchOptions};
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 use tokio::sync::watch;
@@ -22,7 +23,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::client::Client;
 use super::client_error::ClientError;
 use super::watch::{Watch, WatchRange, failed};
-use crate::record::Sink;
+use crate::record::{Restores, Sink};
 
 /// How often a bookmark is requested.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
@@ -154,14 +155,15 @@ impl Collectors {
     pub fn start(clients: &[Client], sink: &Sink, collected: impl Into<CollectedRange>) -> Self {
         let collected = collected.into();
         let stop = CancellationToken::new();
-        let (mut collectors, mut tasks) = (Vec::new(), Vec::new());
+        let (mut collectors, mut tasks, compacted) = (Vec::new(), Vec::new(), Arc::<AtomicI64>::default());
         for (member, client) in (0..).map(MemberIndex).zip(clients.iter().cloned()) {
             let progress = watch::Sender::new(0);
             collectors.push(progress.subscribe());
-            let worker = Worker { client, sink: sink.clone(), remaining: collected.clone(), responds_to_progress: false, progress };
-            tasks.push(tokio::spawn(worker.collect(member, stop.clone())));
+            let (remaining, compacted) = (collected.clone(), Arc::clone(&compacted));
+            let worker = Worker { client, sink: sink.clone(), remaining, responds_to_progress: false, progress, compacted };
+            tasks.push(tokio::spawn(worker.collect(member, sink.restores(), stop.clone())));
         }
-        Self { progress: CollectorProgress { collectors, compacted: Arc::default() }, tasks, stop: stop.drop_guard() }
+        Self { progress: CollectorProgress { collectors, compacted }, tasks, stop: stop.drop_guard() }
     }
 
     pub fn collector_progress(&self) -> CollectorProgress {
@@ -203,10 +205,12 @@ struct Worker {
     /// then noticed by its keep-alive.
     responds_to_progress: bool,
     progress: watch::Sender<Revision>,
+    /// The revision of the last compaction, which a restore changes too.
+    compacted: Arc<AtomicI64>,
 }
 
 impl Worker {
-    async fn collect(mut self, member: MemberIndex, stop: CancellationToken) {
+    async fn collect(mut self, member: MemberIndex, mut restores: Restores, stop: CancellationToken) {
         let mut back_off = BACK_OFF_MIN;
         loop {
             let subscription = self.sink.next_subscription();
@@ -216,6 +220,10 @@ impl Worker {
             let end = tokio::select! {
                 biased;
                 () = stop.cancelled() => WatchEnd::Closed,
+                restore = restores.next() => {
+                    self.continue_after(restore);
+                    WatchEnd::NotOpened
+                }
                 Err(end) = self.read_subscription(subscription, &mut back_off) => end,
             };
             let at = self.sink.now();
@@ -225,8 +233,25 @@ impl Worker {
                 return;
             }
             // A stop ends the pause; the next iteration sees it.
-            let _ = tokio::time::timeout(back_off, stop.cancelled()).await;
+            tokio::select! {
+                biased;
+                restore = restores.next() => self.continue_after(restore),
+                _ = tokio::time::timeout(back_off, stop.cancelled()) => {}
+            }
         }
+    }
+
+    /// Goes back to the revisions that a restored cluster will use again, or ahead to a bumped revision.
+    fn continue_after(&mut self, restore: Restore) {
+        let next_revision = &mut self.remaining.watched.start_revision;
+        if restore.is_bumped() {
+            *next_revision = restore.resumed + 1;
+            self.compacted.store(restore.resumed, Ordering::Release);
+        } else {
+            *next_revision = (restore.kept + 1).min(*next_revision);
+            self.compacted.fetch_min(restore.kept, Ordering::AcqRel);
+        }
+        self.progress.send_replace(*next_revision - 1);
     }
 
     /// Reads one subscription until it ends; the error is why. A message resets the pause before the next one.

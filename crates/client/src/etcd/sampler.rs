@@ -98,7 +98,10 @@ async fn poll(
         if let Some(status) = &mut status {
             terms.add_leader_term(status, &client).await;
         }
-        publisher.send_modify(|view| view.note(member, asked, status.clone()));
+        publisher.send_modify(|view| {
+            view.note_restores(sink.restore_count());
+            view.note(member, asked, status.clone());
+        });
         sink.record(Event::Sample(MemberSample { member, at, status, took: at - asked })).await;
     }
 }
@@ -153,12 +156,24 @@ impl MemberView {
 pub struct View {
     members: Vec<MemberView>,
     leaders: LeaderTracker,
+    restore_count: u32,
 }
 
 impl View {
     /// The view before anyone has responded.
     pub fn new(size: usize) -> Self {
-        Self { members: vec![MemberView::default(); size], leaders: LeaderTracker::with_members(size) }
+        Self { members: vec![MemberView::default(); size], leaders: LeaderTracker::with_members(size), restore_count: 0 }
+    }
+
+    fn note_restores(&mut self, count: u32) {
+        if std::mem::replace(&mut self.restore_count, count) != count {
+            self.leaders.restart();
+        }
+    }
+
+    /// How often the cluster was restored. Terms can be compared only under the same count.
+    pub fn restore_count(&self) -> u32 {
+        self.restore_count
     }
 
     /// Takes in the outcome of one request.

@@ -9,8 +9,9 @@ use std::time::{Duration, Instant};
 use ticketcd_history::driver::DriverIndex;
 use ticketcd_history::event::Event;
 use ticketcd_history::merging::clock::UNCERTAINTY_MAX;
+use ticketcd_history::restore::Restore;
 use ticketcd_history::{Nanos, nanos};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 pub mod clock;
 pub mod outstanding;
@@ -51,6 +52,24 @@ struct Shared {
     outstanding: OutstandingCalls,
     /// Whether the events are merged with those of other processes.
     is_merged: bool,
+    /// How often the cluster was restored, and the last restore.
+    restores: watch::Sender<(u32, Option<Restore>)>,
+}
+
+/// The restores of the cluster that a task has not handled yet.
+#[derive(Clone, Debug)]
+pub struct Restores(watch::Receiver<(u32, Option<Restore>)>);
+
+impl Restores {
+    /// Waits for the next restore. It is cancel safe.
+    pub async fn next(&mut self) -> Restore {
+        while self.0.changed().await.is_ok() {
+            if let (_, Some(restore)) = *self.0.borrow_and_update() {
+                return restore;
+            }
+        }
+        std::future::pending().await
+    }
 }
 
 /// A producer's wait for room in the queue. It is counted when it ends, even if the producer is cancelled.
@@ -157,6 +176,21 @@ impl Sink {
     /// A number for a new watch.
     pub fn next_subscription(&self) -> u32 {
         self.shared.subscriptions.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// Tells this process that the cluster was restored.
+    pub fn announce_restore(&self, restore: Restore) {
+        self.shared.restores.send_modify(|restores| *restores = (restores.0 + 1, Some(restore)));
+    }
+
+    /// How often the cluster was restored. Revisions that were learnt under a lower count may belong to other writes now.
+    pub fn restore_count(&self) -> u32 {
+        self.shared.restores.borrow().0
+    }
+
+    /// Follows the restores from now on.
+    pub fn restores(&self) -> Restores {
+        Restores(self.shared.restores.subscribe())
     }
 
     /// The requests that were given up without a response: the drain has to outlast them.

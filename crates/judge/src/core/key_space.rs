@@ -20,6 +20,7 @@ use crate::core::excerpt::first_difference;
 use crate::core::galloping::partition_point_from_end;
 pub use ticketcd_history::KeyRange;
 use ticketcd_history::request::KeyValue;
+use ticketcd_history::restore::{Bumps, Restore};
 use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{Blob, Revision};
 
@@ -50,6 +51,7 @@ pub struct Versions {
     changes_since_sweep: usize,
     /// Set where only a part of the key space is known.
     known_range: Option<Box<KnownRange>>,
+    bumps: Bumps,
 }
 
 /// The only range of keys that is known on a shared cluster.
@@ -110,6 +112,17 @@ impl Versions {
         }
     }
 
+    /// Skips the revisions that a restore has bumped over. The keys stay as they are.
+    pub(crate) fn bump(&mut self, restore: Restore) {
+        if restore.is_bumped() && self.known_range.is_none() {
+            self.broken |= self.newest.max(FIRST_REVISION - 1) != restore.kept;
+            if !self.broken {
+                self.newest = restore.resumed;
+                self.bumps.add(restore);
+            }
+        }
+    }
+
     /// Whether the state at a revision is known.
     pub fn covers(&self, revision: Revision) -> bool {
         self.newest > 0 && revision >= self.oldest() && revision <= self.newest && revision >= FIRST_REVISION - 1
@@ -166,14 +179,14 @@ impl Versions {
     /// copy it now.
     pub(crate) fn next_to_leave_window(&self) -> Option<Revision> {
         match &self.known_range {
-            None => Some(self.newest - WINDOW + 1),
+            None => Some(self.oldest() + 1),
             Some(known_range) => known_range.revisions.get(1).copied().filter(|_| known_range.is_full()),
         }
     }
 
     /// The oldest revision whose state is kept.
     fn oldest(&self) -> Revision {
-        self.known_range.as_ref().map_or_else(|| self.newest.saturating_sub(WINDOW), |known_range| known_range.revisions[0])
+        self.known_range.as_ref().map_or_else(|| self.bumps.before(self.newest, WINDOW), |known_range| known_range.revisions[0])
     }
 
     /// Drops all versions and deleted keys that no revision in the window needs. [`Self::apply`] only trims the keys that it changes.

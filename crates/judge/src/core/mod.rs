@@ -13,6 +13,7 @@ pub(crate) mod galloping;
 mod isolated_checks;
 pub mod key_space;
 pub(crate) mod reached;
+pub mod restores;
 pub mod revision_log;
 pub mod shared_cluster;
 pub mod verdict;

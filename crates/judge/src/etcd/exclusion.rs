@@ -179,11 +179,7 @@ impl<'run> State<'run> {
     fn against_lock(self, name: &Blob, key: &Blob, known: Revision) -> Option<Contradiction> {
         let response = format!("acquired the lock {} with the key {}", name.to_text(), key.to_text());
         if self.key(key).is_none() {
-            return Some((
-                &HOLDER_WITHOUT_KEY,
-                response,
-                format!("At revision {}, that of the response, the key did not exist.", self.revision),
-            ));
+            return Some((&HOLDER_WITHOUT_KEY, response, format!("At the response's revision, {}, the key did not exist.", self.revision)));
         }
         let holder = self.oldest(name).filter(|holder| holder.key != *key)?;
         // Another call with the same lease may have deleted the key and put it again. This one queued with the first or a later one.
@@ -237,7 +233,7 @@ impl<'run> State<'run> {
     }
 
     fn not_released(self, kept: &KeyValue) -> Contradiction {
-        let contradiction = format!("At revision {}, that of the response, the key still existed.", self.revision);
+        let contradiction = format!("At the response's revision, {}, the key still existed.", self.revision);
         (&NOT_RELEASED, format!("released {}", kept.key.to_text()), contradiction)
     }
 }

@@ -7,7 +7,7 @@ use super::{Explain, all_missing, list};
 use ticketcd_history::fault::{
     ActionFailure, ActionOutcome, ActionResult, DiskChange, FaultAction, FaultEffect, FaultTarget, InstanceOperation, InstanceRole,
     Leadership, Link, LinkChange, MembershipChange, NoTarget, NotInjected, NotRecovered, ProcessAction, ProcessOperation, RaftMessage,
-    TargetRole,
+    RecoveryStep, TargetRole,
 };
 use ticketcd_history::program::Instance;
 use ticketcd_history::{MemberIndex, Nanos, seconds};
@@ -83,6 +83,7 @@ impl Explain for FaultTarget {
             Self::PeersOf(role) => format!("peers of {}", role.in_words()),
             Self::ClientsOf(role) => format!("clients of {}", role.in_words()),
             Self::Instances(role) => role.in_words(),
+            Self::Survivor(role) => format!("from {}", role.in_words()),
         }
     }
 }
@@ -122,6 +123,17 @@ impl Explain for FaultAction {
                     InstanceOperation::Restore => "restored",
                 };
                 format!("{done} {}", instance.name())
+            }
+            Self::Recovery { member, step, result } => {
+                let (verb, past, rest) = match step {
+                    RecoveryStep::SaveSnapshot => ("save a snapshot of", "saved a snapshot of", ""),
+                    RecoveryStep::RestoreSnapshot => ("restore", "restored", " from the snapshot"),
+                    RecoveryStep::ForceNewCluster => ("run", "ran", " with --force-new-cluster"),
+                };
+                match result {
+                    ActionResult::Succeeded(_) => format!("{past} {}{rest}", member.name()),
+                    ActionResult::Failed(failure) => format!("could not {verb} {}{rest}: {}", member.name(), failure.in_words()),
+                }
             }
             Self::ClusterVersion { to } => format!("bringing the cluster to version {to}"),
             Self::Links { links, change } => {
@@ -213,6 +225,7 @@ impl Explain for ProcessAction {
                 format!("{past} {who}, and killed it because it had not exited after {}", duration(*grace))
             }
             ActionResult::Succeeded(ActionOutcome::AlreadyRunning) => format!("{who} was already running"),
+            ActionResult::Succeeded(ActionOutcome::LeftToRecovery) => format!("{who} is left to the recovery that is in progress"),
             ActionResult::Succeeded(ActionOutcome::StillPaused) => format!("{who} stays paused by another fault"),
             ActionResult::Succeeded(ActionOutcome::ProcessEnded) => format!("the paused process of {who} had exited"),
             ActionResult::Failed(failure) => format!("could not {verb} {who}: {}", failure.in_words()),
@@ -260,6 +273,14 @@ impl Explain for FaultEffect {
             Self::MemberReplaced { member, id } => format!("{} joined with the new id {id:x}", member.name()),
             Self::ResponsesLost { responses } => format!("{} lost", counted(*responses, "response")),
             Self::Compacted { revision } => format!("compacted at revision {revision}"),
+            Self::SnapshotSaved { revision, bytes } => {
+                format!("the snapshot is at revision {} and has {}", count(revision.unsigned_abs()), counted(*bytes, "byte"))
+            }
+            Self::Restored(restore) => {
+                let [kept, resumed] = [restore.kept, restore.resumed].map(|revision| count(revision.unsigned_abs()));
+                let bump = if restore.is_bumped() { format!(", which is bumped to {resumed}") } else { String::new() };
+                format!("the cluster continues from revision {kept}{bump}")
+            }
             Self::PromotedUnstarted { member } => format!("{} was promoted before it had started", member.name()),
             Self::VoteWithoutPromotion { member } => format!("{} was listed with a vote that nobody had given it", member.name()),
         }

@@ -87,6 +87,11 @@ impl LostUpdates {
         }
     }
 
+    /// Forgets what every process has read, so that no earlier read counts as the basis of an update.
+    pub(super) fn forget_reads(&mut self) {
+        self.reads.clear();
+    }
+
     /// Records that a process learnt of a write without reading its value, for example from a watch event.
     pub(super) fn mark_as_seen(&mut self, process: Process, kv: &KeyValue) {
         if let Some(read) = self.reads.get_mut(&(process, kv.key.clone())) {

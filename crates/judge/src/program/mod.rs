@@ -21,6 +21,7 @@ pub mod swimlanes;
 mod tests;
 mod unchecked;
 mod warnings;
+mod watch_ahead;
 mod watch_gap;
 mod watch_lost;
 mod watches;
@@ -42,6 +43,7 @@ use self::swimlanes::Swimlane;
 pub use self::unchecked::{NotChecked, NotCheckedCause, Unchecked};
 pub use self::warnings::Acceptance;
 use self::warnings::Warnings;
+use self::watch_ahead::WatchesAhead;
 use self::watch_gap::WatchGaps;
 use self::watch_lost::LostWatches;
 use self::watches::Watches;
@@ -53,11 +55,12 @@ use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, Phase, PhaseBegan};
 use ticketcd_history::program::{Instance, ProgramChange, ProgramEvent};
 use ticketcd_history::request::{Range, RangeResponse, Request, Response, ResponseBody, ResponseOp, TxnOp, executed};
+use ticketcd_history::restore::Restore;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchEvent, WatchRole};
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
 /// Every kind of warning.
-pub static WARNINGS: [&AnomalyKind; 8] = [
+pub static WARNINGS: [&AnomalyKind; 9] = [
     &lost_update::KIND,
     &repeated_write::KIND,
     &watch_gap::KIND,
@@ -66,6 +69,7 @@ pub static WARNINGS: [&AnomalyKind; 8] = [
     &watch_lost::KIND,
     &registration_lost::KIND,
     &stalled::KIND,
+    &watch_ahead::KIND,
 ];
 
 const SECOND: Nanos = 1_000_000_000;
@@ -105,6 +109,7 @@ pub struct Conduct {
     lost_updates: LostUpdates,
     repeated_writes: RepeatedWrites,
     watch_gaps: WatchGaps,
+    watches_ahead: WatchesAhead,
     stale_holders: StaleHolders,
     lost_registrations: LostRegistrations,
     stalls: Stalls,
@@ -169,7 +174,10 @@ impl Conduct {
         match event {
             Event::Program(ProgramEvent { at, change }) => self.observe_program_change(*at, change),
             Event::Phase(PhaseBegan { phase: Phase::LoadOver, at }) => self.load_over = Some(Moment { at: *at, revision: self.log_end() }),
-            Event::Fault(fault) => self.stalls.observe_fault(fault),
+            Event::Fault(fault) => {
+                self.stalls.observe_fault(fault);
+                event.restore().into_iter().for_each(|restore| self.observe_restore(fault.at, restore));
+            }
             Event::Invoke(invoke) => self.observe_request(invoke),
             Event::Return(returned) => self.observe_return(returned),
             Event::WatchOpened(opened) if opened.role == WatchRole::Client => {
@@ -182,6 +190,16 @@ impl Conduct {
         }
         self.lost_updates.check_committed_updates(&self.versions);
         self.watch_gaps.find_skipped_changes(&self.versions, &self.watches);
+        self.watches_ahead.find_skipped_changes(&self.versions, &self.watches);
+    }
+
+    /// The events come from a [timeline](crate::core::restores::Timeline), so whatever the restore lost has not happened in them.
+    fn observe_restore(&mut self, at: Nanos, restore: Restore) {
+        self.versions.bump(restore);
+        self.commits.bump(restore);
+        // A process may have read a key again since, in a call that is lost.
+        self.lost_updates.forget_reads();
+        self.watches_ahead.observe_restore(at, restore);
     }
 
     /// Returns why the history is too incomplete to rule out any kind of warning, or `None` if it is complete.
@@ -230,6 +248,7 @@ impl Conduct {
         let watch_gap = self.watch_gaps.why_unchecked_after_break(watches);
         let list_watch_gap = self.watch_gaps.why_unchecked_after_list(watches);
         self.watch_gaps.add_warnings(watches, reads, commits, warnings);
+        let watch_ahead = self.watches_ahead.add_warnings(watches, reads, versions, &load_end, warnings);
         let stale_holder = unrecorded_leases
             .or_else(|| self.stale_holders.add_warnings(holdings, &self.repeated_writes, commits, last_revision, warnings));
         let lost_update = self.lost_updates.add_warnings(versions, commits, warnings);
@@ -247,6 +266,7 @@ impl Conduct {
             (&watch_lost::KIND, or_missed_by_faults(watch_lost)),
             (&registration_lost::KIND, or_missed_by_faults(registration_lost)),
             (&stalled::KIND, or_missed_by_faults(stalled)),
+            (&watch_ahead::KIND, watch_ahead),
         ] {
             warnings.mark_unchecked(kind, incomplete.or(reason));
         }
@@ -324,6 +344,7 @@ impl Conduct {
     /// Records what a successful call wrote and read.
     fn observe_response(&mut self, call: ProgramCall, done: Nanos, request: &Request, response: &Response) {
         self.newest_revision_seen = self.newest_revision_seen.max(response.revision);
+        self.watches_ahead.observe_revision(call.process, response.revision);
         self.holdings.observe_response(call, done, request, response);
         if response.wrote() {
             self.last_writes.insert(call.process, response.revision);
@@ -344,8 +365,13 @@ impl Conduct {
         let process = self.watches.owner(batch.subscription);
         if let Some(process) = process {
             self.newest_revision_seen = self.newest_revision_seen.max(batch.revision);
-            if let Some(created) = self.watches.observe_batch(batch) {
+            if let Some(created) = self.watches.observe_batch(batch)
+                && !self.watches_ahead.observe_new_watch(created, &self.watches, batch.revision)
+            {
                 self.watch_gaps.observe_new_watch(created, &self.watches, &self.reads, self.last_writes.get(&process).copied());
+            }
+            if batch.body != WatchBody::Created {
+                self.watches_ahead.observe_revision(process, batch.revision);
             }
         }
         let WatchBody::Events(events) = &batch.body else { return };

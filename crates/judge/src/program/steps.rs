@@ -4,6 +4,7 @@
 use rustc_hash::FxHashMap;
 use ticketcd_history::program::is_hashed;
 use ticketcd_history::request::KeyValue;
+use ticketcd_history::restore::{Bumps, Restore};
 use ticketcd_history::{Nanos, Revision, seconds};
 
 use super::Process;
@@ -19,6 +20,7 @@ pub(super) struct Commits {
     /// When a collector first delivered each revision, starting with [`FIRST_REVISION`]. The times never decrease.
     times: Vec<Nanos>,
     authors: FxHashMap<Revision, Process>,
+    bumps: Bumps,
 }
 
 impl Commits {
@@ -30,13 +32,18 @@ impl Commits {
         at
     }
 
+    /// Skips the revisions that a restore has bumped over.
+    pub(super) fn bump(&mut self, restore: Restore) {
+        self.bumps.add(restore);
+    }
+
     pub(super) fn set_author(&mut self, revision: Revision, process: Process) {
         self.authors.insert(revision, process);
     }
 
     /// When a revision was committed, or `None` if the log does not contain it.
     pub(super) fn time_of(&self, revision: Revision) -> Option<Nanos> {
-        self.times.get(usize::try_from(revision.checked_sub(FIRST_REVISION)?).ok()?).copied()
+        self.times.get(usize::try_from(self.bumps.unbumped(revision).checked_sub(FIRST_REVISION)?).ok()?).copied()
     }
 
     /// The process whose write was acknowledged with this revision.

@@ -4,13 +4,15 @@ use super::{Acceptance, Conduct, NotChecked, NotCheckedCause, SECOND, Unchecked,
 use crate::core::check::FaultWindow;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
-use ticketcd_history::event::{Event, Phase, PhaseBegan};
+use ticketcd_history::event::{Event, FaultEvent, FaultStage, Phase, PhaseBegan};
+use ticketcd_history::fault::FaultEffect;
 use ticketcd_history::member::ProcessExit;
 use ticketcd_history::program::{Instance, OTHER_METHODS, ProgramChange, ProgramEvent, UNREADABLE_CONNECTION};
 use ticketcd_history::request::{
     Compare, CompareTarget, KeyValue, Put, Range, RangeResponse, Relation, Request, Response, ResponseBody, ResponseOp, Txn, TxnOp,
     TxnResponse,
 };
+use ticketcd_history::restore::Restore;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchEvent, WatchOpened, WatchRole};
 use ticketcd_history::{Blob, MemberIndex, Nanos, Revision};
 
@@ -140,6 +142,15 @@ impl History {
 
     fn queue(&mut self, process: u32, lease: i64) -> &mut Self {
         self.call(process, Request::Lock { name: "lock".into(), lease }, None).register(process, &format!("lock/{lease}"), lease)
+    }
+
+    /// The cluster is restored to its current revision. The timeline has already removed what was lost.
+    fn restore(&mut self, bump: Revision) -> &mut Self {
+        let restore = Restore { kept: self.stored.mod_revision, resumed: self.stored.mod_revision + bump };
+        self.stored.mod_revision = restore.resumed;
+        let event = FaultEvent { fault: 0, at: self.tick(), stage: FaultStage::Effect(FaultEffect::Restored(restore)) };
+        self.conduct.observe(&Event::Fault(event));
+        self
     }
 
     /// A fault of 3 s.
@@ -502,4 +513,20 @@ fn a_delayed_write_of_a_stale_holder_is_dated_when_it_was_applied() {
         "process A: has its delayed write applied [does not hold the lock]",
     ];
     assert_eq!(rows, expected);
+}
+
+#[test]
+fn a_watch_must_not_resume_from_a_revision_that_a_restore_has_lost() {
+    let restored = |bump| {
+        let mut history = History::new();
+        history.watch(3).end(WatchEnd::EndedByMember).restore(bump);
+        history
+    };
+    assert_eq!(restored(0).watch(5).over(1, &[1]).warnings(), ["watch_ahead"], "it is still waiting");
+    assert_eq!(restored(0).watch(5).put(2, "a").put(2, "b").put(2, "c").over(1, &[1]).warnings(), ["watch_ahead"], "it missed two changes");
+    assert_eq!(restored(0).watch(3).put(2, "a").deliver(2).over(1, &[1]).warnings(), NONE, "it had seen nothing that was lost");
+    assert_eq!(restored(0).watch(5).end(WatchEnd::Closed).get(1).watch(3).put(2, "a").over(1, &[1]).warnings(), NONE, "it noticed");
+    assert_eq!(restored(0).put(2, "a").put(2, "b").get(1).watch(5).over(1, &[1]).warnings(), NONE, "it read the keys again");
+    assert_eq!(restored(1_000).watch(5).put(2, "a").over(1, &[1]).warnings(), NONE, "etcd cancels it");
+    History::new().watch(5).assert_unchecked("watch_ahead", Some(Unchecked::NoRestore));
 }

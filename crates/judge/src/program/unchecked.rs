@@ -73,6 +73,7 @@ pub enum Unchecked {
     NoLocks,
     NoRegistrations,
     NoSteadyWork,
+    NoRestore,
 }
 
 struct Explanation {
@@ -143,6 +144,7 @@ impl Unchecked {
             Self::NoWatchAfterList => not_applicable("no process lists keys and then watches them"),
             Self::NoLocks => not_applicable("the program uses no locks or elections"),
             Self::NoRegistrations => not_applicable("the program keeps no leased key alive"),
+            Self::NoRestore => not_applicable("the cluster was not restored"),
             Self::NoSteadyWork => not_applicable("no process reads or writes steadily"),
         }
     }

@@ -15,7 +15,8 @@ use ticketcd_history::run_info::{Gateway, Profile, RunInfo, TestbedInfo};
 use ticketcd_history::{MemberIndex, Nanos, io_reason};
 use ticketcd_judge::checks::standard_checks;
 use ticketcd_judge::core::check::CheckInfo;
-use ticketcd_judge::core::engine::{Judge, Judgement};
+use ticketcd_judge::core::engine::Judgement;
+use ticketcd_judge::core::restores::{Loss, Losses, RecordedRestore, RunJudge, read_again};
 use ticketcd_judge::core::verdict::{Finding, TicketSales};
 use ticketcd_judge::etcd::leases::lateness::LeaseExpiry;
 use ticketcd_judge::etcd::protocol::walkthrough::Walkthroughs;
@@ -37,6 +38,7 @@ use crate::measuring::coverage_points::CoveragePoints;
 use crate::measuring::latency::{self, Clock};
 use crate::measuring::list_sizes::ListSizes;
 use crate::measuring::member_outages::MemberOutages;
+use crate::measuring::restores::RestoreResult;
 use crate::measuring::statistics::{LoadModel, Statistics};
 use crate::measuring::windows::{FaultHistory, FaultResult, Timeline};
 use crate::measuring::{series, upgrade};
@@ -64,6 +66,8 @@ pub enum ReportError {
 pub struct Report {
     pub result: RunResult,
     pub(crate) statistics: Statistics,
+    /// What each restore lost.
+    pub(crate) losses: Vec<Loss>,
     /// The run directory, for reporters that look for more than one reading shows.
     pub(crate) directory: PathBuf,
 }
@@ -95,7 +99,7 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     let (mut revisions, mut list_sizes) = (Revisions::new(&info), ListSizes::new(&info));
     let model = terms.map(|terms| if terms.arrivals.is_closed() { LoadModel::ClosedLoop } else { LoadModel::OpenLoop });
     statistics.model = if kind == RunKind::Program { Some(LoadModel::Program) } else { model };
-    let mut judgement = judge_history(directory, &info, |event| {
+    let (mut judgement, restores) = judge_history(directory, &info, |event| {
         statistics.observe(event);
         reliance.observe(event);
         coverage_points.observe(event);
@@ -106,10 +110,17 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
         program.iter_mut().for_each(|program| program.observe(event));
     })?;
 
+    let mut losses = Losses::new(&info.run_tag, &restores);
+    if !restores.is_empty() {
+        read_again(directory, &mut |events| events.iter().for_each(|event| losses.observe(event)))?;
+        program.iter_mut().try_for_each(|program| program.follow_restores(directory, &restores))?;
+    }
+    let losses = losses.finish();
     let notes = notes_on_history(&info, &judgement, &list_sizes, &statistics);
     let drivers = statistics.resources.drivers.results(&info.drivers, statistics.timeline.load().as_ref());
     let coverage = reliance.conclude(&info, &mut judgement.findings, &statistics.timeline.faults);
     let mut result = RunResult { drivers, coverage, notes, walkthroughs: walkthroughs.finish(), ..describe(info) };
+    result.restores = losses.iter().map(RestoreResult::new).collect();
     result.coverage.coverage_points = coverage_points.into_reached();
     add_findings(&mut result, judgement.findings, &mut statistics);
     result.member_outages = statistics.timeline.load().map(|load| member_outages.finish(result.members.len(), &load)).unwrap_or_default();
@@ -131,12 +142,16 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     let record_lacks = record_lacks.filter(|lack| result.reasons.first() != Some(lack));
     let first_notes = restored.map(|restored| restored::notes(restored, &result)).into_iter().flatten().chain(record_lacks);
     result.notes.splice(0..0, first_notes);
-    Ok(Report { result, statistics, directory: directory.to_owned() })
+    Ok(Report { result, statistics, losses, directory: directory.to_owned() })
 }
 
-/// Runs the checks over the history, and passes each event to `observe` on the way.
-fn judge_history(directory: &Path, info: &RunInfo, mut observe: impl FnMut(&Event)) -> Result<Judgement, ReportError> {
-    let mut judge = Judge::in_parallel(info, standard_checks(info));
+/// Runs the checks over the history, and passes each event to `observe` on the way. Returns the verdict and the restores.
+fn judge_history(
+    directory: &Path,
+    info: &RunInfo,
+    mut observe: impl FnMut(&Event),
+) -> Result<(Judgement, Vec<RecordedRestore>), ReportError> {
+    let mut judge = RunJudge::new(info, standard_checks);
     let members: Vec<u64> = info.members.iter().map(|member| member.member_id).collect();
     let (mut has_own_responses, mut has_foreign_responses) = (false, false);
     let mut reader = ReadAhead::new(HistoryReader::open(&RunDir::new(directory).history())?);
@@ -156,7 +171,8 @@ fn judge_history(directory: &Path, info: &RunInfo, mut observe: impl FnMut(&Even
     if knows_members && has_foreign_responses && !has_own_responses {
         return Err(ReportError::TwoRuns);
     }
-    Ok(judge.finish_flawed(Some(directory), reader.tail().flaws(directory)))
+    let restores = judge.restores().to_vec();
+    Ok((judge.finish(directory, reader.tail().flaws(directory))?, restores))
 }
 
 /// What could not be checked, and what was unusual about the load.

@@ -152,7 +152,8 @@ fn reasons_invalid(statistics: &Statistics) -> Vec<String> {
     }
     let (offered, shed) = statistics.undisturbed_offer();
     if offered > 0 && shed as f64 > SHED_SHARE_MAX * offered as f64 {
-        let [shed, offered] = [shed, offered].map(count);
+        // An operation is shed a little after it was due, so the two counts do not cover quite the same seconds.
+        let [shed, offered] = [shed.min(offered), offered].map(count);
         reasons.push(format!(
             "While no fault was active, {shed} of {offered} operations were shed because every client was busy, and a run needs to \
              send at least half of its load. This run managed {}, so try a lower --rate. More --clients help only \

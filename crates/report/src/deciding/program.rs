@@ -2,6 +2,7 @@
 //! what it did that is unsafe.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use itertools::Itertools as _;
 use schemars::JsonSchema;
@@ -10,8 +11,10 @@ use ticketcd_history::event::Event;
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::member::ProcessExit;
 use ticketcd_history::program::{Instance, ProgramChange, ProgramInfo, ProgramStop};
+use ticketcd_history::reader::HistoryError;
 use ticketcd_judge::checks::is_of_shop;
 use ticketcd_judge::core::check::FaultWindow;
+use ticketcd_judge::core::restores::{RecordedRestore, Timeline, read_again};
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, Verdict};
 use ticketcd_judge::explain::Explain as _;
 use ticketcd_judge::program::swimlanes::Swimlane;
@@ -190,6 +193,13 @@ impl ProgramRecord {
             ProgramChange::Unrecorded { method, requests } => drop(self.unrecorded.insert(method.clone(), *requests)),
             _ => {}
         }
+    }
+
+    /// Looks for warnings again, in the history that the restores have left.
+    pub(crate) fn follow_restores(&mut self, directory: &Path, restores: &[RecordedRestore]) -> Result<(), HistoryError> {
+        self.conduct = Conduct::accepting(&self.terms.accepted);
+        let mut timeline = Timeline::after(restores).with_client_watches();
+        read_again(directory, &mut |events| timeline.rewrite(events).iter().for_each(|event| self.conduct.observe(event)))
     }
 
     /// `is_whole`: whether the record has no flaw.

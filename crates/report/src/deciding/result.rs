@@ -25,6 +25,7 @@ use crate::measuring::leadership::LeaderPeriod;
 use crate::measuring::member_outages::MemberOutage;
 use crate::measuring::rate_search::CapacityResult;
 use crate::measuring::resources::ResourcesResult;
+use crate::measuring::restores::RestoreResult;
 use crate::measuring::rollback::Rollback;
 use crate::measuring::series::SecondResult;
 use crate::measuring::statistics::LoadResult;
@@ -145,6 +146,9 @@ pub struct RunResult {
     /// Set where the whole cluster went back to an earlier revision, as after a restore from a backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollback: Option<Rollback>,
+    /// What each `restore` and `force_new_cluster` step of the scenario lost.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub restores: Vec<RestoreResult>,
     /// Sequence diagrams of one write and one election, where the protocol was recorded.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub walkthroughs: Vec<Walkthrough>,

@@ -46,6 +46,8 @@ impl Deliveries {
                     self.write(response.revision, sent);
                 }
             }
+            // The revisions that have not met their counterpart will be used again.
+            Event::Fault(_) if event.restore().is_some() => (self.written, self.early) = Default::default(),
             Event::WatchOpened(opened) if opened.role == WatchRole::Collector => {
                 self.collectors.insert(opened.subscription, opened.member);
                 self.latencies.entry(opened.member).or_insert_with(empty_histogram);

@@ -38,10 +38,12 @@ pub struct LeadershipLog {
     tracker: LeaderTracker,
     reigns: Vec<Reign>,
     /// The leaders that the live output has named.
-    named_by_faults: Vec<Leadership>,
+    named_by_faults: Vec<(Nanos, Leadership)>,
     /// The highest term of any response, and when the first response in that term arrived. Responses date an election more
     /// precisely than the status, which is sampled.
     newest_term: (u64, Nanos),
+    /// When the cluster was restored. Its terms start again each time.
+    restores: Vec<Nanos>,
 }
 
 impl LeadershipLog {
@@ -63,8 +65,14 @@ impl LeadershipLog {
                 stage:
                     FaultStage::Injected { leader: Some(leader), .. }
                     | FaultStage::Effect(FaultEffect::LeaderElected(leader) | FaultEffect::LeaderReturned(leader)),
+                at,
                 ..
-            }) => self.named_by_faults.push(*leader),
+            }) => self.named_by_faults.push((*at, *leader)),
+            Event::Fault(fault) if event.restore().is_some() => {
+                self.tracker.restart();
+                self.restores.push(fault.at);
+                self.newest_term = (0, 0);
+            }
             _ => {}
         }
     }
@@ -102,13 +110,20 @@ impl LeadershipLog {
 
     /// When each election ended, apart from the first.
     pub(crate) fn elections(&self) -> impl Iterator<Item = Nanos> {
-        self.reigns.windows(2).filter(|pair| pair[0].leader.term != pair[1].leader.term).map(|pair| pair[1].from)
+        let term = |reign: &Reign| self.unique_term(reign.from, reign.leader);
+        self.reigns.windows(2).filter(move |pair| term(&pair[0]) != term(&pair[1])).map(|pair| pair[1].from)
+    }
+
+    /// The number of earlier restores and the term of a leader that was reported at some time. Together they identify an election.
+    fn unique_term(&self, at: Nanos, leader: Leadership) -> (usize, u64) {
+        (self.restores.partition_point(|restore| *restore < at), leader.term)
     }
 
     /// A term for which the run has reported two leaders. Raft rules that out; a store without Raft reports term 0.
     pub(crate) fn term_with_two_leaders(&self) -> Option<u64> {
-        let leaders = self.reigns.iter().map(|reign| &reign.leader).chain(&self.named_by_faults).filter(|leader| leader.term > 0);
-        leaders.unique_by(|leader| (leader.term, leader.member)).map(|leader| leader.term).duplicates().next()
+        let leaders = self.reigns.iter().map(|reign| (reign.from, reign.leader)).chain(self.named_by_faults.iter().copied());
+        let leaders = leaders.filter(|(_, leader)| leader.term > 0).map(|(at, leader)| (self.unique_term(at, leader), leader.member));
+        leaders.unique().map(|(term, _)| term).duplicates().next().map(|(_, term)| term)
     }
 
     /// How many members were sampled.

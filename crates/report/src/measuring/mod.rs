@@ -34,6 +34,7 @@ pub mod operations;
 pub(crate) mod outages;
 pub mod rate_search;
 pub mod resources;
+pub mod restores;
 pub mod rollback;
 pub mod series;
 pub mod statistics;

@@ -36,7 +36,10 @@ fn shown((clause, needs): Claim, result: &RunResult) -> Option<String> {
         let mut passed = result.checks.iter().filter(|finding| finding.name == *check && finding.verdict == Verdict::Pass);
         passed.any(|finding| finding.evidence.get(*evidence).is_some_and(|count| *count > 0))
     };
-    needs.iter().all(has_evidence).then(|| clause.to_owned())
+    let is_about_loss = [NO_LOST_ORDER.0, NO_LOST_WRITE.0].contains(&clause);
+    let has_planned_loss = result.restores.iter().any(|restore| restore.lost_writes + restore.lost_orders > 0);
+    let exception = if is_about_loss && has_planned_loss { " except in the planned recovery" } else { "" };
+    needs.iter().all(has_evidence).then(|| format!("{clause}{exception}"))
 }
 
 fn reads(result: &RunResult) -> Option<String> {

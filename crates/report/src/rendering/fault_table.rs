@@ -67,6 +67,8 @@ pub(crate) fn fault_name(fault: &FaultResult) -> String {
     let name = format!("{} {}", fault.kind.replace('_', " "), fault.target.trim_end_matches(" isolated"));
     match fault.members.as_slice() {
         members if members.iter().all(|member| fault.target.contains(member.as_str())) || fault.target.ends_with("all") => name,
+        // A forced new cluster affects every member, and its target is the one that survives.
+        _ if fault.target.starts_with("from ") => name,
         [member] => format!("{name} {member}"),
         members => format!("{name} ({})", members.join(", ")),
     }

@@ -12,10 +12,12 @@ use crate::deciding::build::{Report, ReportError};
 use crate::deciding::capacity::CapacityFile;
 use crate::deciding::result::with_escaped_text;
 use crate::measuring::latency::write_log;
+use crate::measuring::restores::LOST_WRITES;
 use crate::rendering::html::Page;
 use crate::rendering::junit::JUnit;
 use crate::rendering::summary::markdown;
 use crate::rendering::surroundings;
+use ticketcd_judge::core::restores::{Loss, LostWrite};
 
 pub const PAGE: &str = "report.html";
 
@@ -28,6 +30,9 @@ pub fn write(report: &Report, directory: &Path) -> Result<(), ReportError> {
     let result = &with_escaped_text(exact);
     let file = |name: &str, content: Content<'_>| write_file(&directory.join(name), content);
     file("result.json", &|output| write_json(exact, output))?;
+    if !report.losses.is_empty() {
+        file(LOST_WRITES, &|output| write_lost(&report.losses, output))?;
+    }
     file("latency.hlog", &|output| write_log(output, &statistics.samples, statistics.timeline.load().as_ref()))?;
     file("junit.xml", &|output| write!(output, "{}", JUnit::of(result)))?;
     let unreadable = |error| ReportError::File { path: directory.join(PAGE), error: io::Error::other(error) };
@@ -43,6 +48,18 @@ type Content<'closure> = &'closure dyn Fn(&mut dyn Write) -> io::Result<()>;
 fn write_json(content: &impl Serialize, output: &mut dyn Write) -> io::Result<()> {
     let text = serde_json::to_string_pretty(content).map_err(io::Error::other)?;
     output.write_all(printable::json(&text).as_bytes())
+}
+
+/// Writes a line of JSON for each write that a restore lost.
+fn write_lost(losses: &[Loss], output: &mut dyn Write) -> io::Result<()> {
+    #[derive(Serialize)]
+    struct Line<'loss> {
+        fault: u32,
+        #[serde(flatten)]
+        write: &'loss LostWrite,
+    }
+    let mut lines = losses.iter().flat_map(|loss| loss.writes.iter().map(|write| Line { fault: loss.restore.fault + 1, write }));
+    lines.try_for_each(|line| writeln!(output, "{}", printable::json(&serde_json::to_string(&line)?)))
 }
 
 /// Writes a page, with nothing on it that a browser obeys instead of showing it.

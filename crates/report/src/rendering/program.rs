@@ -128,6 +128,7 @@ fn mistake(kind: &str) -> &'static str {
         "lost_update" => "lost an update",
         "applied_twice" => "applied a write twice",
         "watch_gap" | "list_watch_gap" => "missed a watch event",
+        "watch_ahead" => "kept waiting for a revision from before the restore",
         "stale_holder" => "wrote under an expired lock",
         "watch_lost" => "never reopened a broken watch",
         "registration_lost" => "never restored an expired key",

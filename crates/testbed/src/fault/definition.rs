@@ -106,7 +106,7 @@ impl Healing {
     pub fn is_complete(&self) -> bool {
         self.actions.iter().all(|action| match action {
             FaultAction::Process(action) => action.result.is_ok(),
-            FaultAction::Membership { result, .. } => result.is_ok(),
+            FaultAction::Membership { result, .. } | FaultAction::Recovery { result, .. } => result.is_ok(),
             FaultAction::Links { .. } | FaultAction::ClusterVersion { .. } | FaultAction::Disk { .. } | FaultAction::Instance { .. } => {
                 true
             }

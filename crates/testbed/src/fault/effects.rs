@@ -16,13 +16,21 @@ pub(super) struct Effects {
     leadership: Option<Leadership>,
     is_leaderless: bool,
     silent: BTreeSet<MemberIndex>,
+    restore_count: u32,
 }
 
 impl Effects {
     /// Begins with the cluster as it was before the fault. `hit` are the members it hits, `since` is when.
     pub(super) fn new(before: &View, hit: &[MemberIndex], since: Nanos) -> Self {
         let leadership = before.leadership();
-        Self { hit: hit.to_vec(), since, leadership, is_leaderless: leadership.is_none(), silent: BTreeSet::new() }
+        Self {
+            hit: hit.to_vec(),
+            since,
+            leadership,
+            is_leaderless: leadership.is_none(),
+            silent: BTreeSet::new(),
+            restore_count: before.restore_count(),
+        }
     }
 
     /// What is new in a view.
@@ -36,6 +44,10 @@ impl Effects {
             } else if entry.responding && self.silent.remove(member) {
                 new.push(FaultEffect::RespondsAgain { member: *member });
             }
+        }
+        if std::mem::replace(&mut self.restore_count, view.restore_count()) != view.restore_count() {
+            // Terms start again, so the next leader is a new one whatever its term.
+            self.leadership = None;
         }
         match view.leadership() {
             None if !self.is_leaderless => {

@@ -1,5 +1,6 @@
 //! The operations that faults are made of, on one testbed. Faults overlap, so operations know for which fault they act.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use super::links::Links;
 use super::ownership::FaultOwnership;
 use super::target::{self, Aim, Claim, ClusterState, MemberHealth, ResolvedTarget};
 use crate::release::EtcdBinary;
+use crate::snapshot::Revisions;
 use crate::testbed::{Termination, Testbed, TestbedError};
 
 /// How long a member may take to exit after SIGTERM. A leader without followers may hang.
@@ -35,6 +37,17 @@ pub struct FaultExecutor {
     ownership: Arc<Mutex<FaultOwnership>>,
     /// One operation on a process at a time, so that a start does not meet a kill half-way.
     member_locks: Arc<[tokio::sync::Mutex<()>]>,
+    /// The newest snapshot that a fault has saved.
+    pub(super) backup: Arc<tokio::sync::Mutex<Option<Backup>>>,
+    /// The fault that is rebuilding the cluster, if one is. No other fault may choose or start a member meanwhile.
+    recovering: Arc<Mutex<Option<u32>>>,
+}
+
+/// A saved snapshot.
+#[derive(Clone, Debug)]
+pub(super) struct Backup {
+    pub(super) path: PathBuf,
+    pub(super) revisions: Revisions,
 }
 
 impl FaultExecutor {
@@ -42,7 +55,8 @@ impl FaultExecutor {
     pub fn new(testbed: &Arc<Testbed>) -> Self {
         let links = Arc::new(Links::new(testbed.links().clone()));
         let member_locks = testbed.members().map(|_| tokio::sync::Mutex::default()).collect();
-        Self { fault: 0, seed: 0, testbed: Arc::clone(testbed), links, instances: None, ownership: Arc::default(), member_locks }
+        let (ownership, backup, recovering) = Default::default();
+        Self { fault: 0, seed: 0, testbed: Arc::clone(testbed), links, instances: None, ownership, member_locks, backup, recovering }
     }
 
     /// The operations of another fault on the same testbed.
@@ -57,7 +71,7 @@ impl FaultExecutor {
         // Locked until the target is claimed, so that two faults do not choose the same member.
         let mut ownership = self.ownership.lock();
         let health = |member: MemberIndex| {
-            let is_running = self.testbed.member(member).is_ok_and(|control| control.is_running());
+            let is_running = !self.is_other_recovering() && self.testbed.member(member).is_ok_and(|control| control.is_running());
             let is_responding = Some(member) == cause || view.member(member).is_some_and(|entry| entry.responding);
             ownership.health(member, is_running, is_responding)
         };
@@ -70,6 +84,19 @@ impl FaultExecutor {
             target.members.iter().for_each(|member| ownership.claim(self.fault, *member, claim));
         }
         Ok(target)
+    }
+
+    /// Reserves all members for this fault. Returns false if another fault has reserved them.
+    pub(super) fn begin_recovery(&self) -> bool {
+        *self.recovering.lock().get_or_insert(self.fault) == self.fault
+    }
+
+    pub(super) fn end_recovery(&self) {
+        *self.recovering.lock() = None;
+    }
+
+    fn is_other_recovering(&self) -> bool {
+        self.recovering.lock().is_some_and(|fault| fault != self.fault)
     }
 
     /// Gives up the fault's claim on a member.
@@ -99,6 +126,7 @@ impl FaultExecutor {
         let outcome = async {
             let control = self.testbed.member(member)?;
             match operation {
+                _ if self.is_other_recovering() && operation != ProcessOperation::Resume => return Ok(ActionOutcome::LeftToRecovery),
                 ProcessOperation::Kill => {
                     control.kill().await?;
                     self.ownership.lock().process_ended(member);

@@ -211,11 +211,18 @@ async fn remove(client: &Client, member: MemberIndex) -> Result<(), ClientError>
 }
 
 /// Has a new member take the place of a removed one.
-async fn join(executor: &FaultExecutor, member: MemberIndex, readdress: bool, healing: &mut Healing) -> Result<(), ActionFailure> {
+pub(super) async fn join(
+    executor: &FaultExecutor,
+    member: MemberIndex,
+    readdress: bool,
+    healing: &mut Healing,
+) -> Result<(), ActionFailure> {
     let Healing { actions, effects } = healing;
     let others = &clients(&executor.testbed, &[member]).await;
     let peer_url = executor.testbed.member(member)?.peer_url().ok_or(ActionFailure::NoSuchMember)?;
-    ask(others, |client| remove(client, member)).await?;
+    ask(others, |client| remove(client, member)).await.inspect_err(|failure| {
+        actions.push(action::<()>(member, MembershipChange::Remove, &Err(failure.clone())));
+    })?;
     let added = ask(others, |client| add(client, peer_url.clone())).await;
     actions.push(action(member, MembershipChange::AddLearner, &added));
     let id = added?;

@@ -33,6 +33,7 @@ mod membership;
 mod partition;
 mod power_loss;
 mod process_faults;
+mod restore;
 mod upgrade;
 
 pub use definition::{Facts, Fault, Healing, Injected, Injection, Pending};
@@ -45,6 +46,7 @@ pub use link_set::{Direction, LinkSet};
 pub use links::isolating;
 pub use plan::{Follows, Plan, PlannedFault, UnavailableFault, trigger_available};
 pub use release_order::{check_releases, replacements};
+pub use restore::{RestoreError, prepare_restores};
 pub use settings::Scope;
 pub use table::*;
 pub use target::{Aim, Claim, ResolvedTarget};

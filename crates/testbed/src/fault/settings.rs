@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, Problem, span, span_or_none, within_load};
 use ticketcd_base::settings::units::{Span, Target};
+use ticketcd_history::restore::RESTORES_MAX;
 
 use super::Inject;
 use crate::protocol::trigger::{Trigger, TriggerEvent};
@@ -24,8 +25,8 @@ pub struct ScheduledFault {
     /// run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub optional: bool,
-    /// An event to wait for, starting at `at`; the run is invalid if it never occurs. This requires `cluster.record_protocol`, and a target
-    /// such as `"any"` prefers the member that caused the event.
+    /// An event to wait for, starting at `at`; the run is invalid if it never occurs. Every event but a log line requires
+    /// `cluster.record_protocol`. A target such as `"any"` prefers the member that caused the event.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub when: Option<Trigger>,
     /// The fault to inject.
@@ -83,11 +84,38 @@ pub fn check_timetable(timetable: &[ScheduledFault], load: Span, members: u8) ->
         // Its heal may come later: healing is part of the recovery phase. Its beginning must meet load.
         within_load(format!("fault.{index}.at"), fault.at, load)?;
         check_fault(&format!("fault.{index}.inject"), &fault.inject, members)?;
+        check_restore(index, timetable)?;
         if let Some(trigger) = &fault.when {
             check_trigger(trigger, &Scope { path: &format!("fault.{index}.when"), members })?;
         }
     }
     Ok(())
+}
+
+/// Checks that a restore has a snapshot to restore from, and that there are not too many restores.
+fn check_restore(index: usize, timetable: &[ScheduledFault]) -> Checked {
+    let fault = &timetable[index];
+    let path = format!("fault.{index}.inject.{}", fault.inject.name());
+    let is_snapshot_before = |(position, other): (usize, &ScheduledFault)| {
+        let is_before = if fault.after_previous || other.after_previous { position < index } else { other.at < fault.at };
+        is_before && matches!(other.inject, Inject::SaveSnapshot(_))
+    };
+    if matches!(fault.inject, Inject::Restore(_)) && !timetable.iter().enumerate().any(is_snapshot_before) {
+        let problem = Problem::new(path, "has no snapshot to restore the cluster from");
+        return Err(problem.help("add an earlier fault with `inject.save_snapshot = {}`"));
+    }
+    if fault.inject.restores() && timetable[..index].iter().filter(|earlier| earlier.inject.restores()).count() >= RESTORES_MAX {
+        let problem = Problem::new(path, format!("is one too many: a run can restore the cluster {RESTORES_MAX} times"));
+        return Err(problem.help("split the scenario, or use --repeat"));
+    }
+    Ok(())
+}
+
+impl Inject {
+    /// Whether it takes the cluster back to an earlier state.
+    pub fn restores(&self) -> bool {
+        matches!(self, Self::Restore(_) | Self::ForceNewCluster(_))
+    }
 }
 
 fn check_trigger(trigger: &Trigger, scope: &Scope<'_>) -> Checked {
@@ -132,6 +160,10 @@ pub fn check_random(random: &RandomFaults, load: Span, members: u8) -> Checked {
         return Err(Problem::new("random_faults.pool", "is empty, so there is nothing to choose from"));
     }
     for (index, entry) in random.pool.iter().enumerate() {
+        if entry.restores() {
+            let problem = Problem::new(format!("random_faults.pool.{index}"), format!("is {}, which cannot be random", entry.name()));
+            return Err(problem.help("schedule it in a [[fault]] table"));
+        }
         check_fault(&format!("random_faults.pool.{index}"), entry, members)?;
     }
     Ok(())

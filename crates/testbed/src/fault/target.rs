@@ -30,6 +30,10 @@ pub enum Aim<'a> {
     PeersOf(Target),
     /// The links between the load and these members, both ways.
     ClientsOf(Target),
+    /// The whole cluster, whichever members are running.
+    Cluster,
+    /// The one member from which the cluster will be rebuilt.
+    Survivor(Target),
     /// No member, but instances of the user's program.
     Instances(InstanceRole),
 }
@@ -64,6 +68,8 @@ impl Aim<'_> {
             Self::OneWay { from, to } => FaultTarget::OneWay { from: from.into(), to: to.into() },
             Self::PeersOf(target) => FaultTarget::PeersOf(target.into()),
             Self::ClientsOf(target) => FaultTarget::ClientsOf(target.into()),
+            Self::Cluster => FaultTarget::Members(Target::All.into()),
+            Self::Survivor(target) => FaultTarget::Survivor(target.into()),
             Self::Instances(role) => FaultTarget::Instances(role),
         }
     }
@@ -93,7 +99,10 @@ impl Aim<'_> {
             Self::Alone(target) if up < size => return Err(NoTarget::TooFewUp { role: target.into(), needed: small(size), up: small(up) }),
             Self::Down(target) | Self::Alone(target) => return processes(target, Some(Claim::Down)),
             Self::Unwell(target) => return processes(target, Some(Claim::Unwell)),
-            Self::Serving(target) => return processes(target, None),
+            Self::Serving(target) | Self::Survivor(target) => return processes(target, None),
+            Self::Cluster => {
+                return Ok(ResolvedTarget { members: (0..).map(MemberIndex).take(size).collect(), links: Vec::new(), claim: None });
+            }
             Self::Instances(_) => return Ok(ResolvedTarget { members: Vec::new(), links: Vec::new(), claim: None }),
             Self::Isolate(target) => of_links(target, links::isolating)?,
             Self::PeersOf(target) => of_links(target, links::touching)?,

@@ -54,13 +54,22 @@ impl Etcdutl {
         Ok(Self { path: cached(&etcd.version) })
     }
 
-    /// Makes the data directory of a member from a snapshot, whose hash is not verified.
-    pub fn restore(&self, snapshot: &Path, member: &RestoredMember) -> Result<(), ReleaseError> {
+    /// Whether it can bump the revision, which older patch releases cannot.
+    pub fn can_bump(&self) -> bool {
+        let help = run_checked(command(&self.path).args(["snapshot", "restore", "--help"]), VERSION_TIMEOUT);
+        help.is_ok_and(|help| help.contains("--bump-revision"))
+    }
+
+    /// Makes the data directory of a member from a snapshot, whose hash is not verified. `bump` is added to the revision.
+    pub fn restore(&self, snapshot: &Path, member: &RestoredMember, bump: u64) -> Result<(), ReleaseError> {
         let failed = |reason: String| ReleaseError::Restore { tool: self.path.clone(), member: member.name.clone(), reason };
         let mut command = command(&self.path);
         command.args(["snapshot", "restore", "--skip-hash-check"]).arg(snapshot).arg("--data-dir").arg(&member.data_directory);
         command.args(["--name", &member.name, "--initial-advertise-peer-urls", &member.peer_url]);
         command.args(["--initial-cluster", &member.cluster, "--initial-cluster-token", "ticketcd"]);
+        if bump > 0 {
+            command.arg(format!("--bump-revision={bump}")).arg("--mark-compacted");
+        }
         let output = run(&mut command, RESTORE_TIMEOUT, &mut |_| true).map_err(|error| failed(error.to_string()))?;
         if output.status.success() {
             return Ok(());

@@ -11,6 +11,7 @@ mod error;
 mod files;
 mod progress;
 mod raft;
+mod revisions;
 mod room;
 mod tarball;
 #[cfg(test)]
@@ -27,6 +28,7 @@ use ticketcd_history::run_info::Restored;
 
 pub use blockers::Blocker;
 pub use error::{Problem, SnapshotError};
+pub(crate) use revisions::Revisions;
 
 use ticketcd_base::platform;
 use ticketcd_base::settings::units::ReleaseLine;
@@ -123,7 +125,7 @@ impl Snapshot {
     /// # Errors
     /// When `etcdutl` fails.
     pub fn restore(&self, member: &RestoredMember) -> Result<(), ReleaseError> {
-        self.etcdutl.restore(&self.database_path, member)
+        self.etcdutl.restore(&self.database_path, member, 0)
     }
 }
 

@@ -52,6 +52,8 @@ pub enum Capability {
     Defragment,
     /// Choosing who leads.
     MoveLeader,
+    /// Taking the whole cluster back to an earlier state.
+    Restore,
 }
 
 /// A testbed lacks something that is needed.
@@ -71,6 +73,7 @@ impl Capabilities {
         gateway: None,
     }
     .with(Capability::Disconnect, false)
+    .with(Capability::Restore, false)
     .with(Capability::StorageFaults, false);
 
     /// The same with a capability, or without it.
@@ -110,6 +113,9 @@ impl fmt::Display for Capability {
             Self::Compact => "compact the history",
             Self::Defragment => "defragment members",
             Self::MoveLeader => "move the leadership",
+            Self::Restore => {
+                "restore the cluster, which needs the local backend without authentication and without cluster.record_protocol"
+            }
         })
     }
 }

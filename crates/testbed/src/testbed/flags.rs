@@ -1,8 +1,10 @@
 //! The flags and the environment that a member is started with.
 
+use std::path::Path;
 use std::process::Command;
 
 use super::Cluster;
+use crate::release::RestoredMember;
 use crate::release::Version;
 use crate::release::flags::translate;
 
@@ -22,6 +24,7 @@ pub(super) fn withhold_variables(member: &mut Command) {
 }
 
 /// What the flags of a member depend on, besides its release.
+#[derive(Clone)]
 pub(super) struct Setting {
     pub(super) name: String,
     /// Where it keeps its data.
@@ -48,6 +51,16 @@ impl Setting {
     pub(super) fn initial_cluster(&self) -> String {
         let members: Vec<String> = self.members.iter().map(|(name, url)| format!("{name}={url}")).collect();
         members.join(",")
+    }
+
+    /// What `etcdutl` needs to know to restore the member that runs in this directory.
+    pub(super) fn to_restore(&self, directory: &Path) -> RestoredMember {
+        RestoredMember {
+            name: self.name.clone(),
+            peer_url: self.peer_url.clone(),
+            cluster: self.initial_cluster(),
+            data_directory: directory.join(self.data_directory),
+        }
     }
 }
 

@@ -99,7 +99,7 @@ impl Member {
         if self.is_running() { Ok(()) } else { Err(self.lifecycle.not_running()) }
     }
 
-    fn check_ended(&self) -> Result<(), TestbedError> {
+    pub(super) fn check_ended(&self) -> Result<(), TestbedError> {
         if self.is_running() { Err(TestbedError::AlreadyRunning(self.index().name())) } else { Ok(()) }
     }
 

@@ -19,6 +19,7 @@ mod lifecycle;
 pub mod local;
 mod member;
 mod prepare;
+mod recovery;
 mod runner;
 mod settings;
 

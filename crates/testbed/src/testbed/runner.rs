@@ -1,10 +1,12 @@
 //! What a backend does to one member. What only some backends can do has a default, and a [`Capability`] that faults ask for.
 
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use nix::sys::signal::Signal;
 use parking_lot::Mutex;
+use ticketcd_client::etcd::Endpoint;
 
 use super::host::disk::Disk;
 use super::lifecycle::Lifecycle;
@@ -94,4 +96,23 @@ pub(super) trait MemberRunner: Send + Sync {
     fn disk(&self) -> Option<Arc<Disk>> {
         None
     }
+
+    /// Access to its data for a disaster recovery.
+    fn recovery(&self) -> Result<&dyn Recovery, TestbedError> {
+        Err(MissingCapability(Capability::Restore).into())
+    }
+}
+
+/// What a backend does for the disaster recovery of one member.
+pub(super) trait Recovery: Send + Sync {
+    /// Where a snapshot of the member can be kept until the testbed stops.
+    fn snapshot_path(&self) -> PathBuf;
+
+    /// Replaces its data with a snapshot, and adds `bump` to the revision. This blocks.
+    fn restore(&self, snapshot: &Path, bump: u64) -> Result<(), TestbedError>;
+
+    /// Sets whether it starts with `--force-new-cluster`. It then serves clients only at [`Self::private_endpoint`].
+    fn set_forced(&self, is_forced: bool);
+
+    fn private_endpoint(&self) -> Endpoint;
 }

@@ -36,7 +36,12 @@ impl CheckGroup {
     pub(super) fn observe_batch(&mut self, events: Events<'_>, implied: &[Implied]) {
         for Implied { event_index, fact } in implied {
             match (fact, events.as_slice().get(*event_index)) {
-                (Fact::Event, Some(event)) => self.checks.observe(&Observation::Event(event)),
+                (Fact::Event, Some(event)) => {
+                    if let Some(restore) = event.restore().filter(|_| self.replays) {
+                        self.versions.bump(restore);
+                    }
+                    self.checks.observe(&Observation::Event(event));
+                }
                 (Fact::KeySpaceStart, Some(Event::WatchOpened(opened))) => {
                     self.versions.begin_with_empty_range(&opened.key, &opened.range_end, opened.start_revision - 1);
                 }

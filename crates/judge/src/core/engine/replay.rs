@@ -87,7 +87,14 @@ impl ReplayState {
                     }
                 }
                 Event::WatchBatch(batch) => self.observe_watch_batch(batch, &mut imply),
-                Event::Fault(fault) => self.observe_fault(fault),
+                Event::Fault(fault) => {
+                    self.observe_fault(fault);
+                    if let Some(restore) = event.restore().filter(|restore| restore.is_bumped()) {
+                        // The bump compacts everything, so no missing revision can come any more.
+                        self.release_held_revisions(true, &mut imply);
+                        self.log.bump(restore);
+                    }
+                }
                 Event::AuditPage(page) => self.log.observe_audit_page(page),
                 Event::AuditClosed(closed) => {
                     self.log.observe_audit_end(closed);

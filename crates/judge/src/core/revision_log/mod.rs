@@ -19,6 +19,7 @@ use crate::core::audits::members_in;
 use crate::core::key_space::FIRST_REVISION;
 use ticketcd_history::audit::{AuditClosed, AuditPage};
 use ticketcd_history::request::KeyValue;
+use ticketcd_history::restore::{Bumps, Restore};
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchEvent, WatchOpened, WatchRole};
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
@@ -46,6 +47,7 @@ pub struct RevisionLog {
     prefix_log: Option<Box<PrefixLog>>,
     /// An audit has confirmed that the log is complete up to this revision.
     complete_until: Revision,
+    bumps: Bumps,
     /// The counts so far. [`RevisionLog::summary`] fills in the remaining fields.
     summary: LogSummary,
 }
@@ -244,6 +246,14 @@ impl RevisionLog {
             }
             WatchBody::Created | WatchBody::Events(_) | WatchBody::Progress => {}
         }
+    }
+
+    /// Skips the revisions that a restore has bumped over. A log of a prefix skips revisions anyway.
+    pub fn bump(&mut self, restore: Restore) {
+        let Some(head) = self.head.filter(|head| self.prefix_log.is_none() && *head <= restore.kept) else { return };
+        self.mark_missing_after(head, restore.kept.abs_diff(head));
+        self.head = Some(restore.resumed);
+        self.bumps.add(restore);
     }
 
     /// Moves the start of the log back to `start`, unless a revision has already been appended.
@@ -459,9 +469,9 @@ impl RevisionLog {
             return Some(prefix_log.slot_of(revision));
         }
         if self.hashes.is_empty() {
-            self.first_slot_revision = self.head.unwrap_or(0).saturating_add(1);
+            self.first_slot_revision = self.bumps.unbumped(self.head.unwrap_or(0)).saturating_add(1);
         }
-        let slot = usize::try_from(revision.checked_sub(self.first_slot_revision)?).ok()?;
+        let slot = usize::try_from(self.bumps.unbumped(revision).checked_sub(self.first_slot_revision)?).ok()?;
         (slot <= self.hashes.len().saturating_add(FARTHEST_AHEAD)).then_some(slot)
     }
 

@@ -39,6 +39,12 @@ impl Conditions {
         }
     }
 
+    /// The cluster was restored at this time, and its terms start again.
+    pub(super) fn restart_terms(&mut self, at: Nanos) {
+        self.elections.push((self.term_last_seen, at));
+        self.newest_term = 0;
+    }
+
     pub(super) fn note_write(&mut self, sent: Nanos, done: Nanos, revision: Revision) {
         let writes = self.writes.entry(sent / SECOND).or_insert(Writes { first_revision: revision, slowest: 0 });
         writes.first_revision = writes.first_revision.min(revision);

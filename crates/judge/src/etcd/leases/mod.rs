@@ -141,6 +141,7 @@ impl Check for Leases {
             Observation::Event(Event::Sample(MemberSample { status: Some(status), at, .. })) => {
                 self.conditions.note_term(status.raft_term, *at);
             }
+            Observation::Event(event @ Event::Fault(fault)) if event.restore().is_some() => self.conditions.restart_terms(fault.at),
             // Where the content is read at a revision, the member is not at rest and its leases are not requested.
             Observation::Event(Event::AuditClosed(AuditClosed { member, at, outcome: Ok(facts), .. })) if facts.read_at.is_none() => {
                 self.audits.push(Audit { member: *member, at: *at, revision: facts.after.revision, ids: facts.leases.clone() });

@@ -100,7 +100,8 @@ impl Revisions {
         let has = |kind: &str| result.checks.iter().flat_map(|finding| &finding.anomalies).any(|group| group.kind == kind);
         let replicas = result.finding("replicas");
         let members_differ = replicas.is_some_and(|finding| finding.anomalies.iter().any(|group| group.kind != "lost_after_restart"));
-        if !has("write_went_back") || members_differ {
+        // The restores of a scenario are recorded, and need not be inferred.
+        if !has("write_went_back") || members_differ || !result.restores.is_empty() {
             return;
         }
         let is_audited = replicas.is_none_or(|finding| finding.evidence.get("members_healed") == Some(&(result.members.len() as u64)));

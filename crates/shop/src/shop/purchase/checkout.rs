@@ -7,7 +7,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use ticketcd_base::settings::units::Span;
 use ticketcd_client::etcd::{CallError, RecordingClient};
-use ticketcd_history::annotation::{OrderOutcome, Purpose};
+use ticketcd_history::annotation::{OrderOutcome, Purpose, RejectionCause};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Request, Response, ResponseBody, Txn, TxnResponse};
 use ticketcd_history::{OrderKey, Revision};
@@ -78,6 +78,7 @@ pub enum TxnOutcome {
 impl<'a> Checkout<'a> {
     pub fn new(shop: &'a Shop, caller: &'a mut RecordingClient, cache: &'a mut StockCache, order: &'a Order) -> Self {
         let reads_latest = !caller.reads_may_be_stale();
+        cache.forget_if_restored(caller.sink().restore_count());
         Self {
             shop,
             caller,
@@ -152,6 +153,10 @@ impl<'a> Checkout<'a> {
     /// # Errors
     /// How the order ends: refused by etcd, or unknown without a response that fits the request.
     pub async fn send(&mut self, txn: Txn) -> Result<TxnOutcome, OrderOutcome> {
+        if self.caller.sink().restore_count() != self.cache.restore_count {
+            let reason = "the cluster was restored after the stock was read".to_owned();
+            return Err(OrderOutcome::Rejected { reason, cause: RejectionCause::Unavailable });
+        }
         self.attempts += 1;
         let began = Instant::now();
         let responded = send(self.caller, Purpose::Purchase, self.order.key, txn).await;
@@ -190,12 +195,21 @@ pub struct StockCache {
     pub(super) intentions: ChaCha8Rng,
     /// The lease under which the buyer takes locks; none before the first lock.
     pub(super) session: Option<Session>,
+    /// How often the cluster had been restored when the current order began.
+    restore_count: u32,
 }
 
 impl StockCache {
     /// An empty cache. The random stream is for the pauses after conflicts.
     pub fn new(random: ChaCha8Rng) -> Self {
-        Self { stocks: VecDeque::new(), intentions: random.clone(), random, session: None }
+        Self { stocks: VecDeque::new(), intentions: random.clone(), random, session: None, restore_count: 0 }
+    }
+
+    /// Forgets all stock after a restore. The cluster may use the lost revisions again, so a compare of one could succeed by coincidence.
+    fn forget_if_restored(&mut self, restore_count: u32) {
+        if std::mem::replace(&mut self.restore_count, restore_count) != restore_count {
+            self.stocks.clear();
+        }
     }
 
     /// The same with a separate random stream for what the buyer does about a reservation, so that the plan of a seed does not

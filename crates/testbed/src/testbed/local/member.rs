@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::process::Stdio;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -12,7 +13,7 @@ use async_trait::async_trait;
 use nix::sys::signal::Signal;
 use parking_lot::Mutex;
 use ticketcd_base::platform::{self, Process};
-use ticketcd_client::etcd::unix_socket;
+use ticketcd_client::etcd::{Endpoint, unix_socket};
 use ticketcd_history::event::{Event, Invalid};
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::io_reason;
@@ -21,12 +22,12 @@ use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
 use super::{CLIENT_SOCKET, DATA, Disk, PEER_SOCKET};
-use crate::release::EtcdBinary;
+use crate::release::{EtcdBinary, Etcdutl};
 use crate::testbed::flags::{self, Setting};
 use crate::testbed::host::process_tree::ProcessTree;
 use crate::testbed::host::supervisor::Report;
 use crate::testbed::lifecycle::Lifecycle;
-use crate::testbed::runner::MemberRunner;
+use crate::testbed::runner::{MemberRunner, Recovery};
 use crate::testbed::{Server, TestbedError, ignore_missing};
 
 /// How long a supervisor may take to start its member; it takes milliseconds unless the machine is stuck.
@@ -37,6 +38,9 @@ const STOPPED_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Pause between two looks at a member's processes or its socket.
 const INTERVAL: Duration = Duration::from_millis(10);
+
+/// Where a member listens while it is forced into a new cluster. No client knows this socket.
+const PRIVATE_SOCKET: &str = "private:1";
 
 /// The lines that a supervisor writes.
 type Reports = Lines<BufReader<ChildStdout>>;
@@ -52,6 +56,8 @@ pub(super) struct LocalMember {
     /// Where faults can reach it.
     pub(super) disk: Option<Arc<Disk>>,
     pub(super) process: Mutex<Option<Supervised>>,
+    /// Whether it starts with `--force-new-cluster`.
+    pub(super) is_forced: AtomicBool,
 }
 
 /// A started process. Dropping it closes the supervisor's pipe, which kills the member.
@@ -76,7 +82,7 @@ impl MemberRunner for LocalMember {
     /// Starts it on the data it left, if any.
     async fn start(&self, lifecycle: &Lifecycle) -> Result<(), TestbedError> {
         // A killed member leaves its sockets behind, and binding fails while they are there.
-        for socket in [PEER_SOCKET, CLIENT_SOCKET].map(|name| self.directory.join(name)) {
+        for socket in [PEER_SOCKET, CLIENT_SOCKET, PRIVATE_SOCKET].map(|name| self.directory.join(name)) {
             ignore_missing(fs::remove_file(&socket)).map_err(TestbedError::io(format!("remove the old socket {}", socket.display())))?;
         }
         let mut child = self.spawn()?;
@@ -169,6 +175,38 @@ impl MemberRunner for LocalMember {
     fn disk(&self) -> Option<Arc<Disk>> {
         self.disk.clone()
     }
+
+    fn recovery(&self) -> Result<&dyn Recovery, TestbedError> {
+        Ok(self)
+    }
+}
+
+impl Recovery for LocalMember {
+    fn snapshot_path(&self) -> PathBuf {
+        self.directory.join("snapshot.db")
+    }
+
+    fn restore(&self, snapshot: &Path, bump: u64) -> Result<(), TestbedError> {
+        let (etcd, member) = (self.etcd.lock().clone(), self.setting.lock().to_restore(&self.directory));
+        let data = &member.data_directory;
+        let removed = match &self.disk {
+            Some(disk) => disk.wipe(|| remove_content(data)),
+            // The tool of etcd 3.4 rejects even an empty directory.
+            None => fs::remove_dir_all(data),
+        };
+        removed.map_err(TestbedError::io(format!("remove {}", data.display())))?;
+        Etcdutl::of(&etcd)?.restore(snapshot, &member, bump)?;
+        self.disk.iter().for_each(|disk| disk.write_back());
+        Ok(())
+    }
+
+    fn set_forced(&self, is_forced: bool) {
+        self.is_forced.store(is_forced, Ordering::Relaxed);
+    }
+
+    fn private_endpoint(&self) -> Endpoint {
+        Endpoint::Unix(self.directory.join(PRIVATE_SOCKET))
+    }
 }
 
 impl LocalMember {
@@ -199,12 +237,17 @@ impl LocalMember {
         let log = OpenOptions::new().create(true).append(true).open(&self.log).map_err(TestbedError::io(what))?;
         let mut command = Command::new(&self.supervisor);
         let etcd = self.etcd.lock();
-        command.arg0("ticketcd").arg("supervisor").arg("--").arg(&etcd.path).args(flags::arguments(&self.setting.lock(), &etcd.version));
+        let mut setting = self.setting.lock().clone();
+        if self.is_forced.load(Ordering::Relaxed) {
+            setting.listen_client_url = setting.listen_client_url.replace(CLIENT_SOCKET, PRIVATE_SOCKET);
+            setting.cluster.flags.push("--force-new-cluster".to_owned());
+        }
+        command.arg0("ticketcd").arg("supervisor").arg("--").arg(&etcd.path).args(flags::arguments(&setting, &etcd.version));
         command.current_dir(&self.directory).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log);
         // Ctrl-C in the terminal is for the harness alone.
         command.process_group(0);
         flags::withhold_variables(command.as_std_mut());
-        command.envs(self.setting.lock().cluster.variables());
+        command.envs(setting.cluster.variables());
         command.spawn().map_err(|error| self.supervisor_failed(io_reason(&error)))
     }
 

@@ -33,7 +33,7 @@ use super::prepare::Source;
 use super::{Access, Capabilities, Capability, Cluster, LOOPBACK, PerMember, Prepared, StartOptions, Testbed, TestbedError, start_proxy};
 use crate::net::{LinkTable, Side};
 use crate::protocol::Observer;
-use crate::release::{self, EtcdBinary, RestoredMember};
+use crate::release::{self, EtcdBinary};
 use crate::snapshot::{Destination, Snapshot};
 
 /// What may be done on a local testbed of members with etcd's default settings, on any machine.
@@ -41,7 +41,10 @@ pub const CAPABILITIES: Capabilities = Capabilities::OF_OWN_MEMBERS;
 
 /// What may be done on a local testbed with these settings.
 pub fn capabilities(cluster: &Cluster) -> Capabilities {
-    cluster.own_capabilities().with(Capability::StorageFaults, disk::is_possible())
+    // A simple token names a Raft index, and a restored member keeps requests waiting until it has reached that index again. The checks of
+    // Raft follow one log, which a restore replaces.
+    let can_restore = !cluster.auth && !cluster.record_protocol;
+    cluster.own_capabilities().with(Capability::StorageFaults, disk::is_possible()).with(Capability::Restore, can_restore)
 }
 
 /// The peer socket's name in the member's directory. etcd insists on something like a port behind the colon.
@@ -96,12 +99,7 @@ impl Source for Binaries {
 
 /// Makes the data of a member in its directory.
 async fn restore(snapshot: Arc<Snapshot>, setting: &Setting, directory: &Path) -> Result<(), TestbedError> {
-    let member = RestoredMember {
-        name: setting.name.clone(),
-        peer_url: setting.peer_url.clone(),
-        cluster: setting.initial_cluster(),
-        data_directory: directory.join(setting.data_directory),
-    };
+    let member = setting.to_restore(directory);
     let restored = tokio::task::spawn_blocking(move || snapshot.restore(&member)).await;
     Ok(restored.map_err(|error| TestbedError::io("restore a snapshot")(error.into()))??)
 }
@@ -126,8 +124,8 @@ pub(super) fn prepare(cluster: &Cluster, later: &[EtcdBinary]) -> Result<Prepare
         snapshot = Some(Arc::new(opened));
     }
     Ok(Prepared {
+        capabilities: capabilities(&pinned),
         cluster: pinned,
-        capabilities: capabilities(cluster),
         etcd: describe(etcd.named()),
         versions: (0..cluster.members.into()).filter_map(|member| etcd.of(member)).map(|etcd| etcd.version.clone()).collect(),
         source: Arc::new(Binaries { etcd, snapshot }),
@@ -213,6 +211,7 @@ pub async fn start(options: LocalOptions, sink: Sink) -> Result<Testbed, Testbed
             setting: Mutex::new(setting),
             disk: disk.map(Arc::new),
             process: Mutex::default(),
+            is_forced: false.into(),
         };
         let load = Access { endpoint: shaped.unwrap_or_else(|| harness.endpoint.clone()), security: security.clone() };
         let (lifecycle, runner) = (Lifecycle::new(*index, sink.clone(), 0), Box::new(runner));

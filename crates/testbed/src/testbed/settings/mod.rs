@@ -21,7 +21,7 @@ use ticketcd_base::settings::units::Span;
 use super::capabilities::Capabilities;
 
 /// Flags that the harness sets: a second value would move a member out of its reach.
-const OWN_FLAGS: [&str; 13] = [
+const OWN_FLAGS: [&str; 12] = [
     "name",
     "data-dir",
     "wal-dir",
@@ -35,7 +35,6 @@ const OWN_FLAGS: [&str; 13] = [
     "initial-cluster",
     "initial-cluster-state",
     "initial-cluster-token",
-    "force-new-cluster",
 ];
 
 /// Where the members of a cluster run.
@@ -367,6 +366,10 @@ impl Cluster {
             let Some(name) = flag.strip_prefix("--").and_then(|flag| flag.split('=').next()).filter(|name| !name.is_empty()) else {
                 return Err(Problem::new(path, format!("{flag:?} is not a flag")).help("write it in one piece: \"--snapshot-count=1000\""));
             };
+            if name == "force-new-cluster" {
+                let problem = Problem::new(path, "--force-new-cluster would make every member a cluster of its own");
+                return Err(problem.help("to rehearse this recovery, add a fault with `inject.force_new_cluster = {}`"));
+            }
             if OWN_FLAGS.contains(&name) {
                 return Err(Problem::new(path, format!("--{name} is set by the harness")));
             }

@@ -38,11 +38,22 @@ pub struct Batcher {
     operations_max: usize,
     /// Orders in one batch, at most: halved when etcd rejects a batch as too large, one more after each accepted batch.
     orders_max: usize,
+    /// How often the cluster had been restored when `known` was last valid.
+    restore_count: u32,
 }
 
 impl Batcher {
     pub fn new(context: BatchContext, caller: RecordingClient, attempts_max: u32, operations_max: usize) -> Self {
-        Self { context, caller, known: Known::default(), outdated: true, attempts_max, operations_max, orders_max: operations_max }
+        Self {
+            context,
+            caller,
+            known: Known::default(),
+            outdated: true,
+            attempts_max,
+            operations_max,
+            orders_max: operations_max,
+            restore_count: 0,
+        }
     }
 
     /// Serves orders until the queue is closed.
@@ -90,6 +101,12 @@ impl Batcher {
                     Err(ReadError::NoResponse(error)) if is_too_large(&jobs, &error) => return self.split(jobs, batches),
                     Err(error) => return refuse_all(jobs, &error.into()),
                 }
+            }
+            // A restored cluster may use the lost revisions again, so a compare of one could succeed by coincidence.
+            let restore_count = self.caller.sink().restore_count();
+            if std::mem::replace(&mut self.restore_count, restore_count) != restore_count {
+                (self.known, self.outdated) = (Known::default(), true);
+                continue;
             }
             let orders: Vec<&Order> = jobs.iter().map(|job| &job.order).collect();
             let Batch { txn, results, stock, arrays } = Batch::new(&self.context, &self.known, &orders);

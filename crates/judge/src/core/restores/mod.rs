@@ -1,0 +1,143 @@
+//! Checks a run in which a step of the scenario restored the cluster to an earlier state.
+//!
+//! A restore loses data by design, and the cluster then uses the lost revisions again, so the history as a whole is not that of one key
+//! space. But the part before the restore is, and so is the part after it together with everything that the restore kept. Each of these
+//! *timelines* is checked by its own [`Judge`], with the same checks as any other run:
+//!
+//! ```text
+//!            snapshot        restore
+//! first    ─────●───────────────┤                 ends like a truncated record
+//! second   ─────●╌╌╌╌╌╌╌╌╌╌╌╌╌╌╌────────── audit  the lost writes count as rejected, so they must not reappear
+//! ```
+//!
+//! [`Timeline`] rewrites the history into a later timeline, which takes one more pass over the file for each restore.
+
+mod losses;
+#[cfg(test)]
+mod tests;
+mod timeline;
+
+use std::path::Path;
+use std::sync::Arc;
+
+use ticketcd_history::Nanos;
+use ticketcd_history::event::Event;
+use ticketcd_history::integrity::RecordFlaw;
+use ticketcd_history::read_ahead::ReadAhead;
+use ticketcd_history::reader::{HistoryError, HistoryReader};
+use ticketcd_history::restore::{RESTORES_MAX, Restore};
+use ticketcd_history::run_dir::RunDir;
+use ticketcd_history::run_info::RunInfo;
+
+pub use self::losses::{Loss, Losses, LostWrite};
+pub use self::timeline::Timeline;
+use crate::core::check::Check;
+use crate::core::engine::{Judge, Judgement};
+use crate::core::verdict::{Finding, Verdict};
+
+/// A restore in the history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RecordedRestore {
+    /// The position of its fault in the plan, from 0.
+    pub fault: u32,
+    pub at: Nanos,
+    pub restore: Restore,
+}
+
+impl RecordedRestore {
+    fn in_event(event: &Event) -> Option<Self> {
+        let Event::Fault(fault) = event else { return None };
+        Some(Self { fault: fault.fault, at: fault.at, restore: event.restore()? })
+    }
+}
+
+/// Judges a whole run directory, with or without restores. Pass it the history once, then call [`RunJudge::finish`].
+pub struct RunJudge<'run> {
+    info: &'run RunInfo,
+    make_checks: fn(&RunInfo) -> Vec<Box<dyn Check>>,
+    /// The judge of the first timeline.
+    first: Judge,
+    restores: Vec<RecordedRestore>,
+}
+
+impl<'run> RunJudge<'run> {
+    pub fn new(info: &'run RunInfo, make_checks: fn(&RunInfo) -> Vec<Box<dyn Check>>) -> Self {
+        Self { info, make_checks, first: Judge::in_parallel(info, make_checks(info)), restores: Vec::new() }
+    }
+
+    pub fn observe_batch(&mut self, events: &Arc<Vec<Event>>) {
+        if self.restores.is_empty() {
+            match events.iter().position(|event| event.restore().is_some()) {
+                None => return self.first.observe_batch(events),
+                Some(restore) => self.first.observe_batch(&Arc::new(events[..restore].to_vec())),
+            }
+        }
+        let room = RESTORES_MAX - self.restores.len();
+        self.restores.extend(events.iter().filter_map(RecordedRestore::in_event).take(room));
+    }
+
+    /// The restores so far.
+    pub fn restores(&self) -> &[RecordedRestore] {
+        &self.restores
+    }
+
+    /// Returns the verdict on the run in `directory`, whose files have these `flaws`.
+    ///
+    /// # Errors
+    /// When the history of a run with restores cannot be read again.
+    pub fn finish(self, directory: &Path, flaws: Vec<RecordFlaw>) -> Result<Judgement, HistoryError> {
+        self.finish_with(Some(directory), flaws, |observe| read_again(directory, observe))
+    }
+
+    fn finish_with<E>(
+        self,
+        directory: Option<&Path>,
+        flaws: Vec<RecordFlaw>,
+        read: impl Fn(&mut dyn FnMut(&[Event])) -> Result<(), E>,
+    ) -> Result<Judgement, E> {
+        let (mut judge, mut earlier) = (self.first, Vec::new());
+        for count in 1..=self.restores.len() {
+            earlier.extend(judge.finish_flawed(None, flaws.clone()).findings);
+            judge = Judge::in_parallel(self.info, (self.make_checks)(self.info));
+            let mut timeline = Timeline::after(&self.restores[..count]);
+            read(&mut |events| judge.observe_batch(&Arc::new(timeline.rewrite(events))))?;
+        }
+        let mut judgement = judge.finish_flawed(directory, flaws);
+        for finding in earlier {
+            add_earlier_finding(&mut judgement.findings, finding);
+        }
+        judgement.verdict = judgement.findings.iter().map(|finding| finding.verdict).fold(judgement.verdict, Verdict::max);
+        Ok(judgement)
+    }
+}
+
+/// Passes the history of a run to `observe`, in batches.
+///
+/// # Errors
+/// When the history cannot be read.
+pub fn read_again(directory: &Path, observe: &mut dyn FnMut(&[Event])) -> Result<(), HistoryError> {
+    ReadAhead::new(HistoryReader::open(&RunDir::new(directory).history())?).try_for_each(|events| events.map(|events| observe(&events)))
+}
+
+/// Adds what a check found in a timeline that a restore ended. Such a timeline has no audit, so its lack of evidence means nothing.
+///
+/// Both timelines contain what the restore kept. Counts are therefore not added up, and the higher one stands as a lower bound.
+fn add_earlier_finding(findings: &mut Vec<Finding>, earlier: Finding) {
+    let is_conclusive = earlier.verdict != Verdict::Unknown || earlier.has_internal_error();
+    let Some(finding) = findings.iter_mut().find(|finding| finding.name == earlier.name) else {
+        return findings.extend(is_conclusive.then_some(earlier));
+    };
+    if is_conclusive && earlier.verdict > finding.verdict {
+        (finding.verdict, finding.reason) = (earlier.verdict, earlier.reason);
+    }
+    for (name, count) in earlier.evidence.into_iter().filter(|_| is_conclusive) {
+        finding.evidence.entry(name).and_modify(|known| *known = count.max(*known)).or_insert(count);
+    }
+    for group in earlier.anomalies {
+        match finding.anomalies.iter_mut().find(|known| known.kind == group.kind && known.cause == group.cause) {
+            Some(known) if known.count < group.count => *known = group,
+            Some(_) => {}
+            None => finding.anomalies.push(group),
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! What disaster recovery does to one member: save its snapshot, restore it from one, and force a new cluster out of it.
+
+use std::fs::File;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ticketcd_history::Revision;
+use ticketcd_history::event::{Event, FaultEvent, FaultStage};
+use ticketcd_history::fault::FaultEffect;
+use ticketcd_history::request::Range;
+use ticketcd_history::restore::Restore;
+
+use super::member::Member;
+use super::{Access, Testbed, TestbedError};
+use crate::snapshot::Revisions;
+
+/// How long a member may take to send its database, or to load it and elect itself.
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// How long a member without peers may take to shut down.
+const GRACE: Duration = Duration::from_secs(10);
+
+/// Pause between two requests to a member that is starting.
+const INTERVAL: Duration = Duration::from_millis(20);
+
+impl Testbed {
+    /// Records that a fault has restored the cluster, and tells everything that remembers revisions. No member may be running.
+    pub(crate) async fn announce_restore(&self, fault: u32, restore: Restore) {
+        let Some(sink) = self.members.first().map(|member| &member.lifecycle.sink) else { return };
+        // The time comes first, so that whoever has learnt of the restore records later times.
+        let at = sink.now();
+        sink.announce_restore(restore);
+        sink.record(Event::Fault(FaultEvent { fault, at, stage: FaultStage::Effect(FaultEffect::Restored(restore)) })).await;
+    }
+}
+
+impl Member {
+    /// Saves the member's snapshot beside its data. Returns the file, its revisions and its size in bytes.
+    pub(crate) async fn save_snapshot(&self) -> Result<(PathBuf, Revisions, u64), TestbedError> {
+        let path = self.runner.recovery()?.snapshot_path();
+        // The previous snapshot stays usable if this one fails.
+        let partial = path.with_extension("part");
+        let saved = async { self.harness.connect(1).await?.save_snapshot(&partial, TIMEOUT).await };
+        let bytes = saved.await.map_err(|error| failed("save a snapshot", &error))?;
+        let read = move || {
+            let file = File::open(&partial).map_err(TestbedError::io("open the snapshot"))?;
+            let revisions = Revisions::read(&file).map_err(|problem| failed("read the snapshot", &problem))?;
+            std::fs::rename(&partial, &path).map_err(TestbedError::io("keep the snapshot"))?;
+            Ok((path, revisions, bytes))
+        };
+        tokio::task::spawn_blocking(read).await.map_err(|error| failed("read the snapshot", &error))?
+    }
+
+    /// Replaces the data of a member that is not running with a snapshot, and adds `bump` to the revision.
+    pub(crate) async fn restore_snapshot(self: Arc<Self>, snapshot: PathBuf, bump: u64) -> Result<(), TestbedError> {
+        self.check_ended()?;
+        let restored = tokio::task::spawn_blocking(move || self.runner.recovery()?.restore(&snapshot, bump)).await;
+        restored.map_err(|error| failed("restore a snapshot", &error))?
+    }
+
+    /// Runs the member once with `--force-new-cluster`, and returns the revision that it kept. Meanwhile it listens where no client finds
+    /// it, because a single write would hide that revision.
+    pub(crate) async fn force_new_cluster(&self) -> Result<Revision, TestbedError> {
+        let recovery = self.runner.recovery()?;
+        let access = Access { endpoint: recovery.private_endpoint(), security: self.harness.security.clone() };
+        let client = access.connect(1).await.map_err(|error| failed("connect to the survivor", &error))?;
+        recovery.set_forced(true);
+        let started = self.start().await;
+        recovery.set_forced(false);
+        started?;
+        let read = async {
+            // The read is linearizable, so the member has applied its whole log when it responds.
+            let any_key = Range { key: [0].into(), ..Range::default() };
+            loop {
+                match client.range(&any_key, TIMEOUT).await {
+                    Ok(response) => return response.revision,
+                    Err(_) => tokio::time::sleep(INTERVAL).await,
+                }
+            }
+        };
+        let kept = tokio::select! {
+            kept = tokio::time::timeout(TIMEOUT, read) => kept.map_err(|_| failed("read its revision", &"it did not respond")),
+            () = self.await_exit() => return Err(failed("start it", &"it exited; see its log")),
+        };
+        drop(client);
+        self.terminate(GRACE).await?;
+        kept
+    }
+}
+
+fn failed(what: &str, reason: &dyn std::fmt::Display) -> TestbedError {
+    TestbedError::Failed { what: what.to_owned(), reason: reason.to_string() }
+}
