@@ -122,7 +122,7 @@ impl Column {
     /// The heading on a page. Names such as `etcd` and `p99` begin in lower case everywhere.
     fn title(&self) -> String {
         let name = self.name();
-        let is_name = name.starts_with("etcd") || name.chars().nth(1).is_some_and(|letter| letter.is_ascii_digit());
+        let is_name = name.starts_with("etcd") || name.contains('_') || name.chars().nth(1).is_some_and(|letter| letter.is_ascii_digit());
         if is_name { name.to_owned() } else { capitalized(name) }
     }
 }

@@ -49,7 +49,8 @@ pub fn lower_bounds(result: &RunResult) -> BTreeSet<String> {
         of_requests.into_iter().chain([(Metric::LeaderOutage, whole.leader_outage)])
     });
     let outages = outages.filter(|(_, outage)| outage.is_some_and(|outage| outage.is_lower_bound)).map(|(metric, _)| metric.to_string());
-    lines.flat_map(|line| line.at_least.iter().map(move |statistic| name(line, *statistic))).chain(outages).collect()
+    let capacity = result.capacity.iter().filter(|capacity| capacity.is_lower_bound).map(|_| Metric::Capacity.to_string());
+    lines.flat_map(|line| line.at_least.iter().map(move |statistic| name(line, *statistic))).chain(outages).chain(capacity).collect()
 }
 
 /// A metric of the whole counted load. Without operations there is none.

@@ -1,6 +1,12 @@
 //! Several runs of one plan, side by side: one table for people, one file for programs.
 
+pub(crate) mod curves;
+#[cfg(test)]
+mod variant_tests;
+pub(crate) mod variants;
+
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use itertools::Itertools as _;
 use schemars::JsonSchema;
@@ -12,6 +18,7 @@ use ticketcd_judge::explain::Explain;
 use crate::deciding::result::{RunResult, RunVerdict, causes};
 use crate::deciding::spread::{MetricSpread, figures, lower_bounds, spreads};
 use crate::deciding::verification::Verification;
+use crate::measuring::bottleneck::disturbance;
 use crate::measuring::latency::{Clock, LatencyFigure, Statistic};
 use crate::numbers::{count, percent, whole, with_unit};
 use crate::rendering::files::{PAGE, escaped, is_plain_name};
@@ -57,10 +64,35 @@ fn once() -> u32 {
 /// All runs of one variant: they differ only in their seeds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct VariantResult {
-    /// What it varies: `optimistic`, `3.5.16`, `optimistic-3.5.16`; `run` where nothing varies.
+    /// What it varies: `optimistic`, `3.5.16`, `election_timeout-5s`; `run` where nothing varies.
     pub variant: String,
+    /// The value that this variant gives to each varied setting.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub settings: Vec<VariedSetting>,
     /// The metrics of its runs that are neither invalid nor interrupted.
     pub metrics: Vec<MetricSpread>,
+}
+
+impl VariantResult {
+    /// A variant that has no runs yet.
+    pub fn planned(variant: String, settings: Vec<VariedSetting>) -> Self {
+        Self { variant, settings, metrics: Vec::new() }
+    }
+}
+
+/// A setting that a matrix varies, with one of its values.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct VariedSetting {
+    /// A scenario key such as `cluster.election_timeout`, or an etcd flag such as `--snapshot-count`.
+    pub key: String,
+    /// The value, as it was given on the command line.
+    pub value: String,
+}
+
+impl fmt::Display for VariedSetting {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}={}", self.key, self.value)
+    }
 }
 
 /// One run of a matrix.
@@ -69,6 +101,9 @@ pub struct MatrixRow {
     /// The variant that it is a run of.
     #[serde(default)]
     pub variant: String,
+    /// The varied settings, with the values of its variant.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub settings: Vec<VariedSetting>,
     /// The purchase strategy.
     pub strategy: String,
     /// Version of etcd.
@@ -125,12 +160,24 @@ pub struct MatrixRow {
     /// that is invalid or was interrupted.
     #[serde(default)]
     pub figures: BTreeMap<String, f64>,
-    /// The names of the figures that are only lower bounds, because operations timed out or were shed.
+    /// The names of the figures that are only lower bounds, for example because operations timed out or an outage had not ended.
     #[serde(default)]
     pub lower_bounds: BTreeSet<String>,
     /// The statistics of this row's response time that are only lower bounds.
     #[serde(default)]
     pub at_least: Vec<Statistic>,
+    /// The number of operations of each kind that the latencies were computed from.
+    #[serde(default)]
+    pub timed: BTreeMap<String, u64>,
+    /// Operations that were rejected, and so are in none of the latencies.
+    #[serde(default)]
+    pub rejected_operations: u64,
+    /// Why the latency under faults looks better than it is, if the run had faults and its load cannot measure a stall.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stall_caveat: Option<String>,
+    /// The share of the CPU time that other programs took, if it was large enough to disturb the run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disturbed_share: Option<f64>,
     /// The run's directory, relative to the matrix's.
     pub directory: String,
 }
@@ -199,10 +246,12 @@ impl MatrixResult {
 
     pub fn add(&mut self, row: MatrixRow) {
         let variant = row.variant.clone();
-        self.rows.push(row);
+        let planned = self.variants.iter().find(|known| known.variant == variant);
+        let settings = planned.map(|known| known.settings.clone()).unwrap_or_default();
+        self.rows.push(MatrixRow { settings: settings.clone(), ..row });
         let figures = self.rows.iter().filter(|row| row.variant == variant).map(|row| &row.figures);
         let is_lower_bound = |metric: &str| self.rows.iter().any(|row| row.variant == variant && row.lower_bounds.contains(metric));
-        let summary = VariantResult { metrics: spreads(figures, is_lower_bound), variant };
+        let summary = VariantResult { metrics: spreads(figures, is_lower_bound), variant, settings };
         match self.variants.iter_mut().find(|known| known.variant == summary.variant) {
             Some(known) => *known = summary,
             None => self.variants.push(summary),
@@ -214,8 +263,15 @@ impl MatrixRow {
     pub fn new(result: &RunResult, directory: String) -> Self {
         let measured = result.measured_main(Clock::Response);
         let shows_something = result.verdict != RunVerdict::Invalid && !result.interrupted;
+        let lines = result.latency.iter().filter(|line| line.phase == "steady");
+        let responses = lines.clone().filter(|line| line.clock == Clock::Response);
         Self {
             variant: String::new(),
+            settings: Vec::new(),
+            timed: lines.map(|line| (line.operation.name(), line.count)).into_grouping_map().max().into_iter().collect(),
+            rejected_operations: responses.map(|line| line.unmeasured.rejected).fold(0, u64::saturating_add),
+            stall_caveat: result.load.stall_caveat().filter(|_| !result.faults.is_empty()).map(str::to_owned),
+            disturbed_share: disturbance(&result.resources, result.members.len()),
             figures: if shows_something { figures(result) } else { BTreeMap::new() },
             lower_bounds: if shows_something { lower_bounds(result) } else { BTreeSet::new() },
             at_least: measured.map(|line| line.at_least.clone()).unwrap_or_default(),
@@ -295,7 +351,10 @@ const COLUMNS: [Column; 15] = [
 /// The runs, one in each row, which leads to the run's page. A page has room for more columns than a terminal.
 pub(crate) fn runs(matrix: &MatrixResult, is_page: bool) -> Table {
     let is_repeated = matrix.repetitions > 1;
+    let is_by_variant = variants::is_shown(matrix);
     let is_shown = |(heading, _): &Column| match *heading {
+        // The table of variants has the figures.
+        heading if is_by_variant => ["run", "#seed", "etcd", "!verdict"].contains(&heading),
         "run" | "#seed" => is_repeated,
         "strategy" | "etcd" => is_page || !is_repeated,
         // Only loads that searched for it have one.
@@ -318,9 +377,10 @@ pub(crate) fn link(row: &MatrixRow) -> String {
 
 /// The table, how much the runs of each variant differ, and what is missing.
 pub fn render(matrix: &MatrixResult, screen: Screen) -> String {
-    let mut text = runs(matrix, false).on(screen, 0);
-    if matrix.repetitions > 1 {
-        text.push_str(&format!("\n{}{}", medians(&matrix.variants).on(screen, 0), screen.wrapped("", INTERVAL_LEGEND)));
+    let is_by_variant = variants::is_shown(matrix);
+    let mut text = if is_by_variant { variants::render(matrix, screen) } else { runs(matrix, false).on(screen, 0) };
+    if matrix.repetitions > 1 && !is_by_variant {
+        text.push_str(&format!("\n{}{}", medians(matrix).on(screen, 0), screen.wrapped("", INTERVAL_LEGEND)));
     }
     if !matrix.not_run.is_empty() {
         text.push_str(&screen.wrapped("not run: ", &matrix.not_run.join(", ")));
@@ -344,16 +404,21 @@ pub(crate) const INTERVAL_LEGEND: &str =
     "Interval: holds the median of all runs that could be made of this plan with that confidence; from six runs on, 95%.";
 
 /// The medians with their intervals, metric by metric, the variants below each other.
-pub(crate) fn medians(variants: &[VariantResult]) -> Table {
-    let shown = variants.iter().flat_map(|variant| &variant.metrics).filter(|spread| is_shown(spread)).map(|spread| &spread.metric);
+pub(crate) fn medians(matrix: &MatrixResult) -> Table {
+    let shown: Vec<String> = if variants::is_shown(matrix) {
+        variants::figures(matrix).iter().map(|figure| figure.metric.to_string()).collect()
+    } else {
+        let spreads = matrix.variants.iter().flat_map(|variant| &variant.metrics);
+        spreads.filter(|spread| is_shown(spread)).map(|spread| spread.metric.clone()).unique().collect()
+    };
     let cells = |metric: &str, variant: &VariantResult| {
         let spread = variant.metrics.iter().find(|spread| spread.metric == metric)?;
         let mark = if spread.is_lower_bound { "≥" } else { "" };
         let [median, low, high] = [spread.median, spread.low, spread.high].map(|value| format!("{mark}{}", with_unit(value, spread.unit)));
-        let interval = format!("{low} to {high}");
+        let interval = if low == high { "no spread".to_owned() } else { format!("{low} to {high}") };
         Some([metric.to_owned(), variant.variant.clone(), count(spread.runs), median, interval, percent(spread.confidence)])
     };
-    let rows = shown.unique().flat_map(|metric| variants.iter().filter_map(move |variant| cells(metric, variant)));
+    let rows = shown.iter().flat_map(|metric| matrix.variants.iter().filter_map(move |variant| cells(metric, variant)));
     Table::new(&["metric", "variant", "#runs", "#median", "#interval", "#confidence"]).with(rows)
 }
 
@@ -378,6 +443,11 @@ mod tests {
     fn row(exit_code: u8) -> MatrixRow {
         MatrixRow {
             variant: "optimistic".to_owned(),
+            settings: Vec::new(),
+            timed: BTreeMap::new(),
+            rejected_operations: 0,
+            stall_caveat: None,
+            disturbed_share: None,
             figures: BTreeMap::new(),
             lower_bounds: BTreeSet::new(),
             at_least: Vec::new(),

@@ -14,13 +14,18 @@ use crate::rendering::files::{PAGE, is_plain_name, write_file, write_html};
 use crate::rendering::html::{CLASSES, Chart};
 use crate::rendering::index::{read_matrix, read_result};
 use crate::rendering::junit::JUnit;
-use crate::rendering::matrix::{MATRIX, MatrixResult, MatrixRow};
+use crate::rendering::matrix::curves::{Curves, curves};
+use crate::rendering::matrix::{MATRIX, MatrixResult, MatrixRow, variants};
 use crate::rendering::verification_text::{full_report, markdown};
+use crate::table::Table;
 
 #[derive(Template)]
 #[template(path = "matrix.html")]
 struct Page<'matrix> {
     matrix: &'matrix MatrixResult,
+    /// The table of variants, if the matrix varies settings.
+    variants: Option<Table>,
+    curves: Option<Curves>,
     charts: Vec<Chart>,
 }
 
@@ -50,7 +55,8 @@ pub fn write_page(directory: &Path) -> Result<PathBuf, ReportError> {
     });
     let drawn: Vec<(String, RunResult, SecondLatencies)> = drawn.take(CLASSES.len()).collect();
     let lines: Vec<_> = drawn.iter().map(|(name, result, latencies)| (name.clone(), vec![(result, latencies)])).collect();
-    write_html(directory.join(PAGE), &Page { charts: charts(&lines), matrix: &matrix })
+    let variants = variants::is_shown(&matrix).then(|| variants::table(&matrix, &variants::figures(&matrix), true));
+    write_html(directory.join(PAGE), &Page { charts: charts(&lines), variants, curves: curves(&matrix), matrix: &matrix })
 }
 
 fn write_junit(directory: &Path, matrix: &MatrixResult) -> Result<(), ReportError> {
@@ -71,6 +77,9 @@ fn write_verification(directory: &Path, matrix: &MatrixResult, verification: &Ve
 fn name(row: &MatrixRow, matrix: &MatrixResult) -> String {
     if matrix.repetitions > 1 {
         return row.directory.clone();
+    }
+    if let Some(variant) = matrix.variants.iter().find(|variant| variant.variant == row.variant).filter(|_| variants::is_shown(matrix)) {
+        return variants::title(variant);
     }
     let is_one_release = matrix.rows.iter().all(|other| other.etcd_version == row.etcd_version);
     if is_one_release { row.strategy.clone() } else { format!("{} on {}", row.strategy, row.etcd_version) }

@@ -14,7 +14,8 @@ use ticketcd_history::annotation::Purpose;
 
 use super::side::{Latencies, Run, Side, quantile};
 use super::{ChangeOutcome, MetricChange};
-use crate::measuring::availability::AvailabilityResult;
+use crate::deciding::spread::lower_bounds;
+use crate::measuring::availability::{AvailabilityResult, Outage};
 use crate::measuring::latency::{line_of, tag};
 use crate::measuring::series::SecondResult;
 
@@ -23,6 +24,9 @@ const RESAMPLES: usize = 2_000;
 
 /// Intervals of one run, at most: a long run is compared in longer intervals.
 const INTERVALS_MAX: usize = 120;
+
+/// Intervals that a side needs before a lack of spread among them means anything.
+const INTERVALS_MIN: usize = 5;
 
 /// Faults whose costs are compared one by one, at most.
 const FAULTS_MAX: usize = 12;
@@ -34,8 +38,15 @@ pub(super) struct Measure {
     fault: Option<usize>,
     baseline: Pool,
     candidate: Pool,
-    /// For each side, the latency in microseconds from which on its percentiles are only lower bounds.
+    /// For each side, the value from which on its figure is only a lower bound. Latencies are in microseconds.
     bounds_from: [Option<f64>; 2],
+}
+
+impl Measure {
+    /// Whether a side has so few seconds with data that resamples may all be alike just because there is nothing else to sample.
+    pub(super) fn is_thin(&self) -> bool {
+        [&self.baseline, &self.candidate].iter().any(|side| side.runs.iter().map(Vec::len).sum::<usize>() < INTERVALS_MIN)
+    }
 }
 
 /// What an interval of a run contributes to a figure, which is a quantile of all latencies together, or else the sum of the parts by
@@ -110,18 +121,31 @@ pub(super) fn measures(baseline: &Side, candidate: &Side) -> Vec<Measure> {
             measures.extend(measure(Metric::Latency { operation, clock: Clock::Response, statistic }, quantile, &latencies));
         }
     }
+    for statistic in [Statistic::P50, Statistic::P99] {
+        let (operation, clock) = (Timed::Delivery(None), Clock::Service);
+        let watch_latency = |run: &Run| Some(line_of(&run.result.latency, operation, "steady", clock)?.figure(statistic).ms * 1e3);
+        measures.extend(once(Metric::Latency { operation, clock, statistic }, &watch_latency));
+    }
     for fault in disturbed_parts(&runs().collect::<Vec<_>>()) {
         for metric in [Metric::Outage(Access::Write), Metric::Outage(Access::Read), Metric::LeaderOutage, Metric::FailedRequests] {
-            measures.extend(once(metric, &|run| cost(metric, availability(run, fault)?)).map(|measure| Measure { fault, ..measure }));
+            let is_open =
+                |run: &Run| availability(run, fault).and_then(|cost| outage(metric, cost)).is_some_and(|outage| outage.is_lower_bound);
+            let bounds_from = [baseline, candidate].map(|side| side.iter().any(is_open).then_some(0.0));
+            let measure = once(metric, &|run| cost(metric, availability(run, fault)?));
+            measures.extend(measure.map(|measure| Measure { fault, bounds_from, ..measure }));
         }
     }
     measures.extend(members);
     measures
 }
 
-/// The shortest lower bound among the latencies of a run's metric, microseconds.
+/// The value from which on a run's metric is only a lower bound. For a latency, that is its shortest lower bound in microseconds.
 fn shortest_bound(run: &Run, metric: Metric) -> Option<f64> {
-    let Metric::Latency { operation, clock, .. } = metric else { return None };
+    let (operation, clock) = match metric {
+        Metric::Latency { operation, clock: Clock::Response, .. } => (operation, Clock::Response),
+        // Each run has one figure of these.
+        _ => return lower_bounds(&run.result).contains(&metric.to_string()).then_some(0.0),
+    };
     let load = &run.result.load;
     // Earlier versions left shed operations out of their files and took timeouts for measurements.
     if load.outcomes.is_none() && (load.shed > 0 || load.unknown_operations.is_some_and(|unknown| unknown > 0)) {
@@ -150,9 +174,16 @@ fn availability(run: &Run, fault: Option<usize>) -> Option<&AvailabilityResult> 
 /// An outage in microseconds, as all times here, or the failed requests.
 fn cost(metric: Metric, availability: &AvailabilityResult) -> Option<f64> {
     match metric {
-        Metric::LeaderOutage => availability.leader_outage.map(|outage| outage.seconds * 1e6),
-        Metric::Outage(access) => availability.outage(access).map(|outage| outage.seconds * 1e6),
-        _ => Some(availability.failed_requests as f64),
+        Metric::FailedRequests => Some(availability.failed_requests as f64),
+        _ => outage(metric, availability).map(|outage| outage.seconds * 1e6),
+    }
+}
+
+fn outage(metric: Metric, availability: &AvailabilityResult) -> Option<Outage> {
+    match metric {
+        Metric::LeaderOutage => availability.leader_outage,
+        Metric::Outage(access) => availability.outage(access),
+        _ => None,
     }
 }
 
@@ -173,6 +204,8 @@ pub(super) fn change(measure: &Measure, level: f64) -> Option<MetricChange> {
     let unit = metric.unit();
     let change = |before: f64, after: f64| match unit {
         Unit::Share => Some(after - before),
+        // A baseline that never lost its leader has no outage, which counts as one millisecond.
+        _ if matches!(metric, Metric::Outage(_) | Metric::LeaderOutage) => Some((after - before) / before.max(1e3)),
         // Often the baseline has none.
         Unit::Count => Some((after - before) / before.max(1.0)),
         Unit::Milliseconds | Unit::PerSecond | Unit::Bytes | Unit::Processors => (before > 0.0).then(|| after / before - 1.0),

@@ -20,7 +20,7 @@ pub enum Subject {
     Strategy,
     /// The build of etcd. May differ between the sides.
     Etcd,
-    /// A setting of the scenario.
+    /// A setting of the scenario, or an etcd flag. May differ between the sides if it was varied on purpose.
     Scenario,
     /// The machine.
     Host,
@@ -49,7 +49,8 @@ impl fmt::Display for Difference {
             Subject::Host => "machine, ",
             Subject::Tool => "ticketcd, ",
         };
-        let [before, after] = [&self.baseline, &self.candidate].map(|value| value.as_deref().unwrap_or("not set"));
+        let [before, after] =
+            [&self.baseline, &self.candidate].map(|value| value.as_deref().map_or("not set", |value| value.trim_matches('"')));
         write!(formatter, "{subject}{}: {before} → {after}", self.key)
     }
 }
@@ -140,9 +141,9 @@ fn differences_of(first: &Run, other: &Run) -> Vec<Difference> {
 }
 
 /// What differs between the sides and may, and everything that stands in the way of comparing them.
-pub(super) fn examine(baseline: &Side, candidate: &Side) -> (Vec<Difference>, Vec<Mismatch>) {
+pub(super) fn examine(baseline: &Side, candidate: &Side, is_intended: impl Fn(&Difference) -> bool) -> (Vec<Difference>, Vec<Mismatch>) {
     let all = baseline.first().zip(candidate.first()).map(|(first, other)| differences_of(first, other)).unwrap_or_default();
-    let is_varied = |difference: &Difference| matches!(difference.subject, Subject::Strategy | Subject::Etcd);
+    let is_varied = |difference: &Difference| matches!(difference.subject, Subject::Strategy | Subject::Etcd) || is_intended(difference);
     let (mut differences, unintended): (Vec<_>, Vec<_>) = all.into_iter().partition(is_varied);
     if differences.iter().any(|difference| difference.key == STRATEGY) {
         // Another strategy has other settings: they go without saying.

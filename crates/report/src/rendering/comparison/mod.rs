@@ -5,17 +5,19 @@
 
 mod bootstrap;
 mod comparable;
+mod intended;
 mod page;
 mod side;
 mod text;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_base::settings::metric::{Metric, Unit};
+use ticketcd_base::settings::metric::{Metric, Statistic, Timed, Unit};
 
 use crate::table::{BAD, DOUBTFUL, GOOD, Outcome};
 
 pub use comparable::{Difference, Mismatch, Subject};
+pub use intended::{etcd_flag, settings_to_accept};
 pub(crate) use page::charts;
 pub use page::page;
 pub use side::{ComparedRun, Side, SideError, read};
@@ -48,7 +50,7 @@ pub struct Comparison {
     pub baseline: Vec<ComparedRun>,
     /// The runs that are compared.
     pub candidate: Vec<ComparedRun>,
-    /// What was varied: strategy or build of etcd.
+    /// What was varied: the strategy, the build of etcd, and the settings that differ on purpose.
     pub differences: Vec<Difference>,
     /// Why the two sides are not comparable, if they were compared nevertheless.
     #[serde(rename = "obstacles")]
@@ -74,13 +76,15 @@ pub struct MetricChange {
     pub baseline: f64,
     /// The figure of the candidate, over all its runs.
     pub candidate: f64,
-    /// The change from baseline to candidate as a share of the baseline; for shares the difference.
+    /// The change from baseline to candidate as a share of the baseline; for shares the difference. An outage of zero counts as
+    /// one millisecond.
     pub change: f64,
     /// The lower end of the change's confidence interval.
     pub low: f64,
     /// The upper end of it.
     pub high: f64,
-    /// Whether the baseline's true figure may be higher, because operations timed out or were shed. An increase is then inconclusive.
+    /// Whether the baseline's true figure may be higher, because operations timed out or were shed, or because the load ended before
+    /// an outage or the rate search did. An increase is then inconclusive.
     #[serde(default)]
     pub baseline_is_lower_bound: bool,
     /// The same for the candidate's figure. A decrease is then inconclusive.
@@ -145,7 +149,19 @@ impl MetricChange {
 /// # Errors
 /// When they are not comparable, unless that is accepted: every reason.
 pub fn compare(baseline: &Side, candidate: &Side, is_forced: bool) -> Result<Comparison, Vec<Mismatch>> {
-    let (differences, mismatches) = comparable::examine(baseline, candidate);
+    compare_varied(baseline, candidate, &[], is_forced)
+}
+
+/// Compares two sides that are meant to differ in the `varied` scenario keys and etcd flags. The variants of a matrix may always differ in
+/// the settings that it varied.
+///
+/// # Errors
+/// As for [`compare`].
+pub fn compare_varied(baseline: &Side, candidate: &Side, varied: &[String], is_forced: bool) -> Result<Comparison, Vec<Mismatch>> {
+    let [of_baseline, of_candidate] = [baseline, candidate].map(|side| side.first().map(side::Run::varied_keys).unwrap_or_default());
+    let varied: Vec<&String> = of_baseline.iter().filter(|key| of_candidate.contains(key)).chain(varied).collect();
+    let is_intended = |difference: &Difference| varied.iter().any(|key| intended::explains(key, difference));
+    let (differences, mismatches) = comparable::examine(baseline, candidate, is_intended);
     if !mismatches.is_empty() && !is_forced {
         return Err(mismatches);
     }
@@ -158,10 +174,12 @@ pub fn compare(baseline: &Side, candidate: &Side, is_forced: bool) -> Result<Com
     let mut metrics = Vec::new();
     for measure in &measures {
         let Some(mut change) = bootstrap::change(measure, level) else { continue };
-        if is_decided(measure.metric) {
-            change.decide(smallest_change);
-        } else {
+        if !is_decided(measure.metric) {
             change.runs_needed = Some(repetitions_min(measure.metric));
+        } else if change.low == change.high && runs_min < REPETITIONS_MIN && measure.is_thin() {
+            change.runs_needed = Some(REPETITIONS_MIN);
+        } else {
+            change.decide(smallest_change);
         }
         metrics.push(change);
     }
@@ -182,7 +200,9 @@ pub fn compare(baseline: &Side, candidate: &Side, is_forced: bool) -> Result<Com
 fn repetitions_min(metric: Metric) -> usize {
     match metric {
         Metric::Outage(_) | Metric::LeaderOutage | Metric::FailedRequests => OUTAGE_REPETITIONS_MIN,
-        Metric::Members(_) => REPETITIONS_MIN,
+        // A single stall decides the tail of a run's watch latency, so it varies as widely as an outage.
+        Metric::Latency { operation: Timed::Delivery(_), statistic: Statistic::P99, .. } => OUTAGE_REPETITIONS_MIN,
+        Metric::Members(_) | Metric::Capacity | Metric::Latency { operation: Timed::Delivery(_), .. } => REPETITIONS_MIN,
         _ => 1,
     }
 }

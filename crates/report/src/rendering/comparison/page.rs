@@ -48,6 +48,9 @@ const OF_PURCHASES: [Curve; 3] = [
     ("purchase-tail", "Response time of purchases, 99th percentile of each second", " ms", |run, latency| purchases(run, latency, 0.99)),
 ];
 
+const OF_BENCHMARKS: [Curve; 1] =
+    [("throughput", "Operations completed per second", "", |run, _| series(run, |second| Some(second.per_second(second.achieved))))];
+
 const OF_ALL: [Curve; 2] = [
     ("median", "Response time of all operations, median of each second", " ms", |run, _| series(run, |second| second.response_p50_ms)),
     ("tail", "Response time of all operations, 99th percentile of each second", " ms", |run, _| {
@@ -72,7 +75,9 @@ pub(crate) fn charts(lines: &[Mean<'_>]) -> Vec<Chart> {
         let has_values = lines.iter().flat_map(|line| &line.values).any(Option::is_some);
         has_values.then(|| Chart::over_time(id, title, unit, Intervals::seconds_from(0.0), lines, Vec::new()))
     };
-    OF_PURCHASES.iter().chain(of_others).filter_map(chart).collect()
+    let is_sale = lines.iter().flat_map(|(_, runs)| runs).any(|(run, _)| run.series.iter().any(|second| second.sold > 0));
+    let of_load = if is_sale { &OF_PURCHASES[..] } else { &OF_BENCHMARKS[..] };
+    of_load.iter().chain(of_others).filter_map(chart).collect()
 }
 
 fn series(run: &RunResult, value: fn(&SecondResult) -> Option<f64>) -> Vec<Option<f64>> {

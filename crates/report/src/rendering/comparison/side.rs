@@ -14,6 +14,7 @@ use ticketcd_history::io_reason;
 use ticketcd_history::run_file::{self, RunFileError};
 use ticketcd_history::run_info::Profile;
 
+use super::intended::etcd_flag;
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::rendering::files::is_plain_name;
 use crate::rendering::index::{FILE_BYTES_MAX, read_matrix};
@@ -49,7 +50,8 @@ pub struct ComparedRun {
 pub struct Run {
     pub(super) described: ComparedRun,
     pub(super) result: RunResult,
-    /// The resolved scenario, by dotted key.
+    directory: PathBuf,
+    /// The resolved scenario by dotted key, and its etcd flags by name.
     pub(super) settings: BTreeMap<String, String>,
     /// The latencies of each second, by tag: `purchase.response`.
     pub(super) latency: SecondLatencies,
@@ -116,6 +118,16 @@ impl Run {
         (&self.result.started, self.result.seed)
     }
 
+    /// The settings that were varied in the matrix that this run belongs to.
+    pub(super) fn varied_keys(&self) -> Vec<String> {
+        let of_matrix = |directory: PathBuf| {
+            let name = directory.file_name()?.to_str()?;
+            read_matrix(directory.parent()?)?.rows.into_iter().find(|row| row.directory == name)
+        };
+        let row = self.directory.canonicalize().ok().and_then(of_matrix);
+        row.into_iter().flat_map(|row| row.settings).map(|setting| setting.key).collect()
+    }
+
     fn read(directory: &Path) -> Result<Self, SideError> {
         let failed = |problem: String| SideError { problem, directory: directory.to_owned() };
         let path = |name: &str| directory.join(name).display().to_string();
@@ -127,7 +139,7 @@ impl Run {
         let result: RunResult = serde_json::from_slice(&bytes("result.json")?).map_err(|_| shape("result.json"))?;
         let scenario = String::from_utf8(bytes("scenario.toml")?).map_err(|_| shape("scenario.toml"))?;
         let scenario: toml::Table = scenario.parse().map_err(|_| shape("scenario.toml"))?;
-        let settings = flatten("", &toml::Value::Table(scenario));
+        let settings = settings(scenario);
         let latency = latency(&bytes("latency.hlog")?).ok_or_else(|| shape("latency.hlog"))?;
         let lines = result.latency.iter().filter(|line| line.phase == "steady" && line.clock == Clock::Response);
         let described = ComparedRun {
@@ -141,8 +153,19 @@ impl Run {
             rejected_operations: lines.map(|line| line.unmeasured.rejected).fold(0, u64::saturating_add),
             stall_caveat: result.load.stall_caveat().filter(|_| !result.faults.is_empty()).map(str::to_owned),
         };
-        Ok(Self { described, result, settings, latency })
+        Ok(Self { described, result, directory: directory.to_owned(), settings, latency })
     }
+}
+
+/// The settings of a scenario. An etcd flag goes by its name, because its position in the list does not matter.
+fn settings(mut scenario: toml::Table) -> BTreeMap<String, String> {
+    let flags = scenario.get_mut("cluster").and_then(toml::Value::as_table_mut).and_then(|cluster| cluster.remove("flags"));
+    let mut settings = flatten("", &toml::Value::Table(scenario));
+    for (name, value) in flags.iter().filter_map(toml::Value::as_array).flatten().filter_map(toml::Value::as_str).map(etcd_flag) {
+        // Some flags add up when they are repeated.
+        settings.entry(name).and_modify(|values| *values = format!("{values},{value}")).or_insert_with(|| value.to_owned());
+    }
+    settings
 }
 
 /// Every value of a table by its dotted key.

@@ -15,6 +15,7 @@ use crate::measuring::operations::Outcome;
 use crate::measuring::resources::{HostResources, MemberResources, ResourcesResult};
 use crate::measuring::series::SecondResult;
 use crate::measuring::windows::{FaultResult, Window};
+use crate::rendering::matrix::{MatrixResult, MatrixRow, VariedSetting};
 
 const SECOND: u64 = 1_000_000_000;
 const SECONDS: u64 = 20;
@@ -168,6 +169,8 @@ fn searches_are_compared_by_what_they_found() {
     let several = |numbers: std::ops::Range<u64>, per_second| numbers.map(|number| found(number, per_second)).collect::<Vec<_>>();
     let (comparison, _) = compared(&several(1..4, 1_000.0), &several(4..7, 800.0), false).unwrap();
     assert_eq!(outcomes(&comparison), [("capacity_per_second", ChangeOutcome::Regressed)]);
+    let (comparison, _) = compared(&[found(1, 1_000.0)], &[found(2, 500.0)], false).unwrap();
+    assert_eq!((comparison.metrics[0].outcome, comparison.metrics[0].runs_needed), (ChangeOutcome::Inconclusive, Some(3)));
 }
 
 #[test]
@@ -295,4 +298,87 @@ fn the_notes_say_what_the_latencies_leave_out() {
         text.contains("0 in the baseline and 1 in the candidate") && text.contains("closed-loop load cannot measure a stall"),
         "{text}"
     );
+}
+
+const TUNED: &str = "[cluster]\nflags = [\"--pre-vote\", \"--snapshot-count=50\"]\n[load]\nbuyers = 20\n";
+
+#[test]
+fn a_named_setting_may_differ_and_comes_first_while_every_other_guard_stays() {
+    let directory = tempfile::tempdir().unwrap();
+    let side = |made: &Made| read(&[made.write(directory.path())]).unwrap();
+    let baseline = side(&Made { scenario: "[cluster]\nflags = [\"--pre-vote=true\"]\n[load]\nbuyers = 10\n", ..Made::new(1) });
+    let mut tuned = Made { scenario: TUNED, ..Made::new(2) };
+    let keys = settings_to_accept(&compare(&baseline, &side(&tuned), false).unwrap_err());
+    assert_eq!(keys, ["--snapshot-count", "load.buyers"]);
+    assert_eq!(settings_to_accept(&compare_varied(&baseline, &side(&tuned), &keys[..1], false).unwrap_err()), ["load.buyers"]);
+    let text = render(&compare_varied(&baseline, &side(&tuned), &keys, false).unwrap(), false, Screen::plain(100));
+    assert!(text.starts_with("varied:    --snapshot-count: not set → 50\nvaried:    load.buyers: 10 → 20\n\nNo conclusive"), "{text}");
+    tuned.result.interrupted = true;
+    assert!(matches!(compare_varied(&baseline, &side(&tuned), &keys, false).unwrap_err()[..], [Mismatch::Interrupted { .. }]));
+}
+
+#[test]
+fn variants_of_a_matrix_may_differ_in_what_it_varied_and_in_nothing_else() {
+    let directory = tempfile::tempdir().unwrap();
+    let runs = [Made::new(1), Made { scenario: "[load]\nbuyers = 20\n", ..Made::new(2) }, Made { scenario: TUNED, ..Made::new(3) }];
+    let row = |run: &Made| MatrixRow {
+        settings: vec![VariedSetting { key: "load.buyers".to_owned(), value: String::new() }],
+        ..MatrixRow::new(&run.result, format!("run-{}", run.result.seed))
+    };
+    let matrix = MatrixResult { rows: runs.iter().map(row).collect(), ..MatrixResult::new("made".to_owned(), 1, 1, Vec::new()) };
+    let [first, second, tuned] = runs.map(|run| read(&[run.write(directory.path())]).unwrap());
+    assert!(compare(&first, &second, false).is_err());
+    fs::write(directory.path().join("matrix.json"), serde_json::to_vec(&matrix).unwrap()).unwrap();
+    assert_eq!(compare(&first, &second, false).unwrap().differences[0].key, "load.buyers");
+    assert_eq!(settings_to_accept(&compare(&first, &tuned, false).unwrap_err()), ["--pre-vote", "--snapshot-count"]);
+}
+
+/// A run with a fault, and with this time without a leader.
+fn leaderless(number: u64, seconds: f64, is_lower_bound: bool) -> Made {
+    let whole =
+        AvailabilityResult { leader_outage: Some(Outage { start_seconds: 3.0, seconds, is_lower_bound }), ..AvailabilityResult::default() };
+    let mut made = Made::new(number);
+    made.result.availability = Some(LoadAvailability { whole, ..LoadAvailability::default() });
+    made.result.faults = vec![FaultResult::default()];
+    made
+}
+
+#[test]
+fn a_large_change_is_shown_even_if_it_needs_more_runs_or_begins_at_zero() {
+    let (comparison, _) = compared(&[leaderless(1, 0.0, false)], &[leaderless(2, 1.9, false)], false).unwrap();
+    let text = render(&comparison, false, Screen::plain(120));
+    let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(words.contains("outage.leader.max 0 ms 1.9 s +1.9 s needs 6 runs inconclusive"), "{text}");
+    assert!(words.contains("1 large change was not confirmed"), "{text}");
+}
+
+#[test]
+fn an_outage_that_had_not_ended_is_marked_and_is_no_improvement() {
+    let side =
+        |first: u64, seconds: f64, is_open| (first..first + 6).map(|number| leaderless(number, seconds, is_open)).collect::<Vec<_>>();
+    let outcome = |is_open| {
+        let (comparison, _) = compared(&side(0, 5.0, false), &side(10, 2.0, is_open), false).unwrap();
+        let text = render(&comparison, true, Screen::plain(200));
+        assert_eq!([text.contains("≥2.0 s"), text.contains("had not ended")], [is_open; 2], "{text}");
+        comparison.metrics.iter().find(|metric| metric.metric == "outage.leader.max").unwrap().outcome
+    };
+    assert_eq!([false, true].map(outcome), [ChangeOutcome::Improved, ChangeOutcome::Inconclusive]);
+}
+
+#[test]
+fn a_metric_with_an_outcome_never_asks_for_more_runs() {
+    let (comparison, _) = compared(&[Made::new(1)], &[Made { milliseconds: 25, ..Made::new(2) }], false).unwrap();
+    let text = render(&comparison, true, Screen::plain(120));
+    assert!(!text.lines().any(|line| line.contains("needs") && line.ends_with("regressed")), "{text}");
+}
+
+#[test]
+fn a_change_that_rests_on_too_few_seconds_needs_more_runs() {
+    let brief = |number, sold| {
+        let mut made = Made::new(number);
+        made.result.series = vec![SecondResult { sold, ..SecondResult::default() }];
+        made
+    };
+    let sales = compared(&[brief(1, 10)], &[brief(2, 2)], false).unwrap().0.metrics.remove(0);
+    assert_eq!((sales.baseline, sales.candidate, sales.outcome, sales.runs_needed), (10.0, 2.0, ChangeOutcome::Inconclusive, Some(3)));
 }

@@ -1,5 +1,7 @@
 //! A line chart without a script: over time, over rates, or over percentiles.
 
+mod over_values;
+
 use askama::Template;
 use itertools::Itertools as _;
 

@@ -1,0 +1,85 @@
+//! The figures of a matrix as curves over a setting whose values are numbers.
+
+use itertools::Itertools as _;
+use ticketcd_base::settings::metric::Unit;
+use ticketcd_base::settings::units::Bound;
+
+use super::variants::{Figure, figures, short_key};
+use super::{MatrixResult, VariantResult};
+use crate::numbers::{MIB, list};
+use crate::rendering::html::{CLASSES, Chart, Line};
+use crate::table::capitalized;
+
+/// A chart for each figure of the table.
+pub(crate) struct Curves {
+    /// The setting on the horizontal axis.
+    pub(crate) key: String,
+    /// What the charts leave out.
+    pub(crate) notes: Vec<String>,
+    pub(crate) charts: Vec<Chart>,
+}
+
+/// The curves over the setting that has the most numbers among its values, if any setting has two.
+pub(crate) fn curves(matrix: &MatrixResult) -> Option<Curves> {
+    let variants = &matrix.variants;
+    let first = variants.first()?;
+    let values = |position: usize| variants.iter().map(move |variant| value(variant, position)).unique();
+    let numbers = |position: usize| -> Vec<(f64, &str)> {
+        values(position).filter_map(|text| Some((number(text)?, text))).sorted_by(|one, other| one.0.total_cmp(&other.0)).collect()
+    };
+    // A version such as 3.6 only looks like a number.
+    let candidates = first.settings.iter().positions(|setting| setting.key != "cluster.etcd");
+    let axis = candidates.rev().max_by_key(|position| numbers(*position).len())?;
+    let points = Some(numbers(axis)).filter(|points| points.len() > 1)?;
+
+    // A setting that changes together with the axis does not make lines of its own.
+    let follows_axis = |position: usize| {
+        variants.iter().map(|variant| (value(variant, axis), value(variant, position))).unique().count() == values(axis).count()
+    };
+    let others: Vec<usize> = (0..first.settings.len()).filter(|position| !follows_axis(*position)).collect();
+    let line_name = |variant: &VariantResult| {
+        let settings = others.iter().filter_map(|position| variant.settings.get(*position));
+        settings.map(|setting| format!("{}={}", short_key(&setting.key, variant), setting.value)).join(", ")
+    };
+    let names: Vec<String> = variants.iter().map(line_name).unique().collect();
+    let chart = |(number, figure): (usize, &Figure)| {
+        let (unit, factor) = unit_of(figure.metric.unit());
+        let line = |(name, class): (&String, &'static str)| {
+            let at = |text: &str| variants.iter().find(|variant| value(variant, axis) == text && line_name(variant) == *name);
+            let spreads = points.iter().map(|(_, text)| figure.of(at(text)?));
+            let figures: Vec<_> = spreads.map(|spread| spread.map(|spread| (spread.median * factor, spread.is_lower_bound))).collect();
+            Line::of_figures(if name.is_empty() { &matrix.scenario } else { name }, class, &figures)
+        };
+        let lines = names.iter().zip(CLASSES).map(line).collect();
+        Chart::over_values(&format!("curve-{number}"), &capitalized(&figure.heading), unit, &points, lines)
+    };
+    let mut notes = Vec::new();
+    let words: Vec<&str> = values(axis).filter(|text| number(text).is_none()).collect();
+    notes.extend((!words.is_empty()).then(|| format!("Only numbers are drawn, so see the table for {}.", list(words.iter(), "and"))));
+    notes.extend((names.len() > CLASSES.len()).then(|| format!("The first {} of {} lines are drawn.", CLASSES.len(), names.len())));
+    let charts: Vec<Chart> = figures(matrix).iter().enumerate().map(chart).collect();
+    (!charts.is_empty()).then(|| Curves { key: first.settings[axis].key.clone(), notes, charts })
+}
+
+fn value(variant: &VariantResult, position: usize) -> &str {
+    variant.settings.get(position).map_or("", |setting| setting.value.as_str())
+}
+
+/// A count, a rate, a duration, a size or a percentage as a number.
+fn number(text: &str) -> Option<f64> {
+    Some(match text.replace('_', "").parse().ok()? {
+        Bound::Time(span) => span.0.as_secs_f64(),
+        Bound::Share(number) | Bound::Size(number) | Bound::Number(number) => number,
+    })
+}
+
+/// The unit that a chart shows, and the factor that converts a figure to it.
+fn unit_of(unit: Unit) -> (&'static str, f64) {
+    match unit {
+        Unit::Milliseconds => (" ms", 1.0),
+        Unit::PerSecond => ("/s", 1.0),
+        Unit::Share | Unit::Processors => ("%", 100.0),
+        Unit::Bytes => (" MiB", 1.0 / MIB),
+        Unit::Count => ("", 1.0),
+    }
+}
