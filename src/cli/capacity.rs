@@ -41,6 +41,9 @@ pub(super) struct Args {
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let Args { scenario, mut flags, judged, dry_run } = args;
+    if flags.vary.varies("load.arrivals.constant") {
+        return Err(Failure::usage("`capacity` searches for the rate itself; to compare fixed rates, use `ticketcd run --vary rate=A,B`"));
+    }
     let name = scenario.as_deref().unwrap_or(SHOP);
     let load = scenario::load(name, &[])?.load;
     let objectives = &mut flags.changes.objective;

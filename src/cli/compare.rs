@@ -5,8 +5,10 @@ use std::path::PathBuf;
 
 use clap::ValueHint;
 
-use ticketcd_report::comparison;
+use ticketcd_base::printable::shell;
+use ticketcd_report::comparison::{self, Mismatch};
 
+use super::vary::full_key;
 use super::{Exit, Failure, cannot_write, print_as, shown};
 
 #[derive(clap::Args)]
@@ -17,7 +19,11 @@ pub(super) struct Args {
     /// Run directories to compare with the baseline. Put `--` between the two sides
     #[arg(value_name = "CANDIDATE", required = true, last = true, value_hint = ValueHint::DirPath)]
     candidate: Vec<PathBuf>,
-    /// Compare the runs even if they differ in more than the strategy and the etcd build, or were disturbed by other programs
+    /// Scenario keys or etcd flags that differ on purpose, separated by commas. Examples are cluster.election_timeout and
+    /// --snapshot-count. Any other difference is still rejected. The variants of a matrix don't need this flag
+    #[arg(long, alias = "varied", value_name = "KEY", allow_hyphen_values = true)]
+    vary: Vec<String>,
+    /// Compare the runs even if they differ in other ways, or were disturbed by other programs
     #[arg(long)]
     force: bool,
     /// Exit with code 3 if a metric regressed. With a value, such as --gate=5%, it must have regressed by more than that
@@ -50,10 +56,8 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     }
     let baseline = comparison::read(&args.baseline).map_err(Failure::usage)?;
     let candidate = comparison::read(&args.candidate).map_err(Failure::usage)?;
-    let comparison = comparison::compare(&baseline, &candidate, args.force).map_err(|mismatches| {
-        let reasons: Vec<String> = mismatches.iter().map(|mismatch| format!("  {mismatch}")).collect();
-        Failure::Usage(format!("the runs are not comparable:\n{}\nPass --force to compare them anyway.", reasons.join("\n")))
-    })?;
+    let varied = varied_keys(&args.vary);
+    let comparison = comparison::compare_varied(&baseline, &candidate, &varied, args.force).map_err(|reasons| refusal(&reasons))?;
     // What others wrote into the runs is made safe to print; JSON stays exact.
     let shown = shown(&comparison)?;
     if let Some(path) = &args.html {
@@ -67,9 +71,46 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     Ok(if args.gate.is_some_and(is_missed) { Exit::OBJECTIVE_MISSED } else { exit })
 }
 
+/// The keys in the arguments of `--vary`. An argument that was copied from `run --vary` may keep its values.
+fn varied_keys(arguments: &[String]) -> Vec<String> {
+    arguments.iter().flat_map(|text| text.split_once('=').map_or(text.as_str(), |(keys, _)| keys).split(',')).map(full_key).collect()
+}
+
+/// Why the runs are not comparable, and what would make them so.
+fn refusal(mismatches: &[Mismatch]) -> Failure {
+    let mut lines = vec!["the runs are not comparable:".to_owned()];
+    lines.extend(mismatches.iter().map(|mismatch| format!("  {mismatch}")));
+    let keys = comparison::settings_to_accept(mismatches);
+    if !keys.is_empty() {
+        lines.push("If you changed these settings on purpose, add this flag before the `--`:".to_owned());
+        lines.push(format!("  --vary={}", shell::word(&keys.join(","))));
+    }
+    if mismatches.iter().any(|mismatch| matches!(mismatch, Mismatch::RunsOfOneSideDiffer { .. })) {
+        lines.push("Each side must hold repetitions of one setup. To pick one variant of a matrix, pass MATRIX/VARIANT.".to_owned());
+    }
+    let is_setting = |mismatch: &Mismatch| !comparison::settings_to_accept(std::slice::from_ref(mismatch)).is_empty();
+    if !mismatches.iter().all(is_setting) {
+        lines.push("Pass --force to compare them anyway.".to_owned());
+    }
+    Failure::Usage(lines.join("\n"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_flag_in_a_refusal_names_the_settings_that_differ() {
+        let difference = |key: &str| {
+            let difference =
+                comparison::Difference { subject: comparison::Subject::Scenario, key: key.to_owned(), baseline: None, candidate: None };
+            Mismatch::SidesDiffer(difference)
+        };
+        let message = refusal(&[difference("--snapshot-count"), difference("fault[0].at")]).to_string();
+        assert!(message.ends_with("\n  --vary=--snapshot-count,fault.0.at"), "{message}");
+        let keys = varied_keys(&["--snapshot-count,fault.0.at".to_owned(), "clients=8,64".to_owned()]);
+        assert_eq!(keys, ["--snapshot-count", "fault.0.at", "load.buyers"]);
+    }
 
     #[test]
     fn a_threshold_is_a_percentage() {

@@ -1,20 +1,29 @@
 //! `--dry-run`: validate a scenario and print its plan.
 
-use ticketcd_base::terminal::{Screen, note};
+use itertools::Itertools;
+use ticketcd_base::terminal::{Screen, Table, note};
+use ticketcd_report::matrix::VariantResult;
 
 use super::{Exit, Failure, note_wrapped, print, print_json};
 use crate::run::{self, DryRun, DryRunDetails, RunOptions};
 use crate::scenario::RunKind;
 
-/// Validates every variant of a run, and prints the plan of the first one.
-pub(super) async fn execute(variants: Vec<RunOptions>, repetitions: u32, is_json: bool) -> Result<Exit, Failure> {
+/// Validates every variant of a run, prints the plan of the first one, and lists the `described` variants.
+pub(super) async fn execute(
+    variants: Vec<RunOptions>,
+    described: &[VariantResult],
+    repetitions: u32,
+    is_json: bool,
+) -> Result<Exit, Failure> {
     let runs = variants.len() * repetitions as usize;
-    let mut first = None;
+    let (mut first, mut advice) = (None, Vec::new());
     for options in variants {
-        first.get_or_insert(run::dry_run(options).await?);
+        let dry_run = run::dry_run(options).await?;
+        advice.extend(dry_run.scenario.advice());
+        first.get_or_insert(dry_run);
     }
     let Some(DryRun { scenario, kind, plan, seed, details }) = first else { return Ok(Exit::PASS) };
-    scenario.advice().iter().for_each(|sentence| note_wrapped(&format!("note: {sentence}")));
+    advice.iter().unique().for_each(|sentence| note_wrapped(&format!("note: {sentence}")));
 
     // Standard output is reserved for JSON when there is any.
     let has_json = is_json || matches!(details, Some(DryRunDetails::Manifests(_)));
@@ -22,6 +31,7 @@ pub(super) async fn execute(variants: Vec<RunOptions>, repetitions: u32, is_json
     let mut text = scenario.render_plan(&kind, &plan, seed, screen);
     if runs > 1 {
         text.push_str(&screen.wrapped("Runs        ", &format!("{runs}; this is the plan of the first one")));
+        text.push_str(&list(described, screen));
     }
     if let Some(DryRunDetails::Preflight(preflight)) = &details {
         text.push_str(&format!("\n{}", preflight.render(screen)));
@@ -39,4 +49,15 @@ pub(super) async fn execute(variants: Vec<RunOptions>, repetitions: u32, is_json
         Some(DryRunDetails::Manifests(manifests)) => print_json(manifests),
         _ => print_json(&scenario),
     }
+}
+
+/// The variants with their settings, in the order in which they take turns.
+fn list(variants: &[VariantResult], screen: Screen) -> String {
+    let [first, _, ..] = variants else { return String::new() };
+    let headings: Vec<&str> = first.settings.iter().map(|setting| setting.key.as_str()).chain(["variant"]).collect();
+    let mut table = Table::new(&headings).indented(2);
+    for variant in variants {
+        table.row(variant.settings.iter().map(|setting| &setting.value).chain([&variant.variant]).cloned());
+    }
+    format!("\n{}", table.render(screen))
 }

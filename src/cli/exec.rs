@@ -20,9 +20,12 @@ use super::{Exit, Failure, dry_run, offered};
 
 const OWN_LOAD: &str = "your program generates the load. To run several copies of it, use --instances";
 
+const ONE_RUN: &str = "it makes a single run. Run it once for each value, with --set or --etcd-flag, and then use \
+                       `ticketcd compare --vary KEY FIRST -- SECOND`";
+
 #[derive(clap::Args)]
 #[command(mut_arg("clients", not_applicable(OWN_LOAD)), mut_arg("buyers", not_applicable(OWN_LOAD)))]
-#[command(mut_arg("rate", not_applicable(OWN_LOAD)))]
+#[command(mut_arg("rate", not_applicable(OWN_LOAD)), mut_arg("vary", not_applicable(ONE_RUN)))]
 #[allow(clippy::duplicated_attributes, reason = "each mut_arg is for another flag")]
 pub(super) struct Args {
     /// Built-in scenario or scenario file. It defines the cluster, the faults and the dataset [default: exec, or exec-instances with
@@ -46,6 +49,9 @@ pub(super) struct Args {
     cluster: ClusterFlags,
     #[command(flatten)]
     changes: ScenarioFlags,
+    // They only exist so that they are rejected with advice.
+    #[arg(long, alias = "with", allow_hyphen_values = true)]
+    vary: Vec<String>,
     /// Fail the run if the program uses etcd unsafely. Examples are a lost update, a stale lock holder, and a watch that was never reopened
     #[arg(long)]
     fail_on_warnings: bool,
@@ -81,7 +87,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let options = RunOptions::new(scenario, args.seed.unwrap_or_else(new_seed), args.out);
     let options = RunOptions { kind: RunKind::Program { command: args.command }, fail_fast: args.fail_fast, ..options };
     if args.dry_run {
-        return dry_run::execute(vec![options], 1, args.judged.json).await;
+        return dry_run::execute(vec![options], &[], 1, args.judged.json).await;
     }
     run_once(options, args.live, &args.judged).await
 }

@@ -1,14 +1,17 @@
-//! Several runs of one plan: for each of several strategies or versions of etcd, and each of them several times.
+//! Several runs of one plan: one variant for each strategy, version of etcd or value of a setting, each run several times.
 
 use std::path::Path;
 
-use itertools::Itertools;
+use itertools::{Itertools, iproduct};
 use rand::RngExt;
+use ticketcd_base::printable::shell;
 use ticketcd_base::settings::streams::stream;
+use ticketcd_base::terminal::note;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_report::index::read_matrix;
 use ticketcd_report::is_plain_name;
-use ticketcd_report::matrix::{MatrixResult, MatrixRow, render};
+use ticketcd_report::matrix::{MatrixResult, MatrixRow, VariantResult, VariedSetting, render};
+use ticketcd_report::numbers::count;
 
 use super::output::Judged;
 use super::run_flags::{RunFlags, etcd_override};
@@ -19,30 +22,64 @@ use crate::scenario::{self, Scenario};
 /// The variant of a plan that only repeats: nothing varies but the seed.
 const UNVARIED: &str = "run";
 
-/// Runs the scenario with every strategy on every version, as many times as the flags say.
+/// The most runs of a matrix that varies settings.
+const RUNS_MAX: usize = 1_000;
+
+/// The longest name of a variant. It leaves room in a file name for the number of a run.
+const NAME_LENGTH_MAX: usize = 160;
+
+/// The scenario with one combination of the values that a matrix varies.
+pub(super) struct Variant {
+    /// The name of its directory.
+    pub(super) name: String,
+    pub(super) settings: Vec<VariedSetting>,
+    pub(super) scenario: Scenario,
+}
+
+impl Variant {
+    pub(super) fn described(&self) -> VariantResult {
+        VariantResult::planned(self.name.clone(), self.settings.clone())
+    }
+}
+
+/// Runs every variant of the scenario, as many times as the flags say.
 pub(super) async fn run(name: &str, flags: &RunFlags, seed: u64, judged: &Judged) -> Result<Exit, Failure> {
     let variants = variants(name, flags)?;
     if judged.expect.is_some() && variants.len() > 1 {
-        return Err(Failure::usage("--expect applies to one plan; pass one strategy and one etcd version with it"));
+        return Err(Failure::usage("--expect applies to one plan; remove --vary, and pass one strategy and one etcd version"));
+    }
+    for sentence in variants.iter().flat_map(|variant| variant.scenario.advice()).unique() {
+        note_wrapped(&format!("note: {sentence}"));
+    }
+    // A varied fault may be one that the cluster does not allow, which must not come to light only when it is that variant's turn.
+    for variant in variants.iter().filter(|_| !flags.vary.is_empty()) {
+        crate::run::dry_run(flags.options(variant.scenario.clone(), seed)).await?;
     }
     let repetitions = flags.runs.unwrap_or(1);
     // One repetition after the other: what changes on the machine meanwhile affects all variants alike.
     let runs = seeds(seed, repetitions).into_iter().zip(1..).flat_map(|(seed, number)| {
-        variants.iter().map(move |(variant, scenario)| PlannedRun {
+        variants.iter().map(move |Variant { name: variant, scenario, .. }| PlannedRun {
             variant: variant.clone(),
             directory: if repetitions > 1 { format!("{variant}-{number}") } else { variant.clone() },
             scenario: scenario.clone(),
             seed,
         })
     });
-    run_matrix(runs.collect(), repetitions, flags, judged).await
+    run_matrix(runs.collect(), variants.iter().map(Variant::described).collect(), repetitions, flags, judged).await
 }
 
-/// Reads a recorded matrix, and plans its runs again: the same scenarios with the same seeds, on the same builds of etcd.
-pub(super) fn replan(matrix: &Path) -> Result<(MatrixResult, Vec<PlannedRun>), Failure> {
+/// Reads a recorded matrix, and plans its runs again: the same scenarios with the same seeds, on the same builds of etcd. With a
+/// `variant`, only its runs are planned.
+pub(super) fn replan(matrix: &Path, variant: Option<&str>) -> Result<(MatrixResult, Vec<PlannedRun>), Failure> {
     let refused = |reason: String| Failure::Usage(format!("cannot rerun {}: {reason}", matrix.display()));
-    let recorded = read_matrix(matrix).ok_or_else(|| refused("its matrix.json cannot be read".to_owned()))?;
-    if !recorded.not_run.is_empty() {
+    let mut recorded = read_matrix(matrix).ok_or_else(|| refused("its matrix.json cannot be read".to_owned()))?;
+    if let Some(variant) = variant {
+        if !recorded.rows.iter().any(|row| row.variant == variant) {
+            let names = recorded.rows.iter().map(|row| &row.variant).unique().join(", ");
+            return Err(refused(format!("it has no variant {variant}; its variants are {names}")));
+        }
+        recorded.rows.retain(|row| row.variant == variant);
+    } else if !recorded.not_run.is_empty() {
         note_wrapped(&format!("note: not recorded, and not run again: {}", recorded.not_run.join(", ")));
     }
     let planned = |row: &MatrixRow| {
@@ -59,27 +96,45 @@ pub(super) fn replan(matrix: &Path) -> Result<(MatrixResult, Vec<PlannedRun>), F
     if runs.is_empty() {
         return Err(refused("it has no run".to_owned()));
     }
+    recorded.variants.retain(|variant| runs.iter().any(|run| run.variant == variant.variant));
+    recorded.variants.iter_mut().for_each(|variant| variant.metrics.clear());
     Ok((recorded, runs))
 }
 
-/// The scenario with every strategy on every version, each with the name of its directory: what it varies.
-pub(super) fn variants(name: &str, flags: &RunFlags) -> Result<Vec<(String, Scenario)>, Failure> {
-    let mut variants: Vec<(String, Scenario)> = Vec::new();
+/// The scenario with every combination of the varied settings, the strategies and the builds of etcd. All of them are validated.
+pub(super) fn variants(name: &str, flags: &RunFlags) -> Result<Vec<Variant>, Failure> {
+    let variations = flags.vary.variations()?;
+    let runs = variations.len() * flags.strategy.len().max(1) * flags.etcd.len().max(1) * flags.runs.unwrap_or(1) as usize;
+    if runs > RUNS_MAX && !flags.vary.is_empty() {
+        let [runs, limit] = [runs, RUNS_MAX].map(|runs| count(runs as u64));
+        return Err(Failure::Usage(format!("these flags make {runs} runs, but the limit is {limit}; use fewer values, or lower --runs")));
+    }
+    let mut variants: Vec<(String, Variant)> = Vec::new();
     let mut noted = Vec::new();
-    let runs = flags.strategy.len().max(1) * flags.etcd.len().max(1) * flags.runs.unwrap_or(1) as usize;
-    for (etcd, strategy) in either(&flags.etcd).into_iter().cartesian_product(either(&flags.strategy)) {
-        let mut scenario = flags.load(name, strategy, etcd)?;
+    for (variation, etcd, strategy) in iproduct!(&variations, either(&flags.etcd), either(&flags.strategy)) {
+        let mut scenario = flags.load(name, strategy, etcd, variation)?;
         let lines = flags.fit(&mut scenario, runs)?;
         // Nearly always every run gets the same: that is noted once.
         if noted != lines {
             lines.iter().for_each(|line| note_wrapped(line));
             noted = lines;
         }
-        let varied = [strategy.filter(|_| flags.strategy.len() > 1), etcd.filter(|_| flags.etcd.len() > 1)];
-        let variant = directory_name(&varied.into_iter().flatten().collect::<Vec<_>>());
-        variants.push((distinct(&variant, &variants), scenario));
+        let listed =
+            [("load.strategy", strategy.filter(|_| flags.strategy.len() > 1)), ("cluster.etcd", etcd.filter(|_| flags.etcd.len() > 1))];
+        let listed = listed.into_iter().filter_map(|(key, value)| Some(VariedSetting { key: key.to_owned(), value: value?.to_owned() }));
+        let parts: Vec<String> = variation.names().chain(listed.clone().map(|setting| setting.value)).collect();
+        let name = distinct(&directory_name(&parts.iter().map(String::as_str).collect::<Vec<_>>()), &variants);
+        let variant = Variant { name: name.clone(), settings: variation.described().chain(listed).collect(), scenario };
+        if let Some((_, twin)) = variants.iter().find(|(_, other)| !flags.vary.is_empty() && other.scenario == variant.scenario) {
+            let [twin, variant] = [twin, &variant].map(|variant| variant.settings.iter().join(" "));
+            return Err(Failure::Usage(format!(
+                "{twin} and {variant} give the same scenario; remove one of the values, or the flag that overrides them. To repeat a run, \
+                 use --runs"
+            )));
+        }
+        variants.push((name, variant));
     }
-    Ok(variants)
+    Ok(variants.into_iter().map(|(_, variant)| variant).collect())
 }
 
 /// The name of a directory for these values: `optimistic`, `3.5.16`, `optimistic-3.5.16`. A path gives its last part.
@@ -90,6 +145,7 @@ fn directory_name(values: &[&str]) -> String {
         last.chars().map(plain).collect::<String>().trim_start_matches('.').to_owned()
     };
     let name = values.iter().map(part).filter(|part| !part.is_empty()).join("-");
+    let name: String = name.chars().take(NAME_LENGTH_MAX).collect();
     if name.is_empty() { UNVARIED.to_owned() } else { name }
 }
 
@@ -110,22 +166,37 @@ pub(super) fn seeds(first: u64, count: u32) -> Vec<u64> {
 }
 
 /// Makes one run after the other, and shows them in one table.
-pub(super) async fn run_matrix(runs: Vec<PlannedRun>, repetitions: u32, flags: &RunFlags, judged: &Judged) -> Result<Exit, Failure> {
+pub(super) async fn run_matrix(
+    runs: Vec<PlannedRun>,
+    variants: Vec<VariantResult>,
+    repetitions: u32,
+    flags: &RunFlags,
+    judged: &Judged,
+) -> Result<Exit, Failure> {
     let (name, seed) = runs.first().map(|run| (run.scenario.name.clone(), run.seed)).unwrap_or_default();
-    let matrix = MatrixResult::new(name, seed, repetitions, runs.iter().map(|run| label(run, repetitions)).collect());
+    let labels = runs.iter().map(|run| label(run, &variants, repetitions)).collect();
+    let matrix = MatrixResult { variants, ..MatrixResult::new(name, seed, repetitions, labels) };
     let policy = Policy { name: "matrix", jobs: 1, stops_after: |_| false, is_quiet: false, repeats: false, budget: None };
     let completed = run_series(runs, matrix, policy, flags, judged.expect.as_ref()).await?;
     // Reasons quote what an etcd wrote.
     let escaped = shown(&completed.matrix)?;
     print_as(judged.json, &completed.matrix, |_, screen| render(&escaped, screen))?;
+    let measured: Vec<&VariantResult> = escaped.variants.iter().filter(|variant| !variant.metrics.is_empty()).collect();
+    if let [first, second, ..] = measured[..] {
+        let [first, second] = [first, second].map(|variant| shell::word(&completed.directory.join(&variant.variant).to_string_lossy()));
+        note(format_args!("compare two variants: ticketcd compare {first} -- {second}"));
+    }
     Ok(completed.conclude())
 }
 
-/// `optimistic on 3.5.30, seed 7`.
-fn label(run: &PlannedRun, repetitions: u32) -> String {
+/// `optimistic on 3.5.30, seed 7`, or `kv with load.buyers=8`.
+fn label(run: &PlannedRun, variants: &[VariantResult], repetitions: u32) -> String {
+    let settings = variants.iter().filter(|variant| variant.variant == run.variant).flat_map(|variant| &variant.settings);
+    let varied = settings.filter(|setting| !["load.strategy", "cluster.etcd"].contains(&setting.key.as_str())).join(" ");
+    let varied = if varied.is_empty() { varied } else { format!(" with {varied}") };
     let etcd = run.scenario.cluster.etcd.as_ref().map(|etcd| format!(" on {}", etcd.named().join(", "))).unwrap_or_default();
     let seed = if repetitions > 1 { format!(", seed {}", run.seed) } else { String::new() };
-    format!("{}{etcd}{seed}", run.scenario.load.subject())
+    format!("{}{etcd}{varied}{seed}", run.scenario.load.subject())
 }
 
 /// Each of the values, or none once.
@@ -155,7 +226,7 @@ mod tests {
         assert_eq!(names, ["optimistic", "optimistic-3.5.16", "my-etcd", "run", "run"]);
         let variants = |flags: RunFlags| {
             let variants = variants("quickstart", &flags).unwrap();
-            variants.into_iter().map(|(variant, _)| variant).collect::<Vec<_>>()
+            variants.into_iter().map(|variant| variant.name).collect::<Vec<_>>()
         };
         let both = |values: [&str; 2]| values.map(str::to_owned).to_vec();
         let builds = RunFlags { etcd: both(["/a/etcd", "/b/etcd"]), strategy: vec!["lock".to_owned()], ..RunFlags::default() };

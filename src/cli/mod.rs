@@ -40,6 +40,7 @@ mod serve;
 mod shrink;
 mod supervisor;
 mod tips;
+mod vary;
 mod verify;
 
 use std::ffi::{OsStr, OsString};

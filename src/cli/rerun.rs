@@ -16,7 +16,7 @@ use super::{Exit, Failure, matrix, verify};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// A run directory, or a matrix to repeat all of its runs
+    /// A run directory, a matrix to repeat all of its runs, or MATRIX/VARIANT to repeat the runs of one variant
     #[arg(value_hint = ValueHint::DirPath)]
     run_dir: PathBuf,
     /// Output directory. It must be new or empty [default: reports/NAME-TIME]
@@ -33,14 +33,20 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let directory = &args.run_dir;
     let run = RunDir::new(directory);
     let flags = RunFlags { out: args.out, fail_fast: args.fail_fast, ..RunFlags::default() };
-    if !run.run_info().exists() && directory.join(MATRIX).exists() {
-        let (recorded, runs) = matrix::replan(directory)?;
-        return match recorded.verification {
+    // The repeated runs of a variant are numbered, so the variant itself has no directory.
+    let (matrix, variant) = match (directory.parent(), directory.file_name().and_then(|name| name.to_str())) {
+        (Some(parent), Some(variant)) if !directory.exists() => (parent, Some(variant)),
+        _ => (directory.as_path(), None),
+    };
+    if !run.run_info().exists() && matrix.join(MATRIX).exists() {
+        let (recorded, runs) = matrix::replan(matrix, variant)?;
+        // The runs of one variant are not the whole suite, so they cannot verify a build.
+        return match recorded.verification.filter(|_| variant.is_none()) {
             Some(verification) => {
                 verify::run_plan(runs, recorded.repetitions, verification.restarted(), verify::policy(None, None), &flags, &args.judged)
                     .await
             }
-            None => matrix::run_matrix(runs, recorded.repetitions, &flags, &args.judged).await,
+            None => matrix::run_matrix(runs, recorded.variants, recorded.repetitions, &flags, &args.judged).await,
         };
     }
     let info = run.read_info().map_err(|error| Failure::Usage(format!("cannot rerun {}: {error}", directory.display())))?;

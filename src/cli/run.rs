@@ -11,6 +11,7 @@ use super::matrix;
 use super::output::{Judged, conclude};
 use super::report::refresh_index;
 use super::run_flags::{LiveFlags, RunFlags};
+use super::vary::Variation;
 use super::{Exit, Failure, note_wrapped, offered};
 
 #[derive(clap::Args)]
@@ -38,23 +39,28 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     run_and_conclude(&args.scenario, &args.flags, args.live, &args.judged).await
 }
 
-/// Validates the scenario with every strategy and etcd that the flags ask for, and prints its plan.
+/// Validates the scenario in every variant that the flags ask for, and prints its plan.
 pub(super) async fn dry_run(name: &str, flags: &RunFlags, judged: &Judged) -> Result<Exit, Failure> {
     let seed = flags.seed.unwrap_or_else(new_seed);
-    let variants = matrix::variants(name, flags)?.into_iter().map(|(_, scenario)| flags.options(scenario, seed)).collect();
-    super::dry_run::execute(variants, flags.runs.unwrap_or(1), judged.json).await
+    let variants = matrix::variants(name, flags)?;
+    let described: Vec<_> = variants.iter().map(matrix::Variant::described).collect();
+    let variants = variants.into_iter().map(|variant| flags.options(variant.scenario, seed)).collect();
+    super::dry_run::execute(variants, &described, flags.runs.unwrap_or(1), judged.json).await
 }
 
 /// Runs a scenario and shows how it ended.
 pub(super) async fn run_and_conclude(name: &str, flags: &RunFlags, live: LiveFlags, judged: &Judged) -> Result<Exit, Failure> {
     let seed = flags.seed.unwrap_or_else(new_seed);
-    if flags.strategy.len() > 1 || flags.etcd.len() > 1 || flags.runs.is_some_and(|runs| runs > 1) {
+    if !flags.vary.is_empty() || flags.strategy.len() > 1 || flags.etcd.len() > 1 || flags.runs.is_some_and(|runs| runs > 1) {
         if live.live.is_some() {
-            return Err(Failure::usage("--live can only show a single run; remove --runs, and pass only one strategy and one etcd"));
+            return Err(Failure::usage(
+                "--live can only show a single run; remove --runs and --vary, and pass only one strategy and one etcd",
+            ));
         }
         return matrix::run(name, flags, seed, judged).await;
     }
-    let mut scenario = flags.load(name, flags.strategy.first().map(String::as_str), flags.etcd.first().map(String::as_str))?;
+    let [strategy, etcd] = [&flags.strategy, &flags.etcd].map(|values| values.first().map(String::as_str));
+    let mut scenario = flags.load(name, strategy, etcd, &Variation::default())?;
     flags.fit(&mut scenario, 1)?.iter().for_each(|line| note_wrapped(line));
     scenario.advice().iter().for_each(|sentence| note_wrapped(&format!("note: {sentence}")));
     run_once(flags.options(scenario, seed), live, judged).await

@@ -16,6 +16,7 @@ use toml::Value;
 use super::connection::TlsFlags;
 use super::kubernetes_flags::KubernetesFlags;
 use super::scenario_flags::ScenarioFlags;
+use super::vary::{Variation, VaryFlags};
 use super::{Failure, offered};
 use crate::live::{Address, Page, open};
 use crate::run::{self, RunOptions};
@@ -203,6 +204,8 @@ pub(super) struct RunFlags {
     pub strategy: Vec<String>,
     #[command(flatten)]
     pub changes: ScenarioFlags,
+    #[command(flatten)]
+    pub vary: VaryFlags,
     // What the command itself changes in the scenario. `--set` comes after it.
     #[arg(skip)]
     pub presets: Vec<Override>,
@@ -226,24 +229,27 @@ pub(super) struct RunFlags {
 }
 
 impl RunFlags {
-    /// Loads a scenario with these flags, one of the strategies and one of the builds of etcd.
+    /// Loads a scenario with these flags, one of the strategies, one of the builds of etcd and one combination of varied settings.
     ///
     /// # Errors
     /// When the scenario cannot be used with them.
-    pub(super) fn load(&self, name: &str, strategy: Option<&str>, etcd: Option<&str>) -> Result<Scenario, Failure> {
+    pub(super) fn load(&self, name: &str, strategy: Option<&str>, etcd: Option<&str>, variation: &Variation) -> Result<Scenario, Failure> {
         // Flags are shorthands for keys, so that they are checked like keys and end up in the resolved scenario.
         let set = self.changes.overrides()?;
         let mut overrides =
             [self.external.overrides()?, self.presets.clone(), set, self.backend.overrides(), self.kubernetes.overrides()].concat();
+        overrides.extend(variation.overrides());
         overrides.extend(strategy.map(|strategy| Override::new("load.strategy", strategy).typed_as(format!("--strategy {strategy}"))));
         overrides.extend(etcd.map(etcd_override));
         let mut left_out = Vec::new();
         let mut scenario = scenario::load_adjusted(name, &overrides, |scenario| {
             self.changes.extend(scenario);
+            variation.adjust(scenario);
             if self.skip_unavailable_faults {
                 left_out = scenario.leave_out_without_target();
             }
         })?;
+        variation.check(&scenario)?;
         run::note_left_out(&left_out);
         for condition in &self.abort_if {
             scenario.abort_if(condition).map_err(Failure::usage)?;

@@ -1,5 +1,6 @@
 //! The flags that change a scenario, shared by every command that runs one.
 
+use ticketcd_base::settings::units::Bound;
 use ticketcd_judge::known_bugs::KnownBug;
 use toml::{Table, Value};
 
@@ -27,6 +28,14 @@ pub(super) struct ScenarioFlags {
 impl ScenarioFlags {
     /// The keys that these flags set.
     pub(super) fn overrides(&self) -> Result<Vec<Override>, Failure> {
+        // No etcd flag takes a list of numbers, and etcd's own error would not say what to do.
+        let is_number = |value: &str| value.parse::<Bound>().is_ok() || value.parse::<bool>().is_ok();
+        let is_list = |flag: &&String| flag.split_once('=').is_some_and(|(_, list)| list.contains(',') && list.split(',').all(is_number));
+        if let Some(flag) = self.etcd_flag.iter().find(is_list) {
+            return Err(Failure::Usage(format!(
+                "--etcd-flag={flag} has several values; to compare them, use `ticketcd run` with --vary {flag}"
+            )));
+        }
         let tables = self.objective.iter().map(|text| objective(text)).collect::<Result<Vec<_>, _>>()?;
         let typed = |index: usize| format!("--objective '{}'", self.objective[index]);
         let mut overrides = Vec::from_iter((!tables.is_empty()).then(|| Override::new("objective", tables.clone()).typed_as(typed(0))));

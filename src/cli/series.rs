@@ -117,6 +117,9 @@ pub(super) async fn run_series(
     if let (Err(_), Some(surprises)) = (&ended, &mut completed.surprises) {
         surprises.push("an error ended the series, so not every run has the expected verdict".to_owned());
     }
+    if ended.is_err() && !completed.matrix.rows.is_empty() {
+        note_wrapped(&format!("note: the results so far are in {}", completed.directory.join(PAGE).display()));
+    }
     keep_violation(Exit(completed.matrix.exit_code()), ended)?;
     Ok(completed)
 }
@@ -150,10 +153,14 @@ impl Suite for Series<'_> {
         };
         self.is_saturated = run.saturates();
         let is_quiet = self.policy.is_quiet;
+        let position = self.order.iter().take_while(|directory| **directory != run.directory).count() + 1;
         if is_quiet {
-            let position = self.order.iter().take_while(|directory| **directory != run.directory).count() + 1;
             let again = if self.repeated.contains(&run.directory) { ", second try" } else { "" };
             note_wrapped(&format!("[{position}/{}] {}{again}: {}", self.order.len(), run.directory, run.scenario.description));
+        } else if let Some(variant) = self.completed.matrix.variants.iter().find(|variant| variant.variant == run.variant)
+            && !variant.settings.is_empty()
+        {
+            note_wrapped(&format!("[{position}/{}] {}", self.order.len(), variant.settings.iter().join(" ")));
         }
         let directory = Some(self.completed.directory.join(&run.directory));
         let options = RunOptions { directory, is_quiet, ..self.flags.options(run.scenario.clone(), run.seed) };

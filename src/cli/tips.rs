@@ -12,7 +12,7 @@ use ticketcd_base::settings::nearest;
 use crate::scenario::{Source, key_called, lesson_names};
 
 /// Flags of other tools, with ours for the same purpose. The first of ours that the command has is suggested.
-const FLAG_SYNONYMS: [(&[&str], &[&str]); 16] = [
+const FLAG_SYNONYMS: [(&[&str], &[&str]); 17] = [
     (
         &["c", "concurrency", "parallel", "parallelism", "workers", "threads", "vus", "users", "num-clients"],
         &["clients", "buyers", "instances", "jobs"],
@@ -29,6 +29,7 @@ const FLAG_SYNONYMS: [(&[&str], &[&str]); 16] = [
     (&["version", "etcd-version", "release", "binary", "bin"], &["etcd"]),
     (&["validate", "check", "plan"], &["dry-run"]),
     (&["repeat", "repetitions", "iterations", "count"], &["runs"]),
+    (&["matrix", "sweep", "scan", "param", "parameter-list", "parameter-scan", "variants"], &["vary"]),
     (&["password"], &["password-file"]),
     (&["port"], &["listen", "live"]),
     (&["format", "output-format"], &["json"]),
@@ -182,6 +183,12 @@ impl<'a> CommandLine<'a> {
                     let value = if word == "=" { self.words.get(position + 1)? } else { word };
                     format!("join the key and the value with `=`, without spaces: --set {previous}={value}")
                 }
+                Some("vary" | "with") if word.contains('=') => {
+                    format!(
+                        "each setting needs its own flag: --vary {word} to run every combination, or --with {word} to change both together"
+                    )
+                }
+                Some(flag @ ("vary" | "with")) => format!("write the key and its values as one word, without spaces: --{flag} KEY=A,B"),
                 Some("objective") if !previous.contains([' ', '<', '>']) => {
                     format!("put the whole objective in quotes: --objective '{previous} below BOUND'")
                 }

@@ -68,6 +68,10 @@ impl Mistake {
         if let MistakeKind::Unknown { name, .. } = &self.kind { Some(name) } else { None }
     }
 
+    pub(super) fn is_unknown_key(&self) -> bool {
+        matches!(self.kind, MistakeKind::Unknown { what: "key", .. })
+    }
+
     /// The path of the key that is wrong: the one of an override that caused it.
     pub(super) fn key(&self) -> String {
         self.steps.iter().map(String::as_str).chain(self.unknown()).join(".")

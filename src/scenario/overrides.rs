@@ -4,6 +4,7 @@
 use std::fmt;
 
 use itertools::Itertools;
+use ticketcd_base::printable::shell;
 use ticketcd_base::settings::problem::Problem;
 use toml::de::DeTable;
 use toml::{Table, Value};
@@ -19,7 +20,8 @@ const CHOICES: [&str; 5] = ["arrivals", "strategy", "popularity", "inject", "on"
 #[derive(Clone, Debug, PartialEq)]
 pub struct Override {
     path: String,
-    value: Value,
+    /// `None` removes the key.
+    value: Option<Value>,
     /// The flag and its value as the user typed them, for errors to quote.
     typed: Option<String>,
 }
@@ -27,9 +29,10 @@ pub struct Override {
 /// As the flag that would set it: `--set load.buyers=500`.
 impl fmt::Display for Override {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.typed {
-            Some(text) => formatter.write_str(text),
-            None => write!(formatter, "--set {}={}", self.path, self.value),
+        match (&self.typed, &self.value) {
+            (Some(text), _) => formatter.write_str(text),
+            (None, Some(value)) => write!(formatter, "--set {}={value}", self.path),
+            (None, None) => write!(formatter, "removing {}", self.path),
         }
     }
 }
@@ -37,7 +40,12 @@ impl fmt::Display for Override {
 impl Override {
     /// Sets the key at a dotted `path`. A string stays that string, whatever it contains.
     pub fn new(path: impl Into<String>, value: impl Into<Value>) -> Self {
-        Self { path: path.into(), value: value.into(), typed: None }
+        Self { path: path.into(), value: Some(value.into()), typed: None }
+    }
+
+    /// Removes the key or the list entry at a dotted `path`, if the scenario has it.
+    pub fn unset(path: impl Into<String>) -> Self {
+        Self { path: path.into(), value: None, typed: None }
     }
 
     /// Sets a key for a flag that is a shorthand for it. The text is read as `--set` would read it.
@@ -71,11 +79,59 @@ impl Override {
         Ok(Self::new(path, value_of(value.trim())).typed_as(format!("--set {text}")))
     }
 
+    /// Splits a list of values at the commas that are not within quotes, brackets or braces.
+    ///
+    /// # Errors
+    /// When a quote or a bracket is not closed, a value is empty, or a comma seems to separate thousands: the reason.
+    pub fn split_values(list: &str) -> Result<Vec<&str>, String> {
+        let (mut values, mut start, mut is_escaped) = (Vec::new(), 0, false);
+        let mut open: Vec<(usize, char)> = Vec::new();
+        for (at, letter) in list.char_indices() {
+            match (open.last().map(|(_, opening)| *opening), letter) {
+                _ if is_escaped => is_escaped = false,
+                (Some('"'), '\\') => is_escaped = true,
+                (Some('"'), '"') | (Some('\''), '\'') | (Some('['), ']') | (Some('{'), '}') => open.truncate(open.len() - 1),
+                (Some('"' | '\''), _) => {}
+                (_, '"' | '\'' | '[' | '{') => open.push((at, letter)),
+                (None, ',') => {
+                    values.push(list[start..at].trim());
+                    start = at + 1;
+                }
+                _ => {}
+            }
+        }
+        values.push(list[start..].trim());
+        if let Some((at, opening)) = open.last() {
+            return Err(format!("the `{opening}` at character {} of the values is never closed", list[..*at].chars().count() + 1));
+        }
+        if let Some(position) = values.iter().position(|value| value.is_empty()) {
+            return Err(format!("value {} is empty; remove the comma, or write `default` to leave the setting out", position + 1));
+        }
+        let is_thousands = |value: &&str| value.len() == 3 && value.starts_with('0') && value.bytes().all(|digit| digit.is_ascii_digit());
+        if values.iter().skip(1).any(is_thousands) {
+            return Err("numbers cannot contain commas: write 10000 for ten thousand".to_owned());
+        }
+        Ok(values)
+    }
+
+    /// Advice for a rejected value that looks like several values.
+    fn advice_to_vary(&self) -> Option<String> {
+        let text = self.value.as_ref()?.as_str()?;
+        let argument = format!("{}={text}", self.path);
+        let is_plain = argument.chars().all(|letter| letter.is_ascii_alphanumeric() || "._-=,%/".contains(letter));
+        let argument = if is_plain { argument } else { shell::word(&argument) };
+        (Self::split_values(text).ok()?.len() > 1).then(|| format!("to compare several values, use `ticketcd run` with --vary {argument}"))
+    }
+
     /// Sets the value in a document. Tables that are not there yet are added.
     fn apply(&self, document: &mut Value) -> Result<(), ScenarioError> {
         let steps: Vec<&str> = self.path.split('.').collect();
+        let Some(value) = &self.value else {
+            remove(document, &steps);
+            return Ok(());
+        };
         match steps.as_slice() {
-            ["load", "strategy"] if self.value.as_str().is_some_and(|name| choose_strategy(document, name).is_some()) => return Ok(()),
+            ["load", "strategy"] if value.as_str().is_some_and(|name| choose_strategy(document, name).is_some()) => return Ok(()),
             ["load", "strategy", name, ..] => {
                 choose_strategy(document, name);
             }
@@ -106,8 +162,22 @@ impl Override {
                 *here = empty();
             }
         }
-        *here = self.value.clone();
+        *here = value.clone();
         Ok(())
+    }
+}
+
+/// Removes what the steps lead to, if it exists.
+fn remove(document: &mut Value, steps: &[&str]) {
+    match (document, steps) {
+        (Value::Table(table), [key]) => drop(table.remove(*key)),
+        (Value::Table(table), [key, rest @ ..]) => table.get_mut(*key).into_iter().for_each(|below| remove(below, rest)),
+        (Value::Array(list), [step, rest @ ..]) => match step.parse::<usize>().ok().filter(|position| *position < list.len()) {
+            Some(position) if rest.is_empty() => drop(list.remove(position)),
+            Some(position) => remove(&mut list[position], rest),
+            None => {}
+        },
+        _ => {}
     }
 }
 
@@ -166,7 +236,7 @@ fn explain(mut problem: Problem, scenario: &Scenario, source: &Source, overrides
         problem.help.get_or_insert_with(|| format!("choose an earlier time, or set load.duration to \"{enough}\" or longer"));
     }
     match cause(overrides, &problem.path) {
-        Some(flag) => ScenarioError::new(format!("{flag}: {}", describe_problem(&problem))).help(problem.help),
+        Some(flag) => ScenarioError::new(format!("{flag}: {}", describe_problem(&problem))).help(flag.advice_to_vary().or(problem.help)),
         None if overrides.is_empty() => source.locate(problem),
         // The value is in the file, but it may be valid without the overrides.
         None => {
@@ -191,14 +261,16 @@ fn overridden(source: &Source, overrides: &[Override]) -> Result<Scenario, Scena
         toml::to_string(&document).map_err(|error| ScenarioError::new(format!("the overrides do not produce valid TOML: {error}")))?;
     let changed = DeTable::parse(&text).map_err(|error| ScenarioError::new(error.message()))?;
     deserialize(changed.get_ref()).map_err(|mistake| {
-        let flags = cause(overrides, &mistake.key()).unwrap_or_else(|| all(overrides));
-        ScenarioError::new(format!("{flags}: {mistake}")).help(mistake.help())
+        let flag = cause(overrides, &mistake.key());
+        let advice = flag.filter(|_| !mistake.is_unknown_key()).and_then(Override::advice_to_vary);
+        let flags = flag.map_or_else(|| all(overrides), ToString::to_string);
+        ScenarioError::new(format!("{flags}: {mistake}")).help(advice.or_else(|| mistake.help()))
     })
 }
 
-/// The last override that has to do with `path`, as it was given.
-fn cause(overrides: &[Override], path: &str) -> Option<String> {
-    overrides.iter().rfind(|change| related(&change.path, path)).map(ToString::to_string)
+/// The last override that has to do with `path`.
+fn cause<'a>(overrides: &'a [Override], path: &str) -> Option<&'a Override> {
+    overrides.iter().rfind(|change| related(&change.path, path))
 }
 
 fn all(overrides: &[Override]) -> String {

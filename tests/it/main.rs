@@ -85,6 +85,7 @@ mod terminal;
 mod testbed;
 mod tokens;
 mod unusual_names;
+mod vary;
 mod verify;
 mod waivers;
 mod watches;

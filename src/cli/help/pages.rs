@@ -5,7 +5,7 @@ type Example = (&'static str, &'static str);
 
 /// The flags that `-h` lists, for commands that have too many for one screen.
 pub(super) const COMMON_FLAGS: &[(&str, &[&str])] = &[
-    ("ticketcd run", &["clients", "rate", "duration", "no-faults", "set", "objective", "endpoints", "etcd", "dry-run"]),
+    ("ticketcd run", &["clients", "rate", "duration", "no-faults", "set", "vary", "objective", "endpoints", "etcd", "dry-run"]),
     ("ticketcd verify", &["etcd", "endpoints", "budget", "jobs", "backend", "seed", "out", "json"]),
     ("ticketcd capacity", &["objective", "endpoints", "etcd", "clients", "duration", "set", "out", "dry-run"]),
     ("ticketcd exec", &["instances", "duration", "no-faults", "set", "fail-on-warnings", "etcd", "dry-run"]),
@@ -118,6 +118,7 @@ const EXAMPLES: &[(&str, &[Example])] = &[
         "ticketcd compare",
         &[
             ("Compare two runs, or two series made with `run --runs 6`", "ticketcd compare reports/before -- reports/after"),
+            ("Compare runs that differ in a setting", "ticketcd compare --vary load.buyers reports/few -- reports/many"),
             ("Fail if a metric got more than 5% worse", "ticketcd compare --gate=5% reports/before -- reports/after"),
         ],
     ),
