@@ -13,7 +13,9 @@ use std::pin::Pin;
 
 use pb::Method;
 use response::{Decoded, Reply};
+use ticketcd_history::api_error::ApiError;
 use ticketcd_history::request::{Range, RangeResponse, Request, ResponseBody};
+use tonic::Status;
 use transport::Transport;
 
 /// How many transactions a response may nest. The history cannot store deeper ones.
@@ -21,12 +23,21 @@ const NESTING_MAX: u32 = 48;
 
 type Pending<'call, T> = Pin<Box<dyn Future<Output = Result<T, etcd_client::Error>> + Send + 'call>>;
 
-/// Sends a request of the KV, lease, lock or election service. Returns `None` for other services and for a lease keep-alive.
+/// Sends a request of the KV, lease, lock or election service. Returns `None` for other services.
 ///
 /// The outer result holds errors of the transport and of etcd. The inner result says whether the response was malformed.
 pub fn call<'call>(transport: &'call Transport, request: &'call Request) -> Option<Pending<'call, Decoded<Reply>>> {
     let (method, message) = request::encode(request)?;
     Some(Box::pin(async move {
+        if method == Method::LeaseKeepAlive {
+            return match response::decode(request, transport.exchange(method.schema().path, message).await?, NESTING_MAX) {
+                // etcd reports a missing lease with a TTL of 0 instead of an error, so that the stream stays open for other leases.
+                Ok(Reply { body: ResponseBody::Lease { id, ttl: ..=0 }, .. }) if *request == (Request::LeaseKeepAlive { id }) => {
+                    Err(Status::not_found(ApiError::LEASE_GONE).into())
+                }
+                reply => Ok(reply),
+            };
+        }
         let mut messages = transport.call(method.schema().path, message).await?;
         if method != Method::RangeStream {
             return Ok(response::decode(request, messages.pop_message()?, NESTING_MAX));

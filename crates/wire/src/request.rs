@@ -26,17 +26,14 @@ pub(crate) fn encode(request: &Request) -> Option<(Method, Bytes)> {
         Request::Txn(txn) => (Method::Txn, grpc_message(&txn_to_pb(txn))),
         &Request::Compact(Compact { revision, physical }) => (Method::Compact, grpc_message(&pb::CompactionRequest { revision, physical })),
         &Request::LeaseGrant { id, ttl } => (Method::LeaseGrant, grpc_message(&pb::LeaseGrantRequest { id, ttl })),
+        &Request::LeaseKeepAlive { id } => (Method::LeaseKeepAlive, grpc_message(&pb::LeaseKeepAliveRequest { id })),
         &Request::LeaseRevoke { id } => (Method::LeaseRevoke, grpc_message(&pb::LeaseRevokeRequest { id })),
         &Request::LeaseTimeToLive { id, keys } => (Method::LeaseTimeToLive, grpc_message(&pb::LeaseTimeToLiveRequest { id, keys })),
         Request::Leases => (Method::LeaseLeases, grpc_message(&pb::LeaseLeasesRequest {})),
         Request::Lock { name, lease } => (Method::Lock, grpc_message(&v3lockpb::LockRequest { name: to_vec(name), lease: *lease })),
         Request::Unlock { key } => (Method::Unlock, grpc_message(&v3lockpb::UnlockRequest { key: to_vec(key) })),
         Request::Election(election) => encode_election(election),
-        Request::LeaseKeepAlive { .. }
-        | Request::Maintenance(_)
-        | Request::Membership(_)
-        | Request::Auth(_)
-        | Request::TrialWatch { .. } => {
+        Request::Maintenance(_) | Request::Membership(_) | Request::Auth(_) | Request::TrialWatch { .. } => {
             return None;
         }
     })

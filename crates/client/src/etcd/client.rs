@@ -190,13 +190,6 @@ impl Client {
     async fn send_rare(&self, channel: &Channel, request: &Request) -> Result<CallOutcome, etcd_client::Error> {
         let connection = &channel.etcd;
         let received = match request {
-            Request::LeaseKeepAlive { id } => {
-                // A lease is kept alive by its stream's second message: `etcd-client` keeps the first response, and its header, to itself.
-                let (mut keeper, mut responses) = connection.lease_client().keep_alive(*id).await?;
-                keeper.keep_alive().await?;
-                let response = responses.message().await?.ok_or(Malformed::NO_HEADER);
-                response.and_then(|lease| self.response(lease.header(), ResponseBody::Lease { id: lease.id(), ttl: lease.ttl() }))
-            }
             Request::Maintenance(MaintenanceRequest::Defragment) => {
                 connection.maintenance_client().defragment().await?;
                 // The one response of etcd without a header.

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use etcd_client::Error;
 use ticketcd_base::printable;
-use ticketcd_history::api_error::ApiError;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::code::Code;
 use ticketcd_history::error_table;
@@ -72,7 +71,6 @@ pub fn classify(request: &Request, error: &Error) -> CallOutcome {
     let effect = match error {
         Error::GRpcStatus(status) if TransportError::from_status(status).is_some_and(TransportError::is_unprocessed) => Effect::None,
         Error::GRpcStatus(status) => error_table::effect(request, code_of(status), status.message()),
-        Error::LeaseKeepAliveError(message) => error_table::effect(request, Code::NotFound, message),
         // Found wrong before anything was sent.
         Error::InvalidArgs(_) | Error::InvalidUri(_) | Error::InvalidMetadataValue(_) => Effect::None,
         _ => Effect::Unknown,
@@ -92,8 +90,6 @@ pub fn classify_status(request: &Request, code: i32, message: String) -> CallOut
 pub(super) fn describe(error: &Error) -> (String, String) {
     let (code, message) = match error {
         Error::GRpcStatus(status) => (code_of(status), status.message().to_owned()),
-        // `etcd-client` has no type for it: the same variant also reports a broken stream.
-        Error::LeaseKeepAliveError(message) if message == ApiError::LEASE_GONE => (Code::NotFound, message.clone()),
         other => (Code::Client, other.to_string()),
     };
     (code.name().to_owned(), message)
@@ -164,14 +160,6 @@ mod tests {
         let outcome = |error: TransportError| classify(&put(), &Error::GRpcStatus(error.into()));
         assert!(matches!(outcome(TransportError::NotSent), CallOutcome::Refused { .. }));
         assert!(matches!(outcome(TransportError::Closed), CallOutcome::Unknown { .. }));
-    }
-
-    #[test]
-    fn a_broken_keep_alive_does_not_mean_that_the_lease_is_gone() {
-        let request = Request::LeaseKeepAlive { id: 7 };
-        let outcome = |message: &str| classify(&request, &Error::LeaseKeepAliveError(message.to_owned()));
-        assert!(matches!(outcome("lease not found"), CallOutcome::Refused { code, .. } if code == "NotFound"));
-        assert!(matches!(outcome("channel closed"), CallOutcome::Unknown { code, .. } if code == "Client"));
     }
 
     #[test]

@@ -12,7 +12,7 @@ use tonic::body::Body;
 
 use super::keep_alive::Call;
 
-/// Sends the messages of a request. Only one that has more to come, such as the keep-alive of a lease, needs a task.
+/// Sends the messages of a request. Only one that has more to come, such as a watch, needs a task.
 ///
 /// There is no backpressure: `h2` keeps what the server's window does not admit yet. Streams of requests to etcd are small.
 pub(super) fn send(mut messages: Body, mut stream: SendStream<Bytes>) {

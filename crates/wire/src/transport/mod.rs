@@ -5,6 +5,7 @@
 
 mod body;
 mod connection;
+mod exchange;
 mod keep_alive;
 mod response;
 
@@ -29,6 +30,7 @@ use tower::{BoxError, service_fn};
 
 use self::connection::Connection;
 pub use self::connection::STREAM_WINDOW_BYTES;
+use self::exchange::IdleStream;
 pub use self::keep_alive::KeepAlive;
 pub(crate) use self::response::{MESSAGE_PREFIX_BYTES, Messages};
 
@@ -99,12 +101,21 @@ pub struct Transport {
     /// The latest one.
     attempt: Mutex<Option<Attempt>>,
     token: Mutex<Option<HeaderValue>>,
+    idle_streams: Mutex<Vec<IdleStream>>,
 }
 
 impl Transport {
     /// Requests name the scheme and authority of `origin`.
     pub fn new(origin: Uri, keep_alive: Option<KeepAlive>, stream_window: u32, connect: Connector) -> Arc<Self> {
-        Arc::new(Self { origin, keep_alive, stream_window, connect, attempt: Mutex::default(), token: Mutex::default() })
+        Arc::new(Self {
+            origin,
+            keep_alive,
+            stream_window,
+            connect,
+            attempt: Mutex::default(),
+            token: Mutex::default(),
+            idle_streams: Mutex::default(),
+        })
     }
 
     /// The channel over which `etcd-client` uses it.

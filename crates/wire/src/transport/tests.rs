@@ -457,3 +457,49 @@ async fn responses_are_read_while_the_server_reads_nothing() {
     let result = timeout(Duration::from_secs(30), put).await.expect("no deadlock").unwrap();
     assert!(matches!(transport_error(&result.unwrap_err()), TransportError::Declined));
 }
+
+/// Accepts the next stream, and returns its two directions.
+async fn next_stream(server: &mut Server) -> (RecvStream, SendStream<Bytes>) {
+    let (request, mut call) = next_call(server).await;
+    (request.into_body(), call.send_response(Response::new(()), false).unwrap())
+}
+
+fn start_exchange(client: &Arc<Transport>) -> JoinHandle<Bytes> {
+    let client = Arc::clone(client);
+    tokio::spawn(async move { client.exchange("/service/method", Bytes::from_static(&[0; 5])).await.unwrap() })
+}
+
+/// Waits for the next request on a stream, responds with one byte, and returns what the caller received.
+async fn complete_exchange(server: &mut Server, stream: &mut (RecvStream, SendStream<Bytes>), call: JoinHandle<Bytes>, byte: u8) -> Bytes {
+    while_serving(server, stream.0.data()).await.unwrap().unwrap();
+    stream.1.send_data(vec![0, 0, 0, 0, 1, byte].into(), false).unwrap();
+    while_serving(server, call).await.unwrap()
+}
+
+#[tokio::test]
+async fn exchanges_share_a_stream_until_one_is_given_up_or_the_token_changes() {
+    let exchanges = async {
+        let (client, mut endpoint) = client(None);
+        let call = start_exchange(&client);
+        let mut server = endpoint.serve().await;
+        let mut first = next_stream(&mut server).await;
+        assert_eq!(complete_exchange(&mut server, &mut first, call, 1).await, [1][..]);
+        assert_eq!(complete_exchange(&mut server, &mut first, start_exchange(&client), 2).await, [2][..]);
+
+        let given_up = start_exchange(&client);
+        while_serving(&mut server, first.0.data()).await.unwrap().unwrap();
+        given_up.abort();
+        assert!(given_up.await.is_err());
+        let call = start_exchange(&client);
+        // The late response must not reach the next caller.
+        let _ = first.1.send_data(vec![0, 0, 0, 0, 1, 3].into(), false);
+        let mut second = next_stream(&mut server).await;
+        assert_eq!(complete_exchange(&mut server, &mut second, call, 4).await, [4][..]);
+
+        client.set_token(HeaderValue::from_static("new"));
+        let call = start_exchange(&client);
+        let mut third = next_stream(&mut server).await;
+        assert_eq!(complete_exchange(&mut server, &mut third, call, 5).await, [5][..]);
+    };
+    timeout(Duration::from_secs(60), exchanges).await.unwrap();
+}

@@ -295,7 +295,7 @@ impl Book {
         self.note_uncertain(invoke);
         let (id, result) = match invoke.request {
             Request::LeaseRevoke { id } => (id, UseResult::MaybeRevoked),
-            // It is two messages, of which the first may have renewed the lease.
+            // In older histories it is two messages, of which the first may have renewed the lease even if the second was refused.
             Request::LeaseKeepAlive { id } => (id, UseResult::MaybeRenewed),
             Request::LeaseGrant { id: 0, .. } => return self.has_unknown_grants |= may_have_happened,
             Request::LeaseGrant { id, .. } if may_have_happened => (id, UseResult::MaybeGranted),
