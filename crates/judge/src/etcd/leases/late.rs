@@ -64,8 +64,9 @@ impl Review<'_> {
                 is_overdue |= late > OVERDUE;
                 // A new leader makes all leases due at about the same time.
                 let queue = if after_election > lease.due { &abandoned[..] } else { &abandoned[..index] };
-                let before = queue.iter().rev().skip_while(|other| other.due > due).take_while(|other| other.due + QUEUE_SPAN > lease.due);
-                if late > PATIENCE && late > PATIENCE + before.count() as u64 * PER_LEASE_MIN.max(slowest / CONCURRENT_REVOCATIONS) {
+                let queue = &queue[..queue.partition_point(|other| other.due <= due)];
+                let before = queue.len() - queue.partition_point(|other| other.due.saturating_add(QUEUE_SPAN) <= lease.due);
+                if late > PATIENCE && late > PATIENCE + before as u64 * PER_LEASE_MIN.max(slowest / CONCURRENT_REVOCATIONS) {
                     self.add(&LATE_EXPIRY, until, lease.describe(due, until));
                     break;
                 }

@@ -33,6 +33,8 @@ pub(super) struct Member {
     pub(super) compacted: Reached,
     /// What it has delivered to its collector.
     pub(super) collected: Reached,
+    /// When a client last received events from it.
+    pub(super) last_events: Nanos,
 }
 
 impl Members {

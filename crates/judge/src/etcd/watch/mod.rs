@@ -19,6 +19,9 @@
 //! after the same time. If such a watch shared its member with more unsynced watches than etcd processes, and compactions ran,
 //! it is *starved*: that is a known bug of etcd.
 //!
+//! The workload `kv` can have more watchers than a member is able to serve, and closes them only after the last write. Such a watch is
+//! behind rather than stalled if its member was still sending events to other watches during those ten seconds.
+//!
 //! Revisions that the log has already forgotten when a watch opens are counted and not judged. A previous value may be missing
 //! only if a compaction may have removed it.
 
@@ -29,7 +32,7 @@ mod tests;
 mod unsynced;
 mod watched_ranges;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use rustc_hash::FxHashMap;
 
@@ -48,7 +51,7 @@ use crate::known_bugs::KnownBug;
 use ticketcd_history::call::Invoke;
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{Request, prefix_end};
-use ticketcd_history::run_info::RunInfo;
+use ticketcd_history::run_info::{RunInfo, WorkloadKind};
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchOpened, WatchRole};
 use ticketcd_history::{MemberIndex, Nanos, Revision, seconds};
 
@@ -143,9 +146,11 @@ pub struct Watch {
     is_shared: bool,
     /// Whether the load is a user's program: it may watch keys that never change, and compact past the proxy.
     is_of_program: bool,
+    /// Whether the load may ask for more events than the members can send.
+    may_overload: bool,
     watches: FxHashMap<u32, ClientWatch>,
     /// The open watches of each stream.
-    streams: FxHashMap<u32, Vec<u32>>,
+    streams: FxHashMap<u32, BTreeSet<u32>>,
     /// Progress requests of each stream without a response yet. etcd ignores some of them.
     outstanding: FxHashMap<u32, VecDeque<Nanos>>,
     ranges: WatchedRanges,
@@ -248,6 +253,7 @@ impl Watch {
             dialect: Dialect::for_store(&info.etcd),
             is_shared: info.is_shared(),
             is_of_program: info.program.is_some(),
+            may_overload: info.workload == WorkloadKind::Kv,
             ..Self::default()
         }
     }
@@ -328,7 +334,7 @@ impl Watch {
                 self.report(opened, Violation::new(&RESUMED_ELSEWHERE, opened.at, opened.start_revision, what));
             }
         }
-        self.streams.entry(opened.stream).or_default().push(opened.subscription);
+        self.streams.entry(opened.stream).or_default().insert(opened.subscription);
         self.watches.insert(opened.subscription, watch);
     }
 
@@ -349,7 +355,9 @@ impl Watch {
             WatchBody::Events(events) => {
                 let last = events.iter().map(|event| event.kv.mod_revision).max().unwrap_or(0);
                 watch.delivered(last);
-                self.members.get_or_insert(watch.opened.member).note_delivery(batch.at, last);
+                let member = self.members.get_or_insert(watch.opened.member);
+                member.note_delivery(batch.at, last);
+                member.last_events = member.last_events.max(batch.at);
                 self.unsynced.received(batch.subscription, last, batch.at);
                 if let Some(compacted) = watch.compacted.take() {
                     let (opened, start) = (watch.opened.clone(), watch.opened.start_revision);
@@ -416,11 +424,9 @@ impl Watch {
             }
             _ if !closed.is_intended() => Message::Broken,
             _ => {
-                let owed = if had_time {
-                    self.members.get_or_insert(opened.member).collected.revision_by(until.saturating_sub(PATIENCE))
-                } else {
-                    0
-                };
+                let (member, since) = (self.members.get_or_insert(opened.member), until.saturating_sub(PATIENCE));
+                let is_busy = self.may_overload && member.last_events > since;
+                let owed = if had_time && !is_busy { member.collected.revision_by(since) } else { 0 };
                 Message::Closed { at: closed.at, read_until: until, owed }
             }
         };
@@ -430,7 +436,7 @@ impl Watch {
     /// Removes a watch from its stream. The client closes a stream without watches.
     fn leave_stream(&mut self, subscription: u32, stream: u32, at: Nanos) {
         if let Some(watches) = self.streams.get_mut(&stream) {
-            watches.retain(|other| *other != subscription);
+            watches.remove(&subscription);
             if watches.is_empty() {
                 self.unsynced.stream_ended(stream, at);
             }
@@ -458,6 +464,15 @@ impl Watch {
         let Some(watch) = self.watches.get_mut(&subscription) else { return };
         // With waiting messages it is listed or held already.
         if watch.waiting.is_empty() {
+            // Events are judged at once if possible. Watches that are behind receive millions after the last revision, which would pile up.
+            if matches!(message, Message::Events(..))
+                && message.needs() <= self.newest
+                && let Some(index) = watch.range.or_else(|| self.ranges.index(&watch.opened))
+            {
+                watch.range = Some(index);
+                watch.check_message(message, self.ranges.get(index), &mut self.received);
+                return self.report_violations(subscription);
+            }
             self.listed.push(subscription);
         }
         watch.waiting.push_back(message);
@@ -478,11 +493,17 @@ impl Watch {
             if let Some(next) = watch.waiting.front() {
                 self.held.entry(next.needs()).or_default().push(subscription);
             }
-            if !self.received.violations.is_empty() {
-                let opened = watch.opened.clone();
-                let violations = std::mem::take(&mut self.received.violations);
-                violations.into_iter().for_each(|violation| self.report(&opened, violation));
-            }
+            self.report_violations(subscription);
+        }
+    }
+
+    /// Reports the violations in the messages of this watch that have just been judged.
+    fn report_violations(&mut self, subscription: u32) {
+        if !self.received.violations.is_empty()
+            && let Some(opened) = self.watches.get(&subscription).map(|watch| watch.opened.clone())
+        {
+            let violations = std::mem::take(&mut self.received.violations);
+            violations.into_iter().for_each(|violation| self.report(&opened, violation));
         }
     }
 

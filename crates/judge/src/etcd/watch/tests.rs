@@ -5,6 +5,7 @@ use crate::core::verdict::{Finding, Verdict};
 use crate::testing::{Etcd, Record, RequestOutcome, Shape, Simulation};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberChange, MemberEvent};
 use ticketcd_history::request::{Delete, Put, Range, Request, Txn, TxnOp};
+use ticketcd_history::run_info::WorkloadKind;
 use ticketcd_history::store::CompatibleStore;
 use ticketcd_history::watch::{
     ProgressRequested, StreamProgress, WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchEvent, WatchOpened, WatchOptions, WatchRole,
@@ -557,6 +558,24 @@ fn a_watch_that_receives_nothing_while_its_member_delivers_is_stalled() {
     assert_eq!(silent(2 * PATIENCE, false), (Verdict::Violation, vec![("stalled".to_owned(), Some(7))]));
     assert_eq!(silent(PATIENCE / 2, false), (Verdict::Pass, vec![]));
     assert_eq!(silent(2 * PATIENCE, true), (Verdict::Pass, vec![]));
+}
+
+#[test]
+fn a_watcher_of_kv_is_only_behind_while_its_member_still_sends_events_to_others() {
+    let verdict = |workload, others_received_after: Nanos| {
+        let mut shop = Shop::new();
+        let [lagging, other] = [shop.open(2), shop.open(2)];
+        shop.deliver(lagging, [2]);
+        shop.etcd.wait(others_received_after);
+        shop.deliver(other, [2, 3]);
+        shop.close(lagging, 2 * PATIENCE - others_received_after, true);
+        let mut record = shop.etcd.finish();
+        record.info.workload = workload;
+        found(&record).unwrap().verdict
+    };
+    assert_eq!(verdict(WorkloadKind::Kv, 3 * PATIENCE / 2), Verdict::Pass);
+    assert_eq!(verdict(WorkloadKind::Kv, PATIENCE / 2), Verdict::Violation);
+    assert_eq!(verdict(WorkloadKind::Api, 3 * PATIENCE / 2), Verdict::Violation);
 }
 
 /// A watch at an old revision that its owner closes 0.2 s later may not have caught up.

@@ -68,6 +68,10 @@ struct Selection {
 }
 
 impl Selection {
+    fn of(WatchOpened { key, range_end, options, .. }: &WatchOpened) -> Self {
+        Self { key: key.clone(), end: range_end.clone(), no_put: options.no_put, no_delete: options.no_delete }
+    }
+
     fn range(&self) -> KeyRange<'_> {
         KeyRange::new(&self.key, &self.end)
     }
@@ -98,9 +102,8 @@ pub(super) struct WatchedRanges {
 impl WatchedRanges {
     /// The index of a range; a new one starts with the changes that are still known.
     pub(super) fn index_or_insert(&mut self, watch: &WatchOpened, versions: &Versions) -> usize {
-        let WatchOpened { key, range_end: end, options, .. } = watch;
-        let selection = Selection { key: key.clone(), end: end.clone(), no_put: options.no_put, no_delete: options.no_delete };
-        *self.by_range.entry(selection).or_insert_with_key(|selection| {
+        let WatchOpened { key, range_end: end, .. } = watch;
+        *self.by_range.entry(Selection::of(watch)).or_insert_with_key(|selection| {
             let (index, changes) = (self.ranges.len(), past(selection, versions));
             self.ranges.push(WatchedRange { selection: selection.clone(), known_from: versions.known_from(), changes });
             let start = if end.is_empty() || *end == prefix_end(key.as_bytes()) { key.clone() } else { Blob::default() };
@@ -108,6 +111,11 @@ impl WatchedRanges {
             self.by_start.entry(start).or_default().push(index);
             index
         })
+    }
+
+    /// The index of a range that another watch has inserted.
+    pub(super) fn index(&self, watch: &WatchOpened) -> Option<usize> {
+        self.by_range.get(&Selection::of(watch)).copied()
     }
 
     pub(super) fn get(&self, index: usize) -> &WatchedRange {
