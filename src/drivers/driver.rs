@@ -204,6 +204,7 @@ async fn assign(driver: DriverIndex, mut assignment: Assignment, sink: &Sink) ->
     let clients = connect(&assignment.members, settings.channels).await?;
     let workers =
         Workers::new(settings, Share { workers, processes: drivers.len(), position }, assignment.seed, workload, &clients, sink.clone());
+    workers.open(&CancellationToken::new()).await?;
     Ok(AssignedLoad { workers, watches, collectors })
 }
 

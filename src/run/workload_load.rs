@@ -11,7 +11,7 @@ use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::{MemberIndex, Nanos};
 use ticketcd_load::settings::Load as LoadSettings;
 use ticketcd_load::workload::{ActiveWorkload, Started, WorkloadContext};
-use ticketcd_load::{Load, ShopWorkload, balancer};
+use ticketcd_load::{Load, Share, ShopWorkload, Workers, balancer};
 use ticketcd_shop::dataset::Catalogue;
 use ticketcd_shop::shop::{Shop, Supervision};
 use tokio_util::sync::CancellationToken;
@@ -49,7 +49,7 @@ impl<'run> WorkloadLoad<'run> {
         context.enter(Phase::Seed).await;
         let Some(workload) = unless_stopped(seed(context).await)? else { return Ok(None) };
         let sale = ShopWorkload::downcast(&*workload).map(|sale| Sale::open(context, clients, sale.shop().clone(), sale.catalogue()));
-        let mut load = place(context, workload, clients).await?;
+        let Some(mut load) = place(context, workload, clients).await? else { return Ok(None) };
         let mut base_rate = 0.0;
         if load.needs_calibration() {
             context.enter(Phase::Calibration).await;
@@ -119,12 +119,15 @@ async fn seed(context: &RunContext<'_>) -> Started {
     context.scenario.load.workload_settings().seed(&workload_context, &context.seed_target()).await
 }
 
-/// Hands the load to the drivers, each of which starts the workload for itself, or else to workers of this process.
-async fn place(context: &RunContext<'_>, workload: Box<dyn ActiveWorkload>, clients: &[Client]) -> Result<Load, InvalidReason> {
+/// Hands the load to the drivers, each of which starts the workload for itself, or else to workers of this process. `None` if the
+/// run is stopped meanwhile.
+async fn place(context: &RunContext<'_>, workload: Box<dyn ActiveWorkload>, clients: &[Client]) -> Result<Option<Load>, InvalidReason> {
     let settings = &context.scenario.load;
     let Some(drivers) = &context.drivers else {
-        return Ok(Load::new(settings, context.setup.options.seed, workload, clients, context.sink.clone()));
+        let workers = Workers::new(settings, Share::whole(settings), context.setup.options.seed, workload, clients, context.sink.clone());
+        let opened = unless_stopped(workers.open(&context.stop).await)?;
+        return Ok(opened.map(|()| Load::with_generator(settings, Arc::new(workers), context.sink.clone())));
     };
     drivers.assign(context.assignment()?, context.collectors.collector_progress()).await.map_err(failed(RunStep::Connect))?;
-    Ok(Load::with_generator(settings, Arc::clone(drivers) as _, context.sink.clone()))
+    Ok(Some(Load::with_generator(settings, Arc::clone(drivers) as _, context.sink.clone())))
 }

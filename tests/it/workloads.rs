@@ -108,6 +108,40 @@ fn assert_stale_read_is_detected(run: &Path) {
     assert_eq!(real_time.verdict, Verdict::Violation, "{judgement:#?}");
 }
 
+fn evidence(result: &Value, check: &str, name: &str) -> u64 {
+    let check = result["checks"].as_array().unwrap().iter().find(|finding| finding["name"] == check).unwrap();
+    check["evidence"][name].as_u64().unwrap()
+}
+
+#[test]
+fn every_watcher_is_open_before_the_load_and_times_every_write_while_lists_read_every_key() {
+    let directory = tempfile::tempdir().unwrap();
+    let workload = "workload.kv = { put = 3, list = 1, key_space_size = 25, page_size = 10, watchers = 7 }";
+    let result = run(directory.path(), &format!("buyers = 3\ndrivers = 2\narrivals.constant = {{ rate = 40 }}\n{workload}\n"));
+    assert!(passed(&result).contains(&"watch"));
+    assert_eq!((result["watchers"]["count"].as_u64(), result["watchers"]["undelivered"].as_u64()), (Some(7), Some(0)));
+    let line = result["latency"].as_array().unwrap().iter().find(|line| line["operation"] == "delivery").unwrap();
+    let (samples, puts) = (line["count"].as_u64().unwrap(), requests(&directory.path().join("run")));
+    let puts = puts.iter().filter(|(purpose, _)| *purpose == Purpose::Put).count() as u64;
+    // A put may be sent just after the measurement window has ended, and is not timed then.
+    assert!(samples > 0 && samples.is_multiple_of(7) && samples <= 7 * puts, "{samples} samples of {puts} puts");
+    assert_eq!(evidence(&result, "watch", "events"), 7 * puts);
+    let notes = result["notes"].to_string();
+    assert!(notes.contains("whole key range: 25 keys. The largest response had 10 keys"), "{notes}");
+}
+
+#[test]
+fn leases_of_puts_expire_and_the_initial_leases_are_revoked_before_the_audit() {
+    let directory = tempfile::tempdir().unwrap();
+    let workload = "workload.kv = { put = 1, keep_alive = 1, put_ttl = \"2s\", leases = 5 }";
+    let result = run(directory.path(), &format!("buyers = 8\narrivals.constant = {{ rate = 40 }}\n{workload}\n"));
+    assert!(passed(&result).contains(&"leases"));
+    assert!(["put", "keep_alive", "grant"].iter().all(|operation| timed(&result).contains(operation)), "{:?}", timed(&result));
+    assert_eq!(evidence(&result, "leases", "revocations_judged"), 5);
+    let expired = result["lease_expiry"]["expired"]["count"].as_u64().unwrap();
+    assert!(expired > 0 && expired + 5 == evidence(&result, "leases", "keys_attached"), "{expired}");
+}
+
 #[test]
 fn the_storage_of_an_api_server_guards_its_writes_and_shares_leases() {
     let directory = tempfile::tempdir().unwrap();

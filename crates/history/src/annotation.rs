@@ -72,13 +72,19 @@ pub enum Purpose {
     Election,
     /// Changing users, roles or alarms.
     Admin,
+    /// Renewing a lease, as an operation of the load.
+    KeepAlive,
+    /// Granting the lease that a put needs.
+    Grant,
+    /// Renewing a lease in the background, because a third of its TTL has passed.
+    Renew,
 }
 
 recorded!(number Purpose {
     0 => Unstated, 1 => Purchase, 2 => Search, 3 => Orders, 4 => Revenue, 5 => Cancel, 6 => RangeCompare, 7 => Seed, 8 => Barrier,
     9 => Housekeeping, 10 => Watcher, 11 => Defragment, 12 => Release, 13 => Settle, 14 => Put, 15 => Range, 16 => Txn, 17 => Update,
     18 => Create, 19 => Delete, 20 => Event, 21 => Get, 22 => List, 23 => Watch, 24 => Lease, 25 => Invalid, 26 => Lock, 27 => Election,
-    28 => Admin,
+    28 => Admin, 29 => KeepAlive, 30 => Grant, 31 => Renew,
 });
 
 /// An order, recorded before the first request is sent for it.

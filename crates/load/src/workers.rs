@@ -17,8 +17,8 @@ use ticketcd_base::settings::streams::stream;
 use ticketcd_base::settings::types::{Arrivals as ArrivalSettings, Pinning};
 use ticketcd_client::etcd::{Balancer, Client, RecordingClient, member_of_worker};
 use ticketcd_client::record::{Clock, Sink};
-use ticketcd_history::Nanos;
 use ticketcd_history::event::ShedOperation;
+use ticketcd_history::{MemberIndex, Nanos};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
@@ -27,7 +27,7 @@ use super::arrivals::Arrivals;
 use super::generator::{Counts, Interval, LoadGenerator, ShedQueue};
 use super::settings::Load as LoadSettings;
 use super::worker::{Pending, Worker};
-use super::workload::ActiveWorkload;
+use super::workload::{ActiveWorkload, Opening, SeedError};
 
 /// The pause after an operation that got no response. A member that is down refuses connections immediately, so workers that retried
 /// without a pause would fill the history with refusals and take CPU time from the members that are up.
@@ -58,6 +58,12 @@ impl Share {
     pub fn whole(settings: &LoadSettings) -> Self {
         Self { workers: 0..settings.buyers, processes: 1, position: 0 }
     }
+
+    /// This process's part of `count` things that are numbered from 0, such as watchers. The parts differ in size by at most one.
+    pub(crate) fn numbers_below(&self, count: u32) -> Range<u32> {
+        let boundary = |position: usize| (u64::from(count) * position as u64 / self.processes.max(1) as u64) as u32;
+        boundary(self.position)..boundary(self.position + 1)
+    }
 }
 
 /// The workers of this process, as a [`LoadGenerator`].
@@ -71,6 +77,10 @@ pub struct Workers {
     share: Share,
     seed: u64,
     sink: Sink,
+    /// One client for each member, and the balancer if the workers fail over.
+    clients: Vec<Client>,
+    balancer: Option<Arc<Balancer>>,
+    timeout: Duration,
 }
 
 impl LoadGenerator for Workers {
@@ -131,7 +141,30 @@ impl Workers {
             }
         };
         let idle = Mutex::new(share.workers.clone().map(new_worker).collect());
-        Self { workload, idle, counters, shed: ShedQueue::default(), share, seed, sink }
+        Self {
+            workload,
+            idle,
+            counters,
+            shed: ShedQueue::default(),
+            share,
+            seed,
+            sink,
+            clients: clients.to_vec(),
+            balancer,
+            timeout: settings.timeout.0,
+        }
+    }
+
+    /// Lets the workload set up what it holds throughout the load. Call this once, before the first interval. If it fails, the workers are
+    /// closed, which releases what was set up so far.
+    pub async fn open(&self, stop: &CancellationToken) -> Result<(), SeedError> {
+        let client =
+            RecordingClient::new(self.clients.clone(), MemberIndex(0), self.timeout, self.sink.clone()).through(self.balancer.clone());
+        let opened = self.workload.open(Opening { share: &self.share, client: &client, members: self.clients.len(), stop }).await;
+        if opened.is_err() {
+            self.close().await;
+        }
+        opened
     }
 
     fn take_idle_workers(&self) -> Vec<CountedWorker> {

@@ -16,8 +16,10 @@ use ticketcd_history::MemberIndex;
 use ticketcd_history::run_info::EtcdInfo;
 use ticketcd_history::store::Feature;
 use ticketcd_model::Keyspace;
+use tokio_util::sync::CancellationToken;
 
 use super::worker::{Pending, Worker};
+use super::workers::Share;
 
 /// The approximate number of bytes that etcd stores for each write, in addition to the key and the value.
 pub const OVERHEAD_BYTES: u64 = 120;
@@ -77,10 +79,26 @@ pub trait ActiveWorkload: Any + Send + Sync {
     /// Creates the worker with this number, counted from 0. The worker sends its requests through `client`.
     fn worker(self: Arc<Self>, number: u32, client: RecordingClient) -> Box<dyn Worker>;
 
+    /// Sets up what this process holds throughout the load, such as watches and leases, before any worker starts. By default there is nothing.
+    fn open<'a>(&'a self, _opening: Opening<'a>) -> Pending<'a, Result<(), SeedError>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
+
     /// Releases what the workers share, after the last worker has been closed. By default there is nothing to release.
     fn close(&self) -> Pending<'_, ()> {
         Box::pin(std::future::ready(()))
     }
+}
+
+/// What a workload gets in each process that runs its workers.
+pub struct Opening<'a> {
+    pub share: &'a Share,
+    /// A client that reaches the members in the same way as the workers do. Fork it to send requests.
+    pub client: &'a RecordingClient,
+    /// The number of members.
+    pub members: usize,
+    /// Cancelled when the run is stopped early.
+    pub stop: &'a CancellationToken,
 }
 
 /// What a workload knows about a run before the run starts.
@@ -154,6 +172,10 @@ pub enum SeedError {
     /// The dataset was written, but the workload could not rearrange it for the load.
     #[error(transparent)]
     Prepare(Box<dyn Error + Send + Sync>),
+    #[error(
+        "the cluster rejected some of the {count} watchers, or did not confirm them in time; check the user's permissions, or use fewer"
+    )]
+    Watchers { count: u32 },
     #[error("the run was stopped")]
     Stopped,
 }

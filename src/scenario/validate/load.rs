@@ -81,6 +81,9 @@ pub(super) fn workload(scenario: &Scenario) -> Checked {
         return Ok(());
     }
     load.workload_settings().check(&format!("load.workload.{}", load.workload.name()), scenario.cluster.txn_operations_max())?;
+    if let Workload::Kv(kv) = &load.workload {
+        kv.check_leases_for("load.workload.kv", load.drivers.map_or(1, u32::from))?;
+    }
     if load.workload_settings().manages_users() && !scenario.cluster.auth {
         let problem =
             Problem::new("load.workload", "this workload adds users and roles, so ticketcd must start the cluster with authentication");

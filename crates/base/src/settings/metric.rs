@@ -165,7 +165,7 @@ pub enum Unit {
 
 impl Metric {
     /// The operations that are timed, in the order they are listed.
-    pub const OPERATIONS: [Timed; 25] = [
+    pub const OPERATIONS: [Timed; 28] = [
         Timed::All(Purpose::Purchase),
         Timed::SoldPurchase,
         Timed::All(Purpose::Search),
@@ -189,6 +189,9 @@ impl Metric {
         Timed::All(Purpose::Lock),
         Timed::All(Purpose::Election),
         Timed::All(Purpose::Admin),
+        Timed::All(Purpose::KeepAlive),
+        Timed::All(Purpose::Grant),
+        Timed::All(Purpose::Renew),
         Timed::All(Purpose::Housekeeping),
         Timed::All(Purpose::Defragment),
     ];
@@ -327,9 +330,9 @@ impl Timed {
         }
     }
 
-    /// Whether it is a compaction or a defragmentation, which are timed but are not part of the load.
+    /// Whether it is timed without counting as an operation of the load: a compaction, a defragmentation, a put's grant or a background renewal.
     pub fn is_housekeeping(self) -> bool {
-        matches!(self, Self::All(Purpose::Housekeeping | Purpose::Defragment))
+        matches!(self, Self::All(Purpose::Housekeeping | Purpose::Defragment | Purpose::Grant | Purpose::Renew))
     }
 
     /// Deliveries by any member, and by each that a cluster may have.
@@ -380,7 +383,7 @@ mod tests {
             assert_eq!(name.parse::<Metric>(), Ok(metric), "{name}");
             count += 1;
         }
-        assert_eq!(count, 25 * 2 * 7 + 8 * 7 + 14);
+        assert_eq!(count, 28 * 2 * 7 + 8 * 7 + 14);
         let p999 = |operation| Metric::Latency { operation, clock: Clock::Response, statistic: Statistic::P999 };
         assert_eq!("purchase.response.p99.9".parse(), Ok(p999(Timed::All(Purpose::Purchase))));
         assert_eq!("purchase.sold.response.p99.9".parse(), Ok(p999(Timed::SoldPurchase)));

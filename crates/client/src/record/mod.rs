@@ -28,6 +28,9 @@ const QUEUE_LENGTH: usize = 65_536;
 /// load could fill their room, a slow recorder would cause elections.
 const QUEUE_RESERVE: usize = 65_536;
 
+/// How many bytes of large responses may wait for the recorder. The length of the queue alone would allow far more than a machine has.
+const QUEUE_BYTES_MAX: usize = 256 << 20;
+
 /// Pause between two attempts to find room in the queue.
 const RETRY_PAUSE: Duration = Duration::from_millis(1);
 
@@ -138,6 +141,19 @@ impl Sink {
             }
         }
         self.record_blocking(event);
+    }
+
+    /// Slows down a producer of large events: waits until the queue would be small enough even if each of its events had this many bytes.
+    pub async fn await_room_for(&self, bytes: usize) {
+        let is_full =
+            || self.backlog().saturating_mul(bytes) > QUEUE_BYTES_MAX && self.queue.as_ref().is_some_and(|queue| !queue.is_closed());
+        if is_full() {
+            let began = Instant::now();
+            while is_full() {
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+            self.shared.waited.fetch_add(nanos(began.elapsed()), Ordering::Relaxed);
+        }
     }
 
     /// Records an event from code that cannot await. It blocks the thread only once the reserve of the queue is full too.

@@ -1,26 +1,32 @@
-//! Plain reads and writes of keys, like those of etcd's own `benchmark` tool. Every value is unique, so the checks can trace each
-//! revision to the request that wrote it.
+//! Plain reads and writes of keys, with optional watchers and leases, like the loads of etcd's own `benchmark` tool. Every value is
+//! unique, so the checks can trace each revision to the request that wrote it.
 
+mod leases;
+mod renewals;
 mod settings;
+mod watchers;
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use ticketcd_base::settings::streams::stream;
 use ticketcd_base::settings::types::Popularity as PopularitySettings;
-use ticketcd_client::etcd::{CallError, RecordingClient};
+use ticketcd_client::etcd::audit::successor;
+use ticketcd_client::etcd::{CallError, RecordingClient, Watches};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::{Put, Range, Request, Txn, TxnOp, get, put};
+use ticketcd_history::request::{Put, Range, Request, ResponseBody, Txn, TxnOp, get, put};
 use ticketcd_history::{Blob, Nanos};
 use ticketcd_model::Keyspace;
 
+use self::leases::{Lease, Leases};
 pub use self::settings::KvSettings;
-use super::choice::{Popularity, Weights};
+use self::settings::LeaseTerms;
+use super::choice::{Popularity, Weights, random_index};
 use super::worker::{Pending, Values, Worker, call_etcd, record_operation_end};
-use super::workload::ActiveWorkload;
+use super::workload::{ActiveWorkload, Opening, SeedError};
 
 /// The initial keys are written in transactions of at most this many keys and this many bytes.
 const SEED_BATCH_KEYS: u32 = 100;
@@ -30,12 +36,18 @@ const SEED_BATCH_BYTES: u32 = 512 * 1024;
 struct KvWorkload {
     settings: KvSettings,
     keys: Keyspace,
+    /// The number of clients, over all processes.
+    clients: u32,
     seed: u64,
     mix: Weights,
     /// The number of the next key, if the scenario sets `sequential_keys`.
     next_sequential_key: AtomicU64,
     /// Which keys are hot. `None` if all keys are equally popular.
     popularity: Option<Popularity>,
+    /// Present if the workload has watchers and its workers run in this process.
+    watches: Option<Watches>,
+    /// Set before the load starts, if the workload has leases.
+    leases: OnceLock<Arc<Leases>>,
 }
 
 struct KvWorker {
@@ -49,11 +61,20 @@ struct KvWorker {
 
 impl KvWorkload {
     /// Creates a workload whose keys are all under the prefix of `keys`.
-    fn new(settings: &KvSettings, seed: u64, keys: Keyspace) -> Self {
-        let mix = Weights(vec![(Purpose::Put, settings.put), (Purpose::Range, settings.range), (Purpose::Txn, settings.txn)]);
+    fn new(settings: &KvSettings, clients: u32, seed: u64, keys: Keyspace, watches: Option<Watches>) -> Self {
         let is_skewed = settings.popularity != PopularitySettings::Uniform;
         let popularity = is_skewed.then(|| Popularity::new(settings.popularity, settings.key_space_size as usize));
-        Self { settings: settings.clone(), keys, seed, mix, next_sequential_key: AtomicU64::new(0), popularity }
+        Self {
+            settings: settings.clone(),
+            keys,
+            clients,
+            seed,
+            mix: settings.mix(),
+            next_sequential_key: AtomicU64::new(0),
+            popularity,
+            watches,
+            leases: OnceLock::new(),
+        }
     }
 
     /// Writes every key once, in batches, so that range requests find something. A load without range requests needs no initial keys.
@@ -82,6 +103,11 @@ impl KvWorkload {
     fn range_end(&self, number: u64) -> Blob {
         // In ASCII, the colon sorts right after the digits.
         if number < self.settings.key_space_size.into() { self.key(number) } else { self.keys.key(":") }
+    }
+
+    /// The range of the numbered keys and the keys of leases. It ends before the keys that the run itself writes under `meta:`.
+    fn all_keys(&self) -> Range {
+        Range { key: self.keys.key("0"), range_end: self.keys.meta(""), ..Range::default() }
     }
 
     /// Builds a put of a new value to the key with this number.
@@ -113,6 +139,27 @@ impl ActiveWorkload for KvWorkload {
         let values = Values::for_load_worker(number, self.settings.val_size);
         Box::new(KvWorker { client: client.reading(self.settings.read), shared: self, rng, values, last_put_key: None })
     }
+
+    /// Creates the leases first, so that the watchers do not receive their keys.
+    fn open<'a>(&'a self, opening: Opening<'a>) -> Pending<'a, Result<(), SeedError>> {
+        Box::pin(async move {
+            let settings = &self.settings;
+            if settings.has_leases() {
+                let leases = self.leases.get_or_init(|| Arc::new(Leases::start(settings, &self.keys, &opening)));
+                let count = opening.share.numbers_below(settings.population_size(self.clients)).len();
+                leases.create_population(count, settings.population_terms(), settings.val_size).await?;
+            }
+            self.open_watchers(&opening).await
+        })
+    }
+
+    fn close(&self) -> Pending<'_, ()> {
+        Box::pin(async {
+            if let Some(leases) = self.leases.get() {
+                leases.close().await;
+            }
+        })
+    }
 }
 
 impl KvWorker {
@@ -139,6 +186,61 @@ impl KvWorker {
             }
         }
     }
+
+    /// Sends the one request of a plain put, range or transaction. Returns whether it succeeded.
+    async fn send_random_request(&mut self, purpose: Purpose) -> bool {
+        let request = self.random_request(purpose);
+        let outcome = match purpose {
+            // `read` applies the scenario's read mode, linearizable or serializable.
+            Purpose::Range => self.client.read(purpose, request).await,
+            _ => call_etcd(&mut self.client, purpose, request).await,
+        };
+        matches!(outcome, CallOutcome::Ok(_))
+    }
+
+    /// Grants a lease and puts its key. The grant is also timed by itself. Returns whether both requests succeeded.
+    async fn put_with_lease(&mut self, terms: LeaseTerms) -> bool {
+        let Self { shared, client, values, last_put_key, .. } = self;
+        let Some(leases) = shared.leases.get() else { return false };
+        let sent = client.sink().now();
+        let granted = Lease::granted(call_etcd(client, Purpose::Grant, Lease::request(terms)).await, sent);
+        record_operation_end(client, Purpose::Grant, sent, sent, granted.is_ok()).await;
+        let Ok(lease) = granted else { return false };
+        let put = leases.put_with(lease, terms, values.next_unique());
+        *last_put_key = Some(put.key.clone());
+        let is_written = matches!(call_etcd(client, Purpose::Put, Request::Put(put)).await, CallOutcome::Ok(_));
+        // An application would not keep a lease alive after its put has failed.
+        if is_written {
+            leases.track(lease, terms);
+        }
+        is_written
+    }
+
+    /// Renews one of the leases that were created before the load. Returns whether it succeeded.
+    async fn keep_alive(&mut self) -> bool {
+        let Self { shared, client, rng, .. } = self;
+        let sampled = shared.leases.get().and_then(|leases| leases.choose_from_population(|count| random_index(count, rng)));
+        let Some(id) = sampled else { return false };
+        matches!(call_etcd(client, Purpose::KeepAlive, Request::LeaseKeepAlive { id }).await, CallOutcome::Ok(_))
+    }
+
+    /// Reads every key, in one response or page by page. Returns the bytes of keys and values in the largest response, or `None` if a
+    /// request failed.
+    async fn list(&mut self) -> Option<usize> {
+        let mut range = Range { limit: self.shared.settings.page_size.into(), ..self.shared.all_keys() };
+        let mut largest = 0;
+        loop {
+            let response = CallError::response(self.client.read(Purpose::List, Request::Range(range.clone())).await).ok()?;
+            let ResponseBody::Range(page) = response.body else { return None };
+            largest = largest.max(page.kvs.iter().map(|kv| size_of_val(kv) + kv.key.len() + kv.value.len()).sum());
+            let Some(last) = page.kvs.last().filter(|_| page.more) else { return Some(largest) };
+            range.key = successor(&last.key);
+            // Only the first page asks for revision 0, which means the latest.
+            if range.revision == 0 {
+                range.revision = response.revision;
+            }
+        }
+    }
 }
 
 impl Worker for KvWorker {
@@ -146,18 +248,26 @@ impl Worker for KvWorker {
         &mut self.client
     }
 
-    /// Samples a kind of request from the mix, sends one such request, and records it. Returns whether it succeeded.
+    /// Samples an operation from the mix, runs it, and records it. Returns whether it succeeded.
     fn operate(&mut self, due: Nanos) -> Pending<'_, bool> {
         Box::pin(async move {
             let purpose = self.shared.mix.sample(&mut self.rng);
-            let request = self.random_request(purpose);
             let sent = self.client.sink().now();
-            let outcome = match purpose {
-                // `read` applies the scenario's read mode, linearizable or serializable.
-                Purpose::Range => self.client.read(purpose, request).await,
-                _ => call_etcd(&mut self.client, purpose, request).await,
+            let mut listed_bytes = None;
+            let succeeded = match (purpose, self.shared.settings.put_terms()) {
+                (Purpose::Put, Some(terms)) => self.put_with_lease(terms).await,
+                (Purpose::KeepAlive, _) => self.keep_alive().await,
+                (Purpose::List, _) => {
+                    listed_bytes = self.list().await;
+                    listed_bytes.is_some()
+                }
+                _ => self.send_random_request(purpose).await,
             };
-            record_operation_end(&self.client, purpose, due, sent, matches!(outcome, CallOutcome::Ok(_))).await
+            record_operation_end(&self.client, purpose, due, sent, succeeded).await;
+            if let Some(bytes) = listed_bytes {
+                self.client.sink().await_room_for(bytes).await;
+            }
+            succeeded
         })
     }
 
@@ -177,7 +287,7 @@ mod tests {
     use super::*;
 
     fn shared(settings: KvSettings) -> KvWorkload {
-        KvWorkload::new(&settings, 1, Keyspace::new("p/"))
+        KvWorkload::new(&settings, 1, 1, Keyspace::new("p/"), None)
     }
 
     #[test]

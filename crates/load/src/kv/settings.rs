@@ -1,15 +1,20 @@
 //! The settings of the workload `kv`.
 
+use std::time::Duration;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::generator::Generator;
 use ticketcd_base::settings::limits;
-use ticketcd_base::settings::problem::{Checked, Problem, between};
-use ticketcd_base::settings::types::{Popularity, ReadMode};
+use ticketcd_base::settings::problem::{Checked, Problem, between, span};
+use ticketcd_base::settings::types::{Popularity, ReadMode, Watchers};
+use ticketcd_base::settings::units::Span;
 use ticketcd_client::etcd::seeding::Target;
+use ticketcd_history::annotation::Purpose;
 use ticketcd_history::store::Feature;
 
 use super::KvWorkload;
+use crate::choice::Weights;
 use crate::worker::Pending;
 use crate::workload::{
     Behaviours, Footprint, OVERHEAD_BYTES, RandomWeights, SeedError, Started, WorkloadContext, WorkloadPlan, WorkloadSettings,
@@ -19,7 +24,22 @@ use crate::workload::{
 /// A transaction with more bytes of values than this counts as large.
 const LARGE_TXN_BYTES: u32 = 100_000;
 
-/// A workload that writes and reads plain keys.
+const WATCHERS_MAX: u32 = 100_000;
+/// etcd buffers 128 responses for each watch stream, and delays the watches that do not fit. With three members, this many watchers for
+/// each stream of a member keep a stream below that.
+const WATCHERS_PER_STREAM: u32 = 300;
+const WATCH_STREAMS_MAX: u32 = 32;
+/// Progress requests reveal a stream that has died. They are rare, so that they add little to the load.
+const PROGRESS_INTERVAL: Span = Span::seconds(2);
+
+/// The keys of the leases that remain after the load are read in one response, which limits their number.
+const LEASES_MAX: u32 = 500_000;
+const DEFAULT_LEASE_TTL: Span = Span::seconds(60);
+
+/// The largest response to a list, in bytes. The history cannot store an event of more than 64 MiB.
+const LIST_RESPONSE_BYTES_MAX: u64 = 60 << 20;
+
+/// A workload that writes and reads plain keys, optionally with watchers and leases.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct KvSettings {
@@ -29,6 +49,15 @@ pub struct KvSettings {
     pub range: u32,
     /// Weight of transactions that each contain `txn_ops` writes, as in `benchmark txn-put`.
     pub txn: u32,
+    /// Weight of lists. A list reads every key of the workload, as `etcdctl get --prefix` does. The keys are written before the load starts.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub list: u32,
+    /// Weight of keep-alives, as in `benchmark lease-keepalive`. Each one renews a lease that is sampled from `leases`.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub keep_alive: u32,
+    /// Run only this operation, and ignore the weights.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub only: Option<KvOperation>,
     /// Size of a key in bytes, excluding the cluster's key prefix.
     pub key_size: u32,
     /// Size of a value in bytes.
@@ -45,8 +74,81 @@ pub struct KvSettings {
     /// Number of consecutive keys that a range request reads, starting at a sampled key. If the key space is no larger than this,
     /// the request reads every key.
     pub limit: u32,
-    /// Consistency of range requests.
+    /// Consistency of range requests and lists.
     pub read: ReadMode,
+    /// Maximum number of keys in each response to a list. All pages are read at the revision of the first one. With 0, a list is a single
+    /// response.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub page_size: u32,
+    /// Number of watchers. They are spread over the members, opened before the load starts, and held until it ends.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub watchers: Option<u32>,
+    /// What each of the `watchers` watches. The default is the whole prefix.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub watch: Option<WatchScope>,
+    /// Make each put grant a lease with this TTL, and write a new key that is attached to the lease. The lease is left to expire unless
+    /// `renew` is true.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub put_ttl: Option<Span>,
+    /// Number of leases, each with one key, that are created before the load starts. They are kept alive unless `renew` is false. By
+    /// default there is one for each client if the load has keep-alives, and otherwise none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub leases: Option<u32>,
+    /// TTL of the `leases`. The default is 60 s.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lease_ttl: Option<Span>,
+    /// Whether every lease is renewed after each third of its TTL, as etcd's Go client does. By default the `leases` are renewed, and the
+    /// leases of puts are not.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub renew: Option<bool>,
+}
+
+/// An operation of the workload `kv`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum KvOperation {
+    /// Write one key.
+    Put,
+    /// Read `limit` keys.
+    Range,
+    /// Write `txn_ops` keys in a transaction.
+    Txn,
+    /// Read every key.
+    List,
+    /// Renew a lease.
+    KeepAlive,
+}
+
+impl KvOperation {
+    const ALL: [(Self, &str, Purpose); 5] = [
+        (Self::Put, "put", Purpose::Put),
+        (Self::Range, "range", Purpose::Range),
+        (Self::Txn, "txn", Purpose::Txn),
+        (Self::List, "list", Purpose::List),
+        (Self::KeepAlive, "keep_alive", Purpose::KeepAlive),
+    ];
+}
+
+/// What a watcher of the workload `kv` watches.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum WatchScope {
+    /// Every key of the run, so each write reaches every watcher.
+    #[default]
+    Prefix,
+    /// One key. The first watcher gets the first key, and so on, starting over if there are more watchers than keys.
+    Key,
+}
+
+/// How long a lease lasts, and whether it is kept alive.
+#[derive(Clone, Copy)]
+pub(super) struct LeaseTerms {
+    pub(super) ttl: Duration,
+    pub(super) is_renewed: bool,
+}
+
+fn is_zero(number: &u32) -> bool {
+    *number == 0
 }
 
 /// Whether all keys are equally popular. This default is left out when a scenario is written to a file.
@@ -60,6 +162,9 @@ impl Default for KvSettings {
             put: 1,
             range: 0,
             txn: 0,
+            list: 0,
+            keep_alive: 0,
+            only: None,
             key_size: 8,
             val_size: 8,
             key_space_size: 1,
@@ -68,14 +173,133 @@ impl Default for KvSettings {
             txn_ops: 1,
             limit: 1,
             read: ReadMode::Linearizable,
+            page_size: 0,
+            watchers: None,
+            watch: None,
+            put_ttl: None,
+            leases: None,
+            lease_ttl: None,
+            renew: None,
         }
     }
 }
 
 impl KvSettings {
-    /// How many keys are written before the load: all of them if the load has range requests, and otherwise none.
+    fn new_workload(&self, context: &WorkloadContext<'_>) -> KvWorkload {
+        let WorkloadPlan { clients, seed, keys, .. } = context.plan;
+        KvWorkload::new(self, clients, seed, keys.clone(), context.watches.clone())
+    }
+
+    /// How many keys are written before the load: all of them if the load has range requests or lists, and otherwise none.
     pub(super) fn initial_key_count(&self) -> u32 {
-        if self.range == 0 { 0 } else { self.key_space_size }
+        if self.has(KvOperation::Range) || self.has(KvOperation::List) { self.key_space_size } else { 0 }
+    }
+
+    /// The weight of an operation, taking `only` into account.
+    fn weight(&self, operation: KvOperation) -> u32 {
+        match (self.only, operation) {
+            (Some(only), _) => u32::from(only == operation),
+            (None, KvOperation::Put) => self.put,
+            (None, KvOperation::Range) => self.range,
+            (None, KvOperation::Txn) => self.txn,
+            (None, KvOperation::List) => self.list,
+            (None, KvOperation::KeepAlive) => self.keep_alive,
+        }
+    }
+
+    fn has(&self, operation: KvOperation) -> bool {
+        self.weight(operation) > 0
+    }
+
+    pub(super) fn mix(&self) -> Weights {
+        Weights(KvOperation::ALL.map(|(operation, _, purpose)| (purpose, self.weight(operation))).into())
+    }
+
+    pub(super) fn watcher_count(&self) -> u32 {
+        self.watchers.unwrap_or(0)
+    }
+
+    /// How many leases are created before a load with this many clients.
+    pub(super) fn population_size(&self, clients: u32) -> u32 {
+        self.leases.unwrap_or(if self.has(KvOperation::KeepAlive) { clients } else { 0 })
+    }
+
+    pub(super) fn population_terms(&self) -> LeaseTerms {
+        LeaseTerms { ttl: self.lease_ttl.unwrap_or(DEFAULT_LEASE_TTL).0, is_renewed: self.renew.unwrap_or(true) }
+    }
+
+    /// The terms of the lease that each put grants, if puts have leases.
+    pub(super) fn put_terms(&self) -> Option<LeaseTerms> {
+        self.put_ttl.map(|ttl| LeaseTerms { ttl: ttl.0, is_renewed: self.renew.unwrap_or(false) })
+    }
+
+    pub(super) fn has_leases(&self) -> bool {
+        self.put_ttl.is_some() || self.population_size(1) > 0
+    }
+
+    /// Checks that each of this many processes has a lease to send its keep-alives for. `path` is the dotted path of these settings.
+    pub fn check_leases_for(&self, path: &str, processes: u32) -> Checked {
+        if self.has(KvOperation::KeepAlive) && self.leases.is_some_and(|leases| leases < processes) {
+            let message = if processes > 1 { "each driver needs a lease to send keep-alives for" } else { "keep-alives need a lease" };
+            return Err(Problem::new(format!("{path}.leases"), message).help(format!("set it to at least {processes}")));
+        }
+        Ok(())
+    }
+
+    fn check_watchers(&self, path: &str) -> Checked {
+        between(&format!("{path}.watchers"), self.watcher_count(), 0, WATCHERS_MAX)?;
+        let problem = |message: &str, help: &str| Err(Problem::new(format!("{path}.watch"), message).help(help));
+        if self.watch.is_some() && self.watchers.is_none() {
+            return problem("this setting has no effect, because there are no watchers", &format!("set {path}.watchers"));
+        }
+        if self.watch == Some(WatchScope::Key) && self.put_ttl.is_some() {
+            return problem(
+                "with put_ttl every put writes a new key, which no watcher of a single key would see",
+                "watch the prefix instead",
+            );
+        }
+        Ok(())
+    }
+
+    fn check_leases(&self, path: &str) -> Checked {
+        let path_of = |key: &str| format!("{path}.{key}");
+        between(&path_of("leases"), self.leases.unwrap_or(0), 0, LEASES_MAX)?;
+        for (key, ttl) in [("put_ttl", self.put_ttl), ("lease_ttl", self.lease_ttl)] {
+            let Some(ttl) = ttl else { continue };
+            span(&path_of(key), ttl, limits::SPAN_MAX)?;
+            if ttl.0.subsec_nanos() > 0 {
+                return Err(Problem::new(path_of(key), format!("etcd counts a TTL in whole seconds, so it cannot be {ttl}")));
+            }
+        }
+        let has_population = self.leases.is_some() || self.has(KvOperation::KeepAlive);
+        let (key, reason, help) = if self.put_ttl.is_some() && !self.has(KvOperation::Put) {
+            ("put_ttl", "the load has no puts", "give put a weight, or set leases to create leases before the load")
+        } else if self.lease_ttl.is_some() && !has_population {
+            ("lease_ttl", "no leases are created before the load", "set leases to their number, or use put_ttl to give each put a lease")
+        } else if self.renew.is_some() && !has_population && self.put_ttl.is_none() {
+            ("renew", "the load has no leases", "set put_ttl or leases")
+        } else {
+            return Ok(());
+        };
+        Err(Problem::new(path_of(key), format!("this setting has no effect, because {reason}")).help(help))
+    }
+
+    fn check_lists(&self, path: &str) -> Checked {
+        let path = format!("{path}.page_size");
+        between(&path, self.page_size, 0, limits::KEYS_MAX)?;
+        let keys = u64::from(self.key_space_size) + u64::from(self.leases.unwrap_or(0));
+        let keys_per_response = if self.page_size == 0 { keys } else { keys.min(self.page_size.into()) };
+        let keys_max = LIST_RESPONSE_BYTES_MAX / self.bytes_per_key();
+        if self.has(KvOperation::List) && keys_per_response > keys_max {
+            let limit = LIST_RESPONSE_BYTES_MAX >> 20;
+            let message = format!("a response with {keys_per_response} keys could exceed {limit} MiB, which is too large to record");
+            return Err(Problem::new(path, message).help(format!("set it to at most {keys_max}, or use fewer keys or smaller values")));
+        }
+        Ok(())
+    }
+
+    fn bytes_per_key(&self) -> u64 {
+        u64::from(self.key_size) + u64::from(self.val_size) + OVERHEAD_BYTES
     }
 }
 
@@ -108,44 +332,56 @@ impl WorkloadSettings for KvSettings {
             let message = format!("a transaction would have more than {} bytes, which etcd rejects", limits::VALUE_BYTES_MAX);
             return Err(Problem::new(path_of("txn_ops"), message));
         }
-        Ok(())
+        self.check_watchers(path)?;
+        self.check_leases(path)?;
+        self.check_lists(path)
     }
 
     fn weights(&self) -> Vec<(&'static str, u32)> {
-        vec![("put", self.put), ("range", self.range), ("txn", self.txn)]
+        KvOperation::ALL.map(|(operation, name, _)| (name, self.weight(operation))).into()
     }
 
     fn main_operation(&self) -> &'static str {
-        "put"
+        self.weights().into_iter().find(|(_, weight)| *weight > 0).map_or("put", |(name, _)| name)
     }
 
     fn needs(&self) -> Vec<Feature> {
-        match self.read {
-            ReadMode::Linearizable => vec![Feature::Transactions],
-            ReadMode::Serializable => vec![Feature::Transactions, Feature::SerializableReads],
-        }
+        let mut needs = vec![Feature::Transactions];
+        needs.extend((self.read == ReadMode::Serializable).then_some(Feature::SerializableReads));
+        needs.extend(self.has_leases().then_some(Feature::Leases));
+        needs
+    }
+
+    fn watches(&self) -> Option<Watchers> {
+        let count = self.watchers.filter(|count| *count > 0)?;
+        let streams = count.div_ceil(WATCHERS_PER_STREAM).min(WATCH_STREAMS_MAX) as u8;
+        Some(Watchers { open_max: count, streams, progress_every: PROGRESS_INTERVAL })
     }
 
     fn behaviours(&self) -> Behaviours {
-        Behaviours { writes_large_txns: self.txn > 0 && self.val_size * self.txn_ops > LARGE_TXN_BYTES, ..Behaviours::default() }
+        Behaviours {
+            exercises_leases: self.has_leases(),
+            writes_large_txns: self.has(KvOperation::Txn) && self.val_size * self.txn_ops > LARGE_TXN_BYTES,
+            ..Behaviours::default()
+        }
     }
 
     /// Estimates the size of the initial keys, and of the puts among `operations`, including those inside transactions.
-    fn footprint(&self, _: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, SeedError> {
-        let bytes_per_key = u64::from(self.key_size) + u64::from(self.val_size) + OVERHEAD_BYTES;
-        let mix = self.weights();
-        let puts = operations * (fraction_of_mix(self.put, &mix) + fraction_of_mix(self.txn, &mix) * f64::from(self.txn_ops));
-        let keys = u64::from(self.initial_key_count());
+    fn footprint(&self, plan: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, SeedError> {
+        let bytes_per_key = self.bytes_per_key();
+        let fraction = |operation| fraction_of_mix(self.weight(operation), &self.weights());
+        let puts = operations * (fraction(KvOperation::Put) + fraction(KvOperation::Txn) * f64::from(self.txn_ops));
+        let keys = u64::from(self.initial_key_count()) + u64::from(self.population_size(plan.clients));
         Ok(Footprint { keys, bytes: keys * bytes_per_key, load_bytes: puts as u64 * bytes_per_key })
     }
 
     fn start(&self, context: &WorkloadContext<'_>) -> Started {
-        Ok(Box::new(KvWorkload::new(self, context.plan.seed, context.plan.keys.clone())))
+        Ok(Box::new(self.new_workload(context)))
     }
 
     fn seed<'a>(&'a self, context: &'a WorkloadContext<'a>, target: &'a Target) -> Pending<'a, Started> {
         Box::pin(async move {
-            let workload = KvWorkload::new(self, context.plan.seed, context.plan.keys.clone());
+            let workload = self.new_workload(context);
             workload.write_initial_keys(seeding_client(target)).await?;
             Ok(Box::new(workload) as _)
         })
@@ -182,7 +418,25 @@ mod tests {
         assert_eq!(refused(|kv| (kv.key_space_size, kv.txn_ops) = (1, 2)), "kv.txn_ops");
         assert_eq!(refused(|kv| (kv.val_size, kv.txn_ops) = (100_000, 100)), "kv.txn_ops");
         assert_eq!(refused(|kv| kv.txn_ops = 129), "kv.txn_ops");
+        assert_eq!(refused(|kv| kv.watch = Some(WatchScope::Key)), "kv.watch");
+        assert_eq!(refused(|kv| kv.put_ttl = Some(Span::milliseconds(1_500))), "kv.put_ttl");
+        assert_eq!(refused(|kv| (kv.only, kv.put_ttl) = (Some(KvOperation::Range), Some(Span::seconds(5)))), "kv.put_ttl");
+        assert_eq!(refused(|kv| kv.lease_ttl = Some(Span::seconds(5))), "kv.lease_ttl");
+        assert_eq!(refused(|kv| kv.renew = Some(true)), "kv.renew");
+        assert_eq!(refused(|kv| (kv.list, kv.val_size) = (1, 100_000)), "kv.page_size");
         let widest = KvSettings { key_size: 3, key_space_size: 1_000, ..KvSettings::default() };
         assert_eq!(widest.check("kv", 128), Ok(()));
+    }
+
+    #[test]
+    fn one_setting_selects_a_single_operation_and_what_it_needs() {
+        let only = |operation| KvSettings { only: Some(operation), put: 70, range: 20, key_space_size: 50, ..KvSettings::default() };
+        let keep_alives = only(KvOperation::KeepAlive);
+        assert_eq!(keep_alives.weights(), [("put", 0), ("range", 0), ("txn", 0), ("list", 0), ("keep_alive", 1)]);
+        assert_eq!((keep_alives.main_operation(), keep_alives.population_size(8), keep_alives.initial_key_count()), ("keep_alive", 8, 0));
+        let lists = only(KvOperation::List);
+        assert_eq!((lists.population_size(8), lists.initial_key_count()), (0, 50));
+        let two_leases = KvSettings { leases: Some(2), ..keep_alives };
+        assert_eq!([2, 3].map(|drivers| two_leases.check_leases_for("kv", drivers).is_ok()), [true, false]);
     }
 }

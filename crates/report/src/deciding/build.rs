@@ -35,6 +35,7 @@ use crate::deciding::{capacity, flaws, objectives};
 use crate::measuring::bottleneck::{self, Pressure};
 use crate::measuring::coverage::Reliance;
 use crate::measuring::coverage_points::CoveragePoints;
+use crate::measuring::delivery::Deliveries;
 use crate::measuring::latency::{self, Clock};
 use crate::measuring::list_sizes::ListSizes;
 use crate::measuring::member_outages::MemberOutages;
@@ -99,6 +100,7 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     let (mut revisions, mut list_sizes) = (Revisions::new(&info), ListSizes::new(&info));
     let model = terms.map(|terms| if terms.arrivals.is_closed() { LoadModel::ClosedLoop } else { LoadModel::OpenLoop });
     statistics.model = if kind == RunKind::Program { Some(LoadModel::Program) } else { model };
+    statistics.deliveries = Deliveries::new(&info);
     let (mut judgement, restores) = judge_history(directory, &info, |event| {
         statistics.observe(event);
         reliance.observe(event);
@@ -211,6 +213,7 @@ fn add_measurements(result: &mut RunResult, statistics: &Statistics, kind: RunKi
     let measure = if kind == RunKind::Program { latency::measure_by_frequency } else { latency::measure };
     (result.latency, result.distributions) = measure(&statistics.samples, &timeline.windows());
     result.latency.extend(statistics.deliveries.lines(result.load.seconds));
+    result.watchers = statistics.deliveries.watchers(result.load.seconds);
     result.resources = timeline.load().map(|load| statistics.resources.during(&load)).unwrap_or_default();
     result.upgrade = upgrade::steps(statistics, &result.faults, &result.latency, &result.etcd.version);
     result.series = series::seconds(statistics);

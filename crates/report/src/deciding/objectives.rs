@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::{Access, Metric, Timed, Unit, UnknownMetric};
 use ticketcd_base::settings::types::Objective;
 use ticketcd_base::settings::units::Bound;
+use ticketcd_history::annotation::Purpose;
 
 use crate::measuring::availability::Outage;
 use crate::measuring::distribution::{Distribution, Unmeasured};
@@ -170,7 +171,9 @@ impl Measured {
             Some(Metric::Outage(_) | Metric::LeaderOutage) => {
                 return "the load ended in the middle of an outage; to decide it, raise load.duration".to_owned();
             }
-            Some(Metric::Latency { operation, .. }) if operation.is_housekeeping() => "use a bound below the fixed timeout of housekeeping",
+            Some(Metric::Latency { operation: Timed::All(Purpose::Housekeeping | Purpose::Defragment), .. }) => {
+                "use a bound below the fixed timeout of housekeeping"
+            }
             _ if self.model == Some(LoadModel::Program) => "raise the program's timeout above the bound",
             _ => "raise load.timeout above the bound",
         };

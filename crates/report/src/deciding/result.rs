@@ -30,6 +30,7 @@ use crate::measuring::rollback::Rollback;
 use crate::measuring::series::SecondResult;
 use crate::measuring::statistics::LoadResult;
 use crate::measuring::upgrade::UpgradeStepResult;
+use crate::measuring::watchers::WatchersResult;
 use crate::measuring::windows::FaultResult;
 use crate::table::{BAD, DOUBTFUL, GOOD, Tone};
 
@@ -140,6 +141,9 @@ pub struct RunResult {
     /// Which guarantees the run exercised under which faults, and which it did not.
     #[serde(default)]
     pub coverage: Coverage,
+    /// What the watchers of the workload `kv` received; none if it has no watchers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub watchers: Option<WatchersResult>,
     /// How late leases expired; none if no lease with a key expired or was overdue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_expiry: Option<LeaseExpiry>,

@@ -1,4 +1,6 @@
 //! How long writes take to reach watches: from when a write was sent until each member's collector received its revision.
+//!
+//! If the workload `kv` has watchers, they are measured instead of the collectors, because they are the subject of that load.
 
 use std::collections::BTreeMap;
 
@@ -9,14 +11,18 @@ use ticketcd_base::settings::limits;
 use ticketcd_history::call::{CallId, CallOutcome};
 use ticketcd_history::event::{Event, Phase};
 use ticketcd_history::request::Request;
+use ticketcd_history::run_info::{RunInfo, WorkloadKind};
 use ticketcd_history::watch::{WatchBody, WatchRole};
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
 use crate::measuring::latency::{Clock, LatencyLine, Timed, empty_histogram, line};
+use crate::measuring::watchers::{Watchers, WatchersResult};
 
 /// Matches the writes of the counted load with their deliveries. Only what has not met its counterpart yet is kept.
 #[derive(Default)]
 pub(crate) struct Deliveries {
+    /// Present in a run of the workload `kv`.
+    watchers: Option<Watchers>,
     is_counted: bool,
     /// Writes that were sent and have no response yet.
     sent: FxHashMap<CallId, Nanos>,
@@ -30,7 +36,14 @@ pub(crate) struct Deliveries {
 }
 
 impl Deliveries {
+    pub(crate) fn new(info: &RunInfo) -> Self {
+        Self { watchers: (info.workload == WorkloadKind::Kv).then(Watchers::default), ..Self::default() }
+    }
+
     pub(crate) fn observe(&mut self, event: &Event) {
+        if let Some(watchers) = &mut self.watchers {
+            watchers.observe(event);
+        }
         match event {
             Event::Phase(began) => self.is_counted = matches!(began.phase, Phase::Measurement | Phase::Recovery),
             Event::Invoke(invoke)
@@ -87,8 +100,16 @@ impl Deliveries {
         }
     }
 
+    /// What the watchers received in a measurement window of this many seconds, if there were any watchers.
+    pub(crate) fn watchers(&self, seconds: f64) -> Option<WatchersResult> {
+        self.watchers.as_ref()?.result(seconds)
+    }
+
     /// A line for all members together and one for each, as far as anything was delivered.
     pub(crate) fn lines(&self, seconds: f64) -> Vec<LatencyLine> {
+        if let Some(watchers) = self.watchers.as_ref().filter(|watchers| watchers.exist()) {
+            return watchers.lines(seconds);
+        }
         let mut all = empty_histogram();
         for latencies in self.latencies.values() {
             // Both have the same bounds.

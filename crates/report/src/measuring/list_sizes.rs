@@ -1,45 +1,53 @@
-//! How many objects the lists of the workload `kubernetes` returned. Their latency and the members' memory mean little without it.
+//! How much the lists of the workloads `kubernetes` and `kv` returned. Their latency and the members' memory mean little without it.
 
-use rustc_hash::FxHashSet;
+use rustc_hash::FxHashMap;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{Request, Response, ResponseBody};
 use ticketcd_history::run_info::{RunInfo, WorkloadKind};
 
-use crate::numbers::{count, counted};
+use crate::numbers::{MIB, count, counted, tenths};
+
+const KIB: f64 = 1_024.0;
 
 #[derive(Default)]
 pub(crate) struct ListSizes {
-    is_kubernetes: bool,
-    /// The first page of a list states how many objects the whole list has.
-    first_pages: FxHashSet<CallId>,
+    workload: WorkloadKind,
+    /// The pages without a response yet, and whether each is the first of its list. That page states how many keys the whole list has.
+    pages: FxHashMap<CallId, bool>,
     is_of_all_namespaces: bool,
     lists: u64,
-    objects: u64,
-    largest: u64,
+    keys: u64,
+    largest_list: u64,
+    /// The keys in the largest response, and the bytes of those keys and their values.
+    largest_response: (u64, u64),
 }
 
 impl ListSizes {
     pub(crate) fn new(info: &RunInfo) -> Self {
-        Self { is_kubernetes: info.workload == WorkloadKind::Kubernetes, ..Self::default() }
+        Self { workload: info.workload, ..Self::default() }
     }
 
     pub(crate) fn observe(&mut self, event: &Event) {
         match event {
             Event::Invoke(Invoke { id, purpose: Purpose::List, request: Request::Range(range), .. })
-                if self.is_kubernetes && range.revision == 0 =>
+                if matches!(self.workload, WorkloadKind::Kubernetes | WorkloadKind::Kv) =>
             {
-                self.is_of_all_namespaces = range.key.as_bytes().ends_with(b"registry/pods/");
-                self.first_pages.insert(*id);
+                self.is_of_all_namespaces |= range.key.as_bytes().ends_with(b"registry/pods/");
+                self.pages.insert(*id, range.revision == 0);
             }
-            Event::Return(Return { id, outcome, .. }) if !self.first_pages.is_empty() => {
-                if self.first_pages.remove(id)
-                    && let CallOutcome::Ok(Response { body: ResponseBody::Range(page), .. }) = outcome
-                {
+            Event::Return(Return { id, outcome, .. }) if !self.pages.is_empty() => {
+                let Some(is_first) = self.pages.remove(id) else { return };
+                let CallOutcome::Ok(Response { body: ResponseBody::Range(page), .. }) = outcome else { return };
+                let bytes = page.kvs.iter().map(|kv| (kv.key.len() + kv.value.len()) as u64).sum();
+                if bytes > self.largest_response.1 {
+                    self.largest_response = (page.kvs.len() as u64, bytes);
+                }
+                if is_first {
                     self.lists += 1;
-                    self.objects = self.objects.saturating_add(page.count.unsigned_abs());
-                    self.largest = self.largest.max(page.count.unsigned_abs());
+                    self.keys = self.keys.saturating_add(page.count.unsigned_abs());
+                    self.largest_list = self.largest_list.max(page.count.unsigned_abs());
                 }
             }
             _ => {}
@@ -47,11 +55,24 @@ impl ListSizes {
     }
 
     pub(crate) fn note(&self) -> Option<String> {
-        let sizes = format!("{} on average, and at most {}", counted(self.objects.checked_div(self.lists)?, "object"), count(self.largest));
-        Some(if self.is_of_all_namespaces {
-            format!("Each list read all namespaces: {sizes}.")
+        let noun = if self.workload == WorkloadKind::Kv { "key" } else { "object" };
+        let mean = self.keys.checked_div(self.lists)?;
+        let sizes = match self.largest_list {
+            largest if largest == mean => counted(mean, noun),
+            largest => format!("{} on average, and at most {}", counted(mean, noun), count(largest)),
+        };
+        let (keys, bytes) = (self.largest_response.0, self.largest_response.1 as f64);
+        let size = if bytes < MIB { format!("{} KiB", tenths(bytes / KIB)) } else { format!("{} MiB", tenths(bytes / MIB)) };
+        let response = format!("The largest response had {} ({size}).", counted(keys, noun));
+        Some(if self.workload == WorkloadKind::Kv {
+            format!("Each list read the whole key range: {sizes}. {response}")
+        } else if self.is_of_all_namespaces {
+            format!("Each list read all namespaces: {sizes}. {response}")
         } else {
-            format!("Each list read one namespace: {sizes}. To list all objects, set load.workload.kubernetes.list_all_namespaces.")
+            format!(
+                "Each list read one namespace: {sizes}. {response} There is a namespace for every four clients, so more clients make \
+                 each list smaller. To list all objects, set load.workload.kubernetes.list_all_namespaces."
+            )
         })
     }
 }

@@ -39,4 +39,5 @@ pub mod rollback;
 pub mod series;
 pub mod statistics;
 pub mod upgrade;
+pub mod watchers;
 pub mod windows;

@@ -40,6 +40,7 @@ pub(crate) fn overview(result: &RunResult) -> Vec<Line> {
     } else if result.kind() != RunKind::Program {
         lines.push(("Load", vec![stopped_before_load(&result.checks)]));
     }
+    lines.push(("Watchers", result.watchers.iter().map(|watchers| watchers.sentence()).collect()));
     lines.push(("Leases", result.lease_expiry.iter().map(|expiry| expiry.sentence()).collect()));
     lines.retain(|(_, parts)| !parts.is_empty());
     lines

@@ -31,8 +31,8 @@ const SILENCE_MAX: Duration = Duration::from_secs(4);
 const CLOSING_PROGRESS: Duration = Duration::from_millis(200);
 /// A progress request older than this will get no response: its connection would have been closed.
 const RESPONSE_MAX: Duration = Duration::from_secs(10);
-/// Capacity of the queue of stream events.
-const EVENTS_MAX: usize = 1024;
+/// Capacity of the queue of stream events. It is small, because a message for a watch that is behind holds up to 1,000 revisions.
+const EVENTS_MAX: usize = 256;
 /// Slow watches that are open at the same time, beside the others: they need seconds to fall behind.
 const SLOW_MAX: usize = 3;
 /// How often in a row a watch is requested with a new token: that one may be revoked, too.
@@ -109,7 +109,7 @@ impl Stream {
         }
     }
 
-    /// Processes a message and returns the event to record, with the watch if the member rejected it. Messages for a closed watch are
+    /// Processes a message and returns the event to record, with the watch if the member cancelled it. Messages for a closed watch are
     /// discarded until the member has confirmed its end: none may come after that.
     fn receive(&mut self, id: i64, at: Nanos, revision: Revision, body: WatchBody) -> Option<(Event, Option<Watcher>)> {
         self.last_message = Instant::now();
@@ -137,8 +137,7 @@ impl Stream {
         }
         self.watchers.get_mut(&subscription)?.track_response(id, revision, &body);
         let cancelled = if matches!(body, WatchBody::Cancelled { .. }) { self.watchers.remove(&subscription) } else { None };
-        let rejected = cancelled.filter(|_| body.rejection().is_some());
-        Some((Event::WatchBatch(WatchBatch { subscription, at, revision, body }), rejected))
+        Some((Event::WatchBatch(WatchBatch { subscription, at, revision, body }), cancelled))
     }
 
     /// Advances `read_until` to now if everything that arrived was read.
@@ -166,6 +165,8 @@ impl Stream {
 struct Watcher {
     request: WatchRequest,
     delivery: Delivery,
+    /// Whether it is to stay open until the end of the run.
+    is_held: bool,
     /// Whether it starts below the last compaction, so that its member must cancel it.
     is_compacted: bool,
     /// It has received everything up to this revision, or does not ask for it; none for a watch from "now" that is not registered.
@@ -265,7 +266,15 @@ impl WatchManager {
         while !self.is_done() {
             tokio::select! {
                 command = commands.recv(), if self.closing.is_none() => match command {
-                    Some(Command::Open { request, delivery, member, responded }) => self.open(request, delivery, member, responded).await,
+                    Some(Command::Open { request, delivery, member, responded }) => {
+                        self.make_room(delivery.is_slow).await;
+                        let watcher = self.new_watcher(request, delivery, member, responded);
+                        self.assign(watcher).await;
+                    }
+                    Some(Command::Hold { request, member, responded }) => {
+                        let watcher = self.new_watcher(request, Delivery::default(), member, responded);
+                        self.assign(Watcher { is_held: true, ..watcher }).await;
+                    }
                     Some(Command::Close { revision, grace, done }) => {
                         self.closing = Some(Closing { revision, deadline: Instant::now() + grace, done });
                     }
@@ -295,8 +304,7 @@ impl WatchManager {
         self.streams.iter().flat_map(|stream| stream.watchers.values()).chain(&self.unassigned)
     }
 
-    async fn open(&mut self, request: WatchRequest, delivery: Delivery, member: MemberIndex, responded: oneshot::Sender<()>) {
-        self.make_room(delivery.is_slow).await;
+    fn new_watcher(&mut self, request: WatchRequest, delivery: Delivery, member: MemberIndex, responded: oneshot::Sender<()>) -> Watcher {
         let newest = self.collector_progress.newest();
         let start = match request.start {
             Start::Now => None,
@@ -308,6 +316,7 @@ impl WatchManager {
         let watcher = Watcher {
             request,
             delivery,
+            is_held: false,
             is_compacted: start.is_some_and(|start| start < self.collector_progress.compacted()),
             received: start.map(|revision| revision - 1),
             is_start_unknown: false,
@@ -320,7 +329,7 @@ impl WatchManager {
             overtaken: 0,
         };
         self.next_watcher += 1;
-        self.assign(watcher).await;
+        watcher
     }
 
     /// Opens a watch on a stream to its preferred member, or to the next available one.
@@ -365,11 +374,19 @@ impl WatchManager {
             Err(end) => return self.close_stream(index, at, end).await,
         };
         let is_token_refused = body.rejection().is_some_and(is_watch_token_refused);
-        let Some((event, rejected)) = self.streams[index].receive(id, at, revision, body) else { return };
+        let is_compacted = matches!(body, WatchBody::Cancelled { compact_revision: 1.., .. });
+        if let WatchBody::Events(events) = &body {
+            self.sink.await_room_for(events.iter().map(|event| size_of_val(event) + event.kv.key.len() + event.kv.value.len()).sum()).await;
+        }
+        let Some((event, cancelled)) = self.streams[index].receive(id, at, revision, body) else { return };
         // A rejected watch is dropped after this, so that the failure of its operation follows its cause in the record.
         self.sink.record(event).await;
-        if let Some(watcher) = rejected.filter(|_| is_token_refused) {
-            self.renew_token(index, watcher).await;
+        match cancelled {
+            Some(watcher) if is_token_refused => self.renew_token(index, watcher).await,
+            Some(watcher) if is_compacted && watcher.is_held && self.closing.is_none() => {
+                self.assign(Watcher { received: None, resumes: None, ..watcher }).await;
+            }
+            _ => {}
         }
     }
 
@@ -423,7 +440,9 @@ impl WatchManager {
                 stream.last_message = now;
             }
         }
-        while let Some(silent) = self.streams.iter().position(|stream| now - stream.last_message > SILENCE_MAX.max(every * 3)) {
+        // A stream whose messages wait for this task, because the recorder is slow, is not silent.
+        let is_silent = |stream: &Stream| now - stream.last_message > SILENCE_MAX.max(every * 3) && !stream.forwarder.has_unprocessed();
+        while let Some(silent) = self.streams.iter().position(is_silent) {
             self.close_stream(silent, self.sink.now(), WatchEnd::Silent).await;
         }
         for stream in &mut self.streams {
@@ -444,7 +463,7 @@ impl WatchManager {
     /// Closes the oldest of the slow watches, or of the others, if there is no room for one more.
     async fn make_room(&mut self, is_slow: bool) {
         let open_max = if is_slow { SLOW_MAX } else { self.settings.open_max.max(1) as usize };
-        let alike = || self.watchers().filter(|watcher| watcher.delivery.is_slow == is_slow);
+        let alike = || self.watchers().filter(|watcher| watcher.delivery.is_slow == is_slow && !watcher.is_held);
         if alike().count() < open_max {
             return;
         }

@@ -74,6 +74,8 @@ pub struct Watches {
 enum Command {
     /// Open a watch, close the oldest if there are too many, and report when the member has accepted it.
     Open { request: WatchRequest, delivery: Delivery, member: MemberIndex, responded: oneshot::Sender<()> },
+    /// Open a watch that stays open until the end, and report when the member has accepted it.
+    Hold { request: WatchRequest, member: MemberIndex, responded: oneshot::Sender<()> },
     /// Close all watches. Each may first receive everything up to the revision, until `grace` is over.
     Close { revision: Revision, grace: Duration, done: oneshot::Sender<()> },
 }
@@ -119,6 +121,25 @@ impl Watches {
         // A manager that has ended drops the command, which ends the wait.
         let _ = self.commands.send(Command::Open { request, delivery, member, responded });
         delivery.is_slow || matches!(tokio::time::timeout(self.timeout, response).await, Ok(Ok(())))
+    }
+
+    /// Opens watches that are never closed to make room for others, each at its member. If a compaction cancels such a watch, it starts
+    /// again at the current revision. Returns whether all of them were accepted within `timeout`.
+    pub async fn hold(&self, requests: Vec<(WatchRequest, MemberIndex)>, timeout: Duration) -> bool {
+        let deadline = tokio::time::Instant::now() + timeout;
+        let mut responses = Vec::new();
+        for (request, member) in requests {
+            let (responded, response) = oneshot::channel();
+            // A manager that has ended drops the command, which ends the wait.
+            let _ = self.commands.send(Command::Hold { request, member, responded });
+            responses.push(response);
+        }
+        for response in responses {
+            if !matches!(tokio::time::timeout_at(deadline, response).await, Ok(Ok(()))) {
+                return false;
+            }
+        }
+        true
     }
 
     /// Closes all of them, for good. Each may first receive everything up to `revision`, until `grace` is over; the watch check

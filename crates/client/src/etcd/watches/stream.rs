@@ -74,9 +74,13 @@ impl Forwarder {
         self.reader.unprocessed.fetch_sub(1, Ordering::AcqRel);
     }
 
+    pub(super) fn has_unprocessed(&self) -> bool {
+        self.reader.unprocessed.load(Ordering::Acquire) > 0
+    }
+
     /// Whether the stream has nothing left to read, and every message was processed.
     pub(super) fn is_idle(&self) -> bool {
-        self.reader.is_waiting.load(Ordering::Acquire) && self.reader.unprocessed.load(Ordering::Acquire) == 0
+        self.reader.is_waiting.load(Ordering::Acquire) && !self.has_unprocessed()
     }
 }
 
