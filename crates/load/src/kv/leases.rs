@@ -1,10 +1,11 @@
 //! The leases of the workload `kv`, from their grant to the end of the run.
 //!
 //! Every lease has exactly one key, which is named after it. If a later put could overwrite that key, the lease would expire without
-//! deleting anything, and nobody could see when. The keys also list the leases that are left after the load. Those must end before the
-//! audit, because an expiry would change the members while they are compared.
+//! deleting anything, and nobody could see when. The keys also list the leases that are left after the load. None of those may expire
+//! during the audit, because that would change the members while they are compared.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -22,7 +23,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::renewals::{Renewal, keep_alive};
+use super::renewals::{Renewal, Shutdown, keep_alive};
 use super::settings::{KvSettings, LeaseTerms};
 use crate::worker::{ANY_LEASE_ID, Values, call_etcd};
 use crate::workload::{Opening, SeedError};
@@ -33,11 +34,13 @@ const CONCURRENT_REQUESTS: usize = 128;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const ATTEMPTS: u32 = 4;
 
-/// etcd expires leases in the order of their deadlines, so it is enough to wait for one in this many. That takes etcd half a second.
+/// etcd expires leases in the order of their deadlines, so it is enough to wait for one in this many. That takes etcd at least half a second.
 const AWAITED_ONE_IN: usize = 500;
 /// How long the wait for one such lease lasts after its TTL, before the remaining leases are revoked instead.
 const EXPIRY_PATIENCE: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// A lease that has this long left after the load outlasts the drain and the audit.
+const AUDIT_TIME: Duration = Duration::from_secs(40);
 /// How long leases are still revoked once the run has been stopped. The others expire by themselves.
 const STOPPED_PATIENCE: Duration = Duration::from_secs(10);
 
@@ -87,17 +90,22 @@ pub(super) struct Leases {
     expiring: Mutex<Vec<Lease>>,
     renewals: mpsc::UnboundedSender<Renewal>,
     renewer: Mutex<Option<AbortOnDropHandle<()>>>,
-    stop_renewing: CancellationToken,
+    shutdown: Arc<Shutdown>,
+    /// The shortest TTL of the leases that are renewed, and the first deadline of those that are neither renewed nor awaited.
+    renewed_ttl_min: AtomicU64,
+    first_late_deadline: AtomicU64,
+    /// Whether the cluster ends with the run, so that leases can be left behind.
+    is_cluster_temporary: bool,
     /// Cancelled when the run is stopped early.
     stop: CancellationToken,
 }
 
 impl Leases {
     /// Starts the task that renews leases. There are no leases yet.
-    pub(super) fn start(settings: &KvSettings, keys: &Keyspace, opening: &Opening<'_>) -> Self {
+    pub(super) fn start(settings: &KvSettings, keys: &Keyspace, is_cluster_temporary: bool, opening: &Opening<'_>) -> Self {
         let (renewals, added) = mpsc::unbounded_channel();
-        let stop_renewing = CancellationToken::new();
-        let renewer = tokio::spawn(keep_alive(opening.client.fork(), opening.members, added, stop_renewing.clone()));
+        let shutdown = Arc::new(Shutdown::default());
+        let renewer = tokio::spawn(keep_alive(opening.client.fork(), opening.members, added, Arc::clone(&shutdown)));
         Self {
             keys: LeaseKeys { keys: keys.clone(), process: opening.share.position, key_size: settings.key_size as usize },
             client: opening.client.fork(),
@@ -105,7 +113,10 @@ impl Leases {
             expiring: Mutex::default(),
             renewals,
             renewer: Mutex::new(Some(AbortOnDropHandle::new(renewer))),
-            stop_renewing,
+            shutdown,
+            renewed_ttl_min: AtomicU64::new(Nanos::MAX),
+            first_late_deadline: AtomicU64::new(Nanos::MAX),
+            is_cluster_temporary,
             stop: opening.stop.clone(),
         }
     }
@@ -158,16 +169,32 @@ impl Leases {
     /// Keeps a lease alive from now on, or remembers to wait for its expiry.
     pub(super) fn track(&self, lease: Lease, terms: LeaseTerms) {
         if terms.is_renewed {
+            self.renewed_ttl_min.fetch_min(nanos(lease.ttl), Ordering::Relaxed);
             // The task ends only after the last worker.
             let _ = self.renewals.send(Renewal::first_of(lease));
         } else if lease.ttl <= limits::LEASE_TTL_MAX {
             self.expiring.lock().push(lease);
+        } else {
+            self.first_late_deadline.fetch_min(lease.deadline(), Ordering::Relaxed);
         }
     }
 
-    /// Revokes the leases that were kept alive, waits for the others to expire, and revokes any that remain.
+    /// Waits for the short leases that were left to expire, and revokes the others. etcd commits its database for every revocation, so
+    /// revoking many leases takes minutes. They are therefore left behind if the cluster is temporary and they outlast the audit.
     pub(super) async fn close(&self) {
-        self.stop_renewing.cancel();
+        self.shutdown.is_load_over.store(true, Ordering::Relaxed);
+        let mut client = self.client.fork();
+        let may_stay = |time_left: Nanos| self.is_cluster_temporary && time_left >= nanos(AUDIT_TIME);
+        let have_expired = self.await_expiry(&mut client).await;
+        // A lease that is kept alive always has two thirds of its TTL left.
+        if !may_stay(self.renewed_ttl_min.load(Ordering::Relaxed) / 3 * 2) {
+            self.revoke_all(&mut client, true).await;
+        }
+        if !have_expired || !may_stay(self.first_late_deadline.load(Ordering::Relaxed).saturating_sub(client.sink().now())) {
+            self.revoke_all(&mut client, false).await;
+        }
+        client.close().await;
+        self.shutdown.done.cancel();
         let renewer = self.renewer.lock().take();
         if let Some(renewer) = renewer
             && let Err(error) = renewer.await
@@ -175,28 +202,35 @@ impl Leases {
         {
             std::panic::resume_unwind(error.into_panic());
         }
-        let mut client = self.client.fork();
-        self.revoke_all(&mut client, true).await;
-        self.await_expiry(&mut client).await;
-        self.revoke_all(&mut client, false).await;
-        client.close().await;
     }
 
     /// Waits until the leases that were left to expire have done so. Revoking them instead would hide exactly those that are the latest.
-    async fn await_expiry(&self, client: &mut RecordingClient) {
+    /// Returns whether all of them are gone.
+    async fn await_expiry(&self, client: &mut RecordingClient) -> bool {
         let mut expiring = std::mem::take(&mut *self.expiring.lock());
         expiring.sort_unstable_by_key(|lease| lease.deadline());
         for lease in expiring.chunks(AWAITED_ONE_IN).filter_map(<[Lease]>::last) {
             let deadline = client.sink().instant(lease.deadline());
             self.stop.run_until_cancelled(sleep_until(deadline.into())).await;
-            let give_up = Instant::now() + EXPIRY_PATIENCE;
-            while self.keys_in(client, get(self.keys.key(false, lease.id))).await.is_none_or(|keys| !keys.is_empty()) {
-                if self.stop.is_cancelled() || Instant::now() > give_up {
-                    return;
-                }
-                sleep(POLL_INTERVAL).await;
+            if !self.await_empty(client, get(self.keys.key(false, lease.id))).await {
+                return false;
             }
         }
+        // A new leader changes the order of the deadlines, and a put without a response may have written a key that is not tracked.
+        let has_later_leases = self.first_late_deadline.load(Ordering::Relaxed) < Nanos::MAX;
+        has_later_leases || self.await_empty(client, Range { limit: 1, ..scan(self.keys.prefix(false)) }).await
+    }
+
+    /// Waits until a range has no keys. Returns false if that takes too long, or if the run is stopped.
+    async fn await_empty(&self, client: &mut RecordingClient, range: Range) -> bool {
+        let give_up = Instant::now() + EXPIRY_PATIENCE;
+        while self.keys_in(client, range.clone()).await.is_none_or(|keys| !keys.is_empty()) {
+            if self.stop.is_cancelled() || Instant::now() > give_up {
+                return false;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        true
     }
 
     /// Revokes every lease that still has its key, among those that were renewed or those that were not.
@@ -205,10 +239,11 @@ impl Leases {
         let ids: Arc<[i64]> = keys.iter().filter_map(lease_of_key).collect();
         let mut tasks = JoinSet::new();
         for (first, mut client) in self.clients(ids.len()).into_iter().enumerate() {
-            let (ids, stop) = (Arc::clone(&ids), self.stop.clone());
+            let (ids, stop, shutdown) = (Arc::clone(&ids), self.stop.clone(), Arc::clone(&self.shutdown));
             tasks.spawn(async move {
                 let mut stopped_at = None;
                 for &id in ids.iter().skip(first).step_by(CONCURRENT_REQUESTS) {
+                    shutdown.revoked.lock().insert(id);
                     let outcome = call_with_retries(&mut client, Purpose::Settle, || Request::LeaseRevoke { id }).await;
                     let is_out_of_time = stop.is_cancelled() && stopped_at.get_or_insert_with(Instant::now).elapsed() > STOPPED_PATIENCE;
                     if is_out_of_time || !has_response(&outcome) {

@@ -3,8 +3,12 @@
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 use std::panic::resume_unwind;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
+use rustc_hash::FxHashSet;
 use ticketcd_client::etcd::RecordingClient;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::api_error::ApiError;
@@ -25,6 +29,17 @@ const CLIENTS_MAX: usize = 256;
 /// The pause after a failed renewal. A member that is down refuses at once, and retries without a pause would flood the history.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
+/// How far the end of the run has got. Ending many leases takes long, and the others must stay alive meanwhile.
+#[derive(Default)]
+pub(super) struct Shutdown {
+    /// Renewals after the load are not timed.
+    pub(super) is_load_over: AtomicBool,
+    /// The leases that need no further renewal.
+    pub(super) revoked: Mutex<FxHashSet<i64>>,
+    /// Ends all renewals.
+    pub(super) done: CancellationToken,
+}
+
 /// The next renewal of a lease. Renewals are ordered by when they are due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Renewal {
@@ -39,11 +54,18 @@ impl Renewal {
         Self { due: lease.requested_at.saturating_add(interval), id: lease.id, interval }
     }
 
-    /// Sends and records the keep-alive. Returns the client, and the next renewal unless the lease has expired.
-    async fn send(self, mut client: RecordingClient) -> (RecordingClient, Option<Self>) {
+    /// Sends and records the keep-alive. Returns the client, and the next renewal unless the lease has ended.
+    async fn send(self, mut client: RecordingClient, shutdown: Arc<Shutdown>) -> (RecordingClient, Option<Self>) {
+        if shutdown.revoked.lock().contains(&self.id) {
+            return (client, None);
+        }
+        let purpose = if shutdown.is_load_over.load(Ordering::Relaxed) { Purpose::Settle } else { Purpose::Renew };
         let sent = client.sink().now();
-        let outcome = call_etcd(&mut client, Purpose::Renew, Request::LeaseKeepAlive { id: self.id }).await;
-        let is_renewed = record_operation_end(&client, Purpose::Renew, self.due, sent, matches!(outcome, CallOutcome::Ok(_))).await;
+        let outcome = call_etcd(&mut client, purpose, Request::LeaseKeepAlive { id: self.id }).await;
+        let is_renewed = matches!(outcome, CallOutcome::Ok(_));
+        if purpose == Purpose::Renew {
+            record_operation_end(&client, purpose, self.due, sent, is_renewed).await;
+        }
         let due = if is_renewed {
             Some(sent.saturating_add(self.interval))
         } else if outcome.api_error() == Some(ApiError::LeaseNotFound) {
@@ -57,12 +79,12 @@ impl Renewal {
     }
 }
 
-/// Renews the leases that arrive through `added` until `stop` is cancelled. The requests are spread over all `members`, by forks of `client`.
+/// Renews the leases that arrive through `added` until the shutdown is done. The requests are spread over all `members`, by forks of `client`.
 pub(super) async fn keep_alive(
     mut client: RecordingClient,
     members: usize,
     mut added: mpsc::UnboundedReceiver<Renewal>,
-    stop: CancellationToken,
+    shutdown: Arc<Shutdown>,
 ) {
     let clock = client.sink().clock();
     let mut new_client = || {
@@ -77,11 +99,11 @@ pub(super) async fn keep_alive(
             && let Some(Reverse(renewal)) = schedule.peek().copied().filter(|next| next.0.due <= clock.now())
         {
             schedule.pop();
-            busy.spawn(renewal.send(idle.pop_front().unwrap_or_else(&mut new_client)));
+            busy.spawn(renewal.send(idle.pop_front().unwrap_or_else(&mut new_client), Arc::clone(&shutdown)));
         }
         let next_due = schedule.peek().map(|next| next.0.due).filter(|_| busy.len() < CLIENTS_MAX);
         tokio::select! {
-            () = stop.cancelled() => break,
+            () = shutdown.done.cancelled() => break,
             Some(renewal) = added.recv() => schedule.push(Reverse(renewal)),
             Some(done) = busy.join_next() => {
                 let (client, next) = done.unwrap_or_else(|error| resume_unwind(error.into_panic()));

@@ -34,7 +34,7 @@ const PROGRESS_INTERVAL: Span = Span::seconds(2);
 
 /// The keys of the leases that remain after the load are read in one response, which limits their number.
 const LEASES_MAX: u32 = 500_000;
-const DEFAULT_LEASE_TTL: Span = Span::seconds(60);
+const DEFAULT_LEASE_TTL: Span = Span::seconds(300);
 
 /// The largest response to a list, in bytes. The history cannot store an event of more than 64 MiB.
 const LIST_RESPONSE_BYTES_MAX: u64 = 60 << 20;
@@ -94,7 +94,7 @@ pub struct KvSettings {
     /// default there is one for each client if the load has keep-alives, and otherwise none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub leases: Option<u32>,
-    /// TTL of the `leases`. The default is 60 s.
+    /// TTL of the `leases`. The default is 5 minutes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lease_ttl: Option<Span>,
     /// Whether every lease is renewed after each third of its TTL, as etcd's Go client does. By default the `leases` are renewed, and the
@@ -187,7 +187,7 @@ impl Default for KvSettings {
 impl KvSettings {
     fn new_workload(&self, context: &WorkloadContext<'_>) -> KvWorkload {
         let WorkloadPlan { clients, seed, keys, .. } = context.plan;
-        KvWorkload::new(self, clients, seed, keys.clone(), context.watches.clone())
+        KvWorkload { owns_key_space: context.owns_key_space, ..KvWorkload::new(self, clients, seed, keys.clone(), context.watches.clone()) }
     }
 
     /// How many keys are written before the load: all of them if the load has range requests or lists, and otherwise none.
