@@ -58,12 +58,6 @@ impl Share {
     pub fn whole(settings: &LoadSettings) -> Self {
         Self { workers: 0..settings.buyers, processes: 1, position: 0 }
     }
-
-    /// This process's part of `count` things that are numbered from 0, such as watchers. The parts differ in size by at most one.
-    pub(crate) fn numbers_below(&self, count: u32) -> Range<u32> {
-        let boundary = |position: usize| (u64::from(count) * position as u64 / self.processes.max(1) as u64) as u32;
-        boundary(self.position)..boundary(self.position + 1)
-    }
 }
 
 /// The workers of this process, as a [`LoadGenerator`].
@@ -160,7 +154,8 @@ impl Workers {
     pub async fn open(&self, stop: &CancellationToken) -> Result<(), SeedError> {
         let client =
             RecordingClient::new(self.clients.clone(), MemberIndex(0), self.timeout, self.sink.clone()).through(self.balancer.clone());
-        let opened = self.workload.open(Opening { share: &self.share, client: &client, members: self.clients.len(), stop }).await;
+        let Share { processes, position, .. } = self.share;
+        let opened = self.workload.open(Opening { processes, position, client: &client, members: self.clients.len(), stop }).await;
         if opened.is_err() {
             self.close().await;
         }

@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::error::Error;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,7 +20,6 @@ use ticketcd_model::Keyspace;
 use tokio_util::sync::CancellationToken;
 
 use super::worker::{Pending, Worker};
-use super::workers::Share;
 
 /// The approximate number of bytes that etcd stores for each write, in addition to the key and the value.
 pub const OVERHEAD_BYTES: u64 = 120;
@@ -92,13 +92,23 @@ pub trait ActiveWorkload: Any + Send + Sync {
 
 /// What a workload gets in each process that runs its workers.
 pub struct Opening<'a> {
-    pub share: &'a Share,
+    /// The number of processes that share the load, and this process's position among them, from 0.
+    pub processes: usize,
+    pub position: usize,
     /// A client that reaches the members in the same way as the workers do. Fork it to send requests.
     pub client: &'a RecordingClient,
     /// The number of members.
     pub members: usize,
     /// Cancelled when the run is stopped early.
     pub stop: &'a CancellationToken,
+}
+
+impl Opening<'_> {
+    /// This process's share of `count` things that are numbered from 0, such as watchers. The shares differ in size by at most one.
+    pub fn share_of(&self, count: u32) -> Range<u32> {
+        let boundary = |position: usize| (u64::from(count) * position as u64 / self.processes.max(1) as u64) as u32;
+        boundary(self.position)..boundary(self.position + 1)
+    }
 }
 
 /// What a workload knows about a run before the run starts.

@@ -107,7 +107,7 @@ impl Leases {
         let shutdown = Arc::new(Shutdown::default());
         let renewer = tokio::spawn(keep_alive(opening.client.fork(), opening.members, added, Arc::clone(&shutdown)));
         Self {
-            keys: LeaseKeys { keys: keys.clone(), process: opening.share.position, key_size: settings.key_size as usize },
+            keys: LeaseKeys { keys: keys.clone(), process: opening.position, key_size: settings.key_size as usize },
             client: opening.client.fork(),
             population: Mutex::default(),
             expiring: Mutex::default(),

@@ -149,7 +149,7 @@ impl ActiveWorkload for KvWorkload {
             let settings = &self.settings;
             if settings.has_leases() {
                 let leases = self.leases.get_or_init(|| Arc::new(Leases::start(settings, &self.keys, self.owns_key_space, &opening)));
-                let count = opening.share.numbers_below(settings.population_size(self.clients)).len();
+                let count = opening.share_of(settings.population_size(self.clients)).len();
                 leases.create_population(count, settings.population_terms(), settings.val_size).await?;
             }
             self.open_watchers(&opening).await

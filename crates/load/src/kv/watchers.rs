@@ -20,7 +20,7 @@ impl KvWorkload {
     pub(super) async fn open_watchers(&self, opening: &Opening<'_>) -> Result<(), SeedError> {
         let Some(watches) = &self.watches else { return Ok(()) };
         let count = self.settings.watcher_count();
-        let mut numbers: Vec<u32> = opening.share.numbers_below(count).collect();
+        let mut numbers: Vec<u32> = opening.share_of(count).collect();
         // Consecutive watches go to different streams, so the watches of one member are opened in a row.
         numbers.sort_by_key(|number| *number as usize % opening.members);
         for batch in numbers.chunks(OPENED_TOGETHER) {
