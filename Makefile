@@ -144,6 +144,7 @@ bench-compare: build
 	$(TICKETCD) etcd install $(ETCD_GOOD)
 	$(CARGO) bench --locked --bench driver -- $(CURDIR)/docs/reference/performance.md
 	$(CARGO) bench --locked --bench peers -- $(CURDIR)/docs/reference/performance.md
+	$(CARGO) bench --locked --bench benchmark -- $(CURDIR)/docs/reference/performance.md
 	$(CARGO) bench --locked --bench failover -- $(CURDIR)/docs/reference/performance.md
 	$(CARGO) bench --locked --bench drivers -- $(CURDIR)/docs/reference/performance.md
 	$(CARGO) bench --locked --bench proxy -- $(CURDIR)/docs/reference/performance.md

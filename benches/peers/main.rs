@@ -6,6 +6,7 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "it prints for developers")]
 
+mod cluster;
 mod go;
 #[path = "../driver/tables.rs"]
 mod tables;
@@ -13,15 +14,13 @@ mod tables;
 use std::collections::HashMap;
 use std::fs::{self, File};
 use std::io::{BufWriter, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike as _;
 use serde_json::Value;
-use ticketcd::scenario::types::Cluster;
-use ticketcd_client::record::Sink;
 use ticketcd_history::Blob;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
@@ -31,7 +30,6 @@ use ticketcd_history::run_dir::RunDir;
 use ticketcd_judge::checks::check_run;
 use ticketcd_judge::linearizability::{History, Model, Operation, is_linearizable};
 use ticketcd_synth::{Size, run_info, write_run};
-use ticketcd_testbed::testbed::{Prepared, StartOptions, Testbed};
 
 use tables::spread;
 
@@ -47,7 +45,6 @@ const OPERATIONS: u64 = 1_000_000;
 const TICKETS: u32 = 100;
 /// A round of judging is short, and its ratio varies more than that of the puts: this factor multiplies the number of its rounds.
 const JUDGING_FACTOR: u64 = 3;
-const HEALTH_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What both programs did in the same round.
 struct Round {
@@ -88,9 +85,7 @@ fn of_peer(peers: &Path, arguments: &[&str]) -> (f64, f64, f64) {
 /// Puts from the given number of clients on one cluster, in turns.
 fn puts(peers: &Path, scratch: &Path, rounds: u64, seconds: u64) -> String {
     let runtime = ticketcd::cli::runtime().expect("a runtime");
-    let testbed = runtime.block_on(start());
-    let urls: Vec<String> = testbed.members().filter_map(|member| testbed.advertised_url(member)).collect();
-    let endpoints = urls.join(",");
+    let (testbed, endpoints) = runtime.block_on(cluster::start());
     let mut table = "| clients | ticketcd relative to | throughput, ratio | CPU per put, ratio |\n|---:|---|---:|---:|\n".to_owned();
     for clients in CLIENTS {
         let ours = |round: u64| {
@@ -125,21 +120,7 @@ fn puts(peers: &Path, scratch: &Path, rounds: u64, seconds: u64) -> String {
         }
     }
     runtime.block_on(testbed.stop());
-    let etcd = ticketcd_testbed::release::resolve(None).map(|etcd| etcd.info().version).unwrap_or_default();
-    let processors = std::thread::available_parallelism().map_or(0, usize::from);
-    table.push_str(&format!(
-        "\nMedian (lowest–highest) of {rounds} rounds of {seconds} s, in turns on one cluster of etcd {etcd}, \
-         {processors} CPUs for everything."
-    ));
-    table
-}
-
-async fn start() -> Testbed {
-    let options = StartOptions::new(PathBuf::from(env!("CARGO_BIN_EXE_ticketcd")));
-    let prepared = Prepared::new(&Cluster::default()).expect("etcd: run `ticketcd etcd install latest` first");
-    let testbed = prepared.start(options, Sink::discarding()).await.expect("members start");
-    testbed.await_healthy(HEALTH_TIMEOUT).await.expect("healthy members");
-    testbed
+    format!("{table}\n{}", cluster::method(rounds, seconds))
 }
 
 /// What a call learned of a ticket: the revision at which it was written last.
