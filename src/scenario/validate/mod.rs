@@ -8,7 +8,7 @@ use ticketcd_base::settings::problem::{Checked, Problem, between};
 use ticketcd_base::settings::types::{Dataset, Lesson};
 use ticketcd_report::expectation::Expectation;
 use ticketcd_testbed::fault::settings::{check_random, check_timetable};
-use ticketcd_testbed::protocol::{Trigger, TriggerEvent};
+use ticketcd_testbed::protocol::trigger::{Trigger, TriggerEvent};
 use ticketcd_testbed::testbed::Backend;
 
 use super::Scenario;

@@ -120,6 +120,8 @@ impl Watchers {
                 self.members.entry(opened.member).or_insert_with(|| Received { events: 0, latencies: empty_histogram() });
             }
             Event::WatchBatch(batch) => self.receive(batch),
+            // The events of lost writes are not owed any more, and their revisions will be used again.
+            Event::Fault(_) if event.restore().is_some() => (self.written, self.early) = Default::default(),
             Event::WatchClosed(closed) if self.open.contains_key(&closed.subscription) => {
                 self.open.remove(&closed.subscription);
                 self.last_seen = self.last_seen.max(closed.at);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ticketcd_base::settings::types;
 use ticketcd_history::event::{Event, TokensRenewed};
+use ticketcd_history::restore::Restore;
 use ticketcd_history::watch::{
     ProgressRequested, StreamProgress, WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchOpened, WatchOptions, WatchRole,
 };
@@ -263,8 +264,10 @@ impl WatchManager {
     pub(super) async fn run(mut self, mut commands: mpsc::UnboundedReceiver<Command>) {
         let mut ticks = tokio::time::interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut restores = self.sink.restores();
         while !self.is_done() {
             tokio::select! {
+                restore = restores.next() => self.continue_after(restore).await,
                 command = commands.recv(), if self.closing.is_none() => match command {
                     Some(Command::Open { request, delivery, member, responded }) => {
                         self.make_room(delivery.is_slow).await;
@@ -399,6 +402,24 @@ impl WatchManager {
         }
         if watcher.renewals < RENEWALS_MAX {
             self.assign(Watcher { renewals: watcher.renewals + 1, ..watcher }).await;
+        }
+    }
+
+    /// Has every watch continue from the revision of a restored cluster, instead of waiting for a lost one. After a revision bump, the
+    /// watches that need not stay open keep their old revision, which shows whether etcd cancels them.
+    async fn continue_after(&mut self, restore: Restore) {
+        // All members have ended. What their streams have not delivered yet belongs to the old cluster.
+        for Stream { watchers, read_until, .. } in std::mem::take(&mut self.streams) {
+            for (subscription, watcher) in watchers {
+                let closed = WatchClosed { subscription, at: self.sink.now(), read_until, end: WatchEnd::EndedByMember };
+                self.sink.record(Event::WatchClosed(closed)).await;
+                self.unassigned.push(watcher);
+            }
+        }
+        for watcher in &mut self.unassigned {
+            let continued =
+                |received: Revision| if watcher.is_held && restore.is_bumped() { restore.resumed } else { received.min(restore.resumed) };
+            (watcher.received, watcher.resumes) = (watcher.received.map(continued), None);
         }
     }
 
