@@ -96,7 +96,13 @@ fn thresholds(scenario: &mut Scenario, generator: &mut Generator<'_>) {
         ..Load::default()
     };
     let mut faults = vec![
-        Inject::Partition(Partition { isolate: Some(Target::Leader), split: None, one_way: None, lasts: Span::milliseconds(2_500) }),
+        Inject::Partition(Partition {
+            isolate: Some(Target::Leader),
+            split: None,
+            between: None,
+            one_way: None,
+            lasts: Span::milliseconds(2_500),
+        }),
         Inject::Pause(Pause { target: Target::Leader, lasts: Span::milliseconds(1_500) }),
         Inject::Kill(Kill { target: generator.pick(&[Target::Leader, Target::All]), restart_after: Span::milliseconds(100) }),
     ];
@@ -152,7 +158,7 @@ fn fall_behind(scenario: &mut Scenario, generator: &mut Generator<'_>) {
     // A leader that is away must be replaced meanwhile, or it misses nothing.
     (scenario.cluster.election_timeout, scenario.cluster.heartbeat_interval) = (Span::milliseconds(500), Span::milliseconds(50));
     let away = match generator.percent(70) {
-        true => Inject::Partition(Partition { isolate: Some(target), split: None, one_way: None, lasts }),
+        true => Inject::Partition(Partition { isolate: Some(target), split: None, between: None, one_way: None, lasts }),
         false => Inject::Pause(Pause { target, lasts }),
     };
     let kill = |member| Inject::Kill(Kill { target: Target::Member(member), restart_after: Span::milliseconds(100) });

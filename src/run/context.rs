@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use ticketcd_client::etcd::audit::read_snapshot;
 use ticketcd_client::etcd::collector::Collectors;
+use ticketcd_client::etcd::maintainer::Maintainer;
 use ticketcd_client::etcd::metrics::{MetricsReader, Source};
 use ticketcd_client::etcd::sampler::{NotInTime, Sampler};
 use ticketcd_client::etcd::{Client, ClientError, CollectedRange, RecordingClient, Watches};
@@ -246,6 +247,12 @@ impl RunContext<'_> {
     /// A worker of the harness itself, past the link proxies.
     pub(super) fn caller(&self, timeout: Duration) -> RecordingClient {
         RecordingClient::new(self.direct.clone(), MemberIndex(0), timeout, self.sink.clone())
+    }
+
+    /// Sends maintenance requests, past the link proxies.
+    pub(super) fn maintainer(&self) -> Maintainer {
+        let (collected, quota_bytes) = (self.collectors.collector_progress(), self.scenario.cluster.quota_bytes());
+        Maintainer { clients: self.direct.clone(), collected, quota_bytes, is_measured: true, sink: self.sink.clone() }
     }
 
     pub(super) async fn connect(&self) -> Result<Vec<Client>, InvalidReason> {

@@ -8,6 +8,7 @@ use itertools::Itertools;
 use ticketcd_client::etcd::Client;
 use ticketcd_client::etcd::audit::{audit, audit_under_prefix};
 use ticketcd_client::etcd::barrier::barrier;
+use ticketcd_client::etcd::maintainer::Maintainer;
 use ticketcd_client::record::outstanding::{GivenUp, LastWrite};
 use ticketcd_history::audit::AuditStage;
 use ticketcd_history::event::Phase;
@@ -71,6 +72,7 @@ pub(super) async fn drain_and_audit(context: &RunContext<'_>, opened: Option<&Op
 }
 
 async fn settle_and_audit(context: &RunContext<'_>, opened: Option<&OpenShop>) -> Result<(), InvalidReason> {
+    warn("before the audit", make_room(context).await);
     if let Some(opened) = opened {
         warn("the stock was not restored to the tickets", restore_stock(context, opened).await);
         outlast_outstanding(context).await;
@@ -106,6 +108,24 @@ async fn await_all_healthy(context: &RunContext<'_>) -> Result<(), NotAtRest> {
     healthy.map_err(|late| format!("after {:.1} s: {}", late.after.as_secs_f64(), all_missing(&late.missing)).into())
 }
 
+/// In a run that rehearses the recovery from NOSPACE, recovers from an alarm that came too late for the step, because the drain has to
+/// write. Returns whether there was such an alarm.
+async fn make_room(context: &RunContext<'_>) -> Result<bool, NotAtRest> {
+    if !context.setup.plan.recovers_nospace() {
+        return Ok(false);
+    }
+    let maintainer = Maintainer { is_measured: false, ..context.maintainer() };
+    let recovered = async {
+        let is_full = maintainer.has_nospace_alarm().await;
+        if is_full {
+            // If this fails, so does the barrier, which reports it.
+            maintainer.recover_nospace().await;
+        }
+        Ok::<_, NotAtRest>(is_full)
+    };
+    worth_waiting(context, recovered).await
+}
+
 /// Brings the stock back to the tickets, also while a member is down.
 async fn restore_stock(context: &RunContext<'_>, opened: &OpenShop) -> Result<(), NotAtRest> {
     warn("before restoring the stock", worth_waiting(context, await_all_healthy(context)).await);
@@ -126,8 +146,13 @@ async fn restore_stock(context: &RunContext<'_>, opened: &OpenShop) -> Result<()
 async fn settle(context: &RunContext<'_>) -> Result<(), NotAtRest> {
     worth_waiting(context, await_all_healthy(context)).await?;
     let setup = context.setup;
-    let written = barrier(&context.direct, &context.sink, &setup.keys, &setup.info.run_tag, HEALTH_TIMEOUT);
-    let revision = worth_waiting(context, written).await?;
+    let write = || worth_waiting(context, barrier(&context.direct, &context.sink, &setup.keys, &setup.info.run_tag, HEALTH_TIMEOUT));
+    let mut written = write().await;
+    // The barrier itself may be the write that reaches the quota.
+    if written.is_err() && make_room(context).await? {
+        written = write().await;
+    }
+    let revision = written?;
     let names = |members: Vec<MemberIndex>| members.iter().map(|member| member.name()).join(", ");
     let late = |members| format!("revision {revision} was not delivered by {}", names(members));
     let delivered = async { context.collectors.await_revision(revision, DELIVERY_TIMEOUT).await.map_err(late) };

@@ -10,7 +10,7 @@ use ticketcd_history::event::Phase;
 use ticketcd_history::invalid::{InvalidReason, RunStep};
 use ticketcd_history::snapshot::SnapshotStage;
 use ticketcd_load::Housekeeping;
-use ticketcd_testbed::fault::{Ends, Injector};
+use ticketcd_testbed::fault::{Ends, Injector, RunServices};
 use tokio::time::{sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
@@ -51,7 +51,8 @@ async fn run_load(
     let load_over = CancellationToken::new();
     let ends = Ends { cancel: context.stop.clone(), load_over: load_over.clone() };
     let seed = context.setup.options.seed;
-    let injector = Injector::with_instances(seed, &context.testbed, context.sampler.view(), &context.sink, began, ends, source.instances());
+    let services = RunServices { instances: source.instances(), maintainer: Some(context.maintainer()) };
+    let injector = Injector::with_services(seed, &context.testbed, context.sampler.view(), &context.sink, began, ends, services);
     let faults = inject_faults(context, injector, source.may_end_early(), source.calm_after_faults(), &load_over);
     let generating = async {
         source.generate(&load_over).await;
@@ -98,11 +99,12 @@ async fn inject_faults(
             load_over.cancel();
         }
     };
+    let first_added = u32::try_from(plan.faults.len()).unwrap_or(u32::MAX);
     let requested = async {
         let Some(page) = &setup.options.page else { return };
         let members = u8::try_from(context.testbed.size()).unwrap_or(u8::MAX);
         let interventions = page.interventions(context.testbed.capabilities(), members);
-        injector.intervene(u32::try_from(plan.faults.len()).unwrap_or(u32::MAX), interventions).await;
+        injector.intervene(first_added, interventions).await;
     };
-    tokio::join!(planned, requested);
+    tokio::join!(planned, requested, injector.repeat_recoveries(first_added));
 }

@@ -25,7 +25,8 @@ use crate::live::{Page, Progress};
 pub(super) fn readers(setup: &Setup, progress: Progress, stop: &CancellationToken) -> io::Result<Vec<Box<dyn Reader>>> {
     let run = RunDir::new(&setup.directory);
     let files = Files { history: HistoryWriter::create(&run.history())?, faults: FaultLines::create(&run.faults())?, run };
-    let mut readers = vec![boxed(files), boxed(progress), boxed(NoSpaceStop::new(stop.clone()))];
+    let mut readers = vec![boxed(files), boxed(progress)];
+    readers.extend((!setup.plan.recovers_nospace()).then(|| boxed(NoSpaceStop::new(stop.clone()))));
     readers.extend(Abort::new(&setup.options.scenario.objectives, stop.clone()).map(boxed));
     let is_shop = setup.info.workload == WorkloadKind::Shop;
     readers.extend(setup.options.page.as_ref().map(|page| boxed(page.begin(&setup.options.scenario, &setup.plan, is_shop))));

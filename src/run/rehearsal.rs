@@ -59,7 +59,7 @@ pub fn rehearse(scenario: &mut Scenario, path: &UpgradePath, with_faults: bool) 
 /// Faults that come meanwhile. Each is healed within seconds, so that no step waits for a majority for good.
 fn faults_meanwhile(members: u8) -> RandomFaults {
     let kill = |target| Inject::Kill(Kill { target, restart_after: Span::seconds(1) });
-    let isolated = Partition { isolate: Some(Target::Any), split: None, one_way: None, lasts: Span::seconds(2) };
+    let isolated = Partition { isolate: Some(Target::Any), split: None, between: None, one_way: None, lasts: Span::seconds(2) };
     let mut pool = vec![kill(Target::Any), kill(Target::Leader)];
     pool.extend((members > 1).then_some(Inject::Partition(isolated)));
     RandomFaults {

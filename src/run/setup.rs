@@ -11,7 +11,7 @@ use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::run_info::{FORMAT_VERSION, Profile, RunInfo, TestbedInfo, WorkloadKind};
 use ticketcd_model::Keyspace;
 use ticketcd_testbed::fault::{Plan, UnavailableFault};
-use ticketcd_testbed::testbed::{MissingCapability, Prepared, TestbedError};
+use ticketcd_testbed::testbed::{Capability, MissingCapability, Prepared, TestbedError};
 use tokio::task::JoinError;
 
 use super::directory::{self, DirectoryError};
@@ -32,9 +32,7 @@ pub enum RunError {
     #[error("{0}")]
     Testbed(#[from] TestbedError),
     /// The testbed cannot inject a fault of the plan.
-    #[error(
-        "{0}. Skip what the cluster does not allow with --skip-unavailable-faults; `cluster.external.hooks` or --allow delete-pod allows more"
-    )]
+    #[error("{0}. Skip what the cluster does not allow with --skip-unavailable-faults{remedy}", remedy = what_allows(.0))]
     Unavailable(#[from] UnavailableFault),
     /// The testbed does not allow the load's housekeeping.
     #[error("{0}; allow it with --allow, set load.housekeeping to 0s, or skip it with --skip-unavailable-faults")]
@@ -54,6 +52,15 @@ pub enum RunError {
     /// A bug in ticketcd.
     #[error("{0}")]
     Internal(String),
+}
+
+/// How to allow a fault on an existing cluster, as the end of a sentence.
+fn what_allows(fault: &UnavailableFault) -> &'static str {
+    match fault.missing.0 {
+        Capability::DestructiveSteps => ", or rehearse the step on a copy of your data with `cluster.snapshot`",
+        Capability::Defragment => ", or allow the step with --allow defragment",
+        _ => "; `cluster.external.hooks` or --allow delete-pod allows more",
+    }
 }
 
 /// A task of the run has panicked.
@@ -139,6 +146,7 @@ impl Setup {
                 records_protocol: scenario.cluster.record_protocol,
                 gateway: capabilities.gateway,
                 restored: prepared.snapshot().map(|snapshot| snapshot.restored),
+                peer_round_trip: scenario.cluster.round_trip_range(),
             },
             host: host::describe(),
             expect: scenario.expect.clone(),

@@ -65,6 +65,7 @@ impl Scenario {
         parts.extend(cluster.tls.then(|| "with TLS".to_owned()));
         parts.extend(cluster.auth.then(|| "with authentication".to_owned()));
         let mut lines = vec![parts.join(", ")];
+        lines.extend(cluster.describe_latency());
         lines.extend(cluster.snapshot.as_ref().map(|snapshot| format!("restored from {}", snapshot.display())));
         lines.extend((!cluster.flags.is_empty()).then(|| format!("etcd flags: {}", cluster.flags.join(" "))));
         lines
@@ -124,6 +125,7 @@ fn start_time(fault: &PlannedFault) -> String {
         Some(follows) => format!("{} after recovery from fault {}", time(follows.after), follows.fault + 1),
         None => format!("at {}", time(fault.due)),
     };
+    let due = if fault.inject.awaits_nospace() { format!("{due} or later, on every NOSPACE alarm") } else { due };
     match &fault.when {
         Some(trigger) => format!("{due}, on the next event {}", describe_choice(&trigger.event)),
         None => due,

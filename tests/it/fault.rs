@@ -275,7 +275,7 @@ async fn a_restarted_follower_is_a_new_process_on_its_old_data() {
 async fn an_isolated_leader_is_deposed_and_its_links_open_again() {
     let bench = Bench::start().await;
     let old = bench.leader().await;
-    let isolate = Partition { isolate: Some(Target::Leader), split: None, one_way: None, lasts: FOR_EVER };
+    let isolate = Partition { isolate: Some(Target::Leader), split: None, between: None, one_way: None, lasts: FOR_EVER };
     bench
         .inject_until(Inject::Partition(isolate), async {
             let elsewhere = |view: &View| view.leader().filter(|leader| *leader != old).ok_or("another leader");

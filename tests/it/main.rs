@@ -65,6 +65,7 @@ mod rehearse;
 mod report_page;
 mod reset_connections;
 mod restore;
+mod runbook;
 mod rush;
 mod screens;
 mod seeded_bugs;

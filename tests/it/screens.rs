@@ -158,6 +158,7 @@ fn whole_run() -> RunResult {
         what_happened: "killed m2 (leader); then started m2".to_owned(),
         effects: vec!["new leader m1 after 1.1 s".to_owned()],
         trouble: None,
+        step: None,
     };
     let objective = ObjectiveResult {
         metric: "purchase.response.p99".to_owned(),

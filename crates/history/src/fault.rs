@@ -62,9 +62,13 @@ pub enum TargetRole {
     Majority,
     All,
     Member(MemberIndex),
+    /// The member that led before the current leader.
+    FormerLeader,
 }
 
-recorded!(enum TargetRole { 0 => Leader, 1 => Follower, 2 => Any, 3 => Minority, 4 => Majority, 5 => All, 6 => Member(value) });
+recorded!(enum TargetRole {
+    0 => Leader, 1 => Follower, 2 => Any, 3 => Minority, 4 => Majority, 5 => All, 6 => Member(value), 7 => FormerLeader,
+});
 
 /// The target of a fault, as a scenario names it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,14 +88,15 @@ pub enum FaultTarget {
     ClientsOf(TargetRole),
     /// Instances of the user's program.
     Instances(InstanceRole),
+    /// The links between two targets, in both directions.
+    Between { one: TargetRole, other: TargetRole },
     /// The whole cluster, which is rebuilt from this member.
     Survivor(TargetRole),
 }
 
 recorded!(enum FaultTarget {
     0 => Members(value), 1 => Isolate(value), 2 => Split(value), 3 => OneWay { from, to }, 4 => PeersOf(value), 5 => ClientsOf(value),
-    6 => Instances(value),
-    8 => Survivor(value),
+    6 => Instances(value), 7 => Between { one, other }, 8 => Survivor(value),
 });
 
 /// Instances of a program, as a scenario names them.
@@ -163,6 +168,10 @@ pub enum FaultAction {
     Membership { member: MemberIndex, change: MembershipChange, result: ActionResult },
     /// To an instance of the user's program.
     Instance { instance: Instance, operation: InstanceOperation },
+    /// A maintenance step began. Its effects say what it achieved.
+    Maintenance(MaintenanceStep),
+    /// A maintenance step, or a part of it, failed.
+    MaintenanceFailed { step: MaintenanceStep, detail: String },
     /// To a member's data, for a disaster recovery.
     Recovery { member: MemberIndex, step: RecoveryStep, result: ActionResult },
 }
@@ -170,8 +179,21 @@ pub enum FaultAction {
 recorded!(enum FaultAction {
     0 => Process(value), 1 => Links { links, change }, 2 => ClusterVersion { to }, 3 => Disk { member, change },
     4 => Membership { member, change, result }, 5 => Instance { instance, operation },
+    6 => Maintenance(value), 7 => MaintenanceFailed { step, detail },
     8 => Recovery { member, step, result },
 });
+
+/// A step from etcd's maintenance guide.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum MaintenanceStep {
+    Compact,
+    Defragment,
+    /// Compact, defragment every member, and disarm the NOSPACE alarm.
+    RecoverNospace,
+}
+
+recorded!(number MaintenanceStep { 0 => Compact, 1 => Defragment, 2 => RecoverNospace });
 
 impl FaultAction {
     /// The instance that it was done to, if any.
@@ -448,6 +470,14 @@ pub enum FaultEffect {
     ResponsesLost { responses: u64 },
     /// The revisions before this one were compacted.
     Compacted { revision: Revision },
+    /// A step compacted the history. The sizes are the bytes in use on the member that received the request.
+    HistoryCompacted { revision: Revision, took: Nanos, bytes_before: u64, bytes_after: u64 },
+    /// A step found no revision that was old enough to compact.
+    NothingToCompact,
+    /// A step defragmented a member. The sizes refer to its database file.
+    Defragmented { member: MemberIndex, took: Nanos, bytes_before: u64, bytes_after: u64 },
+    /// A step disarmed the NOSPACE alarm.
+    AlarmDisarmed { took: Nanos },
     /// A snapshot of this revision and size was saved.
     SnapshotSaved { revision: Revision, bytes: u64 },
     /// The cluster is about to continue from an earlier state.
@@ -462,6 +492,8 @@ recorded!(enum FaultEffect {
     13 => MessagesHeld { messages }, 14 => TrafficStalled { stalls }, 15 => MemberReplaced { member, id },
     16 => VoteWithoutPromotion { member }, 17 => NameChangesLost { member, changes }, 18 => PromotedUnstarted { member },
     19 => ResponsesLost { responses }, 20 => Compacted { revision },
+    21 => HistoryCompacted { revision, took, bytes_before, bytes_after }, 22 => NothingToCompact,
+    23 => Defragmented { member, took, bytes_before, bytes_after }, 24 => AlarmDisarmed { took },
     25 => SnapshotSaved { revision, bytes }, 26 => Restored(value),
 });
 
@@ -481,11 +513,13 @@ pub enum NotInjected {
     LoadOver,
     /// The load ended when the event that it waited for had occurred only so often.
     NotTriggered { occurred: u32, needed: u32 },
+    /// The load ended without the NOSPACE alarm that the fault waited for. The leader's database had this size by then.
+    NoAlarm { database_bytes: u64 },
 }
 
 recorded!(enum NotInjected {
     0 => Interrupted, 1 => NoTarget { reason, waited }, 2 => Failed { actions }, 3 => PreviousFailed, 4 => LoadOver,
-    5 => NotTriggered { occurred, needed },
+    5 => NotTriggered { occurred, needed }, 6 => NoAlarm { database_bytes },
 });
 
 /// Why a target names no members, or no links.
@@ -508,11 +542,13 @@ pub enum NoTarget {
     TooFewUp { role: TargetRole, needed: u8, up: u8 },
     /// A cluster of this size has no such link.
     NoSuchLink,
+    /// The leader has never changed.
+    NoFormerLeader,
 }
 
 recorded!(enum NoTarget {
     0 => NoLeader, 1 => NoSuchMember(value), 2 => NamedTwice(value), 3 => Down(value), 4 => NoneLeft, 5 => TooSmall { role, size },
-    6 => TooFewUp { role, needed, up }, 7 => NoSuchLink,
+    6 => TooFewUp { role, needed, up }, 7 => NoSuchLink, 8 => NoFormerLeader,
 });
 
 /// What is missing after a fault was healed.

@@ -212,6 +212,29 @@ pub struct TestbedInfo {
     /// Set where the members began with a user's data. Runs of earlier versions do not state it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored: Option<Restored>,
+    /// Set where the links between members had lasting latency.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peer_round_trip: Option<RoundTrips>,
+}
+
+/// The range of the round-trip times that were added between members for the whole run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct RoundTrips {
+    /// Between the two closest members, in nanoseconds.
+    pub shortest_ns: u64,
+    /// Between the two most distant members, in nanoseconds.
+    pub longest_ns: u64,
+}
+
+impl std::fmt::Display for RoundTrips {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let [shortest, longest] = [self.shortest_ns, self.longest_ns].map(crate::quantity::duration);
+        if shortest == longest {
+            write!(formatter, "{longest} round trip")
+        } else {
+            write!(formatter, "{shortest} to {longest} round trip")
+        }
+    }
 }
 
 /// The snapshot or the data directory that members began with.
@@ -248,6 +271,7 @@ impl TestbedInfo {
         records_protocol: false,
         gateway: None,
         restored: None,
+        peer_round_trip: None,
     };
 
     /// Whether the record has every write to the cluster, so that a write that is not in it did not happen.

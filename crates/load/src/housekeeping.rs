@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use ticketcd_base::settings::types;
+use ticketcd_client::etcd::maintainer::revision_to_compact;
 use ticketcd_client::etcd::{Client, CollectorProgress, RecordingClient};
 use ticketcd_client::record::Sink;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::maintenance::MaintenanceRequest;
 use ticketcd_history::request::Request;
-use ticketcd_history::{MemberIndex, Nanos, Revision};
+use ticketcd_history::{MemberIndex, Nanos};
 use tokio_util::sync::CancellationToken;
 
 use super::worker::{call_etcd, record_operation_end};
@@ -91,36 +92,5 @@ impl Housekeeping {
         let sent = self.sink.now();
         let responded = matches!(call_etcd(client, purpose, request).await, CallOutcome::Ok(_));
         record_operation_end(client, purpose, due, sent, responded).await
-    }
-}
-
-/// Chooses the revision to compact at: `keep_revisions` behind the newest one, but never past a revision that a live collector has yet
-/// to record. `collected` is the revision that each member's collector has reached, and `collected_before` is the same one interval ago.
-///
-/// A collector counts as live if it has advanced or is at the newest revision. Any other collector's member is probably down. It must
-/// not hold up compaction, and the other collectors record the revisions that it misses.
-fn revision_to_compact(collected: &[Revision], collected_before: &[Revision], keep_revisions: u32) -> Revision {
-    // Without collectors the result is at most 0, so nothing is compacted.
-    let newest = collected.iter().copied().max().unwrap_or(0);
-    let live = collected.iter().zip(collected_before).filter(|(now, before)| now > before || **now == newest);
-    let slowest_live = live.map(|(now, _)| *now).min().unwrap_or(0);
-    (newest - i64::from(keep_revisions)).min(slowest_live)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn nothing_is_compacted_that_a_living_collector_still_needs() {
-        assert_eq!(revision_to_compact(&[9_000, 9_100, 9_050], &[8_000, 8_000, 8_000], 1_000), 8_100);
-        // A collector that lags but advances.
-        assert_eq!(revision_to_compact(&[9_000, 7_000, 9_050], &[8_000, 6_000, 8_000], 1_000), 7_000);
-        // A collector whose member is down.
-        assert_eq!(revision_to_compact(&[9_000, 7_000, 9_050], &[8_000, 7_000, 8_000], 1_000), 8_050);
-        // No writes.
-        assert_eq!(revision_to_compact(&[9_000, 9_000, 9_000], &[9_000, 9_000, 9_000], 1_000), 8_000);
-        assert_eq!(revision_to_compact(&[10, 10], &[0, 0], 1_000), -990);
-        assert_eq!(revision_to_compact(&[], &[], 10), -10);
     }
 }

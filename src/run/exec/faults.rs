@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use itertools::Itertools as _;
-use ticketcd_client::etcd::{Client, CollectorProgress, RecordingClient};
-use ticketcd_client::record::Sink;
+use ticketcd_client::etcd::RecordingClient;
+use ticketcd_client::etcd::maintainer::Maintainer;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::fault::{FaultAction, FaultEffect, InstanceOperation, InstanceRole};
@@ -18,7 +18,7 @@ use ticketcd_proxy::{Closed, Gates, Losing};
 use ticketcd_shop::shop::{delete, get, put};
 use ticketcd_testbed::fault::{self, Healing, Injection, OnInstances, Pending};
 use ticketcd_testbed::testbed::program::Processes;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 use super::instances::Instances;
 
@@ -36,10 +36,8 @@ const FILLER_KEY: &str = "ticketcd/break-watches";
 pub(super) struct InstanceFaults {
     pub(super) instances: Arc<Instances>,
     pub(super) gates: Arc<Gates>,
-    /// Past the proxy, one for each member.
-    pub(super) clients: Vec<Client>,
-    pub(super) collected: CollectorProgress,
-    pub(super) sink: Sink,
+    /// Its clients go past the proxy.
+    pub(super) maintainer: Maintainer,
 }
 
 impl fmt::Debug for InstanceFaults {
@@ -144,7 +142,7 @@ impl InstanceFaults {
 
     /// A read, from the first member that responds.
     async fn ask(&self, request: Request) -> Option<ResponseBody> {
-        for client in &self.clients {
+        for client in &self.maintainer.clients {
             if let CallOutcome::Ok(response) = client.call(&request, REQUEST_TIMEOUT).await {
                 return Some(response.body);
             }
@@ -192,9 +190,10 @@ impl InstanceFaults {
 
     /// Compacts behind everything that the program has seen, by the first member that does it.
     async fn compact(&self) -> Option<Revision> {
-        let mut caller = RecordingClient::new(self.clients.clone(), MemberIndex(0), REQUEST_TIMEOUT, self.sink.clone());
+        let Maintainer { clients, sink, .. } = &self.maintainer;
+        let mut caller = RecordingClient::new(clients.clone(), MemberIndex(0), REQUEST_TIMEOUT, sink.clone());
         let mut compacted = None;
-        for _ in &self.clients {
+        for _ in clients {
             compacted = self.compact_by(&mut caller).await;
             if compacted.is_some() {
                 break;
@@ -212,13 +211,9 @@ impl InstanceFaults {
         };
         call(Request::Put(put(FILLER_KEY.into(), Blob::default()))).await?;
         let revision = call(Request::Delete(delete(get(FILLER_KEY.into())))).await?;
-        // What is compacted before a collector has it would be missing in the evidence.
-        let deadline = Instant::now() + REQUEST_TIMEOUT;
-        while self.collected.of_each().iter().any(|collected| *collected < revision) && Instant::now() < deadline {
-            sleep(POLL_INTERVAL).await;
-        }
+        let revision = self.maintainer.await_collected(revision).await;
         call(Request::compact(revision)).await?;
-        self.collected.note_compaction(revision);
+        self.maintainer.collected.note_compaction(revision);
         Some(revision)
     }
 }

@@ -127,9 +127,7 @@ impl<'context> ProgramLoad<'context> {
             () = context.stop.cancelled() => {}
         }
         if let Some(measurement_began) = proxy.began() {
-            let collected = context.collectors.collector_progress();
-            let faults =
-                Arc::new(InstanceFaults { instances, gates, clients: context.direct.clone(), collected, sink: context.sink.clone() });
+            let faults = Arc::new(InstanceFaults { instances, gates, maintainer: context.maintainer() });
             return Ok(Some(Self { context, faults, running: Some((tasks, proxy)), measurement_began }));
         }
         instances.stop(ProgramStop::RunStopped).await;

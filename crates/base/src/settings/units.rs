@@ -245,6 +245,8 @@ pub enum Target {
     Member(u8),
     /// The leader of the moment.
     Leader,
+    /// The member that led before the current leader.
+    FormerLeader,
     /// One that is not the leader.
     Follower,
     Any,
@@ -257,16 +259,17 @@ pub enum Target {
 
 impl Target {
     /// What a target may be, other than a member, in words.
-    const ROLES: [(&str, Self); 6] = [
+    const ROLES: [(&str, Self); 7] = [
         ("leader", Self::Leader),
         ("follower", Self::Follower),
         ("any", Self::Any),
         ("minority", Self::Minority),
         ("majority", Self::Majority),
         ("all", Self::All),
+        ("former_leader", Self::FormerLeader),
     ];
 
-    fn role_names() -> [&'static str; 6] {
+    fn role_names() -> [&'static str; 7] {
         Self::ROLES.map(|(name, _)| name)
     }
 }
@@ -275,6 +278,7 @@ impl From<Target> for TargetRole {
     fn from(target: Target) -> Self {
         match target {
             Target::Leader => Self::Leader,
+            Target::FormerLeader => Self::FormerLeader,
             Target::Follower => Self::Follower,
             Target::Any => Self::Any,
             Target::Minority => Self::Minority,
@@ -408,8 +412,8 @@ written_as_text!(ReleaseLine, "ReleaseLine", LINE, deserialize_str, {
 });
 written_as_text!(Target, "Target", "a target such as \"leader\" or \"m1\"", deserialize_str, {
     "type": "string",
-    "description": "leader, follower, any, minority, majority, all, or a member: m1.",
-    "pattern": r"^(leader|follower|any|minority|majority|all|m[1-9][0-9]*)$"
+    "description": "leader, follower, any, minority, majority, all, former_leader, or a member: m1.",
+    "pattern": r"^(leader|follower|any|minority|majority|all|former_leader|m[1-9][0-9]*)$"
 });
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ pub mod errors;
 pub mod features;
 pub mod fit;
 mod lock_queue;
+pub mod maintainer;
 pub mod metrics;
 pub mod page;
 mod public_status;

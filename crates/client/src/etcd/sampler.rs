@@ -156,13 +156,22 @@ impl MemberView {
 pub struct View {
     members: Vec<MemberView>,
     leaders: LeaderTracker,
+    /// The latest leader, which is remembered while the cluster has none.
+    last_leader: Option<MemberIndex>,
+    former_leader: Option<MemberIndex>,
     restore_count: u32,
 }
 
 impl View {
     /// The view before anyone has responded.
     pub fn new(size: usize) -> Self {
-        Self { members: vec![MemberView::default(); size], leaders: LeaderTracker::with_members(size), restore_count: 0 }
+        Self {
+            members: vec![MemberView::default(); size],
+            leaders: LeaderTracker::with_members(size),
+            last_leader: None,
+            former_leader: None,
+            restore_count: 0,
+        }
     }
 
     fn note_restores(&mut self, count: u32) {
@@ -181,6 +190,14 @@ impl View {
         let Some(entry) = self.members.get_mut(member.index()) else { return };
         self.leaders.observe(member, status.as_ref());
         *entry = MemberView { asked_at: Some(asked), responding: status.is_some(), status: status.or(entry.status.take()) };
+        if let Some(leader) = self.leader().filter(|leader| self.last_leader != Some(*leader)) {
+            self.former_leader = self.last_leader.replace(leader);
+        }
+    }
+
+    /// The member that led before the latest leader.
+    pub fn former_leader(&self) -> Option<MemberIndex> {
+        self.former_leader
     }
 
     /// The state of a member; `None` for one that does not exist.

@@ -4,7 +4,9 @@ use etcd_client::{AlarmOptions, AlarmType, Client, Error, PermissionType, Respon
 use ticketcd_history::Blob;
 use ticketcd_history::auth::{Access, AuthRequest, AuthResponse};
 use ticketcd_history::error_table::etcd_texts;
-use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceRequest, MaintenanceResponse};
+use ticketcd_history::maintenance::{
+    Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceRequest, MaintenanceResponse, MaintenanceStatus,
+};
 use ticketcd_history::membership::{MembershipRequest, MembershipResponse};
 use ticketcd_history::request::{Request, ResponseBody};
 use ticketcd_history::watch::WatchBody;
@@ -70,6 +72,21 @@ async fn maintenance(etcd: &Client, request: &MaintenanceRequest) -> Result<Opti
     let mut maintenance = etcd.maintenance_client();
     let (header, body) = match request {
         MaintenanceRequest::Alarm(request) => return alarm(etcd, request).await.map(Some),
+        MaintenanceRequest::Status => {
+            let mut response = maintenance.status().await?;
+            let status = MaintenanceStatus {
+                version: response.version().to_owned(),
+                leader_id: response.leader(),
+                raft_term: response.raft_term(),
+                raft_index: response.raft_index(),
+                applied_index: response.raft_applied_index(),
+                database_bytes: response.db_size(),
+                database_in_use_bytes: response.raft_used_db_size(),
+                is_learner: response.is_learner(),
+                errors: response.errors().to_vec(),
+            };
+            (response.take_header(), MaintenanceResponse::Status(Box::new(status)))
+        }
         MaintenanceRequest::Hash => {
             let mut response = maintenance.hash().await?;
             (response.take_header(), MaintenanceResponse::Hash { hash: response.hash() })

@@ -6,8 +6,8 @@ use super::quantity::{count, counted, duration};
 use super::{Explain, all_missing, list};
 use ticketcd_history::fault::{
     ActionFailure, ActionOutcome, ActionResult, DiskChange, FaultAction, FaultEffect, FaultTarget, InstanceOperation, InstanceRole,
-    Leadership, Link, LinkChange, MembershipChange, NoTarget, NotInjected, NotRecovered, ProcessAction, ProcessOperation, RaftMessage,
-    RecoveryStep, TargetRole,
+    Leadership, Link, LinkChange, MaintenanceStep, MembershipChange, NoTarget, NotInjected, NotRecovered, ProcessAction, ProcessOperation,
+    RaftMessage, RecoveryStep, TargetRole,
 };
 use ticketcd_history::program::Instance;
 use ticketcd_history::{MemberIndex, Nanos, seconds};
@@ -63,6 +63,7 @@ impl Explain for TargetRole {
     fn in_words(&self) -> String {
         match self {
             Self::Leader => "leader".to_owned(),
+            Self::FormerLeader => "former leader".to_owned(),
             Self::Follower => "follower".to_owned(),
             Self::Any => "any".to_owned(),
             Self::Minority => "minority".to_owned(),
@@ -80,6 +81,7 @@ impl Explain for FaultTarget {
             Self::Isolate(role) => format!("{} isolated", role.in_words()),
             Self::Split(groups) => groups.iter().map(|group| list(group, "+")).join(" | "),
             Self::OneWay { from, to } => format!("{}→{}", from.in_words(), to.in_words()),
+            Self::Between { one, other } => format!("{}↔{}", one.in_words(), other.in_words()),
             Self::PeersOf(role) => format!("peers of {}", role.in_words()),
             Self::ClientsOf(role) => format!("clients of {}", role.in_words()),
             Self::Instances(role) => role.in_words(),
@@ -123,6 +125,17 @@ impl Explain for FaultAction {
                     InstanceOperation::Restore => "restored",
                 };
                 format!("{done} {}", instance.name())
+            }
+            Self::Maintenance(MaintenanceStep::Compact) => "compacting the history".to_owned(),
+            Self::Maintenance(MaintenanceStep::Defragment) => "defragmenting".to_owned(),
+            Self::Maintenance(MaintenanceStep::RecoverNospace) => "etcd raised the NOSPACE alarm".to_owned(),
+            Self::MaintenanceFailed { step, detail } => {
+                let verb = match step {
+                    MaintenanceStep::Compact => "compact",
+                    MaintenanceStep::Defragment => "defragment",
+                    MaintenanceStep::RecoverNospace => "recover from NOSPACE",
+                };
+                format!("could not {verb}: {detail}")
             }
             Self::Recovery { member, step, result } => {
                 let (verb, past, rest) = match step {
@@ -187,6 +200,10 @@ impl Explain for FaultAction {
             }
         }
     }
+}
+
+fn size(bytes: u64) -> String {
+    format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20))
 }
 
 fn plural(message: RaftMessage) -> &'static str {
@@ -273,6 +290,16 @@ impl Explain for FaultEffect {
             Self::MemberReplaced { member, id } => format!("{} joined with the new id {id:x}", member.name()),
             Self::ResponsesLost { responses } => format!("{} lost", counted(*responses, "response")),
             Self::Compacted { revision } => format!("compacted at revision {revision}"),
+            Self::HistoryCompacted { revision, took, bytes_before, bytes_after } => {
+                let (took, before, after) = (duration(*took), size(*bytes_before), size(*bytes_after));
+                format!("compacted at revision {revision} in {took}; the space in use went from {before} to {after}")
+            }
+            Self::NothingToCompact => "no revision was old enough to compact".to_owned(),
+            Self::Defragmented { member, took, bytes_before, bytes_after } => {
+                let (took, before, after) = (duration(*took), size(*bytes_before), size(*bytes_after));
+                format!("defragmented {} in {took}; its database went from {before} to {after}", member.name())
+            }
+            Self::AlarmDisarmed { .. } => "disarmed the NOSPACE alarm".to_owned(),
             Self::SnapshotSaved { revision, bytes } => {
                 format!("the snapshot is at revision {} and has {}", count(revision.unsigned_abs()), counted(*bytes, "byte"))
             }
@@ -296,6 +323,11 @@ impl Explain for NotInjected {
                 format!("it waited for {needed} events, and {occurred} occurred before the load ended")
             }
             Self::NoTarget { reason, waited } => format!("{} (waited {})", reason.in_words(), duration(*waited)),
+            Self::NoAlarm { database_bytes } => format!(
+                "etcd raised no NOSPACE alarm before the load ended, because the database grew only to {} (set a lower \
+                 --quota-backend-bytes in cluster.flags, or write more)",
+                size(*database_bytes)
+            ),
             Self::Failed { actions } => list(actions, "; "),
             Self::PreviousFailed => "the cluster did not recover from the fault before it".to_owned(),
             Self::LoadOver => "the load ended before the fault was due".to_owned(),
@@ -313,6 +345,7 @@ impl Explain for NoTarget {
             Self::NoneLeft => "every member is down".to_owned(),
             Self::TooSmall { role, size } => format!("a cluster of {size} has no {}", role.in_words()),
             Self::TooFewUp { role, needed, up } => format!("{} needs {needed} healthy members, and {up} are left", role.in_words()),
+            Self::NoFormerLeader => "there is no former leader, because the leader has not changed".to_owned(),
             Self::NoSuchLink => "a cluster of this size has no such link".to_owned(),
         }
     }

@@ -79,6 +79,9 @@ pub struct RunResult {
     pub etcd: EtcdInfo,
     /// The members.
     pub members: Vec<MemberResult>,
+    /// The lasting latency between the members, if the scenario adds any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peer_round_trip: Option<ticketcd_history::run_info::RoundTrips>,
     /// The machine.
     pub host: HostInfo,
     /// The processes that ran the load, with `load.drivers`.

@@ -10,12 +10,13 @@ use ticketcd_history::Nanos;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::Invoke;
 use ticketcd_history::error_table::{self, Cause};
-use ticketcd_history::event::{Event, Phase};
+use ticketcd_history::event::{Event, FaultEvent, FaultStage, Phase};
 use ticketcd_history::fault::{DiskChange, FaultAction};
 use ticketcd_history::maintenance::{AlarmAction, MaintenanceRequest};
 use ticketcd_history::request::Request;
 
 use crate::measuring::failures::FailedRequest;
+use crate::measuring::steps::RECOVER_NOSPACE;
 use crate::measuring::windows::{FOLLOW_ON_TIME, Timeline};
 use crate::numbers::{count, counted};
 
@@ -74,7 +75,8 @@ impl EnvironmentFailure {
     fn remedy(self) -> &'static str {
         match self {
             Self::Quota => {
-                "raise --quota-backend-bytes or write less. If this is your own cluster, it rejects writes until you compact, \
+                "raise --quota-backend-bytes or write less. To rehearse the recovery instead, add a fault with \
+                 `inject.recover_nospace = {}`. If this is your own cluster, it rejects writes until you compact, \
                  defragment and run `etcdctl alarm disarm`. Next time, pass its quota with --quota so that the load stops in time"
             }
             Self::OpenFiles => "raise the hard limit (ulimit -Hn), or use fewer connections (load.channels)",
@@ -113,15 +115,20 @@ pub struct EnvironmentFailures {
     stopped: BTreeMap<(EnvironmentFailure, Purpose), Occurrences>,
     /// All operations of the counted load, by their kind.
     operations: BTreeMap<Purpose, u64>,
-    /// Whether the load has raised an alarm itself. `NOSPACE` then says nothing about the quota.
-    has_raised_alarm: bool,
+    /// Whether `NOSPACE` is part of the scenario: the load raises the alarm itself, or a step recovers from it.
+    expects_alarm: bool,
 }
 
 impl EnvironmentFailures {
     /// Notes a request that failed. `timeline` has observed every event up to this one.
     pub fn observe(&mut self, event: &Event, timeline: &Timeline) {
         if let Event::Invoke(Invoke { request: Request::Maintenance(MaintenanceRequest::Alarm(alarm)), .. }) = event {
-            self.has_raised_alarm |= alarm.action == AlarmAction::Raise;
+            self.expects_alarm |= alarm.action == AlarmAction::Raise;
+        }
+        if matches!(event, Event::Fault(FaultEvent { stage: FaultStage::Planned { kind, .. }, .. }) if kind == RECOVER_NOSPACE) {
+            self.expects_alarm = true;
+            // The plan is recorded after the warm-up, which may have reached the quota already.
+            self.requests.remove(&EnvironmentFailure::Quota);
         }
         let Some(request) = FailedRequest::of(event) else { return };
         // Writing the dataset reports its own failure.
@@ -130,7 +137,7 @@ impl EnvironmentFailures {
         }
         if let Some(environment_failure) = EnvironmentFailure::of(request.message)
             && environment_failure.is_fatal()
-            && !(environment_failure == EnvironmentFailure::Quota && self.has_raised_alarm)
+            && !(environment_failure == EnvironmentFailure::Quota && self.expects_alarm)
             && !environment_failure.is_explained(request.at, request.at, timeline)
         {
             self.requests.entry(environment_failure).or_default().add(request.message);
@@ -191,6 +198,7 @@ mod tests {
     use ticketcd_history::annotation::QueryClosed;
     use ticketcd_history::call::{CallId, CallOutcome, Return};
     use ticketcd_history::event::PhaseBegan;
+    use ticketcd_history::fault::{FaultTarget, TargetRole};
     use ticketcd_history::watch::{WatchBatch, WatchBody};
 
     use super::*;
@@ -254,6 +262,16 @@ mod tests {
             let reasons = Load::new().with_rejected_puts(1, message).reasons();
             assert!(matches!(&reasons[..], [reason] if reason.contains(message) && reason.contains(remedy)), "{reasons:?}");
         }
+    }
+
+    #[test]
+    fn the_quota_does_not_invalidate_a_run_with_a_recovery_step() {
+        let mut load = Load::new().with_rejected_puts(1, NO_SPACE);
+        assert!(load.reasons()[0].contains(RECOVER_NOSPACE));
+        let target = FaultTarget::Members(TargetRole::All);
+        let stage = FaultStage::Planned { kind: RECOVER_NOSPACE.to_owned(), target, due: 0, survivable: true };
+        load.statistics.observe(&Event::Fault(FaultEvent { fault: 0, at: load.now, stage }));
+        assert_eq!(load.with_rejected_puts(50, NO_SPACE).reasons(), [""; 0]);
     }
 
     #[test]

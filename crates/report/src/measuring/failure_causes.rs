@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::code::Code;
 use ticketcd_history::error_table::{self, Cause};
-use ticketcd_history::fault::{FaultAction, Link, ProcessAction, ProcessOperation};
+use ticketcd_history::fault::{DiskChange, FaultAction, Link, MaintenanceStep, ProcessAction, ProcessOperation};
 use ticketcd_history::{MemberIndex, Nanos};
 
-use crate::measuring::windows::{FaultHistory, FaultResult, Timeline};
+use crate::measuring::windows::{FaultHistory, FaultResult, SECOND, Timeline};
 use crate::numbers::count;
 
 /// Distinct error texts that are kept, at most: the text of an error may hold anything.
@@ -51,6 +51,8 @@ pub enum FailureCause {
     Election,
     /// A client with failover had a connection to no member.
     NoMember,
+    /// The database had reached its quota.
+    NoSpace,
     /// Another error.
     Other,
 }
@@ -77,6 +79,7 @@ impl FailureCause {
     pub(crate) fn of_text(text: &str) -> Self {
         let known = error_table::causes_in(text).find_map(|cause| match cause {
             Cause::Election => Some(Self::Election),
+            Cause::NoSpace => Some(Self::NoSpace),
             Cause::Timeout => Some(Self::Timeout),
             Cause::Connection => Some(Self::Connection),
             _ => None,
@@ -96,6 +99,7 @@ impl FailureGroup {
             FailureCause::Connection => format!("the connection to {member} failed: {example}"),
             FailureCause::Timeout => format!("{member} did not respond in time"),
             FailureCause::Election => format!("{member} lost its leader"),
+            FailureCause::NoSpace => format!("{member} rejected the write: database space exceeded"),
             FailureCause::NoMember if self.fault.is_some() => "no member was reachable".to_owned(),
             FailureCause::NoMember => example.clone(),
             FailureCause::Other if self.member.is_some() => format!("{member}: {example}"),
@@ -120,7 +124,9 @@ impl FailedAttempt {
     /// The positions of the faults that can explain this failure, the likeliest first. A recently healed fault counts only if no
     /// active fault can explain it.
     pub(crate) fn faults(&self, timeline: &Timeline) -> Vec<usize> {
-        let near = timeline.faults.iter().enumerate().filter(|(_, fault)| fault.is_near(self.sent, self.done) && self.can_be_due_to(fault));
+        // The write that crosses the quota fails just before the alarm is raised, and a recovery step counts from the alarm.
+        let done = if self.cause == FailureCause::NoSpace { self.done.saturating_add(SECOND) } else { self.done };
+        let near = timeline.faults.iter().enumerate().filter(|(_, fault)| fault.is_near(self.sent, done) && self.can_be_due_to(fault));
         let (active, healed): (Vec<_>, Vec<_>) = near.partition(|(_, fault)| fault.is_active(self.sent, self.done));
         let likelihood = |fault: &FaultHistory| {
             let has_ended_member = self.member.is_some_and(|member| has_ended_process(fault, member));
@@ -141,11 +147,14 @@ impl FailedAttempt {
         let is_peer_link = |link: &Link| matches!(link, Link::Peer { .. });
         let only_hits_peer_links =
             fault.has_only(|action| matches!(action, FaultAction::Links { links, .. } if links.iter().all(is_peer_link)));
+        let keeps_connections = only_hits_peer_links || fault.only_slows() || fault.maintenance().is_some();
+        let fills_disk = |action: &FaultAction| matches!(action, FaultAction::Disk { change: DiskChange::Full, .. });
         match self.cause {
+            FailureCause::NoSpace => fault.maintenance() == Some(MaintenanceStep::RecoverNospace) || fault.actions.iter().any(fills_disk),
             FailureCause::Timeout => is_hit || fault.can_stop_quorum,
             FailureCause::Election => (is_hit && !fault.only_hits_clients()) || fault.can_stop_quorum,
-            FailureCause::Down | FailureCause::Connection => is_hit && !only_hits_peer_links && !fault.only_slows(),
-            FailureCause::NoMember => !only_hits_peer_links && !fault.only_slows(),
+            FailureCause::Down | FailureCause::Connection => is_hit && !keeps_connections,
+            FailureCause::NoMember => !keeps_connections,
             // A member that stops, has no disk space or is a learner has errors of its own. The network causes none of these.
             FailureCause::Other => is_hit && !fault.has_only(|action| matches!(action, FaultAction::Links { .. })),
         }
@@ -216,7 +225,6 @@ mod tests {
     use ticketcd_history::fault::{ActionOutcome, ActionResult, LinkChange};
 
     use super::*;
-    use crate::measuring::windows::SECOND;
 
     fn fault(kind: &str, operation: ProcessOperation, member: MemberIndex, from: Nanos, until: Nanos) -> FaultHistory {
         FaultHistory {
@@ -264,6 +272,22 @@ mod tests {
             "1 × m3: etcdserver: too many requests",
         ];
         assert_eq!(phrases, expected);
+    }
+
+    #[test]
+    fn a_maintenance_step_explains_only_what_it_can_cause() {
+        let step = |step, from, until| FaultHistory {
+            actions: vec![FaultAction::Maintenance(step)],
+            ..fault("step", ProcessOperation::Pause, MemberIndex(0), from, until)
+        };
+        let faults = vec![step(MaintenanceStep::Defragment, 1, 5), step(MaintenanceStep::RecoverNospace, 20, 25)];
+        let timeline = Timeline { faults, ..Timeline::default() };
+        let faults = |member, cause, at| FailedAttempt { member: Some(MemberIndex(member)), cause, sent: at, done: at }.faults(&timeline);
+        assert_eq!(faults(0, FailureCause::Timeout, 2 * SECOND), [0]);
+        assert_eq!(faults(1, FailureCause::Timeout, 2 * SECOND), [0; 0]);
+        assert_eq!(faults(0, FailureCause::Connection, 2 * SECOND), [0; 0]);
+        assert_eq!(faults(0, FailureCause::NoSpace, 2 * SECOND), [0; 0]);
+        assert_eq!(faults(2, FailureCause::NoSpace, 20 * SECOND - 1), [1]);
     }
 
     #[test]

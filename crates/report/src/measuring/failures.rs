@@ -401,7 +401,14 @@ mod tests {
         let closed = QueryClosed { worker: 3, purpose: Purpose::Watcher, due: done, sent: done, done, responded: false };
         statistics.observe(&Event::QueryClosed(closed));
         let line = crate::rendering::load_lines::failed(&statistics.load(), &[]);
-        assert_eq!(line[1..], [&format!("2 × m1: {FULL}"), "1 × a member did not respond in time", "1 × m1 did not respond in time"]);
+        assert_eq!(
+            line[1..],
+            [
+                "2 × m1 rejected the write: database space exceeded",
+                "1 × a member did not respond in time",
+                "1 × m1 did not respond in time"
+            ]
+        );
         assert!(line[0].starts_with("4 of 5 operations"), "{line:?}");
     }
 

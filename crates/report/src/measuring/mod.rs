@@ -38,6 +38,7 @@ pub mod restores;
 pub mod rollback;
 pub mod series;
 pub mod statistics;
+pub mod steps;
 pub mod upgrade;
 pub mod watchers;
 pub mod windows;

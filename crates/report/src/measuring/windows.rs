@@ -4,7 +4,7 @@ use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::event::{Event, FaultStage, MemberChange, MemberEvent, Phase, RateStep};
-use ticketcd_history::fault::{DiskChange, FaultAction, FaultEffect, Leadership, Link, LinkChange, NotInjected};
+use ticketcd_history::fault::{DiskChange, FaultAction, FaultEffect, Leadership, Link, LinkChange, MaintenanceStep, NotInjected};
 use ticketcd_history::program::Instance;
 use ticketcd_history::{MemberIndex, Nanos};
 use ticketcd_judge::explain::{self, Explain};
@@ -12,6 +12,7 @@ use ticketcd_judge::explain::{self, Explain};
 use crate::measuring::availability::{AvailabilityResult, Outage};
 use crate::measuring::in_flight::InFlight;
 use crate::measuring::leadership::LeadershipLog;
+use crate::measuring::steps::StepResult;
 
 pub(crate) const SECOND: Nanos = 1_000_000_000;
 
@@ -64,6 +65,9 @@ pub struct FaultResult {
     pub effects: Vec<String>,
     /// Why it was not injected, or what did not recover.
     pub trouble: Option<String>,
+    /// What it achieved, if it is a maintenance step.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step: Option<StepResult>,
 }
 
 impl FaultResult {
@@ -100,6 +104,8 @@ pub struct FaultHistory {
     pub leader: Option<Leadership>,
     /// Everything that was done, in order.
     pub actions: Vec<FaultAction>,
+    /// Everything that it visibly caused, in order.
+    pub effects: Vec<FaultEffect>,
     /// Whether it could not be injected at all.
     pub not_injected: bool,
     /// Whether its turn did not come: the fault before it was not recovered from, or the load ended.
@@ -278,8 +284,15 @@ impl FaultHistory {
                 action,
                 FaultAction::Links { change: LinkChange::Delaying { .. } | LinkChange::Congested { .. } | LinkChange::Restored, .. }
                     | FaultAction::Disk { change: DiskChange::Slow { .. } | DiskChange::Restored, .. }
+                    | FaultAction::Maintenance(MaintenanceStep::Compact)
+                    | FaultAction::MaintenanceFailed { .. }
             )
         })
+    }
+
+    /// The maintenance step that it is, if any.
+    pub(crate) fn maintenance(&self) -> Option<MaintenanceStep> {
+        if let Some(FaultAction::Maintenance(step)) = self.actions.first() { Some(*step) } else { None }
     }
 
     /// Whether it has actions, and all of them are of one sort.
@@ -315,6 +328,7 @@ impl FaultHistory {
                 if let FaultEffect::LeaderElected(elected) = effect {
                     self.leader = Some(*elected);
                 }
+                self.effects.push(*effect);
                 let text = effect.in_words().to_string();
                 add_event(&text);
                 described.effects.push(text);
@@ -340,6 +354,11 @@ impl FaultHistory {
                 self.actions.extend_from_slice(actions);
                 add_event(described.trouble.insert(explain::not_recovered(actions, reason)));
             }
+        }
+        if self.ended.is_some() {
+            // `trouble` already lists what failed.
+            let actions = if self.described.trouble.is_some() { self.actions.get(..1).unwrap_or_default() } else { &self.actions };
+            self.described.step = StepResult::of(actions, &self.effects);
         }
     }
 }

@@ -30,7 +30,7 @@ pub(crate) fn stale_reads(checks: &[Finding]) -> Option<String> {
 pub(crate) fn fault_remarks(fault: &FaultResult) -> impl Iterator<Item = &str> {
     let idle = (fault.requests_met == Some(0) && fault.instances.is_empty())
         .then_some("it met no request, so only the recovery from it was tested");
-    fault.trouble.as_deref().into_iter().chain(idle)
+    fault.step.iter().map(|step| step.summary.as_str()).filter(|summary| !summary.is_empty()).chain(fault.trouble.as_deref()).chain(idle)
 }
 
 /// The checks and the objectives, each with its reason or its evidence, for Markdown.

@@ -2,8 +2,9 @@
 
 use crate::deciding::result::{RunKind, RunResult};
 use crate::measuring::availability::Outage;
+use crate::measuring::steps::RECOVER_NOSPACE;
 use crate::measuring::windows::FaultResult;
-use crate::numbers::{count, seconds};
+use crate::numbers::{count, milliseconds, seconds};
 use crate::table::Table;
 
 /// Faults that get a row: the summary is to fit on one screen, and a crash loop has dozens.
@@ -22,21 +23,30 @@ pub(crate) fn listed_faults(result: &RunResult) -> Vec<(usize, &FaultResult)> {
 
 /// A row for each fault. Further rows hold the remaining failed operations, so that the column adds up to the run's total.
 pub(crate) fn fault_table(result: &RunResult) -> Table {
-    let mut table = Table::new(&["Fault", "#at", in_flight_heading(result), "#without leader", "#write outage", "#failed operations"]);
     let faults = numbered_faults(result);
+    // The scenario says how long other faults last, but the duration of a maintenance step is a result.
+    let has_maintenance = faults.iter().any(|(_, fault)| fault.step.is_some());
+    let mut headings = vec!["Fault", "#at", in_flight_heading(result), "#without leader", "#write outage", "#failed operations"];
+    if has_maintenance {
+        headings.insert(2, "#took");
+    }
+    let mut table = Table::new(&headings);
     if faults.is_empty() {
         return table;
     }
     let (listed, unlisted) = faults.split_at(faults.len().min(ROWS_MAX));
     for (number, fault) in listed {
-        let figures = [
+        let mut figures = vec![
             fault.start_seconds.map(|start| seconds(result.load.began_seconds + start)),
             in_flight_cell(fault, result),
             fault.without_leader().map(Outage::length),
             fault.availability.as_ref().and_then(|cost| cost.write_outage).map(Outage::length),
             fault.failed_operations.map(count),
         ];
-        let figures = figures.map(|cell| cell.unwrap_or_else(|| "–".to_owned()));
+        if has_maintenance {
+            figures.insert(1, fault.step.as_ref().filter(|step| step.seconds > 0.0).map(|step| milliseconds(step.seconds * 1e3)));
+        }
+        let figures = figures.into_iter().map(|cell| cell.unwrap_or_else(|| "–".to_owned()));
         table.row("", String::new(), [format!("{number} {}", fault_name(fault))].into_iter().chain(figures));
     }
     let failed_in = |faults: &[(usize, &FaultResult)]| faults.iter().filter_map(|(_, fault)| fault.failed_operations).sum::<u64>();
@@ -48,8 +58,11 @@ pub(crate) fn fault_table(result: &RunResult) -> Table {
         (in_steps > 0).then(|| ("upgrade steps".to_owned(), in_steps)),
         (unexplained > 0).then(|| ("not due to a fault".to_owned(), unexplained)),
     ];
-    let blank = String::new;
-    table.with(rest.into_iter().flatten().map(|(name, failed)| [format!("+ {name}"), blank(), blank(), blank(), blank(), count(failed)]))
+    for (name, failed) in rest.into_iter().flatten() {
+        let blanks = vec![String::new(); headings.len() - 2];
+        table.row("", String::new(), [format!("+ {name}")].into_iter().chain(blanks).chain([count(failed)]));
+    }
+    table
 }
 
 pub(crate) fn in_flight_heading(result: &RunResult) -> &'static str {
@@ -63,6 +76,12 @@ pub(crate) fn in_flight_cell(fault: &FaultResult, result: &RunResult) -> Option<
 
 /// `kill leader m2`, `partition m1`, `kill majority (m1, m3)`.
 pub(crate) fn fault_name(fault: &FaultResult) -> String {
+    // These steps have no target to choose.
+    match fault.kind.as_str() {
+        "compact" => return fault.kind.clone(),
+        RECOVER_NOSPACE => return "recover from NOSPACE".to_owned(),
+        _ => {}
+    }
     // A partition of one target can only isolate it.
     let name = format!("{} {}", fault.kind.replace('_', " "), fault.target.trim_end_matches(" isolated"));
     match fault.members.as_slice() {

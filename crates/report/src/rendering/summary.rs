@@ -278,6 +278,7 @@ impl<'run> Summary<'run> {
     fn heading(&mut self) {
         let result = self.result;
         let members = if result.members.is_empty() { "no members".to_owned() } else { counted(result.members.len() as u64, "member") };
+        let members = result.peer_round_trip.map_or(members.clone(), |round_trip| format!("{members}, {round_trip}"));
         let etcd = format!("etcd {}", result.etcd_version);
         let what = [result.scenario.clone(), result.strategy.clone(), etcd, members, format!("seed {}", result.seed)];
         self.blocks.extend([Block::Verbatim(self.screen.wrapped_parts("", &what.iter().dedup().collect_vec(), " · ")), Block::Gap]);

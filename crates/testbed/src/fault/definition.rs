@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ticketcd_base::settings::problem::Checked;
 use ticketcd_history::MemberIndex;
-use ticketcd_history::fault::{FaultAction, FaultEffect, NotRecovered};
+use ticketcd_history::fault::{FaultAction, FaultEffect, MaintenanceStep, NotRecovered};
 
 use super::{Aim, FaultExecutor, ResolvedTarget, Scope};
 use crate::testbed::{Capabilities, Capability, MissingCapability};
@@ -47,6 +47,11 @@ pub trait Fault: Send + Sync {
     /// again what they wrote before.
     fn survivable(&self, testbed: &Capabilities) -> bool {
         testbed.syncs_writes || !matches!(self.aim(), Aim::Down(_))
+    }
+
+    /// Whether it waits for the NOSPACE alarm once it is due. Such a fault is injected again whenever the alarm returns.
+    fn awaits_nospace(&self) -> bool {
+        false
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected>;
@@ -106,6 +111,9 @@ impl Healing {
     pub fn is_complete(&self) -> bool {
         self.actions.iter().all(|action| match action {
             FaultAction::Process(action) => action.result.is_ok(),
+            // A failed compaction or defragmentation leaves the cluster as it was, but an alarm that stays does not.
+            FaultAction::MaintenanceFailed { step, .. } => *step != MaintenanceStep::RecoverNospace,
+            FaultAction::Maintenance(_) => true,
             FaultAction::Membership { result, .. } | FaultAction::Recovery { result, .. } => result.is_ok(),
             FaultAction::Links { .. } | FaultAction::ClusterVersion { .. } | FaultAction::Disk { .. } | FaultAction::Instance { .. } => {
                 true

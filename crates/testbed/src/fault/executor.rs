@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use ticketcd_client::etcd::maintainer::Maintainer;
 use ticketcd_client::etcd::sampler::View;
 use ticketcd_history::fault::{ActionFailure, ActionOutcome, NoTarget, ProcessAction, ProcessOperation};
 use ticketcd_history::{MemberIndex, nanos};
@@ -34,6 +35,8 @@ pub struct FaultExecutor {
     pub(super) links: Arc<Links>,
     /// Those of the user's program, if one makes the load.
     pub(super) instances: Option<Arc<dyn Instances>>,
+    /// Sends the requests of maintenance steps, if the faults are part of a run.
+    pub(super) maintainer: Option<Maintainer>,
     ownership: Arc<Mutex<FaultOwnership>>,
     /// One operation on a process at a time, so that a start does not meet a kill half-way.
     member_locks: Arc<[tokio::sync::Mutex<()>]>,
@@ -55,8 +58,18 @@ impl FaultExecutor {
     pub fn new(testbed: &Arc<Testbed>) -> Self {
         let links = Arc::new(Links::new(testbed.links().clone()));
         let member_locks = testbed.members().map(|_| tokio::sync::Mutex::default()).collect();
-        let (ownership, backup, recovering) = Default::default();
-        Self { fault: 0, seed: 0, testbed: Arc::clone(testbed), links, instances: None, ownership, member_locks, backup, recovering }
+        Self {
+            fault: 0,
+            seed: 0,
+            testbed: Arc::clone(testbed),
+            links,
+            instances: None,
+            maintainer: None,
+            ownership: Arc::default(),
+            member_locks,
+            backup: Arc::default(),
+            recovering: Arc::default(),
+        }
     }
 
     /// The operations of another fault on the same testbed.
@@ -79,7 +92,7 @@ impl FaultExecutor {
         // The view is a moment old: it may still show a leader that another fault has just killed.
         let is_there = |leader: &MemberIndex| health.get(leader.index()).is_some_and(|health| *health != MemberHealth::Down);
         let leader = view.leader().filter(is_there);
-        let target = aim.resolve(&ClusterState { leader, health, order })?;
+        let target = aim.resolve(&ClusterState { leader, former_leader: view.former_leader(), health, order })?;
         if let Some(claim) = target.claim {
             target.members.iter().for_each(|member| ownership.claim(self.fault, *member, claim));
         }

@@ -92,7 +92,7 @@ impl<'a> FaultGenerator<'a> {
     }
 
     fn partition(&mut self) -> Partition {
-        let nothing = Partition { isolate: None, split: None, one_way: None, lasts: self.lasts() };
+        let nothing = Partition { isolate: None, split: None, between: None, one_way: None, lasts: self.lasts() };
         let isolated = [Target::Leader, Target::Leader, Target::Follower, Target::Any, Target::Minority, Target::Majority];
         match self.values.number(0..10_u8) {
             0..5 => Partition { isolate: Some(self.values.one_of(&isolated, Target::Leader)), ..nothing },
@@ -203,6 +203,7 @@ mod tests {
         let mut names = Inject::NAMES.to_vec();
         let of_instances = ["pause_instance", "kill_instance", "cut_instance", "lose_responses", "break_watches"];
         names.retain(|name| !["disconnect", "replace", "cluster_version"].contains(name) && !of_instances.contains(name));
+        names.retain(|name| !["compact", "defragment", "recover_nospace"].contains(name));
         assert_eq!(Inject::generated(3), names);
         for name in names {
             assert_eq!(Inject::generate_among(&mut FaultGenerator::new(&mut stream(1, "fault", 0), 3), &[name]).name(), name);

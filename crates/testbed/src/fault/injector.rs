@@ -2,13 +2,14 @@
 
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
+use ticketcd_client::etcd::maintainer::Maintainer;
 use ticketcd_client::etcd::sampler::{NotInTime, View, await_view};
 use ticketcd_client::record::Sink;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, Invalid};
-use ticketcd_history::fault::{FaultEffect, NoTarget, NotInjected, NotRecovered};
+use ticketcd_history::fault::{FaultAction, FaultEffect, NoTarget, NotInjected, NotRecovered};
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::{MemberIndex, Nanos, nanos};
 use tokio::sync::{Mutex, MutexGuard, mpsc, oneshot, watch};
@@ -18,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::effects::Effects;
 use super::executor::FaultExecutor;
+use super::maintenance::{await_nospace, database_bytes};
 use super::plan::{Plan, PlannedFault};
 use super::target::{Aim, ResolvedTarget};
 use super::{Inject, Instances};
@@ -35,6 +37,9 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 /// others may lack a quorum.
 const SHORT_RECOVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// How long after the load an alarm is still awaited, because the last writes may have raised one that no sample has shown yet.
+const LAST_ALARM_WAIT: Duration = Duration::from_secs(1);
+
 /// What ends faults early.
 #[derive(Clone, Debug, Default)]
 pub struct Ends {
@@ -42,6 +47,14 @@ pub struct Ends {
     pub cancel: CancellationToken,
     /// The load is over: no fault that waits for the one before it is injected any more.
     pub load_over: CancellationToken,
+}
+
+/// What faults need from a run, besides its testbed.
+#[derive(Debug, Default)]
+pub struct RunServices {
+    /// The instances of a program, if one makes the load.
+    pub instances: Option<Arc<dyn Instances>>,
+    pub maintainer: Option<Maintainer>,
 }
 
 /// Something that somebody asks for while the load runs, beside the plan.
@@ -82,6 +95,10 @@ pub struct Injector {
     /// Exclusive faults take turns. Otherwise all that wait for a leader would hit the first one together.
     turn: Mutex<()>,
     has_given_up: AtomicBool,
+    /// How many faults were added to the plan while the load ran. They are numbered after the planned faults.
+    added: AtomicU32,
+    /// The step that has recovered from the NOSPACE alarm once, and is repeated when the alarm returns.
+    repeated: watch::Sender<Option<Inject>>,
 }
 
 /// A fault that has all that it waited for.
@@ -91,6 +108,8 @@ struct Ready<'injector> {
     fired: Option<Fired>,
     /// Kept until it is healed.
     turn: Option<MutexGuard<'injector, ()>>,
+    /// When the alarm that it responds to was raised. The fault counts from then.
+    alarm: Option<Nanos>,
 }
 
 /// Takes a fault off the count of those in force when it is dropped, also by a panic.
@@ -113,18 +132,18 @@ impl Injector {
         measurement_began: Nanos,
         ends: Ends,
     ) -> Arc<Self> {
-        Self::with_instances(seed, testbed, view, sink, measurement_began, ends, None)
+        Self::with_services(seed, testbed, view, sink, measurement_began, ends, RunServices::default())
     }
 
-    /// The same with the instances of a program, if one makes the load.
-    pub fn with_instances(
+    /// Creates an injector that can also hit a program's instances and run maintenance steps.
+    pub fn with_services(
         seed: u64,
         testbed: &Arc<Testbed>,
         view: watch::Receiver<View>,
         sink: &Sink,
         measurement_began: Nanos,
         ends: Ends,
-        instances: Option<Arc<dyn Instances>>,
+        services: RunServices,
     ) -> Arc<Self> {
         // A cluster in production has run for longer than its kernel keeps dirty pages. Otherwise a member that never syncs would lose
         // even its membership in a power cut, and wait for ever without an error.
@@ -133,7 +152,8 @@ impl Injector {
         }
         let mut executor = FaultExecutor::new(testbed);
         executor.seed = seed;
-        executor.instances = instances;
+        executor.instances = services.instances;
+        executor.maintainer = services.maintainer;
         let sink = sink.clone();
         Arc::new(Self {
             executor,
@@ -145,6 +165,8 @@ impl Injector {
             heal: watch::Sender::new(()),
             turn: Mutex::new(()),
             has_given_up: AtomicBool::new(false),
+            added: AtomicU32::new(0),
+            repeated: watch::Sender::new(None),
         })
     }
 
@@ -190,7 +212,7 @@ impl Injector {
 
     /// Does what somebody asks for until the load ends. Faults have numbers from `first` on, beyond those of the plan.
     pub async fn intervene(self: &Arc<Self>, first: u32, mut asked: mpsc::Receiver<Intervention>) {
-        let (mut faults, mut next) = (JoinSet::new(), first);
+        let mut faults = JoinSet::new();
         loop {
             let intervention = tokio::select! {
                 biased;
@@ -204,19 +226,56 @@ impl Injector {
                 continue;
             };
             let due = Duration::from_nanos(self.sink.now().saturating_sub(self.measurement_began));
+            let next = first + self.added.load(Ordering::Relaxed);
             // A fault without a target is reported to the caller, and does not count as a fault of the run.
             let target = self.executor.of_fault(next).resolve(inject.aim(), &self.view.borrow(), None);
             // Who asked may have gone.
             let _ = response.send(target.as_ref().map(|_| next).map_err(|reason| *reason));
             let Ok(target) = target else { continue };
+            self.added.fetch_add(1, Ordering::Relaxed);
             self.record_planned(next, &inject, due).await;
             let injector = Arc::clone(self);
             faults.spawn(async move {
-                injector.inject(next, &inject, Ready { target, fired: None, turn: None }, &injector.ends.load_over).await
+                injector.inject(next, &inject, Ready { target, fired: None, turn: None, alarm: None }, &injector.ends.load_over).await
             });
-            next += 1;
         }
         await_all(&mut faults, &self.sink).await;
+    }
+
+    /// Repeats the plan's recovery from NOSPACE whenever the alarm returns, until the load ends or a recovery fails. Each repetition is a
+    /// fault of its own, so that every outage is reported. Run this in the same task as [`Self::intervene`], which also numbers faults
+    /// from `first` on.
+    pub async fn repeat_recoveries(&self, first: u32) {
+        let mut repeated = self.repeated.subscribe();
+        let recovered = async { repeated.wait_for(Option::is_some).await.ok()?.clone() };
+        let Some(inject) = self.ends.load_over.run_until_cancelled(recovered).await.flatten() else { return };
+        while !self.ends.load_over.is_cancelled() {
+            let Some(Ok(Some(alarm))) = self.ends.cancel.run_until_cancelled(self.alarm_for(&inject)).await else { return };
+            let Ok(target) = self.executor.resolve(inject.aim(), &self.view.borrow(), None) else { return };
+            let fault = first + self.added.fetch_add(1, Ordering::Relaxed);
+            self.record_planned(fault, &inject, Duration::from_nanos(alarm.saturating_sub(self.measurement_began))).await;
+            if !self.inject(fault, &inject, Ready { target, fired: None, turn: None, alarm: Some(alarm) }, &self.ends.load_over).await {
+                return;
+            }
+        }
+    }
+
+    /// Waits for the NOSPACE alarm if the fault responds to it, and returns when the alarm was raised.
+    ///
+    /// # Errors
+    /// When the load ends without the alarm.
+    async fn alarm_for(&self, inject: &Inject) -> Result<Option<Nanos>, NotInjected> {
+        if !inject.awaits_nospace() {
+            return Ok(None);
+        }
+        let too_late = async {
+            self.ends.load_over.cancelled().await;
+            tokio::time::sleep(LAST_ALARM_WAIT).await;
+        };
+        tokio::select! {
+            alarm = await_nospace(self.view.clone(), self.sink.now()) => Ok(Some(alarm)),
+            () = too_late => Err(NotInjected::NoAlarm { database_bytes: database_bytes(&self.view.borrow()) }),
+        }
     }
 
     /// Waits for the event of a trigger.
@@ -292,12 +351,17 @@ impl Injector {
         previous: Option<(watch::Receiver<bool>, Duration)>,
         ended: &CancellationToken,
     ) -> bool {
-        let resolved = async {
+        let due = async {
             let due = match previous {
                 None => self.moment(planned),
                 Some((outcome, after)) => self.recovered_from(outcome).await? + after,
             };
             tokio::time::sleep_until(due).await;
+            Ok::<_, NotInjected>(())
+        };
+        let resolved = async {
+            // The alarm may be raised before the fault is due.
+            let ((), alarm) = tokio::try_join!(due, self.alarm_for(&planned.inject))?;
             let fired = match &planned.when {
                 Some(trigger) => Some(self.triggered(trigger.generated(self.executor.seed, fault)).await?),
                 None => None,
@@ -307,16 +371,21 @@ impl Injector {
             let cause = fired.as_ref().map(|fired| fired.member);
             let resolve = |view: &View| self.executor.of_fault(fault).resolve(planned.inject.aim(), view, cause);
             let late = |late: NotInTime<_>| NotInjected::NoTarget { reason: late.missing, waited: nanos(late.after) };
-            await_view(&mut self.view.clone(), TARGET_WAIT, resolve).await.map(|target| Ready { target, fired, turn }).map_err(late)
+            await_view(&mut self.view.clone(), TARGET_WAIT, resolve).await.map(|target| Ready { target, fired, turn, alarm }).map_err(late)
         };
         let resolved = tokio::select! {
             // In this order nothing is injected after an interruption, and no claim is forgotten.
             biased;
             () = self.ends.cancel.cancelled() => Err(NotInjected::Interrupted),
-            () = ended.cancelled() => Err(NotInjected::LoadOver),
+            () = ended.cancelled(), if !planned.inject.awaits_nospace() => Err(NotInjected::LoadOver),
             resolved = resolved => resolved,
         };
         match resolved {
+            Ok(ready) if ready.alarm.is_some() => {
+                let is_recovered = self.inject(fault, &planned.inject, ready, &self.ends.load_over).await;
+                self.repeated.send_replace(is_recovered.then(|| planned.inject.clone()));
+                is_recovered
+            }
             Ok(ready) => self.inject(fault, &planned.inject, ready, &CancellationToken::new()).await,
             Err(reason) => {
                 self.record(fault, self.sink.now(), FaultStage::NotInjected(reason)).await;
@@ -327,13 +396,15 @@ impl Injector {
 
     /// The same from its injection on. `over` heals it before its time, like an interruption and somebody who heals everything.
     async fn inject(&self, fault: u32, inject: &Inject, ready: Ready<'_>, over: &CancellationToken) -> bool {
-        let Ready { target, fired, turn } = ready;
+        let Ready { target, fired, turn, alarm } = ready;
         let executor = self.executor.of_fault(fault);
         let mut heal = self.heal.subscribe();
         let before = self.view.borrow().clone();
         self.in_force.send_modify(|count| *count += 1);
         let in_force = InForce(&self.in_force);
-        let at = self.sink.now();
+        let others = self.in_force.subscribe();
+        let began_alone = *others.borrow() == 1;
+        let at = alarm.unwrap_or_else(|| self.sink.now());
         let injection = match inject.inject(executor.clone(), target).await {
             Ok(injection) => injection,
             Err(actions) => {
@@ -346,6 +417,7 @@ impl Injector {
         // The event that triggered it goes on.
         drop(fired);
         let members = injection.members;
+        let is_maintenance = matches!(injection.actions.first(), Some(FaultAction::Maintenance(_)));
         let injected = FaultStage::Injected { members: members.clone(), actions: injection.actions, leader: before.leadership() };
         self.record(fault, at, injected).await;
         self.record_effects(fault, injection.effects).await;
@@ -366,10 +438,17 @@ impl Injector {
         };
         let settled = self.watch_until(end, fault, &mut effects).await;
 
-        let healing = injection.heal.await;
+        // A maintenance step does its work here, and that work is what disturbs the members.
+        let healing = if is_maintenance { self.watch_until(injection.heal, fault, &mut effects).await } else { injection.heal.await };
+        let was_alone = began_alone && others.has_changed().is_ok_and(|has_changed| !has_changed);
         drop(in_force);
         drop(turn);
         let is_complete = healing.is_complete();
+        // Another fault may be meant to interrupt a step. Without one, the run did not measure what it was asked to.
+        if let Some(FaultAction::MaintenanceFailed { detail, .. }) = healing.actions.first().filter(|_| was_alone && is_complete) {
+            let reason = InvalidReason::FaultAborted { detail: format!("{detail} (fault {}, {})", fault + 1, inject.name()) };
+            self.sink.record(Event::Invalid(Invalid { at: self.sink.now(), reason })).await;
+        }
         // One that was cut short may not have come to anything.
         if !inject.had_effect(&healing.effects) && !self.ends.cancel.is_cancelled() {
             let reason = InvalidReason::FaultWithoutEffect { fault, kind: inject.name().to_owned() };

@@ -20,6 +20,44 @@ pub enum LinkSet {
     Peer(Direction),
     /// The links between the load and these members, in both directions.
     Clients(Target),
+    /// The peer links between two targets, in both directions.
+    Between(Pair),
+}
+
+/// The two ends of a link, such as `["leader", "follower"]`.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(try_from = "Vec<Target>")]
+#[schemars(inline)]
+pub struct Pair(pub [Target; 2]);
+
+#[derive(Debug, thiserror::Error)]
+#[error("a link has two ends, but this list has {0}: write two targets, such as [\"leader\", \"follower\"]")]
+pub struct NoPair(usize);
+
+impl TryFrom<Vec<Target>> for Pair {
+    type Error = NoPair;
+
+    fn try_from(targets: Vec<Target>) -> Result<Self, NoPair> {
+        <[Target; 2]>::try_from(targets).map(Self).map_err(|targets| NoPair(targets.len()))
+    }
+}
+
+impl Pair {
+    pub(super) fn aim(self) -> Aim<'static> {
+        Aim::Between(self.0[0], self.0[1])
+    }
+
+    /// Checks that the cluster has such a link. `key` is the name of this setting in its fault.
+    pub(super) fn check(self, scope: &Scope<'_>, key: &str) -> Checked {
+        let [one, other] = self.0;
+        scope.target(&format!("{key}.0"), one)?;
+        scope.target(&format!("{key}.1"), other)?;
+        if one == other && !matches!(one, Target::Follower | Target::Any | Target::Minority) {
+            let problem = Problem::new(scope.at(&format!("{key}.1")), format!("both ends of the link are {one}"));
+            return Err(problem.help("name two different targets, such as [\"leader\", \"follower\"]"));
+        }
+        Ok(())
+    }
 }
 
 /// Peer links in one direction.
@@ -41,6 +79,7 @@ impl LinkSet {
         match self {
             Self::Peers(target) => scope.target("on.peers", *target),
             Self::Peer(direction) => direction.check(scope, "on.peer"),
+            Self::Between(pair) => pair.check(scope, "on.between"),
             Self::Clients(target) => scope.target("on.clients", *target),
         }
     }
@@ -50,6 +89,7 @@ impl LinkSet {
         let (aim, needs) = match self {
             Self::Peers(target) => (Aim::PeersOf(*target), &[Capability::ShapePeerLinks]),
             Self::Peer(direction) => (direction.aim(), &[Capability::ShapePeerLinks]),
+            Self::Between(pair) => (pair.aim(), &[Capability::ShapePeerLinks]),
             Self::Clients(target) => (Aim::ClientsOf(*target), &[Capability::ShapeClientLinks]),
         };
         Facts { aim, lasts, needs }
@@ -66,7 +106,7 @@ impl Direction {
     pub fn check(&self, scope: &Scope<'_>, key: &str) -> Checked {
         scope.target(&format!("{key}.from"), self.from)?;
         scope.target(&format!("{key}.to"), self.to)?;
-        if self.from == self.to && matches!(self.from, Target::Member(_) | Target::Leader) {
+        if self.from == self.to && matches!(self.from, Target::Member(_) | Target::Leader | Target::FormerLeader) {
             return Err(Problem::new(scope.at(&format!("{key}.to")), format!("there is no link from {} to itself", self.from)));
         }
         Ok(())

@@ -22,6 +22,11 @@ pub fn one_way(from: &[MemberIndex], to: &[MemberIndex], size: usize) -> Vec<Lin
     peers(size, |sender, receiver| from.contains(sender) && to.contains(receiver))
 }
 
+/// The links between two groups of members, in both directions.
+pub fn both_ways(one: &[MemberIndex], other: &[MemberIndex], size: usize) -> Vec<Link> {
+    [one_way(one, other, size), one_way(other, one, size)].concat()
+}
+
 /// Every peer link into and out of these members.
 pub fn touching(members: &[MemberIndex], size: usize) -> Vec<Link> {
     peers(size, |from, to| members.contains(from) || members.contains(to))

@@ -39,7 +39,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MoveLeader {
-    /// The new leader: `follower` or a member's name.
+    /// The new leader: `follower`, `former_leader` or a member's name.
     #[serde(default = "follower")]
     pub to: Target,
 }
@@ -50,9 +50,9 @@ fn follower() -> Target {
 
 impl Fault for MoveLeader {
     fn check(&self, scope: &Scope<'_>) -> Checked {
-        if !matches!(self.to, Target::Follower | Target::Member(_)) {
+        if !matches!(self.to, Target::Follower | Target::FormerLeader | Target::Member(_)) {
             let problem = Problem::new(scope.at("to"), format!("{} cannot become the leader", self.to));
-            return Err(problem.help("name \"follower\", or a member such as \"m2\""));
+            return Err(problem.help("name \"follower\", \"former_leader\" or a member such as \"m2\""));
         }
         scope.target("to", self.to)
     }

@@ -9,11 +9,11 @@ use ticketcd_base::settings::units::{Span, Target};
 use ticketcd_history::fault::LinkChange;
 
 use super::link_faults::shape;
-use super::{Aim, Direction, Facts, Fault, FaultExecutor, Injected, Pending, ResolvedTarget, Scope};
+use super::{Aim, Direction, Facts, Fault, FaultExecutor, Injected, Pair, Pending, ResolvedTarget, Scope};
 use crate::net::{Flow, LinkState};
 use crate::testbed::Capability;
 
-/// Drops traffic between members. Set exactly one of `isolate`, `split` and `one_way`.
+/// Drops traffic between members. Set exactly one of `isolate`, `split`, `between` and `one_way`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Partition {
@@ -23,6 +23,9 @@ pub struct Partition {
     /// Split the members into groups that cannot reach each other. Any members that you do not list form one more group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub split: Option<Vec<Vec<Target>>>,
+    /// Break only the link between these two targets, in both directions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub between: Option<Pair>,
     /// Drop traffic in one direction only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub one_way: Option<Direction>,
@@ -34,23 +37,25 @@ pub struct Partition {
 impl Fault for Partition {
     fn check(&self, scope: &Scope<'_>) -> Checked {
         scope.has_peers(scope.path)?;
-        match (&self.isolate, &self.split, &self.one_way) {
-            (Some(Target::All), None, None) => Err(Problem::new(scope.at("isolate"), "all members against no others cuts nothing")
+        match (&self.isolate, &self.split, self.between, &self.one_way) {
+            (Some(Target::All), None, None, None) => Err(Problem::new(scope.at("isolate"), "all members against no others cuts nothing")
                 .help("to cut every link, give each member a group: split = [[\"m1\"], [\"m2\"], …]")),
-            (Some(isolate), None, None) => scope.target("isolate", *isolate),
-            (None, Some(groups), None) => check_groups(scope, groups),
-            (None, None, Some(direction)) => direction.check(scope, "one_way"),
-            _ => Err(Problem::new(scope.path, "exactly one of `isolate`, `split` and `one_way` is wanted")),
+            (Some(isolate), None, None, None) => scope.target("isolate", *isolate),
+            (None, Some(groups), None, None) => check_groups(scope, groups),
+            (None, None, Some(pair), None) => pair.check(scope, "between"),
+            (None, None, None, Some(direction)) => direction.check(scope, "one_way"),
+            _ => Err(Problem::new(scope.path, "exactly one of `isolate`, `split`, `between` and `one_way` is wanted")),
         }?;
         scope.lasts(self.lasts)
     }
 
     fn facts(&self) -> Facts<'_> {
-        let aim = match (&self.isolate, &self.split, &self.one_way) {
-            (Some(isolated), _, _) => Aim::Isolate(*isolated),
-            (None, _, Some(direction)) => direction.aim(),
+        let aim = match (&self.isolate, &self.split, self.between, &self.one_way) {
+            (Some(isolated), ..) => Aim::Isolate(*isolated),
+            (None, _, Some(pair), _) => pair.aim(),
+            (None, _, None, Some(direction)) => direction.aim(),
             // Validation requires groups when nothing else is given; without any there is no link to cut.
-            (None, groups, None) => Aim::Split(groups.as_deref().unwrap_or_default()),
+            (None, groups, None, None) => Aim::Split(groups.as_deref().unwrap_or_default()),
         };
         Facts { aim, lasts: self.lasts.0, needs: &[Capability::ShapePeerLinks] }
     }
@@ -96,7 +101,7 @@ mod tests {
     use crate::net::Link;
 
     fn partition(isolate: Option<Target>, split: Option<Vec<Vec<Target>>>, one_way: Option<Direction>) -> Partition {
-        Partition { isolate, split, one_way, lasts: Span::seconds(1) }
+        Partition { isolate, split, between: None, one_way, lasts: Span::seconds(1) }
     }
 
     #[test]
@@ -119,6 +124,16 @@ mod tests {
         let one_way = partition(None, None, Some(Direction { from: Target::Leader, to: Target::All }));
         let resolved = one_way.aim().resolve(&cluster(&[MemberHealth::Up; 3], Some(M2))).unwrap();
         assert_eq!(resolved.links, [Link::Peer { from: M2, to: M1 }, Link::Peer { from: M2, to: M3 }]);
+    }
+
+    #[test]
+    fn one_link_is_broken_in_both_directions() {
+        let between = |ends| Partition { between: Some(Pair(ends)), ..partition(None, None, None) };
+        let resolved = between([Target::Leader, Target::Member(2)]).aim().resolve(&cluster(&[MemberHealth::Up; 3], Some(M2))).unwrap();
+        assert_eq!(resolved.links, [Link::Peer { from: M2, to: M3 }, Link::Peer { from: M3, to: M2 }]);
+        let scope = Scope { path: "fault.0.inject.partition", members: 3 };
+        assert!(between([Target::Follower; 2]).check(&scope).is_ok());
+        assert_eq!(between([Target::Leader; 2]).check(&scope).unwrap_err().path, "fault.0.inject.partition.between.1");
     }
 
     #[test]

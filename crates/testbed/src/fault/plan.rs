@@ -118,6 +118,11 @@ impl Plan {
         self.needs(Capability::StorageFaults)
     }
 
+    /// Whether a step recovers from the NOSPACE alarm, so that the alarm does not end the run.
+    pub fn recovers_nospace(&self) -> bool {
+        self.faults.iter().any(|fault| fault.inject.awaits_nospace())
+    }
+
     fn needs(&self, capability: Capability) -> bool {
         self.faults.iter().any(|fault| fault.inject.facts().needs.contains(&capability))
     }

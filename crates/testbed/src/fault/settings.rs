@@ -84,6 +84,10 @@ pub fn check_timetable(timetable: &[ScheduledFault], load: Span, members: u8) ->
         // Its heal may come later: healing is part of the recovery phase. Its beginning must meet load.
         within_load(format!("fault.{index}.at"), fault.at, load)?;
         check_fault(&format!("fault.{index}.inject"), &fault.inject, members)?;
+        if fault.inject.awaits_nospace() && timetable[..index].iter().any(|earlier| earlier.inject.awaits_nospace()) {
+            let problem = Problem::new(format!("fault.{index}.inject"), "is a second `recover_nospace`");
+            return Err(problem.help("remove it: the first one is repeated whenever the alarm returns"));
+        }
         check_restore(index, timetable)?;
         if let Some(trigger) = &fault.when {
             check_trigger(trigger, &Scope { path: &format!("fault.{index}.when"), members })?;
@@ -165,6 +169,10 @@ pub fn check_random(random: &RandomFaults, load: Span, members: u8) -> Checked {
             return Err(problem.help("schedule it in a [[fault]] table"));
         }
         check_fault(&format!("random_faults.pool.{index}"), entry, members)?;
+        if entry.awaits_nospace() {
+            let problem = Problem::new(format!("random_faults.pool.{index}"), "waits for an alarm, so it cannot come at a random time");
+            return Err(problem.help("schedule it as a `[[fault]]`"));
+        }
     }
     Ok(())
 }
@@ -214,6 +222,7 @@ impl Scope<'_> {
                     .help(format!("there {} {names}", if members == 1 { "is only" } else { "are" })))
             }
             Target::Follower if members == 1 => Err(Problem::new(path, "a cluster of 1 has no follower")),
+            Target::FormerLeader if members == 1 => Err(Problem::new(path, "a cluster of 1 has no former leader")),
             Target::Minority if members <= 2 => {
                 Err(Problem::new(path, format!("a cluster of {members} has no minority: it can lose no member")))
             }

@@ -75,4 +75,7 @@ faults! {
     "cut_instance" => instance_faults::CutInstance,
     "lose_responses" => instance_faults::LoseResponses,
     "break_watches" => instance_faults::BreakWatches,
+    "compact" => maintenance::Compact,
+    "defragment" => maintenance::Defragment,
+    "recover_nospace" => maintenance::RecoverNospace,
 }

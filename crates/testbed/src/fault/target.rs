@@ -26,6 +26,8 @@ pub enum Aim<'a> {
     Split(&'a [Vec<Target>]),
     /// The links from some members to others.
     OneWay { from: Target, to: Target },
+    /// The links between two targets, in both directions.
+    Between(Target, Target),
     /// Every peer link of these members.
     PeersOf(Target),
     /// The links between the load and these members, both ways.
@@ -66,6 +68,7 @@ impl Aim<'_> {
             Self::Isolate(target) => FaultTarget::Isolate(target.into()),
             Self::Split(groups) => FaultTarget::Split(groups.iter().map(|group| group.iter().copied().map_into().collect()).collect()),
             Self::OneWay { from, to } => FaultTarget::OneWay { from: from.into(), to: to.into() },
+            Self::Between(one, other) => FaultTarget::Between { one: one.into(), other: other.into() },
             Self::PeersOf(target) => FaultTarget::PeersOf(target.into()),
             Self::ClientsOf(target) => FaultTarget::ClientsOf(target.into()),
             Self::Cluster => FaultTarget::Members(Target::All.into()),
@@ -78,7 +81,7 @@ impl Aim<'_> {
     pub fn members_down(self, size: usize) -> usize {
         let (Self::Down(target) | Self::Alone(target)) = self else { return 0 };
         match target {
-            Target::Member(_) | Target::Leader | Target::Follower | Target::Any => 1,
+            Target::Member(_) | Target::Leader | Target::FormerLeader | Target::Follower | Target::Any => 1,
             Target::Minority => size.saturating_sub(1) / 2,
             Target::Majority => size / 2 + 1,
             Target::All => size,
@@ -112,6 +115,10 @@ impl Aim<'_> {
                 let groups: Vec<Vec<_>> = groups.iter().map(|group| resolved.by_ref().take(group.len()).flatten().collect()).collect();
                 // Every member loses links by a split, the unnamed ones too.
                 (links::splitting(&groups, size), (0..).map(MemberIndex).take(size).collect())
+            }
+            Self::Between(one, other) => {
+                let resolved = cluster.resolve_disjoint(&[one, other])?;
+                (links::both_ways(&resolved[0], &resolved[1], size), resolved.into_iter().flatten().sorted().collect())
             }
             Self::OneWay { from, to } => {
                 let resolved = cluster.resolve_disjoint(&[from, to])?;
@@ -147,6 +154,7 @@ enum Needs {
 pub struct ClusterState {
     pub health: Vec<MemberHealth>,
     pub leader: Option<MemberIndex>,
+    pub former_leader: Option<MemberIndex>,
     /// All members, as [`order`] orders them.
     pub order: Vec<MemberIndex>,
 }
@@ -186,6 +194,8 @@ impl ClusterState {
         match target {
             Target::Member(index) => exactly(MemberIndex(index)),
             Target::Leader => exactly(leader?),
+            // During an election, it is not known yet which member will be the former leader.
+            Target::FormerLeader => exactly(leader.and(self.former_leader.ok_or(NoTarget::NoFormerLeader))?),
             Target::Any => self.choose(1, target, taken),
             Target::Follower => self.choose(1, target, &[taken, &[leader?]].concat()),
             Target::Minority if size <= 2 => Err(NoTarget::TooSmall { role: target.into(), size: small(size) }),
@@ -228,12 +238,17 @@ pub(super) mod tests {
 
     /// A cluster of members that are so fit.
     pub(in crate::fault) fn cluster(health: &[MemberHealth], leader: Option<MemberIndex>) -> ClusterState {
-        ClusterState { health: health.to_vec(), leader, order: order(health.len(), 1, 0) }
+        ClusterState { health: health.to_vec(), leader, former_leader: None, order: order(health.len(), 1, 0) }
     }
 
     fn healthy(order: &[u8], leader: u8) -> ClusterState {
         let health = vec![MemberHealth::Up; order.len()];
-        ClusterState { health, leader: Some(MemberIndex(leader)), order: order.iter().copied().map(MemberIndex).collect() }
+        ClusterState {
+            health,
+            leader: Some(MemberIndex(leader)),
+            former_leader: None,
+            order: order.iter().copied().map(MemberIndex).collect(),
+        }
     }
 
     #[test]
@@ -273,6 +288,13 @@ pub(super) mod tests {
         let leaderless = ClusterState { leader: None, ..healthy(&[0, 1, 2], 0) };
         assert!(leaderless.resolve(Target::Leader, Needs::Nothing, &[]).is_err());
         assert!(leaderless.resolve(Target::Follower, Needs::Nothing, &[]).is_err());
+    }
+
+    #[test]
+    fn the_former_leader_exists_only_after_a_leader_change() {
+        let resolve = |cluster: ClusterState| cluster.resolve(Target::FormerLeader, Needs::Process, &[]);
+        assert_eq!(resolve(healthy(&[0, 1, 2], 0)), Err(NoTarget::NoFormerLeader));
+        assert_eq!(resolve(ClusterState { former_leader: Some(M3), ..healthy(&[0, 1, 2], 0) }), Ok(vec![M3]));
     }
 
     #[test]

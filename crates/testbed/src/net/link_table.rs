@@ -161,6 +161,8 @@ pub struct LinkTable {
 #[derive(Debug, Default)]
 struct Table {
     links: HashMap<Link, Port>,
+    /// The one-way latency that links have without any fault.
+    lasting_delays: HashMap<Link, Duration>,
     members_by_authority: HashMap<String, MemberIndex>,
     members_by_id: HashMap<u64, MemberIndex>,
     connections: Vec<Weak<Connection>>,
@@ -187,6 +189,12 @@ impl Table {
         self.links.get(&link).map(|port| port.state).unwrap_or_default()
     }
 
+    /// The state that traffic on a link obeys: what faults demand, on top of the lasting latency.
+    fn effective_state(&self, link: Link) -> LinkState {
+        let state = self.state(link);
+        LinkState { delay: state.delay + self.lasting_delays.get(&link).copied().unwrap_or_default(), ..state }
+    }
+
     fn link(&self, connection: &Connection, direction: Direction) -> Option<Link> {
         let listener = connection.listener;
         Some(match connection.dialer {
@@ -208,7 +216,7 @@ impl Table {
     /// What one direction of a connection obeys.
     fn port(&mut self, connection: &Connection, direction: Direction) -> Port {
         match self.link(connection, direction) {
-            Some(link) => self.links.entry(link).or_default().clone(),
+            Some(link) => Port { state: self.effective_state(link), counters: Arc::clone(&self.links.entry(link).or_default().counters) },
             None => Port { state: self.mildest(connection.listener, direction), counters: Arc::default() },
         }
     }
@@ -216,7 +224,7 @@ impl Table {
     /// The mildest state among the links that an unidentified connection could belong to.
     fn mildest(&self, listener: MemberIndex, direction: Direction) -> LinkState {
         let dialers = self.members_by_authority.values().filter(|member| **member != listener);
-        let states = dialers.map(|dialer| self.state(peer_link(*dialer, listener, direction)));
+        let states = dialers.map(|dialer| self.effective_state(peer_link(*dialer, listener, direction)));
         // Without a known dialer no link is shaped.
         let severity = |state: &LinkState| {
             (state.flow, state.delay, state.jitter, state.loss_percent, state.bytes_per_second.map(Reverse), state.held)
@@ -269,6 +277,12 @@ impl LinkTable {
     pub fn set(&self, link: Link, state: LinkState) {
         self.table.lock().links.entry(link).or_default().state = state;
         self.cut_what_lost();
+        self.announce();
+    }
+
+    /// Gives a link a one-way latency that is no fault: the delay of a fault adds to it, and healing leaves it in place.
+    pub fn set_lasting_delay(&self, link: Link, delay: Duration) {
+        self.table.lock().lasting_delays.insert(link, delay);
         self.announce();
     }
 
@@ -373,5 +387,22 @@ impl LinkTable {
 
     fn cut_where(&self, is_chosen: impl Fn(&mut Table, &Connection, Direction) -> bool) -> usize {
         self.table.lock().connections_where(is_chosen).iter().inspect(|connection| connection.cut.cancel()).count()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lasting_latency_adds_to_a_fault_and_outlasts_healing() {
+        let (links, link) = (LinkTable::new(), Link::Peer { from: MemberIndex(0), to: MemberIndex(1) });
+        let connection = Connection::new(MemberIndex(1), Dialer::Member(MemberIndex(0)), None, CancellationToken::new());
+        let delays_ms = || Direction::BOTH.map(|direction| links.port(&connection, direction).state.delay.as_millis());
+        links.set_lasting_delay(link, Duration::from_millis(20));
+        links.set(link, LinkState { delay: Duration::from_millis(50), ..LinkState::default() });
+        assert_eq!(delays_ms(), [70, 0]);
+        links.heal_all();
+        assert_eq!(delays_ms(), [20, 0]);
     }
 }

@@ -8,7 +8,7 @@ use ticketcd_history::run_info::Gateway;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Capabilities {
     /// What faults and the load may do: a bit for each [`Capability`].
-    pub(super) allowed: u16,
+    pub(super) allowed: u32,
     /// Whether members sync what they write to disk before they acknowledge it. etcd promises to find it again only then.
     pub syncs_writes: bool,
     /// Whether the whole key space belongs to the run: nobody else writes to the cluster.
@@ -52,6 +52,8 @@ pub enum Capability {
     Defragment,
     /// Choosing who leads.
     MoveLeader,
+    /// Running a step that discards data or disarms alarms for every client of the cluster.
+    DestructiveSteps,
     /// Taking the whole cluster back to an earlier state.
     Restore,
 }
@@ -64,7 +66,7 @@ pub struct MissingCapability(pub Capability);
 impl Capabilities {
     /// What may be done to members that the run starts on this machine with etcd's default settings, on any machine.
     pub(super) const OF_OWN_MEMBERS: Self = Self {
-        allowed: u16::MAX,
+        allowed: u32::MAX,
         syncs_writes: true,
         owns_key_space: true,
         collects_from_first_revision: true,
@@ -79,13 +81,13 @@ impl Capabilities {
     /// The same with a capability, or without it.
     #[must_use]
     pub const fn with(self, capability: Capability, is_there: bool) -> Self {
-        let bit = 1 << capability as u16;
+        let bit = 1 << capability as u32;
         Self { allowed: if is_there { self.allowed | bit } else { self.allowed & !bit }, ..self }
     }
 
     /// Whether the testbed has a capability.
     pub fn has(&self, capability: Capability) -> bool {
-        self.allowed & 1 << capability as u16 != 0
+        self.allowed & 1 << capability as u32 != 0
     }
 
     /// Whether the testbed has all of these.
@@ -113,6 +115,7 @@ impl fmt::Display for Capability {
             Self::Compact => "compact the history",
             Self::Defragment => "defragment members",
             Self::MoveLeader => "move the leadership",
+            Self::DestructiveSteps => "run a destructive step, which ticketcd does only on a cluster that it has started",
             Self::Restore => {
                 "restore the cluster, which needs the local backend without authentication and without cluster.record_protocol"
             }

@@ -135,6 +135,7 @@ async fn start(prepared: &Prepared, etcd: &EtcdBinary, options: StartOptions, si
     let network = format!("ticketcd-{run}");
     let gateway = create_network(&docker, &network, &run).await?;
     let links = LinkTable::new();
+    cluster.apply_latency(&links);
     // The harness takes a way of its own, which no fault touches.
     let untouched = LinkTable::new();
     let mut proxies = Vec::new();

@@ -140,12 +140,13 @@ impl Source for Supervisors {
         let mut cleaners = Vec::new();
         let log_directory = scratch::directory(options.log_directory, &options.supervisor, &mut cleaners)?;
         let links = LinkTable::new();
+        prepared.cluster.apply_latency(&links);
         let mut proxies = Vec::new();
         let mut known_by = Vec::new();
         let mut reached_at = Vec::new();
         for (index, (address, _)) in (0..).map(MemberIndex).zip(&supervisors) {
             let ways = [
-                (Side::Peers, PEER_PORT, options.shape_peers, &mut known_by),
+                (Side::Peers, PEER_PORT, options.shape_peers || prepared.cluster.has_peer_latency(), &mut known_by),
                 (Side::Clients, CLIENT_PORT, options.shape_clients, &mut reached_at),
             ];
             for (side, port, is_shaped, urls) in ways {

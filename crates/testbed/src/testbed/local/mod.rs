@@ -147,7 +147,7 @@ fn describe(builds: &[EtcdBinary]) -> EtcdInfo {
 /// When a process cannot be started or a port cannot be bound.
 pub async fn start(options: LocalOptions, sink: Sink) -> Result<Testbed, TestbedError> {
     let LocalOptions { etcd, snapshot, cluster, mut start, data_directory } = options;
-    start.shape_peers |= cluster.record_protocol;
+    start.shape_peers |= cluster.record_protocol || cluster.has_peer_latency();
     start.shape_disks |= cluster.record_protocol && disk::is_possible();
     let mut cleaners = Vec::new();
     let data_directory = scratch::directory(data_directory, &start.supervisor, &mut cleaners)?;
@@ -157,6 +157,7 @@ pub async fn start(options: LocalOptions, sink: Sink) -> Result<Testbed, Testbed
     let (tls, mut security) = certificates.map_err(TestbedError::io("create certificates"))?.unwrap_or_default();
     security.user = cluster.auth.then(|| new_user(snapshot.as_deref()));
     let links = LinkTable::observed_by(cluster.record_protocol.then(|| Observer::new(sink.clone())));
+    cluster.apply_latency(&links);
     let indices: Vec<_> = (0..cluster.members).map(MemberIndex).collect();
     let directory = |index: &MemberIndex| data_directory.join(index.name());
     let (mut peer_proxies, mut client_proxies) = (Vec::new(), Vec::new());

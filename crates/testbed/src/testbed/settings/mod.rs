@@ -3,6 +3,7 @@
 pub(super) mod external;
 pub(super) mod hooks;
 mod kubernetes;
+mod latency;
 pub(super) mod pod;
 
 use std::path::PathBuf;
@@ -13,6 +14,7 @@ use ticketcd_history::quantity::counted;
 
 pub use external::{External, Maintenance};
 pub use kubernetes::{Kubernetes, SecretKeys};
+pub use latency::PeerLink;
 
 use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, Problem, between, span};
@@ -162,6 +164,13 @@ pub struct Cluster {
     /// Extra etcd flags for every member, such as `--snapshot-count=1000`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub flags: Vec<String>,
+    /// Round-trip time to add between every two members for the whole run, as in a cluster across sites. Each direction gets half of it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub peer_round_trip: Option<Span>,
+    /// Pairs or sites of members that have a different round-trip time than `peer_round_trip`. If two entries contain the same pair, the
+    /// later one applies.
+    #[serde(rename = "link", skip_serializing_if = "Vec::is_empty")]
+    pub links: Vec<PeerLink>,
 }
 
 impl Default for Cluster {
@@ -182,6 +191,8 @@ impl Default for Cluster {
             election_timeout: Span::milliseconds(1000),
             heartbeat_interval: Span::milliseconds(100),
             flags: Vec::new(),
+            peer_round_trip: None,
+            links: Vec::new(),
         }
     }
 }
@@ -227,6 +238,12 @@ impl Cluster {
         self.flags.iter().rev().find_map(of_flag).unwrap_or(limits::TXN_OPERATIONS_OF_ETCD)
     }
 
+    /// The members' database quota: etcd's default of 2 GiB, unless the last `--quota-backend-bytes` sets another one or disables it.
+    pub fn quota_bytes(&self) -> u64 {
+        let of_flag = |flag: &String| flag.strip_prefix("--quota-backend-bytes=")?.parse::<i64>().ok();
+        self.flags.iter().rev().find_map(of_flag).filter(|quota| *quota != 0).map_or(2 << 30, |quota| quota.try_into().unwrap_or(u64::MAX))
+    }
+
     /// Whether a flag makes the members compact without a request.
     pub fn compacts_by_itself(&self) -> bool {
         self.flags.iter().any(|flag| flag.starts_with("--auto-compaction"))
@@ -237,12 +254,13 @@ impl Cluster {
         self.assertions.then_some(("ETCD_VERIFY", "all")).into_iter()
     }
 
-    /// What is allowed but probably not intended about the number of members.
+    /// What is allowed but probably not intended about the number of members and the election timeout.
     pub fn advice(&self) -> Option<String> {
         let members = self.members;
-        (members.is_multiple_of(2)).then(|| {
+        let even = members.is_multiple_of(2).then(|| {
             format!("{members} members tolerate no more failures than {}; set cluster.members to an odd number.", members.saturating_sub(1))
-        })
+        });
+        even.into_iter().chain(self.latency_advice()).reduce(|first, second| format!("{first} {second}"))
     }
 
     /// Whether every member has an etcd.
@@ -349,6 +367,7 @@ impl Cluster {
             between("cluster.memory_mib", memory, 64, 1 << 20)?;
         }
         self.check_external()?;
+        self.check_latency()?;
         if self.backend != Backend::Local {
             let of_processes =
                 [("tls", self.tls), ("auth", self.auth), ("snapshot", self.snapshot.is_some()), ("record_protocol", self.record_protocol)];
