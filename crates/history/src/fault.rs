@@ -479,7 +479,7 @@ pub enum FaultEffect {
     /// A step disarmed the NOSPACE alarm.
     AlarmDisarmed { took: Nanos },
     /// A snapshot of this revision and size was saved.
-    SnapshotSaved { revision: Revision, bytes: u64 },
+    SnapshotSaved { revision: Revision, bytes: u64, took: Nanos },
     /// The cluster is about to continue from an earlier state.
     Restored(crate::restore::Restore),
 }
@@ -494,7 +494,7 @@ recorded!(enum FaultEffect {
     19 => ResponsesLost { responses }, 20 => Compacted { revision },
     21 => HistoryCompacted { revision, took, bytes_before, bytes_after }, 22 => NothingToCompact,
     23 => Defragmented { member, took, bytes_before, bytes_after }, 24 => AlarmDisarmed { took },
-    25 => SnapshotSaved { revision, bytes }, 26 => Restored(value),
+    25 => SnapshotSaved { revision, bytes, took }, 26 => Restored(value),
 });
 
 /// Why a fault was not injected.

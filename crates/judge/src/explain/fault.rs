@@ -300,8 +300,8 @@ impl Explain for FaultEffect {
                 format!("defragmented {} in {took}; its database went from {before} to {after}", member.name())
             }
             Self::AlarmDisarmed { .. } => "disarmed the NOSPACE alarm".to_owned(),
-            Self::SnapshotSaved { revision, bytes } => {
-                format!("the snapshot is at revision {} and has {}", count(revision.unsigned_abs()), counted(*bytes, "byte"))
+            Self::SnapshotSaved { revision, bytes, .. } => {
+                format!("the snapshot is at revision {} and has {}", count(revision.unsigned_abs()), size(*bytes))
             }
             Self::Restored(restore) => {
                 let [kept, resumed] = [restore.kept, restore.resumed].map(|revision| count(revision.unsigned_abs()));

@@ -3,7 +3,7 @@
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_history::fault::{FaultAction, FaultEffect};
+use ticketcd_history::fault::{FaultAction, FaultEffect, RecoveryStep};
 use ticketcd_history::{Nanos, seconds};
 use ticketcd_judge::explain::Explain;
 
@@ -28,7 +28,9 @@ pub struct StepResult {
 impl StepResult {
     /// The result of a fault with these actions and effects, if it is a maintenance step.
     pub(crate) fn of(actions: &[FaultAction], effects: &[FaultEffect]) -> Option<Self> {
-        let Some(FaultAction::Maintenance(_)) = actions.first() else { return None };
+        let (FaultAction::Maintenance(_) | FaultAction::Recovery { step: RecoveryStep::SaveSnapshot, .. }) = actions.first()? else {
+            return None;
+        };
         let (mut total, mut parts): (Nanos, Vec<String>) = (0, Vec::new());
         let (mut defragmented, mut before, mut after, mut is_disarmed) = (Vec::new(), None, None, false);
         for effect in effects {
@@ -36,6 +38,10 @@ impl StepResult {
                 FaultEffect::HistoryCompacted { revision, took, bytes_before, bytes_after } => {
                     total = total.saturating_add(took);
                     parts.push(format!("compacted at revision {revision} ({} in use)", change(bytes_before, bytes_after)));
+                }
+                FaultEffect::SnapshotSaved { took, .. } => {
+                    total = total.saturating_add(took);
+                    parts.push(effect.in_words());
                 }
                 FaultEffect::NothingToCompact => parts.push(effect.in_words()),
                 FaultEffect::Defragmented { member, took, bytes_before, bytes_after } => {

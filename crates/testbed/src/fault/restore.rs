@@ -4,15 +4,14 @@
 //! cluster, because the checks, the collectors and the load all have to know which cluster a response came from.
 
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::problem::{Checked, Problem};
 use ticketcd_base::settings::units::{Span, Target};
-use ticketcd_history::MemberIndex;
 use ticketcd_history::fault::{ActionFailure, ActionOutcome, ActionResult, FaultAction, FaultEffect, ProcessOperation, RecoveryStep};
-use ticketcd_history::restore;
+use ticketcd_history::{MemberIndex, nanos, restore};
 
 use super::executor::Backup;
 use super::membership::join;
@@ -52,11 +51,13 @@ impl Fault for SaveSnapshot {
             let member = target.members[0];
             // A restore that is due meanwhile waits for this lock.
             let mut backup = executor.backup.lock().await;
+            let began = Instant::now();
             let saved = async { Ok(executor.testbed.member(member)?.save_snapshot().await?) }.await;
             let actions = vec![action(member, RecoveryStep::SaveSnapshot, &saved)];
             let Ok((path, revisions, bytes)) = saved else { return Err(actions) };
             *backup = Some(Backup { path, revisions });
-            Ok(Injection::over(target.members, actions, vec![FaultEffect::SnapshotSaved { revision: revisions.current, bytes }]))
+            let saved = FaultEffect::SnapshotSaved { revision: revisions.current, bytes, took: nanos(began.elapsed()) };
+            Ok(Injection::over(target.members, actions, vec![saved]))
         })
     }
 }
