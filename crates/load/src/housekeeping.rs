@@ -48,14 +48,13 @@ impl Housekeeping {
         }
         let mut client = self.new_client(COMPACT_TIMEOUT);
         let mut collected_before = self.collector_progress.of_each();
-        let mut compacted = 0;
         while let Some(due) = self.sleep_unless_stopped(interval, stop).await {
             let collected = self.collector_progress.of_each();
             let revision = revision_to_compact(&collected, &collected_before, self.settings.keep_revisions);
             collected_before = collected;
             // etcd rejects a compaction at or below the compacted revision.
-            if revision > compacted && self.send_timed(&mut client, Purpose::Housekeeping, Request::compact(revision), due).await {
-                compacted = revision;
+            let is_new = revision > self.collector_progress.compacted();
+            if is_new && self.send_timed(&mut client, Purpose::Housekeeping, Request::compact(revision), due).await {
                 self.collector_progress.note_compaction(revision);
             }
             client.rotate();
