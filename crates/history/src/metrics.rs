@@ -40,6 +40,12 @@ pub struct MemberMetrics {
     /// `go_sched_gomaxprocs_threads`: how many CPUs it may use. Older releases do not publish it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub processors: Option<u64>,
+    /// The buckets of the `fsync` histogram that are not empty, in ascending order. Older records have none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub fsync_buckets: Vec<Bucket>,
+    /// The buckets of the `backend_commit` histogram that are not empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub backend_commit_buckets: Vec<Bucket>,
 }
 
 recorded!(MemberMetrics {
@@ -56,8 +62,22 @@ recorded!(MemberMetrics {
     database_in_use_bytes,
     quota_bytes;
     apply_backlog,
-    processors
+    processors,
+    fsync_buckets,
+    backend_commit_buckets
 });
+
+/// A bucket of a histogram of durations. Unlike in Prometheus' format, its count does not include the lower buckets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Bucket {
+    /// The calls in it took longer than this, in microseconds.
+    pub above_us: u64,
+    /// They took at most this long. The last bucket has no upper bound.
+    pub at_most_us: Option<u64>,
+    pub count: u64,
+}
+
+recorded!(Bucket { above_us, at_most_us, count });
 
 /// A histogram, as far as its mean goes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,11 +2,12 @@
 //!
 //! Requests bypass the link proxies.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ticketcd_history::MemberIndex;
 use ticketcd_history::event::Event;
-use ticketcd_history::metrics::{MemberMetrics, MetricsSample};
+use ticketcd_history::metrics::{Bucket, MemberMetrics, MetricsSample};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
@@ -22,6 +23,9 @@ const TIMEOUT: Duration = Duration::from_millis(900);
 
 /// The page of a busy member has some 200 KiB.
 const PAGE_BYTES_MAX: u64 = 4 << 20;
+
+/// etcd's histograms have 15 buckets. The limit keeps another server's page from inflating the history.
+const BUCKETS_MAX: usize = 64;
 
 /// A member to read.
 pub struct Source {
@@ -75,6 +79,7 @@ pub fn parse(page: &str) -> Option<MemberMetrics> {
     let mut is_etcd = false;
     let mut committed = None;
     let mut applied = None;
+    let (mut fsync, mut backend_commit) = (CumulativeBuckets::default(), CumulativeBuckets::default());
     for line in page.lines() {
         let Some((name, value)) = series(line) else { continue };
         is_etcd |= name.starts_with("etcd_");
@@ -82,6 +87,8 @@ pub fn parse(page: &str) -> Option<MemberMetrics> {
         match name {
             "etcd_disk_wal_fsync_duration_seconds_sum" => metrics.fsync.sum_us += microseconds,
             "etcd_disk_wal_fsync_duration_seconds_count" => metrics.fsync.count += whole,
+            "etcd_disk_wal_fsync_duration_seconds_bucket" => fsync.add(line, whole),
+            "etcd_disk_backend_commit_duration_seconds_bucket" => backend_commit.add(line, whole),
             "etcd_disk_backend_commit_duration_seconds_sum" => metrics.backend_commit.sum_us += microseconds,
             "etcd_disk_backend_commit_duration_seconds_count" => metrics.backend_commit.count += whole,
             "etcd_network_peer_round_trip_time_seconds_sum" => metrics.peer_round_trip.sum_us += microseconds,
@@ -103,7 +110,36 @@ pub fn parse(page: &str) -> Option<MemberMetrics> {
     }
     // The two are not read at the same moment.
     metrics.apply_backlog = committed.zip(applied).map(|(committed, applied)| committed.saturating_sub(applied));
+    (metrics.fsync_buckets, metrics.backend_commit_buckets) = (fsync.into_buckets(), backend_commit.into_buckets());
     is_etcd.then_some(metrics)
+}
+
+/// A histogram as Prometheus publishes it: for each bound in microseconds, the calls that took at most that long. `+Inf` is `u64::MAX`.
+#[derive(Default)]
+struct CumulativeBuckets(BTreeMap<u64, u64>);
+
+impl CumulativeBuckets {
+    fn add(&mut self, line: &str, calls: u64) {
+        let label = line.split(['{', ',']).find_map(|label| label.strip_prefix("le=\"")?.split('"').next());
+        if let Some(seconds) = label.and_then(|bound| bound.parse::<f64>().ok()).filter(|seconds| *seconds >= 0.0) {
+            let total = self.0.entry((seconds * 1e6).round() as u64).or_default();
+            *total = total.saturating_add(calls);
+        }
+    }
+
+    /// The buckets that are not empty. A histogram without its `+Inf` bucket has none, because its slowest calls would be missing.
+    fn into_buckets(self) -> Vec<Bucket> {
+        if self.0.len() > BUCKETS_MAX || !self.0.contains_key(&u64::MAX) {
+            return Vec::new();
+        }
+        let lower = std::iter::once((&0, &0)).chain(&self.0);
+        let buckets = lower.zip(&self.0).map(|((&above_us, &faster), (&bound, &calls))| Bucket {
+            above_us,
+            at_most_us: (bound < u64::MAX).then_some(bound),
+            count: calls.saturating_sub(faster),
+        });
+        buckets.filter(|bucket| bucket.count > 0).collect()
+    }
 }
 
 /// The name and the value of a line, its labels left out. A time stamp may follow the value.
@@ -129,6 +165,10 @@ mod tests {
     const PAGE: &str = r#"# HELP etcd_disk_wal_fsync_duration_seconds The latency distributions of fsync called by WAL.
 # TYPE etcd_disk_wal_fsync_duration_seconds histogram
 etcd_disk_wal_fsync_duration_seconds_bucket{le="0.001"} 3
+etcd_disk_wal_fsync_duration_seconds_bucket{le="0.002"} 3
+etcd_disk_wal_fsync_duration_seconds_bucket{role="a",le="0.004"} 4
+etcd_disk_wal_fsync_duration_seconds_bucket{le="+Inf"} 5
+etcd_disk_backend_commit_duration_seconds_bucket{le="0.001"} 2
 etcd_disk_wal_fsync_duration_seconds_sum 0.059709912000000004
 etcd_disk_wal_fsync_duration_seconds_count 5
 etcd_disk_backend_commit_duration_seconds_sum 1.5
@@ -169,6 +209,10 @@ go_gc_duration_seconds{quantile="0"} NaN
             quota_bytes: 2_147_483_648,
             apply_backlog: Some(40),
             processors: Some(4),
+            fsync_buckets: [(0, Some(1_000), 3), (2_000, Some(4_000), 1), (4_000, None, 1)]
+                .map(|(above_us, at_most_us, count)| Bucket { above_us, at_most_us, count })
+                .into(),
+            backend_commit_buckets: Vec::new(),
         };
         assert_eq!(parse(PAGE), Some(expected));
     }
