@@ -20,9 +20,12 @@ pub(super) struct Args {
     /// A run directory, a matrix, or a directory that contains runs
     #[arg(value_name = "RUN_DIR", value_hint = ValueHint::DirPath)]
     path: PathBuf,
-    /// Also export every operation as CSV, with its kind, times and latencies
+    /// Also export every operation as CSV, with its kind, times, latencies and member
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     csv: Option<PathBuf>,
+    /// Also export each member's latency, fsync and commit times, memory and database size as CSV, second by second
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    members_csv: Option<PathBuf>,
     /// Also export every operation as a Parquet file
     #[cfg(feature = "parquet")]
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
@@ -34,7 +37,7 @@ pub(super) struct Args {
 
 pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     let is_several = is_directory_of_runs(&args.path);
-    let exported = args.csv.as_ref().map(|_| "--csv");
+    let exported = args.csv.as_ref().map(|_| "--csv").or(args.members_csv.as_ref().map(|_| "--members-csv"));
     #[cfg(feature = "parquet")]
     let exported = exported.or(args.parquet.as_ref().map(|_| "--parquet"));
     if let (true, Some(flag)) = (is_several, exported) {
@@ -91,6 +94,10 @@ fn write_report(args: &Args) -> Result<PathBuf, Failure> {
     ticketcd_report::write(&report, &args.path).map_err(|error| Failure::NotCarriedOut(format!("cannot write the report: {error}")))?;
     if let Some(path) = &args.csv {
         let written = File::create(path).and_then(|file| export::write_operations(&report, &mut BufWriter::new(file)));
+        written.map_err(cannot_write(path))?;
+    }
+    if let Some(path) = &args.members_csv {
+        let written = File::create(path).and_then(|file| export::write_members(&report, &mut BufWriter::new(file)));
         written.map_err(cannot_write(path))?;
     }
     #[cfg(feature = "parquet")]

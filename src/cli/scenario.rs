@@ -67,8 +67,17 @@ const OPERATIONS: [(&str, &str); 7] = [
 
 const LATENCY_PARTS: [(&str, &str); 2] = [
     ("CLOCK", "response (timed from when the operation was due) or service (from when it was sent)"),
-    ("STATISTIC", "p50, p90, p95, p99, p99.9, max or mean"),
+    ("STATISTIC", "p50, p90, p95, p99, p99.9, max, mean or stddev (standard deviation)"),
 ];
+
+const OF_MEMBERS: [(&str, &str); 3] = [
+    ("members.OPERATION.CLOCK.STATISTIC", "latency, such as members.put.response.p99"),
+    ("members.fsync.STATISTIC", "WAL fsync time; etcd recommends a p99 below 10 ms"),
+    ("members.commit.STATISTIC", "backend commit time; etcd recommends a p99 below 25 ms"),
+];
+
+const BUCKETS: &str = "etcd reports fsync and commit times in buckets, so use 1ms, 2ms, 4ms, 8ms, 16ms and so on as bounds. An objective \
+                       whose bound lies inside the measured bucket is unknown. These times have an exact mean, but no stddev.";
 
 fn metrics() -> String {
     let screen = Screen::of_stdout();
@@ -86,6 +95,9 @@ fn metrics() -> String {
         rows(&LATENCY_PARTS, "  "),
         "\nWatch latency, from sending a write until a watch receives it:\n".to_owned(),
         rows(&[("delivery.service.STATISTIC", "on all members"), ("delivery.m1.service.STATISTIC", "on one member: m1, m2, …")], "  "),
+        "\nThe slowest member:\n".to_owned(),
+        rows(&OF_MEMBERS, "  "),
+        screen.wrapped("  ", BUCKETS),
         "\nOther metrics (* for the whole load only, not for the phases of a fault):\n".to_owned(),
         rows(&others, "  "),
         "\nUse a metric in an [[objective]] table, or on the command line:\n".to_owned(),

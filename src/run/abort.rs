@@ -1,14 +1,17 @@
 //! Objectives that end the load as soon as they are missed, so that a run does not press on against a cluster that suffers.
 
+use std::collections::BTreeMap;
 use std::io;
 
-use ticketcd_base::settings::metric::{Clock, Metric};
+use ticketcd_base::settings::metric::{Clock, Metric, Resource, Statistic};
 use ticketcd_base::settings::types::Objective;
 use ticketcd_base::terminal::{Screen, note};
 use ticketcd_client::record::Reader;
-use ticketcd_history::Nanos;
 use ticketcd_history::annotation::{OrderOutcome, Purpose};
-use ticketcd_history::event::Event;
+use ticketcd_history::event::{Event, Phase};
+use ticketcd_history::metrics::MetricsSample;
+use ticketcd_history::{MemberIndex, Nanos};
+use ticketcd_report::disk_latency::DiskHistogram;
 use ticketcd_report::distribution::Distribution;
 use ticketcd_report::numbers::with_unit;
 use ticketcd_report::operations::{EndedOperation, Operations, Sample};
@@ -29,6 +32,10 @@ pub(super) struct Abort {
     accounting: Operations,
     operations: Ended,
     orders: Ended,
+    /// When the measurement window began, while it lasts.
+    measuring_since: Option<Nanos>,
+    /// The last readable sample of each member in the measurement window.
+    samples: BTreeMap<MemberIndex, MetricsSample>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -39,12 +46,16 @@ struct Ended {
     conflicts: u64,
 }
 
-/// An objective, and the latencies that it is about.
+/// An objective, and the measurements that it is about.
 struct Watched {
     metric: Metric,
     /// The bound, in the unit of the metric.
     bound: f64,
     latencies: Distribution,
+    /// The disk writes of each member, if the metric is about those.
+    disks: BTreeMap<MemberIndex, DiskHistogram>,
+    /// The largest memory or database of any member so far, if the metric is about that.
+    peak_bytes: u64,
 }
 
 impl Abort {
@@ -56,7 +67,7 @@ impl Abort {
             let Ok(metric) = objective.metric.parse::<Metric>() else { continue };
             let Some(bound) = objective.below.and_then(|bound| metric.unit().of(bound)) else { continue };
             let latencies = Distribution::new(if let Metric::Latency { clock, .. } = metric { clock } else { Clock::Response });
-            watched.push(Watched { metric, bound, latencies });
+            watched.push(Watched { metric, bound, latencies, disks: BTreeMap::new(), peak_bytes: 0 });
         }
         let is_any = !watched.is_empty();
         is_any.then(|| Self { objectives: watched, stop, ..Self::default() })
@@ -88,14 +99,29 @@ impl Abort {
         }
     }
 
+    /// Like the final result, this uses a member's metrics only once the member has been read twice.
+    fn add_metrics(&mut self, sample: &MetricsSample) {
+        let Some(metrics) = &sample.metrics else { return };
+        let Some(earlier) = self.samples.insert(sample.member, sample.clone()) else { return };
+        for watched in &mut self.objectives {
+            match watched.metric {
+                Metric::Members(Resource::Memory) => watched.peak_bytes = watched.peak_bytes.max(metrics.resident_bytes),
+                Metric::Members(Resource::Database) => watched.peak_bytes = watched.peak_bytes.max(metrics.database_bytes),
+                Metric::Members(Resource::Disk(write, _)) => watched.disks.entry(sample.member).or_default().add(write, &earlier, sample),
+                _ => {}
+            }
+        }
+    }
+
     /// Stops the load if an objective is missed. It looks once a second.
     fn compare(&mut self, now: Nanos) {
         if now < self.compared + PERIOD_NANOS || self.stop.is_cancelled() {
             return;
         }
         self.compared = now;
-        if let Some((Watched { metric, bound, latencies }, value)) = self.missed() {
-            let is_lower_bound = matches!(metric, Metric::Latency { statistic, .. } if latencies.is_lower_bound(*statistic));
+        if let Some((Watched { metric, bound, latencies, disks, .. }, value)) = self.missed() {
+            let is_lower_bound =
+                !disks.is_empty() || matches!(metric, Metric::Latency { statistic, .. } if latencies.is_lower_bound(*statistic));
             let at_least = if is_lower_bound { "at least " } else { "" };
             let [value, bound] = [value, *bound].map(|figure| with_unit(figure, metric.unit()));
             note(Screen::of_stderr().message(&format!("\n{metric} is {at_least}{value}, not below {bound}. Stopping the load.")));
@@ -117,6 +143,16 @@ impl Abort {
                     let is_enough = watched.latencies.count() >= statistic.operations_min().max(OPERATIONS_MIN);
                     is_enough.then(|| watched.latencies.at_least(statistic))
                 }
+                Metric::Members(Resource::Disk(_, statistic)) => {
+                    let disks = watched.disks.values().filter_map(DiskHistogram::latency);
+                    // A slow disk makes few writes, so a median that is too high decides the higher percentiles before they have enough.
+                    let floors = disks.filter_map(|disk| {
+                        let enough = [Statistic::P50, statistic].into_iter().filter(|of| disk.count >= of.operations_min());
+                        enough.filter_map(|of| Some(disk.bucket(of)?.above_ms)).reduce(f64::max)
+                    });
+                    floors.reduce(f64::max)
+                }
+                Metric::Members(_) => (watched.peak_bytes > 0).then_some(watched.peak_bytes as f64),
                 _ => None,
             };
             value.filter(|value| *value >= watched.bound).map(|value| (watched, value))
@@ -132,6 +168,14 @@ impl Reader for Abort {
         } else if let Event::Load(sample) = event {
             self.accounting.take_shed().iter().for_each(|shed| self.add_latency(shed));
             self.compare(sample.at);
+        } else if let Event::Phase(began) = event {
+            let is_over = matches!(began.phase, Phase::LoadOver | Phase::Drain);
+            self.measuring_since = self.measuring_since.or((began.phase == Phase::Measurement).then_some(began.at)).filter(|_| !is_over);
+        } else if let Event::Metrics(sample) = event
+            && self.measuring_since.is_some_and(|since| since <= sample.at)
+        {
+            self.add_metrics(sample);
+            self.compare(sample.at);
         }
         Ok(())
     }
@@ -141,7 +185,8 @@ impl Reader for Abort {
 mod tests {
     use ticketcd_history::OrderKey;
     use ticketcd_history::annotation::{OrderClosed, OrderPlaced, QueryClosed};
-    use ticketcd_history::event::{LoadSample, Phase, PhaseBegan, ShedOperation};
+    use ticketcd_history::event::{LoadSample, PhaseBegan, ShedOperation};
+    use ticketcd_history::metrics::{Bucket, MemberMetrics};
 
     use super::*;
 
@@ -210,6 +255,27 @@ mod tests {
         let shed_operations = vec![ShedOperation { due: 2_000 * MILLISECOND, waited: 900 * MILLISECOND }; 50];
         abort.observe(&Event::Load(LoadSample { at: 3_000 * MILLISECOND, shed: 50, shed_operations, ..LoadSample::default() })).unwrap();
         assert!(stop.is_cancelled());
+    }
+
+    #[test]
+    fn a_members_metrics_stop_the_load_only_when_the_bound_is_certainly_exceeded() {
+        let is_stopped = |metric: &str, below: &str| {
+            let objective = toml::from_str(&format!("metric = \"{metric}\"\nbelow = \"{below}\"\nabort = true")).unwrap();
+            let stop = CancellationToken::new();
+            let mut abort = Abort::new(&[objective], stop.clone()).unwrap();
+            abort.observe(&Event::Phase(PhaseBegan { phase: Phase::Measurement, at: 0 })).unwrap();
+            for second in 1..=3 {
+                let fsync_buckets = vec![Bucket { above_us: 8_000, at_most_us: Some(16_000), count: 10 * second }];
+                let metrics = Some(Box::new(MemberMetrics { fsync_buckets, database_bytes: second << 20, ..MemberMetrics::default() }));
+                abort
+                    .observe(&Event::Metrics(MetricsSample { member: MemberIndex(1), incarnation: 1, at: second * PERIOD_NANOS, metrics }))
+                    .unwrap();
+            }
+            stop.is_cancelled()
+        };
+        assert!(is_stopped("members.fsync.p99", "8ms") && !is_stopped("members.fsync.p99", "10ms"));
+        assert!(is_stopped("members.database_max", "3MiB") && !is_stopped("members.database_max", "4MiB"));
+        assert!(!is_stopped("members.commit.p99", "1ms") && !is_stopped("members.memory_max", "1MiB"), "the samples have neither");
     }
 
     #[test]

@@ -20,12 +20,14 @@ const SYNONYMS: [(&str, &[&str]); 6] = [
 ];
 
 /// Metrics, each with words that people use for it.
-const METRIC_SYNONYMS: [(&str, &[&str]); 5] = [
+const METRIC_SYNONYMS: [(&str, &[&str]); 7] = [
     ("failed_share", &["error", "errors", "failure", "failures", "availability"]),
     ("operations_per_second", &["throughput", "qps", "rps", "tps", "ops"]),
     ("outage.write.max", &["downtime", "outage"]),
     ("members.memory_max", &["memory", "rss"]),
     ("members.cpu_max", &["cpu"]),
+    ("members.database_max", &["database", "db"]),
+    ("leader_changes", &["elections", "changes"]),
 ];
 
 /// The key that other tools call by this name.
@@ -106,8 +108,11 @@ pub(super) fn metric_like(text: &str, main_operation: &str) -> Option<String> {
     let lowercase = text.to_lowercase().replace("p999", "p99.9").replace("median", "p50").replace("avg", "mean");
     let words: Vec<&str> = lowercase.split(['.', '_', '-']).collect();
     // A latency with parts missing or in another order: `p99`, `put.p99`, `latency_p95`.
-    let statistic = ["p99.9", "p99", "p95", "p90", "p50", "mean"].into_iter().find(|statistic| lowercase.contains(statistic));
+    let statistic = ["p99.9", "p99", "p95", "p90", "p50", "mean", "stddev"].into_iter().find(|statistic| lowercase.contains(statistic));
     let statistic = statistic.or_else(|| words.contains(&"latency").then_some(if words.contains(&"max") { "max" } else { "p99" }));
+    if let Some(write) = ["commit", "fsync"].into_iter().find(|write| lowercase.contains(write)) {
+        return Some(format!("members.{write}.{}", statistic.unwrap_or("p99")));
+    }
     if let Some(statistic) = statistic.filter(|_| !lowercase.contains("deliver") && !words.contains(&"sold")) {
         let operations = Metric::OPERATIONS.map(|operation| operation.name());
         let named = operations.iter().map(String::as_str).find(|operation| words.contains(operation));
@@ -116,7 +121,8 @@ pub(super) fn metric_like(text: &str, main_operation: &str) -> Option<String> {
         let misspelt = || nearest(words.first()?, operations.iter().map(String::as_str));
         let operation = named.or(read).or(write).or_else(misspelt).unwrap_or(main_operation);
         let clock = if words.contains(&"service") { "service" } else { "response" };
-        return Some(format!("{operation}.{clock}.{statistic}"));
+        let of_members = if lowercase.contains("member") { "members." } else { "" };
+        return Some(format!("{of_members}{operation}.{clock}.{statistic}"));
     }
     let synonym = || METRIC_SYNONYMS.iter().find(|(_, synonyms)| words.iter().any(|word| synonyms.contains(word))).map(|(name, _)| *name);
     nearest(text, names.iter().map(String::as_str)).or_else(synonym).map(str::to_owned)

@@ -50,6 +50,7 @@ mod lesson;
 mod live;
 mod load;
 mod member;
+mod member_figures;
 mod member_start;
 mod memory_bombs;
 mod mixed_releases;

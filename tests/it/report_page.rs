@@ -75,7 +75,7 @@ fn the_operations_of_a_run_are_exported_and_a_directory_of_runs_has_an_index() {
     let with_latency = table.lines().skip(1).filter(|line| line.split(',').nth(4) != Some(""));
     assert_eq!(with_latency.count() as u64, timed);
     assert_eq!(table.lines().count() as u64, result["load"]["offered"].as_u64().unwrap() + 1);
-    assert!(table.lines().all(|line| line.split(',').count() == 8), "{}", table.lines().next().unwrap());
+    assert!(table.lines().all(|line| line.split(',').count() == 9), "{}", table.lines().next().unwrap());
 
     let output = ticketcd(&["report", "."]).current_dir(directory.path()).run();
     assert_eq!(output.stdout, "./index.html\n");

@@ -72,6 +72,18 @@ pub fn mebibytes(value: f64) -> String {
     format!("{} MiB", rounded(value))
 }
 
+/// A size that may be small, from MiB: `3.1 MiB`, `48 KiB`.
+pub(crate) fn size(mib: f64) -> String {
+    if mib < 1.0 { format!("{} KiB", rounded(mib * 1_024.0)) } else { mebibytes(mib) }
+}
+
+/// An estimated time, from seconds, in the largest unit of which it has at least two: `4 s`, `35 minutes`, `11 hours`.
+pub(crate) fn time_left(seconds: f64) -> String {
+    let units = [(86_400.0, "days"), (3_600.0, "hours"), (60.0, "minutes")];
+    let (length, unit) = units.into_iter().find(|(length, _)| seconds >= 2.0 * length).unwrap_or((1.0, "s"));
+    format!("{} {unit}", whole((seconds / length).max(1.0)))
+}
+
 /// A figure without decimals: `1,160`.
 pub(super) fn whole(value: f64) -> String {
     count(value.round().max(0.0) as u64)
@@ -144,6 +156,8 @@ mod tests {
         assert_eq!([0.0, 0.5, 9.96, 270.4, 15_419.0].map(rate), ["0/s", "0.5/s", "10/s", "270/s", "15,419/s"]);
         assert_eq!([3.84, 12.4, 999.6, 1_449.0].map(milliseconds), ["3.8 ms", "12 ms", "1.0 s", "1.4 s"]);
         assert_eq!([1.36, 2_934.8].map(seconds), ["1.4 s", "2,934.8 s"]);
+        assert_eq!([0.2, 119.0, 120.0, 40_000.0, 300_000.0].map(time_left), ["1 s", "119 s", "2 minutes", "11 hours", "3 days"]);
+        assert_eq!([0.25, 3.12].map(size), ["256 KiB", "3.1 MiB"]);
         assert_eq!([3.84, 1_160.24].map(tenths), ["3.8", "1,160.2"]);
         let shares = [0.0, 0.000_01, 0.000_2, 0.005, 0.04, 0.045, 0.68, 0.998, 0.9999, 1.0].map(precise_percent);
         assert_eq!(shares, ["0%", "under 0.01%", "0.02%", "0.5%", "4%", "4.5%", "68%", "99.8%", "99.9%", "100%"]);

@@ -127,6 +127,7 @@ const EXAMPLES: &[(&str, &[Example])] = &[
         &[
             ("Open the report of a run in a browser", "ticketcd report reports/RUN --open"),
             ("Export every operation with its latency", "ticketcd report reports/RUN --csv operations.csv"),
+            ("Export each member's figures over time", "ticketcd report reports/RUN --members-csv members.csv"),
         ],
     ),
     ("ticketcd serve", &[("Browse all runs in ./reports", "ticketcd serve")]),

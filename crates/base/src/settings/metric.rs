@@ -54,9 +54,14 @@ pub enum Statistic {
     Max,
     /// The mean.
     Mean,
+    /// The standard deviation.
+    Stddev,
 }
 
 impl Statistic {
+    /// All statistics, in the order they are listed.
+    pub const ALL: [Self; 8] = [Self::P50, Self::P90, Self::P95, Self::P99, Self::P999, Self::Max, Self::Mean, Self::Stddev];
+
     /// The percentiles, in ascending order.
     pub const PERCENTILES: [Self; 5] = [Self::P50, Self::P90, Self::P95, Self::P99, Self::P999];
 
@@ -68,7 +73,7 @@ impl Statistic {
             Self::P95 => Some(0.95),
             Self::P99 => Some(0.99),
             Self::P999 => Some(0.999),
-            Self::Max | Self::Mean => None,
+            Self::Max | Self::Mean | Self::Stddev => None,
         }
     }
 
@@ -85,6 +90,8 @@ impl Statistic {
 pub enum Metric {
     /// How long operations took.
     Latency { operation: Timed, clock: Clock, statistic: Statistic },
+    /// How long operations took at the member where that statistic is highest.
+    SlowestMember { operation: Timed, clock: Clock, statistic: Statistic },
     /// Orders sold per second.
     PurchasesPerSecond,
     /// Operations per second that succeeded, of all kinds.
@@ -103,6 +110,8 @@ pub enum Metric {
     Outage(Access),
     /// The longest time without a leader.
     LeaderOutage,
+    /// Elections that produced a leader.
+    LeaderChanges,
     /// Requests of the load that failed.
     FailedRequests,
     /// What a member needed, by the one that needed most.
@@ -138,10 +147,41 @@ pub enum Resource {
     Database,
     /// Processor time, on average.
     Processor,
+    /// Time to write to its disk.
+    Disk(DiskWrite, Statistic),
+}
+
+/// A write to a member's disk that etcd times.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DiskWrite {
+    /// An fsync of the write-ahead log, which every write waits for.
+    Fsync,
+    /// A commit of a batch of changes to the backend database.
+    Commit,
+}
+
+impl DiskWrite {
+    pub const ALL: [Self; 2] = [Self::Fsync, Self::Commit];
+
+    /// Its name in metrics and in table headings.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Fsync => "fsync",
+            Self::Commit => "commit",
+        }
+    }
+
+    /// Its name in sentences.
+    pub fn title(self) -> &'static str {
+        match self {
+            Self::Fsync => "WAL fsync",
+            Self::Commit => "backend commit",
+        }
+    }
 }
 
 impl Resource {
-    /// All of them, in the order they are listed.
+    /// The resources that are measured exactly, so that runs can be compared by them. Disk percentiles are only known to a bucket.
     pub const ALL: [Self; 3] = [Self::Memory, Self::Database, Self::Processor];
 }
 
@@ -198,10 +238,7 @@ impl Metric {
 
     const CLOCKS: [Clock; 2] = [Clock::Response, Clock::Service];
 
-    const STATISTICS: [Statistic; 7] =
-        [Statistic::P50, Statistic::P90, Statistic::P95, Statistic::P99, Statistic::P999, Statistic::Max, Statistic::Mean];
-
-    const OTHERS: [(Self, &str, &str); 14] = [
+    const OTHERS: [(Self, &str, &str); 15] = [
         (Self::PurchasesPerSecond, "purchases_per_second", "Orders sold per second"),
         (Self::OperationsPerSecond, "operations_per_second", "Successful operations per second"),
         (Self::Capacity, "capacity_per_second", "Highest rate that meets every other objective (rate search only)"),
@@ -212,6 +249,7 @@ impl Metric {
         (Self::Outage(Access::Write), "outage.write.max", "Longest time without a successful write"),
         (Self::Outage(Access::Read), "outage.read.max", "Longest time without a successful linearizable read"),
         (Self::LeaderOutage, "outage.leader.max", "Longest time without a leader"),
+        (Self::LeaderChanges, "leader_changes", "Elections that produced a leader"),
         (Self::FailedRequests, "failed_requests", "Requests that failed or timed out, not counting failover retries"),
         (Self::Members(Resource::Memory), "members.memory_max", "Peak memory of any member, such as 500MB"),
         (Self::Members(Resource::Database), "members.database_max", "Largest database of any member, such as 2GiB"),
@@ -220,12 +258,20 @@ impl Metric {
 
     /// Every metric with its name.
     pub fn all() -> impl Iterator<Item = (Self, String)> {
-        let all = |operation, clock| Self::STATISTICS.map(|statistic| Self::Latency { operation, clock, statistic });
+        let all = |operation, clock| Statistic::ALL.map(|statistic| Self::Latency { operation, clock, statistic });
         let latencies = Self::OPERATIONS.into_iter().flat_map(move |operation| Self::CLOCKS.map(|clock| all(operation, clock)).concat());
         // Nobody means a delivery to be due: it has one clock.
         let deliveries = Timed::deliveries().flat_map(move |operation| all(operation, Clock::Service));
         let others = Self::OTHERS.into_iter().map(|(metric, ..)| metric);
-        others.chain(latencies).chain(deliveries).map(|metric| (metric, metric.to_string()))
+        // etcd's histograms say nothing about the standard deviation.
+        let of_disk = Statistic::ALL.into_iter().filter(|statistic| *statistic != Statistic::Stddev);
+        let disks =
+            DiskWrite::ALL.into_iter().flat_map(move |write| of_disk.clone().map(move |of| Self::Members(Resource::Disk(write, of))));
+        let by_member = latencies.clone().filter_map(|metric| match metric {
+            Self::Latency { operation, clock, statistic } => Some(Self::SlowestMember { operation, clock, statistic }),
+            _ => None,
+        });
+        others.chain(disks).chain(latencies).chain(deliveries).chain(by_member).map(|metric| (metric, metric.to_string()))
     }
 
     /// Every metric that is not a latency, with a short description.
@@ -237,6 +283,7 @@ impl Metric {
     pub fn is_watched(self) -> bool {
         match self {
             Self::Latency { operation, .. } => !matches!(operation, Timed::Delivery(_)),
+            Self::Members(resource) => !matches!(resource, Resource::Processor | Resource::Disk(_, Statistic::Mean)),
             _ => matches!(self, Self::FailedShare | Self::UnknownShare | Self::ConflictShare),
         }
     }
@@ -244,7 +291,8 @@ impl Metric {
     pub fn unit(self) -> Unit {
         match self {
             Self::Latency { .. } | Self::Outage(_) | Self::LeaderOutage => Unit::Milliseconds,
-            Self::FailedRequests => Unit::Count,
+            Self::SlowestMember { .. } | Self::Members(Resource::Disk(..)) => Unit::Milliseconds,
+            Self::FailedRequests | Self::LeaderChanges => Unit::Count,
             Self::PurchasesPerSecond | Self::OperationsPerSecond | Self::Capacity => Unit::PerSecond,
             Self::ShedShare | Self::FailedShare | Self::UnknownShare | Self::ConflictShare => Unit::Share,
             Self::Members(Resource::Memory | Resource::Database) => Unit::Bytes,
@@ -257,6 +305,8 @@ impl Metric {
         matches!(
             self,
             Self::Latency { .. }
+                | Self::SlowestMember { .. }
+                | Self::LeaderChanges
                 | Self::PurchasesPerSecond
                 | Self::Outage(_)
                 | Self::LeaderOutage
@@ -304,6 +354,10 @@ impl fmt::Display for Metric {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Latency { operation, clock, statistic } => write!(formatter, "{}.{}.{}", operation.name(), name(clock), name(statistic)),
+            &Self::SlowestMember { operation, clock, statistic } => {
+                write!(formatter, "members.{}", Self::Latency { operation, clock, statistic })
+            }
+            Self::Members(Resource::Disk(write, statistic)) => write!(formatter, "members.{}.{}", write.name(), name(statistic)),
             other => formatter.write_str(Self::OTHERS.iter().find(|(candidate, ..)| candidate == other).map_or("", |(_, name, _)| name)),
         }
     }
@@ -383,10 +437,12 @@ mod tests {
             assert_eq!(name.parse::<Metric>(), Ok(metric), "{name}");
             count += 1;
         }
-        assert_eq!(count, 28 * 2 * 7 + 8 * 7 + 14);
+        assert_eq!(count, 2 * Metric::OPERATIONS.len() * 2 * 8 + 8 * 8 + 2 * 7 + 15);
         let p999 = |operation| Metric::Latency { operation, clock: Clock::Response, statistic: Statistic::P999 };
         assert_eq!("purchase.response.p99.9".parse(), Ok(p999(Timed::All(Purpose::Purchase))));
         assert_eq!("purchase.sold.response.p99.9".parse(), Ok(p999(Timed::SoldPurchase)));
+        assert_eq!("members.fsync.p99".parse(), Ok(Metric::Members(Resource::Disk(DiskWrite::Fsync, Statistic::P99))));
+        assert!(matches!("members.put.response.stddev".parse(), Ok(Metric::SlowestMember { .. })));
     }
 
     #[test]
@@ -395,7 +451,7 @@ mod tests {
             assert_eq!(serde_json::to_value(operation).unwrap(), operation.name());
             assert_eq!(serde_json::from_value::<Timed>(operation.name().into()).unwrap(), operation);
         }
-        assert_eq!(Metric::STATISTICS.map(name), ["p50", "p90", "p95", "p99", "p99.9", "max", "mean"]);
+        assert_eq!(Statistic::ALL.map(name), ["p50", "p90", "p95", "p99", "p99.9", "max", "mean", "stddev"]);
     }
 
     #[test]

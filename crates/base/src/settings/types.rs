@@ -163,7 +163,7 @@ pub struct Objective {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operations_min: Option<u32>,
     /// Stop the load as soon as the operations so far miss this objective. This works only for a `below` limit, over the whole load, on
-    /// operation latency, `failed_share`, `unknown_share` or `conflict_share`.
+    /// operation latency, `failed_share`, `unknown_share`, `conflict_share`, or the members' memory, database size or disk percentiles.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub abort: bool,
 }

@@ -39,10 +39,11 @@ use crate::measuring::delivery::Deliveries;
 use crate::measuring::latency::{self, Clock};
 use crate::measuring::list_sizes::ListSizes;
 use crate::measuring::member_outages::MemberOutages;
+use crate::measuring::member_remarks::Evidence;
 use crate::measuring::restores::RestoreResult;
 use crate::measuring::statistics::{LoadModel, Statistics};
 use crate::measuring::windows::{FaultHistory, FaultResult, Timeline};
-use crate::measuring::{series, upgrade};
+use crate::measuring::{member_figures, series, upgrade};
 use crate::numbers::{MIB, counted, mebibytes};
 use crate::table::capitalized;
 
@@ -218,10 +219,27 @@ fn add_measurements(result: &mut RunResult, statistics: &Statistics, kind: RunKi
     result.upgrade = upgrade::steps(statistics, &result.faults, &result.latency, &result.etcd.version);
     result.series = series::seconds(statistics);
     result.leadership = statistics.outages.leader_periods(timeline);
+    add_member_figures(result, statistics, kind);
     add_releases(&mut result.members, statistics);
     if statistics.releases.differ() && result.etcd.release().is_some() {
         result.etcd_version = explain::releases(statistics.releases.versions());
     }
+}
+
+fn add_member_figures(result: &mut RunResult, statistics: &Statistics, kind: RunKind) {
+    const HOUR: f64 = 3_600.0;
+    let timeline = &statistics.timeline;
+    result.leader_changes = timeline.load().and_then(|load| timeline.leadership.changes(load.from, load.until));
+    result.member_figures = member_figures::measure(statistics, result.members.len());
+    let evidence = Evidence {
+        statistics,
+        resources: &result.resources,
+        outages: &result.member_outages,
+        operation: result.measured_main(Clock::Service).map(|line| line.operation),
+        // A benchmark stands for a lasting load. A sale ends, so its quota matters only if it is close.
+        quota_horizon_seconds: if kind == RunKind::Benchmark { 30.0 * 24.0 * HOUR } else { HOUR },
+    };
+    result.member_remarks = evidence.remarks();
 }
 
 /// Adds the figures that are known only if ticketcd generated the load itself.

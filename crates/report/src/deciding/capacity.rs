@@ -18,7 +18,7 @@ use crate::measuring::operations::OutcomeCounts;
 use crate::measuring::rate_search::{CapacityResult, CapacityStep, Search, StepOutcome};
 use crate::measuring::statistics::Statistics;
 use crate::measuring::windows::step_window;
-use crate::numbers::{milliseconds, percent, rate, whole, with_unit};
+use crate::numbers::{milliseconds, percent, rate, whole};
 use crate::table::Table;
 
 /// Operations that may fail, and that may be left out because every buyer is busy.
@@ -105,8 +105,8 @@ fn judge_step(index: usize, step: &RateStep, objectives: &[Objective], statistic
         };
         let judged = objectives::judge_one(&Objective { operations_min: None, ..objective.clone() }, measured);
         if judged.outcome != ObjectiveOutcome::Met {
-            let value = judged.measured.map_or_else(|| "not measured".to_owned(), |value| with_unit(value, metric.unit()));
-            missed.push(format!("{metric} {}{value}", if judged.is_lower_bound { "at least " } else { "" }));
+            let value = judged.value().unwrap_or_else(|| "not measured".to_owned());
+            missed.push(format!("{metric} {}{value}", if judged.is_lower_bound && judged.bucket.is_none() { "at least " } else { "" }));
         }
     }
     let main = main_line(lines, &window.name, Clock::Response);

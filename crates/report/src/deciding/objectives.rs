@@ -3,14 +3,17 @@
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_base::settings::metric::{Access, Metric, Timed, Unit, UnknownMetric};
+use ticketcd_base::settings::metric::{Access, DiskWrite, Metric, Resource, Statistic, Timed, Unit, UnknownMetric};
 use ticketcd_base::settings::types::Objective;
 use ticketcd_base::settings::units::Bound;
 use ticketcd_history::annotation::Purpose;
 
 use crate::measuring::availability::Outage;
+use crate::measuring::disk_latency::BucketBounds;
 use crate::measuring::distribution::{Distribution, Unmeasured};
 use crate::measuring::latency::{LatencyLine, due_in, line_of, per_second, succeeded_in};
+use crate::measuring::member_figures::by_member;
+use crate::measuring::resources::ResourcesResult;
 use crate::measuring::statistics::{LoadModel, Statistics};
 use crate::numbers::{MIB, count, counted, with_unit};
 use crate::table::{BAD, DOUBTFUL, GOOD, Outcome};
@@ -29,8 +32,11 @@ pub struct ObjectiveResult {
     /// The operations that it had to be computed from, at least.
     #[serde(default)]
     pub operations_min: Option<u32>,
-    /// What it was; none when it could not be measured.
+    /// What it was; none when it could not be measured. For a percentile of disk writes, this is the upper bound of its bucket.
     pub measured: Option<f64>,
+    /// Both bounds of that bucket.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bucket: Option<BucketBounds>,
     /// Whether the true value may be any amount higher, because operations timed out, were shed or did not finish.
     #[serde(default)]
     pub is_lower_bound: bool,
@@ -45,6 +51,13 @@ pub struct ObjectiveResult {
     pub sentence: String,
 }
 
+impl ObjectiveResult {
+    /// The measured value with its unit, or its bucket.
+    pub(crate) fn value(&self) -> Option<String> {
+        self.bucket.map(BucketBounds::in_table).or_else(|| self.measured.map(|value| with_unit(value, self.unit)))
+    }
+}
+
 /// The outcome of an objective.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
@@ -53,7 +66,7 @@ pub enum ObjectiveOutcome {
     Met,
     /// It fails, whatever those operations would have taken.
     Missed,
-    /// It could not be measured, or it depends on those operations.
+    /// It could not be measured, it depends on those operations, or its bound lies inside a bucket of etcd's histogram.
     Unknown,
 }
 
@@ -91,9 +104,13 @@ pub(crate) fn judge_one(objective: &Objective, measured: Result<Measured, NotMea
     let (outcome, sentence) = match (&measured, bound.and_then(|bound| unit.of(bound))) {
         (Ok(measured), Some(limit)) => {
             let at_least = if measured.is_lower_bound { "at least " } else { "" };
-            let mut sentence = format!("{name} was {at_least}{}; required: {wanted}", describe_value(measured.value, limit, unit));
+            let value = measured
+                .bucket
+                .map_or_else(|| format!("{at_least}{}", describe_value(measured.value, limit, unit)), BucketBounds::in_words);
+            let place = measured.member.as_ref().map(|member| format!(" on {member}")).unwrap_or_default();
+            let mut sentence = format!("{name} was {value}{place}; required: {wanted}");
             let mut outcome = measured.compare(limit, objective.below.is_some());
-            let operations = counted(measured.operations, "operation");
+            let operations = counted(measured.operations, if measured.bucket.is_some() { "disk write" } else { "operation" });
             let mut remarks = Vec::new();
             if let Some(least) = objective.operations_min.map(u64::from).filter(|least| measured.operations < *least) {
                 outcome = ObjectiveOutcome::Unknown;
@@ -122,6 +139,7 @@ pub(crate) fn judge_one(objective: &Objective, measured: Result<Measured, NotMea
         above: objective.above.map(|bound| bound.to_string()),
         operations_min: objective.operations_min,
         measured: measured.as_ref().ok().map(|measured| measured.value),
+        bucket: measured.as_ref().ok().and_then(|measured| measured.bucket),
         is_lower_bound: measured.as_ref().is_ok_and(|measured| measured.is_lower_bound),
         operations: measured.as_ref().ok().map(|measured| measured.operations),
         unit,
@@ -143,6 +161,10 @@ pub(crate) struct Measured {
     unmeasured: Unmeasured,
     model: Option<LoadModel>,
     stall_caveat: Option<&'static str>,
+    /// The bucket that the true value lies in, for a percentile from one of etcd's histograms.
+    bucket: Option<BucketBounds>,
+    /// The member that the value is from, if it is the highest of several.
+    member: Option<String>,
 }
 
 impl Measured {
@@ -155,9 +177,25 @@ impl Measured {
         Self { at_most: if is_lower_bound { f64::INFINITY } else { value }, is_lower_bound, ..Self::of(value, requests) }
     }
 
+    /// A percentile of disk writes, on the member where it is highest.
+    fn of_disks(resources: &ResourcesResult, write: DiskWrite, statistic: Statistic) -> Option<Self> {
+        let members =
+            resources.members.iter().filter_map(|member| Some((member, member.disk(write)?.count, member.disk(write)?.bucket(statistic)?)));
+        let (member, writes, bucket) = members.rev().max_by(|one, other| one.2.ceiling_ms().total_cmp(&other.2.ceiling_ms()))?;
+        Some(Self {
+            is_lower_bound: bucket.at_most_ms.is_none(),
+            is_uncertain: writes < statistic.operations_min(),
+            bucket: Some(bucket),
+            member: Some(member.name.clone()),
+            ..Self::of(bucket.figure_ms(), writes)
+        })
+    }
+
     /// An objective is decided only if every value that the metric may have gives the same outcome.
     fn compare(&self, limit: f64, must_be_below: bool) -> ObjectiveOutcome {
-        match [self.value, self.at_most].map(|value| if must_be_below { value < limit } else { value > limit }) {
+        // No disk write takes exactly as long as a bucket's bound, so a limit at either bound is decided.
+        let range = self.bucket.map_or([self.value, self.at_most], |bucket| [bucket.above_ms.next_up(), bucket.ceiling_ms().next_down()]);
+        match range.map(|value| if must_be_below { value < limit } else { value > limit }) {
             [true, true] => ObjectiveOutcome::Met,
             [false, false] => ObjectiveOutcome::Missed,
             _ => ObjectiveOutcome::Unknown,
@@ -166,12 +204,18 @@ impl Measured {
 
     /// Why the lower bounds leave an objective open, and which settings would decide it.
     fn explain_unknown(&self, metric: Option<Metric>) -> String {
+        if let Some(BucketBounds { above_ms, at_most_ms }) = self.bucket {
+            let bounds = [Some(above_ms).filter(|ms| *ms > 0.0), at_most_ms].into_iter().flatten().map(|ms| format!("{ms}ms")).join(" or ");
+            return format!("etcd's histogram is no more precise than that; to decide it, use {bounds} as the bound");
+        }
         let Unmeasured { timed_out, gave_up, shed, unfinished, .. } = self.unmeasured;
         let timeout = match metric {
             Some(Metric::Outage(_) | Metric::LeaderOutage) => {
                 return "the load ended in the middle of an outage; to decide it, raise load.duration".to_owned();
             }
-            Some(Metric::Latency { operation: Timed::All(Purpose::Housekeeping | Purpose::Defragment), .. }) => {
+            Some(Metric::Latency { operation, .. } | Metric::SlowestMember { operation, .. })
+                if matches!(operation, Timed::All(Purpose::Housekeeping | Purpose::Defragment)) =>
+            {
                 "use a bound below the fixed timeout of housekeeping"
             }
             _ if self.model == Some(LoadModel::Program) => "raise the program's timeout above the bound",
@@ -213,6 +257,10 @@ pub(crate) enum NotMeasured {
     NoLeaderReported,
     #[error("the metrics of no member could be read twice in that phase")]
     NoMemberMetrics,
+    #[error("no member's metrics show a {} in that phase", .0.title())]
+    NoDiskWrites(DiskWrite),
+    #[error("no such operation in that phase is known to have been served by a member")]
+    NoMemberLatency,
     #[error("no operation was due")]
     NothingDue,
     #[error("no order was placed")]
@@ -247,7 +295,38 @@ pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, late
                 unmeasured: line.unmeasured,
                 model: statistics.model,
                 stall_caveat: load.stall_caveat().filter(|_| is_disturbed),
+                ..Measured::default()
             })
+        }
+        Metric::SlowestMember { operation, clock, statistic } => {
+            let samples = || due_in(&statistics.samples, window).filter(|sample| sample.is_of(operation));
+            let members = by_member(samples(), clock);
+            let timed = || members.iter().filter(|(_, latencies)| latencies.count() > 0);
+            let slowest = timed().max_by(|(_, one), (_, other)| one.at_least(statistic).total_cmp(&other.at_least(statistic)));
+            let (member, latencies) = slowest.ok_or(NotMeasured::NoMemberLatency)?;
+            // An operation that was cut short before it reached a member might have gone to any of them.
+            let at_most = |latencies: &Distribution| {
+                let mut latencies = latencies.clone();
+                samples()
+                    .filter(|sample| sample.member.is_none() && sample.outcome.is_lower_bound())
+                    .for_each(|sample| latencies.add(sample));
+                latencies.at_most(statistic)
+            };
+            let value = latencies.at_least(statistic);
+            Ok(Measured {
+                at_most: timed().map(|(_, latencies)| at_most(latencies)).fold(value, f64::max),
+                is_lower_bound: timed().any(|(_, latencies)| latencies.is_lower_bound(statistic)),
+                is_uncertain: latencies.count() < statistic.operations_min(),
+                unmeasured: Distribution::collect(samples(), clock).unmeasured,
+                model: statistics.model,
+                stall_caveat: load.stall_caveat().filter(|_| statistics.timeline.disturbed(window.from, window.until, 0)),
+                member: Some(member.name()),
+                ..Measured::of(value, latencies.count())
+            })
+        }
+        Metric::LeaderChanges => {
+            let changes = statistics.timeline.leadership.changes(window.from, window.until).ok_or(NotMeasured::NoLeaderReported)?;
+            Ok(Measured::of(changes as f64, load.achieved))
         }
         Metric::PurchasesPerSecond | Metric::OperationsPerSecond if window.until <= window.from => Err(NotMeasured::NoDuration),
         Metric::PurchasesPerSecond => {
@@ -276,8 +355,15 @@ pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, late
             }
         }
         Metric::Members(resource) => {
-            let most = statistics.resources.during(window).most(resource);
-            Ok(Measured::of(most.ok_or(NotMeasured::NoMemberMetrics)?, load.achieved))
+            let resources = statistics.resources.during(window);
+            let measured = match resource {
+                Resource::Disk(write, statistic) if statistic != Statistic::Mean => Measured::of_disks(&resources, write, statistic),
+                _ => resources.most(resource).map(|most| Measured::of(most, load.achieved)),
+            };
+            measured.ok_or(match resource {
+                Resource::Disk(write, _) if !resources.members.is_empty() => NotMeasured::NoDiskWrites(write),
+                _ => NotMeasured::NoMemberMetrics,
+            })
         }
         Metric::ShedShare | Metric::FailedShare | Metric::UnknownShare | Metric::ConflictShare => match load.share(metric) {
             Some((part, all)) if all > 0 => Ok(Measured::of(part as f64 / all as f64, all)),

@@ -22,7 +22,9 @@ use crate::measuring::coverage::Coverage;
 use crate::measuring::drivers::DriverResult;
 use crate::measuring::latency::{Clock, LatencyLine, PercentileDistribution, main_line};
 use crate::measuring::leadership::LeaderPeriod;
+use crate::measuring::member_figures::MemberFigures;
 use crate::measuring::member_outages::MemberOutage;
+use crate::measuring::member_remarks::MemberRemark;
 use crate::measuring::rate_search::CapacityResult;
 use crate::measuring::resources::ResourcesResult;
 use crate::measuring::restores::RestoreResult;
@@ -113,6 +115,15 @@ pub struct RunResult {
     /// The counted load, second by second.
     #[serde(default)]
     pub series: Vec<SecondResult>,
+    /// The latency at each member, and each member's figures over time.
+    #[serde(default)]
+    pub member_figures: Vec<MemberFigures>,
+    /// What stands out about the members: a slow one, slow disks, or a database or memory that keeps growing.
+    #[serde(default)]
+    pub member_remarks: Vec<MemberRemark>,
+    /// Elections that produced a leader in the measurement window; none if no member ever reported a leader.
+    #[serde(default)]
+    pub leader_changes: Option<u64>,
     /// The stock of the events that sold most, over time.
     #[serde(default)]
     pub stock: Vec<EventStock>,

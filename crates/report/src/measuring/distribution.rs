@@ -60,6 +60,7 @@ impl Unmeasured {
 }
 
 /// The latencies of some operations on one clock.
+#[derive(Clone)]
 pub struct Distribution {
     clock: Clock,
     /// Microseconds, with every lower bound as it is.
@@ -110,13 +111,34 @@ impl Distribution {
         self.histogram.len()
     }
 
-    /// The statistic if every lower bound is the true latency, milliseconds.
+    /// The least that the statistic can be, given the lower bounds, in milliseconds.
     pub fn at_least(&self, statistic: Statistic) -> f64 {
         match statistic.quantile() {
             Some(quantile) => percentile_ms(&self.histogram, quantile),
             None if statistic == Statistic::Max => self.histogram.max() as f64 / 1e3,
+            None if statistic == Statistic::Stddev => self.least_deviation() / 1e3,
             None => self.histogram.mean() / 1e3,
         }
+    }
+
+    /// The smallest standard deviation that the latencies can have, in microseconds. An operation whose lower bound is below the mean
+    /// may have taken exactly the mean, and then it adds nothing to the deviation.
+    fn least_deviation(&self) -> f64 {
+        let Some(measured) = &self.measured else { return self.histogram.stdev() };
+        let all = self.count() as f64;
+        let (mut sum, mut kept) = (self.histogram.mean() * all, all);
+        let mut values = Vec::new();
+        // In ascending order, because each bound that is raised to the mean also raises the mean.
+        for recorded in self.histogram.iter_recorded() {
+            let value = self.histogram.median_equivalent(recorded.value_iterated_to()) as f64;
+            let mut operations = recorded.count_at_value() as f64;
+            let bounds = operations - measured.count_at(recorded.value_iterated_to()) as f64;
+            if bounds < kept && value < sum / kept {
+                (sum, kept, operations) = (sum - bounds * value, kept - bounds, operations - bounds);
+            }
+            values.push((value, operations));
+        }
+        (values.iter().map(|(value, operations)| operations * (value - sum / kept).powi(2)).sum::<f64>() / all).sqrt()
     }
 
     /// Whether the statistic would be larger if the operations with lower bounds had taken longer.

@@ -22,9 +22,6 @@ pub use ticketcd_base::settings::metric::{Clock, Statistic, Timed};
 pub(crate) use crate::measuring::distribution::empty_histogram;
 pub use crate::measuring::operations::Sample;
 
-const STATISTICS: [Statistic; 7] =
-    [Statistic::P50, Statistic::P90, Statistic::P95, Statistic::P99, Statistic::P999, Statistic::Max, Statistic::Mean];
-
 /// Percentiles of one kind of operation in one window on one clock, in milliseconds. Rejected operations are left out, because a quick
 /// refusal does not make a cluster fast. Operations that timed out, were shed or did not finish count with their lower bounds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -58,6 +55,9 @@ pub struct LatencyLine {
     /// The mean.
     #[serde(default)]
     pub mean_ms: f64,
+    /// The standard deviation.
+    #[serde(default)]
+    pub stddev_ms: f64,
     /// The percentiles of this line that were computed from too few operations, and may be too low by any amount.
     #[serde(default)]
     pub too_few_for: Vec<Statistic>,
@@ -90,6 +90,7 @@ impl LatencyLine {
             Statistic::P999 => self.p999_ms,
             Statistic::Max => self.max_ms,
             Statistic::Mean => self.mean_ms,
+            Statistic::Stddev => self.stddev_ms,
         };
         LatencyFigure { ms, is_uncertain: self.too_few_for.contains(&statistic), is_lower_bound: self.at_least.contains(&statistic) }
     }
@@ -102,6 +103,11 @@ impl LatencyFigure {
     /// With its unit: `12 ms`, `~12 ms`, `at least 2.0 s`.
     pub fn with_unit(self) -> String {
         format!("{}{}", self.mark("at least "), milliseconds(self.ms))
+    }
+
+    /// With its unit, for a table: `12 ms`, `~12 ms`, `≥2.0 s`.
+    pub fn in_cell(self) -> String {
+        format!("{}{}", self.mark("≥"), milliseconds(self.ms))
     }
 
     /// For a table whose heading has the unit: `12.3`, `~12.3`, `≥2,004.0`.
@@ -314,7 +320,8 @@ pub(crate) fn line(operation: Timed, phase: &str, clock: Clock, histogram: &Hist
 }
 
 fn summarize(operation: Timed, phase: &str, clock: Clock, distribution: &Distribution) -> LatencyLine {
-    let [p50_ms, p90_ms, p95_ms, p99_ms, p999_ms, max_ms, mean_ms] = STATISTICS.map(|statistic| distribution.at_least(statistic));
+    let [p50_ms, p90_ms, p95_ms, p99_ms, p999_ms, max_ms, mean_ms, stddev_ms] =
+        Statistic::ALL.map(|statistic| distribution.at_least(statistic));
     let count = distribution.count();
     LatencyLine {
         operation,
@@ -330,8 +337,9 @@ fn summarize(operation: Timed, phase: &str, clock: Clock, distribution: &Distrib
         p999_ms,
         max_ms,
         mean_ms,
+        stddev_ms,
         too_few_for: Statistic::PERCENTILES.into_iter().filter(|statistic| count < statistic.operations_min()).collect(),
-        at_least: STATISTICS.into_iter().filter(|statistic| distribution.is_lower_bound(*statistic)).collect(),
+        at_least: Statistic::ALL.into_iter().filter(|statistic| distribution.is_lower_bound(*statistic)).collect(),
         unmeasured: distribution.unmeasured,
     }
 }

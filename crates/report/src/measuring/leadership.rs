@@ -119,6 +119,11 @@ impl LeadershipLog {
         (self.restores.partition_point(|restore| *restore < at), leader.term)
     }
 
+    /// How many elections ended between two moments. None if no member ever reported a leader.
+    pub(crate) fn changes(&self, from: Nanos, until: Nanos) -> Option<u64> {
+        (!self.reigns.is_empty()).then(|| self.elections().filter(|at| (from..until).contains(at)).count() as u64)
+    }
+
     /// A term for which the run has reported two leaders. Raft rules that out; a store without Raft reports term 0.
     pub(crate) fn term_with_two_leaders(&self) -> Option<u64> {
         let leaders = self.reigns.iter().map(|reign| (reign.from, reign.leader)).chain(self.named_by_faults.iter().copied());

@@ -3,17 +3,22 @@
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_base::settings::metric::Resource;
+use ticketcd_base::settings::metric::{DiskWrite, Resource, Statistic};
 use ticketcd_history::event::Event;
 use ticketcd_history::metrics::{HostSample, MemberMetrics, MetricsSample, Timer};
 use ticketcd_history::{MemberIndex, Nanos};
 
+use crate::measuring::disk_latency::{DiskHistogram, DiskLatency};
 use crate::measuring::drivers::Drivers;
-use crate::measuring::windows::Window;
+use crate::measuring::growth::{self, Growth};
+use crate::measuring::windows::{SECOND, Window};
 use crate::numbers::MIB;
 
 /// The alarm of a member that has reached its quota.
 const NO_SPACE_ALARM: &str = "NOSPACE";
+
+/// A member whose last sample is older than this at the end of the load has no trend.
+const SAMPLE_AGE_MAX: Nanos = 3 * SECOND;
 
 /// What the cluster and the machine were busy with. Without samples, which not every run can take, its parts are empty.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -28,14 +33,28 @@ pub struct ResourcesResult {
 }
 
 impl ResourcesResult {
-    /// What the member needed that needed most: bytes, or processors. None when no member could be read.
+    /// What the member needed that needed most: bytes, processors or milliseconds. For a percentile of disk writes, that is the upper
+    /// bound of its bucket. None when no member has the figure.
     pub fn most(&self, resource: Resource) -> Option<f64> {
         let of = |member: &MemberResources| match resource {
-            Resource::Memory => member.resident_mib * MIB,
-            Resource::Database => member.database_mib * MIB,
-            Resource::Processor => member.cpu_percent / 100.0,
+            // A metric that a store does not publish is recorded as 0.
+            Resource::Memory => Some(member.resident_mib * MIB).filter(|bytes| *bytes > 0.0),
+            Resource::Database => Some(member.database_mib * MIB).filter(|bytes| *bytes > 0.0),
+            Resource::Processor => Some(member.cpu_percent / 100.0),
+            Resource::Disk(DiskWrite::Fsync, Statistic::Mean) => member.fsync_ms,
+            Resource::Disk(DiskWrite::Commit, Statistic::Mean) => member.backend_commit_ms,
+            Resource::Disk(write, statistic) => Some(member.disk(write)?.bucket(statistic)?.figure_ms()),
         };
-        self.members.iter().map(of).reduce(f64::max)
+        self.members.iter().filter_map(of).reduce(f64::max)
+    }
+}
+
+impl MemberResources {
+    pub fn disk(&self, write: DiskWrite) -> Option<&DiskLatency> {
+        match write {
+            DiskWrite::Fsync => self.fsync.as_ref(),
+            DiskWrite::Commit => self.backend_commit.as_ref(),
+        }
     }
 }
 
@@ -50,10 +69,16 @@ pub struct MemberResources {
     pub fsync_ms: Option<f64>,
     /// Share of the time that it did that.
     pub fsync_share: f64,
+    /// Percentiles of its WAL fsyncs. None if it made none, or if the record has no histogram buckets.
+    #[serde(default)]
+    pub fsync: Option<DiskLatency>,
     /// Mean time to make a batch of changes to its database durable.
     pub backend_commit_ms: Option<f64>,
     /// Share of the time that it did that.
     pub backend_commit_share: f64,
+    /// Percentiles of its backend commits.
+    #[serde(default)]
+    pub backend_commit: Option<DiskLatency>,
     /// Mean round trip to its peers. A member measures it 5 s after its start and then every 30 s: without a measurement in this time
     /// it is the last one before, and a run may have none.
     pub peer_round_trip_ms: Option<f64>,
@@ -79,7 +104,16 @@ pub struct MemberResources {
     pub database_in_use_mib: f64,
     /// The quota of its database.
     pub quota_mib: f64,
-    /// New leaders it saw.
+    /// How its database grew, if it was still growing at the end.
+    #[serde(default)]
+    pub database_growth: Option<Growth>,
+    /// How long after the end the database would reach its quota at that rate.
+    #[serde(default)]
+    pub seconds_until_quota: Option<f64>,
+    /// How its memory grew, if it was still growing at the end.
+    #[serde(default)]
+    pub memory_growth: Option<Growth>,
+    /// New leaders it saw. The first leader that it learns of after a restart is not counted.
     pub leader_changes: u64,
     /// Median number of pending proposals.
     #[serde(default)]
@@ -150,6 +184,11 @@ impl Samples {
         self.members.iter().map(|sample| sample.member).sorted_unstable().dedup()
     }
 
+    /// The samples of a member that have its metrics.
+    pub(crate) fn readable(&self, member: MemberIndex, window: &Window) -> Vec<&MetricsSample> {
+        self.members.iter().filter(|sample| sample.member == member && sample.metrics.is_some() && window.contains(sample.at)).collect()
+    }
+
     /// The figures of a part of the run.
     pub fn during(&self, window: &Window) -> ResourcesResult {
         let applied_per_second = self.applied_per_second(window);
@@ -188,8 +227,8 @@ impl Samples {
     /// A member's figures; nothing when it could not be read twice in one life, for only then is there a difference.
     fn of_member(&self, member: MemberIndex, window: &Window, applied_per_second: Option<f64>) -> Option<MemberResources> {
         let statuses: Vec<_> = self.statuses.iter().filter(|status| status.member == member && window.contains(status.at)).collect();
-        let samples = self.members.iter().filter(|sample| sample.member == member && window.contains(sample.at));
-        let read: Vec<_> = samples.filter_map(|sample| Some((sample, sample.metrics.as_deref()?))).collect();
+        let read: Vec<_> =
+            self.readable(member, window).into_iter().filter_map(|sample| Some((sample, sample.metrics.as_deref()?))).collect();
         let (mut nanos, mut pairs) = (0, Vec::new());
         for (&(earlier, then), &(later, now)) in read.iter().tuple_windows() {
             // Totals begin anew with each start.
@@ -207,11 +246,25 @@ impl Samples {
         let most_mib = |bytes: Figure<'_, u64>| read.iter().map(|(_, metrics)| bytes(metrics)).max().unwrap_or(0) as f64 / MIB;
         let (fsync, backend_commit) = (timer(&|metrics| metrics.fsync), timer(&|metrics| metrics.backend_commit));
         let backlog = read.iter().filter_map(|(_, metrics)| metrics.apply_backlog).sorted_unstable().nth(read.len() / 2);
+        let percentiles = |write| {
+            let mut histogram = DiskHistogram::default();
+            read.iter().tuple_windows().for_each(|((earlier, _), (later, _))| histogram.add(write, earlier, later));
+            histogram.latency()
+        };
+        let (last, quota_mib) = read.last().map(|(sample, metrics)| (sample, metrics.quota_bytes as f64 / MIB))?;
+        // A restarted member grows quickly while it catches up, which says nothing about the load.
+        let has_trend = read[read.len() / 2 - 1].0.incarnation == last.incarnation && window.until - last.at <= SAMPLE_AGE_MAX;
+        let trend = |bytes: Figure<'_, u64>, threshold| {
+            growth::at_end(&read.iter().map(|(sample, metrics)| (sample.at, bytes(metrics))).collect_vec(), threshold).filter(|_| has_trend)
+        };
+        let database_growth = trend(&|metrics| metrics.database_bytes, &growth::DATABASE);
         Some(MemberResources {
             name: member.name(),
             seconds,
             fsync_ms: mean_ms(fsync),
             fsync_share: fsync.sum_us as f64 / 1e6 / seconds,
+            fsync: percentiles(DiskWrite::Fsync),
+            backend_commit: percentiles(DiskWrite::Commit),
             backend_commit_ms: mean_ms(backend_commit),
             backend_commit_share: backend_commit.sum_us as f64 / 1e6 / seconds,
             peer_round_trip_ms: mean_ms(timer(&|metrics| metrics.peer_round_trip)).or_else(|| self.round_trip_before(member, window.until)),
@@ -223,8 +276,11 @@ impl Samples {
             resident_mib: most_mib(&|metrics| metrics.resident_bytes),
             database_mib: most_mib(&|metrics| metrics.database_bytes),
             database_in_use_mib: most_mib(&|metrics| metrics.database_in_use_bytes),
-            quota_mib: read.last()?.1.quota_bytes as f64 / MIB,
-            leader_changes: growth(&|metrics| metrics.leader_changes),
+            quota_mib,
+            database_growth,
+            seconds_until_quota: database_growth.and_then(|growth| growth.seconds_until(quota_mib)),
+            memory_growth: trend(&|metrics| metrics.resident_bytes, &growth::MEMORY),
+            leader_changes: growth(&new_leaders),
             // The median: while a fault is in force, proposals pile up.
             proposals_pending: read.iter().map(|(_, metrics)| metrics.proposals_pending).sorted_unstable().nth(read.len() / 2)?,
             proposals_failed: growth(&|metrics| metrics.proposals_failed),
@@ -232,6 +288,11 @@ impl Samples {
             no_space: statuses.iter().any(|status| status.no_space),
         })
     }
+}
+
+/// The leaders that a member has seen after its first one. etcd counts the first one too, so a restart would look like an election.
+pub(crate) fn new_leaders(metrics: &MemberMetrics) -> u64 {
+    metrics.leader_changes.saturating_sub(1)
 }
 
 type Figure<'closure, Value> = &'closure dyn Fn(&MemberMetrics) -> Value;

@@ -10,7 +10,7 @@ use crate::measuring::bottleneck::{LimitKind, disturbance};
 use crate::measuring::latency::{Clock, Statistic};
 use crate::measuring::statistics::{LoadResult, WarmUpResult};
 use crate::measuring::windows::FaultResult;
-use crate::numbers::{count, counted, counted_were, list, mebibytes, money, nonzero_counts, percent, precise_percent, rate, seconds};
+use crate::numbers::{count, counted, counted_were, list, money, nonzero_counts, percent, precise_percent, rate, seconds};
 use crate::rendering::conclusion::{Oversold, oversold};
 use crate::rendering::placement;
 use crate::table::Table;
@@ -74,10 +74,7 @@ pub(crate) fn details(result: &RunResult) -> Vec<Line> {
     lines.extend(load.start_lateness.as_ref().map(|lateness| ("Starts", vec![lateness.sentence()])));
     lines.push(("Warm-up", Vec::from_iter(warm_up(&load.warm_up))));
     lines.push(("Buyers", Vec::from_iter(fairness(load))));
-    let members = resources.members.iter().map(|member| {
-        let [memory, database] = [member.resident_mib, member.database_mib].map(mebibytes);
-        format!("{}: {memory} memory, {database} database, {} CPU", member.name, percent(member.cpu_percent / 100.0))
-    });
+    let members = resources.members.iter().map(|member| format!("{}: {} CPU", member.name, percent(member.cpu_percent / 100.0)));
     lines.push(("Members", members.collect()));
     lines.extend(placement::lines(result));
     lines.retain(|(_, parts)| !parts.is_empty());

@@ -20,6 +20,7 @@ mod known_answers;
 pub(crate) mod load_lines;
 pub mod matrix;
 pub mod matrix_page;
+mod member_table;
 mod operation_table;
 mod placement;
 pub(crate) mod program;

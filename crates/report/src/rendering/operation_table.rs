@@ -12,14 +12,18 @@ pub(crate) fn operation_table(result: &RunResult) -> Table {
     let mut table = Table::new(&["Operation", "#succeeded", "#failed", "#throughput", "#p50", "#p95", "#p99", "#max"]);
     let (mut completed, mut failed) = (0, 0);
     let (load, others): (Vec<_>, Vec<_>) = measured_lines(result).partition(|line| is_load(line.operation));
-    let latencies = |line: &LatencyLine| STATISTICS.map(|statistic| line.figure(statistic).with_unit().replace("at least ", "≥"));
+    let latencies = |line: &LatencyLine| STATISTICS.map(|statistic| line.figure(statistic).in_cell());
+    let row = |line: &LatencyLine| {
+        let (ended, errors) = ended_and_failed(line);
+        let counts = [count(ended.saturating_sub(errors)), count(errors), rate(line.per_second)];
+        // A watch receives each write once for each member, so a count of deliveries would only confuse.
+        let counts = if matches!(line.operation, Timed::Delivery(_)) { Default::default() } else { counts };
+        [operation_title(line.operation)].into_iter().chain(counts).chain(latencies(line))
+    };
     for line in load {
-        let unmeasured = &line.unmeasured;
-        let ended = (line.count + unmeasured.rejected).saturating_sub(unmeasured.shed + unmeasured.unfinished);
-        let errors = unmeasured.rejected + unmeasured.timed_out;
+        let (ended, errors) = ended_and_failed(line);
         (completed, failed) = (completed + ended, failed + errors);
-        let counts = [operation_title(line.operation), count(ended.saturating_sub(errors)), count(errors), rate(line.per_second)];
-        table.row("", String::new(), counts.into_iter().chain(latencies(line)));
+        table.row("", String::new(), row(line));
     }
     // A kind of which every operation was rejected has no latency, and so no line.
     let other_failed = result.load.failed_operations.unwrap_or(0).saturating_sub(failed);
@@ -28,16 +32,21 @@ pub(crate) fn operation_table(result: &RunResult) -> Table {
         let blanks = std::iter::repeat_with(String::new);
         table.row("", String::new(), ["other".to_owned()].into_iter().chain(rest.map(count)).chain(blanks));
     }
-    table.with(
-        others
-            .into_iter()
-            .map(|line| [operation_title(line.operation), String::new(), String::new(), String::new()].into_iter().chain(latencies(line))),
-    )
+    table.with(others.into_iter().map(row))
+}
+
+fn ended_and_failed(line: &LatencyLine) -> (u64, u64) {
+    let unmeasured = &line.unmeasured;
+    let ended = (line.count + unmeasured.rejected).saturating_sub(unmeasured.shed + unmeasured.unfinished);
+    (ended, unmeasured.rejected + unmeasured.timed_out)
 }
 
 /// What the marks in the table mean, for those that it has.
 pub(crate) fn legend(result: &RunResult) -> Vec<String> {
-    explain_marks(&measured_lines(result).flat_map(|line| STATISTICS.map(|statistic| line.figure(statistic))).collect::<Vec<_>>())
+    let figures: Vec<_> = measured_lines(result).flat_map(|line| STATISTICS.map(|statistic| line.figure(statistic))).collect();
+    let has_maintenance = measured_lines(result).any(|line| line.operation.is_housekeeping());
+    let maintenance = has_maintenance.then(|| "Compactions and defragmentations are not part of the load's totals.".to_owned());
+    explain_marks(&figures).into_iter().chain(maintenance).collect()
 }
 
 /// A line for each mark that any of these figures has.

@@ -23,6 +23,7 @@ use crate::rendering::facts::{
     checks, diagram, explanations, fault_remarks, frequency, group_title, known_bug, short_sentences, stale_reads,
 };
 use crate::rendering::fault_table::{fault_table, listed_faults, numbered_faults};
+use crate::rendering::member_table::{self, member_table};
 use crate::rendering::operation_table::{self, operation_table, operation_title};
 use crate::rendering::{anomaly_table, load_lines, program, synthetic};
 use crate::table::{Table, capitalized, plain};
@@ -186,10 +187,13 @@ impl<'run> Summary<'run> {
             return self.blocks.push(Block::Gap);
         }
         self.overview();
-        match verbosity {
-            Verbosity::Normal => self.operation_table(),
-            Verbosity::Verbose => self.figures(load_lines::details(result)),
+        if verbosity == Verbosity::Verbose {
+            self.figures(load_lines::details(result));
         }
+        if !is_terminal || verbosity == Verbosity::Verbose || result.kind() != RunKind::Sale {
+            self.operations_and_members();
+        }
+        self.member_remarks();
         // The short summary on a terminal shows the faults later, together with the remarks about them.
         if !is_terminal || verbosity == Verbosity::Verbose {
             self.fault_table();
@@ -333,11 +337,20 @@ impl<'run> Summary<'run> {
         }
     }
 
-    /// A row for each kind of operation. A terminal shows it only if the load has no single most important operation.
-    fn operation_table(&mut self) {
-        if self.format != Format::Terminal || self.result.kind() == RunKind::Benchmark {
-            self.blocks.extend(spaced_table(operation_table(self.result)));
-            self.blocks.extend(operation_table::legend(self.result).into_iter().map(Block::Paragraph));
+    /// A table with a row for each kind of operation and one with a row for each member, and one legend for both.
+    fn operations_and_members(&mut self) {
+        let result = self.result;
+        self.blocks.extend([operation_table(result), member_table(result)].into_iter().flat_map(spaced_table));
+        let legend: Vec<String> = member_table::legend(result).into_iter().chain(operation_table::legend(result)).unique().collect();
+        self.blocks.extend((!legend.is_empty()).then_some(Block::Gap));
+        self.blocks.extend(legend.into_iter().map(Block::Paragraph));
+    }
+
+    fn member_remarks(&mut self) {
+        let remarks = member_table::remarks(self.result);
+        self.blocks.extend((!remarks.is_empty()).then_some(Block::Gap));
+        for (label, group) in &remarks.into_iter().chunk_by(|(label, _)| *label) {
+            self.label_all(label, &group.map(|(_, sentence)| sentence).collect_vec());
         }
     }
 

@@ -1,5 +1,6 @@
 //! The one accounting of the load: every operation that was due gets exactly one outcome here, and every figure is computed from that.
 
+mod attribution;
 mod shedding;
 
 use rustc_hash::FxHashMap;
@@ -8,8 +9,9 @@ use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::{Clock, Timed};
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose};
 use ticketcd_history::event::{Event, Phase};
-use ticketcd_history::{Nanos, OrderKey};
+use ticketcd_history::{MemberIndex, Nanos, OrderKey};
 
+use self::attribution::Attribution;
 use self::shedding::ShedOperations;
 use crate::measuring::failures::{FailedOperation, Failures};
 use crate::numbers::nonzero_counts;
@@ -123,6 +125,8 @@ pub struct Sample {
     /// Whether it was an order that was sold.
     pub sold: bool,
     pub outcome: Outcome,
+    /// The member that it failed at, or else the member that took longest to respond to it. None if no request of it is known.
+    pub member: Option<MemberIndex>,
 }
 
 impl Sample {
@@ -131,12 +135,17 @@ impl Sample {
         // This saturates at 71 minutes, which is longer than any run.
         let microseconds = |from: Nanos| u32::try_from(done.saturating_sub(from) / 1000).unwrap_or(u32::MAX);
         let (service_us, response_us) = (microseconds(sent), microseconds(due.min(sent)));
-        Self { due, service_us, response_us, purpose, sold, outcome: Outcome::Succeeded }
+        Self { due, service_us, response_us, purpose, sold, outcome: Outcome::Succeeded, member: None }
     }
 
     #[must_use]
     pub fn with_outcome(self, outcome: Outcome) -> Self {
         Self { outcome, ..self }
+    }
+
+    #[must_use]
+    pub fn at_member(self, member: Option<MemberIndex>) -> Self {
+        Self { member, ..self }
     }
 
     /// When it ended. For a shed operation, this is when a client was free again.
@@ -185,6 +194,7 @@ pub struct Operations {
     /// Orders and cancellations that are not closed yet, with when they were due and sent.
     open: FxHashMap<OrderKey, (Purpose, Nanos, Nanos)>,
     failures: Failures,
+    attribution: Attribution,
     shed: ShedOperations,
 }
 
@@ -192,6 +202,7 @@ impl Operations {
     /// Returns the operation that this event ends, if there is one.
     pub fn observe(&mut self, event: &Event) -> Option<EndedOperation> {
         self.failures.observe(event);
+        self.attribution.observe(event);
         match event {
             Event::Phase(began) if began.phase == Phase::Measurement => self.measured = self.measured.or(Some(began.at)),
             Event::OrderPlaced(placed) => drop(self.open.insert(placed.order, (Purpose::Purchase, placed.due, placed.sent))),
@@ -199,7 +210,8 @@ impl Operations {
             Event::OrderClosed(closed) => return self.close_order(closed),
             Event::QueryClosed(query) => {
                 let failed = self.failures.of_query(query);
-                return Some(self.end(Sample::new(query.purpose, query.due, query.sent, query.done, false), failed));
+                let member = self.attribution.close_query(query);
+                return Some(self.end(Sample::new(query.purpose, query.due, query.sent, query.done, false).at_member(member), failed));
             }
             Event::Load(sample) => self.shed.observe(sample, self.measured?),
             _ => {}
@@ -220,13 +232,16 @@ impl Operations {
     /// The operations of the measurement window that are left when the record ends at `last`: unfinished ones, and shed ones whose
     /// waits were not recorded. `samples` are all others.
     pub(crate) fn take_remaining(&mut self, samples: &[Sample], last: Nanos) -> Vec<Sample> {
-        let orders = std::mem::take(&mut self.open).into_values();
+        let (of_orders, of_requests) = self.attribution.waiting();
+        let orders = std::mem::take(&mut self.open).into_iter().map(|(order, open)| (open, of_orders.get(&order).copied()));
         // Other operations are recorded only when they end, so a request without a response is all that shows them.
-        let others = self.failures.take_outstanding_queries().into_iter().map(|(purpose, sent)| (purpose, sent, sent));
-        let unfinished = orders.chain(others).filter(|(_, due, _)| self.counts(*due));
+        let others = self.failures.take_outstanding_queries().into_iter();
+        let others = others.map(|(purpose, sent)| ((purpose, sent, sent), of_requests.get(&(purpose, sent)).copied()));
+        let unfinished =
+            orders.chain(others).map(|((purpose, due, sent), member)| Sample::new(purpose, due, sent, last, false).at_member(member));
         let mut remaining: Vec<Sample> =
-            unfinished.map(|(purpose, due, sent)| Sample::new(purpose, due, sent, last, false).with_outcome(Outcome::Unfinished)).collect();
-        remaining.sort_by_key(|sample| (sample.due, sample.purpose));
+            unfinished.filter(|sample| self.counts(sample.due)).map(|sample| sample.with_outcome(Outcome::Unfinished)).collect();
+        remaining.sort_by_key(|sample| (sample.due, sample.purpose, sample.member));
         remaining.iter().for_each(|sample| self.shed.count_started(sample));
         remaining.extend(self.shed.take_remaining(samples));
         remaining
@@ -234,6 +249,7 @@ impl Operations {
 
     fn close_order(&mut self, closed: &OrderClosed) -> Option<EndedOperation> {
         let failed = self.failures.of_order(closed.order, &closed.outcome);
+        let member = self.attribution.close_order(closed.order);
         let (purpose, due, sent) = self.open.remove(&closed.order)?;
         let is_sold = purpose == Purpose::Purchase && matches!(closed.outcome, OrderOutcome::Sold { .. });
         let outcome = match closed.outcome {
@@ -242,12 +258,13 @@ impl Operations {
             OrderOutcome::Conflict if closed.attempts == 0 => Outcome::GaveUp,
             _ => Outcome::Succeeded,
         };
-        Some(self.end(Sample::new(purpose, due, sent, closed.done, is_sold).with_outcome(outcome), failed))
+        Some(self.end(Sample::new(purpose, due, sent, closed.done, is_sold).with_outcome(outcome).at_member(member), failed))
     }
 
     fn end(&mut self, sample: Sample, failed: Option<FailedOperation>) -> EndedOperation {
         self.shed.count_started(&sample);
         let outcome = failed.as_ref().map_or(sample.outcome, |failed| if failed.timed_out { Outcome::TimedOut } else { Outcome::Error });
-        EndedOperation { sample: sample.with_outcome(outcome), is_counted: self.counts(sample.due), failed }
+        let member = failed.as_ref().and_then(|failed| failed.attempt).map_or(sample.member, |attempt| attempt.member);
+        EndedOperation { sample: sample.with_outcome(outcome).at_member(member), is_counted: self.counts(sample.due), failed }
     }
 }

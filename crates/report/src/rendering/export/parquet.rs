@@ -21,6 +21,7 @@ const SCHEMA: &str = "message operations {
     REQUIRED BOOLEAN sold;
     REQUIRED BYTE_ARRAY outcome (UTF8);
     REQUIRED BOOLEAN is_lower_bound;
+    OPTIONAL BYTE_ARRAY member (UTF8);
 }";
 
 /// Rows that are in memory, and in a row group, together.
@@ -45,6 +46,7 @@ pub fn write_operations(report: &Report, file: File) -> Result<()> {
         write_column::<BoolType>(&mut columns, group.iter().map(|row| Some(row.sold)))?;
         write_column::<ByteArrayType>(&mut columns, group.iter().map(|row| Some(ByteArray::from(row.outcome))))?;
         write_column::<BoolType>(&mut columns, group.iter().map(|row| Some(row.is_lower_bound)))?;
+        write_column::<ByteArrayType>(&mut columns, group.iter().map(|row| row.member.as_deref().map(ByteArray::from)))?;
         columns.close()?;
     }
     writer.close().map(|_| ())
@@ -80,7 +82,7 @@ mod tests {
         let reader = SerializedFileReader::new(File::open(&path).unwrap()).unwrap();
         let rows: Vec<String> = reader.get_row_iter(None).unwrap().map(|row| row.unwrap().to_string()).collect();
         let expected = "{operation: \"purchase\", due_seconds: 0.5, done_seconds: 0.505, service_ms: 4.0, response_ms: 5.0, sold: true, \
-                        outcome: \"succeeded\", is_lower_bound: false}";
+                        outcome: \"succeeded\", is_lower_bound: false, member: \"m2\"}";
         assert_eq!(rows, [expected]);
     }
 }

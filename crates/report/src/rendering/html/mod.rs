@@ -7,6 +7,7 @@ mod evidence;
 mod faults;
 mod findings;
 mod latency;
+mod members;
 mod program_swimlanes;
 mod run;
 mod swimlanes;

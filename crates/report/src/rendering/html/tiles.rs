@@ -7,7 +7,7 @@ use ticketcd_judge::core::verdict::Verdict;
 use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
 use crate::deciding::result::{RunKind, RunResult};
 use crate::measuring::latency::{Clock, Statistic, Timed};
-use crate::numbers::{count, counted, money, precise_percent, rate, seconds, with_unit};
+use crate::numbers::{count, counted, money, precise_percent, rate, seconds};
 use crate::rendering::conclusion::oversold;
 use crate::rendering::load_lines::{has_load, revenue_by_source, sold_out};
 use crate::rendering::operation_table::operation_title;
@@ -49,7 +49,7 @@ pub(super) fn tiles(result: &RunResult) -> Vec<Tile> {
                 } else {
                     format!("{} {}", objective.metric, objective.phase)
                 };
-                let value = objective.measured.map_or_else(|| "–".to_owned(), |measured| with_unit(measured, objective.unit));
+                let value = objective.value().unwrap_or_else(|| "–".to_owned());
                 tiles.push(Tile { class: BAD.class, ..Tile::new(&name, value, requirement(objective)) });
             }
         }

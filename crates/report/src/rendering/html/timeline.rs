@@ -5,10 +5,10 @@ use itertools::Itertools as _;
 
 use super::axis::Axis;
 use super::chart::{Chart, Intervals, Line};
-use super::faults;
 use super::program_swimlanes::program_swimlanes;
 use super::swimlanes::{Span, Swimlane, Track};
-use crate::deciding::result::RunResult;
+use super::{faults, members};
+use crate::deciding::result::{RunKind, RunResult};
 use crate::measuring::latency::Statistic;
 use crate::measuring::member_outages::{MemberOutage, OutageState};
 use crate::measuring::series::SecondResult;
@@ -24,6 +24,10 @@ pub(super) struct Timeline {
     /// The class and the name of each state that occurs in the members' swimlanes.
     legend: Vec<(&'static str, &'static str)>,
     program: Vec<Swimlane>,
+    /// The charts with a line for each member.
+    by_member: Vec<Chart>,
+    /// Whether they are expanded when the page opens.
+    shows_by_member: bool,
 }
 
 impl Timeline {
@@ -46,6 +50,8 @@ impl Timeline {
             legend: legend.dedup().collect(),
             members: members.collect(),
             program: program_swimlanes(result, &axis),
+            by_member: members::charts(result),
+            shows_by_member: result.kind() == RunKind::Benchmark || !result.member_remarks.is_empty(),
             axis,
         })
     }

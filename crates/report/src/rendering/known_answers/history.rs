@@ -5,7 +5,7 @@ use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Ended, Event, FaultEvent, FaultStage, LoadSample, Phase, PhaseBegan, ShedOperation};
 use ticketcd_history::request::{Put, Request};
 use ticketcd_history::run_dir::RunDir;
-use ticketcd_history::run_info::{FORMAT_VERSION, RunInfo};
+use ticketcd_history::run_info::{FORMAT_VERSION, MemberInfo, RunInfo};
 use ticketcd_history::writer::HistoryWriter;
 use ticketcd_history::{MemberIndex, Nanos, OrderKey};
 
@@ -19,9 +19,11 @@ pub(super) const MS: Nanos = 1_000_000;
 
 /// A load that begins at 0. Every operation has a worker of its own.
 pub(super) struct History {
-    events: Vec<Event>,
+    pub(super) events: Vec<Event>,
     length: Nanos,
-    workers: u32,
+    pub(super) workers: u32,
+    /// The members that `run.json` lists.
+    pub(super) members: Vec<MemberInfo>,
 }
 
 pub(super) fn failure(code: &str, message: &str) -> CallOutcome {
@@ -39,7 +41,7 @@ pub(super) fn refusal() -> CallOutcome {
 impl History {
     pub(super) fn lasting(length: Nanos) -> Self {
         let phases = [(Phase::Measurement, 0), (Phase::LoadOver, length)];
-        Self { events: phases.map(|(phase, at)| Event::Phase(PhaseBegan { phase, at })).into(), length, workers: 0 }
+        Self { events: phases.map(|(phase, at)| Event::Phase(PhaseBegan { phase, at })).into(), length, workers: 0, members: Vec::new() }
     }
 
     /// An operation that is no order. It succeeds unless it has requests that fail.
@@ -98,7 +100,7 @@ impl History {
     pub(super) fn into_run(mut self) -> Run {
         let directory = tempfile::tempdir().unwrap();
         let run = RunDir::new(directory.path());
-        run.write_info(&RunInfo { format_version: FORMAT_VERSION, ..RunInfo::default() }).unwrap();
+        run.write_info(&RunInfo { format_version: FORMAT_VERSION, members: self.members, ..RunInfo::default() }).unwrap();
         std::fs::write(run.scenario(), "").unwrap();
         self.events.push(Event::Ended(Ended { at: self.length + 1_000 * MS, interrupted: false, stopped: None }));
         let mut history = HistoryWriter::create(&run.history()).unwrap();

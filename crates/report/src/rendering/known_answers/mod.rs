@@ -3,3 +3,4 @@
 mod agreement;
 mod arithmetic;
 mod history;
+mod members;

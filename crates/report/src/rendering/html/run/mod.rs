@@ -16,6 +16,7 @@ use crate::measuring::bottleneck::LimitKind;
 use crate::numbers::{count, counted, money};
 use crate::rendering::conclusion::{Conclusion, conclusion};
 use crate::rendering::load_lines::{self, receipts_cents};
+use crate::rendering::member_table::{self, member_table};
 use crate::rendering::operation_table::operation_table;
 use crate::rendering::summary::{capacity_and_upgrade_as_html, verdict_word};
 use crate::rendering::surroundings::Surroundings;
@@ -79,6 +80,7 @@ impl<'run> Page<'run> {
             ("faults", "Faults", !result.faults.is_empty()),
             ("findings", "Findings", !self.findings.is_empty()),
             ("operations", "Operations", !result.latency.is_empty()),
+            ("members", "Members", !member_table(result).is_empty()),
             ("checks", "Checks", true),
             ("details", "Details", true),
         ];

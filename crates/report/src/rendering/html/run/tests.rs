@@ -162,6 +162,7 @@ fn a_figure_that_violates_something_is_highlighted() {
     result.tickets = Some(TicketsResult { stock: 88, sold: 183, types: 1, types_sold_out: 1, types_sold_out_in_faults: 0 });
     result.checks.push(Finding { name: "oversell".to_owned(), ..found_by_ledger("oversold", "It is oversold.") });
     let missed = |phase: &str| ObjectiveResult {
+        bucket: None,
         metric: "outage.write.max".to_owned(),
         phase: phase.to_owned(),
         below: Some("1s".to_owned()),

@@ -1,0 +1,233 @@
+//! The figures of each member, and the remarks about them.
+
+use ticketcd_base::terminal::Screen;
+use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose, QueryClosed};
+use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
+use ticketcd_history::event::{Event, MemberSample, MemberStatus, ShedOperation};
+use ticketcd_history::metrics::{Bucket, MemberMetrics, MetricsSample};
+use ticketcd_history::request::{Put, Request};
+use ticketcd_history::run_info::MemberInfo;
+use ticketcd_history::{MemberIndex, Nanos, OrderKey};
+
+use super::history::{History, MS, Run, refusal, timeout};
+use crate::deciding::objectives::ObjectiveOutcome::{Met, Missed, Unknown};
+use crate::measuring::disk_latency::BucketBounds;
+use crate::measuring::latency::Clock;
+use crate::measuring::member_remarks::RemarkKind;
+use crate::rendering::{export, summary};
+
+const SECOND: Nanos = 1_000 * MS;
+
+impl History {
+    /// The requests of a new worker, one after the other: each with its member and its milliseconds. Returns when the last one ends.
+    fn send(&mut self, purpose: Purpose, orders: &[OrderKey], from: Nanos, requests: &[(u8, u64)], outcome: &CallOutcome) -> Nanos {
+        self.workers += 1;
+        requests.iter().zip(1..).fold(from, |sent, ((member, ms), sequence)| {
+            let (id, request, done) = (CallId { worker: self.workers, sequence }, Request::Put(Put::default()), sent + ms * MS);
+            self.events.push(Event::Invoke(Invoke { id, member: MemberIndex(*member), sent, purpose, orders: orders.to_vec(), request }));
+            self.events.push(Event::Return(Return { id, done, outcome: outcome.clone(), retried: !outcome.is_timeout() }));
+            done
+        })
+    }
+
+    fn put(&mut self, due: Nanos, requests: &[(u8, u64)], responded: bool) {
+        let done = self.send(Purpose::Put, &[], due, requests, &if responded { refusal() } else { timeout() });
+        self.events.push(Event::QueryClosed(QueryClosed { worker: self.workers, purpose: Purpose::Put, due, sent: due, done, responded }));
+    }
+
+    fn metrics(&mut self, member: u8, incarnation: u32, second: u64, metrics: MemberMetrics) {
+        let metrics = Some(Box::new(metrics));
+        self.events.push(Event::Metrics(MetricsSample { member: MemberIndex(member), incarnation, at: second * SECOND, metrics }));
+    }
+
+    fn status(&mut self, member: u8, at: Nanos, leader_and_term: Option<(u64, u64)>) {
+        let member_id = u64::from(member) + 1;
+        let status =
+            leader_and_term.map(|(leader_id, raft_term)| MemberStatus { member_id, leader_id, raft_term, ..MemberStatus::default() });
+        self.events.push(Event::Sample(MemberSample { member: MemberIndex(member), at, status, took: 0 }));
+    }
+}
+
+/// Fsyncs by the upper bound of their bucket, in milliseconds.
+fn fsyncs(buckets: &[(u64, u64)]) -> MemberMetrics {
+    let bucket = |&(ms, count): &(u64, u64)| Bucket { above_us: ms / 2 * 1_000, at_most_us: Some(ms * 1_000), count };
+    MemberMetrics { fsync_buckets: buckets.iter().map(bucket).collect(), ..MemberMetrics::default() }
+}
+
+/// Ten seconds in which each of three members makes these fsyncs, and serves this many puts in these milliseconds.
+fn cluster(disks: [&[(u64, u64)]; 3], puts: u64, latencies: [u64; 3]) -> History {
+    let mut history = History::lasting(10 * SECOND);
+    for ((member, disk), ms) in (0..).zip(disks).zip(latencies) {
+        history.members.push(MemberInfo { name: MemberIndex(member).name(), member_id: 0, endpoint: String::new(), log: None });
+        history.metrics(member, 1, 0, fsyncs(&[]));
+        history.metrics(member, 1, 9, fsyncs(disk));
+        (0..puts).for_each(|number| history.put(number * 9 * SECOND / puts, &[(member, ms)], true));
+    }
+    history
+}
+
+const FAST: &[(u64, u64)] = &[(2, 1_000)];
+
+fn remarks(run: &Run) -> Vec<(RemarkKind, String)> {
+    run.report.result.member_remarks.iter().map(|remark| (remark.kind, remark.members.join(" "))).collect()
+}
+
+#[test]
+fn disk_percentiles_count_the_writes_of_the_window_across_a_restart() {
+    let mut history = History::lasting(10 * SECOND);
+    // 5,000 slow fsyncs precede the window. Within it there are 600 + 390 fast ones, and 10 slow ones right after the restart.
+    history.metrics(0, 1, 1, fsyncs(&[(2, 100), (512, 5_000)]));
+    history.metrics(0, 1, 3, fsyncs(&[(2, 700), (512, 5_000)]));
+    history.metrics(0, 2, 5, fsyncs(&[(2, 90), (128, 10)]));
+    history.metrics(0, 2, 7, fsyncs(&[(2, 390), (128, 10)]));
+    // Counts that go back without a known restart give no difference.
+    history.metrics(0, 2, 8, fsyncs(&[(2, 5), (1_024, 900)]));
+    history.metrics(0, 2, 11, fsyncs(&[(2, 5), (1_024, 9_000)]));
+    let run = history.into_run();
+    let fsync = run.report.result.resources.members[0].fsync.clone().unwrap();
+    let bucket = |above_ms, at_most_ms| BucketBounds { above_ms, at_most_ms: Some(at_most_ms) };
+    assert_eq!((fsync.count, fsync.p99, fsync.p999), (1_000, bucket(1.0, 2.0), bucket(64.0, 128.0)));
+    assert_eq!(run.report.result.member_figures[0].series[4].fsync_p99, Some(bucket(64.0, 128.0)));
+    assert_eq!(run.decide("members.commit.p99 below 1s").outcome, Unknown, "the samples have no commits");
+}
+
+#[test]
+fn a_bound_inside_the_measured_bucket_decides_nothing() {
+    let run = cluster([FAST, &[(2, 989), (16, 11)], FAST], 0, [0; 3]).into_run();
+    let outcomes =
+        ["below 16ms", "below 10ms", "below 8ms", "above 8ms", "above 16ms"].map(|bound| run.decide(&format!("members.fsync.p99 {bound}")));
+    assert_eq!(outcomes.each_ref().map(|objective| objective.outcome), [Met, Unknown, Missed, Met, Missed]);
+    let sentence = &outcomes[1].sentence;
+    assert!(sentence.contains("was between 8 ms and 16 ms on m2") && sentence.contains("use 8ms or 16ms"), "{sentence}");
+    assert_eq!(remarks(&run), [(RemarkKind::DiskNearAdvice, "m2".to_owned())]);
+}
+
+#[test]
+fn a_slow_disk_is_pointed_out_in_every_output() {
+    let run = cluster([FAST, &[(128, 90)], FAST], 30, [4, 200, 5]).into_run();
+    assert_eq!(remarks(&run), [RemarkKind::SlowDisk, RemarkKind::DiskAboveAdvice].map(|kind| (kind, "m2".to_owned())));
+    let text = summary::render(&run.report.result, Screen::plain(200)).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(text.contains("m2 200 ms ~200 ms ≤ 128 ms – 0 – – slow disk m3 5.0 ms ~5.0 ms ≤ 2 ms"), "{text}");
+    let remark = "m2 had a slow disk: its median WAL fsync took between 64 ms and 128 ms, but at most 2 ms on m1 and m3.";
+    assert!(text.contains(remark), "{text}");
+    let file = |name| std::fs::read_to_string(run.directory.path().join(name)).unwrap();
+    for name in ["summary.md", "report.html"] {
+        assert!(file(name).contains(remark) && file(name).contains("≤ 128 ms"), "{name}");
+    }
+    assert!(file("report.html").contains("8 s: m1 2.0 ms, m2 128 ms, m3 2.0 ms") && !file("report.html").contains("member-memory"));
+    let mut csv = Vec::new();
+    export::write_members(&run.report, &mut csv).unwrap();
+    let csv = String::from_utf8(csv).unwrap();
+    assert!(csv.lines().any(|line| line == "8,m2,3,0,200.063,200.063,false,64.000,128.000,,,0,0.000,,,,"), "{csv}");
+    assert!(csv.lines().count() == 31 && csv.lines().all(|line| line.split(',').count() == 17), "{csv}");
+}
+
+#[test]
+fn a_member_is_slow_only_on_enough_evidence_and_its_disk_only_if_the_fsyncs_show_it() {
+    let found = |disks, puts, latencies| remarks(&cluster(disks, puts, latencies).into_run());
+    assert_eq!(found([FAST; 3], 30, [4, 200, 5]), [(RemarkKind::SlowResponses, "m2".to_owned())]);
+    assert_eq!(found([FAST; 3], 19, [4, 200, 5]), [], "too few operations");
+    assert_eq!(found([FAST; 3], 30, [1, 9, 1]), [], "a small difference");
+    assert_eq!(found([FAST; 3], 30, [40, 80, 80]), [], "followers forward to the leader");
+    assert_eq!(found([FAST, &[(2, 40), (512, 2)], FAST], 0, [0; 3]), [], "two slow fsyncs");
+    let slow: &[(u64, u64)] = &[(128, 90)];
+    assert_eq!(found([slow; 3], 0, [0; 3]), [(RemarkKind::DiskAboveAdvice, "m1 m2 m3".to_owned())]);
+    assert_eq!(found([slow, FAST, slow], 0, [0; 3])[..2], ["m1", "m3"].map(|name| (RemarkKind::SlowDisk, name.to_owned())));
+}
+
+#[test]
+fn a_member_that_was_down_is_not_slow_and_its_timeouts_are_lower_bounds() {
+    let mut history = cluster([FAST; 3], 90, [4; 3]);
+    history.status(1, 2 * SECOND, None);
+    (0..200).for_each(|number| history.put(2 * SECOND + number * MS, &[(1, 500)], false));
+    history.status(1, 3 * SECOND, Some((1, 2)));
+    let run = history.into_run();
+    assert_eq!(remarks(&run), []);
+    assert_eq!(run.report.result.member_figures[1].outcomes.timed_out, 200);
+    let outcomes = ["400ms", "600ms"].map(|bound| run.decide(&format!("members.put.response.p50 below {bound}")));
+    assert_eq!(outcomes.each_ref().map(|objective| objective.outcome), [Missed, Unknown]);
+    assert!(outcomes[0].sentence.contains("was at least 500 ms on m2"), "{}", outcomes[0].sentence);
+    assert_eq!(run.decide("put.response.p50 below 400ms").outcome, Met, "the whole cluster's median hides it");
+}
+
+#[test]
+fn a_short_fault_is_not_lost_among_the_fast_fsyncs_around_it() {
+    let mut history = History::lasting(10 * SECOND);
+    for (second, fast, slow) in [(0, 0, 0), (4, 4_000, 0), (6, 4_000, 20), (9, 7_000, 20)] {
+        history.metrics(0, 1, second, fsyncs(&[(2, second * 1_000)]));
+        history.metrics(1, 1, second, fsyncs(&[(2, fast), (128, slow)]));
+    }
+    history.fault(4 * SECOND, 7 * SECOND);
+    let run = history.into_run();
+    assert!(run.report.result.member_remarks[0].sentence.starts_with("m2 had a slow disk during fault 1"));
+    assert_eq!(["", " during fault 1"].map(|phase| run.decide(&format!("members.fsync.p99 below 8ms{phase}")).outcome), [Met, Missed]);
+}
+
+#[test]
+fn an_operation_belongs_to_the_member_that_it_waited_for_longest() {
+    let mut history = History::lasting(10 * SECOND);
+    history.put(0, &[(0, 1), (1, 30)], true);
+    history.put(1, &[(2, 300), (1, 30)], true);
+    history.put(2, &[(0, 600), (1, 500)], false);
+    let order = history.place_order(3);
+    let done = history.send(Purpose::Purchase, &[order], 3, &[(2, 9), (0, 2)], &refusal());
+    history.events.push(Event::OrderClosed(OrderClosed { order, done, outcome: OrderOutcome::Conflict, paid_cents: 0, attempts: 2 }));
+    history.shed(SECOND, 1, vec![ShedOperation { due: 4, waited: MS }]);
+    history.unfinished_put(5);
+    let run = history.into_run();
+    let members: Vec<_> = run.report.statistics.samples.iter().map(|sample| (sample.due, sample.member.map(|member| member.0))).collect();
+    assert_eq!(members, [(0, Some(1)), (1, Some(2)), (2, Some(1)), (3, Some(2)), (4, None), (5, Some(0))]);
+}
+
+#[test]
+fn shed_operations_keep_the_slowest_member_from_meeting_an_objective() {
+    let mut history = cluster([FAST; 3], 30, [4; 3]);
+    history.shed(SECOND, 5, vec![ShedOperation { due: 0, waited: MS }; 5]);
+    let run = history.into_run();
+    assert_eq!(["p50", "p99"].map(|of| run.decide(&format!("members.put.response.{of} below 1s")).outcome), [Met, Unknown]);
+}
+
+#[test]
+fn the_standard_deviation_is_the_least_that_the_lower_bounds_allow() {
+    let deviation = |timeout_ms: Option<u64>| {
+        let mut history = History::lasting(SECOND);
+        [10, 30].into_iter().for_each(|ms| history.put(0, &[(0, ms)], true));
+        timeout_ms.into_iter().for_each(|ms| history.put(0, &[(0, ms)], false));
+        let run = history.into_run();
+        (run.line(Purpose::Put, Clock::Response).stddev_ms.round(), run.decide("put.response.stddev below 20ms").outcome)
+    };
+    // The square roots of 200 / 2; of 200 / 3, if the third took the mean of 20 ms; and of (900 + 100 + 1,600) / 3.
+    assert_eq!([None, Some(1), Some(80)].map(deviation), [(10.0, Met), (8.0, Unknown), (29.0, Missed)]);
+}
+
+#[test]
+fn a_growing_database_has_the_time_until_its_quota() {
+    let run = |restart: u64| {
+        let mut history = History::lasting(5 * SECOND);
+        for second in 0..5 {
+            let metrics = MemberMetrics { database_bytes: (7 + 3 * second) << 20, quota_bytes: 31 << 20, ..MemberMetrics::default() };
+            history.metrics(0, u32::from(second >= restart), second, metrics);
+        }
+        history.into_run()
+    };
+    let growing = run(0);
+    assert_eq!(growing.report.result.resources.members[0].seconds_until_quota, Some(4.0));
+    let sentence = &growing.report.result.member_remarks[0].sentence;
+    assert!(sentence.contains("by 3.0 MiB/s") && sentence.contains("from 19 MiB to its quota of 31 MiB in about 4 s"), "{sentence}");
+    assert_eq!(remarks(&run(3)), [], "it may be catching up");
+}
+
+#[test]
+fn leader_changes_are_elections_and_a_restart_is_none() {
+    let mut history = History::lasting(10 * SECOND);
+    assert_eq!(History::lasting(SECOND).into_run().decide("leader_changes below 1").outcome, Unknown);
+    for (second, leader) in [(0, (1, 2)), (4, (2, 3)), (11, (3, 4))] {
+        (0..3).for_each(|member| history.status(member, second * SECOND, Some(leader)));
+    }
+    for (second, incarnation, leader_changes) in [(1, 1, 1), (5, 1, 2), (6, 2, 0), (7, 2, 1)] {
+        history.metrics(0, incarnation, second, MemberMetrics { leader_changes, ..MemberMetrics::default() });
+    }
+    let run = history.into_run();
+    assert_eq!((run.report.result.leader_changes, run.report.result.resources.members[0].leader_changes), (Some(1), 1));
+    assert_eq!(["1", "2"].map(|bound| run.decide(&format!("leader_changes below {bound}")).outcome), [Missed, Met]);
+}

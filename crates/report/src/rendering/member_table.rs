@@ -1,0 +1,79 @@
+//! A row for each member, and the remarks about members, for the terminal, Markdown and the page.
+
+use ticketcd_base::settings::metric::DiskWrite;
+
+use crate::deciding::result::RunResult;
+use crate::measuring::latency::{Clock, LatencyFigure, Statistic, line_of};
+use crate::measuring::member_figures::MemberFigures;
+use crate::measuring::member_remarks::RemarkKind;
+use crate::measuring::resources::MemberResources;
+use crate::numbers::{count, size};
+use crate::rendering::operation_table::{explain_marks, operation_title};
+use crate::table::Table;
+
+/// Stands for a figure that was not measured.
+const MISSING: &str = "–";
+
+/// Each member's response time for the main operation, and the figures from its own metrics.
+pub(crate) fn member_table(result: &RunResult) -> Table {
+    let operation = result.measured_main(Clock::Response).map_or_else(|| "response".to_owned(), |line| operation_title(line.operation));
+    let [p50, p99] = ["p50", "p99"].map(|percentile| format!("#{operation} {percentile}"));
+    let mut headings = vec!["Member", &p50, &p99, "#fsync p99", "#commit p99", "#leader changes", "#memory", "#database"];
+    headings.extend(result.member_figures.iter().any(|member| slowness(result, member).is_some()).then_some("remark"));
+    let is_measured = |member: &MemberFigures| member.outcomes.due() > 0 || resources(result, member).is_some();
+    if !result.member_figures.iter().any(is_measured) {
+        return Table::new(&headings);
+    }
+    Table::new(&headings).with(result.member_figures.iter().map(|member| {
+        let own = resources(result, member);
+        let latency = latencies(result, member).map(|figure| figure.map(LatencyFigure::in_cell));
+        let disk = DiskWrite::ALL.map(|write| Some(own?.disk(write)?.p99.in_table()));
+        let sizes = [own.map(|own| own.resident_mib), own.map(|own| own.database_mib)].map(|mib| mib.filter(|mib| *mib > 0.0).map(size));
+        let figures = latency.into_iter().chain(disk).chain([own.map(|own| count(own.leader_changes))]).chain(sizes);
+        let figures = figures.map(|figure| figure.unwrap_or_else(|| MISSING.to_owned()));
+        [title(result, member)].into_iter().chain(figures).chain([slowness(result, member).unwrap_or_default().to_owned()])
+    }))
+}
+
+/// What the marks in the table mean, for those that it has.
+pub(crate) fn legend(result: &RunResult) -> Vec<String> {
+    let figures: Vec<LatencyFigure> = result.member_figures.iter().flat_map(|member| latencies(result, member)).flatten().collect();
+    let has_buckets = result.resources.members.iter().any(|member| member.fsync.is_some() || member.backend_commit.is_some());
+    let buckets = has_buckets.then(|| "≤ at most: etcd reports these times in buckets (1 ms, 2 ms, 4 ms and so on)".to_owned());
+    explain_marks(&figures).into_iter().chain(buckets).collect()
+}
+
+/// The remarks, each with a label for its subject.
+pub(crate) fn remarks(result: &RunResult) -> Vec<(&'static str, String)> {
+    let label = |kind| match kind {
+        RemarkKind::SlowDisk | RemarkKind::SlowResponses => "Slow member",
+        RemarkKind::DiskAboveAdvice | RemarkKind::DiskNearAdvice => "Disk",
+        RemarkKind::DatabaseGrowth => "Quota",
+        RemarkKind::MemoryGrowth => "Memory",
+    };
+    result.member_remarks.iter().map(|remark| (label(remark.kind), remark.sentence.clone())).collect()
+}
+
+fn resources<'run>(result: &'run RunResult, member: &MemberFigures) -> Option<&'run MemberResources> {
+    result.resources.members.iter().find(|resources| resources.name == member.name)
+}
+
+fn latencies(result: &RunResult, member: &MemberFigures) -> [Option<LatencyFigure>; 2] {
+    let line = result.measured_main(Clock::Response).and_then(|main| line_of(&member.latency, main.operation, "steady", Clock::Response));
+    [Statistic::P50, Statistic::P99].map(|statistic| line.map(|line| line.figure(statistic)))
+}
+
+/// `m1 (leader)` if it led for more than half of the measurement window.
+fn title(result: &RunResult, member: &MemberFigures) -> String {
+    let periods = result.leadership.iter().filter(|period| period.member == member.name);
+    let led: f64 = periods.map(|period| (period.until_seconds.min(result.load.seconds) - period.from_seconds.max(0.0)).max(0.0)).sum();
+    if 2.0 * led > result.load.seconds { format!("{} (leader)", member.name) } else { member.name.clone() }
+}
+
+fn slowness(result: &RunResult, member: &MemberFigures) -> Option<&'static str> {
+    result.member_remarks.iter().filter(|remark| remark.members.contains(&member.name)).find_map(|remark| match remark.kind {
+        RemarkKind::SlowDisk => Some("slow disk"),
+        RemarkKind::SlowResponses => Some("slow"),
+        _ => None,
+    })
+}
