@@ -76,7 +76,7 @@ pub(crate) mod tests {
         statistics.timeline.phases = vec![(Phase::Measurement, 2_000_000_000), (Phase::Drain, 9_000_000_000)];
         statistics.samples =
             vec![Sample::new(Purpose::Purchase, 2_500_000_000, 2_501_000_000, 2_505_000_000, true).at_member(Some(MemberIndex(1)))];
-        Report { result: describe(RunInfo::default()), statistics, directory: PathBuf::new() }
+        Report { result: describe(RunInfo::default()), statistics, losses: Vec::new(), directory: PathBuf::new() }
     }
 
     #[test]
