@@ -16,6 +16,8 @@ async fn resume_after_restore(bump: u64) -> Option<(bool, Ended)> {
     let arguments = ["--etcd", etcd.path.to_str().unwrap(), "--set", "load.duration=10m", "--set", "cluster.members=1", "--set", &faults];
     let (run, given) = Run::waiting_in_scenario(&[], &arguments, "").await;
     let mut client = given.connect().await;
+    // The faults begin with the program's first request.
+    client.put("key", "kept", None).await.unwrap();
     let trigger = async |client: &mut Client, stage: &str| {
         let is_reached = async || {
             // It fails while the member is down.

@@ -476,7 +476,7 @@ fn unrecorded_requests_leave_the_warnings_that_depend_on_them_unchecked() {
         not_checked.iter().filter(|kind| kind.cause == NotCheckedCause::MissingEvidence).count()
     };
     for method in ["etcdserverpb.KV/Put (compressed)", "v3/kv/put", "v3beta/watch", UNREADABLE_CONNECTION, OTHER_METHODS] {
-        assert_eq!(missing(method), 8, "{method}");
+        assert_eq!(missing(method), WARNINGS.len(), "{method}");
     }
     for method in ["etcdserverpb.Lease/LeaseKeepAlive (compressed)", "v3lockpb.Lock/Lock", "v3/kv/lease/revoke", "v3/election/campaign"] {
         assert_eq!(missing(method), 4, "{method}");

@@ -20,14 +20,14 @@ pub enum LinkSet {
     Peer(Direction),
     /// The links between the load and these members, in both directions.
     Clients(Target),
-    /// The peer links between two targets, in both directions.
+    /// The peer links between two targets, in both directions, such as `["leader", "follower"]`.
     Between(Pair),
 }
 
 /// The two ends of a link, such as `["leader", "follower"]`.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "Vec<Target>")]
-#[schemars(inline)]
+#[schemars(inline, description = "")]
 pub struct Pair(pub [Target; 2]);
 
 #[derive(Debug, thiserror::Error)]
