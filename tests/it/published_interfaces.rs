@@ -161,7 +161,10 @@ fn every_example_of_the_documentation_is_a_valid_scenario() {
     let named = blocks.map(|block| {
         if block.lines().any(|line| line.starts_with("name =")) { block.to_owned() } else { format!("name = \"example\"\n{block}") }
     });
+    // A restore is valid only after a snapshot.
+    let saved = "name = \"example\"\n[[fault]]\nat = \"0s\"\ninject.save_snapshot = {}";
     let inline = page.split('`').skip(1).step_by(2).filter_map(|code| match code.split_once('.')? {
+        ("inject", fault) if fault.starts_with("restore =") => Some(format!("{saved}\n[[fault]]\nat = \"1s\"\n{code}")),
         ("inject", _) if code.contains('=') => Some(format!("name = \"example\"\n[[fault]]\nat = \"1s\"\n{code}")),
         ("arrivals", _) if code.contains('=') => Some(format!("name = \"example\"\n[load]\nduration = \"30s\"\n{code}")),
         _ => None,
