@@ -1,5 +1,6 @@
 //! Every command in the `sh` blocks of the documentation is run, in one directory, in a shell as a reader would: those that need
-//! the same run or the same cluster share it. A command that is not run is in a list, with the reason.
+//! the same run or the same cluster share it. A command that is not run is in a list, with the reason. Runs that would take too
+//! long, and that mean nothing when shortened, are validated with `--dry-run` instead.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -80,6 +81,9 @@ const VERIFIED: &str = "it takes minutes; tests/it/verify.rs and `make releases`
 const EXAMPLE: &str = "it needs Go, Node.js or kube-apiserver; tests/it/exec/examples.rs runs the example where they are";
 
 const REPEATED: &str = "it takes several runs; tests/it/workloads.rs makes, compares and repeats shorter ones";
+
+/// Scenarios whose point is their faults or the size of their load, which a shorter run would remove.
+const OPERATOR_EXAMPLES: &str = "docs/examples/operators/";
 
 /// What shortens a run: the load as such, and the faults. The scenarios with their faults are run in full by
 /// other tests.
@@ -196,10 +200,27 @@ fn is_unsafe(command: &str) -> bool {
     command.contains("naive") && !command.contains("strategy.command") && !command.contains("--strategy optimistic")
 }
 
+/// Whether a command is only validated with `--dry-run`: it makes a run for each value of a setting, or uses an example for operators.
+fn is_only_validated(command: &str) -> bool {
+    let has_dry_run = ["ticketcd run ", "ticketcd exec ", "ticketcd capacity "].iter().any(|beginning| command.starts_with(*beginning));
+    has_dry_run && (command.contains(" --vary") || command.contains(OPERATOR_EXAMPLES))
+}
+
+/// The command as a dry run. What follows ` -- ` belongs to the program under `exec`, so the flag goes before it.
+fn as_dry_run(command: &str) -> String {
+    match command.split_once(" -- ") {
+        _ if command.contains(" --dry-run") => command.to_owned(),
+        Some((own, program)) => format!("{own} --dry-run -- {program}"),
+        None => format!("{command} --dry-run"),
+    }
+}
+
 /// The exit codes with which a command works as documented.
 fn allowed(command: &str) -> &'static [i32] {
     let is = |beginning: &str| command.starts_with(beginning);
-    if is("ticketcd check mutated") {
+    if is_only_validated(command) {
+        &[0]
+    } else if is("ticketcd check mutated") {
         // The documentation says so.
         &[1]
     } else if is("ticketcd etcd verify") {
@@ -226,6 +247,10 @@ fn assert_works(directory: &Path, command: &str, run_as: &str, endpoints: &str) 
     }
     let is_allowed = code.is_some_and(|code| allowed(command).contains(&code));
     assert!(is_allowed, "`{run_as}` ended with {code:?}:\n{stdout}\n{stderr}");
+    if is_only_validated(command) {
+        // A dry run writes no files.
+        return;
+    }
     let words = words(command);
     for file in [value(&words, "--out"), value(&words, "--html")].into_iter().flatten().filter(|_| code == Some(0)) {
         assert!(directory.join(file).exists(), "`{run_as}` wrote no {file}");
@@ -234,6 +259,9 @@ fn assert_works(directory: &Path, command: &str, run_as: &str, endpoints: &str) 
 
 /// The command as it is run here.
 fn shortened(command: &str) -> String {
+    if is_only_validated(command) {
+        return as_dry_run(command);
+    }
     let words = words(command);
     let (verb, scenario) = (words.get(1).map(String::as_str), words.get(2).map(String::as_str));
     if verb != Some("run") {
