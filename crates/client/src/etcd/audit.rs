@@ -19,6 +19,9 @@ use super::{ask_all, fit};
 use crate::record::Sink;
 
 const PAGE_KEYS: i64 = 1000;
+
+/// A recorded page ends once its keys and values have this many bytes.
+const RECORDED_PAGE_BYTES: usize = 8 << 20;
 /// Attempts to find a member at rest.
 const ATTEMPTS: u32 = 20;
 /// Attempts to find all members at the same applied index.
@@ -103,7 +106,7 @@ async fn record(stage: AuditStage, readings: Vec<Reading>, sink: &Sink) {
     for (member, (at, outcome)) in readings {
         let outcome = outcome.map(|(facts, pages)| {
             let revision = facts.content_revision();
-            turns.extend(pages.into_iter().map(|kvs| AuditPage { stage, member, revision, kvs }).enumerate());
+            turns.extend(pages.into_iter().flat_map(split_large).map(|kvs| AuditPage { stage, member, revision, kvs }).enumerate());
             Box::new(facts)
         });
         audits.push(Event::AuditClosed(AuditClosed { stage, member, at, outcome }));
@@ -112,6 +115,22 @@ async fn record(stage: AuditStage, readings: Vec<Reading>, sink: &Sink) {
     for event in turns.into_iter().map(|(_, page)| Event::AuditPage(page)).chain(audits) {
         sink.record(event).await;
     }
+}
+
+/// Divides a page of large values, because the size of a recorded event is limited.
+fn split_large(page: Vec<KeyValue>) -> Pages {
+    let mut parts = Vec::new();
+    let (mut part, mut bytes) = (Vec::new(), 0);
+    for kv in page {
+        if bytes >= RECORDED_PAGE_BYTES {
+            parts.push(std::mem::take(&mut part));
+            bytes = 0;
+        }
+        bytes += kv.key.len() + kv.value.len();
+        part.push(kv);
+    }
+    parts.push(part);
+    parts
 }
 
 /// Repeats until a member was at rest during an attempt. Pages of an attempt that failed are not kept: they would be
@@ -261,6 +280,15 @@ mod tests {
     use std::cell::Cell;
 
     use super::*;
+
+    #[test]
+    fn a_page_of_large_values_is_recorded_in_parts() {
+        let kv = |bytes| KeyValue { value: vec![0; bytes].into(), ..KeyValue::default() };
+        let lengths = |page| split_large(page).iter().map(Vec::len).collect::<Vec<_>>();
+        assert_eq!(lengths(vec![kv(RECORDED_PAGE_BYTES / 2); 5]), [2, 2, 1]);
+        assert_eq!(lengths(vec![kv(256); 1_000]), [1_000]);
+        assert_eq!(lengths(Vec::new()), [0]);
+    }
 
     fn reading(member: u8, applied_index: u64) -> Reading {
         let status = AuditStatus { applied_index, revision: 1, hash: 0, compact_revision: 0 };
