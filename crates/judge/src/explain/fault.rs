@@ -234,7 +234,7 @@ impl Explain for ProcessAction {
             ProcessOperation::Disconnect => ("disconnect", "disconnected"),
             ProcessOperation::Reconnect => ("reconnect", "reconnected"),
             ProcessOperation::Replace => ("replace the etcd of", "replaced the etcd of"),
-            ProcessOperation::StartEmpty => ("start on an empty disk", "started on an empty disk"),
+            ProcessOperation::StartEmpty => ("start a new", "started a new"),
         };
         match &self.result {
             ActionResult::Succeeded(ActionOutcome::Done) => format!("{past} {who}"),

@@ -48,7 +48,7 @@ impl RestoreResult {
         }
     }
 
-    /// `Fault 2 (restore) took the cluster from revision 412 back to 38, and 371 acknowledged writes were lost (see lost-writes.jsonl).`
+    /// `Fault 2 (restore) took the cluster from revision 412 back to 38. 371 acknowledged writes were lost; lost-writes.jsonl lists them.`
     pub fn sentence(&self, kind: &str) -> String {
         let [from, kept, resumed] = [self.from_revision, self.kept_revision, self.resumed_revision].map(|at| count(at.unsigned_abs()));
         let step = format!("Fault {} ({})", self.fault, kind.replace('_', " "));

@@ -26,9 +26,9 @@ pub(crate) fn stale_reads(checks: &[Finding]) -> Option<String> {
     (stale > 0).then(|| format!("{} of {} were stale. {remark}", count(stale), counted(all, "read")))
 }
 
-/// What keeps a fault from showing what it was meant to.
+/// What a step achieved, and what keeps a fault from showing what it was meant to.
 pub(crate) fn fault_remarks(fault: &FaultResult) -> impl Iterator<Item = &str> {
-    let idle = (fault.requests_met == Some(0) && fault.instances.is_empty())
+    let idle = (fault.requests_met == Some(0) && fault.instances.is_empty() && fault.step.is_none())
         .then_some("it met no request, so only the recovery from it was tested");
     fault.step.iter().map(|step| step.summary.as_str()).filter(|summary| !summary.is_empty()).chain(fault.trouble.as_deref()).chain(idle)
 }

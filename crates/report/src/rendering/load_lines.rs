@@ -41,9 +41,15 @@ pub(crate) fn overview(result: &RunResult) -> Vec<Line> {
         lines.push(("Load", vec![stopped_before_load(&result.checks)]));
     }
     lines.push(("Watchers", result.watchers.iter().map(|watchers| watchers.sentence()).collect()));
-    lines.push(("Leases", result.lease_expiry.iter().map(|expiry| expiry.sentence()).collect()));
+    lines.push(("Leases", Vec::from_iter(result.lease_expiry.as_ref().map(|expiry| expiry.sentence()).or_else(|| leases_held(result)))));
     lines.retain(|(_, parts)| !parts.is_empty());
     lines
+}
+
+/// How many leases the workload `kv` had, for a run in which none expired.
+fn leases_held(result: &RunResult) -> Option<String> {
+    let granted = *result.finding("leases").filter(|_| result.strategy == "kv")?.evidence.get("leases")?;
+    Some(format!("{} granted, and none expired during the run", count(granted)))
 }
 
 /// What follows the overview in a verbose output.

@@ -204,6 +204,8 @@ impl<'run> Summary<'run> {
             self.terminal_details(verbosity);
             self.label_all("Notes", &result.notes);
         } else {
+            let achieved = |(number, fault): (usize, &FaultResult)| Some(format!("fault {number}: {}", fault.step.as_ref()?.summary));
+            self.label_all("Step", &listed_faults(result).into_iter().filter_map(achieved).collect_vec());
             self.label_all("Note", &result.notes);
             self.folded_details();
         }
