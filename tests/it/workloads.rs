@@ -117,7 +117,7 @@ fn evidence(result: &Value, check: &str, name: &str) -> u64 {
 fn every_watcher_is_open_before_the_load_and_times_every_write_while_lists_read_every_key() {
     let directory = tempfile::tempdir().unwrap();
     let workload = "workload.kv = { put = 3, list = 1, key_space_size = 25, page_size = 10, watchers = 7 }";
-    let result = run(directory.path(), &format!("buyers = 3\ndrivers = 2\narrivals.constant = {{ rate = 40 }}\n{workload}\n"));
+    let result = run(directory.path(), &format!("buyers = 3\ndrivers = 2\narrivals.closed = {{ think = \"50ms\" }}\n{workload}\n"));
     assert!(passed(&result).contains(&"watch"));
     assert_eq!((result["watchers"]["count"].as_u64(), result["watchers"]["undelivered"].as_u64()), (Some(7), Some(0)));
     let line = result["latency"].as_array().unwrap().iter().find(|line| line["operation"] == "delivery").unwrap();
@@ -135,7 +135,7 @@ fn every_watcher_is_open_before_the_load_and_times_every_write_while_lists_read_
 fn leases_of_puts_expire_and_the_initial_leases_are_revoked_before_the_audit() {
     let directory = tempfile::tempdir().unwrap();
     let workload = "workload.kv = { put = 1, keep_alive = 1, put_ttl = \"2s\", leases = 5, lease_ttl = \"45s\" }";
-    let result = run(directory.path(), &format!("buyers = 8\narrivals.constant = {{ rate = 40 }}\n{workload}\n"));
+    let result = run(directory.path(), &format!("buyers = 8\narrivals.closed = {{ think = \"200ms\" }}\n{workload}\n"));
     assert!(passed(&result).contains(&"leases"));
     assert!(["put", "keep_alive", "grant"].iter().all(|operation| timed(&result).contains(operation)), "{:?}", timed(&result));
     assert_eq!(evidence(&result, "leases", "revocations_judged"), 5);
