@@ -15,7 +15,7 @@ fn each_variant_runs_with_its_own_settings_and_compare_accepts_them() {
     let run = |arguments: &[&str]| ticketcd(arguments).current_dir(directory.path()).run();
     let vary = ["run", "mine.toml", "--vary", "--snapshot-count=1234,56789", "--with", "clients=1,2", "--out", "out"];
     run(&[&vary[..], &["--dry-run"]].concat()).expect_code(0).expect_stdout("snapshot-count-56789");
-    run(&vary).expect_code(0).expect_unwrapped("--snapshot-count buyers verdict");
+    run(&vary).expect_code(0).expect_unwrapped("--snapshot-count clients verdict");
 
     let out = directory.path().join("out");
     let matrix: Value = read_json(&out.join("matrix.json"));

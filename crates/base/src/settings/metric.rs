@@ -112,6 +112,8 @@ pub enum Metric {
     LeaderOutage,
     /// Elections that produced a leader.
     LeaderChanges,
+    /// The longest time by which a lease outlived its TTL.
+    LeaseLateness,
     /// Requests of the load that failed.
     FailedRequests,
     /// What a member needed, by the one that needed most.
@@ -238,7 +240,7 @@ impl Metric {
 
     const CLOCKS: [Clock; 2] = [Clock::Response, Clock::Service];
 
-    const OTHERS: [(Self, &str, &str); 15] = [
+    const OTHERS: [(Self, &str, &str); 16] = [
         (Self::PurchasesPerSecond, "purchases_per_second", "Orders sold per second"),
         (Self::OperationsPerSecond, "operations_per_second", "Successful operations per second"),
         (Self::Capacity, "capacity_per_second", "Highest rate that meets every other objective (rate search only)"),
@@ -250,6 +252,7 @@ impl Metric {
         (Self::Outage(Access::Read), "outage.read.max", "Longest time without a successful linearizable read"),
         (Self::LeaderOutage, "outage.leader.max", "Longest time without a leader"),
         (Self::LeaderChanges, "leader_changes", "Elections that produced a leader"),
+        (Self::LeaseLateness, "lease.lateness.max", "Longest time by which a lease expired late"),
         (Self::FailedRequests, "failed_requests", "Requests that failed or timed out, not counting failover retries"),
         (Self::Members(Resource::Memory), "members.memory_max", "Peak memory of any member, such as 500MB"),
         (Self::Members(Resource::Database), "members.database_max", "Largest database of any member, such as 2GiB"),
@@ -290,7 +293,7 @@ impl Metric {
 
     pub fn unit(self) -> Unit {
         match self {
-            Self::Latency { .. } | Self::Outage(_) | Self::LeaderOutage => Unit::Milliseconds,
+            Self::Latency { .. } | Self::Outage(_) | Self::LeaderOutage | Self::LeaseLateness => Unit::Milliseconds,
             Self::SlowestMember { .. } | Self::Members(Resource::Disk(..)) => Unit::Milliseconds,
             Self::FailedRequests | Self::LeaderChanges => Unit::Count,
             Self::PurchasesPerSecond | Self::OperationsPerSecond | Self::Capacity => Unit::PerSecond,
@@ -437,7 +440,7 @@ mod tests {
             assert_eq!(name.parse::<Metric>(), Ok(metric), "{name}");
             count += 1;
         }
-        assert_eq!(count, 2 * Metric::OPERATIONS.len() * 2 * 8 + 8 * 8 + 2 * 7 + 15);
+        assert_eq!(count, 2 * Metric::OPERATIONS.len() * 2 * 8 + 8 * 8 + 2 * 7 + 16);
         let p999 = |operation| Metric::Latency { operation, clock: Clock::Response, statistic: Statistic::P999 };
         assert_eq!("purchase.response.p99.9".parse(), Ok(p999(Timed::All(Purpose::Purchase))));
         assert_eq!("purchase.sold.response.p99.9".parse(), Ok(p999(Timed::SoldPurchase)));

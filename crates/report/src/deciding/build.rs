@@ -200,6 +200,7 @@ fn add_findings(result: &mut RunResult, mut findings: Vec<Finding>, statistics: 
     result.tickets = sales.as_ref().map(|sales| tickets(sales, &statistics.timeline));
     statistics.finish(sales.map(|sales| sales.sold_out_at).unwrap_or_default());
     result.lease_expiry = LeaseExpiry::extract(&mut findings);
+    statistics.lease_expiry = result.lease_expiry;
     result.checks = findings;
 }
 

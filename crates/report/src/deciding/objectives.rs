@@ -210,6 +210,7 @@ impl Measured {
         }
         let Unmeasured { timed_out, gave_up, shed, unfinished, .. } = self.unmeasured;
         let timeout = match metric {
+            Some(Metric::LeaseLateness) => return "the run ended while a lease was overdue; to decide it, raise load.duration".to_owned(),
             Some(Metric::Outage(_) | Metric::LeaderOutage) => {
                 return "the load ended in the middle of an outage; to decide it, raise load.duration".to_owned();
             }
@@ -255,6 +256,8 @@ pub(crate) enum NotMeasured {
     NoRequest,
     #[error("none of the members that were sampled reported itself as the leader")]
     NoLeaderReported,
+    #[error("no lease was seen to expire under one leader, on a cluster that ticketcd started")]
+    NoExpiry,
     #[error("the metrics of no member could be read twice in that phase")]
     NoMemberMetrics,
     #[error("no member's metrics show a {} in that phase", .0.title())]
@@ -322,6 +325,14 @@ pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, late
                 stall_caveat: load.stall_caveat().filter(|_| statistics.timeline.disturbed(window.from, window.until, 0)),
                 member: Some(member.name()),
                 ..Measured::of(value, latencies.count())
+            })
+        }
+        Metric::LeaseLateness => {
+            let (worst, is_lower_bound) = statistics.lease_expiry.and_then(|expiry| expiry.worst()).ok_or(NotMeasured::NoExpiry)?;
+            Ok(Measured {
+                is_lower_bound,
+                at_most: if is_lower_bound { f64::INFINITY } else { worst },
+                ..Measured::of(worst, load.achieved)
             })
         }
         Metric::LeaderChanges => {

@@ -51,12 +51,14 @@ pub fn lower_bounds(result: &RunResult) -> BTreeSet<String> {
     });
     let outages = outages.filter(|(_, outage)| outage.is_some_and(|outage| outage.is_lower_bound)).map(|(metric, _)| metric.to_string());
     let capacity = result.capacity.iter().filter(|capacity| capacity.is_lower_bound).map(|_| Metric::Capacity.to_string());
+    let leases = result.lease_expiry.and_then(|expiry| expiry.overdue).map(|_| Metric::LeaseLateness.to_string());
     let of_members = result.member_figures.iter().flat_map(|member| &member.latency);
     let of_members = of_members.flat_map(|line| line.at_least.iter().map(move |statistic| format!("members.{}", name(line, *statistic))));
     lines
         .flat_map(|line| line.at_least.iter().map(move |statistic| name(line, *statistic)))
         .chain(outages)
         .chain(capacity)
+        .chain(leases)
         .chain(of_members)
         .collect()
 }
@@ -74,6 +76,7 @@ fn figure(metric: Metric, result: &RunResult) -> Option<f64> {
         Metric::FailedRequests => Some(result.availability.as_ref()?.whole.failed_requests as f64),
         Metric::Members(resource) => resources.most(resource),
         Metric::SlowestMember { operation, clock, statistic } => Some(slowest(&result.member_figures, operation, clock, statistic)?.ms),
+        Metric::LeaseLateness => Some(result.lease_expiry?.worst()?.0),
         Metric::LeaderChanges => result.leader_changes.map(|changes| changes as f64),
         Metric::ShedShare | Metric::FailedShare | Metric::UnknownShare | Metric::ConflictShare => {
             load.share(metric).filter(|(_, all)| *all > 0).map(|(part, all)| part as f64 / all as f64)

@@ -29,6 +29,7 @@ use crate::measuring::rate_search::CapacityResult;
 use crate::measuring::resources::Samples;
 use crate::measuring::windows::{FOLLOW_ON_TIME, SECOND, Timeline};
 use crate::numbers::{counted, milliseconds};
+use ticketcd_judge::etcd::leases::lateness::LeaseExpiry;
 
 /// From this share of operations on, what delayed them is what delays the 99th percentile.
 const IN_P99_SHARE: f64 = 0.01;
@@ -338,6 +339,8 @@ pub struct Statistics {
     pub(crate) downtime: Downtime,
     /// What the load's search for the highest rate found, once that was computed.
     pub(crate) capacity: Option<CapacityResult>,
+    /// From the check `leases`.
+    pub(crate) lease_expiry: Option<LeaseExpiry>,
     /// Reasons why the run is invalid, as the run itself gave them.
     pub invalid: Vec<String>,
     /// How many tokens clients had to renew.

@@ -87,6 +87,12 @@ impl Delays {
 }
 
 impl LeaseExpiry {
+    /// The worst lateness under one leader in milliseconds, and whether that is only a lower bound because a lease was still overdue.
+    pub fn worst(&self) -> Option<(f64, bool)> {
+        let worst = self.expired.iter().chain(&self.overdue).map(|lateness| lateness.max_ms).max()?;
+        Some((worst as f64, self.overdue.is_some()))
+    }
+
     /// Moves the figures out of the evidence of the check `leases`. None if no lease expired or was overdue.
     pub fn extract(findings: &mut [Finding]) -> Option<Self> {
         let evidence = &mut findings.iter_mut().find(|finding| finding.name == CHECK.name)?.evidence;

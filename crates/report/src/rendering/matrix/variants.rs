@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::iter::once;
 
 use itertools::Itertools as _;
-use ticketcd_base::settings::metric::{Access, Clock, Metric, Resource, Statistic, Timed};
+use ticketcd_base::settings::metric::{Access, Clock, DiskWrite, Metric, Resource, Statistic, Timed};
 use ticketcd_base::terminal::Screen;
 
 use super::{MatrixResult, MatrixRow, VariantResult, link, worst_code};
@@ -57,9 +57,11 @@ pub(crate) fn figures(matrix: &MatrixResult) -> Vec<Figure> {
     if has_faults(matrix) {
         figures.extend([figure("write outage", Metric::Outage(Access::Write)), figure("without leader", Metric::LeaderOutage)]);
     }
-    let named = |heading: &str, name: &str| Some(figure(heading, name.parse().ok()?));
-    figures.extend(named("leader changes", "leader_changes").filter(|figure| values(figure.metric).any(|changes| changes > 0.0)));
-    figures.extend(named(FSYNC, "members.fsync.p99"));
+    if has_faults(matrix) || values(Metric::LeaderChanges).any(|changes| changes > 0.0) {
+        figures.push(figure("leader changes", Metric::LeaderChanges));
+    }
+    figures.push(figure("lease lateness", Metric::LeaseLateness));
+    figures.push(figure(FSYNC, Metric::Members(Resource::Disk(DiskWrite::Fsync, Statistic::P99))));
     figures.extend([figure("memory", Metric::Members(Resource::Memory)), figure("database", Metric::Members(Resource::Database))]);
     figures.retain(|figure| values(figure.metric).next().is_some());
     figures
@@ -114,6 +116,10 @@ fn cell(matrix: &MatrixResult, variant: &VariantResult, figure: &Figure) -> Stri
 
 /// The shortest ending of a key that no other varied key has: `election_timeout` for `cluster.election_timeout`.
 pub(crate) fn short_key<'a>(key: &'a str, variant: &VariantResult) -> &'a str {
+    // The flag, the alias and the summary all say "clients".
+    if key == "load.buyers" {
+        return "clients";
+    }
     let is_unique = |ending: &str| variant.settings.iter().filter(|other| other.key.ends_with(ending)).count() == 1;
     let endings = key.rmatch_indices('.').map(|(at, _)| &key[at + 1..]);
     // A word as short as `at` or `for` says too little on its own.
@@ -123,7 +129,7 @@ pub(crate) fn short_key<'a>(key: &'a str, variant: &VariantResult) -> &'a str {
         .unwrap_or(key)
 }
 
-/// The variant's settings in few words: `election_timeout=5s, buyers=8`.
+/// The variant's settings in few words: `election_timeout=5s, clients=8`.
 pub(crate) fn title(variant: &VariantResult) -> String {
     variant.settings.iter().map(|setting| format!("{}={}", short_key(&setting.key, variant), setting.value)).join(", ")
 }
