@@ -38,7 +38,8 @@ pub fn decide(result: &mut RunResult, statistics: &Statistics, is_to_sell: bool,
     let mut open = Vec::from_iter(record_lacks.map(str::to_owned));
     open.extend(findings.iter().filter(|finding| is_inconclusive(finding, known, waived_bug)).map(describe_inconclusive));
     open.extend(result.program.as_ref().and_then(ProgramResult::missing_evidence));
-    open.extend(sentences(ObjectiveOutcome::Unknown));
+    // An undecided objective must not hide one that is certainly missed.
+    open.extend(sentences(ObjectiveOutcome::Unknown).filter(|_| sentences(ObjectiveOutcome::Missed).next().is_none()));
     open.extend(no_scenario.map(|reason| format!("The objectives were not checked, because the scenario cannot be read: {reason}")));
     open.extend(findings.is_empty().then(|| "No check ran.".to_owned()));
     open.extend(not_reached(statistics).filter(|_| waived_bug.is_none()));
