@@ -199,6 +199,7 @@ impl Conduct {
         self.commits.bump(restore);
         // A process may have read a key again since, in a call that is lost.
         self.lost_updates.forget_reads();
+        self.watch_gaps.forget_above(restore.kept);
         self.watches_ahead.observe_restore(at, restore);
     }
 

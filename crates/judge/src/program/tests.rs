@@ -528,5 +528,8 @@ fn a_watch_must_not_resume_from_a_revision_that_a_restore_has_lost() {
     assert_eq!(restored(0).watch(5).end(WatchEnd::Closed).get(1).watch(3).put(2, "a").over(1, &[1]).warnings(), NONE, "it noticed");
     assert_eq!(restored(0).put(2, "a").put(2, "b").get(1).watch(5).over(1, &[1]).warnings(), NONE, "it read the keys again");
     assert_eq!(restored(1_000).watch(5).put(2, "a").over(1, &[1]).warnings(), NONE, "etcd cancels it");
+    let mut reconnected = History::new();
+    reconnected.watch(3).end(WatchEnd::EndedByMember).watch(5).end(WatchEnd::EndedByMember).restore(0).watch(5);
+    assert_eq!(reconnected.put(2, "a").put(2, "b").over(1, &[1]).warnings(), ["watch_ahead"], "it resumed correctly before the restore");
     History::new().watch(5).assert_unchecked("watch_ahead", Some(Unchecked::NoRestore));
 }

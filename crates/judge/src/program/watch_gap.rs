@@ -93,6 +93,11 @@ impl WatchGaps {
         }
     }
 
+    /// Drops the gaps that end above the revision that a restore kept. Only the lost events of a watch make those look like gaps.
+    pub(super) fn forget_above(&mut self, kept: Revision) {
+        self.waiting_for_log.retain(|last, _| *last <= kept);
+    }
+
     /// Looks for changes in each gap that the log has reached. Gaps without changes are harmless, and are dropped.
     pub(super) fn find_skipped_changes(&mut self, versions: &Versions, watches: &Watches) {
         while let Some(first) = self.waiting_for_log.first_entry().filter(|first| *first.key() <= versions.newest()) {

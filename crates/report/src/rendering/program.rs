@@ -114,7 +114,9 @@ pub(crate) fn has_waived_violation(result: &RunResult) -> bool {
 pub(crate) fn headline_and_blame(result: &RunResult) -> Option<(String, String)> {
     let program = result.program.as_ref().filter(|program| !program.warnings.is_empty())?;
     let mistakes = list(program.warnings.iter().map(|group| mistake(&group.kind)).unique(), "and");
+    let is_from_restore = program.warnings.iter().all(|group| group.kind == "watch_ahead");
     let blame = match program.etcd {
+        Verdict::Pass if is_from_restore && !has_waived_violation(result) => "etcd kept its guarantees; the cause is the restore.",
         Verdict::Pass if !has_waived_violation(result) => "etcd kept its guarantees, so the fix belongs in the program.",
         Verdict::Unknown => "The requests point to the program, but this run has too little evidence to rule out etcd.",
         Verdict::Pass | Verdict::Violation => "The requests point to the program, but the checks found a violation in this run too.",
