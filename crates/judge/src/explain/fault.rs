@@ -203,7 +203,7 @@ impl Explain for FaultAction {
 }
 
 fn size(bytes: u64) -> String {
-    format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20))
+    if bytes < 1 << 17 { format!("{} KiB", bytes.div_ceil(1 << 10)) } else { format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20)) }
 }
 
 fn plural(message: RaftMessage) -> &'static str {

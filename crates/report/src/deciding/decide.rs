@@ -271,6 +271,16 @@ mod tests {
         ObjectiveResult { outcome, ..result }
     }
 
+    #[test]
+    fn an_undecided_objective_does_not_hide_a_missed_one() {
+        let objectives = [ObjectiveOutcome::Unknown, ObjectiveOutcome::Missed].map(objective);
+        let verdict =
+            |check, objectives| decide(&result(&[finding("a", check)], objectives, &[]), &Statistics::default(), false, None, None).verdict;
+        assert_eq!(verdict(Verdict::Pass, &objectives[..1]), RunVerdict::Unknown);
+        assert_eq!(verdict(Verdict::Pass, &objectives), RunVerdict::ObjectiveMissed);
+        assert_eq!(verdict(Verdict::Unknown, &objectives), RunVerdict::Unknown);
+    }
+
     fn waiver(state: WaiverState) -> WaiverResult {
         WaiverResult { issue: "ours".to_owned(), check: "a".to_owned(), until: "2026-01-31".to_owned(), state }
     }

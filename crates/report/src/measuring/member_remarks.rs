@@ -53,6 +53,8 @@ pub enum RemarkKind {
     DiskAboveAdvice,
     /// The p99 of WAL fsyncs lies in the bucket that contains etcd's recommendation.
     DiskNearAdvice,
+    /// A single WAL fsync took longer than a second, which a percentile hides.
+    DiskStall,
     /// The database was still growing at the end.
     DatabaseGrowth,
     /// Memory was still growing at the end.
@@ -114,6 +116,7 @@ impl Evidence<'_> {
         let mut remarks: Vec<MemberRemark> = disks.chain(responses).unique_by(|remark| remark.members.clone()).collect();
         remarks.extend(RECOMMENDED_MS.into_iter().filter_map(|(write, limit)| above_advice(members, write, limit)));
         remarks.extend(near_advice(members));
+        remarks.extend(disk_stall(members));
         remarks.extend(database_growth(members, self.quota_horizon_seconds));
         remarks.extend(memory_growth(members));
         remarks
@@ -123,10 +126,12 @@ impl Evidence<'_> {
     fn slow_responses(&self, window: &Window) -> Vec<MemberRemark> {
         let Some(operation) = self.operation else { return Vec::new() };
         let timeline = &self.statistics.timeline;
-        // A member that was down or cut off is not slow, and it needs a moment to catch up afterwards.
+        let elections = timeline.leadership.elections().collect_vec();
+        // A member that was down, cut off or without a leader is not slow, and it needs a moment to catch up afterwards.
         let met_outage = |sample: &Sample| {
             let [from, until] = [sample.due.saturating_sub(FOLLOW_ON_TIME), sample.done()].map(|at| timeline.seconds(at));
-            self.outages.iter().any(|outage| outage.from_seconds <= until && from <= outage.until_seconds)
+            let waited_for_election = elections.iter().any(|at| (sample.due..=sample.done()).contains(at));
+            waited_for_election || self.outages.iter().any(|outage| outage.from_seconds <= until && from <= outage.until_seconds)
         };
         let samples = self.statistics.samples.iter().filter(|sample| sample.is_of(operation) && window.contains(sample.due));
         let distributions = by_member(samples.filter(|sample| !met_outage(sample)), Clock::Service);
@@ -219,6 +224,21 @@ fn near_advice(members: &[MemberResources]) -> Option<MemberRemark> {
             write.title(),
             bound(limit_ms)
         ),
+    })
+}
+
+/// A stalled disk completes few fsyncs, so they hardly move the p99.
+fn disk_stall(members: &[MemberResources]) -> Option<MemberRemark> {
+    /// etcd logs "slow fdatasync" from here on.
+    const STALL_MS: f64 = 1_000.0;
+    let longest = members.iter().filter_map(|member| Some((member.name.clone(), member.fsync.as_ref()?.max)));
+    let stalled = longest.filter(|(_, bucket)| bucket.above_ms >= STALL_MS).collect_vec();
+    let worst = stalled.iter().map(|(_, bucket)| *bucket).max_by(|one, other| one.above_ms.total_cmp(&other.above_ms))?;
+    let names = list(stalled.iter().map(|(name, _)| name), "and");
+    Some(MemberRemark {
+        kind: RemarkKind::DiskStall,
+        members: stalled.into_iter().map(|(name, _)| name).collect(),
+        sentence: format!("The disk stalled on {names}: the longest WAL fsync took {}.", worst.in_words()),
     })
 }
 

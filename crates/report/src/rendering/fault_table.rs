@@ -88,7 +88,7 @@ pub(crate) fn fault_name(fault: &FaultResult) -> String {
         members if members.iter().all(|member| fault.target.contains(member.as_str())) || fault.target.ends_with("all") => name,
         // A forced new cluster affects every member, and its target is the one that survives.
         _ if fault.target.starts_with("from ") => name,
-        [member] => format!("{name} {member}"),
+        [member] => format!("{} {member}", name.trim_end_matches(" any")),
         members => format!("{name} ({})", members.join(", ")),
     }
 }

@@ -47,7 +47,7 @@ pub(crate) fn legend(result: &RunResult) -> Vec<String> {
 pub(crate) fn remarks(result: &RunResult) -> Vec<(&'static str, String)> {
     let label = |kind| match kind {
         RemarkKind::SlowDisk | RemarkKind::SlowResponses => "Slow member",
-        RemarkKind::DiskAboveAdvice | RemarkKind::DiskNearAdvice => "Disk",
+        RemarkKind::DiskAboveAdvice | RemarkKind::DiskNearAdvice | RemarkKind::DiskStall => "Disk",
         RemarkKind::DatabaseGrowth => "Quota",
         RemarkKind::MemoryGrowth => "Memory",
     };
@@ -74,6 +74,7 @@ fn slowness(result: &RunResult, member: &MemberFigures) -> Option<&'static str> 
     result.member_remarks.iter().filter(|remark| remark.members.contains(&member.name)).find_map(|remark| match remark.kind {
         RemarkKind::SlowDisk => Some("slow disk"),
         RemarkKind::SlowResponses => Some("slow"),
+        RemarkKind::DiskStall => Some("disk stall"),
         _ => None,
     })
 }

@@ -1,5 +1,7 @@
 //! The throughput and latency of each kind of operation of a benchmark, as a table for the terminal and for Markdown.
 
+use ticketcd_history::annotation::Purpose;
+
 use crate::deciding::result::RunResult;
 use crate::measuring::latency::{Clock, LatencyFigure, LatencyLine, Statistic, Timed, is_load};
 use crate::numbers::{count, rate};
@@ -44,9 +46,13 @@ fn ended_and_failed(line: &LatencyLine) -> (u64, u64) {
 /// What the marks in the table mean, for those that it has.
 pub(crate) fn legend(result: &RunResult) -> Vec<String> {
     let figures: Vec<_> = measured_lines(result).flat_map(|line| STATISTICS.map(|statistic| line.figure(statistic))).collect();
-    let has_maintenance = measured_lines(result).any(|line| line.operation.is_housekeeping());
-    let maintenance = has_maintenance.then(|| "Compactions and defragmentations are not part of the load's totals.".to_owned());
-    explain_marks(&figures).into_iter().chain(maintenance).collect()
+    let uncounted = [
+        ([Purpose::Housekeeping, Purpose::Defragment], "Compactions and defragmentations"),
+        ([Purpose::Grant, Purpose::Renew], "Lease grants and background renewals"),
+    ];
+    let is_shown = |purposes: &[Purpose; 2]| measured_lines(result).any(|line| purposes.map(Timed::All).contains(&line.operation));
+    let uncounted = uncounted.into_iter().filter(|(purposes, _)| is_shown(purposes));
+    explain_marks(&figures).into_iter().chain(uncounted.map(|(_, kinds)| format!("{kinds} are not part of the load's totals."))).collect()
 }
 
 /// A line for each mark that any of these figures has.

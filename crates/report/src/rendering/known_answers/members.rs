@@ -103,6 +103,12 @@ fn a_bound_inside_the_measured_bucket_decides_nothing() {
 }
 
 #[test]
+fn a_stall_is_pointed_out_although_the_p99_hides_it() {
+    let run = cluster([FAST, &[(2, 900), (8_192, 1)], FAST], 0, [0; 3]).into_run();
+    assert_eq!(remarks(&run), [(RemarkKind::DiskStall, "m2".to_owned())]);
+}
+
+#[test]
 fn a_slow_disk_is_pointed_out_in_every_output() {
     let run = cluster([FAST, &[(128, 90)], FAST], 30, [4, 200, 5]).into_run();
     assert_eq!(remarks(&run), [RemarkKind::SlowDisk, RemarkKind::DiskAboveAdvice].map(|kind| (kind, "m2".to_owned())));
