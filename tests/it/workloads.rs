@@ -137,7 +137,8 @@ fn leases_of_puts_expire_and_the_initial_leases_are_revoked_before_the_audit() {
     let workload = "workload.kv = { put = 1, keep_alive = 1, put_ttl = \"2s\", leases = 5, lease_ttl = \"45s\" }";
     let objective = "[[objective]]\nmetric = \"lease.lateness.max\"\nbelow = \"60s\"";
     let result = run(directory.path(), &format!("buyers = 8\narrivals.closed = {{ think = \"200ms\" }}\n{workload}\n{objective}\n"));
-    assert_eq!(result["objectives"][0]["value"].as_f64(), result["lease_expiry"]["expired"]["max_ms"].as_f64());
+    let lateness = result["objectives"][0]["measured"].as_f64().unwrap();
+    assert_eq!(Some(lateness), result["lease_expiry"]["expired"]["max_ms"].as_f64());
     assert!(passed(&result).contains(&"leases"));
     assert!(["put", "keep_alive", "grant"].iter().all(|operation| timed(&result).contains(operation)), "{:?}", timed(&result));
     assert_eq!(evidence(&result, "leases", "revocations_judged"), 5);
