@@ -246,6 +246,21 @@ impl KvSettings {
         Ok(())
     }
 
+    /// Checks that etcd accepts the largest write of the load.
+    fn check_sizes(&self, path: &str) -> Checked {
+        let (key, writes) = if self.has(KvOperation::Txn) { ("txn_ops", self.txn_ops) } else { ("val_size", 1) };
+        let path = format!("{path}.{key}");
+        if writes > self.key_space_size {
+            let message = format!("each of the {writes} writes of a transaction needs a different key");
+            return Err(Problem::new(path, message).help("set key_space_size to at least as many"));
+        }
+        if u64::from(writes) * u64::from(self.key_size + self.val_size) > u64::from(limits::VALUE_BYTES_MAX) {
+            let message = format!("the keys and values of one request would exceed {} bytes", limits::VALUE_BYTES_MAX);
+            return Err(Problem::new(path, message).help(if writes > 1 { "lower txn_ops or val_size" } else { "lower val_size" }));
+        }
+        Ok(())
+    }
+
     fn check_watchers(&self, path: &str) -> Checked {
         between(&format!("{path}.watchers"), self.watcher_count(), 0, WATCHERS_MAX)?;
         let problem = |message: &str, help: &str| Err(Problem::new(format!("{path}.watch"), message).help(help));
@@ -324,14 +339,7 @@ impl WorkloadSettings for KvSettings {
             let message = format!("{} bytes have no room for the numbers of {} keys", self.key_size, self.key_space_size);
             return Err(Problem::new(path_of("key_size"), message).help(format!("set it to at least {digits}")));
         }
-        if self.txn_ops > self.key_space_size {
-            let message = format!("each of the {} writes of a transaction needs a different key", self.txn_ops);
-            return Err(Problem::new(path_of("txn_ops"), message).help("set key_space_size to at least as many"));
-        }
-        if u64::from(self.txn_ops) * u64::from(self.key_size + self.val_size) > u64::from(limits::VALUE_BYTES_MAX) {
-            let message = format!("a transaction would have more than {} bytes, which etcd rejects", limits::VALUE_BYTES_MAX);
-            return Err(Problem::new(path_of("txn_ops"), message));
-        }
+        self.check_sizes(path)?;
         self.check_watchers(path)?;
         self.check_leases(path)?;
         self.check_lists(path)
@@ -415,8 +423,10 @@ mod tests {
         };
         assert_eq!(refused(|kv| kv.put = 0), "kv");
         assert_eq!(refused(|kv| kv.key_size = 2), "kv.key_size");
-        assert_eq!(refused(|kv| (kv.key_space_size, kv.txn_ops) = (1, 2)), "kv.txn_ops");
-        assert_eq!(refused(|kv| (kv.val_size, kv.txn_ops) = (100_000, 100)), "kv.txn_ops");
+        assert_eq!(refused(|kv| (kv.txn, kv.key_space_size, kv.txn_ops) = (1, 1, 2)), "kv.txn_ops");
+        assert_eq!(refused(|kv| (kv.txn, kv.val_size, kv.txn_ops) = (1, 100_000, 100)), "kv.txn_ops");
+        let only_puts = KvSettings { val_size: 100_000, txn_ops: 100, ..KvSettings::default() };
+        assert!(only_puts.check("kv", 128).is_ok(), "without transactions, their size does not matter");
         assert_eq!(refused(|kv| kv.txn_ops = 129), "kv.txn_ops");
         assert_eq!(refused(|kv| kv.watch = Some(WatchScope::Key)), "kv.watch");
         assert_eq!(refused(|kv| kv.put_ttl = Some(Span::milliseconds(1_500))), "kv.put_ttl");
