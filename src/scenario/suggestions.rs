@@ -55,7 +55,8 @@ pub(super) fn for_key(table: &str, key: &str, accepted: &[&str]) -> String {
     // `restart` in a kill is short for `restart_after`, although there is a fault of that name too.
     let is_longer_form = |name: &&&str| name.strip_prefix(key).is_some_and(|rest| rest.starts_with('_'));
     let longer = accepted.iter().find(is_longer_form).filter(|_| table.contains("inject."));
-    (lasts.or(starts).or(longer).map(|name| did_you_mean(name)))
+    let plural = accepted.iter().find(|name| name.strip_suffix('s') == Some(key));
+    (lasts.or(starts).or(longer).or(plural).map(|name| did_you_mean(name)))
         .or_else(|| belongs_in(&places_within(same_part?, key)))
         .or_else(|| belongs_in(&shallowest_places(key)))
         .or_else(|| synonym(key).map(did_you_mean))
@@ -154,6 +155,7 @@ mod tests {
         ] {
             assert!(for_key(table, key, &[]).contains(advice), "{table}.{key}: {}", for_key(table, key, &[]));
         }
+        assert_eq!(for_key("cluster", "member", &["members"]), "did you mean `members`?");
         assert_eq!(for_key("fault.0.inject.pause", "duration", &["target", "for"]), "did you mean `for`?");
         assert_eq!(for_key("load", "zebra", &["mix", "timeout"]), "the valid keys here are mix, timeout");
     }

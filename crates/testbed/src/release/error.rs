@@ -36,7 +36,7 @@ pub enum ReleaseError {
     NotInstalled { version: Version, path: PathBuf },
     #[error("cannot use the cache {path}: {reason}")]
     Cache { path: PathBuf, reason: String },
-    #[error("etcd {version} rejects the flags of the cluster: {reason}; change cluster.flags, or choose another release")]
+    #[error("etcd {version} rejects the flags of the cluster: {reason}; change --etcd-flag or cluster.flags, or choose another release")]
     Flags { version: Version, reason: String },
     #[error("{path} reports version {found}, expected {wanted}")]
     OtherVersion { path: PathBuf, wanted: Version, found: Version },
