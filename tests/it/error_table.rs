@@ -19,8 +19,8 @@ use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Put, Request};
 use ticketcd_testbed::net::{Flow, Link, LinkState};
 use ticketcd_testbed::release::EtcdBinary;
-use ticketcd_testbed::testbed::Testbed;
 use ticketcd_testbed::testbed::local::{self, LocalOptions};
+use ticketcd_testbed::testbed::{Route, Testbed};
 
 use crate::support::{etcd, etcd_binary, eventually, local_options};
 
@@ -141,7 +141,12 @@ async fn refuse_leases_and_revisions(provoked: &mut Provoked, client: &mut Clien
     provoked.refused(observer, gone, client.txn(leased)).await;
     provoked.refused(observer, gone, client.lease_revoke(999)).await;
     provoked.refused(observer, gone, client.lock("name", Some(etcd_client::LockOptions::new().with_lease(999)))).await;
-    provoked.refused(observer, "lease not found", client.lease_keep_alive(999)).await;
+    // A keep-alive is sent by our own client, because only it turns etcd's TTL of 0 into an error of the table.
+    let own_client = provoked.testbed.clients(Route::Harness, 1).await.unwrap().remove(0);
+    match own_client.call(&Request::LeaseKeepAlive { id: 999 }, TIMEOUT).await {
+        CallOutcome::Refused { message, .. } if message == "lease not found" => provoked.texts.insert(message),
+        other => panic!("{}: {other:?}", provoked.binary),
+    };
     let seven = || Some(LeaseGrantOptions::new().with_id(7));
     client.lease_grant(600, seven()).await.unwrap();
     provoked.refused(observer, "lease already exists", client.lease_grant(600, seven())).await;
