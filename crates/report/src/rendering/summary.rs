@@ -190,10 +190,14 @@ impl<'run> Summary<'run> {
         if verbosity == Verbosity::Verbose {
             self.figures(load_lines::details(result));
         }
-        if !is_terminal || verbosity == Verbosity::Verbose || result.kind() != RunKind::Sale {
+        let shows_members = !is_terminal || verbosity == Verbosity::Verbose || result.kind() != RunKind::Sale;
+        if shows_members {
             self.operations_and_members();
         }
-        self.member_remarks();
+        // The short summary of a sale must fit on one screen, so it has no room for both the remarks and a table of faults.
+        if shows_members || result.faults.is_empty() {
+            self.member_remarks();
+        }
         // The short summary on a terminal shows the faults later, together with the remarks about them.
         if !is_terminal || verbosity == Verbosity::Verbose {
             self.fault_table();
