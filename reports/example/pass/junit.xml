@@ -7,7 +7,7 @@
             <property name="etcd" value="3.7.5"/>
             <property name="members" value="3"/>
             <property name="ticketcd" value="0.1.0"/>
-            <property name="scenario_sha256" value="d8be1e6648a8a4824d4d1ffcaccd36b355c9c84ea140e7ae3b8d9f67c97cb31f"/>
+            <property name="scenario_sha256" value="84cadd2ce203ea41a1441377edaa606ec799f58c4fd664ea9566e2f1c28340d6"/>
         </properties>
         <testcase name="divergence" classname="check" time="0.000">
         </testcase>

@@ -14,62 +14,61 @@
         <testcase name="collectors" classname="check" time="0.000">
         </testcase>
         <testcase name="oversell" classname="check" time="0.000">
-            <failure type="violation" message="73 × oversold">
-  oversell · oversold, 73 times, first at 0.986 s
-    At revision 64 (0.986 s), order rmy9e1nou-11-3 of user nadia.young12 bought 1 yellow ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’, bringing sales to 41 of 40.
-    Order rmy9e1nou-11-3 of user nadia.young12 (buyer 11, revision 64) bought 1 and wrote 19 left, computed from the 20 that were left before order rmy9e1nou-8-4 of user paolo.ulrich9 (buyer 8, revision 62), which bought 1. By then 17 were left, so it should have written 16: the later write erased the earlier one.
-    Including this one, 21 sales of this ticket type had written a wrong stock by then.
+            <failure type="violation" message="80 × oversold">
+  oversell · oversold, 80 times, first at 1.387 s
+    At revision 64 (1.387 s), order rmy9flqky-6-4 of user edsger.larsen7 bought 2 yellow tickets of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’, bringing sales to 41 of 40.
+    Order rmy9flqky-6-4 of user edsger.larsen7 (buyer 6, revision 64) bought 2 and wrote 18 left, computed from the 20 that were left before order rmy9flqky-11-3 of user nadia.young12 (buyer 11, revision 63), which bought 1. Other writes had raised the stock in the meantime. By then 21 were left, so it should have written 19: the later write erased the earlier one.
+    Including this one, 18 sales of this ticket type had written a wrong stock by then.
     Worst case:
-    At revision 138 (2.144 s), order rmy9e1nou-17-6 of user bruno.gallo38 bought 1 pink ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’, bringing sales to 108 of 48.
-    Order rmy9e1nou-13-6 of user marco.colombo34 (buyer 13, revision 137) bought 2 and wrote 1 left, computed from the 3 that were left before order rmy9e1nou-9-7 of user hedy.esposito30 (buyer 9, revision 136), which bought 1. Other writes had raised the stock in the meantime. By then 4 were left, so it should have written 2: the later write erased the earlier one.
+    At revision 145 (2.537 s), order rmy9flqky-17-6 of user bruno.gallo38 bought 1 pink ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’, bringing sales to 112 of 48.
+    Order rmy9flqky-13-7 of user marco.colombo34 (buyer 13, revision 143) and order rmy9flqky-15-9 of user paolo.marino16 (buyer 15, revision 144) both saw 3 left: the first bought 2, the second bought 2 and wrote 1 left. By then 1 was left, so it should have written -1: the later write erased the earlier one.
     Including this one, 44 sales of this ticket type had written a wrong stock by then.
 </failure>
         </testcase>
         <testcase name="conservation" classname="check" time="0.000">
-            <failure type="violation" message="52 × event_counter, 80 × lost_update">
-  conservation · event counter, 52 times, first at 0.404 s
-    At revision 6 (0.404 s), the counter of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ is 87, but its tickets have 86 left.
-    Order rmy9e1nou-1-1 of user alan.weber2 wrote that revision: it bought 1 yellow.
+            <failure type="violation" message="60 × event_counter, 84 × lost_update">
+  conservation · event counter, 60 times, first at 0.788 s
+    At revision 6 (0.788 s), the counter of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ is 87, but its tickets have 86 left.
+    Order rmy9flqky-1-1 of user alan.weber2 wrote that revision: it bought 1 yellow.
     After this write, the event's counter no longer matched the sum of its tickets.
 
          time  buyer  action  event counter
-      0.404 s  1      buys 1  87             should be 86
+      0.788 s  1      buys 1  87             should be 86
     Worst case:
-    At revision 126 (1.745 s), the counter of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ is 35, but its tickets have 7 left.
-    Order rmy9e1nou-17-5 of user bruno.gallo38 wrote that revision: it bought 1 yellow.
+    At revision 130 (2.162 s), the counter of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ is 37, but its tickets have 10 left.
+    Order rmy9flqky-5-11 of user sofia.jensen6 wrote that revision: it bought 1 yellow.
     After this write, the event's counter no longer matched the sum of its tickets.
 
          time  buyer  action  event counter
-      1.745 s  17     buys 1  35             should be 7
+      2.162 s  5      buys 1  37             should be 10
 
-  conservation · lost update, 80 times, first at 0.415 s
-    At revision 7 (0.415 s), the pink ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ has 46 left and 3 sold: 49 instead of 48.
-    Order rmy9e1nou-2-1 of user frances.ulrich3 (buyer 2, revision 5) and order rmy9e1nou-5-1 of user sofia.jensen6 (buyer 5, revision 7) both saw 48 left: the first bought 1, the second bought 2 and wrote 46 left. By then 47 were left, so it should have written 45: the later write erased the earlier one.
+  conservation · lost update, 84 times, first at 0.801 s
+    At revision 7 (0.801 s), the pink ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ has 46 left and 3 sold: 49 instead of 48.
+    Order rmy9flqky-2-1 of user frances.ulrich3 (buyer 2, revision 5) and order rmy9flqky-5-1 of user sofia.jensen6 (buyer 5, revision 7) both saw 48 left: the first bought 1, the second bought 2 and wrote 46 left. By then 47 were left, so it should have written 45: the later write erased the earlier one.
     Two buyers read the same stock, and the later write overwrote the earlier one.
 
          time  buyer  action             stock in etcd
                2      reads 48           48
                5      reads 48           48
-      0.403 s  2      buys 1, writes 47  47
-      0.415 s  5      buys 2, writes 46  46             should be 45
+      0.788 s  2      buys 1, writes 47  47
+      0.801 s  5      buys 2, writes 46  46             should be 45
     Worst case:
-    At revision 64 (0.986 s), the yellow ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ has 19 left and 41 sold: 60 instead of 40; before it, the sum was 57.
-    Order rmy9e1nou-11-3 of user nadia.young12 (buyer 11, revision 64) bought 1 and wrote 19 left, computed from the 20 that were left before order rmy9e1nou-8-4 of user paolo.ulrich9 (buyer 8, revision 62), which bought 1. By then 17 were left, so it should have written 16: the later write erased the earlier one.
-    Including this one, 21 sales of this ticket type had written a wrong stock by then.
+    At revision 92 (1.696 s), the yellow ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ has 9 left and 63 sold: 72 instead of 40; before it, the sum was 69.
+    Order rmy9flqky-4-8 of user ivan.ricci25 (buyer 4, revision 92) bought 1 and wrote 9 left, computed from the 10 that were left before order rmy9flqky-8-8 of user grace.young29 (buyer 8, revision 86), which bought 2. By then 7 were left, so it should have written 6: the later write erased the earlier one.
+    Including this one, 26 sales of this ticket type had written a wrong stock by then.
     The stock changed after a buyer had read it, and the buyer's write overwrote that change.
 
-         time  buyer   action             stock in etcd
-               11      reads 20           20
-      0.975 s  8       buys 1, writes 18  18
-               others  make 1 more sale   17
-      0.986 s  11      buys 1, writes 19  19             should be 16
+         time  buyer  action            stock in etcd
+               4      reads 10          10
+      1.669 s  8      buys 2, writes 7  7
+      1.696 s  4      buys 1, writes 9  9              should be 6
 </failure>
         </testcase>
         <testcase name="revenue" classname="check" time="0.000">
             <failure type="violation" message="1 × counters_differ_from_records">
-  revenue · counters differ from records, once at 4.361 s
-    At revision 141 (4.361 s), the revenue of event:6553d0f4-fcc5-4643-b92d-98960898de40 is 5176.80 by the ticket counters and 11036.70 by the purchase records.
-    By the purchase records, it is 5859.90 higher than by the ticket counters.
+  revenue · counters differ from records, once at 4.746 s
+    At revision 148 (4.746 s), the revenue of event:6553d0f4-fcc5-4643-b92d-98960898de40 is 5176.80 by the ticket counters and 11962.80 by the purchase records.
+    By the purchase records, it is 6786.00 higher than by the ticket counters.
 </failure>
         </testcase>
         <testcase name="ledger" classname="check" time="0.000">
