@@ -109,7 +109,7 @@ pub(super) fn variants(name: &str, flags: &RunFlags) -> Result<Vec<Variant>, Fai
         let [runs, limit] = [runs, RUNS_MAX].map(|runs| count(runs as u64));
         return Err(Failure::Usage(format!("these flags make {runs} runs, but the limit is {limit}; use fewer values, or lower --runs")));
     }
-    let mut variants: Vec<(String, Variant)> = Vec::new();
+    let mut variants: Vec<Variant> = Vec::new();
     let mut noted = Vec::new();
     for (variation, etcd, strategy) in iproduct!(&variations, either(&flags.etcd), either(&flags.strategy)) {
         let mut scenario = flags.load(name, strategy, etcd, variation)?;
@@ -123,18 +123,19 @@ pub(super) fn variants(name: &str, flags: &RunFlags) -> Result<Vec<Variant>, Fai
             [("load.strategy", strategy.filter(|_| flags.strategy.len() > 1)), ("cluster.etcd", etcd.filter(|_| flags.etcd.len() > 1))];
         let listed = listed.into_iter().filter_map(|(key, value)| Some(VariedSetting { key: key.to_owned(), value: value?.to_owned() }));
         let parts: Vec<String> = variation.names().chain(listed.clone().map(|setting| setting.value)).collect();
-        let name = distinct(&directory_name(&parts.iter().map(String::as_str).collect::<Vec<_>>()), &variants);
-        let variant = Variant { name: name.clone(), settings: variation.described().chain(listed).collect(), scenario };
-        if let Some((_, twin)) = variants.iter().find(|(_, other)| !flags.vary.is_empty() && other.scenario == variant.scenario) {
+        let name = directory_name(&parts.iter().map(String::as_str).collect::<Vec<_>>());
+        let name = distinct(&name, &variants, |variant| &variant.name);
+        let variant = Variant { name, settings: variation.described().chain(listed).collect(), scenario };
+        if let Some(twin) = variants.iter().find(|other| !flags.vary.is_empty() && other.scenario == variant.scenario) {
             let [twin, variant] = [twin, &variant].map(|variant| variant.settings.iter().join(" "));
             return Err(Failure::Usage(format!(
                 "{twin} and {variant} give the same scenario; remove one of the values, or the flag that overrides them. To repeat a run, \
                  use --runs"
             )));
         }
-        variants.push((name, variant));
+        variants.push(variant);
     }
-    Ok(variants.into_iter().map(|(_, variant)| variant).collect())
+    Ok(variants)
 }
 
 /// The name of a directory for these values: `optimistic`, `3.5.16`, `optimistic-3.5.16`. A path gives its last part.
@@ -150,8 +151,8 @@ fn directory_name(values: &[&str]) -> String {
 }
 
 /// The same name, with a letter behind it where another variant has it: two builds may both be called `etcd`.
-pub(super) fn distinct<T>(name: &str, others: &[(String, T)]) -> String {
-    let is_taken = |name: &str| others.iter().any(|(other, _)| other == name);
+pub(super) fn distinct<T>(name: &str, others: &[T], name_of: impl Fn(&T) -> &str) -> String {
+    let is_taken = |name: &str| others.iter().any(|other| name_of(other) == name);
     let lettered = ('b'..='z').map(|letter| format!("{name}-{letter}"));
     let candidates = std::iter::once(name.to_owned()).chain(lettered);
     candidates.into_iter().find(|candidate| !is_taken(candidate)).unwrap_or_else(|| format!("{name}-{}", others.len() + 1))

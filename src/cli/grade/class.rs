@@ -91,7 +91,7 @@ impl Class {
                 Ok(several) => several.iter().map(|script| (format!("{student}/{}", relative(script, &copy)), script.command())).collect(),
             };
             for (name, command) in rows {
-                found.push((distinct(&name, &found), command));
+                found.push((distinct(&name, &found, |(name, _)| name), command));
             }
         }
         let mut of_runs = Vec::new();
@@ -121,7 +121,7 @@ fn claim(name: &str, taken: &mut Vec<(String, ())>) -> String {
     };
     let plain: String = name.chars().map(|letter| if is_plain(letter) { letter } else { '-' }).collect();
     let short = plain[..plain.floor_char_boundary(NAME_BYTES_MAX)].trim_start_matches('.');
-    let free = distinct(if short.is_empty() { "unnamed" } else { short }, taken);
+    let free = distinct(if short.is_empty() { "unnamed" } else { short }, taken, |(name, _)| name);
     taken.push((free.clone(), ()));
     free
 }
