@@ -10,7 +10,7 @@ use crate::numbers::{count, counted, counted_were, money};
 /// The file in a run directory that lists the lost writes.
 pub const LOST_WRITES: &str = "lost-writes.jsonl";
 
-/// A `restore` or `force_new_cluster` step took the cluster back to an earlier revision. That loses data by design, so it is no violation.
+/// A `restore` or `force_new_cluster` step took the cluster back to an earlier revision. The lost writes don't count as a violation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct RestoreResult {
     /// The step's position in the list of faults, from 1.

@@ -1,8 +1,8 @@
 //! Checks a run in which a step of the scenario restored the cluster to an earlier state.
 //!
-//! A restore loses data by design, and the cluster then uses the lost revisions again, so the history as a whole is not that of one key
-//! space. But the part before the restore is, and so is the part after it together with everything that the restore kept. Each of these
-//! *timelines* is checked by its own [`Judge`], with the same checks as any other run:
+//! A restore discards revisions, and the cluster then reuses their numbers, so the history cannot be checked as a whole. We split it into
+//! *timelines* instead. The first one ends at the restore. The second one has everything that the restore kept, followed by what happened
+//! afterwards. Each timeline gets its own [`Judge`], with the same checks as any other run:
 //!
 //! ```text
 //!            snapshot        restore
