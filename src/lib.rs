@@ -2,6 +2,8 @@
 //!
 //! Data flows one way, and every module uses only those before it in this list: tasks, scenario, drivers, live, run, hunt, cli.
 
+pub mod allocator;
+
 mod tasks;
 
 pub mod scenario;

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::process::ExitCode;
 
 use nix::sys::resource::{Resource, getrlimit, rlim_t, setrlimit};
+use ticketcd::allocator::Allocator;
 use ticketcd::cli::Cli;
 use ticketcd_base::printable;
 use ticketcd_base::terminal::{Screen, is_coloured, note};
@@ -13,7 +14,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 /// Thousands of buyers make many small allocations on few threads.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: Allocator = Allocator;
 
 /// clap's own exit code for a wrong command line is 2, which here means "unknown".
 const EXIT_USAGE: u8 = 64;

@@ -4,12 +4,16 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ValueHint;
+use ticketcd_base::settings::streams::stream;
 use ticketcd_base::settings::units::Span;
 use ticketcd_judge::known_bugs::{bugs_of, outdated_table_remark};
+use ticketcd_report::configurations::Configurations;
 use ticketcd_report::matrix::MatrixResult;
 use ticketcd_report::summary::Verbosity;
 use ticketcd_report::verification::Verification;
 use ticketcd_report::{RunResult, RunVerdict, verification_text};
+use ticketcd_testbed::fault::prepare_restores;
+use ticketcd_testbed::release::EtcdBinary;
 use ticketcd_testbed::testbed::Backend;
 
 use super::kubernetes_flags::KubernetesFlags;
@@ -18,9 +22,12 @@ use super::run::new_seed;
 use super::run_flags::{BackendFlags, EXISTING, ExternalFlags, RunFlags, etcd_override};
 use super::series::{PlannedRun, Policy, run_series};
 use super::{Exit, Failure, matrix, print_as, shown};
-use crate::run;
+use crate::run::{self, RunError};
+use crate::scenario::configuration::Configurator;
 use crate::scenario::suite::{self, Target};
+use crate::scenario::types::{Inject, ScheduledFault};
 use crate::scenario::{self, CANARIES, Embedded, LOCAL_SUITE, RUSH_SUITE, STORE_SUITE, SUITE, Scenario};
+use crate::tasks::blocking;
 
 /// The name of the suite in `matrix.json`, and of its directory.
 const NAME: &str = "verify";
@@ -42,13 +49,15 @@ const JOBS_MAX: u8 = 8;
 
 const BEYOND_THE_SUITE: &str = "The suite does not test upgrades; `ticketcd rehearse` does.";
 
-const ONLY_LOCAL: &str =
-    "The rush, permissions, the election API, membership changes and the canaries were not tested, because they need the local backend.";
+const ONLY_LOCAL: &str = "Availability, other configurations, crash points, recovery procedures, the rush, permissions, the election API, membership changes and \
+     the canaries were not tested, because they need the local backend.";
 
 /// Check whether a build of etcd keeps its guarantees.
 ///
 /// `verify` runs a fixed suite of scenarios against the build: a ticket sale, every kind of request, permissions and locks, under crashes,
-/// partitions and power loss, followed by the reproducers of known bugs. It turns on etcd's own assertions and also checks Raft and the
+/// partitions and power loss, followed by the reproducers of known bugs. It crashes members at each step of their disk operations, rehearses
+/// disaster recovery, and checks that every kind of valid request succeeds afterwards. Each run gets a seeded configuration (members,
+/// authentication, TLS, size limits, the JSON gateway and feature gates), turns on etcd's own assertions, and checks Raft and the
 /// WAL. The suite takes about five minutes on two cores and stops at the first violation.
 ///
 /// A run that ends without a verdict is repeated once. A known bug does not fail the suite if no patch release of the same minor version
@@ -66,7 +75,7 @@ pub(super) struct Args {
     /// Time limit, at least 2m30s [default: run the suite once]
     ///
     /// The runs that find the most bugs come first, and runs that don't fit are skipped. Each extra five minutes repeats the suite with a
-    /// new seed.
+    /// new seed, which covers more configurations and crash points.
     #[arg(long, value_name = "TIME")]
     budget: Option<Span>,
     /// How many runs to make at the same time [default: the number of CPUs plus one, at most 8; 1 on Docker and Kubernetes]
@@ -84,7 +93,7 @@ pub(super) struct Args {
     /// Print the result as JSON instead of the summary
     #[arg(long)]
     json: bool,
-    /// Also list every run, everything that was and was not tested, and the known bugs of the release
+    /// Also list every run with its configuration, everything that was and was not tested, and the known bugs of the release
     #[arg(long, short)]
     verbose: bool,
     #[command(flatten)]
@@ -122,19 +131,56 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     notes.extend(etcd.known_bad.as_ref().map(|problem| format!("etcd {} {problem}.", etcd.version)));
     notes.extend(etcd.release().and_then(outdated_table_remark));
 
-    let seeds = matrix::seeds(args.seed.unwrap_or_else(new_seed), rounds);
-    let runs = seeds.into_iter().zip(1..).flat_map(|(seed, round)| {
-        scenarios.iter().map(move |scenario| {
-            let variant = suite::short_name(scenario).to_owned();
-            let directory = if rounds > 1 { format!("{variant}-{round}") } else { variant.clone() };
-            PlannedRun { variant, directory, scenario: scenario.clone(), seed }
-        })
-    });
+    if is_local {
+        notes.extend(leave_out_impossible_restores(&mut scenarios, args.budget).await?);
+    }
+
+    // Only local members can be given every setting.
+    let configurator = if is_local { Some(configurator(&etcd.path).await?) } else { None };
+    let (runs, configurations) = plan(&scenarios, args.seed.unwrap_or_else(new_seed), rounds, configurator);
     // Members that differ would keep the end of a run waiting until they agree.
     let flags = RunFlags { out: args.out, fail_fast: true, ..RunFlags::default() };
     let judged = Judged { json: args.json, verbose: args.verbose, ..Judged::default() };
     let policy = policy(args.jobs.or_else(|| is_local.then(default_jobs)), args.budget);
-    run_plan(runs.collect(), rounds, Verification::new(&open_bugs, notes), policy, &flags, &judged).await
+    run_plan(runs, rounds, Verification { configurations, ..Verification::new(&open_bugs, notes) }, policy, &flags, &judged).await
+}
+
+/// The runs of all passes through the suite, each with its seed and its configuration.
+fn plan(scenarios: &[Scenario], seed: u64, rounds: u32, mut configurator: Option<Configurator>) -> (Vec<PlannedRun>, Configurations) {
+    let (mut runs, mut configurations) = (Vec::new(), Configurations::default());
+    for (seed, round) in matrix::seeds(seed, rounds).into_iter().zip(1..) {
+        let mut random = stream(seed, "configurations", 0);
+        for mut scenario in scenarios.iter().cloned() {
+            let variant = suite::short_name(&scenario).to_owned();
+            let directory = if rounds > 1 { format!("{variant}-{round}") } else { variant.clone() };
+            if let Some(configurator) = configurator.as_mut().filter(|_| suite::is_varied(&scenario)) {
+                configurations.runs.insert(directory.clone(), configurator.configure(&mut scenario, round == 1, &mut random));
+                configurations.possible_pairs = configurator.possible_pairs() as u64;
+            }
+            runs.push(PlannedRun { variant, directory, scenario, seed });
+        }
+    }
+    (runs, configurations)
+}
+
+async fn configurator(etcd: &str) -> Result<Configurator, RunError> {
+    let path = PathBuf::from(etcd);
+    // The binary has just been found. If it has gone since, the first run reports that.
+    Ok(blocking(move || Configurator::new(EtcdBinary::at(&path).map(|etcd| etcd.feature_gates()).unwrap_or_default())).await?)
+}
+
+/// Finds or installs `etcdutl`. If that fails, or a short budget leaves no time to build it, removes the restores and returns why.
+async fn leave_out_impossible_restores(scenarios: &mut [Scenario], budget: Option<Span>) -> Result<Option<String>, RunError> {
+    let is_restore = |fault: &ScheduledFault| matches!(fault.inject, Inject::Restore(_));
+    let Some(scenario) = scenarios.iter_mut().find(|scenario| scenario.faults.iter().any(is_restore)) else { return Ok(None) };
+    let (plan, cluster) = (scenario.fault_plan(0), scenario.cluster.clone());
+    let why = if budget.is_some_and(|budget| budget.0 < ROUND) {
+        Some(format!("the budget is less than {}", Span(ROUND)))
+    } else {
+        blocking(move || prepare_restores(&plan, &cluster)).await?.err().map(|error| error.to_string())
+    };
+    scenario.faults.retain(|fault| why.is_none() || !is_restore(fault));
+    Ok(why.map(|why| format!("Restoring a snapshot was not tested, because {}.", why.trim_end_matches('.'))))
 }
 
 /// A run waits for its cluster about half of the time.

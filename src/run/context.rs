@@ -9,6 +9,7 @@ use ticketcd_client::etcd::audit::read_snapshot;
 use ticketcd_client::etcd::collector::Collectors;
 use ticketcd_client::etcd::maintainer::Maintainer;
 use ticketcd_client::etcd::metrics::{MetricsReader, Source};
+use ticketcd_client::etcd::probe::Prober;
 use ticketcd_client::etcd::sampler::{NotInTime, Sampler};
 use ticketcd_client::etcd::{Client, ClientError, CollectedRange, RecordingClient, Watches};
 use ticketcd_client::record::{DriverQueue, Sink};
@@ -19,8 +20,10 @@ use ticketcd_history::run_info::{MemberInfo, RunInfo};
 use ticketcd_history::snapshot::SnapshotStage;
 use ticketcd_history::store::Feature;
 use ticketcd_history::{MemberIndex, Revision, nanos};
+use ticketcd_judge::explain::Explain as _;
 use ticketcd_load::workload::{SeedError, WorkloadPlan};
 use ticketcd_shop::dataset::{Catalogue, RETRY_TIMEOUT, Target};
+use ticketcd_testbed::fault::grow;
 use ticketcd_testbed::testbed::{Route, StartOptions, Testbed, TestbedError};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -129,6 +132,10 @@ pub(super) async fn start_testbed<'run>(
     }
     let testbed = Arc::new(control.host(setup.prepared.start(options, sink.clone())).await.map_err(failed(RunStep::Start))?);
     let healthy = async {
+        if scenario.cluster.grows {
+            let grown = grow(&testbed, prober(setup, Vec::new(), &sink), HEALTH_TIMEOUT).await;
+            grown.map_err(|failure| failed(RunStep::Grow)(failure.in_words()))?;
+        }
         // A member that ends at once, over a flag it does not know perhaps, is not worth a minute of waiting.
         testbed.await_healthy(HEALTH_TIMEOUT).await.map_err(|error| not_usable(&error))?;
         let direct = testbed.clients(Route::Harness, 1).await.map_err(failed(RunStep::Connect))?;
@@ -188,6 +195,10 @@ pub(super) async fn start_testbed<'run>(
         watches,
         drivers,
     })
+}
+
+pub(super) fn prober(setup: &Setup, clients: Vec<Client>, sink: &Sink) -> Prober {
+    Prober { clients, limits: setup.options.scenario.cluster.limits(), keys: setup.keys.clone(), sink: sink.clone() }
 }
 
 /// Why a run on this testbed would show nothing.

@@ -21,7 +21,7 @@ use ticketcd_shop::shop::Shop;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::context::{HEALTH_TIMEOUT, RunContext, failed};
+use super::context::{HEALTH_TIMEOUT, RunContext, failed, prober};
 use crate::tasks::boxed;
 
 /// What etcd gives a request, beside two election timeouts, before it gives it up itself. A write that was sent before
@@ -61,6 +61,10 @@ pub(super) struct OpenShop {
 pub(super) async fn drain_and_audit(context: &RunContext<'_>, opened: Option<&OpenShop>) -> Result<(), InvalidReason> {
     context.enter(Phase::Drain).await;
     context.testbed.links().heal_all();
+    if context.scenario.cluster.check_availability {
+        // The probes use the time in which the load's last requests time out.
+        tokio::join!(outlast_outstanding(context), probe(context));
+    }
     outlast_outstanding(context).await;
     let Some(in_pod) = &context.setup.in_pod else { return settle_and_audit(context, opened).await };
     // Nobody would receive the audit, and it would delay the removal of the run's keys.
@@ -106,6 +110,19 @@ async fn await_all_healthy(context: &RunContext<'_>) -> Result<(), NotAtRest> {
     let timeout = if context.is_unrecovered.load(Ordering::Relaxed) { UNRECOVERED_TIMEOUT } else { HEALTH_TIMEOUT };
     let healthy = context.sampler.await_all_healthy(timeout).await;
     healthy.map_err(|late| format!("after {:.1} s: {}", late.after.as_secs_f64(), all_missing(&late.missing)).into())
+}
+
+/// Sends the probes of the check `availability`, unless the cluster is not healthy: other checks report that.
+async fn probe(context: &RunContext<'_>) {
+    let has_exited = || context.testbed.members().any(|member| context.testbed.member(member).is_ok_and(|member| !member.is_running()));
+    let is_stopped = || context.stop.is_cancelled() || has_exited();
+    if is_stopped() || worth_waiting(context, await_all_healthy(context)).await.is_err() {
+        return;
+    }
+    // The probe compacts as little as possible, so that the audit still has the history to compare.
+    let maintainer = context.maintainer();
+    let compact_at = maintainer.await_collected(maintainer.collected.compacted().max(1) + 1).await;
+    prober(context.setup, context.direct.clone(), &context.sink).probe_all(compact_at, is_stopped).await;
 }
 
 /// In a run that rehearses the recovery from NOSPACE, recovers from an alarm that came too late for the step, because the drain has to
@@ -235,6 +252,10 @@ async fn is_unchanged(clients: &[Client], write: &LastWrite) -> bool {
 
 /// Stops all members, then starts them again on the data they left.
 async fn restart_all(context: &RunContext<'_>) -> Result<(), InvalidReason> {
+    // A recovery that failed halfway may have removed a member from the cluster. Such a member would exit, and look as if it had crashed.
+    let is_unrecovered = context.is_unrecovered.load(Ordering::Relaxed);
+    let is_up = |member: &MemberIndex| context.testbed.member(*member).is_ok_and(|control| control.is_running());
+    let restarted = context.testbed.members().filter(|member| !is_unrecovered || is_up(member)).collect_vec();
     // A leader that ends first hands over to another member, and waits in vain for one that ends at the same time. So it is the last.
     let leader = context.sampler.view().borrow().leader();
     let (last, first): (Vec<_>, Vec<_>) = context.testbed.members().partition(|member| Some(*member) == leader);
@@ -249,7 +270,7 @@ async fn restart_all(context: &RunContext<'_>) -> Result<(), InvalidReason> {
         }
         while stopping.join_next().await.is_some() {}
     }
-    for member in context.testbed.members() {
+    for member in restarted {
         let control = context.testbed.member(member).map_err(failed(RunStep::Restart))?;
         control.start().await.map_err(failed(RunStep::Restart))?;
     }

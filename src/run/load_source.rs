@@ -6,10 +6,14 @@ use std::time::Duration;
 use async_trait::async_trait;
 use ticketcd_history::Nanos;
 use ticketcd_history::invalid::InvalidReason;
+use ticketcd_load::LoadGenerator;
 use ticketcd_testbed::fault::Instances;
 use tokio_util::sync::CancellationToken;
 
 use super::drain_and_audit::OpenShop;
+
+/// How much longer than planned a load may run to reach `load.operations_min`.
+pub(super) const EXTENSION_MAX: Duration = Duration::from_secs(30);
 
 /// A source of load that has written its keys and is warmed up.
 #[async_trait]
@@ -24,6 +28,11 @@ pub(super) trait LoadSource: Send {
 
     /// What the faults of instances act on, if it has any.
     fn instances(&self) -> Option<Arc<dyn Instances>> {
+        None
+    }
+
+    /// What counts its operations, if anything does.
+    fn generator(&self) -> Option<Arc<dyn LoadGenerator>> {
         None
     }
 

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ticketcd_client::etcd::Client;
 use ticketcd_history::Nanos;
-use ticketcd_history::event::Phase;
+use ticketcd_history::event::{Event, Invalid, Phase};
 use ticketcd_history::invalid::{InvalidReason, RunStep};
 use ticketcd_history::snapshot::SnapshotStage;
-use ticketcd_load::Housekeeping;
+use ticketcd_load::{Housekeeping, LoadGenerator};
 use ticketcd_testbed::fault::{Ends, Injector, RunServices};
 use tokio::time::{sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
@@ -18,9 +18,12 @@ use super::capacity::Outcomes;
 use super::context::{RunContext, failed};
 use super::drain_and_audit::{OpenShop, drain_and_audit};
 use super::exec::ProgramLoad;
-use super::load_source::LoadSource;
+use super::load_source::{EXTENSION_MAX, LoadSource};
 use super::setup::LoadOrigin;
 use super::workload_load::WorkloadLoad;
+
+/// How often an extended load is asked for its count of operations.
+const COUNT_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) async fn run_phases(context: &RunContext<'_>, outcomes: Outcomes) -> Result<(), InvalidReason> {
     context.read_snapshot(SnapshotStage::Before).await.map_err(failed(RunStep::ReadSnapshot))?;
@@ -53,23 +56,44 @@ async fn run_load(
     let seed = context.setup.options.seed;
     let services = RunServices { instances: source.instances(), maintainer: Some(context.maintainer()) };
     let injector = Injector::with_services(seed, &context.testbed, context.sampler.view(), &context.sink, began, ends, services);
-    let faults = inject_faults(context, injector, source.may_end_early(), source.calm_after_faults(), &load_over);
+    // Cancelled when the load has run as long as planned. It may still be extended.
+    let time_up = load_over.child_token();
+    let faults = inject_faults(context, injector, source.may_end_early(), source.calm_after_faults(), &time_up);
+    let ending = end_load(context, began, source.generator(), &time_up, &load_over);
     let generating = async {
         source.generate(&load_over).await;
         load_over.cancel();
     };
-    tokio::join!(end_load(context, began, &load_over), context.control.host(faults), housekeeping.run_until(&load_over), generating,);
+    tokio::join!(ending, context.control.host(faults), housekeeping.run_until(&load_over), generating);
     source.close().await
 }
 
-/// Ends the load when its time is over or the run is stopped, unless it has ended before, and records that.
-async fn end_load(context: &RunContext<'_>, began: Nanos, load_over: &CancellationToken) {
-    let end = context.sink.instant(began) + context.scenario.load.duration.0;
-    tokio::select! {
-        () = sleep_until(end.into()) => {}
-        () = context.stop.cancelled() => {}
-        () = load_over.cancelled() => {}
-    }
+/// Ends the load when its time is up and it has done enough, or when the run is stopped, and records that.
+async fn end_load(
+    context: &RunContext<'_>,
+    began: Nanos,
+    generator: Option<Arc<dyn LoadGenerator>>,
+    time_up: &CancellationToken,
+    load_over: &CancellationToken,
+) {
+    let settings = &context.scenario.load;
+    let responded = || generator.as_ref().map(|generator| generator.counts().responded);
+    let in_warm_up = responded().unwrap_or_default();
+    let lacking = || {
+        let (completed, minimum) = (responded()? - in_warm_up, settings.minimum_operations()?);
+        (completed < minimum).then_some(InvalidReason::TooFewOperations { completed, minimum })
+    };
+    let ended = async {
+        time_up.run_until_cancelled(sleep_until((context.sink.instant(began) + settings.duration.0).into())).await;
+        let extended = Instant::now();
+        while lacking().is_some() && extended.elapsed() < EXTENSION_MAX && !load_over.is_cancelled() {
+            sleep(COUNT_INTERVAL).await;
+        }
+        if let Some(reason) = lacking() {
+            context.sink.record(Event::Invalid(Invalid { at: context.sink.now(), reason })).await;
+        }
+    };
+    context.stop.run_until_cancelled(ended).await;
     context.enter(Phase::LoadOver).await;
     load_over.cancel();
 }
@@ -80,23 +104,23 @@ async fn inject_faults(
     injector: Arc<Injector>,
     load_may_end_early: bool,
     calm: Duration,
-    load_over: &CancellationToken,
+    time_up: &CancellationToken,
 ) {
     let setup = context.setup;
     let plan = &setup.plan;
     let planned = async {
         if load_may_end_early {
-            injector.run_until(plan, load_over).await;
+            injector.run_until(plan, time_up).await;
         } else {
             injector.run(plan).await;
         }
         context.is_unrecovered.store(injector.has_given_up(), Ordering::Relaxed);
-        if !plan.faults.is_empty() && !load_over.is_cancelled() && !context.stop.is_cancelled() {
+        if !plan.faults.is_empty() && !time_up.is_cancelled() && !context.stop.is_cancelled() {
             context.enter(Phase::Recovery).await;
         }
         if context.scenario.load.ends_with_faults {
-            load_over.run_until_cancelled(sleep(calm)).await;
-            load_over.cancel();
+            time_up.run_until_cancelled(sleep(calm)).await;
+            time_up.cancel();
         }
     };
     let first_added = u32::try_from(plan.faults.len()).unwrap_or(u32::MAX);

@@ -144,6 +144,7 @@ impl Setup {
                 members_on_this_host: capabilities.members_on_this_host,
                 records_every_compaction: capabilities.owns_key_space && !scenario.cluster.compacts_by_itself(),
                 records_protocol: scenario.cluster.record_protocol,
+                grew: scenario.cluster.grows,
                 gateway: capabilities.gateway,
                 restored: prepared.snapshot().map(|snapshot| snapshot.restored),
                 peer_round_trip: scenario.cluster.round_trip_range(),

@@ -1,6 +1,7 @@
 //! The scenario's workload as the load of a run, on workers of this process or on drivers.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use ticketcd_base::settings::types::Arrivals;
@@ -11,7 +12,7 @@ use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::{MemberIndex, Nanos};
 use ticketcd_load::settings::Load as LoadSettings;
 use ticketcd_load::workload::{ActiveWorkload, Started, WorkloadContext};
-use ticketcd_load::{Load, Share, ShopWorkload, Workers, balancer};
+use ticketcd_load::{Load, LoadGenerator, Share, ShopWorkload, Workers, balancer};
 use ticketcd_shop::dataset::Catalogue;
 use ticketcd_shop::shop::{Shop, Supervision};
 use tokio_util::sync::CancellationToken;
@@ -20,7 +21,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::capacity::{self, Outcomes};
 use super::context::{RunContext, failed, unless_stopped};
 use super::drain_and_audit::OpenShop;
-use super::load_source::LoadSource;
+use super::load_source::{EXTENSION_MAX, LoadSource};
 use super::setup::purchase_date;
 use crate::tasks::spawn;
 
@@ -69,11 +70,17 @@ impl LoadSource for WorkloadLoad<'_> {
         self.measurement_began
     }
 
+    fn generator(&self) -> Option<Arc<dyn LoadGenerator>> {
+        Some(self.load.generator())
+    }
+
     async fn generate(&mut self, over: &CancellationToken) {
         if let Arrivals::Search(search) = &self.settings.arrivals {
             capacity::search(&mut self.load, self.base_rate, search.step.0, &mut self.outcomes, over).await;
         } else {
-            self.load.drive(Phase::Measurement, self.settings.duration.0, self.base_rate, over).await;
+            // `over` ends the load as soon as it has done enough.
+            let extension = self.settings.minimum_operations().map_or(Duration::ZERO, |_| EXTENSION_MAX);
+            self.load.drive(Phase::Measurement, self.settings.duration.0 + extension, self.base_rate, over).await;
         }
     }
 

@@ -4,6 +4,7 @@
 //! the types (`read`), and its values must make sense together (`validate`). Overrides from the command line go through the same steps,
 //! and their errors quote the flag.
 
+pub mod configuration;
 pub mod keys;
 pub mod library;
 mod program;

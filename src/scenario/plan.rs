@@ -63,7 +63,8 @@ impl Scenario {
         parts.extend(cluster.etcd.as_ref().map(|etcd| format!("etcd {}", etcd.named().join(" / "))));
         parts.extend(cluster.image.as_ref().map(|image| format!("image {image}")));
         parts.extend(cluster.tls.then(|| "with TLS".to_owned()));
-        parts.extend(cluster.auth.then(|| "with authentication".to_owned()));
+        parts.extend(cluster.auth.then(|| format!("with authentication{}", if cluster.jwt { " (JWT)" } else { "" })));
+        parts.extend(cluster.grows.then(|| "grown from one member".to_owned()));
         let mut lines = vec![parts.join(", ")];
         lines.extend(cluster.describe_latency());
         lines.extend(cluster.snapshot.as_ref().map(|snapshot| format!("restored from {}", snapshot.display())));

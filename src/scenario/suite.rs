@@ -2,8 +2,9 @@
 
 use itertools::Itertools as _;
 use ticketcd_history::run_info::EtcdInfo;
-use ticketcd_judge::known_bugs::{DIVERGES_ON_OLD_READS, KnownBug, serious_bugs};
+use ticketcd_judge::known_bugs::{DIVERGES_ON_OLD_READS, KnownBug, SNAPSHOT_INSTALL, serious_bugs};
 use ticketcd_load::table::Workload;
+use ticketcd_testbed::fault::{DiskOperation, Inject};
 use ticketcd_testbed::release::Version;
 use ticketcd_testbed::testbed::{Backend, Capabilities, Capability};
 
@@ -13,6 +14,28 @@ use super::{Scenario, waivers};
 /// etcd's flag for how far behind a follower may be before it is sent a snapshot. Until 3.5 `--snapshot-count` had that effect too.
 pub const CATCH_UP: &str = "--snapshot-catchup-entries";
 const CATCH_UP_SINCE: Version = Version::new(3, 5, 14);
+
+/// The canaries whose conditions the other runs have too. Each runs only on a release that has its bug and could be upgraded, to name it.
+const REDUNDANT_CANARIES: [&str; 9] = [
+    "etcd#13766",
+    "etcd#14370",
+    "etcd#14685",
+    "etcd#15271",
+    "etcd#17780",
+    "etcd#18089",
+    "etcd#20221",
+    DIVERGES_ON_OLD_READS,
+    SNAPSHOT_INSTALL,
+];
+
+/// The runs that need all of the machine as they are: one for its buyers, and the other for its large values.
+const NOT_VARIED: [&str; 2] = ["rush", "backlog"];
+
+/// Every run adds users, and at etcd's default cost each password would take the members 100 ms of CPU time.
+const CHEAP_PASSWORDS: &str = "--bcrypt-cost=4";
+
+/// The minimum for a run that is not written for the suite, and so has none of its own.
+const OPERATIONS_MIN: u32 = 500;
 
 /// What a suite runs on.
 pub struct Target<'verify> {
@@ -26,8 +49,13 @@ pub fn short_name(scenario: &Scenario) -> &str {
     scenario.name.strip_prefix(SUITE_PREFIX).unwrap_or(&scenario.name)
 }
 
-/// Gives the members etcd's assertions and the user's flags, and records the protocol where that is possible. An existing cluster has its
-/// own flags, and gets no faults.
+/// Whether a run gets a seeded configuration and the availability probes. A canary needs the exact conditions of its bug.
+pub fn is_varied(scenario: &Scenario) -> bool {
+    scenario.canary.is_none() && !NOT_VARIED.contains(&short_name(scenario))
+}
+
+/// Gives the members etcd's assertions and the user's flags. Where that is possible, it also records the protocol and checks availability.
+/// An existing cluster has its own flags, and gets no faults.
 pub fn adapt_cluster(scenario: &mut Scenario, flags: &[String]) {
     if scenario.cluster.exists() {
         scenario.cluster.flags.clear();
@@ -36,12 +64,21 @@ pub fn adapt_cluster(scenario: &mut Scenario, flags: &[String]) {
     } else {
         scenario.cluster.assertions = true;
     }
-    scenario.cluster.record_protocol = scenario.cluster.backend == Backend::Local;
+    let is_local = scenario.cluster.backend == Backend::Local;
+    // The checks of Raft follow one log, which a restore replaces.
+    scenario.cluster.record_protocol = is_local && !scenario.faults.iter().any(|fault| fault.inject.restores());
+    if is_local && is_varied(scenario) {
+        scenario.cluster.check_availability = true;
+        scenario.cluster.flags.insert(0, CHEAP_PASSWORDS.to_owned());
+    }
     // These runs are about their triggers, which need that record.
     if !scenario.cluster.record_protocol && scenario.faults.iter().any(|fault| fault.when.is_some()) {
         scenario.faults.clear();
     }
     scenario.load.ends_with_faults &= !scenario.faults.is_empty();
+    if is_varied(scenario) {
+        scenario.load.operations_min.get_or_insert(OPERATIONS_MIN);
+    }
     scenario.cluster.flags.extend_from_slice(flags);
 }
 
@@ -49,13 +86,20 @@ pub fn adapt_cluster(scenario: &mut Scenario, flags: &[String]) {
 /// release will fail. Returns what was left out, a sentence each.
 pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> {
     let mut notes = Vec::new();
-    scenarios.retain(|scenario| is_expected_to_pass(scenario, target));
+    scenarios.retain(|scenario| is_expected_to_pass(scenario, target) && !is_redundant(scenario, target.etcd));
     for scenario in scenarios.iter_mut() {
         let skipped = |(fault, why): (&str, _)| format!("The fault {} was skipped, because {why}.", fault.replace('_', " "));
-        notes.extend(scenario.leave_out_unavailable(&target.capabilities).into_iter().map(skipped));
+        // Whether a cluster can be restored depends on the settings of each run.
+        let can_restore = scenario.cluster.backend == Backend::Local && !scenario.cluster.record_protocol;
+        let capabilities = target.capabilities.with(Capability::Restore, can_restore);
+        notes.extend(scenario.leave_out_unavailable(&capabilities).into_iter().map(skipped));
         scenario.leave_out_housekeeping(&target.capabilities);
         if let Some(release) = target.etcd.release() {
+            let faults = scenario.faults.len();
             scenario.fit_release(release);
+            notes.extend(
+                (scenario.faults.len() < faults).then(|| format!("Crashes during a snapshot installation need etcd {CATCH_UP_SINCE}.")),
+            );
         }
         scenario.known.extend(target.open_bugs.iter().flat_map(|bug| waivers::of_signature(bug)));
     }
@@ -78,6 +122,13 @@ pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> 
     notes.into_iter().unique().collect()
 }
 
+fn is_redundant(scenario: &Scenario, etcd: &EtcdInfo) -> bool {
+    let bug = scenario.canary.as_ref().and_then(|canary| KnownBug::named(&canary.bug));
+    bug.is_some_and(|bug| {
+        REDUNDANT_CANARIES.contains(&bug.name) && etcd.release().is_some_and(|release| !bug.is_in(release) || bug.is_open_in_line(release))
+    })
+}
+
 fn reproduces_serious_bug(scenario: &Scenario, etcd: &EtcdInfo) -> bool {
     let bugs = etcd.release().map(serious_bugs).unwrap_or_default();
     scenario.canary.as_ref().is_some_and(|canary| bugs.iter().any(|bug| bug.name == canary.bug))
@@ -96,6 +147,9 @@ impl Scenario {
     pub fn fit_release(&mut self, version: &str) {
         if version.parse().is_ok_and(|release: Version| release < CATCH_UP_SINCE) {
             self.cluster.flags.retain(|flag| !flag.starts_with(CATCH_UP));
+            // Without that flag, a member must miss 5,000 entries before it gets a snapshot.
+            self.faults
+                .retain(|fault| !matches!(&fault.inject, Inject::CrashPoints(crash) if crash.during == DiskOperation::InstallSnapshot));
         }
         if let Workload::Api(settings) = &mut self.load.workload
             && KnownBug::named(DIVERGES_ON_OLD_READS).is_some_and(|bug| bug.is_in(version))
@@ -129,10 +183,10 @@ mod tests {
 
     #[test]
     fn the_canary_of_an_open_bug_runs_if_the_bug_has_a_signature() {
-        let mut scenarios = ["canary-18667", "canary-13766"].map(|name| load(name, &[]).unwrap()).to_vec();
-        let open_bugs = [DIVERGES_ON_OLD_READS, "etcd#13766"].map(|name| KnownBug::named(name).unwrap());
+        let mut scenarios = ["canary-22376", "canary-20271"].map(|name| load(name, &[]).unwrap()).to_vec();
+        let open_bugs = ["etcd#22376", "etcd#20271"].map(|name| KnownBug::named(name).unwrap());
         adapt(&mut scenarios, &Target { capabilities: local::CAPABILITIES, etcd: &EtcdInfo::default(), open_bugs: &open_bugs });
-        assert_eq!(scenarios.iter().map(short_name).collect_vec(), ["canary-18667"]);
+        assert_eq!(scenarios.iter().map(short_name).collect_vec(), ["canary-22376"]);
     }
 
     #[test]
@@ -144,6 +198,20 @@ mod tests {
             scenarios.remove(0).name
         };
         assert_eq!(["3.6.8", "3.6.9"].map(first), ["canary-20418", "verify-sale"]);
+    }
+
+    #[test]
+    fn a_redundant_canary_runs_only_on_a_release_that_has_its_bug() {
+        let runs = |version: &str| {
+            let mut scenarios = ["canary-14685", "canary-20271"].map(|name| load(name, &[]).unwrap()).to_vec();
+            let etcd = &EtcdInfo { version: version.to_owned(), ..EtcdInfo::default() };
+            adapt(
+                &mut scenarios,
+                &Target { capabilities: local::CAPABILITIES.with(Capability::StorageFaults, true), etcd, open_bugs: &[] },
+            );
+            scenarios.iter().map(short_name).sorted().join(" ")
+        };
+        assert_eq!(["3.5.5", "3.5.6"].map(runs), ["canary-14685 canary-20271", "canary-20271"]);
     }
 
     #[test]

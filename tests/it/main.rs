@@ -12,6 +12,7 @@ mod capacity;
 mod certificate_chains;
 mod certificates;
 mod ci;
+mod crash_points;
 mod damaged_runs;
 mod dataset;
 mod descriptors;

@@ -6,7 +6,8 @@ use std::sync::{Mutex, OnceLock};
 
 use serde_json::Value;
 
-use crate::support::{Prerequisite, go_build, require, ticketcd, ticketcd_binary};
+use crate::crash_points::LIGHT_LOAD;
+use crate::support::{Prerequisite, find_check, go_build, require, ticketcd, ticketcd_binary};
 
 /// A bug, and the check and the kind of anomaly that must report it.
 type Detection = (&'static str, &'static str, &'static str);
@@ -138,6 +139,41 @@ fn leases_that_never_expire_are_detected() {
     if require(Prerequisite::Go) {
         let is_detected = |seconds| reports(&run("api", "lease-never-expires", seconds), "leases", "late_expiry");
         assert!([10, 25].into_iter().any(is_detected));
+    }
+}
+
+/// Runs a short `kv` load on etcd with this bug, and returns the explanation of the first anomaly of a check.
+fn explanation(bug: &str, settings: &[&str], check: &str, kind: &str) -> String {
+    let directory = tempfile::tempdir().unwrap();
+    let run = ticketcd(&["run", "kv", "--json", "--etcd"]).arg(seeded_etcd()).set(&LIGHT_LOAD).set(settings);
+    let result = run.env("SEEDED_BUG", bug).current_dir(&directory).run().json();
+    assert!(reports(&result, check, kind), "{bug}: {}", result["reasons"]);
+    find_check(&result, check)["anomalies"][0]["first"]["explanation"].to_string()
+}
+
+#[test]
+fn a_valid_request_that_always_fails_is_detected() {
+    if require(Prerequisite::Go) {
+        let settings = ["cluster.members=1", "load.duration=1s", "cluster.check_availability=true"];
+        let explanation = explanation("user-get-fails", &settings, "availability", "request_fails");
+        assert!(explanation.contains("UserGet failed through m1") && explanation.contains("user name not found"), "{explanation}");
+    }
+}
+
+#[test]
+fn a_cluster_that_cannot_grow_is_detected() {
+    if require(Prerequisite::Go) {
+        let explanation = explanation("promote-refused", &["cluster.members=2", "cluster.grows=true"], "availability", "request_fails");
+        assert!(explanation.contains("MemberPromote failed through m1"), "{explanation}");
+    }
+}
+
+#[test]
+fn a_member_whose_hash_differs_after_a_crash_point_is_detected() {
+    if require(Prerequisite::Go) && require(Prerequisite::Fuse) {
+        let crash = r#"fault=[{at="0s",inject.crash_points={during="defragment",time_limit="1ms"}}]"#;
+        let explanation = explanation("hash-kv-differs", &["load.ends_with_faults=true", crash], "replicas", "different_hash");
+        assert!(explanation.contains("After its crash, m1 has another hash than m2"), "{explanation}");
     }
 }
 

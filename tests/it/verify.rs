@@ -35,13 +35,15 @@ fn an_etcd_that_never_syncs_fails_in_the_first_run_and_every_file_says_so() {
     let directory = tempfile::tempdir().unwrap();
     let at = directory.path();
     let etcd = etcd_binary();
-    let output = run_in_ci(at, &["verify", "--etcd", etcd.to_str().unwrap(), "--etcd-flag=--unsafe-no-fsync", "-j", "1", "--out", "out"]);
+    let flags = ["--etcd-flag=--unsafe-no-fsync", "--seed", "1", "--budget", "4m", "-j", "1", "--out", "out"];
+    let output = run_in_ci(at, &[&["verify", "--etcd", etcd.to_str().unwrap()][..], &flags].concat());
     output.expect_code(1);
     for part in
         ["VIOLATION", "in the run `sale` (1 of ", "others were not run", "This matches no known bug.", "Reproduce   ticketcd rerun "]
     {
         output.expect_stdout(part);
     }
+    output.expect_stdout("The run's configuration: members=");
     assert!(!output.stdout.contains("api-faults") && !output.stdout.contains("etcd#22294"), "{output}");
     let matrix = matrix(at);
     assert_eq!((&matrix["rows"][0]["variant"], &matrix["verification"]["exit_code"]), (&"sale".into(), &1.into()));
@@ -52,10 +54,13 @@ fn an_etcd_that_never_syncs_fails_in_the_first_run_and_every_file_says_so() {
         ("out/report.html", "sale/report.html"),
         ("out/report.html", "Not run: api, api-faults, rush,"),
         ("out/report.html", "etcd#22294"),
+        ("out/report.html", "sale: members="),
+        ("out/report.html", "pairs of settings"),
         ("out/summary.md", "Tested"),
         ("out/summary.md", ": violation"),
         ("step.md", ": violation"),
         ("out/sale/scenario.toml", "assertions = true"),
+        ("out/sale/scenario.toml", "check_availability = true"),
         ("out/sale/result.json", "ack_before_sync"),
     ] {
         assert!(fs::read_to_string(at.join(file)).unwrap().contains(part), "{part} is not in {file}");
@@ -86,7 +91,13 @@ async fn an_existing_cluster_gets_no_fault_and_keeps_no_key() {
 fn a_release_with_published_bypasses_fails_the_authorization_check_and_they_are_named() {
     let directory = tempfile::tempdir().unwrap();
     let at = directory.path();
-    let settings = ["fault=[]", "load.duration=4s", "load.workload.auth.raises_alarms=false", r#"cluster.flags=["--bcrypt-cost=4"]"#];
+    let settings = [
+        "fault=[]",
+        "load.duration=4s",
+        "load.operations_min=0",
+        "load.workload.auth.raises_alarms=false",
+        r#"cluster.flags=["--bcrypt-cost=4"]"#,
+    ];
     let settings = settings.map(|setting| ["--set", setting]).concat();
     run_in_ci(at, &[&["run", "verify-auth", "--etcd", "3.5.1", "--out", "out"][..], &settings].concat()).expect_code(1);
     let result = fs::read_to_string(at.join("out/result.json")).unwrap();

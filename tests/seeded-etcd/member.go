@@ -2,6 +2,7 @@ package main
 
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/server/v3/embed"
 )
 
@@ -15,6 +16,8 @@ var memberBugs = []bug{
 	{"hash-kv-differs", "HashKV differs between members with equal data", always, response(func(_ *pb.HashKVRequest, r *pb.HashKVResponse) {
 		r.Hash ^= uint32(r.Header.MemberId)
 	})},
+	{"user-get-fails", "UserGet fails for a user that exists", always, reject(rpctypes.ErrGRPCUserNotFound, func(*pb.AuthUserGetRequest) bool { return true })},
+	{"promote-refused", "A learner can never be promoted", always, reject(rpctypes.ErrGRPCMemberNotEnoughStarted, func(*pb.MemberPromoteRequest) bool { return true })},
 	{"no-fsync", "Writes are acknowledged without fsync", always, effect{configure: func(s *seed, cfg *embed.Config) {
 		cfg.UnsafeNoFsync = true
 		s.acted()

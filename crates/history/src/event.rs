@@ -15,6 +15,7 @@ pub use crate::fault::{FaultEvent, FaultStage};
 pub use crate::invalid::Invalid;
 pub use crate::member::{MemberChange, MemberEvent};
 use crate::metrics::{HostSample, MetricsSample};
+use crate::probe::ProbeAttempt;
 use crate::program::ProgramEvent;
 use crate::protocol::ProtocolEvent;
 use crate::snapshot::SnapshotPage;
@@ -80,6 +81,7 @@ pub enum Event {
     Program(ProgramEvent),
     /// A member sent a Raft message or synced its WAL.
     Protocol(ProtocolEvent),
+    Probe(ProbeAttempt),
 }
 
 recorded!(enum Event {
@@ -89,7 +91,7 @@ recorded!(enum Event {
     17 => AuditClosed(value), 18 => WorkerClosed(value), 19 => Invalid(value), 20 => Ended(value), 21 => CancelPlaced(value),
     22 => Metrics(value), 23 => Host(value), 24 => TokensRenewed(value), 25 => SnapshotPage(value), 26 => RateStep(value),
     27 => DriverSample(value), 28 => DriverLost(value),
-    30 => Program(value), 31 => Protocol(value),
+    30 => Program(value), 31 => Protocol(value), 32 => Probe(value),
 });
 
 impl Event {
@@ -126,6 +128,7 @@ impl Event {
             | Self::Fault(FaultEvent { at, .. })
             | Self::Member(MemberEvent { at, .. })
             | Self::Protocol(ProtocolEvent { at, .. })
+            | Self::Probe(ProbeAttempt { at, .. })
             | Self::Sample(MemberSample { at, .. })
             | Self::Load(LoadSample { at, .. })
             | Self::Calibrated(Calibrated { at, .. })

@@ -174,13 +174,15 @@ pub enum FaultAction {
     MaintenanceFailed { step: MaintenanceStep, detail: String },
     /// To a member's data, for a disaster recovery.
     Recovery { member: MemberIndex, step: RecoveryStep, result: ActionResult },
+    /// A member was stopped before one of the `steps` that an operation takes on its disk, so that it crashes there.
+    CrashPoint { member: MemberIndex, operation: String, step: String, steps: Vec<String> },
 }
 
 recorded!(enum FaultAction {
     0 => Process(value), 1 => Links { links, change }, 2 => ClusterVersion { to }, 3 => Disk { member, change },
     4 => Membership { member, change, result }, 5 => Instance { instance, operation },
     6 => Maintenance(value), 7 => MaintenanceFailed { step, detail },
-    8 => Recovery { member, step, result },
+    8 => Recovery { member, step, result }, 9 => CrashPoint { member, operation, step, steps },
 });
 
 /// A step from etcd's maintenance guide.
@@ -229,9 +231,13 @@ pub enum DiskChange {
     Restored,
     /// No sync completes until the member is killed. Then all or a part of what was not synced is gone.
     PoweredOff,
+    /// Each sync of the database takes longer by this. The WAL is as fast as before.
+    SlowDatabase { delay: Nanos },
 }
 
-recorded!(enum DiskChange { 0 => Slow { delay }, 1 => Full, 2 => Failing, 3 => LostUnsynced, 4 => Restored, 5 => PoweredOff });
+recorded!(enum DiskChange {
+    0 => Slow { delay }, 1 => Full, 2 => Failing, 3 => LostUnsynced, 4 => Restored, 5 => PoweredOff, 6 => SlowDatabase { delay },
+});
 
 /// What is asked of etcd for a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -482,6 +488,8 @@ pub enum FaultEffect {
     SnapshotSaved { revision: Revision, bytes: u64, took: Nanos },
     /// The cluster is about to continue from an earlier state.
     Restored(crate::restore::Restore),
+    /// The hash of a member that had crashed was compared with another member's, at the same revision and the same compacted revision.
+    HashCompared { member: MemberIndex, other: MemberIndex, revision: Revision, is_equal: bool },
 }
 
 recorded!(enum FaultEffect {
@@ -494,7 +502,7 @@ recorded!(enum FaultEffect {
     19 => ResponsesLost { responses }, 20 => Compacted { revision },
     21 => HistoryCompacted { revision, took, bytes_before, bytes_after }, 22 => NothingToCompact,
     23 => Defragmented { member, took, bytes_before, bytes_after }, 24 => AlarmDisarmed { took },
-    25 => SnapshotSaved { revision, bytes, took }, 26 => Restored(value),
+    25 => SnapshotSaved { revision, bytes, took }, 26 => Restored(value), 27 => HashCompared { member, other, revision, is_equal },
 });
 
 /// Why a fault was not injected.

@@ -42,12 +42,14 @@ pub enum InvalidReason {
     PodLost { role: String, detail: String },
     /// The program's load never began, and the proxy had closed connections of another user.
     ProgramOfOtherUser,
+    /// The load was extended as far as it may be, and still completed fewer operations than its scenario demands.
+    TooFewOperations { completed: u64, minimum: u64 },
 }
 
 recorded!(enum InvalidReason {
     0 => NeverHealthy(value), 1 => InterruptedBeforeHealthy, 2 => NotRecorded, 3 => StepFailed { step, detail },
     4 => FaultAborted { detail }, 5 => ForeignProcess { member, pid }, 6 => ContainerRemoved { member, container },
-    7 => FaultWithoutEffect { fault, kind }, 8 => PodLost { role, detail },
+    7 => FaultWithoutEffect { fault, kind }, 8 => PodLost { role, detail }, 9 => TooFewOperations { completed, minimum },
     40 => ProgramIdle { key }, 41 => ProgramOfOtherUser,
 });
 
@@ -100,9 +102,11 @@ pub enum RunStep {
     ReadSnapshot,
     /// Starting the user's program and its proxy.
     StartProgram,
+    /// Adding the other members to the first one.
+    Grow,
 }
 
 recorded!(number RunStep {
     0 => Start, 1 => Connect, 2 => Describe, 3 => Seed, 4 => PrepareStock, 5 => Calibrate, 6 => Load, 7 => Restart, 8 => ReadSnapshot,
-    40 => StartProgram,
+    9 => Grow, 40 => StartProgram,
 });

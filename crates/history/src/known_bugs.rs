@@ -207,6 +207,7 @@ pub const KNOWN_BUGS: [KnownBug; 47] = [
         "a transaction that reads a compacted or future revision is rejected, and other members apply it",
         &[
             "authorship",
+            "availability",
             "branch",
             "conservation",
             "divergence",
@@ -256,7 +257,7 @@ pub const KNOWN_BUGS: [KnownBug; 47] = [
     .needing(&[Compaction]),
     bug("etcd#18089", "a compaction at a deletion drops its event", WATCH, &[(4, 34), (5, 16), (6, 0)]).needing(&[Compaction]),
     bug("etcd#19179", "a watch from the compacted revision lacks the deletion of that revision", WATCH, &[(4, 36), (5, 18), (6, 0)])
-        .without_canary("a kill hardly ever hits that moment"),
+        .without_canary("the run `compaction` of `verify` has its conditions"),
     bug("etcd#20221", "a watch from a future revision receives older events", WATCH, &[(4, 38), (5, 22), (6, 2)])
         .needing(&[SeveralMembers]),
     bug("etcd/revoked-lease-renewed", "renewing a revoked lease succeeds", LEASES, &[(4, 38), (5, 23), (6, 5)])
@@ -275,7 +276,7 @@ pub const KNOWN_BUGS: [KnownBug; 47] = [
         .without_canary("no scenario has shown it yet"),
     bug("etcd/defrag-disk-full", "a member panics when its disk fills during a defragmentation", EXITS, &[(4, 35), (5, 17), (6, 0)])
         .needing(&[Defragmentation])
-        .without_canary("a member may exit over a full disk"),
+        .without_canary("the run `defragment` of `verify` has its conditions"),
     // `SaveDBFrom` of etcdserver/api/snap/db.go. On ext4 and XFS the sync of the next new file commits the rename.
     bug("etcd#22340", "the name of a received snapshot is not synced", EXITS, &[(5, 35), (6, 15), (7, 2)])
         .needing(&[SeveralMembers, UnorderedNames])
@@ -292,6 +293,7 @@ pub const KNOWN_BUGS: [KnownBug; 47] = [
         "a member that loses power just after it installed a snapshot goes back to its old data",
         &[
             "authorship",
+            "availability",
             "branch",
             "compaction",
             "conservation",

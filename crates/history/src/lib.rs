@@ -41,6 +41,7 @@ pub mod member;
 pub mod membership;
 pub mod merging;
 pub mod metrics;
+pub mod probe;
 pub mod program;
 pub mod protocol;
 pub mod quantity;

@@ -206,6 +206,9 @@ pub struct TestbedInfo {
     /// Whether the members' Raft messages were to be recorded (`cluster.record_protocol`). Runs of earlier versions do not state it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub records_protocol: bool,
+    /// Whether the cluster began with one member, and the others joined before the first phase (`cluster.grows`).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub grew: bool,
     /// Set where several members responded at one address, so that a request could not be sent to a certain one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway: Option<Gateway>,
@@ -269,6 +272,7 @@ impl TestbedInfo {
         members_on_this_host: true,
         records_every_compaction: false,
         records_protocol: false,
+        grew: false,
         gateway: None,
         restored: None,
         peer_round_trip: None,

@@ -45,7 +45,7 @@ fn runs_own_shop(info: &RunInfo) -> bool {
 }
 
 /// The checks of what etcd promises to any client.
-const ETCD_CHECKS: [MakeCheck; 20] = [
+const ETCD_CHECKS: [MakeCheck; 21] = [
     |info| Box::new(etcd::protocol::raft::Raft::new(info)),
     |info| Box::new(etcd::protocol::durability::Durability::new(info)),
     |info| Box::new(etcd::real_time::RealTime::new(info)),
@@ -64,6 +64,7 @@ const ETCD_CHECKS: [MakeCheck; 20] = [
     |info| Box::new(etcd::responses::Responses::new(info)),
     |info| Box::new(etcd::replicas::Replicas::new(info)),
     |_| Box::new(etcd::snapshot::Snapshot::default()),
+    |_| Box::new(etcd::availability::Availability::default()),
     |_| Box::new(etcd::recovery::Recovery::default()),
     |_| Box::new(etcd::logs::Logs::default()),
 ];

@@ -77,6 +77,7 @@ fn missing_activity(check: &str) -> Option<&'static str> {
         "exclusion" => "no call of the lock or election API succeeded",
         "authorization" => "no client acted as a user with limited permissions",
         "alarms" => "no alarm was raised",
+        "availability" => "no probes were sent (cluster.check_availability)",
         "compaction" => "nothing was compacted",
         "errors" => "no request was rejected with an error of the API",
         "responses" => "no response was received",

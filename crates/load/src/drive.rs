@@ -60,6 +60,11 @@ impl Load {
         Self { generator, arrivals: settings.arrivals.clone(), base_rate: 0.0, sink }
     }
 
+    /// What sends the operations, and counts them.
+    pub fn generator(&self) -> Arc<dyn LoadGenerator> {
+        Arc::clone(&self.generator)
+    }
+
     /// Whether the scenario gives a rate as a percentage of the maximum throughput, which must then be measured first.
     pub fn needs_calibration(&self) -> bool {
         self.arrivals.has_share()

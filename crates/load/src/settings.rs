@@ -21,6 +21,10 @@ pub struct Load {
     /// if there are no faults. With fewer, the run is invalid.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub in_flight_min: Option<u32>,
+    /// Minimum number of operations that must get a response. On a slow machine, the load goes on for up to 30 s longer to reach it. If
+    /// that is not enough, the run is invalid. An open-loop load ignores this, because its rate sets the number of operations.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub operations_min: Option<u32>,
     /// Number of driver processes to spread the buyers over: pods on Kubernetes, and otherwise processes on this machine. By default, all
     /// buyers run in the main process.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -75,6 +79,7 @@ impl Default for Load {
         Self {
             buyers: 100,
             in_flight_min: None,
+            operations_min: None,
             drivers: None,
             workload: Workload::Shop,
             strategy: Strategy::Optimistic(OptimisticSettings::default()),
@@ -105,6 +110,11 @@ impl Load {
             Workload::Shop => self.strategy.name(),
             other => other.name(),
         }
+    }
+
+    /// The minimum number of operations, if the load has one and can be extended to reach it.
+    pub fn minimum_operations(&self) -> Option<u64> {
+        self.operations_min.filter(|_| self.arrivals.is_closed()).map(u64::from)
     }
 
     /// The settings of whichever workload the scenario runs.

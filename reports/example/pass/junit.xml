@@ -1,6 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<testsuites name="ticketcd" tests="31" failures="0" errors="0">
-    <testsuite name="example-pass" tests="31" skipped="14" errors="0" failures="0">
+<testsuites name="ticketcd" tests="32" failures="0" errors="0">
+    <testsuite name="example-pass" tests="32" skipped="15" errors="0" failures="0">
         <properties>
             <property name="seed" value="1"/>
             <property name="strategy" value="optimistic"/>
@@ -82,6 +82,9 @@
         </testcase>
         <testcase name="snapshot" classname="check" time="0.000">
             <skipped message="not checked: the cluster did not start from a snapshot">not checked: the cluster did not start from a snapshot</skipped>
+        </testcase>
+        <testcase name="availability" classname="check" time="0.000">
+            <skipped message="not checked: no probes were sent (cluster.check_availability)">not checked: no probes were sent (cluster.check_availability)</skipped>
         </testcase>
         <testcase name="example-pass" classname="run" time="0.000">
         </testcase>

@@ -44,7 +44,7 @@ pub struct Cat {
 }
 
 /// The kinds of events: the first word of a printed line.
-const KINDS: [&str; 31] = [
+const KINDS: [&str; 32] = [
     "phase",
     "order_placed",
     "order_closed",
@@ -72,6 +72,7 @@ const KINDS: [&str; 31] = [
     "tokens_renewed",
     "snapshot_page",
     "rate_step",
+    "probe",
     "program",
     "driver_sample",
     "driver_lost",

@@ -7,6 +7,7 @@ use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, Problem, between};
 use ticketcd_base::settings::types::{Dataset, Lesson};
 use ticketcd_report::expectation::Expectation;
+use ticketcd_testbed::fault::Inject;
 use ticketcd_testbed::fault::settings::{check_random, check_timetable};
 use ticketcd_testbed::protocol::trigger::{Trigger, TriggerEvent};
 use ticketcd_testbed::testbed::Backend;
@@ -44,6 +45,10 @@ fn faults(scenario: &Scenario, members: u8) -> Checked {
     if let Some(index) = waiting.filter(|_| !scenario.cluster.record_protocol) {
         let problem = Problem::new(format!("fault.{index}.when"), "a fault can only wait for an event if the Raft protocol is recorded");
         return Err(problem.help("set cluster.record_protocol = true"));
+    }
+    if scenario.cluster.grows && scenario.faults.iter().any(|fault| matches!(fault.inject, Inject::Restore(_))) {
+        let problem = Problem::new("cluster.grows", "cannot be combined with a restore, which would give the cluster another id");
+        return Err(problem.help("omit it"));
     }
     if scenario.load.ends_with_faults && scenario.faults.is_empty() {
         let problem =

@@ -12,7 +12,7 @@ use ticketcd_history::auth::ANONYMOUS;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::code::Code;
 use ticketcd_history::event::{MemberStatus, MemberVersions};
-use ticketcd_history::maintenance::{MaintenanceRequest, MaintenanceResponse};
+use ticketcd_history::maintenance::MaintenanceResponse;
 use ticketcd_history::request::{Range, RangeResponse, Request, Response, ResponseBody};
 use ticketcd_wire as wire;
 use ticketcd_wire::response::{Decoded, Malformed, Reply};
@@ -103,7 +103,15 @@ impl Client {
     /// A client of the same member as another user, who has the same password, or as [`ANONYMOUS`]. It sends nothing yet.
     pub(super) async fn as_user(&self, user: &str) -> Result<Self, ClientError> {
         let user = (user != ANONYMOUS).then(|| (user.to_owned(), self.password().to_owned()));
-        let remote = Remote::new(self.endpoint(), &Security { user, ..self.security().clone() });
+        Self::connect_lazily(self.endpoint(), &Security { user, ..self.security().clone() }).await
+    }
+
+    /// A client that authenticates only when a request needs that, so that the member need not be there yet.
+    ///
+    /// # Errors
+    /// When a certificate cannot be read, or the endpoint is malformed.
+    pub async fn connect_lazily(endpoint: &Endpoint, security: &Security) -> Result<Self, ClientError> {
+        let remote = Remote::new(endpoint, security);
         Ok(Self { channels: [Channel::open_lazily(&remote).await?].into(), remote })
     }
 
@@ -164,7 +172,11 @@ impl Client {
     }
 
     /// Makes a call that is not part of the record.
-    async fn ask<'call, T, F>(&'call self, timeout: Duration, call: impl Fn(&'call etcd_client::Client) -> F) -> Result<T, ClientError>
+    pub(super) async fn ask<'call, T, F>(
+        &'call self,
+        timeout: Duration,
+        call: impl Fn(&'call etcd_client::Client) -> F,
+    ) -> Result<T, ClientError>
     where
         F: Future<Output = Result<T, etcd_client::Error>>,
     {
@@ -188,22 +200,17 @@ impl Client {
 
     /// Sends a request that [`wire::call`] does not send. Most of them go through `etcd-client`.
     async fn send_rare(&self, channel: &Channel, request: &Request) -> Result<CallOutcome, etcd_client::Error> {
-        let connection = &channel.etcd;
-        let received = match request {
-            Request::Maintenance(MaintenanceRequest::Defragment) => {
-                connection.maintenance_client().defragment().await?;
-                // The one response of etcd without a header.
-                let body = ResponseBody::Maintenance(MaintenanceResponse::Defragmented);
+        let received = match services::send(channel, request, self.password()).await? {
+            // The only responses of etcd without a header.
+            Some((None, body @ ResponseBody::Maintenance(MaintenanceResponse::Defragmented | MaintenanceResponse::Snapshot { .. }))) => {
                 Ok(Response { member_id: 0, revision: 0, raft_term: 0, body })
             }
-            _ => match services::send(channel, request, self.password()).await? {
-                Some((header, body)) => self.response(header.as_ref(), body),
-                None => {
-                    // Only other clients send the rest; a history may hold them.
-                    let message = "this client sends no such request".to_owned();
-                    return Ok(CallOutcome::Refused { code: Code::Unimplemented.name().to_owned(), message });
-                }
-            },
+            Some((header, body)) => self.response(header.as_ref(), body),
+            None => {
+                // Only other clients send the rest; a history may hold them.
+                let message = "this client sends no such request".to_owned();
+                return Ok(CallOutcome::Refused { code: Code::Unimplemented.name().to_owned(), message });
+            }
         };
         Ok(outcome_of(received))
     }

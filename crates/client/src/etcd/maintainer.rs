@@ -96,8 +96,18 @@ struct MemberState {
 impl Maintainer {
     /// Compacts all but the newest `keep_revisions`. A `physical` compaction ends when every member has removed the old revisions.
     pub async fn compact(&self, keep_revisions: u32, physical: bool) -> StepOutcome {
+        // The collectors may be behind the members. They never reach revision 1, the empty key space, because it has no event.
+        let revisions = self.states().await.into_iter().map(|state| state.revision).filter(|revision| *revision > 1);
+        let current = revisions.fold(self.collected.newest(), Revision::max);
         let mut outcome = StepOutcome::default();
-        outcome.add(MaintenanceStep::Compact, self.compact_history(keep_revisions, physical).await);
+        outcome.add(MaintenanceStep::Compact, self.compact_history(current - i64::from(keep_revisions), physical).await);
+        outcome
+    }
+
+    /// Compacts the history up to `revision`, and waits until every member has removed the old revisions.
+    pub async fn compact_at(&self, revision: Revision) -> StepOutcome {
+        let mut outcome = StepOutcome::default();
+        outcome.add(MaintenanceStep::Compact, self.compact_history(revision, true).await);
         outcome
     }
 
@@ -131,6 +141,18 @@ impl Maintainer {
         outcome
     }
 
+    /// The leader, once there is one. `None` if an election takes too long.
+    pub async fn await_leader(&self) -> Option<MemberIndex> {
+        let deadline = Instant::now() + RETRY_TIME;
+        while Instant::now() < deadline {
+            if let Some(leader) = self.leader().await {
+                return Some(leader.member);
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+        None
+    }
+
     /// Whether the cluster lists a NOSPACE alarm.
     pub async fn has_nospace_alarm(&self) -> bool {
         self.nospace_alarms().await.is_ok_and(|alarms| !alarms.is_empty())
@@ -150,16 +172,8 @@ impl Maintainer {
         }
     }
 
-    async fn compact_history(&self, keep_revisions: u32, physical: bool) -> Result<FaultEffect, StepError> {
-        // The collectors may be behind the members. They never reach revision 1, the empty key space, because it has no event.
-        let current = self
-            .states()
-            .await
-            .iter()
-            .map(|state| state.revision)
-            .filter(|revision| *revision > 1)
-            .fold(self.collected.newest(), Revision::max);
-        let revision = self.await_collected(current - i64::from(keep_revisions)).await;
+    async fn compact_history(&self, revision: Revision, physical: bool) -> Result<FaultEffect, StepError> {
+        let revision = self.await_collected(revision).await;
         if revision <= self.collected.compacted() {
             return Ok(FaultEffect::NothingToCompact);
         }

@@ -18,6 +18,7 @@ mod lock_queue;
 pub mod maintainer;
 pub mod metrics;
 pub mod page;
+pub mod probe;
 mod public_status;
 mod raft_state;
 mod readiness;

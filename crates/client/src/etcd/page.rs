@@ -1,8 +1,8 @@
-//! The pages that a member serves to anybody who asks by HTTP, or by HTTPS with a certificate, such as `/health` and `/metrics`.
+//! Requests by HTTP or HTTPS: the pages that a member serves to anybody, such as `/health` and `/metrics`, and its JSON gateway.
 
 use std::io;
 
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 
 use super::connection;
 use super::endpoint::{Endpoint, Security};
@@ -13,30 +13,70 @@ use super::tls::Tls;
 /// # Errors
 /// When the member cannot be reached or trusted, responds with a status other than 200, or with more bytes than that.
 pub async fn get(endpoint: &Endpoint, security: &Security, path: &str, bytes_max: u64) -> io::Result<String> {
+    send(endpoint, security, path, None, bytes_max).await
+}
+
+/// A request to the JSON gateway.
+#[derive(Clone, Copy)]
+pub(super) struct Json<'a> {
+    pub(super) body: &'a str,
+    /// Empty without authentication.
+    pub(super) token: &'a str,
+}
+
+/// Like [`get`], but posts `json` if there is any. It then returns only the first line of the response, because a stream does not end.
+pub(super) async fn send(
+    endpoint: &Endpoint,
+    security: &Security,
+    path: &str,
+    json: Option<Json<'_>>,
+    bytes_max: u64,
+) -> io::Result<String> {
     let stream = connection::reach(endpoint, None).await.map_err(io::Error::other)?;
     let host = connection::host(endpoint);
     if !connection::uses_tls(endpoint, security) {
-        return ask(stream, host, path, bytes_max).await;
+        return ask(stream, host, path, json, bytes_max).await;
     }
     let tls = Tls::load(security, endpoint).map_err(io::Error::other)?;
     let name = connection::server_name(endpoint, security).map_err(io::Error::other)?;
-    ask(tls.pages.connect(name, stream).await?, host, path, bytes_max).await
+    ask(tls.pages.connect(name, stream).await?, host, path, json, bytes_max).await
 }
 
 /// Version 1.0 of HTTP, for then a response comes in one piece and ends with the connection.
-async fn ask(mut stream: impl AsyncRead + AsyncWrite + Unpin, host: &str, path: &str, bytes_max: u64) -> io::Result<String> {
-    stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: {host}\r\n\r\n").as_bytes()).await?;
-    let mut response = Vec::new();
+async fn ask(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    host: &str,
+    path: &str,
+    json: Option<Json<'_>>,
+    bytes_max: u64,
+) -> io::Result<String> {
+    let request = match json {
+        None => format!("GET {path} HTTP/1.0\r\nHost: {host}\r\n\r\n"),
+        Some(Json { body, token }) => {
+            let authorization = if token.is_empty() { String::new() } else { format!("Authorization: {token}\r\n") };
+            format!("POST {path} HTTP/1.0\r\nHost: {host}\r\n{authorization}Content-Length: {}\r\n\r\n{body}", body.len())
+        }
+    };
+    stream.write_all(request.as_bytes()).await?;
+    stream.flush().await?;
     // One byte more than may be, so that what is too long is noticed rather than cut off.
-    (&mut stream).take(bytes_max + 1).read_to_end(&mut response).await?;
+    let mut reader = BufReader::new(stream.take(bytes_max + 1));
+    let mut response = Vec::new();
+    while !response.ends_with(b"\r\n\r\n") && reader.read_until(b'\n', &mut response).await? > 0 {}
+    match json {
+        None => reader.read_to_end(&mut response).await?,
+        Some(_) => reader.read_until(b'\n', &mut response).await?,
+    };
     if response.len() as u64 > bytes_max {
         return Err(io::Error::other(format!("{path} has more than {bytes_max} bytes")));
     }
     let response = String::from_utf8_lossy(&response);
     let (head, body) = response.split_once("\r\n\r\n").ok_or(io::ErrorKind::UnexpectedEof)?;
-    match head.split_whitespace().nth(1) {
+    let status = head.lines().next().unwrap_or_default();
+    match status.split_whitespace().nth(1) {
         Some("200") => Ok(body.to_owned()),
-        _ => Err(io::Error::other(head.lines().next().unwrap_or_default().to_owned())),
+        _ if json.is_some() => Err(io::Error::other(format!("{status}: {}", body.trim_end()))),
+        _ => Err(io::Error::other(status.to_owned())),
     }
 }
 
@@ -46,7 +86,7 @@ mod tests {
 
     async fn responded(response: &[u8], bytes_max: u64) -> io::Result<String> {
         let (ours, mut theirs) = tokio::io::duplex(4096);
-        let (asked, ()) = tokio::join!(ask(ours, "member", "/metrics", bytes_max), async {
+        let (asked, ()) = tokio::join!(ask(ours, "member", "/metrics", None, bytes_max), async {
             let mut request = [0; 256];
             let length = theirs.read(&mut request).await.unwrap();
             assert!(request[..length].starts_with(b"GET /metrics HTTP/1.0\r\n"));

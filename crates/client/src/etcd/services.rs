@@ -1,6 +1,6 @@
-//! The requests that only the workloads `auth` and `coordination` send: users and roles, maintenance, membership and trial watches.
+//! The requests that go through `etcd-client`: users and roles, maintenance, membership and trial watches.
 
-use etcd_client::{AlarmOptions, AlarmType, Client, Error, PermissionType, ResponseHeader, RoleRevokePermissionOptions};
+use etcd_client::{AlarmOptions, AlarmType, Client, Error, PermissionType, ResponseHeader, RoleRevokePermissionOptions, UserAddOptions};
 use ticketcd_history::Blob;
 use ticketcd_history::auth::{Access, AuthRequest, AuthResponse};
 use ticketcd_history::error_table::etcd_texts;
@@ -35,7 +35,14 @@ async fn auth(channel: &Channel, request: &AuthRequest, password: &str) -> Resul
     let header = match request {
         AuthRequest::Authenticate { user } => channel.authenticate_as(user, password).await?,
         AuthRequest::WrongPassword { user } => auth.authenticate(user.clone(), format!("not {password}")).await?.take_header(),
-        AuthRequest::UserAdd { user, no_password: false } => auth.user_add(user, password, None).await?.take_header(),
+        AuthRequest::Enable => auth.auth_enable().await?.take_header(),
+        AuthRequest::Disable => auth.auth_disable().await?.take_header(),
+        AuthRequest::UserAdd { user, no_password } => {
+            let (password, options) = if *no_password { ("", Some(UserAddOptions::new().with_no_pwd())) } else { (password, None) };
+            auth.user_add(user, password, options).await?.take_header()
+        }
+        AuthRequest::UserGet { user } => auth.user_get(user).await?.take_header(),
+        AuthRequest::RoleGet { role } => auth.role_get(role).await?.take_header(),
         AuthRequest::UserDelete { user } => auth.user_delete(user).await?.take_header(),
         AuthRequest::UserChangePassword { user } => auth.user_change_password(user, password).await?.take_header(),
         AuthRequest::UserList => {
@@ -63,7 +70,7 @@ async fn auth(channel: &Channel, request: &AuthRequest, password: &str) -> Resul
             let options = RoleRevokePermissionOptions::new().with_range_end(range_end.as_bytes());
             auth.role_revoke_permission(role, key.as_bytes(), Some(options)).await?.take_header()
         }
-        _ => return Ok(None),
+        AuthRequest::Status => return Ok(None),
     };
     Ok(Some((header, ResponseBody::Auth(AuthResponse::Done))))
 }
@@ -87,6 +94,7 @@ async fn maintenance(etcd: &Client, request: &MaintenanceRequest) -> Result<Opti
             };
             (response.take_header(), MaintenanceResponse::Status(Box::new(status)))
         }
+        MaintenanceRequest::Defragment => maintenance.defragment().await.map(|_| (None, MaintenanceResponse::Defragmented))?,
         MaintenanceRequest::Hash => {
             let mut response = maintenance.hash().await?;
             (response.take_header(), MaintenanceResponse::Hash { hash: response.hash() })

@@ -2,9 +2,11 @@
 
 use std::fmt::Display;
 use std::sync::Arc;
+use std::time::Duration;
 
-use ticketcd_history::watch::{WatchBody, WatchEnd, WatchOptions};
-use ticketcd_history::{Blob, Revision};
+use ticketcd_history::event::Event;
+use ticketcd_history::watch::{WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchOpened, WatchOptions, WatchRole};
+use ticketcd_history::{Blob, MemberIndex, Revision};
 use ticketcd_wire::response::{Decoded, Malformed};
 use ticketcd_wire::watch::{NewWatch, WatchRequest, WatchResponse, WatchStream};
 
@@ -13,6 +15,7 @@ use super::client::Client;
 use super::client_error::ClientError;
 use super::connection::Remote;
 use super::errors::states_unsupported;
+use crate::record::Sink;
 
 /// The id that a watch is requested with, to see what becomes of it.
 const TRIAL_ID: i64 = 1_000;
@@ -59,8 +62,35 @@ impl Watch {
     }
 }
 
+/// Watches the whole key space from a past revision until the first events arrive, and records that as a client's watch. The check `watch`
+/// then verifies that the member still has those events.
+pub async fn record_past_events(client: &Client, member: MemberIndex, start_revision: Revision, timeout: Duration, sink: &Sink) {
+    let subscription = sink.next_subscription();
+    let opened = WatchOpened { role: WatchRole::Client, ..WatchOpened::collector(subscription, member, start_revision, sink.now()) };
+    let range = WatchRange { key: opened.key.clone(), range_end: opened.range_end.clone(), start_revision };
+    sink.record(Event::WatchOpened(opened)).await;
+    let read = async {
+        let mut watch = Watch::open(client, &range).await.map_err(failed)?;
+        loop {
+            let (revision, body) = watch.message().await?;
+            let end = match body {
+                WatchBody::Created | WatchBody::Progress => None,
+                WatchBody::Events(_) => Some(WatchEnd::Closed),
+                WatchBody::Cancelled { .. } => Some(WatchEnd::Cancelled),
+            };
+            sink.record(Event::WatchBatch(WatchBatch { subscription, at: sink.now(), revision, body })).await;
+            if let Some(end) = end {
+                return Ok(end);
+            }
+        }
+    };
+    let (Ok(end) | Err(end)) = tokio::time::timeout(timeout, read).await.unwrap_or(Err(WatchEnd::Silent));
+    let at = sink.now();
+    sink.record(Event::WatchClosed(WatchClosed { subscription, at, read_until: at, end })).await;
+}
+
 /// Opens a stream with its first watch, on a connection of its own.
-async fn open_stream(client: &Client, first: NewWatch) -> Result<WatchStream, ClientError> {
+pub(super) async fn open_stream(client: &Client, first: NewWatch) -> Result<WatchStream, ClientError> {
     open_stream_to(&Remote::new(client.endpoint(), client.security()), first).await
 }
 

@@ -3,6 +3,7 @@
 pub mod alarms;
 pub mod authorization;
 pub mod authorship;
+pub mod availability;
 pub mod branch;
 mod calls;
 pub mod collectors;

@@ -19,6 +19,9 @@ pub fn fault_name(kind: &str, members: &[MemberIndex], actions: &[FaultAction], 
     if !instances.is_empty() {
         return format!("{kind} ({instances})");
     }
+    if let Some(FaultAction::CrashPoint { member, operation, step, .. }) = actions.first() {
+        return format!("crash of {} before {step} in {operation}", member.name());
+    }
     if members.is_empty() {
         return kind;
     }
@@ -148,6 +151,7 @@ impl Explain for FaultAction {
                     ActionResult::Failed(failure) => format!("could not {verb} {}{rest}: {}", member.name(), failure.in_words()),
                 }
             }
+            Self::CrashPoint { member, operation, step, .. } => format!("stopped {} before {step} in {operation}", member.name()),
             Self::ClusterVersion { to } => format!("bringing the cluster to version {to}"),
             Self::Links { links, change } => {
                 let links = list(links, ", ");
@@ -177,6 +181,7 @@ impl Explain for FaultAction {
                 let member = member.name();
                 match change {
                     DiskChange::Slow { delay } => format!("delaying each sync of {member}'s disk by {}", duration(*delay)),
+                    DiskChange::SlowDatabase { delay } => format!("delaying each sync of {member}'s database by {}", duration(*delay)),
                     DiskChange::Full => format!("no space left on the disk of {member}"),
                     DiskChange::Failing => format!("I/O errors on the disk of {member}"),
                     DiskChange::LostUnsynced => format!("dropped the unsynced writes of {member}"),
@@ -307,6 +312,10 @@ impl Explain for FaultEffect {
                 let [kept, resumed] = [restore.kept, restore.resumed].map(|revision| count(revision.unsigned_abs()));
                 let bump = if restore.is_bumped() { format!(", which is bumped to {resumed}") } else { String::new() };
                 format!("the cluster continues from revision {kept}{bump}")
+            }
+            Self::HashCompared { member, other, revision, is_equal } => {
+                let hashes = if *is_equal { "the same hash" } else { "different hashes" };
+                format!("{} and {} have {hashes} at revision {revision}", member.name(), other.name())
             }
             Self::PromotedUnstarted { member } => format!("{} was promoted before it had started", member.name()),
             Self::VoteWithoutPromotion { member } => format!("{} was listed with a vote that nobody had given it", member.name()),

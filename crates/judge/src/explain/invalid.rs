@@ -1,6 +1,6 @@
 //! Why a run is invalid.
 
-use super::quantity::duration;
+use super::quantity::{count, counted, duration};
 use super::{Explain, all_missing};
 use ticketcd_history::invalid::{InvalidReason, NeverHealthy, RunStep};
 
@@ -34,6 +34,12 @@ impl Explain for InvalidReason {
             Self::ProgramOfOtherUser => "the proxy closed the program's connections, because the program and ticketcd run as \
                  different users: run both as the same user"
                 .to_owned(),
+            Self::TooFewOperations { completed, minimum } => format!(
+                "the run was too short: even after it was extended, the load had completed only {}, and load.operations_min demands {}; \
+                 repeat the run when the machine is less busy",
+                counted(*completed, "operation"),
+                count(*minimum)
+            ),
             Self::PodLost { role, detail } => format!("the pod of {role} was lost during the run: {detail}"),
             Self::FaultWithoutEffect { fault, kind } => format!(
                 "fault {}, {}, affected nothing while it was active: make the fault longer or the load heavier",
@@ -69,6 +75,7 @@ impl Explain for RunStep {
     fn in_words(&self) -> String {
         match self {
             Self::Start => "starting the testbed",
+            Self::Grow => "adding members to the first one",
             Self::Connect => "connecting to the members",
             Self::Describe => "writing run.json",
             Self::Seed => "writing the dataset",

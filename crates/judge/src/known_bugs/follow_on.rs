@@ -150,7 +150,7 @@ impl Trigger {
         match (check, group.kind.as_str()) {
             // An exit beyond those has another cause.
             ("recovery", "crashed") => group.count <= exits,
-            ("recovery", "not_recovered") => is_listed || exits > 0,
+            ("recovery", "not_recovered" | "not_restarted") => is_listed || exits > 0,
             ("recovery", _) => false,
             // Members that compare their hashes notice that they differ.
             ("logs", "corruption") => is_listed && self.bug.follow_on == Some(FollowOnFailures::MembersDiffer),

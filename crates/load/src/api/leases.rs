@@ -9,7 +9,7 @@ use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Put, Request, Response, ResponseBody, put};
 
 use super::{ApiWorker, is_response};
-use crate::worker::{ANY_LEASE_ID, NO_LEASE};
+use crate::worker::{ANY_LEASE_ID, NO_LEASE, call_etcd};
 
 /// How many short leases a worker uses at the same time.
 const SHORT_LEASES_MAX: usize = 2;
@@ -113,10 +113,22 @@ impl ApiWorker {
         let key_count = random.number(1..=3_u8);
         let outcome = self.send(Purpose::Lease, Request::LeaseGrant { id, ttl }).await;
         let CallOutcome::Ok(Response { body: ResponseBody::Lease { id, .. }, .. }) = outcome else { return None };
+        if self.random().percent(50) {
+            self.use_through_next_member(id).await;
+        }
         for _ in 0..key_count {
             self.attach_key(id).await;
         }
         Some(id)
+    }
+
+    /// Renews or inspects a new lease through another member, which must know the lease even if it has not applied the grant yet.
+    async fn use_through_next_member(&mut self, id: i64) {
+        let request = if self.random().percent(50) { Request::LeaseKeepAlive { id } } else { Request::LeaseTimeToLive { id, keys: false } };
+        let mut other = self.client.fork();
+        other.rotate();
+        call_etcd(&mut other, Purpose::Lease, request).await;
+        other.close().await;
     }
 
     /// Puts a key that is attached to the lease. Returns whether etcd responded.

@@ -13,6 +13,7 @@ use ticketcd_judge::known_bugs::{KnownBug, bugs_of};
 use crate::deciding::decide::describe_violation;
 use crate::deciding::result::{RunResult, RunVerdict, groups};
 use crate::deciding::waivers::{WaiverState, standing};
+use crate::measuring::configurations::Configurations;
 use crate::measuring::coverage::Coverage;
 use crate::measuring::coverage_points::CoveragePoint;
 use crate::numbers::seconds;
@@ -38,6 +39,9 @@ pub struct Verification {
     /// The names of all runs that were planned, in their order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub runs: Vec<String>,
+    /// The configuration of each run.
+    #[serde(default, skip_serializing_if = "Configurations::is_empty")]
+    pub configurations: Configurations,
     /// The runs that were skipped because the budget left no time for them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,
@@ -161,7 +165,7 @@ impl Verification {
     #[must_use]
     pub fn restarted(self) -> Self {
         let open_bugs = self.open_bugs.into_iter().map(|bug| OpenBug { was_seen: false, ..bug }).collect();
-        Self { open_bugs, notes: self.notes, ..Self::default() }
+        Self { open_bugs, notes: self.notes, configurations: self.configurations, ..Self::default() }
     }
 
     /// Adds a run.

@@ -14,6 +14,7 @@ use ticketcd_history::Nanos;
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose};
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
+use ticketcd_history::fault::{FaultAction, FaultEffect};
 use ticketcd_history::maintenance::MaintenanceRequest;
 use ticketcd_history::request::{Range, Request, TxnOp};
 use ticketcd_history::run_info::RunInfo;
@@ -130,12 +131,36 @@ pub struct Coverage {
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[serde(rename = "situations")]
     pub coverage_points: BTreeSet<CoveragePoint>,
+    /// The crash points of each operation that the fault `crash_points` interrupted.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub crash_points: BTreeMap<String, CrashPoints>,
     /// The checks that could not have found anything, each with the reason. They have no entry in `checks`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_checked: Vec<NotChecked>,
     /// On a cluster that others use too, the prefix of the only keys that were checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_prefix: Option<String>,
+}
+
+/// The steps that an operation takes on disk.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct CrashPoints {
+    /// The steps that were seen, such as `sync 2 of the WAL`.
+    pub found: BTreeSet<String>,
+    /// The steps before which a member crashed, and after which it was restarted and audited.
+    pub covered: BTreeSet<String>,
+}
+
+fn crash_points(faults: &[FaultHistory]) -> BTreeMap<String, CrashPoints> {
+    let mut by_operation: BTreeMap<String, CrashPoints> = BTreeMap::new();
+    for fault in faults {
+        let Some(FaultAction::CrashPoint { operation, step, steps, .. }) = fault.actions.first() else { continue };
+        let points = by_operation.entry(operation.clone()).or_default();
+        points.found.extend(steps.iter().cloned());
+        let was_audited = fault.effects.iter().any(|effect| matches!(effect, FaultEffect::HashCompared { .. }));
+        points.covered.extend(was_audited.then(|| step.clone()));
+    }
+    by_operation
 }
 
 /// A guarantee that was exercised.
@@ -165,10 +190,26 @@ impl Coverage {
         for one in self.exercised.iter().chain(&other.exercised) {
             exercised.entry(one.guarantee).or_default().extend(one.faults.iter().cloned());
         }
-        Self { coverage_points: &self.coverage_points | &other.coverage_points, ..Self::new(exercised, &self.faults | &other.faults) }
+        let mut crash_points = self.crash_points.clone();
+        for (operation, CrashPoints { found, covered }) in &other.crash_points {
+            let points = crash_points.entry(operation.clone()).or_default();
+            *points = CrashPoints { found: &points.found | found, covered: &points.covered | covered };
+        }
+        let coverage_points = &self.coverage_points | &other.coverage_points;
+        Self { coverage_points, crash_points, ..Self::new(exercised, &self.faults | &other.faults) }
     }
 
-    /// Two lines, each with its label: what was exercised, and what was not. None for a result that does not state its coverage.
+    /// How many crash points were covered, in total and perhaps for each operation. `None` if no member was crashed in that way.
+    pub(crate) fn crash_point_line(&self, by_operation: bool) -> Option<String> {
+        let counts = |points: &CrashPoints| (points.covered.len(), points.found.len());
+        let (covered, found) = self.crash_points.values().map(counts).reduce(|all, one| (all.0 + one.0, all.1 + one.1))?;
+        let of_operation =
+            |(operation, points): (&String, &CrashPoints)| format!("{} of {} in {operation}", points.covered.len(), points.found.len());
+        let details = if by_operation { format!(": {}", self.crash_points.iter().map(of_operation).join(", ")) } else { String::new() };
+        Some(format!("{covered} of {found} crash points were covered{details}."))
+    }
+
+    /// Lines with their labels: what was exercised, what was not, and any crash points. None for a result that does not state its coverage.
     pub(crate) fn lines(&self) -> Vec<(&'static str, String)> {
         if self.exercised.is_empty() && self.not_exercised.is_empty() {
             return Vec::new();
@@ -191,13 +232,16 @@ impl Coverage {
             (!faults.is_empty()).then(|| format!("No {faults} were injected.")),
         ];
         let or = |text: String, instead: &str| if text.is_empty() { instead.to_owned() } else { text };
-        vec![
+        [
             ("Tested", or(by_faults.map(group).chain(expiry).join(" "), "The load exercised nothing that a check could decide.")),
             (
                 "Untested",
                 or(untested.into_iter().flatten().join(" "), "The verdict does not cover what no check looks at, such as performance."),
             ),
         ]
+        .into_iter()
+        .chain(self.crash_point_line(true).map(|line| ("Crashes", line)))
+        .collect()
     }
 
     /// The main parts of etcd that were left out, in one sentence for a short summary.
@@ -232,6 +276,11 @@ impl Coverage {
         if !self.faults_not_injected.is_empty() {
             table.row(DOUBTFUL.class, String::new(), ["any".to_owned(), "no".to_owned(), fault_names(&self.faults_not_injected)]);
         }
+        for (operation, CrashPoints { found, covered }) in &self.crash_points {
+            let tone = if covered == found { GOOD } else { DOUBTFUL };
+            let share = format!("{} of {}", covered.len(), found.len());
+            table.row(tone.class, String::new(), [format!("crash points in {operation}"), share, String::new()]);
+        }
         for coverage_point in &self.coverage_points {
             table.row(GOOD.class, String::new(), [format!("situation: {}", coverage_point.name()), "yes".to_owned(), String::new()]);
         }
@@ -248,6 +297,11 @@ pub(crate) fn fault_names<'kind>(kinds: impl IntoIterator<Item = &'kind String>)
 fn fault_plural(kind: &str) -> String {
     match kind {
         "kill" | "pause" | "partition" | "restart" | "black_hole" | "crash_loop" => format!("{}s", kind.replace('_', " ")),
+        "crash_points" => "crashes at crash points".to_owned(),
+        "save_snapshot" => "backups".to_owned(),
+        "restore" => "restores".to_owned(),
+        "force_new_cluster" => "forced new clusters".to_owned(),
+        "defragment" => "defragmentations".to_owned(),
         "terminate" => "graceful shutdowns".to_owned(),
         "latency" => "network delays".to_owned(),
         "reset" => "connection resets".to_owned(),
@@ -321,7 +375,7 @@ impl Reliance {
     pub(crate) fn conclude(&self, info: &RunInfo, findings: &mut Vec<Finding>, faults: &[FaultHistory]) -> Coverage {
         let not_checked = not_checked::set_aside(info, findings);
         let key_prefix = (info.is_shared() && !info.prefix.is_empty()).then(|| info.prefix.clone());
-        Coverage { not_checked, key_prefix, ..self.coverage(findings, faults) }
+        Coverage { not_checked, key_prefix, crash_points: crash_points(faults), ..self.coverage(findings, faults) }
     }
 
     fn coverage(&self, findings: &[Finding], faults: &[FaultHistory]) -> Coverage {

@@ -16,6 +16,7 @@ macro_rules! variant_table {
 pub mod availability;
 pub mod bottleneck;
 pub(crate) mod concurrency;
+pub mod configurations;
 pub mod coverage;
 pub mod coverage_points;
 pub(crate) mod delivery;

@@ -283,7 +283,7 @@ impl FaultHistory {
             matches!(
                 action,
                 FaultAction::Links { change: LinkChange::Delaying { .. } | LinkChange::Congested { .. } | LinkChange::Restored, .. }
-                    | FaultAction::Disk { change: DiskChange::Slow { .. } | DiskChange::Restored, .. }
+                    | FaultAction::Disk { change: DiskChange::Slow { .. } | DiskChange::SlowDatabase { .. } | DiskChange::Restored, .. }
                     | FaultAction::Maintenance(MaintenanceStep::Compact)
                     | FaultAction::MaintenanceFailed { .. }
             )

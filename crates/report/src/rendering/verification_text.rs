@@ -94,12 +94,19 @@ impl Verification {
         let repeated =
             self.repeated.iter().map(|run| format!("{} needed a second try (the first is in {}). {}", run.run, run.first_try, run.reason));
         let missed = self.missed_coverage_points(matrix).map(|missed| format!("Planned and not reached: {missed}."));
-        lists.into_iter().flatten().chain(repeated).chain(missed).collect()
+        lists.into_iter().flatten().chain(repeated).chain(missed).chain(self.configurations_line(matrix)).collect()
     }
 
     fn missed_coverage_points(&self, matrix: &MatrixResult) -> Option<String> {
         let missed = self.planned.difference(&self.coverage.coverage_points).map(|coverage_point| coverage_point.name()).join(", ");
         (!missed.is_empty() && matrix.not_run.is_empty()).then_some(missed)
+    }
+
+    /// How many pairs of settings the runs that reached a verdict have covered.
+    fn configurations_line(&self, matrix: &MatrixResult) -> Option<String> {
+        let decided = matrix.rows.iter().filter(|row| matches!(row.verdict, RunVerdict::Pass | RunVerdict::Violation));
+        let (covered, possible) = (self.configurations.pairs_in(decided.map(|row| &row.directory)), self.configurations.possible_pairs);
+        (possible > 0).then(|| format!("The configurations included {} of {} pairs of settings.", count(covered), count(possible)))
     }
 
     /// What limits a verdict that is not a violation, a label and a phrase each.
@@ -112,6 +119,7 @@ impl Verification {
         let waived = self.open_bugs.iter().filter(|bug| bug.was_seen).map(|bug| &bug.name).join(", ");
         let repeated = self.repeated.iter().map(|repeated| &repeated.run).join(", ");
         let lines = [
+            ("Covered", self.configurations_line(matrix).into_iter().chain(self.coverage.crash_point_line(false)).join(" "), ""),
             ("Untested", untested, ""),
             ("Unreached", coverage_points.unwrap_or_default(), " (--verbose lists them)"),
             ("Skipped", skipped.unwrap_or_default(), ""),
@@ -123,7 +131,7 @@ impl Verification {
 }
 
 impl FailedRun {
-    /// Which other checks failed, and whether the violation is a known bug.
+    /// The run's configuration, which other checks failed, and whether the violation is a known bug.
     fn remarks(&self, matrix: &MatrixResult) -> Vec<String> {
         let version = matrix.rows.iter().find(|row| row.directory == self.run).map_or("", |row| &row.etcd_version);
         let others = (!self.also_failed.is_empty()).then(|| format!("Other checks that failed: {}.", self.also_failed.join(", ")));
@@ -132,7 +140,9 @@ impl FailedRun {
             Some([]) => vec!["This matches no known bug.".to_owned()],
             Some(bugs) => bugs.iter().map(|bug| bug.sentence(version)).collect(),
         };
-        others.into_iter().chain(bugs).collect()
+        let configuration = matrix.verification.as_ref().and_then(|suite| suite.configurations.describe(&self.run));
+        let configuration = configuration.map(|configuration| format!("The run's configuration: {configuration}."));
+        configuration.into_iter().chain(others).chain(bugs).collect()
     }
 
     /// What happened in the run, and how to look into it. `directory` is that of the suite.
@@ -187,6 +197,14 @@ fn runs(matrix: &MatrixResult) -> Table {
         table.row(row.verdict.tone().class, link(row), cells);
     }
     table
+}
+
+/// The configuration of each run that was made.
+fn configurations(matrix: &MatrixResult, verification: &Verification) -> Vec<Block> {
+    let describe = |run: &String| Some(format!("{run}: {}", verification.configurations.describe(run)?));
+    let items = matrix.rows.iter().filter_map(|row| describe(&row.directory)).collect_vec();
+    let intro = Block::Aside("The runs had these settings, and etcd's defaults otherwise:".to_owned());
+    if items.is_empty() { Vec::new() } else { vec![Block::Gap, Block::Heading("Configurations"), intro, Block::List(items)] }
 }
 
 /// The screen of a suite whose runs are in `directory`.
@@ -247,6 +265,7 @@ fn coverage_and_open_bugs(matrix: &MatrixResult, verification: &Verification, fo
         blocks.extend(labelled(coverage.coverage_point_lines()));
         blocks.extend(verification.details(matrix).iter().chain(notes).map(|note| Block::Labelled("Note", note.clone())));
     }
+    blocks.extend(configurations(matrix, verification));
     if !open_bugs.is_empty() {
         let intro = "No patch release of this version fixes these known bugs, so they are waived where they can be recognised";
         let intro = format!("{intro}{}", if format == Format::Html { '.' } else { ':' });

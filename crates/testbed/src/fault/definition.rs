@@ -56,6 +56,11 @@ pub trait Fault: Send + Sync {
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected>;
 
+    /// Whether to inject it again, now that the cluster has recovered from it. Each repetition is a fault of its own in the record.
+    fn is_repeated(&self, _executor: &FaultExecutor) -> bool {
+        false
+    }
+
     /// Whether the effects that were recorded when it was healed show that it did something. Otherwise the run is invalid.
     fn had_effect(&self, _effects: &[FaultEffect]) -> bool {
         true
@@ -113,7 +118,7 @@ impl Healing {
             FaultAction::Process(action) => action.result.is_ok(),
             // A failed compaction or defragmentation leaves the cluster as it was, but an alarm that stays does not.
             FaultAction::MaintenanceFailed { step, .. } => *step != MaintenanceStep::RecoverNospace,
-            FaultAction::Maintenance(_) => true,
+            FaultAction::Maintenance(_) | FaultAction::CrashPoint { .. } => true,
             FaultAction::Membership { result, .. } | FaultAction::Recovery { result, .. } => result.is_ok(),
             FaultAction::Links { .. } | FaultAction::ClusterVersion { .. } | FaultAction::Disk { .. } | FaultAction::Instance { .. } => {
                 true

@@ -35,6 +35,9 @@ pub struct Disk {
 pub enum DiskTrouble {
     /// Add this delay to every sync.
     SlowSync(Span),
+    /// Add this delay to every sync of the database, and leave the WAL as fast as it is. The member then keeps up with Raft, but is late in
+    /// applying entries.
+    SlowDatabase(Span),
     /// The disk has no free space. etcd exits when it needs more, and is restarted when the fault ends.
     Full,
     /// Writes and syncs fail. etcd exits, and is restarted when the fault ends.
@@ -44,8 +47,10 @@ pub enum DiskTrouble {
 impl Fault for Disk {
     fn check(&self, scope: &Scope<'_>) -> Checked {
         scope.target("target", self.target)?;
-        if let DiskTrouble::SlowSync(delay) = self.trouble {
-            span(&scope.at("trouble.slow_sync"), delay, limits::SYNC_DELAY_MAX)?;
+        match self.trouble {
+            DiskTrouble::SlowSync(delay) => span(&scope.at("trouble.slow_sync"), delay, limits::SYNC_DELAY_MAX)?,
+            DiskTrouble::SlowDatabase(delay) => span(&scope.at("trouble.slow_database"), delay, limits::SYNC_DELAY_MAX)?,
+            DiskTrouble::Full | DiskTrouble::IoErrors => {}
         }
         scope.lasts(self.lasts)
     }
@@ -60,13 +65,17 @@ impl Fault for Disk {
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
-        let (sync_delay, refusal, change) = match self.trouble {
-            DiskTrouble::SlowSync(Span(delay)) => (delay, Refusal::None, DiskChange::Slow { delay: nanos(delay) }),
-            DiskTrouble::Full => (Duration::ZERO, Refusal::Full, DiskChange::Full),
-            DiskTrouble::IoErrors => (Duration::ZERO, Refusal::Failing, DiskChange::Failing),
+        let healthy = DiskState::default();
+        let (state, change) = match self.trouble {
+            DiskTrouble::SlowSync(Span(delay)) => (DiskState { sync_delay: delay, ..healthy }, DiskChange::Slow { delay: nanos(delay) }),
+            DiskTrouble::SlowDatabase(Span(delay)) => {
+                (DiskState { database_sync_delay: delay, ..healthy }, DiskChange::SlowDatabase { delay: nanos(delay) })
+            }
+            DiskTrouble::Full => (DiskState { refusal: Refusal::Full, ..healthy }, DiskChange::Full),
+            DiskTrouble::IoErrors => (DiskState { refusal: Refusal::Failing, ..healthy }, DiskChange::Failing),
         };
         // etcd may exit over it.
-        let refuses = refusal != Refusal::None;
+        let refuses = state.refusal != Refusal::None;
         let mut disks = Vec::new();
         for member in target.members {
             let Ok(control) = executor.testbed.member(member) else { continue };
@@ -75,7 +84,7 @@ impl Fault for Disk {
                 control.expect_end(true);
             }
             let before = disk.counts();
-            disk.demand(executor.fault, DiskState { sync_delay, refusal });
+            disk.demand(executor.fault, state);
             disks.push((member, control, disk, before));
         }
         let members: Vec<_> = disks.iter().map(|(member, ..)| *member).collect();

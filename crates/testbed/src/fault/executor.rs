@@ -12,6 +12,7 @@ use ticketcd_history::{MemberIndex, nanos};
 use tokio::task::JoinSet;
 
 use super::Instances;
+use super::crash_points::Agendas;
 use super::links::Links;
 use super::ownership::FaultOwnership;
 use super::target::{self, Aim, Claim, ClusterState, MemberHealth, ResolvedTarget};
@@ -42,6 +43,7 @@ pub struct FaultExecutor {
     member_locks: Arc<[tokio::sync::Mutex<()>]>,
     /// The newest snapshot that a fault has saved.
     pub(super) backup: Arc<tokio::sync::Mutex<Option<Backup>>>,
+    pub(super) crash_points: Arc<Mutex<Agendas>>,
     /// The fault that is rebuilding the cluster, if one is. No other fault may choose or start a member meanwhile.
     recovering: Arc<Mutex<Option<u32>>>,
 }
@@ -68,6 +70,7 @@ impl FaultExecutor {
             ownership: Arc::default(),
             member_locks,
             backup: Arc::default(),
+            crash_points: Arc::default(),
             recovering: Arc::default(),
         }
     }

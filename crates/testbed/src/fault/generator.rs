@@ -204,6 +204,7 @@ mod tests {
         let of_instances = ["pause_instance", "kill_instance", "cut_instance", "lose_responses", "break_watches"];
         names.retain(|name| !["disconnect", "replace", "cluster_version"].contains(name) && !of_instances.contains(name));
         names.retain(|name| !["compact", "defragment", "recover_nospace", "save_snapshot", "restore", "force_new_cluster"].contains(name));
+        names.retain(|name| *name != "crash_points");
         assert_eq!(Inject::generated(3), names);
         for name in names {
             assert_eq!(Inject::generate_among(&mut FaultGenerator::new(&mut stream(1, "fault", 0), 3), &[name]).name(), name);

@@ -190,6 +190,7 @@ impl Injector {
             self.record_planned(fault, &planned.inject, planned.due).await;
         }
         let outcomes: Vec<_> = plan.faults.iter().map(|_| watch::Sender::new(false)).collect();
+        let first_added = u32::try_from(plan.faults.len()).unwrap_or(u32::MAX);
         let (mut faults, mut accompanying) = (JoinSet::new(), JoinSet::new());
         for ((fault, planned), outcome) in (0..).zip(plan.faults.iter().cloned()).zip(&outcomes) {
             let injector = Arc::clone(self);
@@ -201,7 +202,10 @@ impl Injector {
             let previous = planned.follows.map(|follows| (outcomes[follows.fault].subscribe(), follows.after));
             let outcome = outcome.clone();
             let ended = ended.clone();
-            faults.spawn(async move { outcome.send_replace(injector.execute(fault, &planned, previous, &ended).await) });
+            faults.spawn(async move {
+                let is_recovered = injector.execute(fault, &planned, previous, &ended).await;
+                outcome.send_replace(is_recovered && injector.repeat(&planned.inject, first_added).await)
+            });
         }
         // What waits for a fault that was not recovered from, or that panicked, ends with the senders.
         drop(outcomes);
@@ -251,13 +255,32 @@ impl Injector {
         let Some(inject) = self.ends.load_over.run_until_cancelled(recovered).await.flatten() else { return };
         while !self.ends.load_over.is_cancelled() {
             let Some(Ok(Some(alarm))) = self.ends.cancel.run_until_cancelled(self.alarm_for(&inject)).await else { return };
-            let Ok(target) = self.executor.resolve(inject.aim(), &self.view.borrow(), None) else { return };
-            let fault = first + self.added.fetch_add(1, Ordering::Relaxed);
-            self.record_planned(fault, &inject, Duration::from_nanos(alarm.saturating_sub(self.measurement_began))).await;
-            if !self.inject(fault, &inject, Ready { target, fired: None, turn: None, alarm: Some(alarm) }, &self.ends.load_over).await {
+            if self.inject_again(&inject, first, Some(alarm)).await != Some(true) {
                 return;
             }
         }
+    }
+
+    /// Repeats a fault for as long as it asks for that and the load runs. Returns whether the cluster recovered each time.
+    async fn repeat(&self, inject: &Inject, first: u32) -> bool {
+        while inject.is_repeated(&self.executor) && !self.ends.load_over.is_cancelled() && !self.ends.cancel.is_cancelled() {
+            match self.inject_again(inject, first, None).await {
+                Some(true) => {}
+                Some(false) => return false,
+                None => break,
+            }
+        }
+        true
+    }
+
+    /// Injects a fault of the plan once more, under the next free number from `first` on. Returns whether the cluster recovered, or `None`
+    /// if the fault has no target.
+    async fn inject_again(&self, inject: &Inject, first: u32, alarm: Option<Nanos>) -> Option<bool> {
+        let target = self.executor.resolve(inject.aim(), &self.view.borrow(), None).ok()?;
+        let fault = first + self.added.fetch_add(1, Ordering::Relaxed);
+        let due = alarm.unwrap_or_else(|| self.sink.now()).saturating_sub(self.measurement_began);
+        self.record_planned(fault, inject, Duration::from_nanos(due)).await;
+        Some(self.inject(fault, inject, Ready { target, fired: None, turn: None, alarm }, &self.ends.load_over).await)
     }
 
     /// Waits for the NOSPACE alarm if the fault responds to it, and returns when the alarm was raised.

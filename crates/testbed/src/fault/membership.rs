@@ -10,6 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::problem::{Checked, Problem};
 use ticketcd_base::settings::units::{Span, Target};
+use ticketcd_client::etcd::probe::{Probe, Prober};
 use ticketcd_client::etcd::{Client, ClientError, ListedMember};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::fault::{ActionFailure, ActionOutcome, FaultAction, FaultEffect, MembershipChange, ProcessOperation};
@@ -73,7 +74,7 @@ impl Fault for MoveLeader {
 }
 
 /// Asks the current leader to hand over to a member.
-async fn hand_over(testbed: &Testbed, to: MemberIndex) -> Result<(), ActionFailure> {
+pub(super) async fn hand_over(testbed: &Testbed, to: MemberIndex) -> Result<(), ActionFailure> {
     let (mut next, mut leader) = (None, None);
     for (member, client) in clients(testbed, &[]).await {
         let Ok(status) = client.status(REQUEST_TIMEOUT).await else { continue };
@@ -165,7 +166,7 @@ async fn clients(testbed: &Testbed, without: &[MemberIndex]) -> Vec<(MemberIndex
     let mut clients = Vec::new();
     for member in testbed.members().filter(|member| !without.contains(member)) {
         let Ok(access) = testbed.access(member, Route::Harness) else { continue };
-        if let Ok(client) = access.connect(1).await {
+        if let Ok(client) = Client::connect_lazily(&access.endpoint, &access.security).await {
             clients.push((member, client));
         }
     }
@@ -240,15 +241,48 @@ pub(super) async fn join(
         effects.push(FaultEffect::PromotedUnstarted { member });
     }
     await_known_everywhere(id, others, |client| client.member_list(REQUEST_TIMEOUT)).await;
-    // One that has not started has no name yet.
-    let name = |name: String| if name.is_empty() { member.name() } else { name };
-    let members = listed.into_iter().flat_map(|listed| listed.peer_urls.into_iter().map(move |url| (name(listed.name.clone()), url)));
-    let started = executor.rejoin(member, members.collect()).await;
+    let started = executor.rejoin(member, initial_cluster(listed, member)).await;
     executor.testbed.links().learn(id, member);
     actions.push(FaultAction::Process(started));
     let promoted = ask(others, |client| promote(client, id)).await;
     actions.push(action(member, MembershipChange::Promote, &promoted));
     promoted.map(|()| effects.push(FaultEffect::MemberReplaced { member, id }))
+}
+
+/// The names and peer URLs with which a `new` member starts. It is the one that has no name in the list yet.
+fn initial_cluster(listed: Vec<ListedMember>, new: MemberIndex) -> Vec<(String, String)> {
+    let name = |name: &str| if name.is_empty() { new.name() } else { name.to_owned() };
+    listed.iter().flat_map(|listed| listed.peer_urls.iter().map(|url| (name(&listed.name), url.clone()))).collect()
+}
+
+/// Adds the other members to a cluster that began with only its first one (`cluster.grows`). Each joins as a learner and is promoted, both
+/// through the newest member, which has to forward that to the leader. The requests are probes, so a cluster that refuses them is reported.
+///
+/// # Errors
+/// When a member cannot be added, does not start, or cannot be promoted.
+pub async fn grow(testbed: &Testbed, mut prober: Prober, timeout: Duration) -> Result<(), ActionFailure> {
+    let refused = |detail: String| ActionFailure::Refused { detail };
+    testbed.await_first_healthy(timeout).await?;
+    for (newest, member) in testbed.members().zip(testbed.members().skip(1)) {
+        let client = testbed.access(newest, Route::Harness)?.connect(1).await.map_err(|error| refused(error.to_string()))?;
+        prober.clients.push(client.clone());
+        let control = testbed.member(member)?;
+        let peer_url = control.peer_url().ok_or(ActionFailure::NoSuchMember)?;
+        if !prober.probe(newest, &Probe::AddLearner(peer_url.clone())).await {
+            return Err(refused(format!("{} could not be added", member.name())));
+        }
+        let others: Vec<_> = testbed.members().zip(prober.clients.iter().cloned()).collect();
+        let id = ask(&[(newest, client)], |client| add(client, peer_url.clone())).await?;
+        let listed = members_with(id, &others, |client| client.member_list(REQUEST_TIMEOUT)).await?;
+        await_known_everywhere(id, &others, |client| client.member_list(REQUEST_TIMEOUT)).await;
+        testbed.links().learn(id, member);
+        control.rejoin(initial_cluster(listed, member)).await?;
+        testbed.await_member_healthy(member, timeout).await?;
+        if !prober.probe(newest, &Probe::Promote(id)).await {
+            return Err(refused(format!("{} could not be promoted", member.name())));
+        }
+    }
+    Ok(())
 }
 
 /// The first member list that includes `id`. `MemberList` is not linearizable: a lagging member omits a new one, and etcd does not start

@@ -26,6 +26,7 @@ mod table;
 mod target;
 
 // The faults themselves; the table names them.
+mod crash_points;
 mod disk;
 mod instance_faults;
 mod link_faults;
@@ -37,6 +38,7 @@ mod process_faults;
 mod restore;
 mod upgrade;
 
+pub use crash_points::DiskOperation;
 pub use definition::{Facts, Fault, Healing, Injected, Injection, Pending};
 pub use disk::DiskTrouble;
 pub use executor::FaultExecutor;
@@ -45,6 +47,7 @@ pub use injector::{Ends, Injector, Intervention, RunServices};
 pub use instance_faults::{InstanceTarget, Instances, OnInstances};
 pub use link_set::{Direction, LinkSet, Pair};
 pub use links::isolating;
+pub use membership::grow;
 pub use plan::{Follows, Plan, PlannedFault, UnavailableFault, trigger_available};
 pub use release_order::{check_releases, replacements};
 pub use restore::{RestoreError, prepare_restores};

@@ -164,7 +164,7 @@ pub fn check_random(random: &RandomFaults, load: Span, members: u8) -> Checked {
         return Err(Problem::new("random_faults.pool", "is empty, so there is nothing to choose from"));
     }
     for (index, entry) in random.pool.iter().enumerate() {
-        if entry.restores() {
+        if entry.restores() || matches!(entry, Inject::CrashPoints(_)) {
             let problem = Problem::new(format!("random_faults.pool.{index}"), format!("is {}, which cannot be random", entry.name()));
             return Err(problem.help("schedule it in a [[fault]] table"));
         }

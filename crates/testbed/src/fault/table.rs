@@ -70,6 +70,7 @@ faults! {
     "save_snapshot" => restore::SaveSnapshot,
     "restore" => restore::Restore,
     "force_new_cluster" => restore::ForceNewCluster,
+    "crash_points" => crash_points::CrashPoints,
     "pause_instance" => instance_faults::PauseInstance,
     "kill_instance" => instance_faults::KillInstance,
     "cut_instance" => instance_faults::CutInstance,

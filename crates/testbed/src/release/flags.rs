@@ -6,6 +6,8 @@
 use std::process::Command;
 use std::time::Duration;
 
+use itertools::Itertools as _;
+
 use super::process::run;
 use super::{EtcdBinary, ReleaseError, Version};
 
@@ -85,7 +87,32 @@ fn with_value(gate: &str) -> String {
     if gate.contains('=') { gate.to_owned() } else { format!("{gate}=true") }
 }
 
+/// The feature gates in the help of a release, each with its default. Until 3.5 they are flags.
+fn gates_in(help: &str) -> Vec<(String, bool)> {
+    let gate = |line: &str| {
+        let name = match line.split_once("=true|false (") {
+            Some((name, _)) => name,
+            None => BECAME_GATES.iter().find(|(old, _)| line.split(' ').next() == Some(&format!("--{PREFIX}{old}")))?.1,
+        };
+        Some((name.to_owned(), line.ends_with("default=true)") || line.ends_with("'true'")))
+    };
+    // `AllAlpha` and `AllBeta` only switch the others.
+    help.lines()
+        .map(str::trim)
+        .filter_map(gate)
+        .filter(|(name, _)| !name.starts_with("All"))
+        .sorted()
+        .dedup_by(|one, other| one.0 == other.0)
+        .collect()
+}
+
 impl EtcdBinary {
+    /// The feature gates that the binary lists in its help, each with its default.
+    pub fn feature_gates(&self) -> Vec<(String, bool)> {
+        let output = run(Command::new(&self.path).arg("--help").env_clear(), TIMEOUT, &mut |_| true);
+        output.map(|output| gates_in(&(output.stdout + &output.stderr))).unwrap_or_default()
+    }
+
     /// Has the binary read flags, in its own names for them, without starting a server.
     ///
     /// # Errors
@@ -114,10 +141,20 @@ fn reason(stderr: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{reason, translate};
+    use super::*;
 
     fn translated(flags: &[&str], release: &str) -> Vec<String> {
         translate(&flags.iter().map(|flag| (*flag).to_owned()).collect::<Vec<_>>(), &release.parse().unwrap())
+    }
+
+    #[test]
+    fn gates_are_read_from_the_help_of_old_and_new_releases() {
+        let gates = |help| gates_in(help).into_iter().map(|(name, is_on)| format!("{name}={is_on}")).collect_vec();
+        let new =
+            "  AllAlpha=true|false (ALPHA - default=false)\n  B=true|false (BETA - default=true)\n  A=true|false (ALPHA - default=false)";
+        assert_eq!(gates(new), ["A=false", "B=true"]);
+        let old = "  --experimental-enable-lease-checkpoint-persist 'false'\n  --experimental-txn-mode-write-with-shared-buffer 'true'";
+        assert_eq!(gates(old), ["LeaseCheckpointPersist=false", "TxnModeWriteWithSharedBuffer=true"]);
     }
 
     #[test]

@@ -40,8 +40,8 @@ pub(super) struct Setting {
     pub(super) members: Vec<(String, String)>,
     /// Whether it is added to a cluster that exists.
     pub(super) joins: bool,
-    /// Flags that encrypt its connections; none without TLS.
-    pub(super) tls: Vec<String>,
+    /// The flags for TLS and for JWT tokens, if it has them.
+    pub(super) security: Vec<String>,
     /// Its timeouts, and the user's own flags. These come last, and etcd lets the last one win.
     pub(super) cluster: Cluster,
 }
@@ -81,10 +81,10 @@ pub(super) fn arguments(setting: &Setting, release: &Version) -> Vec<String> {
         // JSON lines on standard error, which is the member's log file; 3.4 writes plain text by default.
         "--logger=zap".to_owned(),
         "--log-outputs=stderr".to_owned(),
-        // Only a user's program needs the JSON gateway, and `exec` switches it on.
+        // `exec` and `verify` switch the JSON gateway on where they need it.
         "--enable-grpc-gateway=false".to_owned(),
     ];
-    arguments.extend_from_slice(&setting.tls);
+    arguments.extend_from_slice(&setting.security);
     arguments.extend(translate(&setting.cluster.flags, release));
     arguments
 }
@@ -105,7 +105,7 @@ mod tests {
             client_url: "http://127.0.0.1:3".to_owned(),
             members,
             joins: false,
-            tls: Vec::new(),
+            security: Vec::new(),
             cluster: Cluster { flags: vec!["--compaction-batch-limit=10".to_owned()], ..Cluster::default() },
         };
         let arguments = arguments(&setting, &Version::new(3, 5, 30));

@@ -185,6 +185,16 @@ impl Testbed {
     /// When a member ends meanwhile, or the time is over.
     pub async fn await_healthy(&self, timeout: Duration) -> Result<(), TestbedError> {
         health::await_healthy(&self.members, timeout + self.loading_time).await?;
+        self.demand_user().await
+    }
+
+    /// Waits for the first member of a cluster that has yet to grow, as [`Self::await_healthy`] waits for all.
+    pub(crate) async fn await_first_healthy(&self, timeout: Duration) -> Result<(), TestbedError> {
+        self.await_member_healthy(MemberIndex(0), timeout).await?;
+        self.demand_user().await
+    }
+
+    async fn demand_user(&self) -> Result<(), TestbedError> {
         let mut first = self.access(MemberIndex(0), Route::Harness)?;
         if let Some((user, password)) = first.security.user.take().filter(|_| self.demands_user.load(Ordering::Relaxed)) {
             // The user of the clients is created by one that has none yet.

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ticketcd_client::etcd::Client;
 use ticketcd_history::Revision;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};
 use ticketcd_history::fault::FaultEffect;
@@ -12,7 +13,7 @@ use ticketcd_history::request::Range;
 use ticketcd_history::restore::Restore;
 
 use super::member::Member;
-use super::{Access, Testbed, TestbedError};
+use super::{Testbed, TestbedError};
 use crate::snapshot::Revisions;
 
 /// How long a member may take to send its database, or to load it and elect itself.
@@ -63,8 +64,8 @@ impl Member {
     /// it, because a single write would hide that revision.
     pub(crate) async fn force_new_cluster(&self) -> Result<Revision, TestbedError> {
         let recovery = self.runner.recovery()?;
-        let access = Access { endpoint: recovery.private_endpoint(), security: self.harness.security.clone() };
-        let client = access.connect(1).await.map_err(|error| failed("connect to the survivor", &error))?;
+        let client = Client::connect_lazily(&recovery.private_endpoint(), &self.harness.security).await;
+        let client = client.map_err(|error| failed("connect to the survivor", &error))?;
         recovery.set_forced(true);
         let started = self.start().await;
         recovery.set_forced(false);

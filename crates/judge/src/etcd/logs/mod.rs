@@ -14,7 +14,7 @@ mod precursors;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, BufRead, BufReader, Read as _};
 
 use chrono::{DateTime, Utc};
@@ -31,6 +31,7 @@ use ticketcd_history::event::{Event, FaultEvent, FaultStage};
 use ticketcd_history::fault::FaultEffect;
 use ticketcd_history::member::LOG_CUT;
 use ticketcd_history::run_file::{self, MEMBER_LOG_BYTES_MAX};
+use ticketcd_history::run_info::MemberInfo;
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
 pub static CHECK: CheckInfo = CheckInfo {
@@ -87,6 +88,9 @@ static CORRUPTION: AnomalyKind =
 
 /// Lines are read up to this many bytes; the rest of a longer one is skipped.
 const LINE_BYTES_MAX: usize = 64 * 1024;
+
+/// How many lines are shown of a member that exited or did not start.
+const LAST_LINES: usize = 3;
 
 /// Messages of etcd about corrupt data, at level warning or above.
 const CORRUPTION_WORDS: [&str; 9] = [
@@ -196,6 +200,41 @@ pub(super) fn machine_trouble(end: &End<'_>) -> BTreeMap<MemberIndex, String> {
     Scan::all(end, None, BTreeMap::new(), Precursors::default()).machine_trouble
 }
 
+/// The last lines that a member logged until a moment, without Go's stack traces. There are none if its log cannot be read.
+pub(super) fn last_lines(end: &End<'_>, member: MemberIndex, until: Nanos) -> VecDeque<LogLine> {
+    let mut last = VecDeque::new();
+    let Some(Ok(mut log)) = end.info.members.get(member.index()).map(|info| open(end, info)) else { return last };
+    let (mut line, mut number, mut is_in_trace) = (Vec::new(), 0, false);
+    let began = end.info.started.parse().ok();
+    while let Ok(1..) = read_line(&mut log, &mut line) {
+        number += 1;
+        let text = String::from_utf8_lossy(&line);
+        let parsed: Line<'_> = serde_json::from_str(&text).unwrap_or_default();
+        if moment(began, parsed.ts).is_some_and(|at| at > until) {
+            break;
+        }
+        is_in_trace = parsed.level.is_empty() && (is_in_trace || text.starts_with("goroutine "));
+        if !is_in_trace && !text.trim().is_empty() {
+            last.push_back(LogLine { number, message: message(&text) });
+            last.drain(..last.len().saturating_sub(LAST_LINES));
+        }
+    }
+    last
+}
+
+fn open(end: &End<'_>, member: &MemberInfo) -> io::Result<impl BufRead + use<>> {
+    let missing = || io::Error::new(io::ErrorKind::NotFound, "the file does not exist");
+    let (directory, log) = end.directory.zip(member.log.as_deref()).ok_or_else(missing)?;
+    let (file, _) = run_file::open(directory, log, MEMBER_LOG_BYTES_MAX)?;
+    Ok(BufReader::new(file.take(MEMBER_LOG_BYTES_MAX)))
+}
+
+/// The wall clock of a line, on the clock of a run that `began` then.
+fn moment(began: Option<DateTime<Utc>>, ts: &str) -> Option<Nanos> {
+    let since = ts.parse::<DateTime<Utc>>().ok()? - began?;
+    Some(since.num_nanoseconds().and_then(|nanos| Nanos::try_from(nanos).ok()).unwrap_or(0))
+}
+
 #[derive(Default)]
 struct Scan<'run> {
     faults: &'run [FaultWindow],
@@ -233,13 +272,7 @@ impl<'run> Scan<'run> {
     fn all(end: &End<'run>, up: Option<Nanos>, torn: BTreeMap<MemberIndex, Nanos>, precursors: Precursors) -> Self {
         let mut scan = Self { faults: end.faults, began: end.info.started.parse().ok(), up, torn, precursors, ..Self::default() };
         for (member, info) in (0..=u8::MAX).map(MemberIndex).zip(&end.info.members) {
-            let scanned = match end.directory.zip(info.log.as_deref()) {
-                None => Err(io::Error::new(io::ErrorKind::NotFound, "the file does not exist")),
-                Some((directory, log)) => run_file::open(directory, log, MEMBER_LOG_BYTES_MAX)
-                    .map_err(io::Error::from)
-                    .and_then(|(file, _)| scan.file(member, BufReader::new(file.take(MEMBER_LOG_BYTES_MAX)))),
-            };
-            match scanned {
+            match open(end, info).and_then(|log| scan.file(member, log)) {
                 Err(error) => scan.unread.push(format!("The log of {} could not be read: {error}.", info.name)),
                 Ok(0) => scan.unread.push(format!("The log of {} is empty.", info.name)),
                 Ok(_) => {}
@@ -269,7 +302,7 @@ impl<'run> Scan<'run> {
             }
             // etcd flattens nested quotes; only fields at the top of a line are needed, so borrowed text does.
             let parsed: Line<'_> = serde_json::from_str(&text).unwrap_or_default();
-            at = self.moment(parsed.ts).or(at);
+            at = moment(self.began, parsed.ts).or(at);
             self.precursors.logged(member, &text);
             let Some(kind) = classify_line(&parsed, &text).filter(|_| !self.is_torn_snapshot(member, at, &parsed, &text)) else {
                 trace &= parsed.level.is_empty();
@@ -316,12 +349,6 @@ impl<'run> Scan<'run> {
             let log_line = Some(LogLine { number: line, message: message(text) });
             self.anomalies.add(kind, at.unwrap_or(0), Anomaly { log_line, ..Anomaly::of_member(member, explanation) });
         }
-    }
-
-    /// The wall clock of a line, on the run's clock.
-    fn moment(&self, ts: &str) -> Option<Nanos> {
-        let since = ts.parse::<DateTime<Utc>>().ok()? - self.began?;
-        Some(since.num_nanoseconds().and_then(|nanos| Nanos::try_from(nanos).ok()).unwrap_or(0))
     }
 }
 

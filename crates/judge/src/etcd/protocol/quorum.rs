@@ -33,6 +33,8 @@ pub(super) struct Quorum {
     /// The first members, and those whose promotion was acknowledged.
     voters_ever: usize,
     voters_min: usize,
+    /// Whether members are still joining a cluster that began with one. They have all joined when the first phase begins.
+    is_growing: bool,
     /// The ids for which an entry has proposed each change.
     added_as_voter: BTreeSet<u64>,
     added_as_learner: BTreeSet<u64>,
@@ -43,7 +45,7 @@ pub(super) struct Quorum {
 
 impl Quorum {
     pub(super) fn new(info: &RunInfo) -> Self {
-        Self { voters_ever: info.members.len(), voters_min: info.members.len(), ..Self::default() }
+        Self { voters_ever: info.members.len(), voters_min: info.members.len(), is_growing: info.testbed.grew, ..Self::default() }
     }
 
     /// Returns whether responses that made no quorum before may make one now.
@@ -62,15 +64,20 @@ impl Quorum {
                 }
             }
             Event::Fault(FaultEvent { stage: FaultStage::Effect(FaultEffect::MemberReplaced { .. }), .. }) => self.voters_ever += 1,
+            Event::Phase(_) => self.is_growing = false,
             _ => {}
         }
-        self.voters_min = self.voters_min.min(self.voters_ever.saturating_sub(self.removed.len()));
+        if is_weaker {
+            let removed_voters = self.removed.iter().filter(|id| self.may_vote(**id)).count();
+            self.voters_min = self.voters_min.min(self.voters_ever.saturating_sub(removed_voters));
+        }
         is_weaker
     }
 
     /// `None` if it is unknown, as in a run that ended before its members were known.
     pub(super) fn size(&self) -> Option<usize> {
-        (self.voters_ever > 0 && self.unknown_since.is_none()).then_some(self.voters_min / 2 + 1)
+        let voters = if self.is_growing { 1 } else { self.voters_min };
+        (self.voters_ever > 0 && self.unknown_since.is_none()).then_some(voters / 2 + 1)
     }
 
     /// How many followers make a quorum with their leader. `None` where a leader needs none, or their number is unknown.
@@ -79,7 +86,11 @@ impl Quorum {
     }
 
     pub(super) fn may_be_voter(&self, peer: Peer) -> bool {
-        self.added_as_voter.contains(&peer.id) || !self.added_as_learner.contains(&peer.id)
+        self.may_vote(peer.id)
+    }
+
+    fn may_vote(&self, id: u64) -> bool {
+        self.added_as_voter.contains(&id) || !self.added_as_learner.contains(&id)
     }
 
     /// The highest value that enough followers have reached for a quorum with their leader.

@@ -3,7 +3,7 @@ use crate::core::engine::Judge;
 use crate::core::verdict::{Finding, Verdict};
 use crate::testing::{Record, RequestOutcome, Shape, Simulation};
 use ticketcd_history::MemberIndex;
-use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberChange, MemberEvent};
+use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberChange, MemberEvent, MemberSample, MemberStatus};
 use ticketcd_history::fault::{FaultEffect, HealthGap, NotRecovered};
 use ticketcd_history::member::ProcessExit;
 
@@ -89,6 +89,48 @@ fn a_cluster_that_does_not_come_back_is_reported_and_is_unknown() {
     let finding = judge(&record);
     assert_eq!(verdict(&finding), (Verdict::Unknown, vec!["not_recovered"]));
     assert!(finding.reason.unwrap().contains("m2 does not respond"));
+}
+
+/// m2 is started after a fault, and the cluster is given up a minute later.
+fn silent_after_start(edit: impl FnOnce(&mut Vec<Event>)) -> Finding {
+    let mut record = killed_and_healed(true);
+    let end = record.events.pop().unwrap();
+    let started = MemberEvent { member: M2, at: RECOVERY_MAX, change: MemberChange::Started { incarnation: 2, pid: 7 } };
+    record.events.push(Event::Member(started));
+    edit(&mut record.events);
+    let reason = NotRecovered::Unhealthy { missing: vec![HealthGap::Silent(M2)], waited: RECOVERY_MAX };
+    let stage = FaultStage::NotRecovered { actions: Vec::new(), reason };
+    record.events.extend([Event::Fault(FaultEvent { fault: 0, at: 2 * RECOVERY_MAX, stage }), end]);
+    record.info.testbed.members_on_this_host = true;
+    judge(&record)
+}
+
+#[test]
+fn a_member_that_hangs_at_its_start_is_a_violation_unless_it_had_responded_or_others_were_slow() {
+    assert_eq!(verdict(&silent_after_start(|_| {})), (Verdict::Violation, vec!["not_restarted", "not_recovered"]));
+    for (member, took) in [(M2, 1), (MemberIndex(0), 2_000_000_000)] {
+        let sample = MemberSample { member, at: 2 * RECOVERY_MAX - 1, status: Some(MemberStatus::default()), took };
+        assert_eq!(verdict(&silent_after_start(|events| events.push(Event::Sample(sample)))), (Verdict::Unknown, vec!["not_recovered"]));
+    }
+}
+
+#[test]
+fn an_exit_is_shown_with_the_last_lines_before_it() {
+    let mut record = killed_and_healed(true);
+    exit(&mut record, ProcessExit::Code(2));
+    "2026-01-01T00:00:00Z".clone_into(&mut record.info.started);
+    record.info.members[M2.index()].log = Some("m2.log".to_owned());
+    let line = |second: u8, message: &str| format!(r#"{{"level":"info","ts":"2026-01-01T00:00:0{second}Z","msg":"{message}"}}"#);
+    let trace = "panic: it broke\n\ngoroutine 1 [running]:\nmain.main()".to_owned();
+    let log = [line(0, "one"), line(0, "two"), line(0, "three"), trace, line(1, "started again")].join("\n");
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("m2.log"), log).unwrap();
+
+    let mut judge = Judge::new(&record.info, vec![Box::new(Recovery::default())]);
+    record.events.iter().for_each(|event| judge.observe(event));
+    let findings = judge.finish(Some(directory.path())).findings;
+    let explanation = &findings[0].anomalies[0].first.explanation;
+    assert_eq!(explanation[1..], ["Line 2 of its log: two", "Line 3 of its log: three", "Line 4 of its log: panic: it broke"]);
 }
 
 #[test]

@@ -33,7 +33,8 @@ use crate::core::key_space::superseded_events;
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
 use ticketcd_history::audit::{AuditFacts, AuditPage, AuditStage, MemberList};
-use ticketcd_history::event::Event;
+use ticketcd_history::event::{Event, FaultEvent, FaultStage};
+use ticketcd_history::fault::FaultEffect;
 use ticketcd_history::request::KeyValue;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, MemberIndex, Nanos, Revision, seconds};
@@ -49,7 +50,7 @@ pub static CHECK: CheckInfo = CheckInfo {
     if_shared: SharedScope::WithinPrefix("only keys under the prefix are read, at the same revision from every member"),
 };
 
-static DIFFERENT_HASH: AnomalyKind = AnomalyKind::new("different_hash", "Idle members have different hashes at the same revision.")
+static DIFFERENT_HASH: AnomalyKind = AnomalyKind::new("different_hash", "Members have different hashes at the same revision.")
     .undetectable_if_shared("a hash covers the keys of all clients, and computing it reads the whole database");
 static DIFFERENT_CONTENT: AnomalyKind = AnomalyKind::new("different_content", "Idle members have different values for a key.");
 static DIFFERENT_REVISION: AnomalyKind =
@@ -70,6 +71,8 @@ pub struct Replicas {
     /// Keys deleted after the first audit began, with the revision of the last deletion.
     deleted: FxHashMap<Blob, Revision>,
     auditing: bool,
+    /// The hashes that were compared during the load, after crash points.
+    after_crashes: Comparisons,
     now: Nanos,
     /// Whether there is one reading only: of a single member that is not restarted, or through an address that leads to several.
     is_alone: bool,
@@ -106,6 +109,16 @@ impl Check for Replicas {
                 self.audits.observe(event);
                 self.now = self.now.max(closed.at);
             }
+            Observation::Event(Event::Fault(FaultEvent { at, stage: FaultStage::Effect(effect), .. })) => {
+                let FaultEffect::HashCompared { member, other, revision, is_equal } = *effect else { return };
+                self.after_crashes.count += 1;
+                if !is_equal {
+                    let (one, two) = (member.name(), other.name());
+                    let explanation = vec![format!("After its crash, {one} has another hash than {two} at revision {revision}.")];
+                    let anomaly = Anomaly { members: vec![one, two], revision: Some(revision), ..Anomaly::of_member(member, explanation) };
+                    self.after_crashes.anomalies.add(&DIFFERENT_HASH, *at, anomaly);
+                }
+            }
             Observation::Revision(revision) => {
                 self.now = self.now.max(revision.at);
                 if self.auditing {
@@ -122,8 +135,8 @@ impl Check for Replicas {
         }
     }
 
-    fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
-        let mut found = Comparisons::default();
+    fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
+        let mut found = std::mem::take(&mut self.after_crashes);
         for stage in [AuditStage::Healed, AuditStage::Restarted] {
             if self.audits.any(stage) {
                 found.reasons.extend(self.audits.missing(stage, end.info));

@@ -23,6 +23,7 @@ use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
 use crate::core::verdict::Finding;
 use crate::shop::replay::{self, ShopChange};
+use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::request::{Request, ResponseBody, Txn, TxnOp};
 use ticketcd_history::run_info::RunInfo;
@@ -95,7 +96,8 @@ impl Locks {
         let worker = invoke.id.worker;
         let CallOutcome::Ok(response) = &returned.outcome else { return };
         match (&invoke.request, &response.body) {
-            (Request::Lock { .. }, ResponseBody::Lock { key }) => {
+            // An availability probe takes a lock too, and buys nothing.
+            (Request::Lock { .. }, ResponseBody::Lock { key }) if invoke.purpose != Purpose::Settle => {
                 self.granted += 1;
                 self.held.insert(worker, key.clone());
             }

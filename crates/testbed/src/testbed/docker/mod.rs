@@ -162,7 +162,7 @@ async fn start(prepared: &Prepared, etcd: &EtcdBinary, options: StartOptions, si
             client_url: options.listed_urls.get(index.index()).unwrap_or(&advertised_url).clone(),
             members: names.clone(),
             joins: false,
-            tls: Vec::new(),
+            security: Vec::new(),
             cluster: cluster.clone(),
         };
         let name = format!("{network}-{}", index.name());

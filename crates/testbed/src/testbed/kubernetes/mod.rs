@@ -173,7 +173,7 @@ impl Source for Supervisors {
                 client_url: advertised_url.clone(),
                 members: names.clone(),
                 joins: false,
-                tls: Vec::new(),
+                security: Vec::new(),
                 cluster: prepared.cluster.clone(),
             };
             let arguments = flags::arguments(&setting, &prepared.versions[index.index()]);

@@ -53,9 +53,13 @@ pub(super) struct LocalMember {
     /// What it is started with the next time; its flags are made for each release anew.
     pub(super) etcd: Mutex<EtcdBinary>,
     pub(super) setting: Mutex<Setting>,
+    /// The name and the peer URL of every member. Its setting has only those that the cluster had when it joined.
+    pub(super) all_members: Vec<(String, String)>,
     /// Where faults can reach it.
     pub(super) disk: Option<Arc<Disk>>,
     pub(super) process: Mutex<Option<Supervised>>,
+    /// Shared by members that must start one after the other.
+    pub(super) start_turn: Option<Arc<tokio::sync::Mutex<()>>>,
     /// Whether it starts with `--force-new-cluster`.
     pub(super) is_forced: AtomicBool,
 }
@@ -81,29 +85,10 @@ struct Responding {
 impl MemberRunner for LocalMember {
     /// Starts it on the data it left, if any.
     async fn start(&self, lifecycle: &Lifecycle) -> Result<(), TestbedError> {
-        // A killed member leaves its sockets behind, and binding fails while they are there.
-        for socket in [PEER_SOCKET, CLIENT_SOCKET, PRIVATE_SOCKET].map(|name| self.directory.join(name)) {
-            ignore_missing(fs::remove_file(&socket)).map_err(TestbedError::io(format!("remove the old socket {}", socket.display())))?;
-        }
-        let mut child = self.spawn()?;
-        let no_pipe = || self.supervisor_failed("it has no pipes");
-        let pipe = child.stdin.take().ok_or_else(no_pipe)?;
-        let mut reports = BufReader::new(child.stdout.take().ok_or_else(no_pipe)?).lines();
-        // Zero would stand for the parent of every process.
-        let supervisor = child.id().ok_or_else(|| self.supervisor_failed("it has ended"))?;
-        let group = self.read_pid(&mut reports).await?;
-        let (tree, server) = (ProcessTree { supervisor, group }, Arc::new(OnceLock::new()));
-        *self.process.lock() = Some(Supervised { tree, server: Arc::clone(&server), _pipe: pipe });
-        lifecycle.started(group).await;
-        let (lifecycle, socket) = (lifecycle.clone(), self.directory.join(CLIENT_SOCKET));
-        tokio::spawn(async move {
-            let mut end = pin!(await_end(reports, child, tree, &server));
-            let exit = tokio::select! {
-                exit = &mut end => exit,
-                () = find_server(&socket, tree, &server, &lifecycle) => end.await,
-            };
-            lifecycle.exited(exit).await;
-        });
+        let Some(turn) = &self.start_turn else { return self.launch(lifecycle).await };
+        let _turn = turn.lock().await;
+        self.launch(lifecycle).await?;
+        lifecycle.await_response(&Endpoint::Unix(self.directory.join(PEER_SOCKET))).await;
         Ok(())
     }
 
@@ -187,6 +172,7 @@ impl Recovery for LocalMember {
     }
 
     fn restore(&self, snapshot: &Path, bump: u64) -> Result<(), TestbedError> {
+        self.setting.lock().members.clone_from(&self.all_members);
         let (etcd, member) = (self.etcd.lock().clone(), self.setting.lock().to_restore(&self.directory));
         let data = &member.data_directory;
         let removed = match &self.disk {
@@ -210,6 +196,33 @@ impl Recovery for LocalMember {
 }
 
 impl LocalMember {
+    async fn launch(&self, lifecycle: &Lifecycle) -> Result<(), TestbedError> {
+        // A killed member leaves its sockets behind, and binding fails while they are there.
+        for socket in [PEER_SOCKET, CLIENT_SOCKET, PRIVATE_SOCKET].map(|name| self.directory.join(name)) {
+            ignore_missing(fs::remove_file(&socket)).map_err(TestbedError::io(format!("remove the old socket {}", socket.display())))?;
+        }
+        let mut child = self.spawn()?;
+        let no_pipe = || self.supervisor_failed("it has no pipes");
+        let pipe = child.stdin.take().ok_or_else(no_pipe)?;
+        let mut reports = BufReader::new(child.stdout.take().ok_or_else(no_pipe)?).lines();
+        // Zero would stand for the parent of every process.
+        let supervisor = child.id().ok_or_else(|| self.supervisor_failed("it has ended"))?;
+        let group = self.read_pid(&mut reports).await?;
+        let (tree, server) = (ProcessTree { supervisor, group }, Arc::new(OnceLock::new()));
+        *self.process.lock() = Some(Supervised { tree, server: Arc::clone(&server), _pipe: pipe });
+        lifecycle.started(group).await;
+        let (lifecycle, socket) = (lifecycle.clone(), self.directory.join(CLIENT_SOCKET));
+        tokio::spawn(async move {
+            let mut end = pin!(await_end(reports, child, tree, &server));
+            let exit = tokio::select! {
+                exit = &mut end => exit,
+                () = find_server(&socket, tree, &server, &lifecycle) => end.await,
+            };
+            lifecycle.exited(exit).await;
+        });
+        Ok(())
+    }
+
     fn responding(&self) -> Option<Responding> {
         self.process.lock().as_ref()?.server.get().copied()
     }
@@ -318,6 +331,8 @@ async fn await_end(mut reports: Reports, mut supervisor: Child, tree: ProcessTre
 
 /// Removes what is in a directory. The directory itself may be a disk.
 fn remove_content(directory: &Path) -> io::Result<()> {
+    // A member that has never started has no directory yet.
+    fs::create_dir_all(directory)?;
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
         if entry.file_type()?.is_dir() { fs::remove_dir_all(entry.path()) } else { fs::remove_file(entry.path()) }?;

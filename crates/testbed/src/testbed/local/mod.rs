@@ -43,7 +43,7 @@ pub const CAPABILITIES: Capabilities = Capabilities::OF_OWN_MEMBERS;
 pub fn capabilities(cluster: &Cluster) -> Capabilities {
     // A simple token names a Raft index, and a restored member keeps requests waiting until it has reached that index again. The checks of
     // Raft follow one log, which a restore replaces.
-    let can_restore = !cluster.auth && !cluster.record_protocol;
+    let can_restore = (!cluster.auth || cluster.jwt) && !cluster.record_protocol;
     cluster.own_capabilities().with(Capability::StorageFaults, disk::is_possible()).with(Capability::Restore, can_restore)
 }
 
@@ -154,8 +154,11 @@ pub async fn start(options: LocalOptions, sink: Sink) -> Result<Testbed, Testbed
     let log_directory = start.log_directory.unwrap_or_else(|| data_directory.clone());
     let log_directory = scratch::directory(Some(log_directory), &start.supervisor, &mut cleaners)?;
     let certificates = cluster.tls.then(|| certificates::create(&data_directory.join("certificates"), start.listen)).transpose();
-    let (tls, mut security) = certificates.map_err(TestbedError::io("create certificates"))?.unwrap_or_default();
+    let (mut security_flags, mut security) = certificates.map_err(TestbedError::io("create certificates"))?.unwrap_or_default();
     security.user = cluster.auth.then(|| new_user(snapshot.as_deref()));
+    if cluster.jwt {
+        security_flags.push(jwt_flag(&data_directory).map_err(TestbedError::io("write the key for JWT tokens"))?);
+    }
     let links = LinkTable::observed_by(cluster.record_protocol.then(|| Observer::new(sink.clone())));
     cluster.apply_latency(&links);
     let indices: Vec<_> = (0..cluster.members).map(MemberIndex).collect();
@@ -172,7 +175,12 @@ pub async fn start(options: LocalOptions, sink: Sink) -> Result<Testbed, Testbed
         Some(proxy) => proxy.url(),
         None => format!("unix://{}", peer_link(*index)),
     };
+    let founders = if cluster.grows { 1 } else { indices.len() };
     let names: Vec<_> = indices.iter().map(|index| (index.name(), peer_url(index))).collect();
+    // With this check, a member asks its peers for their hashes before it responds to theirs. Members that start together would each
+    // wait for the others' timeouts.
+    let checks_at_start = |flag: &String| flag.contains("InitialCorruptCheck=true") || flag.contains("initial-corrupt-check");
+    let start_turn = cluster.flags.iter().any(checks_at_start).then(Arc::default);
     let mut members = Vec::new();
     for (index, proxy) in indices.iter().zip(&client_proxies) {
         let (directory, log) = (directory(index), log_directory.join(format!("{}.log", index.name())));
@@ -185,9 +193,9 @@ pub async fn start(options: LocalOptions, sink: Sink) -> Result<Testbed, Testbed
             listen_client_url: format!("{}://{CLIENT_SOCKET}", if cluster.tls { "unixs" } else { "unix" }),
             peer_url: peer_url(index),
             client_url: start.listed_urls.get(index.index()).unwrap_or(&advertised_url).clone(),
-            members: names.clone(),
+            members: names[..founders].to_vec(),
             joins: false,
-            tls: tls.clone(),
+            security: security_flags.clone(),
             cluster: cluster.clone(),
         };
         if let Some(snapshot) = &snapshot {
@@ -210,15 +218,17 @@ pub async fn start(options: LocalOptions, sink: Sink) -> Result<Testbed, Testbed
             supervisor: start.supervisor.clone(),
             etcd: Mutex::new(etcd.of(index.index()).cloned().ok_or(TestbedError::NoEtcd(*index))?),
             setting: Mutex::new(setting),
+            all_members: names.clone(),
             disk: disk.map(Arc::new),
             process: Mutex::default(),
+            start_turn: start_turn.clone(),
             is_forced: false.into(),
         };
         let load = Access { endpoint: shaped.unwrap_or_else(|| harness.endpoint.clone()), security: security.clone() };
         let (lifecycle, runner) = (Lifecycle::new(*index, sink.clone(), 0), Box::new(runner));
         members.push(Arc::new(Member { lifecycle, runner, load, harness, advertised_url, log: Some(log), starting: Default::default() }));
     }
-    for member in &members {
+    for member in members.iter().take(founders) {
         member.start().await?;
         member.lifecycle.await_response(&Endpoint::Unix(directory(&member.index()).join(PEER_SOCKET))).await;
     }
@@ -233,9 +243,19 @@ pub async fn start(options: LocalOptions, sink: Sink) -> Result<Testbed, Testbed
 
 /// The name and the password of the user who may do everything in a run. The `root` of a snapshot stays as it is.
 fn new_user(snapshot: Option<&Snapshot>) -> (String, String) {
-    let random = || uuid::Uuid::from_u128(rand::random()).simple().to_string();
-    let name = if snapshot.is_some_and(|snapshot| snapshot.has_root) { format!("ticketcd-{}", random()) } else { ROOT.to_owned() };
-    (name, random())
+    let name = if snapshot.is_some_and(|snapshot| snapshot.has_root) { format!("ticketcd-{}", secret()) } else { ROOT.to_owned() };
+    (name, secret())
+}
+
+fn secret() -> String {
+    uuid::Uuid::from_u128(rand::random()).simple().to_string()
+}
+
+/// Writes a key with which all members sign their tokens, and returns the flag for it.
+fn jwt_flag(directory: &Path) -> std::io::Result<String> {
+    let key = directory.join("jwt.key");
+    fs::write(&key, secret())?;
+    Ok(format!("--auth-token=jwt,sign-method=HS256,priv-key={}", key.display()))
 }
 
 /// The name of a member's peer socket in the directory of every other member. A URL has no room for a path.

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_client::etcd::probe::Limits;
 use ticketcd_history::quantity::counted;
 
 pub use external::{External, Maintenance};
@@ -21,6 +22,9 @@ use ticketcd_base::settings::problem::{Checked, Problem, between, span};
 use ticketcd_base::settings::units::Span;
 
 use super::capabilities::Capabilities;
+
+/// The default of `--max-request-bytes`.
+const REQUEST_BYTES_OF_ETCD: usize = 3 << 19;
 
 /// Flags that the harness sets: a second value would move a member out of its reach.
 const OWN_FLAGS: [&str; 12] = [
@@ -149,6 +153,17 @@ pub struct Cluster {
     /// Make members require a user and password (`"local"` backend only). Each run generates a new password.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub auth: bool,
+    /// Make members issue JWT tokens instead of simple tokens. Requires `auth`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub jwt: bool,
+    /// Start with one member, and add the others as learners and promote them before the load begins (`"local"` backend only). etcd waits
+    /// for 5 s before it accepts the third member and each later one.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub grows: bool,
+    /// After the load, send every kind of valid request through every member for the `availability` check (`"local"` backend only). The
+    /// requests include a compaction, a defragmentation, and changes to users and members.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub check_availability: bool,
     /// Enable etcd's own assertions (`ETCD_VERIFY=all`), so that a member panics when one fails. They slow etcd down, so leave them off
     /// when you measure performance.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -186,6 +201,9 @@ impl Default for Cluster {
             kubernetes: None,
             tls: false,
             auth: false,
+            jwt: false,
+            grows: false,
+            check_availability: false,
             assertions: false,
             record_protocol: false,
             election_timeout: Span::milliseconds(1000),
@@ -232,16 +250,29 @@ impl Cluster {
         }
     }
 
+    /// The value of the last `--name=VALUE` among the flags that can be parsed.
+    pub fn flag<T: std::str::FromStr>(&self, name: &str) -> Option<T> {
+        self.flags.iter().rev().find_map(|flag| flag.strip_prefix(name)?.strip_prefix('=')?.parse().ok())
+    }
+
     /// Operations that the members accept in one transaction: etcd's own limit, or that of the last `--max-txn-ops` among the flags.
     pub fn txn_operations_max(&self) -> u32 {
-        let of_flag = |flag: &String| flag.strip_prefix("--max-txn-ops=")?.parse().ok();
-        self.flags.iter().rev().find_map(of_flag).unwrap_or(limits::TXN_OPERATIONS_OF_ETCD)
+        self.flag("--max-txn-ops").unwrap_or(limits::TXN_OPERATIONS_OF_ETCD)
     }
 
     /// The members' database quota: etcd's default of 2 GiB, unless the last `--quota-backend-bytes` sets another one or disables it.
     pub fn quota_bytes(&self) -> u64 {
-        let of_flag = |flag: &String| flag.strip_prefix("--quota-backend-bytes=")?.parse::<i64>().ok();
-        self.flags.iter().rev().find_map(of_flag).filter(|quota| *quota != 0).map_or(2 << 30, |quota| quota.try_into().unwrap_or(u64::MAX))
+        let quota = self.flag::<i64>("--quota-backend-bytes");
+        quota.filter(|quota| *quota != 0).map_or(2 << 30, |quota| quota.try_into().unwrap_or(u64::MAX))
+    }
+
+    /// What the members accept, which decides what a valid request is.
+    pub fn limits(&self) -> Limits {
+        Limits {
+            request_bytes: self.flag("--max-request-bytes").unwrap_or(REQUEST_BYTES_OF_ETCD),
+            txn_operations: self.txn_operations_max() as usize,
+            has_gateway: self.flag("--enable-grpc-gateway").unwrap_or(false),
+        }
     }
 
     /// Whether a flag makes the members compact without a request.
@@ -368,10 +399,15 @@ impl Cluster {
         }
         self.check_external()?;
         self.check_latency()?;
+        let of_new_members = [("grows", self.grows), ("check_availability", self.check_availability)];
+        if self.snapshot.is_some() {
+            refuse(&of_new_members, "is not possible on a cluster that starts from a snapshot", "omit it")?;
+        }
+        refuse(&[("jwt", self.jwt && !self.auth)], "has no effect without authentication", "set cluster.auth = true")?;
         if self.backend != Backend::Local {
             let of_processes =
                 [("tls", self.tls), ("auth", self.auth), ("snapshot", self.snapshot.is_some()), ("record_protocol", self.record_protocol)];
-            refuse(&of_processes, "is for the backend \"local\" only", "omit it")?;
+            refuse(&[&of_processes[..], &of_new_members].concat(), "is for the backend \"local\" only", "omit it")?;
         }
         span("cluster.election_timeout", self.election_timeout, limits::ELECTION_TIMEOUT_MAX)?;
         span("cluster.heartbeat_interval", self.heartbeat_interval, limits::ELECTION_TIMEOUT_MAX)?;

@@ -11,6 +11,8 @@ use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::sync::Arc;
 
+use nix::errno::Errno;
+use nix::unistd::{Whence, lseek};
 use rand::{Rng, RngExt};
 
 use super::SyncScope;
@@ -78,8 +80,8 @@ impl Contents {
     /// Keeps the length of the file, and what a new one cuts off.
     pub(super) fn before_resize(&mut self, number: u64, file: &Arc<File>, new_length: u64) -> io::Result<()> {
         let length = file.metadata()?.len();
-        let mut content = read(file, new_length..length)?;
-        // A log of etcd is 64 MB of zeros at first.
+        // A log of etcd is 64 MB of zeros at first, and each restart truncates it.
+        let mut content = read(file, new_length..end_of_data(file, new_length).unwrap_or(length).min(length))?;
         content.truncate(without_trailing_zeros(&content));
         content.shrink_to_fit();
         self.keep(number, file, Change { before: self.count, length, written: new_length..new_length, content });
@@ -259,6 +261,18 @@ fn read(file: &File, range: Range<u64>) -> io::Result<Vec<u8>> {
     let mut content = vec![0; to_usize(range.end.saturating_sub(range.start))?];
     file.read_exact_at(&mut content, range.start)?;
     Ok(content)
+}
+
+/// The offset from which a file has only holes, or `from` if that is later.
+fn end_of_data(file: &File, from: u64) -> nix::Result<u64> {
+    let mut end = from.cast_signed();
+    loop {
+        match lseek(file, end, Whence::SeekData) {
+            Ok(data) => end = lseek(file, data, Whence::SeekHole)?,
+            Err(Errno::ENXIO) => return Ok(end.cast_unsigned()),
+            Err(error) => return Err(error),
+        }
+    }
 }
 
 /// The length of content without the sectors of zeros at its end. Whole sectors compare fast in a development build, too.

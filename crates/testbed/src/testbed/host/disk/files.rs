@@ -17,6 +17,7 @@ use fuser::{
 };
 use parking_lot::Mutex;
 
+use super::steps::{Action, Role};
 use super::{Refusal, Shared, SyncScope};
 use crate::protocol::trigger::{FileKind, TriggerEvent};
 use crate::protocol::{StorageTap, WalTap};
@@ -125,6 +126,10 @@ impl Files {
         FileKind::of(&self.path(INodeNo(self.opened(handle).ok()?.number)).ok()?)
     }
 
+    fn role(&self, number: u64) -> Option<Role> {
+        Role::of_file(self.disk.names.lock().paths.get(&number)?)
+    }
+
     /// The tap, if this file is a segment of a WAL that is recorded.
     fn wal_tap(&self, number: u64) -> Option<&WalTap> {
         let observed = self.disk.observed.get()?;
@@ -157,6 +162,7 @@ impl Files {
     fn write_at(&self, handle: FileHandle, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let Open { number, file } = self.opened(handle)?;
         let length = bytes.len() as u64;
+        self.disk.step(Action::Write, self.role(number))?;
         self.disk.check_write(&file, offset + length)?;
         self.disk.cache.lock().contents.before_write(number, &file, offset..offset + length)?;
         if let Some(tap) = self.wal_tap(number) {
@@ -167,6 +173,7 @@ impl Files {
 
     fn set_length(&self, file: INodeNo, handle: Option<FileHandle>, length: u64) -> io::Result<()> {
         let Open { number, file } = handle.map_or_else(|| self.open_file(file), |handle| self.opened(handle))?;
+        self.disk.step(Action::Truncate, self.role(number))?;
         self.check_change()?;
         self.disk.cache.lock().contents.before_resize(number, &file, length)?;
         file.set_len(length)
@@ -182,11 +189,13 @@ impl Files {
 
     fn sync(&self, handle: FileHandle, scope: SyncScope) -> io::Result<()> {
         let Open { number, file } = self.opened(handle)?;
+        let role = self.role(number);
+        self.disk.step(Action::Sync, role)?;
         let content_changes = self.disk.cache.lock().contents.count();
         let name_changes = self.disk.cache.lock().directories.count();
         let wal = self.wal_tap(number).map(|tap| (tap, tap.unsynced(number, &file)));
         file.sync_data()?;
-        let mut cache = self.disk.complete_sync()?;
+        let mut cache = self.disk.complete_sync(role)?;
         if cache.contents.needs_journal(number, content_changes, scope) {
             cache.directories.journal_committed(name_changes);
         }
@@ -205,8 +214,9 @@ impl Files {
 
     fn sync_directory(&self, directory: INodeNo) -> io::Result<()> {
         let path = self.storage.join(self.path(directory)?);
+        self.disk.step(Action::Sync, Some(Role::Directory))?;
         let name_changes = self.disk.cache.lock().directories.count();
-        self.disk.complete_sync()?.directories.directory_synced(&path, name_changes);
+        self.disk.complete_sync(Some(Role::Directory))?.directories.directory_synced(&path, name_changes);
         Ok(())
     }
 
@@ -229,6 +239,7 @@ impl Files {
     }
 
     fn move_to(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.disk.step(Action::Rename, Role::of_file(from))?;
         self.check_change()?;
         let mut cache = self.disk.cache.lock();
         let mut names = self.disk.names.lock();

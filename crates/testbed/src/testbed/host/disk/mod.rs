@@ -13,6 +13,7 @@ mod cache;
 mod contents;
 mod directories;
 mod files;
+pub(crate) mod steps;
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, OpenOptions};
@@ -21,7 +22,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, LazyLock, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use fuser::{BackgroundSession, Config, MountOption};
 use nix::errno::Errno;
@@ -31,11 +32,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::platform;
 use ticketcd_history::MemberIndex;
+use tokio::sync::oneshot;
 
 use crate::protocol::trigger::{Moment, TriggerEvent, Triggers};
 use crate::protocol::{Observer, StorageTap, WalTap};
 use cache::{Cache, Power};
 use files::{Files, Names};
+use steps::{Action, Role, Step, StepFilter, Trace};
 
 /// The kernel's interface to programs that serve files.
 const FUSE_DEVICE: &str = "/dev/fuse";
@@ -46,11 +49,17 @@ const THREADS: usize = 8;
 /// A file's blocks are counted in units of this size, whatever their own is.
 const BLOCK_BYTES: u64 = 512;
 
+/// How long a member waits before a step for its crash, and how often it looks whether that has come.
+const STOP_MAX: Duration = Duration::from_secs(10);
+const STOP_INTERVAL: Duration = Duration::from_millis(1);
+
 /// What a fault makes of a disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskState {
     /// How much longer each sync takes.
     pub sync_delay: Duration,
+    /// How much longer each sync of the database takes.
+    pub database_sync_delay: Duration,
     pub refusal: Refusal,
 }
 
@@ -119,6 +128,8 @@ struct Shared {
     counts: Mutex<DiskCounts>,
     /// Set where the protocol is recorded.
     observed: OnceLock<Observed>,
+    /// Set while the steps of an operation are traced.
+    trace: Mutex<Option<Trace>>,
     /// How often its user was killed, and how often it was sent any signal.
     kills: AtomicU32,
     signals: AtomicU32,
@@ -169,6 +180,7 @@ impl Disk {
             names: Mutex::default(),
             counts: Mutex::default(),
             observed: OnceLock::new(),
+            trace: Mutex::default(),
             kills: AtomicU32::new(0),
             signals: AtomicU32::new(0),
             is_being_wiped: AtomicBool::new(false),
@@ -188,6 +200,23 @@ impl Disk {
             storage: StorageTap::new(member, observer.clone()),
             triggers: observer.triggers.clone(),
         });
+    }
+
+    /// Begins to note the steps of an operation. If the member comes to the step `stop`, it waits there to be killed, and the receiver
+    /// gets a message.
+    pub(crate) fn trace(&self, filter: StepFilter, stop: Option<Step>) -> oneshot::Receiver<()> {
+        let (stopped, has_stopped) = oneshot::channel();
+        *self.shared.trace.lock() = Some(Trace { filter, steps: Vec::new(), stop: stop.map(|step| (step, stopped)) });
+        has_stopped
+    }
+
+    /// The steps since the last trace began.
+    pub(crate) fn steps(&self) -> Vec<Step> {
+        self.shared.trace.lock().as_ref().map(|trace| trace.steps.clone()).unwrap_or_default()
+    }
+
+    pub(crate) fn end_trace(&self) {
+        *self.shared.trace.lock() = None;
     }
 
     /// Demands a state for a fault. The disk has the worst that any fault demands.
@@ -265,8 +294,26 @@ impl Shared {
     fn state(&self) -> DiskState {
         self.demands.lock().values().fold(DiskState::default(), |one, other| DiskState {
             sync_delay: one.sync_delay.max(other.sync_delay),
+            database_sync_delay: one.database_sync_delay.max(other.database_sync_delay),
             refusal: one.refusal.max(other.refusal),
         })
+    }
+
+    /// Notes a file operation if steps are traced, and keeps it from being executed if the member is to crash before it.
+    ///
+    /// # Errors
+    /// When the member was killed meanwhile.
+    fn step(&self, action: Action, role: Option<Role>) -> io::Result<()> {
+        let kills = self.kills.load(Ordering::SeqCst);
+        let must_stop = self.trace.lock().as_mut().zip(role).is_some_and(|(trace, role)| trace.note(action, role));
+        let began = Instant::now();
+        while must_stop && began.elapsed() < STOP_MAX {
+            if self.kills.load(Ordering::SeqCst) != kills {
+                return Err(Errno::EIO.into());
+            }
+            std::thread::sleep(STOP_INTERVAL);
+        }
+        Ok(())
     }
 
     /// Executes an operation, and holds it before or after that for the faults that it triggers.
@@ -307,8 +354,9 @@ impl Shared {
     }
 
     /// Waits as long as a sync takes longer now, and while the disk is off. Returns the cache, in which the sync may count.
-    fn complete_sync(&self) -> io::Result<MutexGuard<'_, Cache>> {
-        let DiskState { sync_delay, refusal } = self.state();
+    fn complete_sync(&self, role: Option<Role>) -> io::Result<MutexGuard<'_, Cache>> {
+        let DiskState { sync_delay, database_sync_delay, refusal } = self.state();
+        let sync_delay = if role == Some(Role::Database) { sync_delay.max(database_sync_delay) } else { sync_delay };
         self.counts.lock().delayed_syncs += u64::from(!sync_delay.is_zero());
         let mut cache = self.cache.lock();
         self.power_changed.wait_while_for(&mut cache, |cache| cache.power != Power::OffAndKilled, sync_delay);

@@ -1,0 +1,170 @@
+//! `crash_points`: crashes a member at each step of an operation in turn.
+//!
+//! The steps are not listed anywhere, because they differ between builds of etcd, and a bug may be a step too many. The operation runs once
+//! undisturbed to find them. Each crash is then a fault of its own in the record, so that a finding names its step.
+
+mod operation;
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use rand::seq::SliceRandom as _;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::limits;
+use ticketcd_base::settings::problem::{Checked, Problem, span};
+use ticketcd_base::settings::streams::stream;
+use ticketcd_base::settings::units::{Span, Target};
+use ticketcd_history::MemberIndex;
+use ticketcd_history::fault::{ActionFailure, ActionResult, FaultAction, ProcessAction, ProcessOperation};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+pub use self::operation::DiskOperation;
+use self::operation::Execution;
+use super::membership::MEMBERS_MIN;
+use super::{Aim, Facts, Fault, FaultExecutor, Inject, Injected, Injection, Kill, Pending, PowerLoss, ResolvedTarget, Scope};
+use crate::testbed::local::disk::steps::{Action, Step};
+use crate::testbed::{Capabilities, Capability, NameOrder};
+
+/// Crashes a member before each step that an operation takes on its disk, one step at a time and in an order that the seed chooses. After each
+/// crash, ticketcd restarts the member, repeats the operation and compares the member's data with another member's.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct CrashPoints {
+    /// The operation to interrupt.
+    pub during: DiskOperation,
+    /// Also crash the member before each sync, with a power loss that takes some of the data that the sync would have saved. The crashes
+    /// before writes and renames are always kills (SIGKILL).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub power_loss: bool,
+    /// Begin no further crash after this time. By default, the crashes go on until every step is covered or the load ends.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_limit: Option<Span>,
+}
+
+/// The progress of each operation that is being enumerated.
+pub(super) type Agendas = BTreeMap<DiskOperation, Agenda>;
+
+#[derive(Debug)]
+pub(super) struct Agenda {
+    began: Instant,
+    steps: Vec<Step>,
+    /// The steps at which no member has crashed yet. The next one is the last.
+    pending: Vec<Step>,
+}
+
+impl Fault for CrashPoints {
+    fn check(&self, scope: &Scope<'_>) -> Checked {
+        if scope.members < MEMBERS_MIN {
+            let message = format!("a cluster of {} cannot continue the operation while a member is down", scope.members);
+            return Err(Problem::new(scope.at("during"), message).help("use `cluster.members = 3`"));
+        }
+        self.time_limit.map_or(Ok(()), |limit| span(&scope.at("time_limit"), limit, limits::SPAN_MAX))
+    }
+
+    fn facts(&self) -> Facts<'_> {
+        let needs = &[Capability::StorageFaults, Capability::Kill, Capability::Start, Capability::DestructiveSteps];
+        Facts { aim: Aim::Serving(Target::All), lasts: Duration::ZERO, needs }
+    }
+
+    fn survivable(&self, testbed: &Capabilities) -> bool {
+        testbed.syncs_writes || self.power_loss
+    }
+
+    fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
+        Box::pin(async move {
+            let not_crashed = |failure| {
+                let (member, operation, result) = (MemberIndex(0), ProcessOperation::Kill, ActionResult::Failed(failure));
+                vec![FaultAction::Process(ProcessAction { member, pid: None, operation, result, etcd: None })]
+            };
+            if !executor.crash_points.lock().contains_key(&self.during) {
+                let agenda = self.find_steps(&executor).await.map_err(not_crashed)?;
+                executor.crash_points.lock().insert(self.during, agenda);
+            }
+            // An execution may skip a step that the first one took. That step stays uncovered.
+            while let Some((step, steps)) = self.next_step(&executor) {
+                let execution = Execution::prepare(self.during, &executor).await.map_err(not_crashed)?;
+                if let Some(injection) = self.crash_before(step, &steps, execution).await? {
+                    // Getting a member to install a snapshot disturbs the others too.
+                    return Ok(Injection { members: target.members, ..injection });
+                }
+            }
+            Ok(Injection::over(target.members, Vec::new(), Vec::new()))
+        })
+    }
+
+    fn is_repeated(&self, executor: &FaultExecutor) -> bool {
+        let mut agendas = executor.crash_points.lock();
+        let has_time = |agenda: &Agenda| self.time_limit.is_none_or(|limit| agenda.began.elapsed() < limit.0);
+        let goes_on = agendas.get(&self.during).is_some_and(|agenda| !agenda.pending.is_empty() && has_time(agenda));
+        if !goes_on {
+            agendas.remove(&self.during);
+        }
+        goes_on
+    }
+}
+
+impl CrashPoints {
+    /// Runs the operation undisturbed.
+    async fn find_steps(&self, executor: &FaultExecutor) -> Result<Agenda, ActionFailure> {
+        let began = Instant::now();
+        let execution = Execution::prepare(self.during, executor).await?;
+        drop(execution.disk.trace(self.during.steps(), None));
+        execution.run(&CancellationToken::new()).await;
+        let mut steps = execution.disk.steps();
+        // A sync changes nothing that a kill could lose, so a kill before it leaves the same files as a kill before the next step.
+        steps.retain(|step| self.power_loss || step.action != Action::Sync);
+        execution.disk.end_trace();
+        if steps.is_empty() {
+            return Err(ActionFailure::Refused { detail: self.during.why_not_seen() });
+        }
+        let mut pending = steps.clone();
+        pending.shuffle(&mut stream(executor.seed, "crash points", executor.fault));
+        Ok(Agenda { began, steps, pending })
+    }
+
+    /// Takes the next step off the agenda, and returns it with all steps.
+    fn next_step(&self, executor: &FaultExecutor) -> Option<(Step, Vec<Step>)> {
+        let mut agendas = executor.crash_points.lock();
+        let agenda = agendas.get_mut(&self.during)?;
+        Some((agenda.pending.pop()?, agenda.steps.clone()))
+    }
+
+    /// Runs the operation, and crashes the member before `step`. Returns `None` if the operation ended without that step.
+    async fn crash_before(&self, step: Step, steps: &[Step], execution: Execution) -> Result<Option<Injection>, Vec<FaultAction>> {
+        let (member, has_stopped) = (execution.member, execution.disk.trace(self.during.steps(), Some(step)));
+        let crashed = CancellationToken::new();
+        // It is a task because it must go on after the crash: a recorded call that is dropped would leave a gap in the history.
+        let mut interrupted = AbortOnDropHandle::new(tokio::spawn({
+            let (execution, crashed) = (execution.clone(), crashed.clone());
+            async move {
+                execution.run(&crashed).await;
+                execution.disk.end_trace();
+            }
+        }));
+        if has_stopped.await.is_err() {
+            return Ok(None);
+        }
+        crashed.cancel();
+        let (target, restart_after) = (Target::Member(member.0), Span::default());
+        let crash = if step.action == Action::Sync {
+            Inject::PowerLoss(PowerLoss { target, restart_after, names: NameOrder::Journaled, lose_all: false })
+        } else {
+            Inject::Kill(Kill { target, restart_after })
+        };
+        let target = ResolvedTarget { members: vec![member], links: Vec::new(), claim: None };
+        let mut injection = crash.inject(execution.executor.clone(), target).await?;
+        let (operation, steps) = (self.during.name().to_owned(), steps.iter().map(Step::to_string).collect());
+        injection.actions.insert(0, FaultAction::CrashPoint { member, operation, step: step.to_string(), steps });
+        let restart = injection.heal;
+        injection.heal = Box::pin(async move {
+            let mut healing = restart.await;
+            // The operation does not panic, and its errors are those of a crashed member.
+            let _ = (&mut interrupted).await;
+            healing.effects.extend(execution.repeat_and_audit().await);
+            healing
+        });
+        Ok(Some(injection))
+    }
+}

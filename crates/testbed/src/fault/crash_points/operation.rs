@@ -1,0 +1,255 @@
+//! The operations that take several steps on disk: how to make a member carry out each one, and how to audit the member afterwards.
+
+use std::iter::repeat_n;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use ticketcd_client::etcd::maintainer::Maintainer;
+use ticketcd_client::etcd::probe::{add_and_remove_learner, no_op_write};
+use ticketcd_client::etcd::watch::record_past_events;
+use ticketcd_client::etcd::{CallError, Client, RecordingClient, member_at};
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::fault::{ActionFailure, FaultEffect, ProcessOperation};
+use ticketcd_history::request::{Compact, Put, Request, Txn, TxnOp, delete, get, put, scan};
+use ticketcd_history::{MemberIndex, Revision};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use crate::fault::FaultExecutor;
+use crate::fault::membership::hand_over;
+use crate::testbed::Disk;
+use crate::testbed::local::disk::steps::{Action, Role, StepFilter};
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a restarted member may take to serve again before its audit is skipped. The fault then goes on waiting for its recovery.
+const START_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long a WAL segment is filled at most, as when the cluster has lost its quorum.
+const FILLING_TIMEOUT: Duration = Duration::from_secs(30);
+/// etcd commits its database every 100 ms, so the last steps of an operation come after its response.
+const LAST_STEPS: Duration = Duration::from_millis(150);
+
+/// Enough Raft entries for a snapshot, and for a member that misses them to need one, with the flags that the operations ask for.
+const BATCHES_FOR_SNAPSHOT: usize = 3;
+const ENTRIES_PER_BATCH: usize = 21;
+/// A WAL segment has 64 MB.
+const FILLER_BYTES: usize = 1_000_000;
+const FILLERS_MAX: u32 = 80;
+
+/// The prefix of the keys that give a compaction something to remove.
+const KEY: &str = "meta:crash-points";
+/// These keep a put and its deletion out of the same batch of a compaction, if the batches are small.
+const PUTS_BEFORE_DELETION: u32 = 8;
+
+/// An operation that takes several steps on a member's disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum DiskOperation {
+    /// A member that was down installs the leader's snapshot. Set `--snapshot-count` and `--snapshot-catchup-entries` to 20 or less.
+    InstallSnapshot,
+    /// A member takes a snapshot of its own. Set `--snapshot-count` to 20 or less.
+    TakeSnapshot,
+    /// A member starts a new WAL segment. Each time, ticketcd first fills the old segment with 64 MB of entries.
+    CutWal,
+    /// A member compacts its history up to a deletion. A low `--compaction-batch-limit` gives the compaction more steps.
+    Compact,
+    /// A member defragments its database.
+    Defragment,
+    /// A member applies the addition and the removal of a learner. Without `--strict-reconfig-check=false`, each change waits for 5 s.
+    ChangeMembership,
+}
+
+impl DiskOperation {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::InstallSnapshot => "a snapshot installation",
+            Self::TakeSnapshot => "a snapshot",
+            Self::CutWal => "a WAL cut",
+            Self::Compact => "a compaction",
+            Self::Defragment => "a defragmentation",
+            Self::ChangeMembership => "a membership change",
+        }
+    }
+
+    pub(super) fn steps(self) -> StepFilter {
+        use Role::{Database, Directory, NewDatabase, NewWal, ReceivedDatabase, Snapshot, Wal};
+        let (first, roles, repeats_max): (_, &[Role], _) = match self {
+            Self::InstallSnapshot => (Some((Action::Write, ReceivedDatabase)), &[ReceivedDatabase, Snapshot, Wal, Database, Directory], 2),
+            Self::TakeSnapshot => (Some((Action::Write, Snapshot)), &[Snapshot, Wal, Database], 1),
+            Self::CutWal => (Some((Action::Truncate, Wal)), &[Wal, NewWal, Directory], 2),
+            Self::Compact => (None, &[Database], 12),
+            Self::Defragment => (Some((Action::Write, NewDatabase)), &[NewDatabase, Directory], 5),
+            Self::ChangeMembership => (None, &[Wal, Database], 2),
+        };
+        StepFilter { first, roles, repeats_max }
+    }
+
+    pub(super) fn why_not_seen(self) -> String {
+        let advice = match self {
+            Self::InstallSnapshot | Self::TakeSnapshot => "; set --snapshot-count=10 and --snapshot-catchup-entries=20 in cluster.flags",
+            Self::CutWal => "; --max-request-bytes must allow requests of 1 MB",
+            Self::Compact | Self::Defragment | Self::ChangeMembership => "",
+        };
+        format!("no member began {}{advice}", self.name())
+    }
+}
+
+/// One execution of an operation, and the member that is watched during it.
+#[derive(Clone)]
+pub(super) struct Execution {
+    operation: DiskOperation,
+    pub(super) executor: FaultExecutor,
+    maintainer: Maintainer,
+    pub(super) member: MemberIndex,
+    pub(super) disk: Arc<Disk>,
+    /// A member that stays up, and gets the requests.
+    other: MemberIndex,
+    /// The revision at which to compact.
+    compact_at: Option<Revision>,
+}
+
+impl Execution {
+    /// Chooses the member, and does everything that comes before the first step.
+    pub(super) async fn prepare(operation: DiskOperation, executor: &FaultExecutor) -> Result<Self, ActionFailure> {
+        let refused = |detail: &str| ActionFailure::Refused { detail: detail.to_owned() };
+        let maintainer = executor.maintainer.clone().ok_or_else(|| refused("crash points need a run"))?;
+        let size = executor.testbed.size();
+        // A leader that has sent a snapshot keeps its log for 30 s, and would not send another. So each leader is the next one to fall behind.
+        let member = match operation {
+            DiskOperation::InstallSnapshot => maintainer.await_leader().await.ok_or_else(|| refused("the cluster has no leader"))?,
+            _ => member_at(executor.fault as usize % size),
+        };
+        let (other, disk) = (member_at((member.index() + 1) % size), executor.testbed.member(member)?.disk()?);
+        let maintainer = Maintainer { is_measured: false, ..maintainer };
+        let mut execution = Self { operation, executor: executor.clone(), maintainer, member, disk, other, compact_at: None };
+        execution.get_ready().await;
+        Ok(execution)
+    }
+
+    /// A request that fails here is ignored. At worst, the operation does not happen and its step stays uncovered.
+    async fn get_ready(&mut self) {
+        match self.operation {
+            DiskOperation::InstallSnapshot => {
+                // Without the transfer there is an election, which only takes longer.
+                let _ = hand_over(&self.executor.testbed, self.other).await;
+                self.executor.clone().apply(self.member, ProcessOperation::Kill).await;
+                self.append_entries().await;
+            }
+            // etcd keeps a deletion at the compacted revision and removes the rest of its key, which has been the cause of several bugs.
+            DiskOperation::Compact => self.compact_at = self.replace_key().await.map(|(deletion, _)| deletion),
+            // If the database loses a key first, whatever an interrupted defragmentation left behind is out of date.
+            DiskOperation::Defragment => {
+                if let Some((_, after_deletion)) = self.replace_key().await {
+                    self.maintainer.compact_at(after_deletion).await;
+                }
+            }
+            DiskOperation::TakeSnapshot | DiskOperation::CutWal | DiskOperation::ChangeMembership => {}
+        }
+    }
+
+    /// Carries out the operation, or as much of it as is in flight when the member has `crashed`.
+    pub(super) async fn run(&self, crashed: &CancellationToken) {
+        match self.operation {
+            DiskOperation::InstallSnapshot => {
+                self.executor.clone().apply(self.member, ProcessOperation::Start).await;
+                crashed.run_until_cancelled(self.await_serving()).await;
+            }
+            DiskOperation::TakeSnapshot => self.append_entries().await,
+            DiskOperation::CutWal => self.fill_wal_segment(crashed).await,
+            DiskOperation::Compact => drop(self.maintainer.compact_at(self.compact_at.unwrap_or_default()).await),
+            DiskOperation::Defragment => drop(self.maintainer.defragment(vec![self.member]).await),
+            DiskOperation::ChangeMembership => {
+                crashed.run_until_cancelled(add_and_remove_learner(self.client(self.other), REQUEST_TIMEOUT)).await;
+            }
+        }
+        if !crashed.is_cancelled() {
+            // The member may be behind the one that responded.
+            crashed.run_until_cancelled(self.await_serving()).await;
+            crashed.run_until_cancelled(sleep(LAST_STEPS)).await;
+        }
+    }
+
+    /// Audits the restarted member, repeats the operation, and audits the member again. Returns the last comparison of its hash.
+    pub(super) async fn repeat_and_audit(mut self) -> Option<FaultEffect> {
+        self.await_serving().await.then_some(())?;
+        // The member resumes an interrupted compaction by itself. The repetition would remove the evidence of how that went.
+        if let Some(compacted) = self.compact_at {
+            let request = Request::Compact(Compact { revision: compacted, physical: true });
+            self.call(self.member, request).await;
+            record_past_events(self.client(self.member), self.member, compacted, REQUEST_TIMEOUT, &self.maintainer.sink).await;
+        }
+        // The member could not serve unless it had installed the snapshot after all.
+        if self.operation != DiskOperation::InstallSnapshot {
+            self.get_ready().await;
+            drop(self.disk.trace(self.operation.steps(), None));
+            self.run(&CancellationToken::new()).await;
+            self.disk.end_trace();
+        }
+        self.compare_hashes().await
+    }
+
+    /// `None` if a request fails, or if a compaction makes the hashes incomparable.
+    async fn compare_hashes(&self) -> Option<FaultEffect> {
+        let Self { member, other, .. } = *self;
+        // The revision is new, so it is above the compacted one. Each member has applied it once it has served a linearizable read.
+        let revision = self.put(KEY).await?;
+        let mut hashes = Vec::new();
+        for client in [member, other].map(|member| self.client(member)) {
+            client.range(&get(KEY.into()), REQUEST_TIMEOUT).await.ok()?;
+            hashes.push(client.hash_kv(revision, REQUEST_TIMEOUT).await.ok()?);
+        }
+        let is_comparable = hashes[0].compact_revision == hashes[1].compact_revision && hashes[0].compact_revision < revision;
+        is_comparable.then_some(FaultEffect::HashCompared { member, other, revision, is_equal: hashes[0].hash == hashes[1].hash })
+    }
+
+    /// Deletes the key that the previous call wrote, and writes a new one. Returns the revisions of the deletion and of the put.
+    async fn replace_key(&self) -> Option<(Revision, Revision)> {
+        let puts = (0..PUTS_BEFORE_DELETION).map(|number| TxnOp::Put(self.unique_put(&format!("{KEY}-{number}"))));
+        self.call(self.other, Request::Txn(Txn { success: puts.collect(), ..Txn::default() })).await?;
+        let deletion = self.call(self.other, Request::Delete(delete(scan(format!("{KEY}:").into())))).await?;
+        Some((deletion, self.put(&format!("{KEY}:{deletion}")).await?))
+    }
+
+    async fn put(&self, key: &str) -> Option<Revision> {
+        self.call(self.other, Request::Put(self.unique_put(key))).await
+    }
+
+    fn unique_put(&self, key: &str) -> Put {
+        put(key.into(), self.maintainer.sink.now().to_string().into())
+    }
+
+    /// Sends a request and records it. Returns the revision of its response.
+    async fn call(&self, member: MemberIndex, request: Request) -> Option<Revision> {
+        let mut client = RecordingClient::new(self.maintainer.clients.clone(), member, REQUEST_TIMEOUT, self.maintainer.sink.clone());
+        let response = CallError::response(client.call(Purpose::Settle, &[], request).await);
+        client.close().await;
+        response.ok().map(|response| response.revision)
+    }
+
+    /// Adds enough entries to the Raft log for a snapshot. They change nothing, so they need not be in the history.
+    async fn append_entries(&self) {
+        let append = |client: Client| async move { client.call(&no_op_write(1), REQUEST_TIMEOUT).await };
+        // A member takes a snapshot only between two batches of entries.
+        for _ in 0..BATCHES_FOR_SNAPSHOT {
+            repeat_n(self.client(self.other).clone(), ENTRIES_PER_BATCH).map(append).collect::<JoinSet<_>>().join_all().await;
+        }
+    }
+
+    async fn fill_wal_segment(&self, crashed: &CancellationToken) {
+        let (filler, began) = (no_op_write(FILLER_BYTES), Instant::now());
+        let is_full = || crashed.is_cancelled() || !self.disk.steps().is_empty();
+        for _ in (0..FILLERS_MAX).take_while(|_| !is_full() && began.elapsed() < FILLING_TIMEOUT) {
+            self.client(self.other).call(&filler, REQUEST_TIMEOUT).await;
+        }
+    }
+
+    async fn await_serving(&self) -> bool {
+        self.executor.testbed.await_member_healthy(self.member, START_TIMEOUT).await.is_ok()
+    }
+
+    fn client(&self, member: MemberIndex) -> &Client {
+        &self.maintainer.clients[member.index()]
+    }
+}

@@ -1,0 +1,154 @@
+//! The steps that an operation of etcd takes on its disk. A member can be crashed before each of them.
+//!
+//! The load keeps writing meanwhile, so the position of a step among all others differs each time. A step is therefore identified by what
+//! it does, to which kind of file, and how often the operation has done that before.
+
+use std::fmt;
+use std::path::Path;
+
+use tokio::sync::oneshot;
+
+use crate::protocol::WalTap;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Action {
+    /// All writes to a file between two of its syncs count as one step.
+    Write,
+    Truncate,
+    Sync,
+    Rename,
+}
+
+/// What etcd uses a file for, judged by its name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    Wal,
+    /// The next WAL segment, before it gets its name.
+    NewWal,
+    Database,
+    /// The copy that a defragmentation writes.
+    NewDatabase,
+    /// A `.snap` file.
+    Snapshot,
+    /// The database that a leader sends with a snapshot.
+    ReceivedDatabase,
+    Directory,
+}
+
+impl Role {
+    pub(super) fn of_file(path: &Path) -> Option<Self> {
+        Some(match path.file_name()?.to_str()? {
+            name if WalTap::is_segment(path) && name.ends_with(".tmp") => Self::NewWal,
+            _ if WalTap::is_segment(path) => Self::Wal,
+            "db" => Self::Database,
+            name if name.starts_with("db.tmp") => Self::NewDatabase,
+            name if name.ends_with(".snap") => Self::Snapshot,
+            name if name.starts_with("tmp") || name.ends_with(".snap.db") => Self::ReceivedDatabase,
+            _ => return None,
+        })
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Step {
+    pub(crate) action: Action,
+    role: Role,
+    /// Counted from 1.
+    number: usize,
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let action = match self.action {
+            Action::Write => "write",
+            Action::Truncate => "truncation",
+            Action::Sync => "sync",
+            Action::Rename => "rename",
+        };
+        let file = match self.role {
+            Role::Wal => "the WAL",
+            Role::NewWal => "the new WAL segment",
+            Role::Database => "the database",
+            Role::NewDatabase => "the defragmented copy",
+            Role::Snapshot => "the snapshot file",
+            Role::ReceivedDatabase => "the received database",
+            Role::Directory => "a directory",
+        };
+        write!(formatter, "{action} {} of {file}", self.number)
+    }
+}
+
+/// Which of a member's file operations are the steps of an operation.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StepFilter {
+    /// The step with which the operation begins, if it does not begin at once.
+    pub(crate) first: Option<(Action, Role)>,
+    pub(crate) roles: &'static [Role],
+    /// How often each action on a kind of file counts. The later ones only repeat these, or belong to the load.
+    pub(crate) repeats_max: usize,
+}
+
+/// The steps of one operation so far.
+#[derive(Debug)]
+pub(super) struct Trace {
+    pub(super) filter: StepFilter,
+    pub(super) steps: Vec<Step>,
+    /// The step before which the member is to be stopped, and who waits for that.
+    pub(super) stop: Option<(Step, oneshot::Sender<()>)>,
+}
+
+impl Trace {
+    /// Notes a file operation that is about to be executed, and returns whether the member must stop before it.
+    pub(super) fn note(&mut self, action: Action, role: Role) -> bool {
+        let StepFilter { first, roles, repeats_max } = self.filter;
+        let has_begun = !self.steps.is_empty() || first.is_none_or(|first| first == (action, role));
+        let previous = self.steps.iter().rfind(|step| step.role == role);
+        let continues_write = action == Action::Write && previous.is_some_and(|previous| previous.action == Action::Write);
+        let number = 1 + self.steps.iter().filter(|step| (step.action, step.role) == (action, role)).count();
+        if !has_begun || !roles.contains(&role) || continues_write || number > repeats_max {
+            return false;
+        }
+        let step = Step { action, role, number };
+        self.steps.push(step);
+        self.stop.take_if(|(awaited, _)| *awaited == step).is_some_and(|(_, stopped)| stopped.send(()).is_ok())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Action::{Rename, Sync, Write};
+    use super::Role::{Database, NewDatabase, Wal};
+    use super::*;
+
+    const FILTER: StepFilter = StepFilter { first: Some((Write, NewDatabase)), roles: &[NewDatabase, Database], repeats_max: 2 };
+    const OPERATIONS: [(Action, Role); 11] = [
+        (Sync, Database),
+        (Write, NewDatabase),
+        (Write, Wal),
+        (Write, NewDatabase),
+        (Sync, NewDatabase),
+        (Write, NewDatabase),
+        (Sync, NewDatabase),
+        (Write, NewDatabase),
+        (Sync, NewDatabase),
+        (Rename, NewDatabase),
+        (Sync, Database),
+    ];
+
+    #[test]
+    fn steps_count_from_the_first_one_and_consecutive_writes_are_one_step() {
+        let mut trace = Trace { filter: FILTER, steps: Vec::new(), stop: None };
+        assert!(!OPERATIONS.into_iter().any(|(action, role)| trace.note(action, role)));
+        let steps: Vec<String> = trace.steps.iter().map(|step| step.to_string().replace(" of the defragmented copy", "")).collect();
+        assert_eq!(steps, ["write 1", "sync 1", "write 2", "sync 2", "rename 1", "sync 1 of the database"]);
+    }
+
+    #[test]
+    fn the_member_stops_before_the_awaited_step() {
+        let (stopped, mut has_stopped) = oneshot::channel();
+        let awaited = Step { action: Write, role: NewDatabase, number: 2 };
+        let mut trace = Trace { filter: FILTER, steps: Vec::new(), stop: Some((awaited, stopped)) };
+        assert_eq!(OPERATIONS.into_iter().position(|(action, role)| trace.note(action, role)), Some(5));
+        assert_eq!(has_stopped.try_recv(), Ok(()));
+    }
+}

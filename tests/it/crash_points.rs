@@ -1,0 +1,119 @@
+//! The mechanisms of `verify` on a correct etcd: crash points, availability probes, slow applies and the minimum of operations.
+//! `seeded_bugs.rs` shows that they detect bugs.
+
+use std::fs;
+use std::path::Path;
+
+use serde_json::Value;
+
+use crate::support::{Output, Prerequisite, find_check, require, ticketcd};
+
+/// A load that leaves the machine to the members.
+pub const LIGHT_LOAD: [&str; 7] = [
+    "cluster.election_timeout=500ms",
+    "cluster.heartbeat_interval=50ms",
+    "load.buyers=3",
+    "load.warm_up=0s",
+    "load.duration=120s",
+    "load.arrivals={closed={think='50ms'}}",
+    "load.workload={kv={put=1,range=1,key_space_size=3}}",
+];
+
+fn run(directory: &Path, settings: &[&str]) -> Output {
+    ticketcd(&["run", "kv", "--json", "--seed", "1", "--out", "run"]).set(&LIGHT_LOAD).set(settings).current_dir(directory).run()
+}
+
+/// How often the members logged a message.
+fn logged(directory: &Path, message: &str) -> usize {
+    let log = |member: u8| fs::read_to_string(directory.join(format!("run/members/m{member}.log"))).unwrap();
+    (1..=3).map(|member| log(member).matches(&format!(r#""msg":"{message}""#)).count()).sum()
+}
+
+fn covered(result: &Value, operation: &str) -> Vec<String> {
+    serde_json::from_value(result["coverage"]["crash_points"][operation]["covered"].clone()).unwrap()
+}
+
+#[test]
+fn each_crash_interrupts_one_defragmentation_which_is_then_repeated() {
+    if !require(Prerequisite::Fuse) {
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let at = directory.path();
+    let result =
+        run(at, &["load.ends_with_faults=true", r#"fault=[{at="0s",inject.crash_points={during="defragment"}}]"#]).expect_code(0).json();
+    let covered = covered(&result, "a defragmentation");
+    for step in ["write 1 of the defragmented copy", "rename 1 of the defragmented copy"] {
+        assert!(covered.iter().any(|covered| covered == step), "{step} is not in {covered:?}");
+    }
+    // etcd's own log is the known answer: each crash leaves one defragmentation unfinished, and costs one more start.
+    let finished = logged(at, "finished defragmenting directory");
+    assert_eq!(logged(at, "defragmenting") - finished, covered.len());
+    assert!(finished > covered.len(), "{finished} finished, for {covered:?}");
+    assert_eq!(logged(at, "starting an etcd server"), 2 * 3 + covered.len());
+}
+
+#[test]
+fn members_install_one_snapshot_after_another() {
+    if !require(Prerequisite::Fuse) {
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let at = directory.path();
+    let flags = r#"cluster.flags=["--snapshot-count=10","--snapshot-catchup-entries=20"]"#;
+    let crash = r#"fault=[{at="0s",inject.crash_points={during="install_snapshot",time_limit="4s"}}]"#;
+    let result = run(at, &["load.ends_with_faults=true", flags, crash]).expect_code(0).json();
+    let covered = covered(&result, "a snapshot installation");
+    assert!(!covered.is_empty() && logged(at, "sending database snapshot") > covered.len(), "{covered:?}");
+}
+
+#[test]
+fn an_operation_that_never_happens_makes_the_run_invalid() {
+    if require(Prerequisite::Fuse) {
+        let directory = tempfile::tempdir().unwrap();
+        let crash = r#"fault=[{at="0s",inject.crash_points={during="take_snapshot"}}]"#;
+        run(directory.path(), &["load.ends_with_faults=true", crash]).expect_code(4).expect_stdout("no member began a snapshot; set");
+    }
+}
+
+#[test]
+fn every_probe_succeeds_on_a_grown_cluster_with_every_setting() {
+    let directory = tempfile::tempdir().unwrap();
+    let flags = r#"cluster.flags=["--enable-grpc-gateway=true","--max-request-bytes=5000000","--max-txn-ops=500","--bcrypt-cost=4"]"#;
+    let switches = ["tls", "auth", "jwt", "grows", "check_availability", "record_protocol"].map(|key| format!("cluster.{key}=true"));
+    let settings: Vec<&str> = switches.iter().map(String::as_str).chain([flags, "load.duration=1s"]).collect();
+    let result = run(directory.path(), &settings).expect_code(0).json();
+    // Eleven probes through each member, and two for each member that joined.
+    assert_eq!(find_check(&result, "availability")["evidence"]["probes_succeeded"], 11 * 3 + 2 * 2);
+    assert!(logged(directory.path(), "promote member") >= 2);
+    assert!(fs::read_to_string(directory.path().join("run/members/m3.log")).unwrap().contains("--auth-token=jwt"));
+}
+
+#[test]
+fn a_slow_database_delays_commits_and_not_the_wal() {
+    if !require(Prerequisite::Fuse) {
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let slow = r#"fault=[{at="0s",inject.disk={target="m1",trouble.slow_database="600ms",for="3s"}}]"#;
+    run(directory.path(), &["load.duration=4s", "load.timeout=10s", slow]).expect_code(0);
+    let log = fs::read_to_string(directory.path().join("run/members/m1.log")).unwrap();
+    assert!(log.contains("apply request took too long"));
+    let faults = fs::read_to_string(directory.path().join("run/faults.jsonl")).unwrap();
+    let delayed =
+        faults.lines().find_map(|line| serde_json::from_str::<Value>(line).unwrap().pointer("/stage/effect/syncs_delayed/syncs")?.as_u64());
+    // The syncs of the database follow each other, so there is time for five. Delayed syncs of the WAL would add as many.
+    assert!(delayed.is_some_and(|syncs| (1..=6).contains(&syncs)), "{delayed:?}");
+}
+
+#[test]
+fn a_short_load_is_extended_to_its_minimum_or_is_invalid() {
+    let run_for = |minimum: &str| {
+        let directory = tempfile::tempdir().unwrap();
+        run(directory.path(), &["cluster.members=1", "load.duration=1s", &format!("load.operations_min={minimum}")])
+    };
+    // Three clients that think for 50 ms need more than 2 s for these.
+    let result = run_for("150").expect_code(0).json();
+    assert!(result["load"]["seconds"].as_f64().is_some_and(|seconds| (2.0..30.0).contains(&seconds)), "{}", result["load"]);
+    run_for("1000000").expect_code(4).expect_stdout("the run was too short");
+}
