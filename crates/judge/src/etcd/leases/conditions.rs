@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::book::SECOND;
 use crate::core::check::FaultWindow;
-use ticketcd_history::{Nanos, Revision};
+use ticketcd_history::{MemberIndex, Nanos, Revision};
 
 /// How long after a fault or an election a deposed leader may still respond to keep-alives and requests for the TTL.
 const DEPOSED_FOR: Nanos = 2 * SECOND;
@@ -15,6 +15,8 @@ pub(super) struct Conditions {
     term_last_seen: Nanos,
     /// The intervals in which the term increased. A term has one leader at most.
     elections: Vec<(Nanos, Nanos)>,
+    /// When each member first responded in the term that began after a number of elections.
+    entered_term: BTreeMap<(usize, MemberIndex), Nanos>,
     /// By the second in which they were sent.
     writes: BTreeMap<u64, Writes>,
     pub(super) faults: Vec<FaultWindow>,
@@ -27,7 +29,7 @@ struct Writes {
 }
 
 impl Conditions {
-    pub(super) fn note_term(&mut self, term: u64, at: Nanos) {
+    pub(super) fn note_term(&mut self, member: MemberIndex, term: u64, at: Nanos) {
         if term > self.newest_term {
             if self.newest_term > 0 {
                 self.elections.push((self.term_last_seen, at));
@@ -36,7 +38,14 @@ impl Conditions {
         }
         if term == self.newest_term {
             self.term_last_seen = self.term_last_seen.max(at);
+            self.entered_term.entry((self.elections.len(), member)).or_insert(at);
         }
+    }
+
+    /// Whether a member had heard of the latest election by this time. Until then it may act as, or forward to, a deposed leader.
+    pub(super) fn knows_leader(&self, member: MemberIndex, at: Nanos) -> bool {
+        let elections = self.elections.partition_point(|(last_of_old, _)| *last_of_old <= at);
+        elections == 0 || self.entered_term.get(&(elections, member)).is_some_and(|since| *since <= at)
     }
 
     /// The cluster was restored at this time, and its terms start again.

@@ -51,7 +51,8 @@ impl Review<'_> {
         for denial in lease.uses.iter().filter(|used| used.done < revoke_sent && used.sent >= grant.done) {
             let is_by_consensus = match denial.result {
                 UseResult::Denied => true,
-                UseResult::DeniedByLeader => false,
+                // A leader looks a lease up without confirming its leadership, and a deposed one lacks what its successor has granted.
+                UseResult::DeniedByLeader if self.conditions.knows_leader(denial.call.member, denial.sent) => false,
                 _ => continue,
             };
             let call = call_name(denial.call.id, "", None);

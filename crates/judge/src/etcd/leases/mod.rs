@@ -131,15 +131,15 @@ impl Check for Leases {
             Observation::Call(invoke, returned) => {
                 self.book.call(invoke, *returned);
                 if let Some(Return { done, outcome: CallOutcome::Ok(response), .. }) = returned {
-                    self.conditions.note_term(response.raft_term, *done);
+                    self.conditions.note_term(invoke.member, response.raft_term, *done);
                     if !self.book.leases.is_empty() && response.wrote() {
                         self.conditions.note_write(invoke.sent, *done, response.revision);
                     }
                 }
             }
             Observation::Revision(revision) => self.book.revision(revision),
-            Observation::Event(Event::Sample(MemberSample { status: Some(status), at, .. })) => {
-                self.conditions.note_term(status.raft_term, *at);
+            Observation::Event(Event::Sample(MemberSample { member, status: Some(status), at, .. })) => {
+                self.conditions.note_term(*member, status.raft_term, *at);
             }
             Observation::Event(event @ Event::Fault(fault)) if event.restore().is_some() => self.conditions.restart_terms(fault.at),
             // Where the content is read at a revision, the member is not at rest and its leases are not requested.

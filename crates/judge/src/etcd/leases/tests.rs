@@ -167,6 +167,23 @@ fn a_lease_that_is_denied_while_it_is_owed_is_rejected() {
     assert_eq!(kinds(&denied(4, false, true)), []);
 }
 
+/// A leader that resumes after a pause does this on every release.
+#[test]
+fn a_member_that_has_missed_an_election_may_deny_a_lease_of_the_new_term() {
+    for (has_heard, expected) in [(false, &[][..]), (true, &["lost_lease"])] {
+        let mut shop = Simulation::new(&Shape::default());
+        shop.sample();
+        shop.change_leader();
+        let lease = locked(&mut shop);
+        if has_heard {
+            shop.sample();
+        }
+        shop.deny_lease(2, lease);
+        shop.sample();
+        assert_eq!(anomalies_of(&shop.finish(), "leases"), expected);
+    }
+}
+
 /// A client may choose ids and reuse one: then it is unknown which lease a response refers to.
 #[test]
 fn an_id_that_is_granted_twice_is_not_judged() {
