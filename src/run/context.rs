@@ -115,7 +115,6 @@ pub(super) async fn start_testbed<'run>(
     drivers: Option<Arc<Drivers>>,
     stop: CancellationToken,
 ) -> Result<RunContext<'run>, InvalidReason> {
-    let scenario = &setup.options.scenario;
     let mut options = StartOptions {
         log_directory: Some(RunDir::new(&setup.directory).members()),
         shape_peers: setup.plan.shapes_peers(),
@@ -131,6 +130,23 @@ pub(super) async fn start_testbed<'run>(
         options.listen = in_pod.address;
     }
     let testbed = Arc::new(control.host(setup.prepared.start(options, sink.clone())).await.map_err(failed(RunStep::Start))?);
+    let context = observe(Arc::clone(&testbed), setup, control, sink, drivers, stop).await;
+    // Dropping a running testbed would block this thread until its members are gone, and with it the other runs of a series.
+    if context.is_err() {
+        testbed.stop().await;
+    }
+    context
+}
+
+async fn observe<'run>(
+    testbed: Arc<Testbed>,
+    setup: &'run Setup,
+    control: &'run ControlPlane,
+    sink: Sink,
+    drivers: Option<Arc<Drivers>>,
+    stop: CancellationToken,
+) -> Result<RunContext<'run>, InvalidReason> {
+    let scenario = &setup.options.scenario;
     let healthy = async {
         if scenario.cluster.grows {
             let grown = grow(&testbed, prober(setup, Vec::new(), &sink), HEALTH_TIMEOUT).await;

@@ -264,7 +264,8 @@ pub async fn grow(testbed: &Testbed, mut prober: Prober, timeout: Duration) -> R
     let refused = |detail: String| ActionFailure::Refused { detail };
     testbed.await_first_healthy(timeout).await?;
     for (newest, member) in testbed.members().zip(testbed.members().skip(1)) {
-        let client = testbed.access(newest, Route::Harness)?.connect(1).await.map_err(|error| refused(error.to_string()))?;
+        // Until it has applied its own promotion, a member refuses to authenticate clients.
+        let client = ask(&[(newest, testbed.access(newest, Route::Harness)?)], |access| access.connect(1)).await?;
         prober.clients.push(client.clone());
         let control = testbed.member(member)?;
         let peer_url = control.peer_url().ok_or(ActionFailure::NoSuchMember)?;
