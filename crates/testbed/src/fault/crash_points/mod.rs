@@ -109,6 +109,10 @@ impl CrashPoints {
     /// Runs the operation undisturbed.
     async fn find_steps(&self, executor: &FaultExecutor) -> Result<Agenda, ActionFailure> {
         let began = Instant::now();
+        // The first preparation finds no key to delete, and a compaction after it would have fewer steps than the later ones.
+        if self.during == DiskOperation::Compact {
+            Execution::prepare(self.during, executor).await?;
+        }
         let execution = Execution::prepare(self.during, executor).await?;
         drop(execution.disk.trace(self.during.steps(), None));
         execution.run(&CancellationToken::new()).await;
