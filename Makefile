@@ -10,7 +10,7 @@ TICKETCD = target/debug/ticketcd
 DIST_BINARY ?= target/dist/ticketcd
 EXAMPLES = reports/example
 
-.PHONY: seeded-bugs bench-compare demo install test test-quick test-cluster test-load test-docker test-seeded test-docs test-kubernetes test-all build-tests install-releases releases fuzz hunt build etcd check check-macos format schemas anomalies snapshots figures samples example dist target/dist/ticketcd clean
+.PHONY: seeded-bugs bench-compare demo install test test-quick test-cluster test-load test-docker test-seeded test-docs test-kubernetes test-all build-tests install-releases releases release-scenarios release-rehearsal fuzz hunt build etcd check check-macos format schemas anomalies snapshots figures samples example dist target/dist/ticketcd clean
 
 # Who runs these for the first time waits for the compiler: what only a second build would use is not written. `cargo build` writes it.
 demo test test-all: export CARGO_INCREMENTAL ?= 0
@@ -90,19 +90,25 @@ fuzz:
 # what other runs take by default stays as it is.
 RELEASES = target/releases
 RELEASE_LINES = 3.5 3.6 3.7
-# The first half of the suite; VERIFY_FLAGS= for all of it.
+# The first third of the suite; VERIFY_FLAGS= for all of it.
 VERIFY_FLAGS = --budget 150s
 # No release of etcd has fixed this one, and the scenario kubernetes meets it now and then. When the waiver expires, look whether one has.
 WAIVED = known=[{issue="etcd/prev-kv-at-creation",check="watch",until="2027-06-30"}]
-releases install-releases: export TICKETCD_CACHE = $(CURDIR)/$(RELEASES)
+releases install-releases release-scenarios release-rehearsal: export TICKETCD_CACHE = $(CURDIR)/$(RELEASES)
 install-releases: build
 	for line in $(RELEASE_LINES); do $(TICKETCD) etcd install $$line || exit; done
 
 releases: install-releases
 	rm -rf $(RELEASES)/runs
 	for line in $(RELEASE_LINES); do tools/must-pass $(RELEASES)/runs/verify-$$line $(TICKETCD) verify --etcd $$line --seed 1 $(VERIFY_FLAGS) || exit; done
+	$(MAKE) --jobs 2 --output-sync release-scenarios release-rehearsal
+
+release-scenarios:
 	for scenario in holds kubernetes; do printf '%s\n' $(RELEASE_LINES) | xargs -P 0 -I LINE \
 		tools/must-pass $(RELEASES)/runs/$$scenario-LINE $(TICKETCD) run $$scenario --etcd LINE --seed 1 --set '$(WAIVED)' || exit; done
+
+# It waits for members to shut down most of the time, so it can run beside the scenarios.
+release-rehearsal:
 	tools/must-pass $(RELEASES)/runs/rehearsal $(TICKETCD) rehearse --from 3.5 --to 3.7 --seed 1
 
 check:
