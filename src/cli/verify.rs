@@ -35,7 +35,7 @@ const NAME: &str = "verify";
 /// What one seed of the suite takes on two cores.
 const ROUND: Duration = Duration::from_secs(300);
 
-/// The shortest budget that is accepted. It is enough for the first half of the suite.
+/// The shortest budget that is accepted. It is enough for the first third of the suite.
 const BUDGET_MIN: Duration = Duration::from_secs(150);
 
 /// The runs before the rush. They find most bugs within seconds, and take equally long, so that the rush soon has the machine for itself.

@@ -47,8 +47,8 @@ fn each_crash_interrupts_one_defragmentation_which_is_then_repeated() {
         assert!(covered.iter().any(|covered| covered == step), "{step} is not in {covered:?}");
     }
     // etcd's own log is the known answer: each crash leaves one defragmentation unfinished, and costs one more start.
-    let finished = logged(at, "finished defragmenting directory");
-    assert_eq!(logged(at, "defragmenting") - finished, covered.len());
+    let finished = logged(at, "finished defragment");
+    assert_eq!(logged(at, "starting defragment") - finished, covered.len());
     assert!(finished > covered.len(), "{finished} finished, for {covered:?}");
     assert_eq!(logged(at, "starting an etcd server"), 2 * 3 + covered.len());
 }

@@ -131,7 +131,7 @@ fn a_recovery_that_cannot_work_is_refused_with_advice() {
         (fault("restore = {}"), &[][..], "add an earlier fault with `inject.save_snapshot = {}`"),
         (fault("force_new_cluster = { survivor = \"all\" }"), &[], "must be a single member"),
         (force.repeat(9), &[], "a run can restore the cluster 8 times"),
-        (force.clone(), &["--set", "cluster.auth=true"], "without authentication"),
+        (force.clone(), &["--set", "cluster.auth=true"], "and cluster.jwt if cluster.auth is set"),
         (force.clone(), &["--set", "load.drivers=2"], "remove load.drivers"),
         (String::new(), &["--etcd-flag=--force-new-cluster"], "inject.force_new_cluster"),
     ] {

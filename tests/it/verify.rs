@@ -163,7 +163,7 @@ fn a_run_without_a_verdict_gets_a_second_try_even_with_one_job() {
     assert!(at.join("out/kv-first-try/result.json").exists() && at.join("out/kv/result.json").exists());
 }
 
-/// `make releases` runs only the first half of the suite.
+/// `make releases` runs only the first third of the suite.
 #[test]
 fn a_backlog_and_a_missed_change_of_membership_are_reached_and_pass() {
     let directory = tempfile::tempdir().unwrap();

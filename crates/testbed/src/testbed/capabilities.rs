@@ -117,7 +117,7 @@ impl fmt::Display for Capability {
             Self::MoveLeader => "move the leadership",
             Self::DestructiveSteps => "run a destructive step, which ticketcd does only on a cluster that it has started",
             Self::Restore => {
-                "restore the cluster, which needs the local backend without simple tokens (cluster.auth without cluster.jwt) and without cluster.record_protocol"
+                "restore the cluster, which needs the local backend without cluster.record_protocol, and cluster.jwt if cluster.auth is set"
             }
         })
     }
