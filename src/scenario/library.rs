@@ -70,8 +70,8 @@ const API: &[Embedded] = embed!("scenarios/", "", ["api"]);
 pub const SUITE: &[Embedded] =
     &[VERIFYING[0], API[0], VERIFYING[1], VERIFYING[2], VERIFYING[3], VERIFYING[4], VERIFYING[5], VERIFYING[6], VERIFYING[7]];
 
-/// What it runs among them on the backend `local`: a sale that saturates the machine.
-pub const RUSH_SUITE: &[Embedded] = embed!("scenarios/verify/", "verify-", ["rush"]);
+/// What it runs among them on the backend `local`: two runs that need the whole machine, for their buyers and for their large values.
+pub const RUSH_SUITE: &[Embedded] = embed!("scenarios/verify/", "verify-", ["rush", "backlog"]);
 
 /// What it runs after that on the backend `local`, before the canaries.
 pub const LOCAL_SUITE: &[Embedded] = embed!(
@@ -88,7 +88,6 @@ pub const LOCAL_SUITE: &[Embedded] = embed!(
         "compaction",
         "defragment",
         "long-tail",
-        "backlog",
         "deposed",
         "membership",
         "missed-membership",

@@ -8,7 +8,7 @@ use ticketcd_testbed::fault::{DiskOperation, Inject};
 use ticketcd_testbed::release::Version;
 use ticketcd_testbed::testbed::{Backend, Capabilities, Capability};
 
-use super::library::SUITE_PREFIX;
+use super::library::{RUSH_SUITE, SUITE_PREFIX};
 use super::{Scenario, waivers};
 
 /// etcd's flag for how far behind a follower may be before it is sent a snapshot. Until 3.5 `--snapshot-count` had that effect too.
@@ -27,9 +27,6 @@ const REDUNDANT_CANARIES: [&str; 9] = [
     DIVERGES_ON_OLD_READS,
     SNAPSHOT_INSTALL,
 ];
-
-/// The runs that need all of the machine as they are: one for its buyers, and the other for its large values.
-const NOT_VARIED: [&str; 2] = ["rush", "backlog"];
 
 /// Every run adds users, and at etcd's default cost each password would take the members 100 ms of CPU time.
 const CHEAP_PASSWORDS: &str = "--bcrypt-cost=4";
@@ -51,7 +48,11 @@ pub fn short_name(scenario: &Scenario) -> &str {
 
 /// Whether a run gets a seeded configuration and the availability probes. A canary needs the exact conditions of its bug.
 pub fn is_varied(scenario: &Scenario) -> bool {
-    scenario.canary.is_none() && !NOT_VARIED.contains(&short_name(scenario))
+    scenario.canary.is_none() && !needs_whole_machine(scenario)
+}
+
+pub fn needs_whole_machine(scenario: &Scenario) -> bool {
+    RUSH_SUITE.iter().any(|file| file.name == scenario.name)
 }
 
 /// Gives the members etcd's assertions and the user's flags. Where that is possible, it also records the protocol and checks availability.
