@@ -368,7 +368,7 @@ async fn a_quota_that_others_reach_during_a_run_ends_it_with_the_reason() {
     assert!(
         output.code == Some(0)
             || output.code == Some(2)
-            || output.code == Some(4) && output.text().contains("the database reached its quota"),
+            || output.code == Some(4) && output.unwrapped().contains("The database reached its quota"),
         "{output}"
     );
     output.expect_text("Stopping the load");
