@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::support::{Output, Prerequisite, find_check, require, ticketcd};
+use crate::support::{Output, Prerequisite, find_check, newest_of_line, require, ticketcd};
 
 /// A load that leaves the machine to the members.
 pub const LIGHT_LOAD: [&str; 7] = [
@@ -83,10 +83,21 @@ fn every_probe_succeeds_on_a_grown_cluster_with_every_setting() {
     let switches = ["tls", "auth", "jwt", "grows", "check_availability", "record_protocol"].map(|key| format!("cluster.{key}=true"));
     let settings: Vec<&str> = switches.iter().map(String::as_str).chain([flags, "load.duration=1s"]).collect();
     let result = run(directory.path(), &settings).expect_code(0).json();
-    // Eleven probes through each member, and two for each member that joined.
-    assert_eq!(find_check(&result, "availability")["evidence"]["probes_succeeded"], 11 * 3 + 2 * 2);
+    // Twelve probes through each member, and two for each member that joined.
+    assert_eq!(find_check(&result, "availability")["evidence"]["probes_succeeded"], 12 * 3 + 2 * 2);
     assert!(logged(directory.path(), "promote member") >= 2);
     assert!(fs::read_to_string(directory.path().join("run/members/m3.log")).unwrap().contains("--auth-token=jwt"));
+}
+
+/// etcd 3.4 responds to alarm requests without a header, and an invalid request would crash it.
+#[test]
+fn an_old_release_is_not_accused_of_being_unavailable() {
+    let Some(old) = newest_of_line(4) else { return };
+    let directory = tempfile::tempdir().unwrap();
+    let etcd = format!("cluster.etcd={}", old.path.display());
+    let settings = [&etcd, "cluster.members=1", "cluster.check_availability=true", "load.duration=1s"];
+    let result = run(directory.path(), &settings).expect_code(0).json();
+    assert_eq!(find_check(&result, "availability")["evidence"]["probes_succeeded"], 10);
 }
 
 #[test]
@@ -104,6 +115,21 @@ fn a_slow_database_delays_commits_and_not_the_wal() {
         faults.lines().find_map(|line| serde_json::from_str::<Value>(line).unwrap().pointer("/stage/effect/syncs_delayed/syncs")?.as_u64());
     // The syncs of the database follow each other, so there is time for five. Delayed syncs of the WAL would add as many.
     assert!(delayed.is_some_and(|syncs| (1..=6).contains(&syncs)), "{delayed:?}");
+}
+
+#[test]
+fn a_defragmentation_fails_on_a_nearly_full_disk_and_the_member_keeps_running() {
+    if !require(Prerequisite::Fuse) {
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let at = directory.path();
+    let faults =
+        r#"fault=[{at="0s",inject.disk={target="m1",trouble="nearly_full",for="4s"}},{at="200ms",inject.defragment={target="m1"}}]"#;
+    run(at, &["load.ends_with_faults=true", faults]).expect_code(0);
+    assert!(fs::read_to_string(at.join("run/members/m1.log")).unwrap().contains("no space left on device"));
+    assert_eq!((logged(at, "failed to defragment"), logged(at, "finished defragment")), (1, 0));
+    assert_eq!(logged(at, "starting an etcd server"), 2 * 3);
 }
 
 #[test]

@@ -161,6 +161,15 @@ fn a_valid_request_that_always_fails_is_detected() {
 }
 
 #[test]
+fn a_member_that_an_invalid_request_crashes_is_detected() {
+    if require(Prerequisite::Go) {
+        let settings = ["cluster.members=1", "load.duration=1s", "cluster.check_availability=true"];
+        let explanation = explanation("sort-target-panics", &settings, "logs", "panic");
+        assert!(explanation.contains("unknown sort target"), "{explanation}");
+    }
+}
+
+#[test]
 fn a_cluster_that_cannot_grow_is_detected() {
     if require(Prerequisite::Go) {
         let explanation = explanation("promote-refused", &["cluster.members=2", "cluster.grows=true"], "availability", "request_fails");

@@ -18,6 +18,12 @@ var memberBugs = []bug{
 	})},
 	{"user-get-fails", "UserGet fails for a user that exists", always, reject(rpctypes.ErrGRPCUserNotFound, func(*pb.AuthUserGetRequest) bool { return true })},
 	{"promote-refused", "A learner can never be promoted", always, reject(rpctypes.ErrGRPCMemberNotEnoughStarted, func(*pb.MemberPromoteRequest) bool { return true })},
+	{"sort-target-panics", "A Range with an unknown sort target crashes the member", always, reject(nil, func(q *pb.RangeRequest) bool {
+		if _, known := pb.RangeRequest_SortTarget_name[int32(q.SortTarget)]; !known {
+			panic("unknown sort target")
+		}
+		return false
+	})},
 	{"no-fsync", "Writes are acknowledged without fsync", always, effect{configure: func(s *seed, cfg *embed.Config) {
 		cfg.UnsafeNoFsync = true
 		s.acted()

@@ -233,10 +233,13 @@ pub enum DiskChange {
     PoweredOff,
     /// Each sync of the database takes longer by this. The WAL is as fast as before.
     SlowDatabase { delay: Nanos },
+    /// Writes to the copy that a defragmentation makes fail: no space is left for it.
+    NearlyFull,
 }
 
 recorded!(enum DiskChange {
     0 => Slow { delay }, 1 => Full, 2 => Failing, 3 => LostUnsynced, 4 => Restored, 5 => PoweredOff, 6 => SlowDatabase { delay },
+    7 => NearlyFull,
 });
 
 /// What is asked of etcd for a member.

@@ -138,7 +138,7 @@ impl Client {
         self.channels.len()
     }
 
-    fn channel(&self) -> &Channel {
+    pub(super) fn channel(&self) -> &Channel {
         let turn = self.remote.turn.fetch_add(1, Ordering::Relaxed);
         &self.channels[turn % self.channels.len()]
     }

@@ -182,6 +182,7 @@ impl Explain for FaultAction {
                 match change {
                     DiskChange::Slow { delay } => format!("delaying each sync of {member}'s disk by {}", duration(*delay)),
                     DiskChange::SlowDatabase { delay } => format!("delaying each sync of {member}'s database by {}", duration(*delay)),
+                    DiskChange::NearlyFull => format!("no space for a second copy of {member}'s database"),
                     DiskChange::Full => format!("no space left on the disk of {member}"),
                     DiskChange::Failing => format!("I/O errors on the disk of {member}"),
                     DiskChange::LostUnsynced => format!("dropped the unsynced writes of {member}"),

@@ -38,6 +38,8 @@ pub enum DiskTrouble {
     /// Add this delay to every sync of the database, and leave the WAL as fast as it is. The member then keeps up with Raft, but is late in
     /// applying entries.
     SlowDatabase(Span),
+    /// The disk has no room for the copy that a defragmentation makes. The defragmentation must fail, and the member must keep working.
+    NearlyFull,
     /// The disk has no free space. etcd exits when it needs more, and is restarted when the fault ends.
     Full,
     /// Writes and syncs fail. etcd exits, and is restarted when the fault ends.
@@ -50,7 +52,7 @@ impl Fault for Disk {
         match self.trouble {
             DiskTrouble::SlowSync(delay) => span(&scope.at("trouble.slow_sync"), delay, limits::SYNC_DELAY_MAX)?,
             DiskTrouble::SlowDatabase(delay) => span(&scope.at("trouble.slow_database"), delay, limits::SYNC_DELAY_MAX)?,
-            DiskTrouble::Full | DiskTrouble::IoErrors => {}
+            DiskTrouble::NearlyFull | DiskTrouble::Full | DiskTrouble::IoErrors => {}
         }
         scope.lasts(self.lasts)
     }
@@ -71,11 +73,12 @@ impl Fault for Disk {
             DiskTrouble::SlowDatabase(Span(delay)) => {
                 (DiskState { database_sync_delay: delay, ..healthy }, DiskChange::SlowDatabase { delay: nanos(delay) })
             }
+            DiskTrouble::NearlyFull => (DiskState { refusal: Refusal::NearlyFull, ..healthy }, DiskChange::NearlyFull),
             DiskTrouble::Full => (DiskState { refusal: Refusal::Full, ..healthy }, DiskChange::Full),
             DiskTrouble::IoErrors => (DiskState { refusal: Refusal::Failing, ..healthy }, DiskChange::Failing),
         };
         // etcd may exit over it.
-        let refuses = state.refusal != Refusal::None;
+        let refuses = state.refusal >= Refusal::Full;
         let mut disks = Vec::new();
         for member in target.members {
             let Ok(control) = executor.testbed.member(member) else { continue };
@@ -116,8 +119,8 @@ impl Fault for Disk {
         Box::pin(std::future::ready(Ok(Injection::new(members, actions, Vec::new(), heal))))
     }
 
-    /// A full disk matters only to a member that needs more of it.
+    /// A lack of space matters only to a member that needs more.
     fn had_effect(&self, effects: &[FaultEffect]) -> bool {
-        self.trouble == DiskTrouble::Full || !effects.is_empty()
+        matches!(self.trouble, DiskTrouble::NearlyFull | DiskTrouble::Full) || !effects.is_empty()
     }
 }

@@ -3,6 +3,7 @@
 //! Requests that change keys or leases are recorded as calls too, because the other checks must know the author of every revision.
 
 mod http;
+mod invalid;
 mod requests;
 mod watches;
 
@@ -60,6 +61,7 @@ pub enum Probe {
     Locks,
     Watches,
     Users,
+    InvalidRequests,
     /// Disables authentication and enables it again.
     AuthSwitch,
     Membership,
@@ -71,9 +73,24 @@ pub enum Probe {
 
 impl Probe {
     /// The probes that leave a cluster as they found it, apart from a compaction at this revision. `Keys` deletes the large value.
-    fn all(compact_at: Revision) -> [Self; 11] {
-        use Probe::{AuthSwitch, Compaction, Http, Keys, LargeValue, Leases, Locks, Maintenance, Membership, Users, Watches};
-        [Maintenance, Compaction(compact_at), LargeValue, Http, Keys, Leases, Locks, Watches, Users, AuthSwitch, Membership]
+    fn all(compact_at: Revision) -> [Self; 12] {
+        use Probe::{
+            AuthSwitch, Compaction, Http, InvalidRequests, Keys, LargeValue, Leases, Locks, Maintenance, Membership, Users, Watches,
+        };
+        [
+            Maintenance,
+            Compaction(compact_at),
+            LargeValue,
+            Http,
+            Keys,
+            Leases,
+            Locks,
+            Watches,
+            Users,
+            InvalidRequests,
+            AuthSwitch,
+            Membership,
+        ]
     }
 
     /// Whether it may go through all members at once. A change to users can invalidate the tokens of the other members' clients, and etcd
@@ -93,6 +110,7 @@ impl Probe {
             Self::Locks => "locks and elections",
             Self::Watches => "watches",
             Self::Users => "users and roles",
+            Self::InvalidRequests => "invalid requests",
             Self::AuthSwitch => "switching authentication",
             Self::Membership => "membership",
             Self::AddLearner(_) => "adding a learner",
@@ -111,6 +129,7 @@ impl Probe {
             Self::Locks => session.locks_and_elections().await,
             Self::Watches => session.watches().await,
             Self::Users => session.users_and_roles().await,
+            Self::InvalidRequests => session.invalid_requests().await,
             Self::AuthSwitch => session.switch_auth().await,
             Self::Membership => session.membership().await,
             Self::AddLearner(peer_url) => session.add_learner(peer_url).await,
@@ -134,9 +153,24 @@ impl Prober {
     /// may leave the cluster in a state in which later requests are not valid.
     pub async fn probe_all(&self, compact_at: Revision, is_stopped: impl Fn() -> bool) {
         for probe in Probe::all(compact_at).into_iter().take_while(|_| !is_stopped()) {
-            if !self.probe_each_member(&probe).await {
+            if self.applies(&probe).await && !self.probe_each_member(&probe).await {
                 return;
             }
+        }
+    }
+
+    async fn applies(&self, probe: &Probe) -> bool {
+        match probe {
+            Probe::AuthSwitch => self.clients.iter().any(|client| client.security().user.is_some()),
+            // etcd#13554 is fixed only from 3.6 on, so one of these requests would fail every run on an older release.
+            Probe::InvalidRequests => {
+                let is_recent = |_, client: Client| async move {
+                    let server = client.server(CONTROL_TIMEOUT).await;
+                    server.is_ok_and(|server| !["3.4.", "3.5."].iter().any(|line| server.version.starts_with(line)))
+                };
+                ask_all(&self.clients, is_recent).await.into_iter().all(|(_, is_recent)| is_recent)
+            }
+            _ => true,
         }
     }
 

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use etcd_client::{AlarmAction, AlarmType};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::api_error::ApiError;
 use ticketcd_history::auth::{Access, AuthRequest, Permission};
 use ticketcd_history::election::{ElectionRequest, ElectionResponse};
-use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceRequest};
+use ticketcd_history::maintenance::MaintenanceRequest;
 use ticketcd_history::request::{Compact, Put, Range, Request, ResponseBody, Txn, TxnOp, delete, get, put, scan};
 use ticketcd_history::{Blob, Revision};
 use tokio::time::{Instant, sleep};
@@ -71,13 +72,18 @@ async fn change_members<T, Change: Future<Output = Result<T, ClientError>>>(
 
 impl Session<'_> {
     pub(super) async fn maintenance(&mut self) -> Probed {
-        let alarm = |action, kind| MaintenanceRequest::Alarm(AlarmRequest { action, alarm: Alarm { member_id: 0, kind } });
+        // etcd 3.4 responds to these without a header, which `send` would take for an error.
+        for (name, action, kind) in [
+            ("Listing the alarms", AlarmAction::Get, AlarmType::None),
+            ("Disarming an alarm that is not raised", AlarmAction::Deactivate, AlarmType::Nospace),
+        ] {
+            let alarm = async |etcd: &etcd_client::Client| etcd.maintenance_client().alarm(action, kind, None).await;
+            named(name, self.client.ask(self.timeout, alarm).await)?;
+        }
         for (name, request) in [
             ("Status", MaintenanceRequest::Status),
             ("Hash", MaintenanceRequest::Hash),
             ("HashKV", MaintenanceRequest::HashKv { revision: 0 }),
-            ("Listing the alarms", alarm(AlarmAction::List, AlarmKind::Any)),
-            ("Disarming an alarm that is not raised", alarm(AlarmAction::Disarm, AlarmKind::NoSpace)),
             ("Snapshot", MaintenanceRequest::Snapshot),
             ("Defragment", MaintenanceRequest::Defragment),
         ] {
@@ -166,7 +172,7 @@ impl Session<'_> {
         self.call("LeaseRevoke", Request::LeaseRevoke { id: lease }).await.map(drop)
     }
 
-    async fn administer(&self, requests: Vec<(&str, AuthRequest)>) -> Probed {
+    pub(super) async fn administer(&self, requests: Vec<(&str, AuthRequest)>) -> Probed {
         for (name, request) in requests {
             self.send(name, Request::Auth(Box::new(request))).await?;
         }
@@ -214,9 +220,6 @@ impl Session<'_> {
     }
 
     pub(super) async fn switch_auth(&mut self) -> Probed {
-        if !self.has_auth() {
-            return Ok(());
-        }
         // The member may not have applied the previous switch yet.
         self.catch_up().await?;
         self.administer(vec![("AuthDisable", AuthRequest::Disable), ("AuthEnable", AuthRequest::Enable)]).await?;

@@ -30,6 +30,7 @@ impl Session<'_> {
             ("a watch of an empty range", WatchRequest::Create(NewWatch { range_end: Blob::from("!"), ..valid(UNUSED_ID + 2) })),
             ("a watch with a duplicate id", WatchRequest::Create(valid(FIRST_ID))),
             ("a watch from a compacted revision", WatchRequest::Create(NewWatch { start_revision: 1, ..valid(UNUSED_ID + 3) })),
+            ("a watch from a negative revision", WatchRequest::Create(NewWatch { start_revision: -1, ..valid(UNUSED_ID + 4) })),
             ("cancelling an unknown watch", WatchRequest::Cancel { id: UNUSED_ID }),
             ("a progress request", WatchRequest::Progress),
         ] {

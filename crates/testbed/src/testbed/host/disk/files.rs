@@ -162,8 +162,9 @@ impl Files {
     fn write_at(&self, handle: FileHandle, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let Open { number, file } = self.opened(handle)?;
         let length = bytes.len() as u64;
-        self.disk.step(Action::Write, self.role(number))?;
-        self.disk.check_write(&file, offset + length)?;
+        let role = self.role(number);
+        self.disk.step(Action::Write, role)?;
+        self.disk.check_write(&file, role, offset + length)?;
         self.disk.cache.lock().contents.before_write(number, &file, offset..offset + length)?;
         if let Some(tap) = self.wal_tap(number) {
             tap.written(number, offset..offset + length);
@@ -181,7 +182,7 @@ impl Files {
 
     fn allocate(&self, handle: FileHandle, offset: u64, length: u64, mode: i32) -> io::Result<()> {
         let Open { number, file } = self.opened(handle)?;
-        self.disk.check_write(&file, offset + length)?;
+        self.disk.check_write(&file, self.role(number), offset + length)?;
         let new_length = file.metadata()?.len().max(offset + length);
         self.disk.cache.lock().contents.before_resize(number, &file, new_length)?;
         ticketcd_base::platform::current().allocate(&file, mode, offset, length)

@@ -68,6 +68,8 @@ pub struct DiskState {
 pub enum Refusal {
     #[default]
     None,
+    /// Those to the copy that a defragmentation makes.
+    NearlyFull,
     /// Those that need more room.
     Full,
     /// All of them, and every sync.
@@ -335,11 +337,12 @@ impl Shared {
     }
 
     /// Whether so much of a file may be written.
-    fn check_write(&self, file: &File, end: u64) -> io::Result<()> {
+    fn check_write(&self, file: &File, role: Option<Role>, end: u64) -> io::Result<()> {
         let errno = match self.state().refusal {
             Refusal::Failing => Errno::EIO,
             Refusal::Full if end > file.metadata()?.blocks() * BLOCK_BYTES => Errno::ENOSPC,
-            Refusal::None | Refusal::Full => return Ok(()),
+            Refusal::NearlyFull if role == Some(Role::NewDatabase) => Errno::ENOSPC,
+            Refusal::None | Refusal::NearlyFull | Refusal::Full => return Ok(()),
         };
         self.counts.lock().refused_writes += 1;
         Err(errno.into())
