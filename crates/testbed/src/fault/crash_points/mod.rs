@@ -164,7 +164,7 @@ impl CrashPoints {
         let restart = injection.heal;
         injection.heal = Box::pin(async move {
             let mut healing = restart.await;
-            // The operation does not panic, and its errors are those of a crashed member.
+            // The operation does not panic, and it is expected to fail because its member has crashed.
             let _ = (&mut interrupted).await;
             healing.effects.extend(execution.repeat_and_audit().await);
             healing
