@@ -2,10 +2,10 @@
 //!
 //! They are encoded field by field, because typed messages can't express all of them. The numbers are the field numbers in etcd's `rpc.proto`.
 
-use bytes::Bytes;
 use prost::encoding;
 
 use crate::Pending;
+use crate::request::grpc_frame;
 use crate::transport::Transport;
 
 /// A value that none of etcd's enums has.
@@ -21,8 +21,7 @@ pub struct InvalidRequest {
 impl InvalidRequest {
     /// Sends the request, and waits for any response.
     pub fn send<'call>(&'call self, transport: &'call Transport) -> Pending<'call, ()> {
-        let length = u32::try_from(self.fields.len()).unwrap_or(u32::MAX).to_be_bytes();
-        let message = Bytes::from([&[0][..], &length, &self.fields].concat());
+        let message = grpc_frame(|buffer| buffer.extend(&self.fields));
         Box::pin(async move { Ok(transport.call(self.method, message).await.map(drop)?) })
     }
 }

@@ -55,11 +55,15 @@ fn encode_election(request: &ElectionRequest) -> (Method, Bytes) {
     }
 }
 
-/// Encodes a message behind gRPC's prefix: a zero byte for "not compressed", and the length.
 pub(crate) fn grpc_message(message: &impl Message) -> Bytes {
+    grpc_frame(|buffer| message.encode(buffer).expect("a vector grows as needed"))
+}
+
+/// Puts what `encode` appends behind gRPC's prefix: a zero byte for "not compressed", and the length.
+pub(crate) fn grpc_frame(encode: impl FnOnce(&mut Vec<u8>)) -> Bytes {
     let mut buffer = Vec::with_capacity(USUAL_BYTES);
     buffer.extend([0; MESSAGE_PREFIX_BYTES]);
-    message.encode(&mut buffer).expect("a vector grows as needed");
+    encode(&mut buffer);
     // etcd rejects a request of 4 GiB by its length alone.
     let length = u32::try_from(buffer.len() - MESSAGE_PREFIX_BYTES).unwrap_or(u32::MAX);
     buffer[1..MESSAGE_PREFIX_BYTES].copy_from_slice(&length.to_be_bytes());

@@ -1,7 +1,6 @@
 //! The probe of invalid requests and tokens. etcd may reject them in any words, as long as it still serves the next valid request.
 
 use ticketcd_history::auth::{ANONYMOUS, AuthRequest};
-use ticketcd_history::request::{Range, Request, get};
 use ticketcd_wire::invalid;
 
 use super::{Probed, Session, named};
@@ -27,9 +26,5 @@ impl Session<'_> {
 
     async fn still_serves(&self, after: &str) -> Probed {
         self.send(&format!("A valid range request, sent after {after},"), self.local_read()).await.map(drop)
-    }
-
-    fn local_read(&self) -> Request {
-        Request::Range(Range { serializable: true, ..get(self.key.clone()) })
     }
 }

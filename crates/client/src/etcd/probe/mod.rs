@@ -14,7 +14,7 @@ use ticketcd_base::printable;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::event::Event;
 use ticketcd_history::probe::{ATTEMPTS, Control, ProbeAttempt, ProbeFailure};
-use ticketcd_history::request::{Request, Response, get, put};
+use ticketcd_history::request::{Range, Request, Response, get, put};
 use ticketcd_history::{Blob, MemberIndex, Revision};
 use ticketcd_model::Keyspace;
 use tokio::time::sleep;
@@ -161,7 +161,7 @@ impl Prober {
 
     async fn applies(&self, probe: &Probe) -> bool {
         match probe {
-            Probe::AuthSwitch => self.clients.iter().any(|client| client.security().user.is_some()),
+            Probe::AuthSwitch => self.has_auth(),
             // etcd#13554 is fixed only from 3.6 on, so one of these requests would fail every run on an older release.
             Probe::InvalidRequests => {
                 let is_recent = |_, client: Client| async move {
@@ -241,6 +241,10 @@ impl Prober {
         Session { prober: self, client: &self.clients[member.index()], key: self.key(&name), name, recorded, timeout }
     }
 
+    fn has_auth(&self) -> bool {
+        self.clients.iter().any(|client| client.security().user.is_some())
+    }
+
     fn key(&self, name: &str) -> Blob {
         self.keys.meta(format_args!("probe:{name}"))
     }
@@ -310,7 +314,7 @@ impl Session<'_> {
         self.send("Range", Request::Range(get(self.key.clone()))).await
     }
 
-    fn has_auth(&self) -> bool {
-        self.client.security().user.is_some()
+    fn local_read(&self) -> Request {
+        Request::Range(Range { serializable: true, ..get(self.key.clone()) })
     }
 }

@@ -8,7 +8,7 @@ use ticketcd_history::api_error::ApiError;
 use ticketcd_history::auth::{Access, AuthRequest, Permission};
 use ticketcd_history::election::{ElectionRequest, ElectionResponse};
 use ticketcd_history::maintenance::MaintenanceRequest;
-use ticketcd_history::request::{Compact, Put, Range, Request, ResponseBody, Txn, TxnOp, delete, get, put, scan};
+use ticketcd_history::request::{Compact, Put, Request, ResponseBody, Txn, TxnOp, delete, get, put, scan};
 use ticketcd_history::{Blob, Revision};
 use tokio::time::{Instant, sleep};
 
@@ -117,7 +117,7 @@ impl Session<'_> {
     pub(super) async fn keys(&mut self) -> Probed {
         self.put().await?;
         self.catch_up().await?;
-        self.send("A serializable range request", Request::Range(Range { serializable: true, ..get(self.key.clone()) })).await?;
+        self.send("A serializable range request", self.local_read()).await?;
         let reads = std::iter::repeat_n(TxnOp::Range(get(self.key.clone())), self.prober.limits.txn_operations);
         self.send("A transaction with --max-txn-ops operations", Request::Txn(Txn { success: reads.collect(), ..Txn::default() })).await?;
         self.send("Txn", no_op_write(1)).await?;

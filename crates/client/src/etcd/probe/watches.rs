@@ -13,7 +13,7 @@ const UNUSED_ID: i64 = 1_000;
 impl Session<'_> {
     pub(super) async fn watches(&mut self) -> Probed {
         // Only a user who is not root can be denied a watch.
-        let client = if self.has_auth() {
+        let client = if self.prober.has_auth() {
             self.add_reader().await?;
             named("Authenticate", self.client.as_user(&self.name).await)?
         } else {
