@@ -1,5 +1,6 @@
 //! Members in containers: faults reach them, the verdicts are those of local members, and nothing of them is left in the engine.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
@@ -122,6 +123,51 @@ async fn a_run_under_faults_passes_and_leaves_nothing() {
     }
     let log = fs::read_to_string(directory.path().join("run/members/m1.log")).unwrap();
     assert!(log.contains("ready to serve client requests"), "{log}");
+}
+
+/// A container that starts gets the lowest free address. After the first two faults, m1 has a lower address than m2. Then m2 takes it while m1
+/// is disconnected, and m1 takes it back while m2 is shut down. The shop's watches would delay that shutdown, hence `kv`.
+const SWAPPED_ADDRESSES: &str = r#"
+name = "swapped"
+[cluster]
+backend = "docker"
+[load]
+buyers = 10
+workload.kv = {}
+duration = "14s"
+arrivals.closed = { think = "200ms" }
+[[fault]]
+at = "0s"
+inject.kill = { target = "m1", restart_after = "500ms" }
+[[fault]]
+at = "0s"
+inject.kill = { target = "m2", restart_after = "1500ms" }
+[[fault]]
+at = "4s"
+inject.disconnect = { target = "m1", for = "4s" }
+[[fault]]
+at = "4s"
+inject.kill = { target = "m2", restart_after = "500ms" }
+[[fault]]
+at = "9s"
+inject.terminate = { target = "m2", restart_after = "4s" }
+[[fault]]
+at = "10s"
+inject.kill = { target = "m1", restart_after = "500ms" }
+"#;
+
+#[tokio::test]
+async fn a_member_that_takes_over_an_address_does_not_get_the_requests_for_its_former_owner() {
+    let Some(_docker) = engine().await else { return };
+    let directory = tempfile::tempdir().unwrap();
+    let at = |name: &str| directory.path().join(name).display().to_string();
+    fs::write(at("swapped.toml"), SWAPPED_ADDRESSES).unwrap();
+    ticketcd(&["run", &at("swapped.toml"), "--seed", "1", "--out", &at("run")]).arg("--etcd").arg(etcd_binary()).run().expect_code(0);
+    let samples = ticketcd(&["history", "cat", &at("run"), "--kind", "sample"]).run().stdout;
+    let samples = samples.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()["sample"].take());
+    let identities: BTreeSet<_> =
+        samples.filter_map(|sample| sample["member"].as_u64().zip(sample["status"]["member_id"].as_u64())).collect();
+    assert_eq!(identities.len(), 3, "each member must always report the same id: {identities:?}");
 }
 
 #[tokio::test]

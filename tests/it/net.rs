@@ -270,6 +270,27 @@ async fn a_proxy_forwards_to_a_tcp_address_and_can_be_redirected() {
     assert_eq!(read_exactly(&mut next, 5).await, b"still");
 }
 
+#[tokio::test]
+async fn a_proxy_opens_no_connection_to_an_address_that_its_member_has_left() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = Endpoint::Url(format!("http://{}", listener.local_addr().unwrap()));
+    let proxy = start_proxy(Side::Clients, address.clone(), &LinkTable::new()).await;
+    let mut client = TcpStream::connect(proxy.address()).await.unwrap();
+    let (mut member, _) = listener.accept().await.unwrap();
+    client.write_all(b"hello").await.unwrap();
+    assert_eq!(read_exactly(&mut member, 5).await, b"hello");
+
+    proxy.vacate();
+    assert!(ends(&mut TcpStream::connect(proxy.address()).await.unwrap()).await);
+    member.write_all(b"open").await.unwrap();
+    assert_eq!(read_exactly(&mut client, 4).await, b"open");
+
+    proxy.redirect(address);
+    let mut next = TcpStream::connect(proxy.address()).await.unwrap();
+    next.write_all(b"back").await.unwrap();
+    assert_eq!(read_exactly(&mut listener.accept().await.unwrap().0, 4).await, b"back");
+}
+
 /// The ports are open to every user of the machine: a connection of another one never reaches the member. Only root can be another.
 #[tokio::test]
 async fn a_connection_of_another_user_is_refused() {

@@ -63,7 +63,8 @@ impl Proxy {
             links.advertise(address.to_string(), member);
         }
         let running = CancellationToken::new();
-        let route = Arc::new(Route { side, member, upstream: watch::Sender::new(upstream), links });
+        let upstream = watch::Sender::new(Upstream { address: upstream, is_vacated: false });
+        let route = Arc::new(Route { side, member, upstream, links });
         tokio::spawn(running.clone().run_until_cancelled_owned(accept(listener, Arc::clone(&route), running.clone())));
         Ok(Self { address, route, _running: running.drop_guard() })
     }
@@ -80,9 +81,13 @@ impl Proxy {
     /// Forwards new connections to another address: a member may be reached elsewhere after a restart. Connections to the old one are cut,
     /// since nothing will come from there any more.
     pub fn redirect(&self, address: Endpoint) {
-        if *self.route.upstream.borrow() != address {
-            self.route.upstream.send_replace(address);
-        }
+        self.route.upstream.send_replace(Upstream { address, is_vacated: false });
+    }
+
+    /// Refuses new connections until the next [`redirect`](Self::redirect). Call it when the member gives up its address, because the next
+    /// container or pod that starts may get that address. Open connections stay, since they cannot reach anybody else.
+    pub fn vacate(&self) {
+        self.route.upstream.send_modify(|upstream| upstream.is_vacated = true);
     }
 }
 
@@ -91,9 +96,16 @@ impl Proxy {
 struct Route {
     side: Side,
     member: MemberIndex,
-    /// Where the member is reached.
-    upstream: watch::Sender<Endpoint>,
+    upstream: watch::Sender<Upstream>,
     links: LinkTable,
+}
+
+/// Where the member is reached.
+#[derive(Debug)]
+struct Upstream {
+    address: Endpoint,
+    /// Whether the member has left that address.
+    is_vacated: bool,
 }
 
 async fn accept(listener: TcpListener, route: Arc<Route>, running: CancellationToken) {
@@ -131,21 +143,27 @@ async fn carry(dialer: &mut TcpStream, route: &Route, cut: &CancellationToken) -
     let connection = route.links.register(Connection::new(route.member, who, tap, cut.clone()));
     await_handshake(&route.links, &connection, first.len()).await?;
     let mut upstream = route.upstream.subscribe();
-    let address = upstream.borrow_and_update().clone();
+    let mut while_dialing = upstream.clone();
+    let address = upstream.borrow().address.clone();
     let forwarded = async {
         if let Endpoint::Unix(path) = &address {
             let member = unix_socket::connect(path).await.map_err(|_| Cut)?;
             return pump_both_ways(dialer, &member, &route.links, &connection, &first).await;
         }
         let parts = address.parts().ok_or(Cut)?;
-        let member = TcpStream::connect((parts.host, parts.port)).await.map_err(|_| Cut)?;
+        let member = tokio::select! {
+            biased;
+            // TCP repeats an unanswered attempt to connect, and would reach the next owner of the address.
+            _ = while_dialing.wait_for(|now| now.is_vacated) => return Err(Cut),
+            dialed = TcpStream::connect((parts.host, parts.port)) => dialed.map_err(|_| Cut)?,
+        };
         let _ = member.set_nodelay(true);
         pump_both_ways(dialer, &member, &route.links, &connection, &first).await
     };
     tokio::select! {
         forwarded = forwarded => forwarded,
         // The member is reached elsewhere.
-        _ = upstream.changed() => Err(Cut),
+        _ = upstream.wait_for(|now| now.address != address) => Err(Cut),
     }
 }
 

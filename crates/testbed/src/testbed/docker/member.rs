@@ -3,6 +3,7 @@
 use std::fs::OpenOptions;
 use std::io::{self, Write as _};
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use nix::sys::signal::Signal;
@@ -39,8 +40,9 @@ pub(super) struct DockerMember {
     pub(super) docker: Docker,
     pub(super) network: String,
     pub(super) container: ContainerAsync<GenericImage>,
-    /// The proxies in front of it, which follow its address: for members, for the load, for the harness.
-    pub(super) proxies: [Proxy; 3],
+    /// The proxies in front of it, which follow its address: for members, for the load, for the harness. The engine takes the address
+    /// away when the container ends or is disconnected, and gives it to the next container that needs one.
+    pub(super) proxies: Arc<[Proxy; 3]>,
     pub(super) log: PathBuf,
 }
 
@@ -100,7 +102,14 @@ impl DockerMember {
         }
         lifecycle.started(pid).await;
         let (docker, id, ending) = (self.docker.clone(), self.container.id().to_owned(), lifecycle.clone());
-        tokio::spawn(async move { ending.exited(await_end(&docker, &id).await).await });
+        let proxies = Arc::downgrade(&self.proxies);
+        tokio::spawn(async move {
+            let exit = await_end(&docker, &id).await;
+            if let Some(proxies) = proxies.upgrade() {
+                proxies.iter().for_each(Proxy::vacate);
+            }
+            ending.exited(exit).await;
+        });
         if let Some(address) = address {
             if lifecycle.incarnation() == 1 {
                 // Its proxies are there already: until it responds, others must not reach it through them.
@@ -148,6 +157,10 @@ impl MemberRunner for DockerMember {
     async fn end(&self, signal: Signal, lifecycle: &Lifecycle) -> Result<(), TestbedError> {
         // A frozen process receives nothing.
         self.resume(lifecycle).await?;
+        if signal == Signal::SIGKILL {
+            // The engine may free the address before we learn of the exit.
+            self.proxies.iter().for_each(Proxy::vacate);
+        }
         let options = KillContainerOptionsBuilder::new().signal(signal.as_str()).build();
         match self.docker.kill_container(self.container.id(), Some(options)).await {
             // It has ended this very moment.
@@ -196,6 +209,7 @@ impl MemberRunner for DockerMember {
 
     /// Takes it off its network.
     async fn disconnect(&self) -> Result<(), TestbedError> {
+        self.proxies.iter().for_each(Proxy::vacate);
         let wanted = NetworkDisconnectRequest { container: self.container.id().to_owned(), force: None };
         let disconnected = self.docker.disconnect_network(&self.network, wanted).await;
         Ok(disconnected.map_err(failed(format!("take the container {} off its network", self.name)))?)

@@ -180,7 +180,7 @@ async fn start(prepared: &Prepared, etcd: &EtcdBinary, options: StartOptions, si
         let (docker, network, lifecycle) = (docker.clone(), network.clone(), Lifecycle::new(index, sink.clone(), 0));
         starts.spawn(async move {
             let container = request.start().await.map_err(failed(format!("start the container of {}", index.name())))?;
-            let runner = DockerMember { name, docker, network, container, proxies, log: log.clone() };
+            let runner = DockerMember { name, docker, network, container, proxies: Arc::new(proxies), log: log.clone() };
             runner.created(&lifecycle).await?;
             let runner = Box::new(runner);
             Ok::<_, EngineError>(Member { lifecycle, runner, load, harness, advertised_url, log: Some(log), starting: Default::default() })

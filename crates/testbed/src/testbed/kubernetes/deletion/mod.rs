@@ -182,6 +182,7 @@ impl MemberRunner for DeletedMember {
         let silent = probes.join_all().await.into_iter().flatten().collect();
         self.deleter.delete(&self.own.pod.name, signal != Signal::SIGKILL, silent).await.map_err(KubernetesError::Relay)?;
         self.own.await_responding(false).await?;
+        self.own.pod.proxy.vacate();
         lifecycle.clone().exited(ProcessExit::Unknown).await;
         Ok(())
     }
