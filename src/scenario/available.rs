@@ -39,6 +39,16 @@ impl Scenario {
         self.leave_out(Scope::All, |inject, _| if is_external { Ok(()) } else { fits(inject, members) })
     }
 
+    /// Leaves out the crash points that a release or the members' flags rule out. Returns the reasons, a sentence each.
+    pub fn leave_out_impossible_crash_points(&mut self, release: Option<&str>) -> Vec<Unavailable> {
+        let (cluster, release) = (self.cluster.clone(), release.and_then(|release| release.parse().ok()));
+        let check = |inject: &Inject, _: Option<&Trigger>| match inject {
+            Inject::CrashPoints(crash) => crash.during.obstacle(&cluster, release.as_ref()).map_or(Ok(()), Err),
+            _ => Ok(()),
+        };
+        self.leave_out(Scope::All, check).into_iter().map(|(_, reason)| reason).collect()
+    }
+
     /// Leaves out the maintenance during the load that a testbed does not allow. Returns the names of what it left out, each with the reason.
     pub fn leave_out_housekeeping(&mut self, testbed: &Capabilities) -> Vec<(&'static str, Unavailable)> {
         let housekeeping = &mut self.load.housekeeping;
@@ -82,6 +92,10 @@ impl Scenario {
         self.load.ends_with_faults &= !self.faults.is_empty();
         if !left_out.is_empty() {
             self.objectives.retain(|objective| !objective.phase.contains(" fault "));
+            if let Some(first) = self.faults.first_mut() {
+                // It may have followed one of those.
+                first.after_previous = false;
+            }
         }
         left_out
     }

@@ -77,7 +77,8 @@ impl Configurator {
             values.iter().filter(|(_, is_possible)| *is_possible).map(|(value, _)| Setting::new(name, value)).collect_vec()
         };
         let Scenario { cluster, faults, load, .. } = scenario;
-        let is_unset = |flag: &str| !cluster.flags.iter().any(|own| own.contains(flag));
+        let flags = cluster.flags_by_new_names();
+        let is_unset = |flag: &str| !flags.iter().any(|own| own.contains(flag));
         let restores = faults.iter().any(|fault| fault.inject.restores());
         let fits = |members: &u8| {
             let resized = || Scenario { cluster: Cluster { members: *members, ..cluster.clone() }, ..scenario.clone() };
@@ -88,11 +89,15 @@ impl Configurator {
         let can_grow = members != [1] && !restores && is_unset("--strict-reconfig-check");
         // Members keep simple tokens in memory, so a run about users has more to find with them.
         let keeps_simple_tokens = cluster.auth && is_first_pass;
+        let (may_be_simple, may_be_jwt) = match cluster.flag::<String>("--auth-token") {
+            Some(tokens) => (!tokens.starts_with("jwt"), tokens.starts_with("jwt")),
+            None => (true, !keeps_simple_tokens),
+        };
         let mut choices = vec![
             of("workload", &[(load.workload.name(), true)]),
             members.iter().map(|members| Setting::new("members", &members.to_string())).collect(),
             of("grown", &[(Setting::OFF, true), (Setting::ON, can_grow)]),
-            of("auth", &[(Setting::OFF, !cluster.auth), ("simple", !restores), ("JWT", !keeps_simple_tokens)]),
+            of("auth", &[(Setting::OFF, !cluster.auth), ("simple", may_be_simple && !restores), ("JWT", may_be_jwt)]),
             of("TLS", &[(Setting::OFF, true), (Setting::ON, true)]),
             of("gateway", &[(Setting::OFF, true), (Setting::ON, is_unset("--enable-grpc-gateway"))]),
             of("limits", &[(Setting::DEFAULT, true), ("raised", is_unset("--max-request-bytes"))]),
@@ -148,9 +153,14 @@ mod tests {
 
     /// Configures the suite a number of times, and returns the configurator with the scenarios of the last pass.
     fn configured(passes: u32, seed: u64) -> (Configurator, Vec<Scenario>) {
+        configured_with(&[], passes, seed)
+    }
+
+    fn configured_with(flags: &[&str], passes: u32, seed: u64) -> (Configurator, Vec<Scenario>) {
         let gates = ["LeaseCheckpoint", "LeaseCheckpointPersist", "InitialCorruptCheck", "A", "B", "C", "D", "E", "F"];
         let mut configurator = Configurator::new(gates.map(|gate| (gate.to_owned(), false)).into());
-        let suite = SUITE.iter().chain(LOCAL_SUITE).map(|file| load(file.name, &[]).unwrap()).filter(is_varied).collect_vec();
+        let mut suite = SUITE.iter().chain(LOCAL_SUITE).map(|file| load(file.name, &[]).unwrap()).filter(is_varied).collect_vec();
+        suite.iter_mut().for_each(|scenario| scenario.cluster.flags.extend(flags.iter().map(ToString::to_string)));
         let mut scenarios = Vec::new();
         for pass in 0..passes {
             scenarios.clone_from(&suite);
@@ -179,6 +189,14 @@ mod tests {
                 assert!(covered.contains(&(Setting::new("auth", tokens), Setting::new("workload", "api"))), "{tokens} with seed {seed}");
             }
         }
+    }
+
+    #[test]
+    fn no_setting_contradicts_a_flag_of_the_user() {
+        let is_tried = |flag, name, value| configured_with(&[flag], 1, 1).0.tried.contains(&Setting::new(name, value));
+        assert_eq!(["simple", "JWT"].map(|tokens| is_tried("--auth-token=simple", "auth", tokens)), [true, false]);
+        assert_eq!(["simple", "JWT"].map(|tokens| is_tried("--auth-token=jwt,priv-key=k", "auth", tokens)), [false, true]);
+        assert!(!is_tried("--experimental-enable-lease-checkpoint=false", "LeaseCheckpointPersist", "true"));
     }
 
     #[test]

@@ -4,7 +4,6 @@ use itertools::Itertools as _;
 use ticketcd_history::run_info::EtcdInfo;
 use ticketcd_judge::known_bugs::{DIVERGES_ON_OLD_READS, KnownBug, SNAPSHOT_INSTALL, serious_bugs};
 use ticketcd_load::table::Workload;
-use ticketcd_testbed::fault::{DiskOperation, Inject};
 use ticketcd_testbed::release::Version;
 use ticketcd_testbed::testbed::{Backend, Capabilities, Capability};
 
@@ -13,7 +12,9 @@ use super::{Scenario, waivers};
 
 /// etcd's flag for how far behind a follower may be before it is sent a snapshot. Until 3.5 `--snapshot-count` had that effect too.
 pub const CATCH_UP: &str = "--snapshot-catchup-entries";
-const CATCH_UP_SINCE: Version = Version::new(3, 5, 14);
+
+/// The flags of built-in scenarios that older releases lack, each with the first release that has it.
+const NEWER_FLAGS: [(&str, Version); 2] = [(CATCH_UP, Version::new(3, 5, 14)), ("--compaction-sleep-interval", Version::new(3, 5, 16))];
 
 /// The canaries whose conditions the other runs have too. Each runs only on a release that has its bug and could be upgraded, to name it.
 const REDUNDANT_CANARIES: [&str; 9] = [
@@ -87,7 +88,7 @@ pub fn adapt_cluster(scenario: &mut Scenario, flags: &[String]) {
 /// release will fail. Returns what was left out, a sentence each.
 pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> {
     let mut notes = Vec::new();
-    scenarios.retain(|scenario| is_expected_to_pass(scenario, target) && !is_redundant(scenario, target.etcd));
+    scenarios.retain(|scenario| is_expected_to_pass(scenario, target) && !is_redundant(scenario, target));
     for scenario in scenarios.iter_mut() {
         let skipped = |(fault, why): (&str, _)| format!("The fault {} was skipped, because {why}.", fault.replace('_', " "));
         // Whether a cluster can be restored depends on the settings of each run.
@@ -96,12 +97,9 @@ pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> 
         notes.extend(scenario.leave_out_unavailable(&capabilities).into_iter().map(skipped));
         scenario.leave_out_housekeeping(&target.capabilities);
         if let Some(release) = target.etcd.release() {
-            let faults = scenario.faults.len();
             scenario.fit_release(release);
-            notes.extend(
-                (scenario.faults.len() < faults).then(|| format!("Crashes during a snapshot installation need etcd {CATCH_UP_SINCE}.")),
-            );
         }
+        notes.extend(scenario.leave_out_impossible_crash_points(target.etcd.release()));
         scenario.known.extend(target.open_bugs.iter().flat_map(|bug| waivers::of_signature(bug)));
     }
     if !scenarios.iter().any(|scenario| scenario.cluster.record_protocol) {
@@ -123,9 +121,10 @@ pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> 
     notes.into_iter().unique().collect()
 }
 
-fn is_redundant(scenario: &Scenario, etcd: &EtcdInfo) -> bool {
+/// The runs that replace these canaries need FUSE.
+fn is_redundant(scenario: &Scenario, Target { etcd, capabilities, .. }: &Target<'_>) -> bool {
     let bug = scenario.canary.as_ref().and_then(|canary| KnownBug::named(&canary.bug));
-    bug.is_some_and(|bug| {
+    bug.filter(|_| capabilities.has(Capability::StorageFaults)).is_some_and(|bug| {
         REDUNDANT_CANARIES.contains(&bug.name) && etcd.release().is_some_and(|release| !bug.is_in(release) || bug.is_open_in_line(release))
     })
 }
@@ -146,12 +145,8 @@ impl Scenario {
     /// Leaves out what a release cannot take: a flag that it lacks, and reads of old revisions within writes where they make members diverge
     /// at once. The canary of that bug sends them.
     pub fn fit_release(&mut self, version: &str) {
-        if version.parse().is_ok_and(|release: Version| release < CATCH_UP_SINCE) {
-            self.cluster.flags.retain(|flag| !flag.starts_with(CATCH_UP));
-            // Without that flag, a member must miss 5,000 entries before it gets a snapshot.
-            self.faults
-                .retain(|fault| !matches!(&fault.inject, Inject::CrashPoints(crash) if crash.during == DiskOperation::InstallSnapshot));
-        }
+        let is_before = |since: &Version| version.parse().is_ok_and(|release: Version| release < *since);
+        self.cluster.flags.retain(|flag| !NEWER_FLAGS.iter().any(|(name, since)| flag.starts_with(name) && is_before(since)));
         if let Workload::Api(settings) = &mut self.load.workload
             && KnownBug::named(DIVERGES_ON_OLD_READS).is_some_and(|bug| bug.is_in(version))
         {
@@ -163,10 +158,24 @@ impl Scenario {
 #[cfg(test)]
 mod tests {
     use ticketcd_base::settings::types::Known;
+    use ticketcd_testbed::fault::Inject;
     use ticketcd_testbed::testbed::{Capability, local};
 
     use super::*;
-    use crate::scenario::{SUITE, load};
+    use crate::scenario::validate::validate;
+    use crate::scenario::{CANARIES, LOCAL_SUITE, SUITE, load};
+
+    /// The whole local suite with flags of the user's, on a machine with or without FUSE.
+    fn whole_suite(version: &str, flags: &[&str], has_fuse: bool) -> (Vec<Scenario>, Vec<String>) {
+        let mut scenarios = SUITE.iter().chain(LOCAL_SUITE).chain(CANARIES).map(|file| load(file.name, &[]).unwrap()).collect_vec();
+        let flags = flags.iter().map(ToString::to_string).collect_vec();
+        scenarios.iter_mut().for_each(|scenario| adapt_cluster(scenario, &flags));
+        let etcd = &EtcdInfo { version: version.to_owned(), ..EtcdInfo::default() };
+        let capabilities = local::CAPABILITIES.with(Capability::StorageFaults, has_fuse);
+        let notes = adapt(&mut scenarios, &Target { capabilities, etcd, open_bugs: &[] });
+        scenarios.iter().for_each(|scenario| assert_eq!(validate(scenario), Ok(()), "{}", scenario.name));
+        (scenarios, notes)
+    }
 
     fn adapted(version: &str, capabilities: Capabilities) -> (Vec<Scenario>, Vec<String>) {
         let mut scenarios: Vec<Scenario> = SUITE.iter().map(|file| load(file.name, &[]).unwrap()).collect();
@@ -226,11 +235,38 @@ mod tests {
 
     #[test]
     fn a_release_gets_no_flag_that_it_lacks() {
-        let has_flag = |version| {
-            let (scenarios, _) = adapted(version, local::CAPABILITIES);
-            scenarios.iter().flat_map(|scenario| &scenario.cluster.flags).any(|flag| flag.starts_with(CATCH_UP))
+        let has_flag = |version, name| {
+            let (scenarios, _) = whole_suite(version, &[], true);
+            scenarios.iter().flat_map(|scenario| &scenario.cluster.flags).any(|flag| flag.starts_with(name))
         };
-        assert_eq!(["3.5.1", "3.5.13", "3.5.14", "3.7.5"].map(has_flag), [false, false, true, true]);
+        assert_eq!(["3.5.1", "3.5.13", "3.5.14", "3.7.5"].map(|version| has_flag(version, CATCH_UP)), [false, false, true, true]);
+        assert_eq!(["3.5.15", "3.5.16"].map(|version| has_flag(version, "--compaction-sleep-interval")), [false, true]);
+    }
+
+    #[test]
+    fn crash_points_that_the_release_or_a_flag_rules_out_are_left_out_and_named() {
+        let left_out = |version, flags| {
+            let (scenarios, notes) = whole_suite(version, flags, true);
+            let faults = scenarios.iter().flat_map(|scenario| &scenario.faults);
+            let kept = faults.filter(|fault| matches!(fault.inject, Inject::CrashPoints(_))).count();
+            let operation = |note: &String| Some(note.strip_prefix("Crashes during ")?.split_once(" were not tested")?.0.to_owned());
+            let named = notes.iter().filter_map(operation).sorted().collect_vec();
+            assert_eq!(kept + named.len(), 6, "{notes:?}");
+            named
+        };
+        assert_eq!(left_out("3.7.5", &[]), [""; 0]);
+        assert_eq!(left_out("3.5.13", &[]), ["a snapshot installation"]);
+        assert_eq!(left_out("3.8.0-alpha.0", &[]), ["a snapshot"]);
+        assert_eq!(left_out("3.7.5", &["--snapshot-count=1000"]), ["a snapshot", "a snapshot installation"]);
+        assert_eq!(left_out("3.5.37", &["--experimental-snapshot-catchup-entries=1000"]), ["a snapshot installation"]);
+        assert_eq!(left_out("3.7.5", &["--max-request-bytes=500000"]), ["a WAL cut"]);
+    }
+
+    #[test]
+    fn without_fuse_members_are_still_killed_after_a_snapshot_and_during_a_compaction() {
+        let (scenarios, _) = whole_suite("3.7.5", &[], false);
+        let names = scenarios.iter().map(short_name).collect_vec();
+        assert!(names.contains(&"snapshots") && names.contains(&"canary-17780"), "{names:?}");
     }
 
     #[test]

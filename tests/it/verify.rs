@@ -1,9 +1,13 @@
 //! `ticketcd verify` as CI runs it. `make releases` requires its pass on each release line.
 
 use std::fs;
+use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
+use std::process::Stdio;
 
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use serde_json::Value;
 use ticketcd_client::record::Sink;
 use ticketcd_history::MemberIndex;
@@ -104,6 +108,22 @@ fn a_release_with_published_bypasses_fails_the_authorization_check_and_they_are_
     for part in ["nested_txn_unchecked", "CVE-2026-33343", "rpc_unchecked"] {
         assert!(result.contains(part), "{part} is not in the result");
     }
+}
+
+/// `verify` checks the flags of all its runs before it starts the first one.
+#[test]
+fn the_suite_starts_on_an_old_release() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut child = ticketcd(&["verify", "--etcd", "3.5.1", "--jobs", "1", "--budget", "150s"])
+        .current_dir(directory.path())
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .spawn();
+    let mut notes = BufReader::new(child.stderr.take().unwrap()).lines().map(Result::unwrap);
+    assert!(notes.any(|line| line.starts_with("[1/")), "no run was started");
+    kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGINT).unwrap();
+    let notes: String = notes.map(|line| line + "\n").collect();
+    assert_eq!(child.wait().unwrap().code(), Some(130), "{notes}");
 }
 
 #[test]

@@ -12,7 +12,7 @@ use super::process::run;
 use super::{EtcdBinary, ReleaseError, Version};
 
 /// The first release with the new names.
-const RENAMED_IN: Version = Version::new(3, 6, 0);
+pub(crate) const RENAMED_IN: Version = Version::new(3, 6, 0);
 const PREFIX: &str = "experimental-";
 const GATES: &str = "feature-gates";
 /// Reading flags takes no time; a busy machine is given some.

@@ -20,8 +20,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::fault::FaultExecutor;
 use crate::fault::membership::hand_over;
-use crate::testbed::Disk;
+use crate::release::Version;
 use crate::testbed::local::disk::steps::{Action, Role, StepFilter};
+use crate::testbed::{Cluster, Disk};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a restarted member may take to serve again before its audit is skipped. The fault then goes on waiting for its recovery.
@@ -34,8 +35,12 @@ const LAST_STEPS: Duration = Duration::from_millis(150);
 /// Enough Raft entries for a snapshot, and for a member that misses them to need one, with the flags that the operations ask for.
 const BATCHES_FOR_SNAPSHOT: usize = 3;
 const ENTRIES_PER_BATCH: usize = 21;
+const SNAPSHOT_ENTRIES_MAX: u64 = 20;
+/// See etcd#22263.
+const NO_SNAPSHOT_FILES_SINCE: Version = Version::new(3, 8, 0);
 /// A WAL segment has 64 MB.
 const FILLER_BYTES: usize = 1_000_000;
+const FILLER_OVERHEAD_BYTES: usize = 512;
 const FILLERS_MAX: u32 = 80;
 
 /// The prefix of the keys that give a compaction something to remove.
@@ -84,6 +89,27 @@ impl DiskOperation {
             Self::ChangeMembership => (None, &[Wal, Database], 2),
         };
         StepFilter { first, roles, repeats_max }
+    }
+
+    /// Why members with these flags cannot be crashed at the steps of this operation, as a sentence. `None` if they can.
+    pub fn obstacle(self, cluster: &Cluster, release: Option<&Version>) -> Option<String> {
+        let is_low = |flag| cluster.flag::<u64>(flag).is_some_and(|entries| entries <= SNAPSHOT_ENTRIES_MAX);
+        let reason = match self {
+            Self::TakeSnapshot if release.is_some_and(|release| release.line() >= NO_SNAPSHOT_FILES_SINCE.line()) => {
+                "ticketcd recognises one by its .snap file, which etcd 3.8 no longer writes".to_owned()
+            }
+            Self::TakeSnapshot | Self::InstallSnapshot if !is_low("--snapshot-count") => {
+                format!("--snapshot-count is above {SNAPSHOT_ENTRIES_MAX}")
+            }
+            Self::InstallSnapshot if !is_low("--snapshot-catchup-entries") => {
+                format!("they need a --snapshot-catchup-entries of at most {SNAPSHOT_ENTRIES_MAX}, which etcd has from 3.5.14 on")
+            }
+            Self::CutWal if cluster.limits().request_bytes < FILLER_BYTES + FILLER_OVERHEAD_BYTES => {
+                "--max-request-bytes does not allow requests of 1 MB".to_owned()
+            }
+            _ => return None,
+        };
+        Some(format!("Crashes during {} were not tested, because {reason}.", self.name()))
     }
 
     pub(super) fn why_not_seen(self) -> String {

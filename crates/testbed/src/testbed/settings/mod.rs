@@ -22,6 +22,7 @@ use ticketcd_base::settings::problem::{Checked, Problem, between, span};
 use ticketcd_base::settings::units::Span;
 
 use super::capabilities::Capabilities;
+use crate::release::flags::{RENAMED_IN, translate};
 
 /// The default of `--max-request-bytes`.
 const REQUEST_BYTES_OF_ETCD: usize = 3 << 19;
@@ -252,7 +253,12 @@ impl Cluster {
 
     /// The value of the last `--name=VALUE` among the flags that can be parsed.
     pub fn flag<T: std::str::FromStr>(&self, name: &str) -> Option<T> {
-        self.flags.iter().rev().find_map(|flag| flag.strip_prefix(name)?.strip_prefix('=')?.parse().ok())
+        self.flags_by_new_names().iter().rev().find_map(|flag| flag.strip_prefix(name)?.strip_prefix('=')?.parse().ok())
+    }
+
+    /// The flags as etcd 3.6 and later call them.
+    pub fn flags_by_new_names(&self) -> Vec<String> {
+        translate(&self.flags, &RENAMED_IN)
     }
 
     /// Operations that the members accept in one transaction: etcd's own limit, or that of the last `--max-txn-ops` among the flags.
