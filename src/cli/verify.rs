@@ -14,7 +14,7 @@ use ticketcd_report::verification::Verification;
 use ticketcd_report::{RunResult, RunVerdict, verification_text};
 use ticketcd_testbed::fault::prepare_restores;
 use ticketcd_testbed::release::EtcdBinary;
-use ticketcd_testbed::testbed::Backend;
+use ticketcd_testbed::testbed::{Backend, Prepared};
 
 use super::kubernetes_flags::KubernetesFlags;
 use super::output::{Judged, append_step_summary};
@@ -132,7 +132,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     notes.extend(etcd.release().and_then(outdated_table_remark));
 
     if is_local {
-        notes.extend(leave_out_impossible_restores(&mut scenarios, args.budget).await?);
+        notes.extend(leave_out_impossible_restores(&mut scenarios, &prepared, args.budget).await?);
     }
 
     // Only local members can be given every setting.
@@ -170,10 +170,16 @@ async fn configurator(etcd: &str) -> Result<Configurator, RunError> {
 }
 
 /// Finds or installs `etcdutl`. If that fails, or a short budget leaves no time to build it, removes the restores and returns why.
-async fn leave_out_impossible_restores(scenarios: &mut [Scenario], budget: Option<Span>) -> Result<Option<String>, RunError> {
+async fn leave_out_impossible_restores(
+    scenarios: &mut [Scenario],
+    prepared: &Prepared,
+    budget: Option<Span>,
+) -> Result<Option<String>, RunError> {
     let is_restore = |fault: &ScheduledFault| matches!(fault.inject, Inject::Restore(_));
     let Some(scenario) = scenarios.iter_mut().find(|scenario| scenario.faults.iter().any(is_restore)) else { return Ok(None) };
-    let (plan, cluster) = (scenario.fault_plan(0), scenario.cluster.clone());
+    let (plan, mut cluster) = (scenario.fault_plan(0), scenario.cluster.clone());
+    // Without `--etcd`, the scenario names no binary.
+    prepared.pin(&mut cluster);
     let why = if budget.is_some_and(|budget| budget.0 < ROUND) {
         Some(format!("the budget is less than {}", Span(ROUND)))
     } else {
