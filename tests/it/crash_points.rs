@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::support::{Output, Prerequisite, find_check, newest_of_line, require, ticketcd};
+use crate::support::{Output, Prerequisite, Ticketcd, find_check, newest_of_line, require, ticketcd};
 
 /// A load that leaves the machine to the members.
 pub const LIGHT_LOAD: [&str; 7] = [
@@ -19,8 +19,12 @@ pub const LIGHT_LOAD: [&str; 7] = [
     "load.workload={kv={put=1,range=1,key_space_size=3}}",
 ];
 
+fn command(directory: &Path, settings: &[&str]) -> Ticketcd {
+    ticketcd(&["run", "kv", "--json", "--seed", "1", "--out", "run"]).set(&LIGHT_LOAD).set(settings).current_dir(directory)
+}
+
 fn run(directory: &Path, settings: &[&str]) -> Output {
-    ticketcd(&["run", "kv", "--json", "--seed", "1", "--out", "run"]).set(&LIGHT_LOAD).set(settings).current_dir(directory).run()
+    command(directory, settings).run()
 }
 
 /// How often the members logged a message.
@@ -79,10 +83,13 @@ fn an_operation_that_never_happens_makes_the_run_invalid() {
 #[test]
 fn every_probe_succeeds_on_a_grown_cluster_with_every_setting() {
     let directory = tempfile::tempdir().unwrap();
-    let flags = r#"cluster.flags=["--enable-grpc-gateway=true","--max-request-bytes=5000000","--max-txn-ops=500","--bcrypt-cost=4"]"#;
+    let flags = r#"cluster.flags=["--enable-grpc-gateway=true","--max-request-bytes=5000000","--max-txn-ops=1000000","--bcrypt-cost=4"]"#;
     let switches = ["tls", "auth", "jwt", "grows", "check_availability", "record_protocol"].map(|key| format!("cluster.{key}=true"));
     let settings: Vec<&str> = switches.iter().map(String::as_str).chain([flags, "load.duration=1s"]).collect();
-    let result = run(directory.path(), &settings).expect_code(0).json();
+    // etcd splits the flag for its tokens at these characters.
+    let scratch = directory.path().join("a=b,c");
+    fs::create_dir(&scratch).unwrap();
+    let result = command(directory.path(), &settings).env("TMPDIR", scratch).run().expect_code(0).json();
     // Twelve probes through each member, and two for each member that joined.
     assert_eq!(find_check(&result, "availability")["evidence"]["probes_succeeded"], 12 * 3 + 2 * 2);
     assert!(logged(directory.path(), "promote member") >= 2);

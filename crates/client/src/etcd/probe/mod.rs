@@ -151,25 +151,21 @@ pub struct Prober {
 impl Prober {
     /// Sends every probe through every member. It stops at the first probe that keeps failing, because each such probe takes long, and
     /// may leave the cluster in a state in which later requests are not valid.
-    pub async fn probe_all(&self, compact_at: Revision, is_stopped: impl Fn() -> bool) {
+    ///
+    /// `versions` are the versions of etcd that the members run.
+    pub async fn probe_all(&self, compact_at: Revision, versions: &[String], is_stopped: impl Fn() -> bool) {
         for probe in Probe::all(compact_at).into_iter().take_while(|_| !is_stopped()) {
-            if self.applies(&probe).await && !self.probe_each_member(&probe).await {
+            if self.applies(&probe, versions) && !self.probe_each_member(&probe).await {
                 return;
             }
         }
     }
 
-    async fn applies(&self, probe: &Probe) -> bool {
+    fn applies(&self, probe: &Probe, versions: &[String]) -> bool {
         match probe {
             Probe::AuthSwitch => self.has_auth(),
             // etcd#13554 is fixed only from 3.6 on, so one of these requests would fail every run on an older release.
-            Probe::InvalidRequests => {
-                let is_recent = |_, client: Client| async move {
-                    let server = client.server(CONTROL_TIMEOUT).await;
-                    server.is_ok_and(|server| !["3.4.", "3.5."].iter().any(|line| server.version.starts_with(line)))
-                };
-                ask_all(&self.clients, is_recent).await.into_iter().all(|(_, is_recent)| is_recent)
-            }
+            Probe::InvalidRequests => !versions.iter().any(|version| ["3.4.", "3.5."].iter().any(|line| version.starts_with(line))),
             _ => true,
         }
     }

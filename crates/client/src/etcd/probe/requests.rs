@@ -18,6 +18,9 @@ use crate::etcd::{CallError, Client, ClientError};
 /// Long enough that a lease which a failed attempt leaves behind does not expire during the audit.
 const LEASE_TTL_SECONDS: i64 = 3_600;
 
+/// This many reads fit into the 512 KiB that gRPC accepts beyond `--max-request-bytes`. etcd may rightly reject a larger transaction.
+const TXN_READS_MAX: usize = 10_000;
+
 /// The peer URL of a learner that never starts, without its port. Nothing listens on these sockets.
 const ABSENT_LEARNER: &str = "unix://absent:";
 /// etcd rejects membership changes until its members have been connected for 5 s (`HealthInterval`).
@@ -118,8 +121,9 @@ impl Session<'_> {
         self.put().await?;
         self.catch_up().await?;
         self.send("A serializable range request", self.local_read()).await?;
-        let reads = std::iter::repeat_n(TxnOp::Range(get(self.key.clone())), self.prober.limits.txn_operations);
-        self.send("A transaction with --max-txn-ops operations", Request::Txn(Txn { success: reads.collect(), ..Txn::default() })).await?;
+        let reads = std::iter::repeat_n(TxnOp::Range(get(self.key.clone())), self.prober.limits.txn_operations.min(TXN_READS_MAX));
+        self.send("A transaction of many reads within --max-txn-ops", Request::Txn(Txn { success: reads.collect(), ..Txn::default() }))
+            .await?;
         self.send("Txn", no_op_write(1)).await?;
         self.call("DeleteRange", Request::Delete(delete(scan(self.prober.key(""))))).await.map(drop)
     }

@@ -253,9 +253,9 @@ fn secret() -> String {
 
 /// Writes a key with which all members sign their tokens, and returns the flag for it.
 fn jwt_flag(directory: &Path) -> std::io::Result<String> {
-    let key = directory.join("jwt.key");
-    fs::write(&key, secret())?;
-    Ok(format!("--auth-token=jwt,sign-method=HS256,priv-key={}", key.display()))
+    fs::write(directory.join("jwt.key"), secret())?;
+    // The path is relative to a member's directory, because etcd would split an absolute one at any `,` or `=`.
+    Ok("--auth-token=jwt,sign-method=HS256,priv-key=../jwt.key".to_owned())
 }
 
 /// The name of a member's peer socket in the directory of every other member. A URL has no room for a path.
