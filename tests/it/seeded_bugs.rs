@@ -145,8 +145,12 @@ fn leases_that_never_expire_are_detected() {
 /// Runs a short `kv` load on etcd with this bug, and returns the explanation of the first anomaly of a check.
 fn explanation(bug: &str, settings: &[&str], check: &str, kind: &str) -> String {
     let directory = tempfile::tempdir().unwrap();
-    let run = ticketcd(&["run", "kv", "--json", "--etcd"]).arg(seeded_etcd()).set(&LIGHT_LOAD).set(settings);
-    let result = run.env("SEEDED_BUG", bug).current_dir(&directory).run().json();
+    let run = || {
+        let run = ticketcd(&["run", "kv", "--json", "--etcd"]).arg(seeded_etcd()).set(&LIGHT_LOAD).set(settings);
+        run.env("SEEDED_BUG", bug).current_dir(&directory).run().json()
+    };
+    // If the machine stalls during a control, the right verdict is unknown. A pass gets no second try.
+    let result = Some(run()).filter(|result| result["verdict"] != "unknown").unwrap_or_else(run);
     assert!(reports(&result, check, kind), "{bug}: {}", result["reasons"]);
     find_check(&result, check)["anomalies"][0]["first"]["explanation"].to_string()
 }

@@ -183,18 +183,23 @@ fn a_run_without_a_verdict_gets_a_second_try_even_with_one_job() {
     assert!(at.join("out/kv-first-try/result.json").exists() && at.join("out/kv/result.json").exists());
 }
 
-/// `make releases` runs only the first third of the suite.
-#[test]
-fn a_backlog_and_a_missed_change_of_membership_are_reached_and_pass() {
+/// A missed situation does not change the verdict of `verify`, so `make releases` would not notice it.
+fn assert_passes_and_reaches(scenario: &str, situation: &str) {
     let directory = tempfile::tempdir().unwrap();
-    let at = directory.path();
-    for (name, coverage_point) in [("verify-backlog", "inherited_backlog"), ("verify-missed-membership", "snapshot_with_members")] {
-        let output = run_in_ci(at, &["run", name, "--set", "cluster.record_protocol=true", "--json", "--out", name]);
-        output.expect_code(0);
-        let result = output.json();
-        let reached = &result["coverage"]["situations"];
-        assert!(reached.as_array().unwrap().contains(&coverage_point.into()), "{name} reached only {reached}");
-    }
+    let output = run_in_ci(directory.path(), &["run", scenario, "--set", "cluster.record_protocol=true", "--json", "--out", "out"]);
+    let reached = &output.expect_code(0).json()["coverage"]["situations"];
+    assert!(reached.as_array().unwrap().contains(&situation.into()), "{scenario} reached only {reached}");
+}
+
+/// It runs alone, as it does in the suite.
+#[test]
+fn a_backlog_is_reached_and_passes() {
+    assert_passes_and_reaches("verify-backlog", "inherited_backlog");
+}
+
+#[test]
+fn a_missed_change_of_membership_is_reached_and_passes() {
+    assert_passes_and_reaches("verify-missed-membership", "snapshot_with_members");
 }
 
 #[test]

@@ -213,7 +213,11 @@ impl Execution {
             self.run(&CancellationToken::new()).await;
             self.disk.end_trace();
         }
-        self.compare_hashes().await
+        match self.compare_hashes().await {
+            // An election or a compaction may have got in the way.
+            None => self.compare_hashes().await,
+            compared => compared,
+        }
     }
 
     /// `None` if a request fails, or if a compaction makes the hashes incomparable.
