@@ -169,6 +169,11 @@ async fn configurator(etcd: &str) -> Result<Configurator, RunError> {
     Ok(blocking(move || Configurator::new(EtcdBinary::at(&path).map(|etcd| etcd.feature_gates()).unwrap_or_default())).await?)
 }
 
+/// A note is one paragraph, so the lines of a message become its clauses.
+fn in_one_line(message: &str) -> String {
+    message.lines().map(str::trim).collect::<Vec<_>>().join("; ").replace(":; ", ": ")
+}
+
 /// Finds or installs `etcdutl`. If that fails, or a short budget leaves no time to build it, removes the restores and returns why.
 async fn leave_out_impossible_restores(
     scenarios: &mut [Scenario],
@@ -183,7 +188,7 @@ async fn leave_out_impossible_restores(
     let why = if budget.is_some_and(|budget| budget.0 < ROUND) {
         Some(format!("the budget is less than {}", Span(ROUND)))
     } else {
-        blocking(move || prepare_restores(&plan, &cluster)).await?.err().map(|error| error.to_string())
+        blocking(move || prepare_restores(&plan, &cluster)).await?.err().map(|error| in_one_line(&error.to_string()))
     };
     scenario.faults.retain(|fault| why.is_none() || !is_restore(fault));
     Ok(why.map(|why| format!("Restoring a snapshot was not tested, because {}.", why.trim_end_matches('.'))))
@@ -245,5 +250,10 @@ mod tests {
     fn a_longer_budget_runs_more_seeds() {
         assert_eq!([150, 180, 600, 3_600].map(|seconds| rounds(Span::seconds(seconds)).unwrap()), [1, 1, 2, 12]);
         assert!(rounds(Span::seconds(149)).unwrap_err().to_string().contains("too short"));
+    }
+
+    #[test]
+    fn a_message_of_several_lines_becomes_one() {
+        assert_eq!(in_one_line("not available:\n  no network\n  no Go"), "not available: no network; no Go");
     }
 }

@@ -89,6 +89,11 @@ pub fn adapt_cluster(scenario: &mut Scenario, flags: &[String]) {
 pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> {
     let mut notes = Vec::new();
     scenarios.retain(|scenario| is_expected_to_pass(scenario, target) && !is_redundant(scenario, target));
+    scenarios.retain(|scenario| {
+        let Some(flag) = overridden_flag(scenario).filter(|_| scenario.canary.is_some()) else { return true };
+        notes.push(format!("The canaries that need their own {flag} were skipped."));
+        false
+    });
     for scenario in scenarios.iter_mut() {
         let skipped = |(fault, why): (&str, _)| format!("The fault {} was skipped, because {why}.", fault.replace('_', " "));
         // Whether a cluster can be restored depends on the settings of each run.
@@ -119,6 +124,13 @@ pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> 
     });
     scenarios.sort_by_key(|scenario| !reproduces_serious_bug(scenario, target.etcd));
     notes.into_iter().unique().collect()
+}
+
+/// The name of a flag of the scenario to which the user has given another value.
+fn overridden_flag(scenario: &Scenario) -> Option<String> {
+    let flags = scenario.cluster.flags_by_new_names();
+    let names = flags.iter().unique().filter_map(|flag| Some(flag.split_once('=')?.0));
+    names.duplicates().next().map(str::to_owned)
 }
 
 /// The runs that replace these canaries need FUSE.
@@ -260,6 +272,14 @@ mod tests {
         assert_eq!(left_out("3.7.5", &["--snapshot-count=1000"]), ["a snapshot", "a snapshot installation"]);
         assert_eq!(left_out("3.5.37", &["--experimental-snapshot-catchup-entries=1000"]), ["a snapshot installation"]);
         assert_eq!(left_out("3.7.5", &["--max-request-bytes=500000"]), ["a WAL cut"]);
+    }
+
+    #[test]
+    fn a_canary_is_skipped_if_the_user_overrides_one_of_its_flags() {
+        let has_canary = |flag| whole_suite("3.7.5", &[flag], true).0.iter().any(|scenario| scenario.name == "canary-22340");
+        assert_eq!(["--snapshot-count=1000", "--snapshot-count=10", "--max-wals=3"].map(has_canary), [false, true, true]);
+        let (_, notes) = whole_suite("3.7.5", &["--snapshot-count=1000"], true);
+        assert!(notes.contains(&"The canaries that need their own --snapshot-count were skipped.".to_owned()), "{notes:?}");
     }
 
     #[test]
