@@ -7,12 +7,15 @@ use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Value, json};
 use ticketcd_base::printable;
 use ticketcd_base::settings::types;
-use ticketcd_base::settings::units::Span;
+use ticketcd_base::settings::units::{Bound, Span};
 use ticketcd_base::terminal::note;
+use ticketcd_client::etcd::quota::{Usage, tombstone_bytes};
+use ticketcd_client::etcd::remains::count_keys;
 use ticketcd_client::record::Sink;
+use ticketcd_load::workload::OVERHEAD_BYTES;
 use ticketcd_model::Keyspace;
-use ticketcd_report::numbers::count;
-use ticketcd_shop::dataset::{self, Dataset, DatasetError, LoadOptions, Loaded, Progress, Target, Verified};
+use ticketcd_report::numbers::{count, size};
+use ticketcd_shop::dataset::{self, CleanUp, Dataset, DatasetError, Entry, LoadOptions, Loaded, Progress, Removed, Target, Verified};
 use tokio_util::sync::CancellationToken;
 
 use super::connection::{Access, Connection};
@@ -45,8 +48,13 @@ pub(super) enum Command {
         #[command(flatten)]
         access: Access,
     },
-    /// Remove every key under the prefix
+    /// Remove every key under the prefix, and the leases that a run with this prefix has left
+    ///
+    /// Each deletion adds a tombstone to the database, so the command stops early rather than take the database above 95% of its quota.
     Clean {
+        /// The members' database quota, such as 8GiB [default: what the members report, or 2GiB]
+        #[arg(long, value_name = "SIZE", value_parser = quota_bytes)]
+        quota: Option<u64>,
         #[command(flatten)]
         access: Access,
     },
@@ -89,9 +97,16 @@ fn stock(text: &str) -> Result<types::Stock, String> {
     Ok(types::Stock { min: number(min)?, max: number(max.trim_start_matches('='))? })
 }
 
+fn quota_bytes(text: &str) -> Result<u64, String> {
+    match text.parse() {
+        Ok(Bound::Size(bytes) | Bound::Number(bytes)) if bytes >= 1.0 => Ok(bytes as u64),
+        _ => Err("write the members' --quota-backend-bytes, such as 8GiB".to_owned()),
+    }
+}
+
 pub(super) async fn execute(command: Command) -> Result<Exit, Failure> {
     let stop = interruptible("finishing in-flight requests")?;
-    let (Command::Load { access, .. } | Command::Verify { access, .. } | Command::Clean { access }) = &command;
+    let (Command::Load { access, .. } | Command::Verify { access, .. } | Command::Clean { access, .. }) = &command;
     let ended = access.connection.deadline(COMMAND_TIMEOUT).bound(run_command(&command, &access.connection, stop)).await;
     let show = |sentence: &str, json: &Value| print_as(access.is_json(), json, |_, screen| screen.message(sentence) + "\n");
     match ended? {
@@ -120,7 +135,9 @@ async fn run_command(command: &Command, connection: &Connection, stop: Cancellat
     Ok(match command {
         Command::Load { shop, force, .. } => {
             let options = LoadOptions { force: *force, ..LoadOptions::default() };
-            let loaded = dataset::load(&shop.generate(&keys)?, &connect().await?, options, reporter("Writing")).await;
+            let (dataset, target) = (shop.generate(&keys)?, connect().await?);
+            check_room(&dataset, &target, *force).await?;
+            let loaded = dataset::load(&dataset, &target, options, reporter("Writing")).await;
             loaded.map(|Loaded { written, skipped }| {
                 let Shop { users, events, seed, .. } = *shop;
                 let there = if skipped == 0 { String::new() } else { format!(", {} already existed", count(skipped as u64)) };
@@ -140,11 +157,38 @@ async fn run_command(command: &Command, connection: &Connection, stop: Cancellat
                 (sentence, json!({ "prefix": prefix, "matches": true, "keys": keys, "seed": seed, "revision": revision }))
             })
         }
-        Command::Clean { .. } => dataset::clean(&keys, &connect().await?, reporter("Removing")).await.map(|removed| {
-            let sentence = format!("Removed {} keys under {prefix}.", count(removed as u64));
-            (sentence, json!({ "prefix": prefix, "removed": removed }))
-        }),
+        Command::Clean { quota, .. } => {
+            let target = connect().await?;
+            let mut clean_up = CleanUp::new(&keys, &target, *quota);
+            let outcome = clean_up.remove_all(reporter("Removing")).await;
+            let removed = clean_up.removed;
+            let sentence = format!("Removed {removed} under {prefix}.");
+            if outcome.is_err() && removed != Removed::default() {
+                note(printable::text(&sentence));
+            }
+            outcome.map(|()| (sentence, json!({ "prefix": prefix, "removed": removed.keys, "revoked": removed.leases })))
+        }
     })
+}
+
+/// Rejects a dataset that would take a member too close to its quota, counting the tombstones that removing it will add.
+async fn check_room(dataset: &Dataset, target: &Target, is_replacing: bool) -> Result<(), Failure> {
+    let cost = |entry: &Entry| (entry.key.len() + entry.value.len()) as u64 + OVERHEAD_BYTES + tombstone_bytes(entry.key.len());
+    for client in &target.clients {
+        let Some((usage, quota)) = Usage::read(client, None).await.and_then(|usage| Some((usage, usage.quota?))) else { continue };
+        // A load that resumes does not write again what is already there.
+        let written = if is_replacing { 0 } else { count_keys(std::slice::from_ref(client), &dataset.keys, TIMEOUT).await.unwrap_or(0) };
+        let (needed, room) = (dataset.entries.iter().skip(written as usize).map(cost).sum::<u64>(), usage.room_below(quota.planned_max()));
+        if needed > room {
+            let [needed, room, quota] = [needed, room, quota.0].map(|bytes| size(bytes as f64 / f64::from(1 << 20)));
+            return Err(Failure::Usage(format!(
+                "writing the dataset and removing it later takes about {needed}, but {} has room for only {room} below 90% of its quota of \
+                 {quota}. Use fewer --users or --events, or raise --quota-backend-bytes",
+                client.endpoint()
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// The cluster. Nothing is recorded.

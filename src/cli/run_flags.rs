@@ -115,10 +115,10 @@ pub(super) struct ExternalFlags {
     /// File that contains the user's password on its first line
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, requires = EXISTING)]
     password_file: Option<PathBuf>,
-    /// Allow these operations, which affect the whole cluster
+    /// Allow these things, which affect every client. With `leases`, the load is not slowed down to let other leases expire on time
     #[arg(long, value_delimiter = ',', value_parser = PossibleValuesParser::new(Maintenance::ALL.map(|(name, _)| name)), requires = EXISTING)]
     allow: Vec<String>,
-    /// The members' database quota, such as 8GiB. The load stops at 90% of it [default: what the members report, or 2GiB]
+    /// The members' database quota, such as 8GiB. A run stays below 90% of it [default: what the members report, or 2GiB]
     #[arg(long, value_name = "SIZE", requires = EXISTING)]
     quota: Option<String>,
     /// Leave the run's keys in the cluster afterwards

@@ -9,13 +9,14 @@ use ticketcd_base::platform;
 use ticketcd_client::etcd::collector::MirroredProgress;
 use ticketcd_client::etcd::{Client, Watches};
 use ticketcd_client::record::clock::oversleep;
-use ticketcd_client::record::{Clock, Sink};
+use ticketcd_client::record::{Clock, Guest, Sink};
 use ticketcd_history::driver::{DriverIndex, DriverInfo};
 use ticketcd_history::event::Event;
 use ticketcd_history::merging::packet::PacketWriter;
 use ticketcd_history::nanos;
+use ticketcd_history::store::Feature;
 use ticketcd_load::workload::WorkloadContext;
-use ticketcd_load::{Interval, LoadGenerator as _, Share, Workers};
+use ticketcd_load::{Interval, LoadGenerator as _, Share, Throttle, Workers};
 use ticketcd_model::Keyspace;
 use ticketcd_testbed::net::control;
 use ticketcd_testbed::testbed::Access;
@@ -34,6 +35,7 @@ type NotAssigned = Box<dyn Error + Send + Sync>;
 struct Shared {
     status: Mutex<Status>,
     load: OnceLock<AssignedLoad>,
+    throttle: Arc<Throttle>,
 }
 
 struct AssignedLoad {
@@ -105,6 +107,9 @@ impl Responder {
         if let Some(load) = self.shared.load.get() {
             load.collectors.update(&poll.collected, poll.compacted);
         }
+        if let Some(pace) = poll.pace {
+            self.shared.throttle.update(|own| *own = pace);
+        }
         for command in poll.commands {
             // It is received until the process ends.
             let _ = self.commands.send(command);
@@ -142,7 +147,7 @@ async fn obey(driver: DriverIndex, mut commands: mpsc::UnboundedReceiver<Command
     let mut next = commands.recv().await;
     while let Some(command) = next.take() {
         match (command, shared.load.get()) {
-            (Command::Assign(assignment), _) => match assign(driver, *assignment, sink).await {
+            (Command::Assign(assignment), _) => match assign(driver, *assignment, &shared.throttle, sink).await {
                 Ok(load) => drop(shared.load.get_or_init(|| load)),
                 Err(error) => shared.status.lock().failure = Some(error.to_string()),
             },
@@ -174,10 +179,18 @@ async fn generate(workers: &Workers, interval: Interval, commands: &mut mpsc::Un
     tokio::join!(next, workers.generate(interval, &over)).0
 }
 
-async fn assign(driver: DriverIndex, mut assignment: Assignment, sink: &Sink) -> Result<AssignedLoad, NotAssigned> {
+async fn assign(
+    driver: DriverIndex,
+    mut assignment: Assignment,
+    throttle: &Arc<Throttle>,
+    sink: &Sink,
+) -> Result<AssignedLoad, NotAssigned> {
     if let Some(file) = &assignment.password_file {
         let text = std::fs::read_to_string(file)?;
         assignment.passwords().for_each(|password| text.lines().next().unwrap_or_default().clone_into(password));
+    }
+    if assignment.is_guest {
+        sink.become_guest(Guest::new(&assignment.prefix, driver.position + 1, assignment.etcd.supports(Feature::Leases)));
     }
     let scenario = scenario::parse("the coordinator's scenario", &assignment.scenario)?;
     let settings = &scenario.load;
@@ -204,6 +217,7 @@ async fn assign(driver: DriverIndex, mut assignment: Assignment, sink: &Sink) ->
     let clients = connect(&assignment.members, settings.channels).await?;
     let workers =
         Workers::new(settings, Share { workers, processes: drivers.len(), position }, assignment.seed, workload, &clients, sink.clone());
+    let workers = workers.throttled_by(assignment.is_guest.then(|| Arc::clone(throttle)));
     workers.open(&CancellationToken::new()).await?;
     Ok(AssignedLoad { workers, watches, collectors })
 }

@@ -16,7 +16,7 @@ use ticketcd_history::merging::clock::{DriverClock, Probe};
 use ticketcd_history::merging::merge::Placed;
 use ticketcd_history::merging::packet::PacketReader;
 use ticketcd_history::{Nanos, nanos};
-use ticketcd_load::ShedQueue;
+use ticketcd_load::{ShedQueue, Throttle};
 use ticketcd_testbed::net::control;
 use tokio::sync::watch;
 
@@ -37,6 +37,9 @@ pub(super) struct Poller {
     pub(super) status: watch::Sender<Status>,
     /// Set before the driver has anything to do.
     pub(super) progress: Arc<OnceLock<CollectorProgress>>,
+    /// On an existing cluster, the pace that this many drivers share.
+    pub(super) throttle: Option<Arc<Throttle>>,
+    pub(super) drivers: usize,
     pub(super) shed: Arc<ShedQueue>,
     pub(super) queue: DriverQueue,
     pub(super) sink: Sink,
@@ -115,7 +118,8 @@ impl Poller {
     fn poll(&mut self, commands: Vec<Command>, packets: &mut PacketReader) -> io::Result<Response> {
         let progress = self.progress.get();
         let collected = progress.map(CollectorProgress::of_each).unwrap_or_default();
-        let poll = serde_json::to_vec(&Poll { commands, collected, compacted: progress.map_or(0, CollectorProgress::compacted) })?;
+        let pace = self.throttle.as_ref().map(|throttle| throttle.pace().shared_by(self.drivers));
+        let poll = serde_json::to_vec(&Poll { commands, collected, pace, compacted: progress.map_or(0, CollectorProgress::compacted) })?;
         let sent = self.sink.now();
         control::send_bytes(&mut self.connection, &poll)?;
         let shown: Nanos = control::receive(&mut self.connection)?;

@@ -18,7 +18,7 @@ use ticketcd_history::driver::DriverIndex;
 use ticketcd_history::event::ShedOperation;
 use ticketcd_history::{Revision, io_reason};
 use ticketcd_load::worker::Pending;
-use ticketcd_load::{Counts, Interval, LoadGenerator, ShedQueue};
+use ticketcd_load::{Counts, Interval, LoadGenerator, ShedQueue, Throttle};
 use ticketcd_testbed::net::control::Token;
 use ticketcd_testbed::testbed::kubernetes::{CONTROL_PORT, KubernetesError};
 use tokio::sync::watch;
@@ -69,14 +69,19 @@ struct Driver {
 }
 
 impl Drivers {
-    /// Connects to one driver for each queue, and polls it from then on.
+    /// Connects to one driver for each queue, and polls it from then on. The drivers share the pace of the `throttle`.
     ///
     /// # Errors
     /// When one cannot be started or reached.
-    pub async fn start(placement: Placement, queues: Vec<DriverQueue>, sink: &Sink) -> Result<Self, DriverError> {
+    pub async fn start(
+        placement: Placement,
+        queues: Vec<DriverQueue>,
+        throttle: Option<Arc<Throttle>>,
+        sink: &Sink,
+    ) -> Result<Self, DriverError> {
         let mut skews = skews(&std::env::var(SKEW_VARIABLE).unwrap_or_default())?.into_iter();
         let (progress, shed) = (Arc::default(), Arc::default());
-        let mut drivers = Vec::new();
+        let (mut drivers, count) = (Vec::new(), queues.len());
         for (index, queue) in DriverIndex::all(u8::MAX).zip(queues) {
             let not_started = |error| DriverError::NotStarted(index, error);
             let placement = placement.clone();
@@ -86,8 +91,19 @@ impl Drivers {
             let status = watch::Sender::default();
             drivers.push(Driver { index, commands, status: status.subscribe() });
             let (progress, shed) = (Arc::clone(&progress), Arc::clone(&shed));
-            let poller =
-                Poller { driver: index, connection, process, commands: received, status, progress, shed, queue, sink: sink.clone() };
+            let poller = Poller {
+                driver: index,
+                connection,
+                process,
+                commands: received,
+                status,
+                progress,
+                throttle: throttle.clone(),
+                drivers: count,
+                shed,
+                queue,
+                sink: sink.clone(),
+            };
             let skew = skews.next().unwrap_or_default();
             std::thread::Builder::new().name(index.name()).spawn(move || poller.run(skew)).map_err(not_started)?;
         }

@@ -15,7 +15,7 @@ use ticketcd_history::Revision;
 use ticketcd_history::driver::DriverIndex;
 use ticketcd_history::event::ShedOperation;
 use ticketcd_history::run_info::EtcdInfo;
-use ticketcd_load::{Counts, Interval};
+use ticketcd_load::{Counts, Interval, Pace};
 use ticketcd_testbed::testbed::Access;
 
 /// A driver that does not respond for so long is lost.
@@ -39,6 +39,8 @@ pub(super) struct Poll {
     /// How far each collector is, and the last acknowledged compaction: watches start relative to them.
     pub(super) collected: Vec<Revision>,
     pub(super) compacted: Revision,
+    /// This driver's share of the pace, on an existing cluster.
+    pub(super) pace: Option<Pace>,
 }
 
 /// A driver carries them out in their order, and counts each as completed then.
@@ -69,6 +71,8 @@ pub struct Assignment {
     /// The date of every purchase.
     pub date: String,
     pub owns_key_space: bool,
+    /// Whether the cluster is an existing one.
+    pub is_guest: bool,
     pub etcd: EtcdInfo,
     /// How the load reaches each member.
     pub members: Vec<Access>,

@@ -1,24 +1,25 @@
 //! A run from the first process to the last event: the record and the testbed around its phases, and the cleanup after them.
 
-use ticketcd_base::terminal::note;
+use ticketcd_base::terminal::{Screen, note};
 use ticketcd_client::etcd::Client;
 use ticketcd_client::record::{Recorder, Sink};
 use ticketcd_history::event::{Ended, Event, Invalid};
+use ticketcd_history::impact::Obstacle;
 use ticketcd_history::invalid::{InvalidReason, RunStep};
 use ticketcd_history::io_reason;
-use ticketcd_shop::dataset;
+use ticketcd_report::summary;
 use ticketcd_testbed::testbed::external::heal;
+use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::AbortOnDropHandle;
 
-use super::context::{failed, start_drivers, start_testbed, target};
+use super::context::{failed, start_drivers, start_testbed};
 use super::control_plane::ControlPlane;
+use super::guard::Guard;
 use super::phases::run_phases;
-use super::quota_brake::{self, Stopped};
 use super::setup::{LoadOrigin, RunError, Setup};
 use super::{capacity, interrupt, readers};
 use crate::live::Progress;
-use crate::tasks::{blocking, spawn};
+use crate::tasks::blocking;
 
 /// Conducts a run, which `interrupted` ends; without that it watches for Ctrl-C by itself. What goes wrong on the way is part of the
 /// record: it makes the run invalid.
@@ -39,20 +40,30 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, interrupted: Option<C
 
     let control =
         ControlPlane::start().map_err(|error| RunError::NotCarriedOut(format!("cannot start a thread: {}", io_reason(&error))))?;
-    let stopped = Stopped::default();
     let registration = setup.prepared.register(&setup.info.run_tag, &setup.keys, &setup.directory);
+    // A pod's addresses and files are of no use to the user, whose own command prints what to do.
+    let clean_command =
+        setup.prepared.external().filter(|_| setup.in_pod.is_none()).and_then(|cluster| cluster.clean_command(setup.keys.prefix()));
+    let farewell = clean_command.map(|command| {
+        if is_alone {
+            note(format_args!("If this run is killed, remove its keys and leases with:\n  {command}"));
+        }
+        interrupt::Farewell::new(format!("The run's keys and leases may still be in the cluster. Remove them with:\n  {command}"))
+    });
     // Set before the first write to a cluster that outlives the run, so that the keys are removed however the run ends.
     let mut cleaners = None;
     // Everything between an empty directory and a stopped testbed.
     let running = async {
         let drivers = start_drivers(setup, queues, &sink).await?;
-        let context = start_testbed(setup, &control, sink.clone(), drivers, stop.clone()).await?;
-        cleaners = setup.prepared.removes_keys().then(|| context.direct.clone());
-        if let Some(in_pod) = setup.in_pod.as_ref().filter(|_| cleaners.is_some()) {
+        let context = start_testbed(setup, &control, sink.clone(), drivers, stop).await?;
+        cleaners = setup.guard.as_ref().map(|guard| (guard, context.direct.clone()));
+        if let Some(in_pod) = setup.in_pod.as_ref().filter(|_| setup.prepared.removes_keys()) {
             in_pod.register_keys(&setup.keys).await.map_err(failed(RunStep::Start))?;
         }
-        let brake = quota_brake::watch(setup.prepared.found().to_vec(), context.sampler.view(), stop, stopped.clone());
-        let _brake = AbortOnDropHandle::new(spawn(brake));
+        let mut guarding = match &setup.guard {
+            Some(guard) => guard.begin(&context).await,
+            None => JoinSet::new(),
+        };
         let outcome = tokio::select! {
             outcome = run_phases(&context, outcomes) => outcome,
             // Nothing brings it back: no drain or audit would succeed.
@@ -61,6 +72,7 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, interrupted: Option<C
                 None => InvalidReason::ContainerRemoved { member, container },
             }),
         };
+        guarding.shutdown().await;
         context.stop().await;
         outcome
     };
@@ -70,9 +82,10 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, interrupted: Option<C
         () = record_ended.cancelled() => Err(InvalidReason::NotRecorded),
     };
     let is_clean = match cleaners {
-        Some(clients) => remove_keys(setup, clients).await,
+        Some((guard, clients)) => clean_up(setup, guard, clients, &sink, is_alone).await,
         None => true,
     };
+    drop(farewell);
     if let Some(registration) = registration.filter(|_| is_clean && !setup.directory.join(heal::FILE).exists()) {
         registration.remove();
     }
@@ -83,7 +96,7 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, interrupted: Option<C
     for reason in reasons {
         sink.record(Event::Invalid(Invalid { at: sink.now(), reason })).await;
     }
-    let stopped = stopped.get().cloned();
+    let stopped = setup.guard.as_ref().and_then(|guard| guard.stopped());
     sink.record(Event::Ended(Ended { at: sink.now(), interrupted: interrupted.is_cancelled(), stopped })).await;
     drop(sink);
     control.stop().await;
@@ -94,20 +107,17 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, interrupted: Option<C
     recorded?.map_err(|error| RunError::NotCarriedOut(error.to_string()))
 }
 
-/// Removes what the run has written to a cluster that outlives it. Everything is recorded by then. Returns whether that succeeded.
-async fn remove_keys(setup: &Setup, clients: Vec<Client>) -> bool {
-    let keys = &setup.keys;
-    let removed = dataset::clean(keys, &target(clients, Sink::discarding(), CancellationToken::new()), |_| {}).await;
-    match (&removed, &setup.in_pod) {
-        (Ok(_), None) => {}
-        (Ok(_), Some(in_pod)) => in_pod.unregister_keys().await,
-        (Err(error), in_pod) => {
-            tracing::warn!("the keys of the run are still in the cluster: {error}");
-            // A pod's addresses and files are of no use to the user, whose own command prints what to do.
-            if let Some(command) = setup.prepared.clean_command(keys).filter(|_| in_pod.is_none()) {
-                note(format_args!("Remove them with:\n  {command}"));
-            }
-        }
+/// Cleans up on a cluster that outlives the run, and records what is left. Returns whether all that the run had to remove is gone.
+async fn clean_up(setup: &Setup, guard: &Guard, clients: Vec<Client>, sink: &Sink, is_alone: bool) -> bool {
+    let impact = guard.clean_up(setup, clients, sink).await;
+    let is_complete = matches!(impact.obstacle, None | Some(Obstacle::Kept));
+    if let Some(in_pod) = setup.in_pod.as_ref().filter(|_| is_complete && setup.prepared.removes_keys()) {
+        in_pod.unregister_keys().await;
     }
-    removed.is_ok()
+    // One run of many has no summary of its own, and neither has a run whose record failed.
+    if !impact.is_clean() && (!is_alone || sink.is_closed()) {
+        note(summary::remains(&impact, Screen::of_stderr()).trim_end());
+    }
+    sink.record(Event::Impact(Box::new(impact))).await;
+    is_complete
 }

@@ -103,7 +103,9 @@ pub(super) fn target(clients: Vec<Client>, sink: Sink, stop: CancellationToken) 
 /// Starts the drivers of a run, or connects to their pods, if it has any. Each has its own queue in the recorder.
 pub(super) async fn start_drivers(setup: &Setup, queues: Vec<DriverQueue>, sink: &Sink) -> Result<Option<Arc<Drivers>>, InvalidReason> {
     let LoadOrigin::Drivers(placement) = &setup.load else { return Ok(None) };
-    let drivers = Drivers::start(placement.clone(), queues, sink).await.map_err(failed(RunStep::Start))?;
+    let drivers = Drivers::start(placement.clone(), queues, setup.guard.as_ref().map(|guard| guard.throttle()), sink)
+        .await
+        .map_err(failed(RunStep::Start))?;
     Ok(Some(Arc::new(drivers)))
 }
 
@@ -230,6 +232,10 @@ fn not_usable(error: &TestbedError) -> InvalidReason {
 }
 
 fn metrics_sources(testbed: &Testbed) -> Vec<Source> {
+    // Each request may reach another member there, and the difference between two members' counters means nothing.
+    if testbed.capabilities().gateway.is_some() {
+        return Vec::new();
+    }
     let source = |member| {
         let (access, control) = (testbed.access(member, Route::Harness).ok()?, testbed.member(member).ok()?);
         Some(Source { endpoint: access.endpoint, security: access.security, incarnation: Box::new(move || control.incarnation()) })
@@ -296,6 +302,7 @@ impl RunContext<'_> {
             prefix: self.setup.info.prefix.clone(),
             date: purchase_date(),
             owns_key_space: self.testbed.capabilities().owns_key_space,
+            is_guest: self.setup.guard.is_some(),
             etcd: self.setup.info.etcd.clone(),
             members: members.collect::<Result<_, _>>().map_err(failed(RunStep::Connect))?,
             password_file: None,

@@ -12,16 +12,17 @@ pub mod directory;
 mod drain_and_audit;
 mod dry_run;
 mod exec;
+mod guard;
 mod host;
 pub mod interrupt;
 pub mod kubernetes;
 mod launcher;
 mod load_source;
+mod no_space;
 mod open_files;
 mod phases;
 mod planned;
 mod preflight;
-mod quota_brake;
 mod readers;
 pub mod rehearsal;
 mod setup;
@@ -29,6 +30,7 @@ pub mod suite;
 mod workload_load;
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use ticketcd_base::terminal::{Screen, note};
 use ticketcd_history::MemberIndex;
@@ -45,6 +47,7 @@ use crate::live::Page;
 use crate::scenario::{self, RunKind, Scenario, Unavailable};
 
 pub use dry_run::{DryRun, DryRunDetails, dry_run};
+use guard::Guard;
 use kubernetes::InPod;
 pub use launcher::describe;
 use planned::PlannedRun;
@@ -113,7 +116,8 @@ pub async fn preflight(options: RunOptions) -> Result<Option<Preflight>, RunErro
 /// Checks that a prepared cluster allows the run, and looks at it if it already exists.
 async fn inspect(run: &PlannedRun, prepared: &Prepared) -> Result<Option<Preflight>, RunError> {
     run.check_capabilities(&prepared.capabilities())?;
-    Preflight::inspect(run, prepared, &Keyspace::new(prepared.prefix(&new_run_tag()))).await
+    let Some(guard) = Guard::admit(run, prepared, &Keyspace::new(prepared.prefix(&new_run_tag())))? else { return Ok(None) };
+    Preflight::inspect(run, prepared, &guard).await.map(Some)
 }
 
 /// Names the faults that were left out.
@@ -202,11 +206,12 @@ async fn record(
     check_releases(&run, &prepared).await?;
     let (plan, cluster) = (run.plan.clone(), run.options.scenario.cluster.clone());
     blocking(move || fault::prepare_restores(&plan, &cluster)).await?.map_err(|error| RunError::Refused(error.to_string()))?;
-    if let Some(preflight) = Preflight::inspect(&run, &prepared, &keys).await? {
-        note(preflight.render(Screen::of_stderr()).trim_end());
+    let guard = Guard::admit(&run, &prepared, &keys)?;
+    if let Some(guard) = &guard {
+        note(Preflight::inspect(&run, &prepared, guard).await?.render(Screen::of_stderr()).trim_end());
     }
     prepared.try_writes(&keys).await?;
-    let setup = Setup::new(run, prepared, run_tag, keys, in_pod)?;
+    let setup = Setup { guard: guard.map(Arc::new), ..Setup::new(run, prepared, run_tag, keys, in_pod)? };
     let conducted = conduct::conduct(&setup, is_alone, interrupted).await;
     Ok(Recorded { directory: setup.directory, conducted })
 }

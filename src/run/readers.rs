@@ -16,7 +16,7 @@ use ticketcd_report::waivers::is_in_force;
 use tokio_util::sync::CancellationToken;
 
 use super::abort::Abort;
-use super::quota_brake::NoSpaceStop;
+use super::no_space::NoSpaceStop;
 use super::setup::{LoadOrigin, Setup};
 use super::{RunOptions, exec};
 use crate::live::{Page, Progress};

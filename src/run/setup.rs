@@ -1,6 +1,7 @@
 //! What a run needs before anything is started.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::{fs, io};
 
 use ticketcd_base::platform;
@@ -16,6 +17,7 @@ use tokio::task::JoinError;
 
 use super::directory::{self, DirectoryError};
 use super::exec::Exec;
+use super::guard::Guard;
 use super::kubernetes::InPod;
 use super::planned::PlannedRun;
 use super::{RunOptions, host};
@@ -96,6 +98,8 @@ pub(super) struct Setup {
     pub(super) load: LoadOrigin,
     /// Set where this process is the coordinator of a run on Kubernetes.
     pub(super) in_pod: Option<InPod>,
+    /// Set on an existing cluster.
+    pub(super) guard: Option<Arc<Guard>>,
 }
 
 impl Setup {
@@ -158,7 +162,7 @@ impl Setup {
         if let LoadOrigin::Program(exec) = &load {
             exec.describe(scenario, &mut info);
         }
-        let setup = Self { options, plan, directory, prepared, supervisor, keys, info, load, in_pod };
+        let setup = Self { options, plan, directory, prepared, supervisor, keys, info, load, in_pod, guard: None };
         // Written again once the members are known. Written now so that a failure before that leaves a readable record.
         setup.write_info(&setup.info)?;
         Ok(setup)

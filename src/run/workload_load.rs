@@ -51,6 +51,9 @@ impl<'run> WorkloadLoad<'run> {
         let Some(workload) = unless_stopped(seed(context).await)? else { return Ok(None) };
         let sale = ShopWorkload::downcast(&*workload).map(|sale| Sale::open(context, clients, sale.shop().clone(), sale.catalogue()));
         let Some(mut load) = place(context, workload, clients).await? else { return Ok(None) };
+        if let Some(guard) = &context.setup.guard {
+            guard.observe(load.generator());
+        }
         let mut base_rate = 0.0;
         if load.needs_calibration() {
             context.enter(Phase::Calibration).await;
@@ -132,6 +135,7 @@ async fn place(context: &RunContext<'_>, workload: Box<dyn ActiveWorkload>, clie
     let settings = &context.scenario.load;
     let Some(drivers) = &context.drivers else {
         let workers = Workers::new(settings, Share::whole(settings), context.setup.options.seed, workload, clients, context.sink.clone());
+        let workers = workers.throttled_by(context.setup.guard.as_ref().map(|guard| guard.throttle()));
         let opened = unless_stopped(workers.open(&context.stop).await)?;
         return Ok(opened.map(|()| Load::with_generator(settings, Arc::new(workers), context.sink.clone())));
     };

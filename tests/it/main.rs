@@ -55,6 +55,7 @@ mod member_figures;
 mod member_start;
 mod memory_bombs;
 mod mixed_releases;
+mod neighbour;
 mod net;
 mod objectives;
 mod ordinary_user;

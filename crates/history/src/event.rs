@@ -12,6 +12,7 @@ use crate::call::{Invoke, Return};
 use crate::coding::{is_default, recorded};
 use crate::driver::{DriverLost, DriverSample};
 pub use crate::fault::{FaultEvent, FaultStage};
+use crate::impact::Impact;
 pub use crate::invalid::Invalid;
 pub use crate::member::{MemberChange, MemberEvent};
 use crate::metrics::{HostSample, MetricsSample};
@@ -82,6 +83,8 @@ pub enum Event {
     /// A member sent a Raft message or synced its WAL.
     Protocol(ProtocolEvent),
     Probe(ProbeAttempt),
+    /// The run has cleaned up on an existing cluster.
+    Impact(Box<Impact>),
 }
 
 recorded!(enum Event {
@@ -91,7 +94,7 @@ recorded!(enum Event {
     17 => AuditClosed(value), 18 => WorkerClosed(value), 19 => Invalid(value), 20 => Ended(value), 21 => CancelPlaced(value),
     22 => Metrics(value), 23 => Host(value), 24 => TokensRenewed(value), 25 => SnapshotPage(value), 26 => RateStep(value),
     27 => DriverSample(value), 28 => DriverLost(value),
-    30 => Program(value), 31 => Protocol(value), 32 => Probe(value),
+    30 => Program(value), 31 => Protocol(value), 32 => Probe(value), 33 => Impact(value),
 });
 
 impl Event {

@@ -30,6 +30,7 @@ pub mod fault;
 pub mod fault_lines;
 mod frame;
 pub mod ids;
+pub mod impact;
 pub mod integrity;
 pub mod invalid;
 mod key_range;

@@ -26,6 +26,16 @@ pub fn counted(number: u64, one: &str) -> String {
     format!("{} {one}{}", count(number), if number == 1 { "" } else { "s" })
 }
 
+/// `517 keys and 50 leases`, without a part that is zero. `None` if both are.
+pub fn keys_and_leases(keys: u64, leases: u64) -> Option<String> {
+    match (keys, leases) {
+        (0, 0) => None,
+        (keys, 0) => Some(counted(keys, "key")),
+        (0, leases) => Some(counted(leases, "lease")),
+        (keys, leases) => Some(format!("{} and {}", counted(keys, "key"), counted(leases, "lease"))),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -114,7 +114,10 @@ impl Load {
         let settling_stream = FIRST_SEARCH_STREAM + 2 * number;
         self.run_interval(&arrivals, settling_stream, SETTLING_TIME, cancel).await;
         let from = self.sink.now();
-        let Counts { offered, shed, started, responded, .. } = self.run_interval(&arrivals, settling_stream + 1, length, cancel).await;
+        let Counts { offered, shed, started, responded, held_back, .. } =
+            self.run_interval(&arrivals, settling_stream + 1, length, cancel).await;
+        // The cluster has not shown that it keeps up with a rate of which a part was held back.
+        let (offered, shed) = (offered + held_back.total(), shed + held_back.total());
         if cancel.is_cancelled() {
             return false;
         }

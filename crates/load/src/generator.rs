@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::types::Arrivals;
 use ticketcd_history::Nanos;
 use ticketcd_history::event::ShedOperation;
+use ticketcd_history::impact::HeldBack;
 use tokio_util::sync::CancellationToken;
 
 use super::worker::Pending;
@@ -75,6 +76,8 @@ pub struct Counts {
     pub responded: u64,
     /// The total time spent waiting because the recorder's queue was full.
     pub recorder_wait: Nanos,
+    /// Operations that the throttle delayed, or in an open-loop load dropped before they became due.
+    pub held_back: HeldBack,
 }
 
 impl Counts {
@@ -88,6 +91,10 @@ impl Counts {
             ended: operator(self.ended, other.ended),
             responded: operator(self.responded, other.responded),
             recorder_wait: operator(self.recorder_wait, other.recorder_wait),
+            held_back: HeldBack {
+                for_leases: operator(self.held_back.for_leases, other.held_back.for_leases),
+                for_space: operator(self.held_back.for_space, other.held_back.for_space),
+            },
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ticketcd_base::settings::types;
-use ticketcd_client::etcd::maintainer::revision_to_compact;
+use ticketcd_client::etcd::maintainer::{DefragmentationSkipped, defragment_alone, revision_to_compact};
 use ticketcd_client::etcd::{Client, CollectorProgress, RecordingClient};
 use ticketcd_client::record::Sink;
 use ticketcd_history::annotation::Purpose;
@@ -54,7 +54,9 @@ impl Housekeeping {
             collected_before = collected;
             // etcd rejects a compaction at or below the compacted revision.
             let is_new = revision > self.collector_progress.compacted();
-            if is_new && self.send_timed(&mut client, Purpose::Housekeeping, Request::compact(revision), due).await {
+            if is_new
+                && matches!(self.send_timed(&mut client, Purpose::Housekeeping, Request::compact(revision), due).await, CallOutcome::Ok(_))
+            {
                 self.collector_progress.note_compaction(revision);
             }
             client.rotate();
@@ -69,8 +71,16 @@ impl Housekeeping {
             return;
         }
         let mut client = self.new_client(DEFRAGMENT_TIMEOUT);
-        while let Some(due) = self.sleep_unless_stopped(interval, stop).await {
-            self.send_timed(&mut client, Purpose::Defragment, Request::Maintenance(MaintenanceRequest::Defragment), due).await;
+        while self.sleep_unless_stopped(interval, stop).await.is_some() {
+            let member = client.member();
+            let request = Request::Maintenance(MaintenanceRequest::Defragment);
+            let send = async { (self.send_timed(&mut client, Purpose::Defragment, request, self.sink.now()).await, ()) };
+            if let Err(skipped) = defragment_alone(&self.clients, &self.sink, member, send).await {
+                tracing::warn!("{} was not defragmented: {skipped}", member.name());
+                if matches!(skipped, DefragmentationSkipped::Unfinished(_)) {
+                    break;
+                }
+            }
             client.rotate();
         }
         client.close().await;
@@ -86,10 +96,11 @@ impl Housekeeping {
         tokio::time::timeout(interval, stop.cancelled()).await.is_err().then(|| self.sink.now())
     }
 
-    /// Sends a request and records it as an operation, so that the report shows its latency. Returns whether it succeeded.
-    async fn send_timed(&self, client: &mut RecordingClient, purpose: Purpose, request: Request, due: Nanos) -> bool {
+    /// Sends a request and records it as an operation, so that the report shows its latency.
+    async fn send_timed(&self, client: &mut RecordingClient, purpose: Purpose, request: Request, due: Nanos) -> CallOutcome {
         let sent = self.sink.now();
-        let responded = matches!(call_etcd(client, purpose, request).await, CallOutcome::Ok(_));
-        record_operation_end(client, purpose, due, sent, responded).await
+        let outcome = call_etcd(client, purpose, request).await;
+        record_operation_end(client, purpose, due, sent, matches!(outcome, CallOutcome::Ok(_))).await;
+        outcome
     }
 }

@@ -26,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 use super::arrivals::Arrivals;
 use super::generator::{Counts, Interval, LoadGenerator, ShedQueue};
 use super::settings::Load as LoadSettings;
+use super::throttle::Throttle;
 use super::worker::{Pending, Worker};
 use super::workload::{ActiveWorkload, Opening, SeedError};
 
@@ -75,6 +76,8 @@ pub struct Workers {
     clients: Vec<Client>,
     balancer: Option<Arc<Balancer>>,
     timeout: Duration,
+    /// Present on an existing cluster.
+    throttle: Option<Arc<Throttle>>,
 }
 
 impl LoadGenerator for Workers {
@@ -83,7 +86,8 @@ impl LoadGenerator for Workers {
         Box::pin(async move {
             let workers = self.take_idle_workers();
             let workers = if let ArrivalSettings::Closed(closed) = &interval.arrivals {
-                let run = |worker: CountedWorker| worker.run_closed_loop(closed.think.0, self.sink.clock(), stop.clone());
+                let run =
+                    |worker: CountedWorker| worker.run_closed_loop(closed.think.0, self.throttle.clone(), self.sink.clock(), stop.clone());
                 workers.into_iter().map(run).collect::<JoinSet<_>>().join_all().await
             } else {
                 let rng = stream(self.seed, "arrivals", interval.stream);
@@ -94,7 +98,8 @@ impl LoadGenerator for Workers {
     }
 
     fn counts(&self) -> Counts {
-        Counts { recorder_wait: self.sink.waited(), ..*self.counters.lock() }
+        let held_back = self.throttle.as_ref().map(|throttle| throttle.held_back()).unwrap_or_default();
+        Counts { recorder_wait: self.sink.waited(), held_back, ..*self.counters.lock() }
     }
 
     fn take_shed(&self, limit: usize) -> Vec<ShedOperation> {
@@ -146,7 +151,14 @@ impl Workers {
             clients: clients.to_vec(),
             balancer,
             timeout: settings.timeout.0,
+            throttle: None,
         }
+    }
+
+    /// The same workers, but no operation starts before the throttle allows it, if there is one.
+    #[must_use]
+    pub fn throttled_by(self, throttle: Option<Arc<Throttle>>) -> Self {
+        Self { throttle, ..self }
     }
 
     /// Lets the workload set up what it holds throughout the load. Call this once, before the first interval. If it fails, the workers are
@@ -155,7 +167,8 @@ impl Workers {
         let client =
             RecordingClient::new(self.clients.clone(), MemberIndex(0), self.timeout, self.sink.clone()).through(self.balancer.clone());
         let Share { processes, position, .. } = self.share;
-        let opened = self.workload.open(Opening { processes, position, client: &client, members: self.clients.len(), stop }).await;
+        let (members, throttle) = (self.clients.len(), self.throttle.as_ref());
+        let opened = self.workload.open(Opening { processes, position, client: &client, members, stop, throttle }).await;
         if opened.is_err() {
             self.close().await;
         }
@@ -187,8 +200,11 @@ impl Workers {
         loop {
             let now = clock.now();
             while let Some(due) = arrivals.next_if(|due| *due <= now) {
-                counters.lock().offered += 1;
-                waiting.push_back(due);
+                // An operation that is held back says nothing about the cluster, so it must not count as shed or add to the latency.
+                if self.throttle.as_ref().is_none_or(|throttle| throttle.try_operation()) {
+                    counters.lock().offered += 1;
+                    waiting.push_back(due);
+                }
             }
             // An operation may be overdue only because this process woke up late, so each gets one pass to find a worker.
             while let Some(due) = waiting.pop_front_if(|due| *due <= previous_pass && now - *due > QUEUE_WAIT_MAX) {
@@ -255,7 +271,13 @@ impl CountedWorker {
 
     /// Runs one operation after another until `stop` is cancelled, with exponentially distributed think times between them. The
     /// operation that is in flight then is allowed to finish.
-    async fn run_closed_loop(mut self, think_mean: Duration, clock: Clock, stop: CancellationToken) -> Self {
+    async fn run_closed_loop(
+        mut self,
+        think_mean: Duration,
+        throttle: Option<Arc<Throttle>>,
+        clock: Clock,
+        stop: CancellationToken,
+    ) -> Self {
         // The first think time is uniform, which spreads out the workers' first operations.
         let mut think_factor: f64 = if think_mean.is_zero() { 0.0 } else { self.think_time_rng.random() };
         let mut pause_min = Duration::ZERO;
@@ -264,6 +286,9 @@ impl CountedWorker {
             if !pause.is_zero() {
                 // Sleeps for `pause`, but wakes up early if the load is stopped.
                 let _ = timeout(pause, stop.cancelled()).await;
+            }
+            if let Some(throttle) = &throttle {
+                stop.run_until_cancelled(throttle.await_operation()).await;
             }
             if stop.is_cancelled() {
                 return self;

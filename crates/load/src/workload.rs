@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ticketcd_base::platform::Supervision;
+pub use ticketcd_base::settings::footprint::{Amount, Blocked, Footprint, Leases, Space};
 use ticketcd_base::settings::generator::Generator;
 use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, Problem, between};
@@ -19,6 +20,7 @@ use ticketcd_history::store::Feature;
 use ticketcd_model::Keyspace;
 use tokio_util::sync::CancellationToken;
 
+use super::throttle::Throttle;
 use super::worker::{Pending, Worker};
 
 /// The approximate number of bytes that etcd stores for each write, in addition to the key and the value.
@@ -53,8 +55,9 @@ pub trait WorkloadSettings: Send + Sync {
         Behaviours::default()
     }
 
-    /// Estimates how much database space the workload takes after this number of operations.
-    fn footprint(&self, plan: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, SeedError>;
+    /// Declares what the workload uses of the resources that it shares with other clients. On an existing cluster, the run is described,
+    /// admitted and slowed down by this declaration, so err on the high side.
+    fn footprint(&self, plan: &WorkloadPlan<'_>) -> Result<Footprint, SeedError>;
 
     /// Writes the keys that must exist before the load, and then starts the workload.
     fn seed<'a>(&'a self, context: &'a WorkloadContext<'a>, target: &'a Target) -> Pending<'a, Started>;
@@ -101,6 +104,8 @@ pub struct Opening<'a> {
     pub members: usize,
     /// Cancelled when the run is stopped early.
     pub stop: &'a CancellationToken,
+    /// Present on an existing cluster. Ask it before granting a lease that is left to expire.
+    pub throttle: Option<&'a Arc<Throttle>>,
 }
 
 impl Opening<'_> {
@@ -158,17 +163,6 @@ pub struct Behaviours {
     pub requests_watch_fragments: bool,
     /// Some watches start so far in the past that etcd needs several batches to catch them up.
     pub watches_from_far_behind: bool,
-}
-
-/// An estimate of how much a workload writes.
-#[derive(Clone, Copy, Debug)]
-pub struct Footprint {
-    /// The number of keys that are written before the load.
-    pub keys: u64,
-    /// The bytes that those keys take in the database.
-    pub bytes: u64,
-    /// The bytes that the load adds. Compaction frees them again.
-    pub load_bytes: u64,
 }
 
 /// Why a workload could not be started.

@@ -73,7 +73,7 @@ pub fn mebibytes(value: f64) -> String {
 }
 
 /// A size that may be small, from MiB: `3.1 MiB`, `48 KiB`.
-pub(crate) fn size(mib: f64) -> String {
+pub fn size(mib: f64) -> String {
     if mib < 1.0 { format!("{} KiB", rounded(mib * 1_024.0)) } else { mebibytes(mib) }
 }
 

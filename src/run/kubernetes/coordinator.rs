@@ -14,7 +14,6 @@ use ticketcd_client::record::Sink;
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::run_info::PodInfo;
 use ticketcd_model::Keyspace;
-use ticketcd_report::numbers::counted;
 use ticketcd_shop::dataset;
 use ticketcd_testbed::net::control::{self, Token};
 use ticketcd_testbed::testbed::Prepared;
@@ -199,12 +198,13 @@ async fn execute(
     record(run, prepared, Some(in_pod), Some(interrupted)).await?.conducted
 }
 
-/// Removes the keys below the prefix that the settings name.
+/// Removes the keys and leases of the prefix that the settings name.
 async fn clean(prepared: &Prepared, interrupted: CancellationToken) -> Result<(), RunError> {
     let keys = Keyspace::new(prepared.prefix(""));
     let clients = prepared.existing_clients().await?;
-    let removed = dataset::clean(&keys, &target(clients, Sink::discarding(), interrupted), |_| {}).await;
-    let removed = removed.map_err(|error| RunError::NotCarriedOut(error.to_string()))?;
-    announce(&format!("Removed {} under {}.", counted(removed as u64, "key"), keys.prefix()));
+    let target = target(clients, Sink::discarding(), interrupted);
+    let mut clean_up = dataset::CleanUp::new(&keys, &target, prepared.external().and_then(|settings| settings.quota_bytes()));
+    clean_up.remove_all(|_| {}).await.map_err(|error| RunError::NotCarriedOut(error.to_string()))?;
+    announce(&format!("Removed {} under {}.", clean_up.removed, keys.prefix()));
     Ok(())
 }

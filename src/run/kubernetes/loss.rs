@@ -55,10 +55,15 @@ pub(super) fn settle_keys(api: &Api, scenario: &Scenario, directory: &Path, inte
     {
         tracing::warn!("cannot write {}: {}", file.display(), io_reason(&error));
     }
-    let command = format!("ticketcd pod clean {} {}", shell::option("prefix", &prefix), shell::word(&file.to_string_lossy()));
+    let command = clean_command(&prefix, &file);
     // Not every run ends with a summary that gives the reason why it is invalid.
     note(format_args!("The run's keys may still be in the cluster. Remove them with:\n  {command}"));
     Some(Keys::MayRemain(command))
+}
+
+/// The shell command that removes the keys and leases of a prefix from the existing cluster that a scenario file names.
+pub fn clean_command(prefix: &str, scenario: &Path) -> String {
+    format!("ticketcd pod clean {} {}", shell::option("prefix", prefix), shell::word(&scenario.to_string_lossy()))
 }
 
 /// Marks what has arrived of the record as an invalid run.

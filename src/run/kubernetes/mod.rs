@@ -16,3 +16,4 @@ pub use command::clean;
 pub(super) use command::{describe, launch, manifests};
 pub(super) use coordinator::InPod;
 pub use coordinator::{coordinate, hold};
+pub use loss::clean_command;

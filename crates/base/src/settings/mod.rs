@@ -1,5 +1,6 @@
 //! The settings of each part of a run, as plain data: types, units, bounds, and random streams. A scenario is made of them.
 
+pub mod footprint;
 pub mod generator;
 pub mod limits;
 pub mod metric;

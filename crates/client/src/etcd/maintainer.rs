@@ -12,7 +12,7 @@ use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
 use ticketcd_history::fault::{FaultAction, FaultEffect, MaintenanceStep};
 use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceRequest, MaintenanceResponse};
-use ticketcd_history::request::{Compact, Request, Response, ResponseBody};
+use ticketcd_history::request::{Compact, Range, Request, Response, ResponseBody};
 use ticketcd_history::{MemberIndex, Revision};
 use tokio::time::{Instant, sleep};
 
@@ -72,6 +72,8 @@ impl StepOutcome {
 
 #[derive(Debug, thiserror::Error)]
 enum StepError {
+    #[error(transparent)]
+    Skipped(#[from] DefragmentationSkipped),
     #[error("the cluster has no leader")]
     NoLeader,
     #[error("{} does not respond", .0.name())]
@@ -202,9 +204,13 @@ impl Maintainer {
 
     async fn defragment_member(&self, member: MemberIndex) -> Result<FaultEffect, StepError> {
         let bytes_before = self.state(member).await?.file_bytes;
-        let began = self.sink.now();
-        response(member, self.send(member, &Request::Maintenance(MaintenanceRequest::Defragment), WORK_TIMEOUT, true).await)?;
-        let took = self.sink.now() - began;
+        let (outcome, took) = defragment_alone(&self.clients, &self.sink, member, async {
+            let began = self.sink.now();
+            let outcome = self.send(member, &Request::Maintenance(MaintenanceRequest::Defragment), WORK_TIMEOUT, true).await;
+            (outcome, self.sink.now() - began)
+        })
+        .await?;
+        response(member, outcome)?;
         Ok(FaultEffect::Defragmented { member, took, bytes_before, bytes_after: self.state(member).await?.file_bytes })
     }
 
@@ -284,6 +290,48 @@ impl Maintainer {
         }
         Err(StepError::Unresponsive(member))
     }
+}
+
+/// Why a member of an existing cluster was not defragmented.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DefragmentationSkipped {
+    #[error("it was skipped, because the defragmentation of {} got no response and may still be running", .0.name())]
+    Unfinished(MemberIndex),
+    #[error("it was skipped, because {} does not serve reads and no second member may be blocked", .0.name())]
+    Blocked(MemberIndex),
+}
+
+/// Runs `defragment`, which sends the request to `member` and returns the outcome with anything else that its caller needs.
+///
+/// On an existing cluster, this keeps the promise that only one member is blocked at a time. etcd goes on defragmenting after its client
+/// has given up, so no defragmentation follows one whose outcome is unknown.
+///
+/// # Errors
+/// When another member is blocked, or may be.
+pub async fn defragment_alone<T>(
+    clients: &[Client],
+    sink: &Sink,
+    member: MemberIndex,
+    defragment: impl Future<Output = (CallOutcome, T)>,
+) -> Result<(CallOutcome, T), DefragmentationSkipped> {
+    let Some(guest) = sink.guest() else { return Ok(defragment.await) };
+    let _turn = guest.defragmenting.lock().await;
+    if let Some(unfinished) = guest.unfinished_defragmentation() {
+        return Err(DefragmentationSkipped::Unfinished(unfinished));
+    }
+    // An operator or an earlier run may be defragmenting a member too. Its status still responds then, but its reads don't.
+    let reads = ask_all(clients, |_, client| async move {
+        let any = Range { key: format!("{}meta:probe", client.security().readable).into(), serializable: true, ..Range::default() };
+        client.range(&any, STATUS_TIMEOUT).await.is_ok()
+    });
+    if let Some((blocked, _)) = reads.await.into_iter().find(|(_, responds)| !responds) {
+        return Err(DefragmentationSkipped::Blocked(blocked));
+    }
+    let (outcome, rest) = defragment.await;
+    if matches!(outcome, CallOutcome::Unknown { .. }) {
+        guest.unfinished_defragmentation.get_or_init(|| member);
+    }
+    Ok((outcome, rest))
 }
 
 async fn read_state(member: MemberIndex, client: Client) -> Option<MemberState> {

@@ -15,7 +15,7 @@ use super::metrics;
 use super::raft_state::RaftState;
 
 /// How long the size of a database counts as known: its page is large.
-const SIZE_AGE_MAX: Duration = Duration::from_secs(1);
+pub(super) const SIZE_AGE_MAX: Duration = Duration::from_secs(1);
 
 /// What is kept between two requests.
 #[derive(Debug, Default)]

@@ -119,7 +119,11 @@ impl RecordingClient {
     }
 
     /// The same with its own timeout, for a call that waits for another client, such as a lock.
-    pub async fn call_within(&mut self, timeout: Duration, purpose: Purpose, orders: &[OrderKey], request: Request) -> CallOutcome {
+    pub async fn call_within(&mut self, timeout: Duration, purpose: Purpose, orders: &[OrderKey], mut request: Request) -> CallOutcome {
+        // Every lease gets its id here, so that no workload can grant one that the clean-up would not find.
+        if let (Request::LeaseGrant { id: id @ 0, .. }, Some(guest)) = (&mut request, self.sink.guest()) {
+            *id = guest.next_lease_id();
+        }
         if let Some(balancer) = self.balancer.clone() {
             return self.call_through(&balancer, timeout, purpose, orders, request).await;
         }

@@ -2,8 +2,8 @@
 //!
 //! Producers wait when the queue is full, and the wait is counted: no event is ever dropped.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use ticketcd_history::driver::DriverIndex;
@@ -14,10 +14,12 @@ use ticketcd_history::{Nanos, nanos};
 use tokio::sync::{mpsc, watch};
 
 pub mod clock;
+mod guest;
 pub mod outstanding;
 mod recorder;
 
 pub use clock::Clock;
+pub use guest::{Guest, LeaseTag};
 pub use outstanding::OutstandingCalls;
 pub use recorder::{DriverQueue, Reader, Recorder, RecorderError};
 
@@ -53,6 +55,7 @@ struct Shared {
     /// They line up here, and only the first one looks for room.
     line: tokio::sync::Mutex<()>,
     outstanding: OutstandingCalls,
+    guest: OnceLock<Guest>,
     /// Whether the events are merged with those of other processes.
     is_merged: bool,
     /// How often the cluster was restored, and the last restore.
@@ -166,6 +169,11 @@ impl Sink {
         }
     }
 
+    /// Whether the recorder has failed, so that events are discarded.
+    pub fn is_closed(&self) -> bool {
+        self.queue.as_ref().is_some_and(mpsc::Sender::is_closed)
+    }
+
     /// How many events wait for the recorder.
     pub fn backlog(&self) -> usize {
         self.queue.as_ref().map_or(0, |queue| queue.max_capacity() - queue.capacity())
@@ -192,6 +200,16 @@ impl Sink {
     /// A number for a new watch.
     pub fn next_subscription(&self) -> u32 {
         self.shared.subscriptions.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// Tells this process's clients that the cluster is an existing one. Call it before the first request.
+    pub fn become_guest(&self, guest: Guest) {
+        self.shared.guest.get_or_init(|| guest);
+    }
+
+    /// `None` unless the cluster is an existing one.
+    pub fn guest(&self) -> Option<&Guest> {
+        self.shared.guest.get()
     }
 
     /// Tells this process that the cluster was restored.

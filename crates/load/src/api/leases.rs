@@ -108,8 +108,10 @@ impl ApiWorker {
     /// Grants a lease, with an id that either etcd or this worker chooses, and attaches up to three keys to it. Returns the id, or `None`
     /// if the grant failed.
     async fn grant_lease_with_keys(&mut self, ttl: i64) -> Option<i64> {
+        // On an existing cluster, the client chooses an id that the clean-up recognises.
+        let is_guest = self.client.sink().guest().is_some();
         let mut random = self.random();
-        let id = if random.percent(50) { ANY_LEASE_ID } else { unused_lease_id(&mut random) };
+        let id = if random.percent(50) || is_guest { ANY_LEASE_ID } else { unused_lease_id(&mut random) };
         let key_count = random.number(1..=3_u8);
         let outcome = self.send(Purpose::Lease, Request::LeaseGrant { id, ttl }).await;
         let CallOutcome::Ok(Response { body: ResponseBody::Lease { id, .. }, .. }) = outcome else { return None };

@@ -100,12 +100,6 @@ impl ApiWorkload {
         }
     }
 
-    /// The total bytes of all the large values that a load of this duration writes.
-    fn large_value_bytes(settings: &ApiSettings, duration: Duration) -> u64 {
-        let rounds = duration.as_secs() / LARGE_VALUES_INTERVAL.as_secs() + 1;
-        rounds * Keys::LARGE_VALUE_COUNT * u64::from(settings.large_value_size)
-    }
-
     /// Writes every shared key once, in small batches, and then closes `client`.
     async fn write_initial_keys(&self, mut client: RecordingClient) -> Result<(), CallError> {
         let mut values = Values::new(client.worker(), VALUE_BYTES);

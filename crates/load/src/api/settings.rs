@@ -11,14 +11,22 @@ use ticketcd_client::etcd::seeding::Target;
 use ticketcd_history::store::Feature;
 
 use super::ApiWorkload;
+use super::keys::Keys;
 use crate::worker::Pending;
 use crate::workload::{
-    Behaviours, Footprint, OVERHEAD_BYTES, RandomWeights, SeedError, Started, WorkloadContext, WorkloadPlan, WorkloadSettings,
-    check_weights, fraction_of_mix, seeding_client,
+    Amount, Behaviours, Blocked, Footprint, Leases, OVERHEAD_BYTES, RandomWeights, SeedError, Space, Started, WorkloadContext,
+    WorkloadPlan, WorkloadSettings, check_weights, fraction_of_mix, seeding_client,
 };
 
 /// etcd sends a watch that is behind at most this many revisions at a time.
 const CATCH_UP_BATCH_REVISIONS: u32 = 1_000;
+
+/// The usual length of a key.
+const KEY_BYTES: u32 = 32;
+/// The keys on a client's three leases, and on those that it has left to expire.
+const LEASED_KEYS_PER_CLIENT: f64 = 48.0;
+/// The share of lease operations after which a lease is left to expire.
+const ABANDONING_SHARE: f64 = 0.1;
 
 /// A workload that sends every kind of request. If you set `load.housekeeping.compact_every`, it also compacts, and then reads and watches
 /// near the compacted revision.
@@ -118,13 +126,26 @@ impl WorkloadSettings for ApiSettings {
         }
     }
 
-    /// Estimates the size of the shared keys, of the writes among `operations`, and of the large values. Other values are negligible.
-    fn footprint(&self, plan: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, SeedError> {
-        let keys = u64::from(self.keys);
+    fn footprint(&self, plan: &WorkloadPlan<'_>) -> Result<Footprint, SeedError> {
+        let fraction = |weight| fraction_of_mix(weight, &self.weights());
+        let write_bytes = (u64::from(KEY_BYTES) + plan.keys.prefix().len() as u64 + OVERHEAD_BYTES) as f64;
         // A transaction writes two keys on average.
-        let writes = operations * fraction_of_mix(self.put + 2 * self.txn + self.delete + self.lease, &self.weights());
-        let large_bytes = ApiWorkload::large_value_bytes(self, plan.duration);
-        Ok(Footprint { keys, bytes: keys * OVERHEAD_BYTES, load_bytes: writes as u64 * OVERHEAD_BYTES + large_bytes })
+        let writes = fraction(self.put + 2 * self.txn + self.delete + self.lease);
+        let large_bytes = Keys::LARGE_VALUE_COUNT * u64::from(self.large_value_size);
+        Ok(Footprint {
+            space: Space {
+                bytes: Amount::growing(f64::from(self.keys) * write_bytes, writes * write_bytes),
+                // One put operation every few seconds writes all the large values.
+                operation_bytes_max: large_bytes,
+                keys: Amount::growing(self.keys.into(), fraction(self.lease))
+                    .adding_at_most(f64::from(plan.clients) * LEASED_KEYS_PER_CLIENT),
+                key_bytes: KEY_BYTES,
+            },
+            leases: Leases { expiring: Amount::growing(0.0, fraction(self.lease) * ABANDONING_SHARE), ..Leases::held(plan.clients * 3) },
+            watches: self.watches().map_or(0, |watches| watches.open_max),
+            read_bytes: large_bytes,
+            blocked: Blocked::None,
+        })
     }
 
     fn start(&self, context: &WorkloadContext<'_>) -> Started {

@@ -9,8 +9,8 @@ use ticketcd_history::store::Feature;
 use super::AuthWorkload;
 use crate::worker::Pending;
 use crate::workload::{
-    Behaviours, Footprint, OVERHEAD_BYTES, SeedError, Started, WorkloadContext, WorkloadPlan, WorkloadSettings, check_weights,
-    seeding_client,
+    Amount, Behaviours, Blocked, Footprint, Leases, OVERHEAD_BYTES, SeedError, Space, Started, WorkloadContext, WorkloadPlan,
+    WorkloadSettings, check_weights, seeding_client,
 };
 
 const WRITES_PER_OPERATION_MAX: u64 = 3;
@@ -77,9 +77,16 @@ impl WorkloadSettings for AuthSettings {
         Behaviours { exercises_leases: true, ..Behaviours::default() }
     }
 
-    /// Estimates the space for `operations`. There are almost no initial keys, and the values are too small to matter.
-    fn footprint(&self, _: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, SeedError> {
-        Ok(Footprint { keys: 0, bytes: 0, load_bytes: WRITES_PER_OPERATION_MAX * operations as u64 * OVERHEAD_BYTES })
+    /// The keys and values are few and small. This workload changes users and roles, so it never runs on an existing cluster.
+    fn footprint(&self, plan: &WorkloadPlan<'_>) -> Result<Footprint, SeedError> {
+        let operation_bytes_max = WRITES_PER_OPERATION_MAX * OVERHEAD_BYTES;
+        Ok(Footprint {
+            space: Space { bytes: Amount::growing(0.0, operation_bytes_max as f64), operation_bytes_max, ..Space::NONE },
+            leases: Leases::held(plan.clients),
+            watches: plan.clients,
+            read_bytes: 0,
+            blocked: Blocked::None,
+        })
     }
 
     fn start(&self, context: &WorkloadContext<'_>) -> Started {

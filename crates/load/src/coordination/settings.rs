@@ -10,11 +10,13 @@ use ticketcd_history::store::Feature;
 use super::CoordinationWorkload;
 use crate::worker::Pending;
 use crate::workload::{
-    Behaviours, Footprint, OVERHEAD_BYTES, RandomWeights, SeedError, Started, WorkloadContext, WorkloadPlan, WorkloadSettings,
-    check_weights,
+    Amount, Behaviours, Blocked, Footprint, Leases, OVERHEAD_BYTES, RandomWeights, SeedError, Space, Started, WorkloadContext,
+    WorkloadPlan, WorkloadSettings, check_weights,
 };
 
 const WRITES_PER_OPERATION_MAX: u64 = 3;
+/// The usual length of a key.
+const KEY_BYTES: u32 = 32;
 const NAMES_MAX: u32 = 1_000;
 
 /// A workload for the lock and election APIs, in which each client keeps a lease alive. Some clients give up while they are waiting, and
@@ -58,9 +60,22 @@ impl WorkloadSettings for CoordinationSettings {
         Behaviours { exercises_leases: true, abandons_waits: true, ..Behaviours::default() }
     }
 
-    /// Estimates the space for `operations`. There are no initial keys, and the values are too small to matter.
-    fn footprint(&self, _: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, SeedError> {
-        Ok(Footprint { keys: 0, bytes: 0, load_bytes: WRITES_PER_OPERATION_MAX * operations as u64 * OVERHEAD_BYTES })
+    fn footprint(&self, plan: &WorkloadPlan<'_>) -> Result<Footprint, SeedError> {
+        let operation_bytes_max = WRITES_PER_OPERATION_MAX * (u64::from(KEY_BYTES) + plan.keys.prefix().len() as u64 + OVERHEAD_BYTES);
+        Ok(Footprint {
+            space: Space {
+                bytes: Amount::growing(0.0, operation_bytes_max as f64),
+                operation_bytes_max,
+                // Each client has a session key and a place in one queue, and each lock protects one key.
+                keys: Amount::growing(0.0, 2.0).adding_at_most((2 * plan.clients + self.names).into()),
+                key_bytes: KEY_BYTES,
+            },
+            leases: Leases::held(plan.clients),
+            // A member watches the queue for each client that waits.
+            watches: plan.clients,
+            read_bytes: 0,
+            blocked: Blocked::None,
+        })
     }
 
     fn start(&self, context: &WorkloadContext<'_>) -> Started {

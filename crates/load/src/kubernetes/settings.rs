@@ -10,12 +10,15 @@ use ticketcd_base::settings::units::Span;
 use ticketcd_client::etcd::seeding::Target;
 use ticketcd_history::store::Feature;
 
-use super::KubernetesWorkload;
+use super::{KubernetesWorkload, OBJECTS_PER_LEASE_MAX};
 use crate::worker::Pending;
 use crate::workload::{
-    Footprint, OVERHEAD_BYTES, RandomWeights, SeedError, Started, WorkloadContext, WorkloadPlan, WorkloadSettings, check_weights,
-    fraction_of_mix, seeding_client,
+    Amount, Blocked, Footprint, Leases, OVERHEAD_BYTES, RandomWeights, SeedError, Space, Started, WorkloadContext, WorkloadPlan,
+    WorkloadSettings, check_weights, fraction_of_mix, seeding_client,
 };
+
+/// The usual length of a key.
+const KEY_BYTES: u32 = 48;
 
 /// A workload that imitates the storage layer of a Kubernetes API server. The weights apply to etcd requests rather than API requests,
 /// because the API server handles most API requests from its watch cache.
@@ -111,12 +114,22 @@ impl WorkloadSettings for KubernetesSettings {
         (self.watch > 0).then(|| Watchers { open_max: self.watches_max, progress_every: self.progress_every, ..Watchers::default() })
     }
 
-    /// Estimates the size of the initial objects, and of the writes among `operations`.
-    fn footprint(&self, _: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, SeedError> {
-        let keys = u64::from(self.objects);
-        let bytes_per_object = u64::from(self.object_size) + OVERHEAD_BYTES;
-        let writes = operations * fraction_of_mix(self.update + self.create + self.delete + self.event, &self.weights());
-        Ok(Footprint { keys, bytes: keys * bytes_per_object, load_bytes: writes as u64 * bytes_per_object })
+    fn footprint(&self, plan: &WorkloadPlan<'_>) -> Result<Footprint, SeedError> {
+        let fraction = |weight| fraction_of_mix(weight, &self.weights());
+        let object_bytes = u64::from(self.object_size + KEY_BYTES) + plan.keys.prefix().len() as u64 + OVERHEAD_BYTES;
+        let writes = fraction(self.update + self.create + self.delete + self.event);
+        Ok(Footprint {
+            space: Space {
+                bytes: Amount::growing(f64::from(self.objects) * object_bytes as f64, writes * object_bytes as f64),
+                operation_bytes_max: object_bytes,
+                keys: Amount::growing(self.objects.into(), fraction(self.create + self.event)),
+                key_bytes: KEY_BYTES,
+            },
+            leases: Leases { expiring: Amount::growing(0.0, fraction(self.event) / f64::from(OBJECTS_PER_LEASE_MAX)), ..Leases::NONE },
+            watches: self.watches().map_or(0, |watches| watches.open_max),
+            read_bytes: if self.list + self.watch > 0 { u64::from(self.page_size.min(self.objects)) * object_bytes } else { object_bytes },
+            blocked: Blocked::None,
+        })
     }
 
     fn start(&self, context: &WorkloadContext<'_>) -> Started {

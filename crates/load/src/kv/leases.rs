@@ -25,11 +25,14 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::renewals::{Renewal, Shutdown, keep_alive};
 use super::settings::{KvSettings, LeaseTerms};
+use crate::throttle::Throttle;
 use crate::worker::{ANY_LEASE_ID, Values, call_etcd};
 use crate::workload::{Opening, SeedError};
 
 /// How many requests are in flight while the leases are created before the load, and while they are revoked after it.
 const CONCURRENT_REQUESTS: usize = 128;
+/// The same for revocations on an existing cluster. etcd commits its database for each one, and other clients' requests wait behind them.
+const GUEST_REVOCATIONS: usize = 16;
 /// How long one of those requests may take, and how often it is attempted, each time at the next member.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const ATTEMPTS: u32 = 4;
@@ -41,7 +44,7 @@ const EXPIRY_PATIENCE: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A lease that has this long left after the load outlasts the drain and the audit.
 const AUDIT_TIME: Duration = Duration::from_secs(40);
-/// How long leases are still revoked once the run has been stopped. The others expire by themselves.
+/// How long leases are still revoked once the run has been stopped, if the cluster ends with the run.
 const STOPPED_PATIENCE: Duration = Duration::from_secs(10);
 
 /// The sources of the initial leases' values count up from here. Lower numbers are for the initial keys, and the workers count down.
@@ -94,15 +97,15 @@ pub(super) struct Leases {
     /// The shortest TTL of the leases that are renewed, and the first deadline of those that are neither renewed nor awaited.
     renewed_ttl_min: AtomicU64,
     first_late_deadline: AtomicU64,
-    /// Whether the cluster ends with the run, so that leases can be left behind.
-    is_cluster_temporary: bool,
+    /// Present on an existing cluster.
+    throttle: Option<Arc<Throttle>>,
     /// Cancelled when the run is stopped early.
     stop: CancellationToken,
 }
 
 impl Leases {
     /// Starts the task that renews leases. There are no leases yet.
-    pub(super) fn start(settings: &KvSettings, keys: &Keyspace, is_cluster_temporary: bool, opening: &Opening<'_>) -> Self {
+    pub(super) fn start(settings: &KvSettings, keys: &Keyspace, opening: &Opening<'_>) -> Self {
         let (renewals, added) = mpsc::unbounded_channel();
         let shutdown = Arc::new(Shutdown::default());
         let renewer = tokio::spawn(keep_alive(opening.client.fork(), opening.members, added, Arc::clone(&shutdown)));
@@ -116,7 +119,7 @@ impl Leases {
             shutdown,
             renewed_ttl_min: AtomicU64::new(Nanos::MAX),
             first_late_deadline: AtomicU64::new(Nanos::MAX),
-            is_cluster_temporary,
+            throttle: opening.throttle.cloned(),
             stop: opening.stop.clone(),
         }
     }
@@ -124,7 +127,7 @@ impl Leases {
     /// Creates `count` leases with one key each. Renewals begin at once, because this may take longer than the TTL.
     pub(super) async fn create_population(self: &Arc<Self>, count: usize, terms: LeaseTerms, value_size: u32) -> Result<(), SeedError> {
         let mut tasks = JoinSet::new();
-        for (first, mut client) in self.clients(count).into_iter().enumerate() {
+        for (first, mut client) in self.clients(count.min(CONCURRENT_REQUESTS)).into_iter().enumerate() {
             let leases = Arc::clone(self);
             tasks.spawn(async move {
                 let mut values = Values::new(FIRST_VALUE_SOURCE + (leases.keys.process * CONCURRENT_REQUESTS + first) as u32, value_size);
@@ -143,6 +146,10 @@ impl Leases {
     }
 
     async fn create(&self, client: &mut RecordingClient, terms: LeaseTerms, values: &mut Values) -> Result<(), SeedError> {
+        // Leases that are not renewed expire as fast as they were granted.
+        if let Some(throttle) = self.throttle.as_ref().filter(|_| !terms.is_renewed) {
+            self.stop.run_until_cancelled(throttle.await_lease()).await;
+        }
         if self.stop.is_cancelled() {
             return Err(SeedError::Stopped);
         }
@@ -180,14 +187,15 @@ impl Leases {
     }
 
     /// Waits for the short leases that were left to expire, and revokes the others. etcd commits its database for every revocation, so
-    /// revoking many leases takes minutes. They are therefore left behind if the cluster is temporary and they outlast the audit.
+    /// revoking many leases takes minutes. Leases that outlast the audit are therefore left to the end of the cluster, or to the run's
+    /// clean-up. Renewed leases on an existing cluster are the exception, because they would all expire together during a long clean-up.
     pub(super) async fn close(&self) {
         self.shutdown.is_load_over.store(true, Ordering::Relaxed);
         let mut client = self.client.fork();
-        let may_stay = |time_left: Nanos| self.is_cluster_temporary && time_left >= nanos(AUDIT_TIME);
+        let may_stay = |time_left: Nanos| time_left >= nanos(AUDIT_TIME);
         let have_expired = self.await_expiry(&mut client).await;
         // A lease that is kept alive always has two thirds of its TTL left.
-        if !may_stay(self.renewed_ttl_min.load(Ordering::Relaxed) / 3 * 2) {
+        if self.throttle.is_some() || !may_stay(self.renewed_ttl_min.load(Ordering::Relaxed) / 3 * 2) {
             self.revoke_all(&mut client, true).await;
         }
         if !have_expired || !may_stay(self.first_late_deadline.load(Ordering::Relaxed).saturating_sub(client.sink().now())) {
@@ -238,15 +246,17 @@ impl Leases {
         let keys = self.keys_in(client, scan(self.keys.prefix(is_renewed))).await.unwrap_or_default();
         let ids: Arc<[i64]> = keys.iter().filter_map(lease_of_key).collect();
         let mut tasks = JoinSet::new();
-        for (first, mut client) in self.clients(ids.len()).into_iter().enumerate() {
+        let is_guest = self.throttle.is_some();
+        let in_flight = if is_guest { GUEST_REVOCATIONS } else { CONCURRENT_REQUESTS };
+        for (first, mut client) in self.clients(ids.len().min(in_flight)).into_iter().enumerate() {
             let (ids, stop, shutdown) = (Arc::clone(&ids), self.stop.clone(), Arc::clone(&self.shutdown));
             tasks.spawn(async move {
                 let mut stopped_at = None;
-                for &id in ids.iter().skip(first).step_by(CONCURRENT_REQUESTS) {
+                for &id in ids.iter().skip(first).step_by(in_flight) {
                     shutdown.revoked.lock().insert(id);
                     let outcome = call_with_retries(&mut client, Purpose::Settle, || Request::LeaseRevoke { id }).await;
                     let is_out_of_time = stop.is_cancelled() && stopped_at.get_or_insert_with(Instant::now).elapsed() > STOPPED_PATIENCE;
-                    if is_out_of_time || !has_response(&outcome) {
+                    if (is_out_of_time && !is_guest) || !has_response(&outcome) {
                         break;
                     }
                 }
@@ -264,14 +274,14 @@ impl Leases {
         Some(found.kvs.into_iter().map(|kv| kv.key).collect())
     }
 
-    /// Clients for this many requests, spread over the members.
-    fn clients(&self, requests: usize) -> Vec<RecordingClient> {
+    /// This many clients, spread over the members.
+    fn clients(&self, count: usize) -> Vec<RecordingClient> {
         let mut original = self.client.fork();
         let fork = |_| {
             original.rotate();
             original.fork()
         };
-        (0..requests.min(CONCURRENT_REQUESTS)).map(fork).collect()
+        (0..count).map(fork).collect()
     }
 }
 

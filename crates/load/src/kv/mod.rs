@@ -48,8 +48,6 @@ struct KvWorkload {
     watches: Option<Watches>,
     /// Set before the load starts, if the workload has leases.
     leases: OnceLock<Arc<Leases>>,
-    /// Whether every key in the cluster belongs to this run.
-    owns_key_space: bool,
 }
 
 struct KvWorker {
@@ -76,7 +74,6 @@ impl KvWorkload {
             popularity,
             watches,
             leases: OnceLock::new(),
-            owns_key_space: false,
         }
     }
 
@@ -148,7 +145,7 @@ impl ActiveWorkload for KvWorkload {
         Box::pin(async move {
             let settings = &self.settings;
             if settings.has_leases() {
-                let leases = self.leases.get_or_init(|| Arc::new(Leases::start(settings, &self.keys, self.owns_key_space, &opening)));
+                let leases = self.leases.get_or_init(|| Arc::new(Leases::start(settings, &self.keys, &opening)));
                 let count = opening.share_of(settings.population_size(self.clients)).len();
                 leases.create_population(count, settings.population_terms(), settings.val_size).await?;
             }

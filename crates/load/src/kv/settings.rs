@@ -17,8 +17,8 @@ use super::KvWorkload;
 use crate::choice::Weights;
 use crate::worker::Pending;
 use crate::workload::{
-    Behaviours, Footprint, OVERHEAD_BYTES, RandomWeights, SeedError, Started, WorkloadContext, WorkloadPlan, WorkloadSettings,
-    check_weights, fraction_of_mix, seeding_client,
+    Amount, Behaviours, Blocked, Footprint, Leases, OVERHEAD_BYTES, RandomWeights, SeedError, Space, Started, WorkloadContext,
+    WorkloadPlan, WorkloadSettings, check_weights, fraction_of_mix, seeding_client,
 };
 
 /// A transaction with more bytes of values than this counts as large.
@@ -34,6 +34,8 @@ const PROGRESS_INTERVAL: Span = Span::seconds(2);
 
 /// The keys of the leases that remain after the load are read in one response, which limits their number.
 const LEASES_MAX: u32 = 500_000;
+/// The length of a key such as `lease/0/expiring/694d77aa9e38260f`.
+const LEASE_KEY_BYTES: u32 = 33;
 const DEFAULT_LEASE_TTL: Span = Span::seconds(300);
 
 /// The largest response to a list, in bytes. The history cannot store an event of more than 64 MiB.
@@ -187,7 +189,7 @@ impl Default for KvSettings {
 impl KvSettings {
     fn new_workload(&self, context: &WorkloadContext<'_>) -> KvWorkload {
         let WorkloadPlan { clients, seed, keys, .. } = context.plan;
-        KvWorkload { owns_key_space: context.owns_key_space, ..KvWorkload::new(self, clients, seed, keys.clone(), context.watches.clone()) }
+        KvWorkload::new(self, clients, seed, keys.clone(), context.watches.clone())
     }
 
     /// How many keys are written before the load: all of them if the load has range requests or lists, and otherwise none.
@@ -302,8 +304,7 @@ impl KvSettings {
     fn check_lists(&self, path: &str) -> Checked {
         let path = format!("{path}.page_size");
         between(&path, self.page_size, 0, limits::KEYS_MAX)?;
-        let keys = u64::from(self.key_space_size) + u64::from(self.leases.unwrap_or(0));
-        let keys_per_response = if self.page_size == 0 { keys } else { keys.min(self.page_size.into()) };
+        let keys_per_response = self.keys_per_list_response();
         let keys_max = LIST_RESPONSE_BYTES_MAX / self.bytes_per_key();
         if self.has(KvOperation::List) && keys_per_response > keys_max {
             let limit = LIST_RESPONSE_BYTES_MAX >> 20;
@@ -311,6 +312,11 @@ impl KvSettings {
             return Err(Problem::new(path, message).help(format!("set it to at most {keys_max}, or use fewer keys or smaller values")));
         }
         Ok(())
+    }
+
+    fn keys_per_list_response(&self) -> u64 {
+        let keys = u64::from(self.key_space_size) + u64::from(self.leases.unwrap_or(0));
+        if self.page_size == 0 { keys } else { keys.min(self.page_size.into()) }
     }
 
     fn bytes_per_key(&self) -> u64 {
@@ -374,13 +380,35 @@ impl WorkloadSettings for KvSettings {
         }
     }
 
-    /// Estimates the size of the initial keys, and of the puts among `operations`, including those inside transactions.
-    fn footprint(&self, plan: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, SeedError> {
-        let bytes_per_key = self.bytes_per_key();
+    fn footprint(&self, plan: &WorkloadPlan<'_>) -> Result<Footprint, SeedError> {
         let fraction = |operation| fraction_of_mix(self.weight(operation), &self.weights());
-        let puts = operations * (fraction(KvOperation::Put) + fraction(KvOperation::Txn) * f64::from(self.txn_ops));
-        let keys = u64::from(self.initial_key_count()) + u64::from(self.population_size(plan.clients));
-        Ok(Footprint { keys, bytes: keys * bytes_per_key, load_bytes: puts as u64 * bytes_per_key })
+        let population = f64::from(self.population_size(plan.clients));
+        let leased_puts = if self.put_ttl.is_some() { fraction(KvOperation::Put) } else { 0.0 };
+        let writes = fraction(KvOperation::Put) + fraction(KvOperation::Txn) * f64::from(self.txn_ops);
+        let key_bytes = if self.has_leases() { self.key_size.max(LEASE_KEY_BYTES) } else { self.key_size };
+        let write_bytes = u64::from(key_bytes) + u64::from(self.val_size) + plan.keys.prefix().len() as u64 + OVERHEAD_BYTES;
+        let initial_keys = f64::from(self.initial_key_count()) + population;
+        // Each put with a lease writes a new key. All other writes stay within the key space.
+        let new_keys_max = if leased_puts > 0.0 { f64::INFINITY } else { (self.key_space_size - self.initial_key_count()).into() };
+        let leases = |is_renewed: bool| {
+            let initial = if self.population_terms().is_renewed == is_renewed { population } else { 0.0 };
+            Amount::growing(initial, if self.put_terms().is_some_and(|terms| terms.is_renewed == is_renewed) { leased_puts } else { 0.0 })
+        };
+        let listed = if self.has(KvOperation::List) { self.keys_per_list_response() } else { 0 };
+        let ranged = if self.has(KvOperation::Range) { self.limit.min(self.key_space_size) } else { 0 };
+        let writes_max = if self.has(KvOperation::Txn) { self.txn_ops } else { self.has(KvOperation::Put).into() };
+        Ok(Footprint {
+            space: Space {
+                bytes: Amount::growing(initial_keys * write_bytes as f64, writes * write_bytes as f64),
+                operation_bytes_max: u64::from(writes_max) * write_bytes,
+                keys: Amount::growing(initial_keys, writes).adding_at_most(new_keys_max),
+                key_bytes,
+            },
+            leases: Leases { expiring: leases(false), renewed: leases(true) },
+            watches: self.watcher_count(),
+            read_bytes: listed.max(ranged.into()) * write_bytes,
+            blocked: Blocked::None,
+        })
     }
 
     fn start(&self, context: &WorkloadContext<'_>) -> Started {
@@ -436,6 +464,16 @@ mod tests {
         assert_eq!(refused(|kv| (kv.list, kv.val_size) = (1, 100_000)), "kv.page_size");
         let widest = KvSettings { key_size: 3, key_space_size: 1_000, ..KvSettings::default() };
         assert_eq!(widest.check("kv", 128), Ok(()));
+    }
+
+    #[test]
+    fn a_key_space_takes_room_before_the_load_only_if_it_is_read() {
+        let initial_keys = |range| {
+            let settings = KvSettings { range, key_space_size: 10_000_000, ..KvSettings::default() };
+            let (load, dataset, keys) = (crate::settings::Load::default(), Default::default(), Default::default());
+            settings.footprint(&load.workload_plan(&dataset, 1, &keys)).unwrap().space.keys.initial as u64
+        };
+        assert_eq!([0, 1].map(initial_keys), [0, 10_000_000]);
     }
 
     #[test]

@@ -13,12 +13,16 @@ use ticketcd_shop::shop::{Shop, StrategyContext};
 use super::{OrderGenerator, ShopWorkload, Strategy, WatchWorkload};
 use crate::worker::Pending;
 use crate::workload::{
-    ActiveWorkload, Behaviours, Footprint, OVERHEAD_BYTES, SeedError, Started, WorkloadContext, WorkloadPlan, WorkloadSettings,
-    fraction_of_mix, seeding_client,
+    ActiveWorkload, Amount, Behaviours, Blocked, Footprint, Leases, OVERHEAD_BYTES, SeedError, Space, Started, WorkloadContext,
+    WorkloadPlan, WorkloadSettings, fraction_of_mix, seeding_client,
 };
 
 /// The approximate bytes that one purchase writes: a ticket, the event and the user's purchases, plus etcd's overhead for each.
 const PURCHASE_BYTES: u64 = 2_000;
+/// The usual length of the key of a user's purchases.
+const KEY_BYTES: u32 = 64;
+/// The size that the pages of a query aim for.
+const QUERY_PAGE_BYTES: u64 = 256 << 10;
 
 /// The keys of a scenario's `[load]` table that configure the shop. Unlike the other workloads, the shop has no table of its own.
 #[derive(Clone, Copy)]
@@ -98,14 +102,28 @@ impl WorkloadSettings for ShopSettings<'_> {
         Behaviours { reads_old_revisions_in_writes: matches!(self.strategy, Strategy::Quoted(_)), ..Behaviours::default() }
     }
 
-    /// Generates the dataset to measure its size, and estimates the bytes that the purchases among `operations` add.
-    fn footprint(&self, plan: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, SeedError> {
-        let writes = operations * fraction_of_mix(self.mix.purchase + self.mix.range_compare + self.mix.cancel, &self.weights());
+    /// Generates the dataset to measure its size.
+    fn footprint(&self, plan: &WorkloadPlan<'_>) -> Result<Footprint, SeedError> {
+        let orders = fraction_of_mix(self.mix.purchase + self.mix.range_compare + self.mix.cancel, &self.weights());
         let dataset = generate_dataset(plan)?;
-        let bytes = dataset.entries.iter().map(|entry| (entry.key.len() + entry.value.len()) as u64 + OVERHEAD_BYTES).sum();
-        // There cannot be more purchases than tickets.
+        let bytes: u64 = dataset.entries.iter().map(|entry| (entry.key.len() + entry.value.len()) as u64 + OVERHEAD_BYTES).sum();
         let tickets: u64 = dataset.catalogue.events.iter().flat_map(|event| &event.kinds).map(|kind| kind.total.unsigned_abs()).sum();
-        Ok(Footprint { keys: dataset.entries.len() as u64, bytes, load_bytes: tickets.min(writes as u64) * PURCHASE_BYTES })
+        // There cannot be more purchases than tickets, and each user has one key for each event.
+        let purchase_keys = tickets.min(u64::from(plan.dataset.users) * u64::from(plan.dataset.events));
+        let per_operation = |of_orders: Amount| Amount { per_operation: of_orders.per_operation * orders, ..of_orders };
+        let Leases { expiring, renewed } = self.strategy.leases(self.buyers);
+        Ok(Footprint {
+            space: Space {
+                bytes: Amount::growing(bytes as f64, orders * PURCHASE_BYTES as f64).adding_at_most((tickets * PURCHASE_BYTES) as f64),
+                operation_bytes_max: PURCHASE_BYTES * u64::from(self.types_max),
+                keys: Amount::growing(dataset.entries.len() as f64, orders).adding_at_most(purchase_keys as f64),
+                key_bytes: KEY_BYTES,
+            },
+            leases: Leases { expiring: per_operation(expiring), renewed: per_operation(renewed) },
+            watches: self.watches().map_or(0, |watches| watches.open_max),
+            read_bytes: if self.mix.revenue > 0 { bytes.min(QUERY_PAGE_BYTES) } else { PURCHASE_BYTES },
+            blocked: Blocked::None,
+        })
     }
 
     /// Writes the dataset, lets the strategy move the stock to the keys that it sells from, and starts the workload.

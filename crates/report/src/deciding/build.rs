@@ -208,6 +208,7 @@ fn add_findings(result: &mut RunResult, mut findings: Vec<Finding>, statistics: 
 fn add_measurements(result: &mut RunResult, statistics: &Statistics, kind: RunKind) {
     let timeline = &statistics.timeline;
     result.interrupted = statistics.interrupted;
+    result.impact.clone_from(&statistics.impact);
     result.load = statistics.load();
     result.load.in_flight_peak = timeline.load().map(|load| statistics.in_flight.peak(&load));
     result.faults = faults(statistics);
@@ -285,9 +286,11 @@ fn left_out(check: &CheckInfo) -> String {
 /// Which checks were left out, because the run had no client for each of several members.
 fn compared_less(info: &RunInfo) -> Option<String> {
     let why = match info.testbed.gateway {
-        Some(Gateway::Balancer) => "Several members responded at one address, so they were not compared (check: replicas).",
+        Some(Gateway::Balancer) => {
+            "Several members responded at one address, so they were not compared (check: replicas), and their metrics were not read."
+        }
         Some(Gateway::Proxy) => {
-            "A grpc-proxy responded for the cluster, so the members were not compared (check: replicas). Serializable reads may come \
+            "A grpc-proxy responded for the cluster, so the members were not compared (check: replicas), and their metrics were not read. Serializable reads may come \
              from the proxy's cache, so they were not compared with earlier reads (check: serializable)."
         }
         None if info.is_shared() && info.members.len() == 1 => "Only one member responded, so members were not compared (check: replicas).",
@@ -300,7 +303,10 @@ fn compared_less(info: &RunInfo) -> Option<String> {
 fn stopped_early(stopped: &LoadStopped) -> String {
     let LoadStopped::NearQuota { member, database_bytes, quota_bytes } = stopped;
     let [database, quota] = [*database_bytes, *quota_bytes].map(|bytes| mebibytes(bytes as f64 / MIB));
-    format!("The load was stopped early, because {}'s database had reached {database} of its {quota} quota.", member.name())
+    format!(
+        "The load was stopped early to leave room for the clean-up, when {}'s database had reached {database} of its {quota} quota.",
+        member.name()
+    )
 }
 
 /// The content of `run.json` as a result, with everything else empty.
@@ -370,6 +376,7 @@ fn pressure(result: &RunResult, statistics: &Statistics, terms: Option<&Terms>, 
         purchase_ms: result.measured_main(Clock::Service).map(|line| line.p50_ms),
         members_on_this_host,
         members: statistics.resources.members().count(),
+        slowdown: statistics.impact.as_ref().and_then(bottleneck::slowdown),
     }
 }
 

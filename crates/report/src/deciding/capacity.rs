@@ -157,6 +157,7 @@ pub(crate) fn result(
             attempts_lost_share: statistics.attempts_lost_share(),
             members_on_this_host,
             members: statistics.resources.members().count(),
+            slowdown: statistics.impact.as_ref().and_then(bottleneck::slowdown),
             ..Pressure::default()
         };
         Some(bottleneck::decide(&statistics.resources.during(&window), &pressure))

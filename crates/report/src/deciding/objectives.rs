@@ -84,9 +84,21 @@ impl ObjectiveOutcome {
 pub fn judge(objectives: &[Objective], statistics: &Statistics, latency: &[LatencyLine]) -> Vec<ObjectiveResult> {
     let judge = |objective: &Objective| {
         let metric = objective.metric.parse::<Metric>().map_err(NotMeasured::from);
-        judge_one(objective, metric.and_then(|metric| measure(metric, &objective.phase, statistics, latency)))
+        let result = judge_one(objective, metric.and_then(|metric| measure(metric, &objective.phase, statistics, latency)));
+        if statistics.impact.as_ref().is_some_and(|impact| impact.held_back.total() > 0) { at_reduced_load(result) } else { result }
     };
     objectives.iter().map(judge).collect()
+}
+
+/// A load that ticketcd slowed down is not the one that the objective is about. It may meet a limit that the whole load would exceed, and
+/// miss a rate that the whole load would reach.
+fn at_reduced_load(result: ObjectiveResult) -> ObjectiveResult {
+    let is_rate = result.unit == Unit::PerSecond;
+    if result.outcome != if is_rate { ObjectiveOutcome::Missed } else { ObjectiveOutcome::Met } {
+        return result;
+    }
+    let sentence = format!("{}, but ticketcd slowed the load down to protect the cluster's other clients", result.sentence);
+    ObjectiveResult { outcome: ObjectiveOutcome::Unknown, sentence, ..result }
 }
 
 /// Compares an objective to what was measured, or says why nothing was.

@@ -6,6 +6,7 @@ use chrono::{DateTime, Utc};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::printable;
+use ticketcd_history::impact::Impact;
 use ticketcd_history::run_info::{EtcdInfo, HostInfo, PodInfo, Profile, StockLayout};
 use ticketcd_judge::checks::check_infos;
 use ticketcd_judge::core::verdict::{AnomalyGroup, EventStock, Finding, RevenueRow, Verdict};
@@ -170,6 +171,9 @@ pub struct RunResult {
     /// Sequence diagrams of one write and one election, where the protocol was recorded.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub walkthroughs: Vec<Walkthrough>,
+    /// What the run did to an existing cluster; none on a cluster that it started, and if it was killed before its clean-up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub impact: Option<Impact>,
     /// The revenue of each event type, counted in ways that must agree.
     pub revenue: Vec<RevenueRow>,
     /// Remarks that change no verdict but that a reader should know.

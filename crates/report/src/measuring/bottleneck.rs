@@ -6,6 +6,7 @@
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_history::impact::{HeldBack, Impact};
 
 use crate::measuring::resources::{HostResources, MemberResources, ResourcesResult};
 use crate::numbers::{count, counted, mebibytes, milliseconds, percent};
@@ -119,9 +120,26 @@ pub struct Pressure {
     pub members_on_this_host: bool,
     /// How many members there are, with those whose metrics could not be read twice.
     pub members: usize,
+    /// Why ticketcd held operations back, if it did.
+    pub slowdown: Option<String>,
+}
+
+/// Why ticketcd held operations back to spare an existing cluster, as the end of a sentence; `None` if it did not.
+pub(crate) fn slowdown(impact: &Impact) -> Option<String> {
+    let HeldBack { for_leases, for_space } = impact.held_back;
+    let limit = count(impact.lease_limit.unwrap_or(0).into());
+    let reasons = [
+        (for_leases, format!("so that other clients' leases expire on time (at most {limit} new leases/s without --allow leases)")),
+        (for_space, "so that the writes in flight could not fill the database".to_owned()),
+    ];
+    Some(reasons.into_iter().filter(|(operations, _)| *operations > 0).map(|(_, reason)| reason).join(", and "))
+        .filter(|text| !text.is_empty())
 }
 
 pub fn decide(resources: &ResourcesResult, pressure: &Pressure) -> LimitResult {
+    if let Some(reason) = &pressure.slowdown {
+        return LimitResult { by: LimitKind::OwnClient, sentence: format!("ticketcd: it slowed the load down {reason}"), also: Vec::new() };
+    }
     if resources.members.is_empty() && resources.host.is_none() {
         return LimitResult::default();
     }

@@ -12,6 +12,7 @@ use ticketcd_base::settings::types::Pinning;
 use ticketcd_history::Nanos;
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose, RejectionCause};
 use ticketcd_history::event::{Event, LoadSample, LoadStopped, Phase};
+use ticketcd_history::impact::Impact;
 use ticketcd_history::releases::MemberReleases;
 use ticketcd_judge::explain::Explain;
 
@@ -349,6 +350,8 @@ pub struct Statistics {
     pub interrupted: bool,
     /// Why the program stopped the load, if it did.
     pub stopped: Option<LoadStopped>,
+    /// What the run did to an existing cluster.
+    pub impact: Option<Impact>,
     /// Whether the record has its last event.
     pub ended: bool,
 }
@@ -388,6 +391,7 @@ impl Statistics {
             Event::Calibrated(calibrated) => self.outcomes.calibrated_per_second = Some(calibrated.millihertz as f64 / 1000.0),
             Event::Invalid(invalid) => self.invalid.push(invalid.reason.in_words().to_string()),
             Event::TokensRenewed(renewed) => self.tokens_renewed += u64::from(renewed.tokens),
+            Event::Impact(impact) => self.impact = Some(Impact::clone(impact)),
             Event::Ended(ended) => {
                 self.ended = true;
                 self.interrupted = ended.interrupted;

@@ -5,6 +5,7 @@
 
 use askama::filters::{Html, escape};
 use itertools::Itertools as _;
+use ticketcd_base::printable;
 use ticketcd_base::terminal::{Screen, TITLE};
 
 use crate::table::{Table, Tone, plain};
@@ -31,6 +32,8 @@ pub(crate) enum Block {
     Aside(String),
     /// A label and its text. On a terminal, an empty label continues the one above.
     Labelled(&'static str, String),
+    /// A shell command. It is never wrapped, so that it can be copied.
+    Command(String),
     /// A bulleted list.
     List(Vec<String>),
     /// A table, and the number of columns by which a terminal indents it.
@@ -61,6 +64,7 @@ pub(crate) fn terminal(blocks: Vec<Block>, screen: Screen, label_columns: usize)
         Block::Paragraph(text) | Block::Aside(text) => screen.wrapped("  ", &text),
         Block::Line { lead, text } => screen.wrapped(&lead, &text),
         Block::Labelled(label, text) => screen.wrapped(&format!("  {label:<label_columns$}"), &text),
+        Block::Command(command) => format!("{}{}\n", " ".repeat(label_columns + 4), printable::text(&command)),
         Block::List(items) => items.iter().map(|item| screen.wrapped("  - ", item)).collect(),
         Block::Table(table, indent) => table.on(screen, indent),
         Block::Folded { blocks, .. } => terminal(blocks, screen, label_columns),
@@ -101,6 +105,7 @@ pub(crate) fn markdown(blocks: Vec<Block>) -> String {
             Block::Section(label, text) | Block::Labelled(label, text) => format!("**{label}:** {}", paragraph(&text)),
             Block::Paragraph(text) | Block::Line { text, .. } => paragraph(&text),
             Block::Aside(text) => plain(&text) + "\n",
+            Block::Command(command) => format!("    {}\n\n", printable::text(&command)),
             Block::List(items) => items.iter().map(|item| format!("- {}\n", plain(item))).collect(),
             Block::Table(table, _) => table.markdown(),
             Block::Folded { summary, blocks, .. } => format!("<details><summary>{summary}</summary>\n\n{}</details>\n\n", markdown(blocks)),
@@ -126,6 +131,7 @@ pub(crate) fn html(blocks: Vec<Block>) -> String {
         Block::List(items) => {
             format!("\n<ul>\n{}</ul>", items.iter().map(|item| format!("<li>{}</li>\n", escape_html(item))).join(""))
         }
+        Block::Command(command) => format!("\n<pre class=\"scroll\">{}</pre>", escape_html(&command)),
         Block::Table(table, _) => format!("\n{table}"),
         Block::Folded { summary, is_open, blocks } => {
             format!("\n<details{}><summary>{summary}</summary>{}\n</details>", if is_open { " open" } else { "" }, html(blocks))

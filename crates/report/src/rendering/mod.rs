@@ -13,6 +13,7 @@ pub(crate) mod facts;
 pub(crate) mod fault_table;
 pub(crate) mod files;
 pub(crate) mod html;
+mod impact;
 pub mod index;
 pub(crate) mod junit;
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::path::Path;
 use itertools::Itertools as _;
 use ticketcd_base::printable;
 use ticketcd_base::terminal::{Screen, TITLE};
+use ticketcd_history::impact::Impact;
 use ticketcd_judge::core::verdict::{Anomaly, Verdict};
 use ticketcd_judge::known_bugs::KnownBug;
 
@@ -25,7 +26,7 @@ use crate::rendering::facts::{
 use crate::rendering::fault_table::{fault_table, listed_faults, numbered_faults};
 use crate::rendering::member_table::{self, member_table};
 use crate::rendering::operation_table::{self, operation_table, operation_title};
-use crate::rendering::{anomaly_table, load_lines, program, synthetic};
+use crate::rendering::{anomaly_table, impact, load_lines, program, synthetic};
 use crate::table::{Table, capitalized, plain};
 
 pub use crate::rendering::facts::Verbosity;
@@ -66,6 +67,16 @@ pub(crate) fn capacity_and_upgrade_as_html(result: &RunResult, chart: Option<Str
     summary.write()
 }
 
+/// What the run did to an existing cluster, for its page.
+pub(crate) fn impact_as_html(result: &RunResult) -> String {
+    document::html(result.impact.iter().flat_map(impact::blocks).collect())
+}
+
+/// What a run has left on an existing cluster, and the command that removes it.
+pub fn remains(impact: &Impact, screen: Screen) -> String {
+    document::terminal(impact::remains(impact), screen, LABEL_COLUMNS)
+}
+
 /// The few lines for one of several runs: the verdict, its causes, the overview and the faults.
 pub fn brief(result: &RunResult, screen: Screen) -> String {
     let conclusion = conclusion(result);
@@ -75,6 +86,7 @@ pub fn brief(result: &RunResult, screen: Screen) -> String {
     summary.overview();
     summary.fault_table();
     summary.fault_remarks();
+    summary.impact();
     summary.write()
 }
 
@@ -184,6 +196,7 @@ impl<'run> Summary<'run> {
             let (RunResult { strategy, etcd_version, seed, .. }, members) = (result, counted(result.members.len() as u64, "member"));
             self.blocks.push(Block::Paragraph(format!("{strategy}, etcd {etcd_version}, {members}, seed {seed}.")));
         } else if result.load.achieved == 0 && matches!(result.verdict, RunVerdict::Invalid | RunVerdict::ProgramFailed) {
+            self.impact();
             return self.blocks.push(Block::Gap);
         }
         self.overview();
@@ -207,12 +220,18 @@ impl<'run> Summary<'run> {
         if is_terminal {
             self.terminal_details(verbosity);
             self.label_all("Notes", &result.notes);
+            self.impact();
         } else {
             let achieved = |(number, fault): (usize, &FaultResult)| Some(format!("fault {number}: {}", fault.step.as_ref()?.summary));
             self.label_all("Step", &listed_faults(result).into_iter().filter_map(achieved).collect_vec());
             self.label_all("Note", &result.notes);
+            self.impact();
             self.folded_details();
         }
+    }
+
+    fn impact(&mut self) {
+        self.blocks.extend(self.result.impact.iter().flat_map(impact::blocks));
     }
 
     fn terminal_details(&mut self, verbosity: Verbosity) {

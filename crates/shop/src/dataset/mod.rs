@@ -4,10 +4,11 @@ mod clean;
 mod generate;
 mod load;
 mod marker;
+mod revoke;
 mod verify;
 mod vocabulary;
 
-pub use clean::clean;
+pub use clean::{CleanUp, Removed, clean};
 pub use generate::{Catalogue, CatalogueEvent, CatalogueTicket, Dataset, Entry};
 pub use load::{LoadOptions, Loaded, load};
 pub use marker::unfinished;
@@ -18,6 +19,7 @@ use std::time::Duration;
 
 use ticketcd_base::printable;
 use ticketcd_client::etcd::errors::{Cause, is_refusal};
+use ticketcd_client::etcd::quota::NearQuota;
 use ticketcd_client::etcd::{CallError, InvalidResponse, RecordingClient, fit, member_of_worker};
 use ticketcd_history::Revision;
 use ticketcd_history::annotation::Purpose;
@@ -87,6 +89,14 @@ pub enum DatasetError {
              compact and defragment), then `etcdctl alarm disarm`; the same command resumes"
     )]
     NoSpace { what: &'static str },
+    /// The clean-up stopped, because each deletion adds a tombstone to the database.
+    #[error(
+        "the database has {} of its quota of {}, and further deletions could raise the NOSPACE alarm, because each one adds a tombstone. \
+             Compact the history or raise --quota-backend-bytes; the same command resumes",
+        mebibytes(.0.database_bytes),
+        mebibytes(.0.quota.0)
+    )]
+    NearQuota(NearQuota),
     /// What was read back is not what was written.
     #[error(
         "{missing} keys are missing, {different} have another value, {unexpected} are not of the dataset; the first is {}",
@@ -111,6 +121,16 @@ pub enum DatasetError {
     },
 }
 
+impl From<NearQuota> for DatasetError {
+    fn from(near: NearQuota) -> Self {
+        Self::NearQuota(near)
+    }
+}
+
+fn mebibytes(bytes: u64) -> String {
+    format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20))
+}
+
 /// The pause between attempts.
 const PAUSE: Duration = Duration::from_millis(100);
 /// What a read is called in errors.
@@ -132,11 +152,23 @@ impl Seeder {
 
     /// Makes a request that may be made twice: a read, or a write whose compare finds out.
     async fn request(&mut self, what: &'static str, request: &Request) -> Result<Response, DatasetError> {
+        let response = self.request_unless(what, request, |_| false).await?;
+        response.ok_or(DatasetError::Malformed { what, invalid: InvalidResponse::Kind })
+    }
+
+    /// The same, but returns `None` for an error that `is_expected`.
+    async fn request_unless(
+        &mut self,
+        what: &'static str,
+        request: &Request,
+        is_expected: fn(&CallError) -> bool,
+    ) -> Result<Option<Response>, DatasetError> {
         let deadline = Instant::now() + self.retry_timeout;
         loop {
             let outcome = self.caller.call(Purpose::Seed, &[], request.clone()).await;
             let error = match CallError::response(outcome) {
-                Ok(response) => return Ok(response),
+                Ok(response) => return Ok(Some(response)),
+                Err(error) if is_expected(&error) => return Ok(None),
                 Err(error) => error,
             };
             // Every member refuses writes until space is freed.

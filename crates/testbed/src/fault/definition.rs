@@ -3,6 +3,7 @@
 use std::pin::Pin;
 use std::time::Duration;
 
+use ticketcd_base::settings::footprint::Footprint;
 use ticketcd_base::settings::problem::Checked;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::fault::{FaultAction, FaultEffect, MaintenanceStep, NotRecovered};
@@ -38,7 +39,10 @@ pub trait Fault: Send + Sync {
     /// # Errors
     /// The first capability that the testbed lacks.
     fn available(&self, testbed: &Capabilities) -> Result<(), MissingCapability> {
-        testbed.require(self.facts().needs)
+        let Facts { needs, footprint, .. } = self.facts();
+        testbed.require(needs)?;
+        // Only a cluster that the run has started has this capability.
+        testbed.require(if footprint.is_some() { &[] } else { &[Capability::DestructiveSteps] })
     }
 
     /// Whether etcd promises to lose nothing by it. The cluster may stop serving for a while: losing a majority is survivable.
@@ -79,6 +83,8 @@ pub struct Facts<'a> {
     pub lasts: Duration,
     /// What it needs of the testbed.
     pub needs: &'static [Capability],
+    /// What it uses of a cluster that has other clients. `None` if it must never run on such a cluster.
+    pub footprint: Option<Footprint>,
 }
 
 /// A fault that was injected.

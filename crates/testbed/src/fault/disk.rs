@@ -58,7 +58,12 @@ impl Fault for Disk {
     }
 
     fn facts(&self) -> Facts<'_> {
-        Facts { aim: Aim::Unwell(self.target), lasts: self.lasts.0, needs: &[Capability::StorageFaults, Capability::Start] }
+        Facts {
+            aim: Aim::Unwell(self.target),
+            lasts: self.lasts.0,
+            needs: &[Capability::StorageFaults, Capability::Start],
+            footprint: None,
+        }
     }
 
     /// etcd acknowledges what is synced, and exits when it cannot write.

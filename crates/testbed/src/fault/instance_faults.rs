@@ -87,7 +87,7 @@ macro_rules! instance_faults {
             }
 
             fn facts(&self) -> Facts<'_> {
-                Facts { aim: Aim::Instances(self.0.target.0), lasts: self.0.lasts.0, needs: &[] }
+                Facts { aim: Aim::Instances(self.0.target.0), lasts: self.0.lasts.0, needs: &[], footprint: None }
             }
 
             fn inject(&self, executor: FaultExecutor, _: ResolvedTarget) -> Pending<'_, Injected> {

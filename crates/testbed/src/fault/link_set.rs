@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::footprint::Footprint;
 use ticketcd_base::settings::problem::{Checked, Problem};
 use ticketcd_base::settings::units::Target;
 
@@ -92,7 +93,9 @@ impl LinkSet {
             Self::Between(pair) => (pair.aim(), &[Capability::ShapePeerLinks]),
             Self::Clients(target) => (Aim::ClientsOf(*target), &[Capability::ShapeClientLinks]),
         };
-        Facts { aim, lasts, needs }
+        // The proxies on client links carry only the run's own requests.
+        let footprint = matches!(self, Self::Clients(_)).then_some(Footprint::NONE);
+        Facts { aim, lasts, needs, footprint }
     }
 }
 

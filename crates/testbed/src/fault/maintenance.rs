@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::footprint::{Blocked, Footprint};
 use ticketcd_base::settings::problem::Checked;
 use ticketcd_base::settings::units::{Span, Target};
 use ticketcd_client::etcd::maintainer::{Maintainer, StepOutcome};
@@ -40,7 +41,7 @@ impl Fault for Compact {
     }
 
     fn facts(&self) -> Facts<'_> {
-        Facts { aim: Aim::Serving(Target::All), lasts: Duration::ZERO, needs: &[Capability::DestructiveSteps] }
+        Facts { aim: Aim::Serving(Target::All), lasts: Duration::ZERO, needs: &[Capability::DestructiveSteps], footprint: None }
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
@@ -65,7 +66,12 @@ impl Fault for Defragment {
     }
 
     fn facts(&self) -> Facts<'_> {
-        Facts { aim: Aim::Serving(self.target), lasts: Duration::ZERO, needs: &[Capability::Defragment] }
+        Facts {
+            aim: Aim::Serving(self.target),
+            lasts: Duration::ZERO,
+            needs: &[Capability::Defragment],
+            footprint: Some(Footprint { blocked: Blocked::OneAtATime(self.target), ..Footprint::NONE }),
+        }
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
@@ -89,7 +95,7 @@ impl Fault for RecoverNospace {
     }
 
     fn facts(&self) -> Facts<'_> {
-        Facts { aim: Aim::Serving(Target::All), lasts: self.delay.0, needs: &[Capability::DestructiveSteps] }
+        Facts { aim: Aim::Serving(Target::All), lasts: self.delay.0, needs: &[Capability::DestructiveSteps], footprint: None }
     }
 
     fn awaits_nospace(&self) -> bool {

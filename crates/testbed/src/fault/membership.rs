@@ -59,7 +59,7 @@ impl Fault for MoveLeader {
     }
 
     fn facts(&self) -> Facts<'_> {
-        Facts { aim: Aim::Serving(self.to), lasts: Duration::ZERO, needs: &[Capability::MoveLeader] }
+        Facts { aim: Aim::Serving(self.to), lasts: Duration::ZERO, needs: &[Capability::MoveLeader], footprint: None }
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
@@ -123,7 +123,7 @@ impl Fault for NewDisk {
     }
 
     fn facts(&self) -> Facts<'_> {
-        Facts { aim: Aim::Alone(self.target), lasts: self.rejoin_after.0, needs: &[Capability::Rejoin, Capability::Kill] }
+        Facts { aim: Aim::Alone(self.target), lasts: self.rejoin_after.0, needs: &[Capability::Rejoin, Capability::Kill], footprint: None }
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {

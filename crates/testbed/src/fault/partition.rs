@@ -57,7 +57,7 @@ impl Fault for Partition {
             // Validation requires groups when nothing else is given; without any there is no link to cut.
             (None, groups, None, None) => Aim::Split(groups.as_deref().unwrap_or_default()),
         };
-        Facts { aim, lasts: self.lasts.0, needs: &[Capability::ShapePeerLinks] }
+        Facts { aim, lasts: self.lasts.0, needs: &[Capability::ShapePeerLinks], footprint: None }
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {

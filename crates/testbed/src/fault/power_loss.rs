@@ -55,7 +55,7 @@ impl Fault for PowerLoss {
 
     fn facts(&self) -> Facts<'_> {
         let needs = &[Capability::StorageFaults, Capability::Kill, Capability::Start];
-        Facts { aim: Aim::Down(self.target), lasts: self.restart_after.0, needs }
+        Facts { aim: Aim::Down(self.target), lasts: self.restart_after.0, needs, footprint: None }
     }
 
     /// The fault asks whether acknowledged writes are durable. With `--unsafe-no-fsync` they are not, and the verdict must show it.

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::footprint::Footprint;
 use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, between, span};
 use ticketcd_base::settings::units::{Span, Target};
@@ -43,7 +44,12 @@ impl Fault for Kill {
     }
 
     fn facts(&self) -> Facts<'_> {
-        Facts { aim: Aim::Down(self.target), lasts: self.restart_after.0, needs: needs_to_kill(self.target) }
+        Facts {
+            aim: Aim::Down(self.target),
+            lasts: self.restart_after.0,
+            needs: needs_to_kill(self.target),
+            footprint: Some(Footprint::blocking(self.target)),
+        }
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
@@ -69,7 +75,12 @@ impl Fault for Terminate {
     }
 
     fn facts(&self) -> Facts<'_> {
-        Facts { aim: Aim::Down(self.target), lasts: self.restart_after.0, needs: needs_to_terminate(self.target) }
+        Facts {
+            aim: Aim::Down(self.target),
+            lasts: self.restart_after.0,
+            needs: needs_to_terminate(self.target),
+            footprint: Some(Footprint::blocking(self.target)),
+        }
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
@@ -91,7 +102,12 @@ impl Fault for Restart {
     }
 
     fn facts(&self) -> Facts<'_> {
-        Facts { aim: Aim::Down(self.target), lasts: Duration::ZERO, needs: needs_to_terminate(self.target) }
+        Facts {
+            aim: Aim::Down(self.target),
+            lasts: Duration::ZERO,
+            needs: needs_to_terminate(self.target),
+            footprint: Some(Footprint::blocking(self.target)),
+        }
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
@@ -121,7 +137,12 @@ impl Fault for CrashLoop {
     }
 
     fn facts(&self) -> Facts<'_> {
-        Facts { aim: Aim::Down(self.target), lasts: self.lasts.0, needs: needs_to_kill(self.target) }
+        Facts {
+            aim: Aim::Down(self.target),
+            lasts: self.lasts.0,
+            needs: needs_to_kill(self.target),
+            footprint: Some(Footprint::blocking(self.target)),
+        }
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
@@ -152,7 +173,12 @@ impl Fault for Pause {
     }
 
     fn facts(&self) -> Facts<'_> {
-        Facts { aim: Aim::Unwell(self.target), lasts: self.lasts.0, needs: &[Capability::Pause] }
+        Facts {
+            aim: Aim::Unwell(self.target),
+            lasts: self.lasts.0,
+            needs: &[Capability::Pause],
+            footprint: Some(Footprint::blocking(self.target)),
+        }
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
@@ -183,7 +209,12 @@ impl Fault for SlowCpu {
     }
 
     fn facts(&self) -> Facts<'_> {
-        Facts { aim: Aim::Unwell(self.target), lasts: self.lasts.0, needs: &[Capability::Pause] }
+        Facts {
+            aim: Aim::Unwell(self.target),
+            lasts: self.lasts.0,
+            needs: &[Capability::Pause],
+            footprint: Some(Footprint::blocking(self.target)),
+        }
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
@@ -212,7 +243,7 @@ impl Fault for Disconnect {
     }
 
     fn facts(&self) -> Facts<'_> {
-        Facts { aim: Aim::Unwell(self.target), lasts: self.lasts.0, needs: &[Capability::Disconnect] }
+        Facts { aim: Aim::Unwell(self.target), lasts: self.lasts.0, needs: &[Capability::Disconnect], footprint: None }
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {

@@ -42,7 +42,7 @@ impl Fault for SaveSnapshot {
     }
 
     fn facts(&self) -> Facts<'_> {
-        Facts { aim: Aim::Serving(self.target), lasts: Duration::ZERO, needs: &[Capability::Restore] }
+        Facts { aim: Aim::Serving(self.target), lasts: Duration::ZERO, needs: &[Capability::Restore], footprint: None }
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
@@ -85,7 +85,7 @@ impl Fault for Restore {
     }
 
     fn facts(&self) -> Facts<'_> {
-        Facts { aim: Aim::Cluster, lasts: self.after.0, needs: &[Capability::Restore] }
+        Facts { aim: Aim::Cluster, lasts: self.after.0, needs: &[Capability::Restore], footprint: None }
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
@@ -169,7 +169,7 @@ impl Fault for ForceNewCluster {
     }
 
     fn facts(&self) -> Facts<'_> {
-        Facts { aim: Aim::Survivor(self.survivor), lasts: self.after.0, needs: &[Capability::Restore] }
+        Facts { aim: Aim::Survivor(self.survivor), lasts: self.after.0, needs: &[Capability::Restore], footprint: None }
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {

@@ -53,7 +53,7 @@ impl Fault for Replace {
     }
 
     fn facts(&self) -> Facts<'_> {
-        Facts { aim: Aim::Down(self.target), lasts: Duration::ZERO, needs: &[Capability::Replace] }
+        Facts { aim: Aim::Down(self.target), lasts: Duration::ZERO, needs: &[Capability::Replace], footprint: None }
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
@@ -106,7 +106,7 @@ impl Fault for ClusterVersion {
     }
 
     fn facts(&self) -> Facts<'_> {
-        Facts { aim: Aim::Serving(Target::All), lasts: Duration::ZERO, needs: &[Capability::Start] }
+        Facts { aim: Aim::Serving(Target::All), lasts: Duration::ZERO, needs: &[Capability::Start], footprint: None }
     }
 
     fn inject(&self, _executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {

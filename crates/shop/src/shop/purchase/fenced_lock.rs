@@ -24,6 +24,7 @@ use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::footprint::Leases;
 use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, between};
 use ticketcd_base::settings::units::Span;
@@ -80,6 +81,10 @@ impl StrategySettings for FencedLockSettings {
         let Some(stall) = &self.stall else { return Ok(()) };
         between(&scope.at("stall.every"), stall.every, 1, limits::STALL_EVERY_MAX)?;
         scope.timeout("stall.for", stall.lasts)
+    }
+
+    fn leases(&self, buyers: u32) -> Leases {
+        Leases::held(buyers)
     }
 
     fn relies_on_locks(&self) -> bool {

@@ -20,6 +20,7 @@ use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::footprint::Leases;
 use ticketcd_base::settings::problem::Checked;
 use ticketcd_base::settings::types::ReadMode;
 use ticketcd_base::settings::units::Span;
@@ -65,6 +66,10 @@ impl LockSettings {
 impl StrategySettings for LockSettings {
     fn check(&self, scope: &StrategyScope<'_>) -> Checked {
         self.locking().check(scope)
+    }
+
+    fn leases(&self, buyers: u32) -> Leases {
+        Leases::held(buyers)
     }
 
     fn read(&self) -> ReadMode {

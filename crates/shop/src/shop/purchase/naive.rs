@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::footprint::Leases;
 use ticketcd_base::settings::problem::Checked;
 use ticketcd_base::settings::types::ReadMode;
 use ticketcd_base::settings::units::Span;
@@ -39,6 +40,10 @@ pub struct NaiveSettings {
 impl StrategySettings for NaiveSettings {
     fn check(&self, scope: &StrategyScope<'_>) -> Checked {
         scope.pause("pause", self.pause)
+    }
+
+    fn leases(&self, _: u32) -> Leases {
+        Leases::NONE
     }
 
     fn read(&self) -> ReadMode {

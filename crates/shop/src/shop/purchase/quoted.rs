@@ -20,6 +20,7 @@ use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::footprint::Leases;
 use ticketcd_base::settings::problem::Checked;
 use ticketcd_base::settings::types::{ATTEMPTS, BACK_OFF, ReadMode};
 use ticketcd_base::settings::units::Span;
@@ -54,6 +55,10 @@ impl Default for QuotedSettings {
 impl StrategySettings for QuotedSettings {
     fn check(&self, scope: &StrategyScope<'_>) -> Checked {
         scope.retries(self.attempts, self.back_off)
+    }
+
+    fn leases(&self, _: u32) -> Leases {
+        Leases::NONE
     }
 
     fn read(&self) -> ReadMode {

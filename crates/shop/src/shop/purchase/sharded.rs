@@ -25,6 +25,7 @@ use std::sync::Arc;
 use itertools::Itertools;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::footprint::Leases;
 use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, Problem, between};
 use ticketcd_base::settings::types::{ATTEMPTS, BACK_OFF, ReadMode};
@@ -84,6 +85,10 @@ impl StrategySettings for ShardedSettings {
                 .help(format!("use fewer shards, or raise etcd's limit: add \"--max-txn-ops={needed}\" to cluster.flags")));
         }
         Ok(())
+    }
+
+    fn leases(&self, _: u32) -> Leases {
+        Leases::NONE
     }
 
     fn read(&self) -> ReadMode {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 pub use ticketcd_base::platform::Supervision;
+use ticketcd_base::settings::footprint::Leases;
 use ticketcd_base::settings::generator::Generator;
 use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, Problem, between, span, span_or_none};
@@ -33,6 +34,9 @@ pub type MovingStock<'a> = Pending<'a, Result<(), StrategyError>>;
 pub trait StrategySettings: fmt::Debug + Send + Sync {
     /// Whether the settings make sense.
     fn check(&self, scope: &StrategyScope<'_>) -> Checked;
+
+    /// The leases that the strategy leaves to expire or keeps alive, where an operation is one order.
+    fn leases(&self, buyers: u32) -> Leases;
 
     /// How the strategy reads the stock before a purchase.
     fn read(&self) -> ReadMode {

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::footprint::Leases;
 use ticketcd_base::settings::problem::Checked;
 use ticketcd_base::settings::types::{ATTEMPTS, BACK_OFF};
 use ticketcd_base::settings::units::Span;
@@ -48,6 +49,10 @@ impl StrategySettings for TwoStepSettings {
     fn check(&self, scope: &StrategyScope<'_>) -> Checked {
         scope.pause("pause", self.pause)?;
         scope.retries(self.attempts, self.back_off)
+    }
+
+    fn leases(&self, _: u32) -> Leases {
+        Leases::NONE
     }
 
     fn fails_by_design(&self) -> &'static [&'static str] {

@@ -65,7 +65,7 @@ impl Fault for CrashPoints {
 
     fn facts(&self) -> Facts<'_> {
         let needs = &[Capability::StorageFaults, Capability::Kill, Capability::Start, Capability::DestructiveSteps];
-        Facts { aim: Aim::Serving(Target::All), lasts: Duration::ZERO, needs }
+        Facts { aim: Aim::Serving(Target::All), lasts: Duration::ZERO, needs, footprint: None }
     }
 
     fn survivable(&self, testbed: &Capabilities) -> bool {

@@ -6,7 +6,6 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::sync::Arc;
 
-use ticketcd_base::printable::shell;
 use ticketcd_client::etcd::{Client, ClientError, Security, variables};
 use ticketcd_history::io_reason;
 use ticketcd_history::run_info::EtcdInfo;
@@ -60,7 +59,7 @@ impl ExternalCluster {
             // A member that does not respond may have been broken by an earlier run.
             leftovers::broken_at(&endpoints).iter().for_each(|leftover| tracing::warn!("{leftover}"));
         })?;
-        let mut members = preflight::describe(&discovered.used, &security).await?;
+        let mut members = preflight::describe(&discovered.used).await?;
         for member in &mut members {
             member.quota_bytes = member.quota_bytes.into_iter().chain(settings.quota_bytes()).min();
         }
@@ -116,17 +115,9 @@ impl Prepared {
         Ok(clients)
     }
 
-    /// The shell command that removes these keys from a cluster that exists already. A password comes from ETCDCTL_PASSWORD.
-    pub fn clean_command(&self, keys: &Keyspace) -> Option<String> {
-        let cluster = self.existing()?;
-        let security = &cluster.security;
-        let files = [("cacert", &security.ca_certificate), ("cert", &security.certificate), ("key", &security.key)];
-        let mut words = vec![leftovers::clean_command(keys.prefix(), &cluster.endpoints().join(","))];
-        words.extend(files.iter().filter_map(|(name, file)| Some(shell::option(name, &file.as_ref()?.to_string_lossy()))));
-        words.extend(security.server_name.iter().map(|name| shell::option("server-name", name)));
-        words.extend(security.skip_verification.then(|| "--insecure-skip-tls-verify".to_owned()));
-        words.extend(security.user.iter().map(|(name, _)| shell::option("user", name)));
-        Some(words.join(" "))
+    /// The settings of a cluster that exists already, with the endpoints of the members that were found.
+    pub fn external(&self) -> Option<&External> {
+        self.cluster.external.as_ref()
     }
 
     /// Whether the run may read and write its keys, and there are none yet.
@@ -174,7 +165,15 @@ impl Prepared {
     pub fn register(&self, run_tag: &str, keys: &Keyspace, directory: &Path) -> Option<Registration> {
         let cluster = self.existing()?;
         let (prefix, directory) = (keys.prefix().to_owned(), directory.to_owned());
-        let open = OpenRun { cluster: cluster.id, endpoints: cluster.endpoints(), prefix, directory, removes_keys: self.removes_keys() };
+        let clean_command = self.external().and_then(|external| external.clean_command(&prefix));
+        let open = OpenRun {
+            cluster: cluster.id,
+            endpoints: cluster.endpoints(),
+            prefix,
+            directory,
+            removes_keys: self.removes_keys(),
+            clean_command,
+        };
         // Without that, nobody finds out later.
         open.register(run_tag).inspect_err(|error| tracing::debug!("the run is not registered: {error}")).ok()
     }

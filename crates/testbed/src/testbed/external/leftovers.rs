@@ -1,4 +1,4 @@
-//! What a run that was killed has left on a cluster that outlives it: keys below its prefix, and members that it had broken.
+//! What a run that was killed has left on a cluster that outlives it: keys below its prefix, leases, and members that it had broken.
 //!
 //! While a run goes on, a locked file in the user's cache directory names its cluster, its prefix and its directory. The lock ends with the
 //! process, however that ends, so that the next command on the cluster finds out. Runs from other machines are known by their keys only.
@@ -10,12 +10,13 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use ticketcd_base::printable::shell;
+use ticketcd_client::etcd::remains::count_leases;
 use ticketcd_client::etcd::{Client, Endpoint};
 use ticketcd_history::Blob;
-use ticketcd_history::quantity::counted;
+use ticketcd_history::quantity::{counted, keys_and_leases};
 use ticketcd_history::request::{Range, ResponseBody, prefix_end};
 
-use super::{DEFAULT_PREFIX, heal};
+use super::{DEFAULT_PREFIX, External, heal};
 use crate::release;
 
 /// How long the cluster may take for one response: nobody waits for this.
@@ -36,6 +37,9 @@ pub struct OpenRun {
     pub directory: PathBuf,
     /// Whether its keys are removed at its end.
     pub removes_keys: bool,
+    /// The command that removes its keys and leases. Earlier builds did not save it.
+    #[serde(default)]
+    pub clean_command: Option<String>,
 }
 
 /// The file of a run that goes on. Dropping it leaves the file: what was not removed is found there.
@@ -109,13 +113,15 @@ pub async fn of_this_user(client: &Client, except: &str) -> Vec<Leftover> {
     for (path, run, _) in ended.take(RUNS_MAX) {
         let broken = broken(&run);
         let keys = if run.removes_keys { count(client, &run.prefix).await } else { Some(0) };
-        if broken.is_empty() && keys == Some(0) {
+        // A user who may not list leases cannot remove those without a key either.
+        let leases = count_leases(std::slice::from_ref(client), &run.prefix, TIMEOUT).await.unwrap_or(0);
+        if broken.is_empty() && keys == Some(0) && leases == 0 {
             let _ = fs::remove_file(path);
         }
         left.extend(broken);
-        if let Some(keys @ 1..) = keys.filter(|_| run.prefix != except) {
-            let (keys, removal) = (counted(keys, "key"), removal(client, &run.prefix));
-            left.push(Leftover(format!("a run that was killed left {keys} below {}: {removal}", run.prefix)));
+        if let Some(remains) = keys_and_leases(keys.unwrap_or(0), leases).filter(|_| run.prefix != except) {
+            let removal = removal(client, &run.prefix, run.clean_command);
+            left.push(Leftover(format!("an earlier run left {remains} below {}: {removal}", run.prefix)));
         }
     }
     left
@@ -138,7 +144,7 @@ pub(super) async fn of_everyone(client: &Client) -> Vec<Leftover> {
             continue;
         }
         if let Some(keys @ 1..) = count(client, &prefix).await {
-            let (keys, removal) = (counted(keys, "key"), removal(client, &prefix));
+            let (keys, removal) = (counted(keys, "key"), removal(client, &prefix, None));
             left.push(Leftover(format!("there are {keys} of another run below {prefix}: unless it is still going on, {removal}")));
         }
     }
@@ -161,14 +167,10 @@ async fn count(client: &Client, prefix: &str) -> Option<u64> {
     u64::try_from(found.count).ok()
 }
 
-/// What to do about keys below a prefix.
-fn removal(client: &Client, prefix: &str) -> String {
-    format!("remove them with `{}`", clean_command(prefix, &client.endpoint().to_string()))
-}
-
-/// The command that removes the keys below a prefix, without credentials.
-pub(super) fn clean_command(prefix: &str, endpoints: &str) -> String {
-    format!("ticketcd dataset clean {} {}", shell::option("prefix", prefix), shell::option("endpoints", endpoints))
+/// What to do about keys below a prefix. Without the run's own command, it is the one for the cluster of `client`, without credentials.
+fn removal(client: &Client, prefix: &str, command: Option<String>) -> String {
+    let cluster = External { endpoints: vec![client.endpoint().to_string()], ..External::default() };
+    format!("remove them with `{}`", command.or_else(|| cluster.clean_command(prefix)).unwrap_or_default())
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use ticketcd_base::printable;
-use ticketcd_client::etcd::{Client, Endpoint, Security, member_at, metrics};
+use ticketcd_client::etcd::{Client, Endpoint, member_at, quota};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Put, Range, Request, ResponseBody, Txn, TxnOp};
 use ticketcd_history::run_info::Gateway;
@@ -46,7 +46,7 @@ pub struct FoundMember {
 ///
 /// # Errors
 /// When a member does not respond any more, or does not vote.
-pub(super) async fn describe(used: &[Used], security: &Security) -> Result<Vec<FoundMember>, ExternalError> {
+pub(super) async fn describe(used: &[Used]) -> Result<Vec<FoundMember>, ExternalError> {
     let mut members = Vec::new();
     for (position, Used { client, status, gateway, name }) in used.iter().enumerate() {
         let endpoint = client.endpoint();
@@ -56,7 +56,7 @@ pub(super) async fn describe(used: &[Used], security: &Security) -> Result<Vec<F
         }
         let quota_bytes = match server.quota_bytes {
             Some(quota) => Some(quota),
-            None => metrics::read(endpoint, security).await.map(|metrics| metrics.quota_bytes).filter(|quota| *quota > 0),
+            None => quota::from_metrics(client).await,
         };
         members.push(FoundMember {
             index: member_at(position),

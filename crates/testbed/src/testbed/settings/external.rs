@@ -1,9 +1,10 @@
 //! How a scenario names a cluster that exists already, and what a run may do to it.
 
-use std::path::PathBuf;
+use std::path::{self, PathBuf};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::printable::shell;
 use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, Problem};
 use ticketcd_base::settings::units::Bound;
@@ -51,11 +52,11 @@ pub struct External {
     /// The cluster-wide operations that the run may perform. By default, none are allowed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub allow: Vec<Maintenance>,
-    /// The members' database quota, such as `"8GiB"`; the load stops at 90% of it. The default is the quota that a member reports, or else
+    /// The members' database quota, such as `"8GiB"`; a run and its clean-up stay below 90% of it. The default is the quota that a member reports, or else
     /// etcd's 2 GiB, and a smaller reported quota always takes precedence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quota: Option<Bound>,
-    /// Leave the run's keys in the cluster when the run ends.
+    /// Leave the run's keys in the cluster when the run ends. Its leases are still revoked, which removes the keys that are attached to them.
     pub keep_data: bool,
     /// Commands that ticketcd runs to inject and heal process faults.
     #[serde(skip_serializing_if = "Hooks::is_empty")]
@@ -73,15 +74,24 @@ pub enum Maintenance {
     /// Delete a member's pod for the `kill`, `terminate` and `restart` faults. Requires `cluster.kubernetes.selector`.
     #[serde(rename = "delete-pod")]
     DeletePod,
+    /// Leave leases behind as fast as the load asks for. Other clients' leases may then expire many seconds late.
+    Leases,
 }
 
 impl Maintenance {
     /// All of them, by their names.
-    pub const ALL: [(&str, Self); 3] = [("compact", Self::Compact), ("defragment", Self::Defragment), ("delete-pod", Self::DeletePod)];
+    pub const ALL: [(&str, Self); 4] =
+        [("compact", Self::Compact), ("defragment", Self::Defragment), ("delete-pod", Self::DeletePod), ("leases", Self::Leases)];
 }
 
 fn path(name: &str) -> String {
     format!("cluster.external.{name}")
+}
+
+/// A flag with an absolute path, so that the command works in any directory.
+fn file_flag(name: &str, file: Option<&PathBuf>) -> Option<String> {
+    let file = file?;
+    Some(shell::option(name, &path::absolute(file).as_ref().unwrap_or(file).to_string_lossy()))
 }
 
 impl External {
@@ -117,11 +127,37 @@ impl External {
     }
 
     /// The quota in bytes, if it is named as a size.
-    pub(in crate::testbed) fn quota_bytes(&self) -> Option<u64> {
+    pub fn quota_bytes(&self) -> Option<u64> {
         match self.quota? {
             Bound::Size(bytes) | Bound::Number(bytes) if bytes >= 1.0 => Some(bytes as u64),
             _ => None,
         }
+    }
+
+    /// The shell command that removes the keys and leases of a prefix from this cluster. The empty prefix has none. Unless there is a
+    /// password file, the password comes from `ETCDCTL_PASSWORD`.
+    pub fn clean_command(&self, prefix: &str) -> Option<String> {
+        let mut words = vec!["ticketcd dataset clean".to_owned(), shell::option("prefix", prefix)];
+        words.extend(self.connection_flags());
+        words.extend(self.server_name.iter().map(|name| shell::option("server-name", name)));
+        words.extend(file_flag("password-file", self.password_file.as_ref()));
+        words.extend(self.quota.map(|quota| shell::option("quota", &quota.to_string())));
+        (!prefix.is_empty()).then(|| words.join(" "))
+    }
+
+    /// `etcdctl` with the flags that reach this cluster, and with enough time for maintenance.
+    pub fn etcdctl(&self) -> String {
+        format!("etcdctl {} --command-timeout 5m", self.connection_flags().join(" "))
+    }
+
+    /// The flags that ticketcd and `etcdctl` have in common.
+    fn connection_flags(&self) -> Vec<String> {
+        let files = [("cacert", &self.cacert), ("cert", &self.cert), ("key", &self.key)];
+        let mut words = vec![shell::option("endpoints", &self.endpoints.join(","))];
+        words.extend(files.into_iter().filter_map(|(name, file)| file_flag(name, file.as_ref())));
+        words.extend(self.insecure_skip_tls_verify.then(|| "--insecure-skip-tls-verify".to_owned()));
+        words.extend(self.user.iter().map(|name| shell::option("user", name)));
+        words
     }
 
     /// Whether the keys of a run stay.

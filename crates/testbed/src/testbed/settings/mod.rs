@@ -228,6 +228,11 @@ impl Cluster {
         self.backend == Backend::External || self.external.is_some() || self.selector().is_some()
     }
 
+    /// Whether the run may delay the expiry of other clients' leases.
+    pub fn allows_lease_backlog(&self) -> bool {
+        self.external.as_ref().is_some_and(|external| external.allow.contains(&Maintenance::Leases))
+    }
+
     /// The label selector of its pods, if it exists already on Kubernetes.
     pub fn selector(&self) -> Option<&str> {
         self.kubernetes.as_ref()?.selector.as_deref()

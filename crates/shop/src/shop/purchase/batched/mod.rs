@@ -29,6 +29,7 @@ use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::footprint::Leases;
 use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, Problem, between};
 use ticketcd_base::settings::types::{ATTEMPTS, ReadMode};
@@ -82,6 +83,10 @@ impl StrategySettings for BatchedSettings {
                 .help(format!("use at most {accepted}, or raise etcd's limit: add \"--max-txn-ops={operations}\" to cluster.flags")));
         }
         Ok(())
+    }
+
+    fn leases(&self, _: u32) -> Leases {
+        Leases::NONE
     }
 
     fn read(&self) -> ReadMode {

@@ -24,6 +24,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use parking_lot::Mutex;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::footprint::Leases;
 use ticketcd_base::settings::problem::{Checked, Problem};
 use ticketcd_base::settings::types::ReadMode;
 use ticketcd_base::settings::units::Span;
@@ -83,6 +84,10 @@ impl StrategySettings for CommandSettings {
             return Err(Problem::new(scope.at("run"), "it names no program, such as [\"python3\", \"buy.py\"]"));
         }
         Ok(())
+    }
+
+    fn leases(&self, _: u32) -> Leases {
+        Leases::NONE
     }
 
     fn read(&self) -> ReadMode {

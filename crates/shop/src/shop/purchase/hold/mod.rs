@@ -34,6 +34,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_distr::Exp1;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::footprint::{Amount, Leases};
 use ticketcd_base::settings::problem::{Checked, Problem, between};
 use ticketcd_base::settings::types::{ATTEMPTS, BACK_OFF, ReadMode};
 use ticketcd_base::settings::units::Span;
@@ -100,6 +101,10 @@ impl StrategySettings for HoldSettings {
             return Err(Problem::new(cancel, message));
         }
         Ok(())
+    }
+
+    fn leases(&self, buyers: u32) -> Leases {
+        Leases { expiring: Amount::growing(0.0, f64::from(self.abandon_percent) / 100.0), ..Leases::held(buyers) }
     }
 
     fn read(&self) -> ReadMode {

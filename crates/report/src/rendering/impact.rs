@@ -1,0 +1,112 @@
+//! What a run did to an existing cluster: how it was slowed down, what it removed, and what is left.
+
+use ticketcd_history::impact::{Impact, Obstacle};
+use ticketcd_history::quantity::keys_and_leases;
+
+use crate::measuring::bottleneck::slowdown;
+use crate::numbers::{MIB, counted, size};
+use crate::rendering::document::Block;
+
+/// The lines about the impact of a run, with each command on a line of its own.
+pub(crate) fn blocks(impact: &Impact) -> Vec<Block> {
+    let mut blocks = vec![Block::Gap];
+    blocks.extend(slowed(impact).map(|sentence| Block::Labelled("Slowed", sentence)));
+    blocks.extend(remains(impact));
+    blocks.extend(database(impact));
+    blocks.extend(impact.unfinished_defragmentation.iter().map(|member| {
+        let advice = "Wait until it serves reads again before you defragment another member";
+        Block::Labelled("Blocked", format!("The defragmentation of {member} got no response, and may still be running. {advice}."))
+    }));
+    blocks
+}
+
+fn slowed(impact: &Impact) -> Option<String> {
+    let held_back = counted(impact.held_back.total(), "operation");
+    slowdown(impact).map(|reason| format!("ticketcd held back {held_back}, counting the warm-up, {reason}."))
+}
+
+/// What the clean-up removed and what it left, with the command that removes the rest.
+pub(crate) fn remains(impact: &Impact) -> Vec<Block> {
+    let removed = match keys_and_leases(impact.keys_removed, impact.leases_revoked) {
+        Some(removed) => format!("Removed {removed}."),
+        None => "Nothing was removed.".to_owned(),
+    };
+    if impact.is_clean() {
+        return vec![Block::Labelled("Clean-up", format!("{removed} No key or lease of this run is left."))];
+    }
+    let cause = match &impact.obstacle {
+        None => String::new(),
+        Some(Obstacle::Kept) => ", as you asked".to_owned(),
+        Some(Obstacle::NearQuota) => ", because further deletions could have raised the NOSPACE alarm".to_owned(),
+        Some(Obstacle::Failed { error }) => format!(", because the clean-up failed ({error})"),
+    };
+    let mut sentences = vec![removed];
+    let left = keys_and_leases(impact.keys_left.unwrap_or(0), impact.leases_left.unwrap_or(0));
+    sentences.extend(left.as_ref().map(|left| format!("Left {left} in the cluster{cause}.")));
+    match (impact.keys_left, impact.leases_left, &impact.obstacle) {
+        (Some(0), None, None) => {
+            // The command would not find them either.
+            sentences.push(
+                "No key of this run is left. The cluster did not list its leases, so one without a key may remain until it expires."
+                    .to_owned(),
+            );
+            return vec![Block::Labelled("Clean-up", sentences.join(" "))];
+        }
+        (None, ..) => sentences.push(format!("Keys and leases of this run may be left{}.", if left.is_some() { "" } else { &cause })),
+        (_, None, _) => sentences.push("The cluster did not list its leases, so some may be left.".to_owned()),
+        _ => {}
+    }
+    let first =
+        if impact.obstacle == Some(Obstacle::NearQuota) { "Compact the history or raise the quota, and then remove" } else { "Remove" };
+    sentences.extend(impact.clean_command.as_ref().map(|_| format!("{first} them with:")));
+    [Block::Labelled("Clean-up", sentences.join(" "))].into_iter().chain(impact.clean_command.clone().map(Block::Command)).collect()
+}
+
+fn database(impact: &Impact) -> Vec<Block> {
+    let line = |text: String| Block::Labelled("Database", text);
+    let mebibytes = |bytes: u64| size(bytes as f64 / MIB);
+    let Some(after) = impact.database_bytes_after else {
+        return vec![line("No member reported its size after the run, so the growth is not known.".to_owned())];
+    };
+    if after <= impact.database_bytes_before {
+        return vec![line(format!("It has {}, and is no larger than before the run.", mebibytes(after)))];
+    }
+    let grew = format!("It grew from {} to {} during the run.", mebibytes(impact.database_bytes_before), mebibytes(after));
+    let Some(etcdctl) = &impact.etcdctl else {
+        return vec![line(format!("{grew} The space comes back when the cluster is compacted and defragmented."))];
+    };
+    let advice =
+        "To get the space back, compact and defragment. This discards every client's old revisions, and blocks each member in turn:";
+    vec![
+        line(format!("{grew} {advice}")),
+        Block::Command(format!("{etcdctl} compact --physical {}", impact.revision)),
+        Block::Command(format!("{etcdctl} defrag")),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use itertools::Itertools as _;
+    use ticketcd_base::terminal::Screen;
+
+    use super::*;
+    use crate::rendering::document;
+
+    fn text(impact: &Impact) -> String {
+        document::terminal(remains(impact), Screen::none(), 13).split_whitespace().join(" ")
+    }
+
+    #[test]
+    fn nothing_is_said_to_be_gone_unless_it_was_counted() {
+        let clean_command = Some("ticketcd dataset clean".to_owned());
+        let clean = Impact { keys_removed: 1_200, keys_left: Some(0), leases_left: Some(0), clean_command, ..Impact::default() };
+        assert_eq!(text(&clean), "Clean-up Removed 1,200 keys. No key or lease of this run is left.");
+        let full = Impact { keys_left: Some(7), leases_left: Some(1), obstacle: Some(Obstacle::NearQuota), ..clean.clone() };
+        assert!(text(&full).contains("Left 7 keys and 1 lease in the cluster, because further deletions"), "{}", text(&full));
+        assert!(text(&full).ends_with("then remove them with: ticketcd dataset clean"));
+        let unlisted = Impact { leases_left: None, ..clean.clone() };
+        assert!(text(&unlisted).contains("one without a key may remain"));
+        let down = Impact { keys_left: None, obstacle: Some(Obstacle::Failed { error: "timeout".to_owned() }), ..unlisted };
+        assert!(text(&down).ends_with("may be left, because the clean-up failed (timeout). Remove them with: ticketcd dataset clean"));
+    }
+}

@@ -1,0 +1,80 @@
+//! The end of a run on an existing cluster: removes its keys and leases, and then looks at what is really left.
+
+use std::time::Duration;
+
+use ticketcd_client::etcd::Client;
+use ticketcd_client::etcd::quota::size_lag;
+use ticketcd_client::etcd::remains::{count_keys, count_leases};
+use ticketcd_client::record::{Guest, Sink};
+use ticketcd_history::MemberIndex;
+use ticketcd_history::event::MemberStatus;
+use ticketcd_history::impact::{Impact, Obstacle};
+use ticketcd_load::workload::Leases;
+use ticketcd_shop::dataset::{CleanUp, DatasetError};
+use tokio_util::sync::CancellationToken;
+
+use super::Guard;
+use crate::run::context::target;
+use crate::run::setup::Setup;
+
+/// How long a member gets to say what is left.
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+impl Guard {
+    /// Cleans up after the load has ended and everything is recorded. Leases are revoked even if the keys are to be kept.
+    pub(in crate::run) async fn clean_up(&self, setup: &Setup, clients: Vec<Client>, sink: &Sink) -> Impact {
+        let held_back = self.counts().held_back;
+        // The generator holds the record open, and keeps drivers alive.
+        self.generator.lock().take();
+
+        let settings = setup.prepared.external();
+        let target = target(clients, Sink::discarding(), CancellationToken::new());
+        let mut clean_up = CleanUp::new(&self.keys, &target, settings.and_then(|settings| settings.quota_bytes()));
+        let has_leases = self.load.leases != Leases::NONE && self.has_leases;
+        let removes_keys = setup.prepared.removes_keys();
+        let outcome = match (removes_keys, has_leases) {
+            (true, _) => clean_up.remove_all(|_| {}).await,
+            (false, true) => clean_up.revoke_leases(|_| {}).await,
+            (false, false) => Ok(()),
+        };
+        let obstacle = match outcome {
+            Ok(()) => (!removes_keys).then_some(Obstacle::Kept),
+            Err(DatasetError::NearQuota(_)) => Some(Obstacle::NearQuota),
+            Err(error) => Some(Obstacle::Failed { error: error.to_string() }),
+        };
+
+        let clients = &target.clients;
+        let statuses = settled_statuses(clients).await;
+        // A pod's addresses and files are of no use to the user, whose own command prints what to do.
+        let settings = settings.filter(|_| setup.in_pod.is_none());
+        Impact {
+            held_back,
+            lease_limit: self.lease_limit.get().copied(),
+            keys_removed: clean_up.removed.keys as u64,
+            leases_revoked: clean_up.removed.leases as u64,
+            keys_left: count_keys(clients, &self.keys, TIMEOUT).await,
+            leases_left: if has_leases { count_leases(clients, self.keys.prefix(), TIMEOUT).await } else { Some(0) },
+            obstacle,
+            clean_command: settings.and_then(|settings| settings.clean_command(self.keys.prefix())),
+            database_bytes_before: self.members.iter().map(|member| member.database_bytes).max().unwrap_or(0),
+            database_bytes_after: statuses.iter().map(|status| status.database_bytes.unsigned_abs()).max().filter(|bytes| *bytes > 0),
+            revision: statuses.iter().map(|status| status.revision).max().unwrap_or(0),
+            etcdctl: settings.filter(|_| setup.info.etcd.compatible.is_none()).map(|settings| settings.etcdctl()),
+            unfinished_defragmentation: sink.guest().and_then(Guest::unfinished_defragmentation).map(MemberIndex::name),
+        }
+    }
+}
+
+/// The status of each member that responds, once its size includes the last deletions.
+async fn settled_statuses(clients: &[Client]) -> Vec<MemberStatus> {
+    let read = async || {
+        let mut statuses = Vec::new();
+        for client in clients {
+            statuses.extend(client.status(TIMEOUT).await);
+        }
+        statuses
+    };
+    let Some(lag) = read().await.iter().map(size_lag).max() else { return Vec::new() };
+    tokio::time::sleep(lag).await;
+    read().await
+}

@@ -1,0 +1,349 @@
+//! Runs on an existing cluster with a small quota, beside another client that puts, holds short leases and watches. That neighbour must
+//! see no alarm and no badly delayed expiry, and a run must leave nothing behind that it did not report.
+
+use std::path::PathBuf;
+use std::process::Stdio;
+use std::time::{Duration, Instant};
+
+use etcd_client::{AlarmAction, AlarmType, Client, EventType, GetOptions, PutOptions, WatchStream};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use serde_json::Value;
+use ticketcd_client::etcd::Security;
+use ticketcd_client::etcd::maintainer::{DefragmentationSkipped, defragment_alone};
+use ticketcd_client::record::{Guest, Sink};
+use ticketcd_history::MemberIndex;
+use ticketcd_history::call::CallOutcome;
+use ticketcd_load::table::Workload;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+
+use crate::member::Member;
+use crate::support::{Output, Running, Ticketcd, eventually, read_json, ticketcd, ticketcd_via};
+
+const QUOTA: i64 = 16 << 20;
+/// etcd looks for expired leases twice a second, and the machine may be busy. An unlimited load of leases causes several times this.
+const LATENESS_MAX: Duration = Duration::from_secs(4);
+const PATIENCE: Duration = Duration::from_secs(120);
+
+/// A load that leaves a lease of an hour behind with each put.
+const LONG_LEASES: &str = r#"load.workload.kv={put=1,put_ttl="1h"}"#;
+
+/// A cluster, and its other client.
+struct Neighbourhood {
+    member: Member,
+    client: Client,
+    /// A lease that the neighbour holds throughout, and that nobody else may revoke.
+    session: i64,
+    over: CancellationToken,
+    writer: JoinHandle<()>,
+    /// Returns how late its latest lease was, and the ids of all its leases.
+    tenant: JoinHandle<(Duration, Vec<i64>)>,
+}
+
+impl Neighbourhood {
+    async fn start() -> Self {
+        let member = Member::start(&[&format!("--quota-backend-bytes={QUOTA}")]).await;
+        let mut client = ticketcd_client::etcd::client::open(&member.endpoint(), &Security::default()).await.unwrap();
+        let session = client.lease_grant(3_600, None).await.unwrap().id();
+        let over = CancellationToken::new();
+        let writer = tokio::spawn(put_and_watch(client.clone(), over.clone()));
+        let tenant = tokio::spawn(let_leases_expire(client.clone(), over.clone()));
+        Self { member, client, session, over, writer, tenant }
+    }
+
+    /// The command `ticketcd ARGUMENTS` for this cluster.
+    fn command(&self, arguments: &[&str]) -> Ticketcd {
+        self.at_home(ticketcd(arguments)).args(&["--endpoints", &self.member.endpoint().to_string()])
+    }
+
+    /// Runs keep a note of themselves in the cache, and all these clusters have the same id.
+    fn at_home(&self, command: Ticketcd) -> Ticketcd {
+        command.current_dir(self.member.directory()).env("TICKETCD_CACHE", self.member.directory().join("cache"))
+    }
+
+    /// A run of an otherwise empty scenario with these settings.
+    fn run(&self, settings: &[&str]) -> Ticketcd {
+        std::fs::write(self.member.directory().join("empty.toml"), "name = 'guest'\nload.warm_up = '0s'\nload.duration = '2s'\n").unwrap();
+        self.command(&["run", "empty.toml", "--out", "run"]).set(settings)
+    }
+
+    /// Starts a run that would take a minute, and waits until it has granted some leases.
+    async fn start_granting(&self, settings: &[&str]) -> Running {
+        let run = self.run(&[LONG_LEASES, "load.duration='60s'"]).set(settings).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
+        eventually("the run grants leases", async || self.keys_of_runs().await > 100).await;
+        run
+    }
+
+    /// Runs the clean-up command that some output gives, as a user who pastes it would.
+    async fn follow_advice(&self, output: &Output) -> Output {
+        let text = output.text();
+        let command =
+            text.lines().rfind(|line| line.trim_start().starts_with("ticketcd dataset clean")).unwrap_or_else(|| panic!("{output}"));
+        let script = command.replacen("ticketcd", "\"$0\"", 1);
+        self.at_home(ticketcd_via(&["sh", "-c", &script], &[])).run_within(PATIENCE).await
+    }
+
+    fn run_directory(&self) -> PathBuf {
+        self.member.directory().join("run")
+    }
+
+    fn result(&self) -> Value {
+        read_json(&self.run_directory().join("result.json"))
+    }
+
+    async fn keys_of_runs(&self) -> i64 {
+        self.client.clone().get("ticketcd/", Some(GetOptions::new().with_prefix().with_count_only())).await.unwrap().count()
+    }
+
+    async fn database_bytes(&self) -> i64 {
+        self.client.clone().status().await.unwrap().db_size()
+    }
+
+    /// Ends the neighbour, and checks that it was not harmed. Returns the keys and the leases that are not the neighbour's.
+    async fn remains(mut self) -> (i64, usize) {
+        let keys = self.keys_of_runs().await;
+        // The alarm is raised by the first put after the database has grown too large.
+        self.client.put("/app/last", "1", None).await.expect("the neighbour can still write");
+        assert!(self.client.alarm(AlarmAction::Get, AlarmType::None, None).await.unwrap().alarms().is_empty());
+        self.over.cancel();
+        self.writer.await.unwrap();
+        let (lateness, own) = self.tenant.await.unwrap();
+        assert!(lateness < LATENESS_MAX, "a lease of the neighbour expired {lateness:?} late");
+        let leases: Vec<i64> = self.client.leases().await.unwrap().leases().iter().map(|lease| lease.id()).collect();
+        assert!(leases.contains(&self.session), "the neighbour's lease was revoked");
+        (keys, leases.iter().filter(|id| **id != self.session && !own.contains(id)).count())
+    }
+
+    /// Checks that the run has left nothing, that it says so, and that it has not harmed the neighbour.
+    async fn expect_clean(self, output: &Output) {
+        output.expect_unwrapped("No key or lease of this run is left.");
+        let impact = &self.result()["impact"];
+        let (reported, actual) = (impact["database_bytes_after"].as_i64().unwrap(), self.database_bytes().await);
+        assert!(reported <= actual && actual - reported < QUOTA / 50, "the database has {actual} bytes: {output}");
+        self.at_home(ticketcd(&["heal", "run"])).run_async().await.expect_code(0).expect_stdout("Nothing to heal");
+        assert_eq!(self.remains().await, (0, 0), "{output}");
+    }
+}
+
+async fn next_event(stream: &mut WatchStream) -> EventType {
+    loop {
+        let response = tokio::time::timeout(PATIENCE, stream.message()).await.expect("the neighbour's watch is silent").unwrap().unwrap();
+        if let Some(event) = response.events().first() {
+            return event.event_type();
+        }
+    }
+}
+
+/// Watches a key from its next revision on.
+async fn watch(client: &mut Client, key: &str) -> WatchStream {
+    let mut stream = client.watch(key, None).await.unwrap();
+    assert!(stream.message().await.unwrap().unwrap().created());
+    stream
+}
+
+/// Every put must succeed and reach the watch.
+async fn put_and_watch(mut client: Client, over: CancellationToken) {
+    let mut stream = watch(&mut client, "/app/counter").await;
+    while !over.is_cancelled() {
+        client.put("/app/counter", "1", None).await.expect("the neighbour can write");
+        assert_eq!(next_event(&mut stream).await, EventType::Put);
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+async fn let_leases_expire(mut client: Client, over: CancellationToken) -> (Duration, Vec<i64>) {
+    let mut stream = watch(&mut client, "/app/lock").await;
+    let (mut lateness, mut ids) = (Duration::ZERO, Vec::new());
+    while !over.is_cancelled() {
+        let lease = client.lease_grant(1, None).await.expect("the neighbour gets a lease");
+        let deadline = Instant::now() + Duration::from_secs(lease.ttl().unsigned_abs());
+        ids.push(lease.id());
+        // On a busy machine, the lease may have expired already.
+        if client.put("/app/lock", "1", Some(PutOptions::new().with_lease(lease.id()))).await.is_ok() {
+            assert_eq!([next_event(&mut stream).await, next_event(&mut stream).await], [EventType::Put, EventType::Delete]);
+            lateness = lateness.max(deadline.elapsed());
+        }
+    }
+    (lateness, ids)
+}
+
+fn signal(run: &Running, signal: Signal) {
+    kill(Pid::from_raw(run.id().cast_signed()), signal).unwrap();
+}
+
+async fn finish(run: Running) -> Output {
+    tokio::task::spawn_blocking(|| run.finish()).await.unwrap()
+}
+
+/// Runs a load to its normal end, and returns its output and its result.
+async fn run_harmlessly(settings: &[&str]) -> (Output, Value) {
+    let cluster = Neighbourhood::start().await;
+    let output = cluster.run(settings).run_within(PATIENCE).await;
+    output.expect_code(0);
+    let result = cluster.result();
+    cluster.expect_clean(&output).await;
+    (output, result)
+}
+
+/// The settings under which a workload uses the most shared resources. A new workload does not compile until it is listed here.
+fn demanding_settings(workload: &Workload) -> Option<&'static [&'static str]> {
+    Some(match workload {
+        Workload::Shop => &["load.strategy.hold={ttl='2s',abandon_percent=50}", "dataset.users=100", "dataset.events=20", "load.buyers=16"],
+        Workload::Kubernetes(_) => &["load.workload.kubernetes={objects=200}", "load.buyers=16"],
+        Workload::Kv(_) => {
+            &["load.workload.kv={put=4,range=2,list=1,keep_alive=1,leases=200,watchers=20,key_space_size=200}", "load.buyers=16"]
+        }
+        Workload::Api(_) => &["load.workload.api={}", "load.buyers=8"],
+        Workload::Coordination(_) => &["load.workload.coordination={}", "load.buyers=8"],
+        // It changes users and roles, so it never runs on an existing cluster.
+        Workload::Auth(_) => return None,
+    })
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_workload_harms_the_neighbour() {
+    let workloads = [
+        Workload::Shop,
+        Workload::Kubernetes(Default::default()),
+        Workload::Kv(Default::default()),
+        Workload::Api(Default::default()),
+        Workload::Coordination(Default::default()),
+    ];
+    for settings in workloads.iter().filter_map(demanding_settings) {
+        run_harmlessly(settings).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_load_of_expiring_leases_is_slowed_down_and_says_so() {
+    let load = ["load.workload.kv={put=1,put_ttl='1s'}", "load.buyers=256", "load.duration='5s'"];
+    let (output, result) = run_harmlessly(&load).await;
+    output.expect_unwrapped("ticketcd: it slowed the load down so that other clients' leases expire on time");
+    assert!(result["load"]["operations_per_second"].as_f64().unwrap() < 350.0, "{output}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn drivers_share_the_limit_and_a_slowed_load_meets_no_objective() {
+    let cluster = Neighbourhood::start().await;
+    let run = cluster.run(&[LONG_LEASES, "load.drivers=2"]).args(&["--rate", "2000", "--objective", "put.response.p50 below 10s"]);
+    let output = run.run_within(PATIENCE).await;
+    output.expect_code(2).expect_unwrapped("but ticketcd slowed the load down");
+    let revoked = cluster.result()["impact"]["leases_revoked"].as_u64().unwrap();
+    assert!((10..1_000).contains(&revoked), "{output}");
+    cluster.expect_clean(&output).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_limit_on_leases_can_be_lifted() {
+    let cluster = Neighbourhood::start().await;
+    let output = cluster.run(&[LONG_LEASES]).args(&["--rate", "500", "--allow", "leases"]).run_within(PATIENCE).await;
+    let impact = &cluster.result()["impact"];
+    assert!(impact["held_back"]["for_leases"] == 0 && impact["lease_limit"].is_null(), "{output}");
+    cluster.expect_clean(&output).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_brake_leaves_room_for_the_clean_up() {
+    // The tombstones of the first load are as large as its writes. The second has more bytes in flight than the quota has room for.
+    let long_keys = "load.workload.kv={put=0,txn=1,txn_ops=50,key_size=400,key_space_size=1000000,sequential_keys=true}";
+    for load in [[long_keys, "load.buyers=8"], ["load.workload.kv={val_size=300000,key_space_size=1000}", "load.buyers=128"]] {
+        let (output, result) = run_harmlessly(&[load[0], load[1], "load.duration='100s'", "load.timeout='10s'"]).await;
+        output.expect_unwrapped("The load was stopped early");
+        let used = result["impact"]["database_bytes_after"].as_i64().unwrap();
+        assert!((QUOTA / 2..QUOTA).contains(&used), "{output}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_run_that_ends_early_removes_its_leases() {
+    let cluster = Neighbourhood::start().await;
+    let run = cluster.start_granting(&[]).await;
+    signal(&run, Signal::SIGINT);
+    let output = finish(run).await;
+    output.expect_code(130);
+    cluster.expect_clean(&output).await;
+
+    let cluster = Neighbourhood::start().await;
+    let output =
+        cluster.run(&[LONG_LEASES, "load.duration='60s'"]).args(&["--abort-if", "put.response.p50>0.001ms"]).run_within(PATIENCE).await;
+    output.expect_code(3);
+    cluster.expect_clean(&output).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_a_killed_run_leaves_is_removed_by_the_command_that_heal_gives() {
+    let cluster = Neighbourhood::start().await;
+    let run = cluster.start_granting(&[]).await;
+    signal(&run, Signal::SIGKILL);
+    finish(run).await;
+    // A lease is found even without its key, and the neighbour's lease stays even if it has a key under the prefix.
+    let mut client = cluster.client.clone();
+    let first = client.get("ticketcd/", Some(GetOptions::new().with_prefix().with_limit(1))).await.unwrap().kvs()[0].key().to_vec();
+    client.put(first, "taken over", Some(PutOptions::new().with_lease(cluster.session))).await.unwrap();
+
+    cluster.command(&["run", "kv", "--dry-run"]).run_async().await.expect_code(0).expect_unwrapped(" leases below ticketcd/r");
+    let advice = cluster.at_home(ticketcd(&["heal", "run"])).run_async().await;
+    cluster.follow_advice(&advice).await.expect_code(0).expect_unwrapped(" leases under ticketcd/r");
+    assert_eq!(cluster.remains().await, (0, 0));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_second_ctrl_c_names_the_command_and_the_default_prefix_covers_the_run() {
+    let cluster = Neighbourhood::start().await;
+    let run = cluster.start_granting(&[]).await;
+    // Two different signals cannot be merged into one.
+    signal(&run, Signal::SIGINT);
+    signal(&run, Signal::SIGTERM);
+    finish(run)
+        .await
+        .expect_code(130)
+        .expect_stderr("may still be in the cluster. Remove them with:\n  ticketcd dataset clean --prefix ticketcd/r");
+    cluster.command(&["dataset", "clean"]).run_within(PATIENCE).await.expect_code(0);
+    assert_eq!(cluster.remains().await, (0, 0));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn kept_keys_are_reported_and_stay_until_there_is_room_to_remove_them() {
+    let mut cluster = Neighbourhood::start().await;
+    let run =
+        cluster.run(&["load.workload.kv={put=0,range=1,key_size=1000,key_space_size=2000}", "load.duration='500ms'", "load.buyers=2"]);
+    let output = run.arg("--keep-data").run_within(PATIENCE).await;
+    assert_eq!(cluster.result()["impact"]["keys_left"], cluster.keys_of_runs().await);
+    output.expect_code(0).expect_unwrapped("Left 2,001 keys in the cluster, as you asked.");
+
+    // Removing all of them would take more than 2 MiB.
+    for _ in 0..1_000 {
+        if cluster.database_bytes().await > QUOTA / 100 * 88 {
+            break;
+        }
+        cluster.client.put("/app/large", vec![0; 64 << 10], None).await.unwrap();
+        // The size includes a write only after the next commit, which `HashKV` forces.
+        cluster.client.hash_kv(0).await.unwrap();
+    }
+    cluster.follow_advice(&output).await.expect_code(6).expect_unwrapped("further deletions could raise the NOSPACE alarm");
+    assert!((1..2_001).contains(&cluster.keys_of_runs().await));
+    cluster.command(&["dataset", "load", "--prefix", "shop/"]).run_async().await.expect_code(64).expect_unwrapped("has room for only");
+    cluster.command(&["run", "kv"]).run_async().await.expect_code(64).expect_unwrapped("a run stays below 90% of the quota");
+
+    let revision = cluster.client.put("/app/large", "", None).await.unwrap().header().unwrap().revision();
+    cluster.client.compact(revision, Some(etcd_client::CompactionOptions::new().with_physical())).await.unwrap();
+    eventually("the compaction frees space", async || cluster.client.clone().status().await.unwrap().raft_used_db_size() < QUOTA / 2).await;
+    cluster.follow_advice(&output).await.expect_code(0);
+    assert_eq!(cluster.remains().await, (0, 0));
+}
+
+#[tokio::test]
+async fn no_defragmentation_starts_while_a_member_may_be_blocked() {
+    let members = [Member::start(&[]).await, Member::start(&[]).await];
+    let (clients, sink) = ([members[0].client().await, members[1].client().await], Sink::discarding());
+    sink.become_guest(Guest::new("ticketcd/", 0, true));
+    let timed_out = async || (CallOutcome::Unknown { code: CallOutcome::TIMEOUT.to_owned(), message: String::new() }, ());
+    let defragment = async |member| defragment_alone(&clients, &sink, MemberIndex(member), timed_out()).await.map(drop);
+
+    members[1].pause().await;
+    assert_eq!(defragment(0).await, Err(DefragmentationSkipped::Blocked(MemberIndex(1))));
+    members[1].resume();
+    assert_eq!(defragment(0).await, Ok(()));
+    assert_eq!(defragment(1).await, Err(DefragmentationSkipped::Unfinished(MemberIndex(0))));
+}
