@@ -54,7 +54,7 @@ async fn run_load(
     let load_over = CancellationToken::new();
     let ends = Ends { cancel: context.stop.clone(), load_over: load_over.clone() };
     let seed = context.setup.options.seed;
-    let services = RunServices { instances: source.instances(), maintainer: Some(context.maintainer()) };
+    let services = RunServices { instances: source.instances(), maintainer: Some(context.maintainer()), keys: context.setup.keys.clone() };
     let injector = Injector::with_services(seed, &context.testbed, context.sampler.view(), &context.sink, began, ends, services);
     // Cancelled when the load has run as long as planned. It may still be extended.
     let time_up = load_over.child_token();

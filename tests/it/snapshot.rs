@@ -8,7 +8,8 @@ use std::fs;
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, PutOptions, UserAddOptions};
 use ticketcd_testbed::snapshot::{Destination, Snapshot};
 
-use crate::support::{etcd, newest_of_line, restoring};
+use crate::crash_points::LIGHT_LOAD;
+use crate::support::{Prerequisite, etcd, newest_of_line, require, restoring};
 use origin::{Origin, Outcome, contents, gzip, zip};
 
 /// Whether there is the tool that restores a snapshot for the default etcd.
@@ -28,6 +29,23 @@ async fn a_run_on_a_members_database_leaves_its_keys_as_they_were() {
     let run = Outcome::of_run(&etcd(), &database, &["cluster.members=3"]);
     assert_eq!((&run.passed()["keys"], &run.passed()["readings"]), (&KEYS.into(), &6.into()));
     assert!(run.printed.contains("read 2,500 keys of the snapshot from m3"), "{}", run.printed);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn crash_points_write_only_below_the_prefix_of_the_run() {
+    if !can_restore() || !require(Prerequisite::Fuse) {
+        return;
+    }
+    let mut origin = Origin::start(&etcd(), 1, &[]).await;
+    origin.put_keys(20, b"mine").await;
+    let snapshot = origin.save().await;
+    origin.stop().await;
+    let crash = |operation| format!("{{at='0s',inject.crash_points={{during='{operation}',time_limit='1ms'}}");
+    let faults = format!("fault=[{}}},{},after_previous=true}}]", crash("defragment"), crash("compact"));
+    let settings = ["cluster.members=3", "load.ends_with_faults=true", &faults];
+    let run = Outcome::of_run(&etcd(), &snapshot, &[&LIGHT_LOAD[..], &settings].concat());
+    assert_eq!(run.passed()["keys"], 20);
+    assert_eq!(run.result["coverage"]["crash_points"].as_object().unwrap().len(), 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]

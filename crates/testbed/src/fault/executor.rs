@@ -9,6 +9,7 @@ use ticketcd_client::etcd::maintainer::Maintainer;
 use ticketcd_client::etcd::sampler::View;
 use ticketcd_history::fault::{ActionFailure, ActionOutcome, NoTarget, ProcessAction, ProcessOperation};
 use ticketcd_history::{MemberIndex, nanos};
+use ticketcd_model::Keyspace;
 use tokio::task::JoinSet;
 
 use super::Instances;
@@ -38,6 +39,8 @@ pub struct FaultExecutor {
     pub(super) instances: Option<Arc<dyn Instances>>,
     /// Sends the requests of maintenance steps, if the faults are part of a run.
     pub(super) maintainer: Option<Maintainer>,
+    /// The run's keys. A fault must write no others, because the checks take those for the user's data.
+    pub(super) keys: Keyspace,
     ownership: Arc<Mutex<FaultOwnership>>,
     /// One operation on a process at a time, so that a start does not meet a kill half-way.
     member_locks: Arc<[tokio::sync::Mutex<()>]>,
@@ -67,6 +70,7 @@ impl FaultExecutor {
             links,
             instances: None,
             maintainer: None,
+            keys: Keyspace::default(),
             ownership: Arc::default(),
             member_locks,
             backup: Arc::default(),

@@ -12,6 +12,7 @@ use ticketcd_history::event::{Event, FaultEvent, FaultStage, Invalid};
 use ticketcd_history::fault::{FaultAction, FaultEffect, NoTarget, NotInjected, NotRecovered};
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::{MemberIndex, Nanos, nanos};
+use ticketcd_model::Keyspace;
 use tokio::sync::{Mutex, MutexGuard, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
@@ -55,6 +56,8 @@ pub struct RunServices {
     /// The instances of a program, if one makes the load.
     pub instances: Option<Arc<dyn Instances>>,
     pub maintainer: Option<Maintainer>,
+    /// Where faults may write keys.
+    pub keys: Keyspace,
 }
 
 /// Something that somebody asks for while the load runs, beside the plan.
@@ -154,6 +157,7 @@ impl Injector {
         executor.seed = seed;
         executor.instances = services.instances;
         executor.maintainer = services.maintainer;
+        executor.keys = services.keys;
         let sink = sink.clone();
         Arc::new(Self {
             executor,

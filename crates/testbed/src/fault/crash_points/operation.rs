@@ -13,7 +13,7 @@ use ticketcd_client::etcd::{CallError, Client, RecordingClient, member_at};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::fault::{ActionFailure, FaultEffect, ProcessOperation};
 use ticketcd_history::request::{Compact, Put, Request, Txn, TxnOp, delete, get, put, scan};
-use ticketcd_history::{MemberIndex, Revision};
+use ticketcd_history::{Blob, MemberIndex, Revision};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -43,8 +43,6 @@ const FILLER_BYTES: usize = 1_000_000;
 const FILLER_OVERHEAD_BYTES: usize = 512;
 const FILLERS_MAX: u32 = 80;
 
-/// The prefix of the keys that give a compaction something to remove.
-const KEY: &str = "meta:crash-points";
 /// These keep a put and its deletion out of the same batch of a compaction, if the batches are small.
 const PUTS_BEFORE_DELETION: u32 = 8;
 
@@ -224,10 +222,10 @@ impl Execution {
     async fn compare_hashes(&self) -> Option<FaultEffect> {
         let Self { member, other, .. } = *self;
         // The revision is new, so it is above the compacted one. Each member has applied it once it has served a linearizable read.
-        let revision = self.put(KEY).await?;
+        let revision = self.put("").await?;
         let mut hashes = Vec::new();
         for client in [member, other].map(|member| self.client(member)) {
-            client.range(&get(KEY.into()), REQUEST_TIMEOUT).await.ok()?;
+            client.range(&get(self.key("")), REQUEST_TIMEOUT).await.ok()?;
             hashes.push(client.hash_kv(revision, REQUEST_TIMEOUT).await.ok()?);
         }
         let is_comparable = hashes[0].compact_revision == hashes[1].compact_revision && hashes[0].compact_revision < revision;
@@ -236,18 +234,23 @@ impl Execution {
 
     /// Deletes the key that the previous call wrote, and writes a new one. Returns the revisions of the deletion and of the put.
     async fn replace_key(&self) -> Option<(Revision, Revision)> {
-        let puts = (0..PUTS_BEFORE_DELETION).map(|number| TxnOp::Put(self.unique_put(&format!("{KEY}-{number}"))));
+        let puts = (0..PUTS_BEFORE_DELETION).map(|number| TxnOp::Put(self.unique_put(&format!("-{number}"))));
         self.call(self.other, Request::Txn(Txn { success: puts.collect(), ..Txn::default() })).await?;
-        let deletion = self.call(self.other, Request::Delete(delete(scan(format!("{KEY}:").into())))).await?;
-        Some((deletion, self.put(&format!("{KEY}:{deletion}")).await?))
+        let deletion = self.call(self.other, Request::Delete(delete(scan(self.key(":"))))).await?;
+        Some((deletion, self.put(&format!(":{deletion}")).await?))
     }
 
-    async fn put(&self, key: &str) -> Option<Revision> {
-        self.call(self.other, Request::Put(self.unique_put(key))).await
+    async fn put(&self, suffix: &str) -> Option<Revision> {
+        self.call(self.other, Request::Put(self.unique_put(suffix))).await
     }
 
-    fn unique_put(&self, key: &str) -> Put {
-        put(key.into(), self.maintainer.sink.now().to_string().into())
+    fn unique_put(&self, suffix: &str) -> Put {
+        put(self.key(suffix), self.maintainer.sink.now().to_string().into())
+    }
+
+    /// One of the keys that give a compaction something to remove.
+    fn key(&self, suffix: &str) -> Blob {
+        self.executor.keys.meta(format_args!("crash-points{suffix}"))
     }
 
     /// Sends a request and records it. Returns the revision of its response.
