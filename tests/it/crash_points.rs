@@ -96,6 +96,22 @@ fn every_probe_succeeds_on_a_grown_cluster_with_every_setting() {
     assert!(fs::read_to_string(directory.path().join("run/members/m3.log")).unwrap().contains("--auth-token=jwt"));
 }
 
+/// The probe waits for two compactions of 13 s each, which is longer than its three attempts together.
+#[test]
+fn a_member_that_is_told_to_compact_slowly_is_not_accused() {
+    let directory = tempfile::tempdir().unwrap();
+    let settings = [
+        "cluster.members=1",
+        "cluster.check_availability=true",
+        "cluster.flags=['--compaction-batch-limit=1','--compaction-sleep-interval=100ms']",
+        "load.workload.kv.key_space_size=130",
+        "load.ends_with_faults=true",
+        "fault=[{at='0s',inject.compact={physical=false}}]",
+    ];
+    let result = run(directory.path(), &settings).expect_code(0).json();
+    assert_eq!(find_check(&result, "availability")["evidence"]["failed_attempts"], 0);
+}
+
 /// etcd 3.4 responds to alarm requests without a header, and an invalid request would crash it.
 #[test]
 fn an_old_release_is_not_accused_of_being_unavailable() {

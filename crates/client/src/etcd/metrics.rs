@@ -71,6 +71,12 @@ pub async fn read(endpoint: &Endpoint, security: &Security) -> Option<MemberMetr
     parse(&page)
 }
 
+/// The current value of one of a member's counters, or `None` if the member does not publish it. The caller must set a timeout.
+pub(super) async fn read_counter(endpoint: &Endpoint, security: &Security, counter: &str) -> std::io::Result<Option<u64>> {
+    let page = page::get(endpoint, security, "/metrics", PAGE_BYTES_MAX).await?;
+    Ok(page.lines().filter_map(series).find(|(name, _)| *name == counter).map(|(_, value)| value.round() as u64))
+}
+
 /// Reads the metrics in a page in Prometheus' text format; nothing when the page is not one of etcd.
 ///
 /// A metric that this version of etcd does not publish stays 0. Of one with labels, all series are added up.

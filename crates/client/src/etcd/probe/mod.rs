@@ -2,6 +2,7 @@
 //!
 //! Requests that change keys or leases are recorded as calls too, because the other checks must know the author of every revision.
 
+mod compaction;
 mod http;
 mod invalid;
 mod requests;
@@ -27,15 +28,20 @@ use crate::record::Sink;
 const TIMEOUTS: [Duration; ATTEMPTS] = [Duration::from_secs(4), Duration::from_secs(4), Duration::from_secs(10)];
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(2);
 const SLOW_BYTES_PER_SECOND: u64 = 500_000;
+const SLOW_BCRYPT_ROUNDS_PER_SECOND: u64 = 4_000;
 /// The pause after a failed attempt, so that the attempts do not all fall into one election.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// What the members were configured to accept.
+/// What the members were configured to accept, and where they were configured to be slow.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     pub request_bytes: usize,
     pub txn_operations: usize,
     pub has_gateway: bool,
+    /// How long a compaction sleeps after each batch.
+    pub compaction_sleep: Duration,
+    /// Hashing a password takes two to the power of this many rounds.
+    pub bcrypt_cost: u32,
 }
 
 impl Limits {
@@ -193,21 +199,26 @@ impl Prober {
             let mut session = self.session(member, timeout + allowance);
             let probed = Box::pin(probe.send(&mut session)).await;
             session.recorded.close().await;
+            let is_busy = probed.as_ref().is_err_and(|failure| failure.is_busy);
             let failure = match probed {
                 Ok(()) => None,
-                Err(Failure { request, error }) => Some(Box::new(ProbeFailure { request, error, control: self.control(member).await })),
+                Err(Failure { request, error, .. }) => {
+                    // Without a control, the failure is not held against etcd.
+                    let control = if is_busy { None } else { self.control(member).await };
+                    Some(Box::new(ProbeFailure { request, error, control }))
+                }
             };
             let has_succeeded = failure.is_none();
             self.sink.record(Event::Probe(ProbeAttempt { member, at: self.sink.now(), probe: probe.name().to_owned(), failure })).await;
-            if has_succeeded {
-                return true;
+            if has_succeeded || is_busy {
+                return has_succeeded;
             }
             sleep(PAUSE).await;
         }
         false
     }
 
-    /// The extra time for a probe that works through much data. A slow machine delays such a probe far more than it delays the controls.
+    /// The extra time for a probe that gives etcd much work. A slow machine delays such a probe far more than it delays the controls.
     async fn allowance(&self, member: MemberIndex, probe: &Probe) -> Duration {
         let bytes = match probe {
             Probe::Maintenance | Probe::Compaction(_) => {
@@ -216,7 +227,9 @@ impl Prober {
             Probe::LargeValue | Probe::Http => self.limits.large_value_bytes() as u64,
             _ => 0,
         };
-        Duration::from_secs(bytes / SLOW_BYTES_PER_SECOND)
+        let has_password = matches!(probe, Probe::Users | Probe::Watches | Probe::AuthSwitch | Probe::Http);
+        let rounds = if has_password { 2_u64.saturating_pow(self.limits.bcrypt_cost) } else { 0 };
+        Duration::from_secs(bytes / SLOW_BYTES_PER_SECOND + rounds / SLOW_BCRYPT_ROUNDS_PER_SECOND)
     }
 
     /// Asks a member for its status, and writes through the next member: writes may be the very thing that fails on this one.
@@ -260,6 +273,8 @@ struct Session<'a> {
 struct Failure {
     request: String,
     error: String,
+    /// The member was visibly working on the request when the probe gave up, so another attempt would prove nothing either.
+    is_busy: bool,
 }
 
 type Probed<T = ()> = Result<T, Failure>;
@@ -268,7 +283,8 @@ type Probed<T = ()> = Result<T, Failure>;
 const ERROR_LENGTH_MAX: usize = 300;
 
 fn failure(request: &str, error: impl Display) -> Failure {
-    Failure { request: request.to_owned(), error: printable::cell(&error.to_string().chars().take(ERROR_LENGTH_MAX).collect::<String>()) }
+    let error = printable::cell(&error.to_string().chars().take(ERROR_LENGTH_MAX).collect::<String>());
+    Failure { request: request.to_owned(), error, is_busy: false }
 }
 
 /// Names the request that a result belongs to. The path of the member's socket would only distract from the error.

@@ -3,17 +3,15 @@
 use std::time::Duration;
 
 use etcd_client::{AlarmAction, AlarmType};
-use ticketcd_history::annotation::Purpose;
-use ticketcd_history::api_error::ApiError;
+use ticketcd_history::Blob;
 use ticketcd_history::auth::{Access, AuthRequest, Permission};
 use ticketcd_history::election::{ElectionRequest, ElectionResponse};
 use ticketcd_history::maintenance::MaintenanceRequest;
-use ticketcd_history::request::{Compact, Put, Request, ResponseBody, Txn, TxnOp, delete, get, put, scan};
-use ticketcd_history::{Blob, Revision};
+use ticketcd_history::request::{Put, Request, ResponseBody, Txn, TxnOp, delete, get, put, scan};
 use tokio::time::{Instant, sleep};
 
 use super::{Probed, Session, failure, named};
-use crate::etcd::{CallError, Client, ClientError};
+use crate::etcd::{Client, ClientError};
 
 /// Long enough that a lease which a failed attempt leaves behind does not expire during the audit.
 const LEASE_TTL_SECONDS: i64 = 3_600;
@@ -93,15 +91,6 @@ impl Session<'_> {
             self.send(name, Request::Maintenance(request)).await?;
         }
         Ok(())
-    }
-
-    /// Every member but one rejects it as compacted, but only after its own compaction has finished.
-    pub(super) async fn compaction(&mut self, revision: Revision) -> Probed {
-        let outcome = self.recorded.call(Purpose::Settle, &[], Request::Compact(Compact { revision, physical: true })).await;
-        if outcome.api_error() == Some(ApiError::Compacted) {
-            return Ok(());
-        }
-        CallError::response(outcome).map(drop).map_err(|error| failure("Compact", error))
     }
 
     /// Reads a value that nearly fills a request. Only the first member writes it, because every copy ends up in the history.
