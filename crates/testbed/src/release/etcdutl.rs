@@ -60,7 +60,8 @@ impl Etcdutl {
         help.is_ok_and(|help| help.contains("--bump-revision"))
     }
 
-    /// Makes the data directory of a member from a snapshot, whose hash is not verified. `bump` is added to the revision.
+    /// Makes the data directory of a member from a snapshot, and adds `bump` to the revision. The caller must have verified the snapshot's
+    /// hash: the tool skips that check, because a copy of a member's database has no hash.
     pub fn restore(&self, snapshot: &Path, member: &RestoredMember, bump: u64) -> Result<(), ReleaseError> {
         let failed = |reason: String| ReleaseError::Restore { tool: self.path.clone(), member: member.name.clone(), reason };
         let mut command = command(&self.path);

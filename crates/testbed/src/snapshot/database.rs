@@ -119,6 +119,15 @@ impl Database {
     }
 }
 
+/// Whether a snapshot that a member has sent ends with its SHA-256. Otherwise `etcdutl snapshot restore` rejects it.
+pub(crate) fn has_valid_hash(file: &File) -> Result<bool, Problem> {
+    match verify_hash(file) {
+        Ok(()) => Ok(file.metadata()?.len() % SECTOR_BYTES == HASH_BYTES),
+        Err(Problem::Incomplete { .. } | Problem::Damaged(_)) => Ok(false),
+        Err(problem) => Err(problem),
+    }
+}
+
 /// Verifies the SHA-256 at the end of a snapshot. A copy of a member's database has none.
 pub(super) fn verify_hash(file: &File) -> Result<(), Problem> {
     let found = file.metadata()?.len();

@@ -27,6 +27,7 @@ use ticketcd_history::quantity::{count, counted};
 use ticketcd_history::run_info::Restored;
 
 pub use blockers::Blocker;
+pub(crate) use database::has_valid_hash;
 pub use error::{Problem, SnapshotError};
 pub(crate) use revisions::Revisions;
 

@@ -19,7 +19,7 @@ mod lifecycle;
 pub mod local;
 mod member;
 mod prepare;
-mod recovery;
+pub(crate) mod recovery;
 mod runner;
 mod settings;
 

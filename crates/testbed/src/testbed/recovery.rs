@@ -1,7 +1,7 @@
 //! What disaster recovery does to one member: save its snapshot, restore it from one, and force a new cluster out of it.
 
 use std::fs::File;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use ticketcd_history::restore::Restore;
 
 use super::member::Member;
 use super::{Testbed, TestbedError};
-use crate::snapshot::Revisions;
+use crate::snapshot::{Revisions, has_valid_hash};
 
 /// How long a member may take to send its database, or to load it and elect itself.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -45,8 +45,7 @@ impl Member {
         let saved = async { self.harness.connect(1).await?.save_snapshot(&partial, TIMEOUT).await };
         let bytes = saved.await.map_err(|error| failed("save a snapshot", &error))?;
         let read = move || {
-            let file = File::open(&partial).map_err(TestbedError::io("open the snapshot"))?;
-            let revisions = Revisions::read(&file).map_err(|problem| failed("read the snapshot", &problem))?;
+            let revisions = read_snapshot(&partial)?;
             std::fs::rename(&partial, &path).map_err(TestbedError::io("keep the snapshot"))?;
             Ok((path, revisions, bytes))
         };
@@ -90,6 +89,38 @@ impl Member {
     }
 }
 
+/// Verifies a snapshot that a member has sent, and returns its revisions. It blocks.
+fn read_snapshot(path: &Path) -> Result<Revisions, TestbedError> {
+    let file = File::open(path).map_err(TestbedError::io("open the snapshot"))?;
+    let unreadable = |problem| failed("read the snapshot", &problem);
+    if !has_valid_hash(&file).map_err(unreadable)? {
+        return Err(failed("verify the snapshot", &"its SHA-256 is missing or wrong, so etcdutl would refuse to restore it"));
+    }
+    Revisions::read(&file).map_err(unreadable)
+}
+
 fn failed(what: &str, reason: &dyn std::fmt::Display) -> TestbedError {
     TestbedError::Failed { what: what.to_owned(), reason: reason.to_string() }
+}
+
+#[cfg(test)]
+mod tests {
+    use sha2::{Digest as _, Sha256};
+
+    use super::*;
+
+    #[test]
+    fn a_snapshot_is_read_only_if_it_has_the_right_hash() {
+        let no_database = [7; 4096];
+        let error = |hash: &[u8]| {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, [&no_database[..], hash].concat()).unwrap();
+            read_snapshot(file.path()).unwrap_err().to_string()
+        };
+        let hash = Sha256::digest(no_database).to_vec();
+        assert!(error(&hash).contains("read the snapshot"), "{}", error(&hash));
+        for wrong in [&[0; 32][..], &hash[..31], &[]] {
+            assert!(error(wrong).contains("its SHA-256 is missing or wrong"), "{}", error(wrong));
+        }
+    }
 }
