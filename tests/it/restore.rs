@@ -123,6 +123,17 @@ fn a_new_cluster_from_a_partitioned_member_loses_what_that_member_missed() {
 }
 
 #[test]
+fn a_surviving_leader_is_shut_down_cleanly() {
+    let directory = tempfile::tempdir().unwrap();
+    let faults = "[[fault]]\nat = \"1s\"\ninject.force_new_cluster = { survivor = \"leader\", after = \"0s\" }\n";
+    // Behind link proxies, the leader does not notice at once that its followers are dead.
+    let settings = ["--set", "cluster.peer_round_trip=2ms", "--set", "cluster.flags=['--strict-reconfig-check=false']"];
+    run(directory.path(), faults, &settings).expect_code(0);
+    let recorded = fs::read_to_string(directory.path().join("run/faults.jsonl")).unwrap();
+    assert!(recorded.contains(r#""operation":"terminate","result":{"succeeded":"done"}"#), "{recorded}");
+}
+
+#[test]
 fn a_recovery_that_cannot_work_is_refused_with_advice() {
     let directory = tempfile::tempdir().unwrap();
     let fault = |inject: &str| format!("[[fault]]\nat = \"1s\"\ninject.{inject}\n");

@@ -24,8 +24,8 @@ use crate::testbed::{Termination, Testbed, TestbedError};
 /// How long a member may take to exit after SIGTERM. A leader without followers may hang.
 const TERMINATION_GRACE: Duration = Duration::from_secs(5);
 
-/// The same before its etcd is replaced. An operator waits for the end of an upgraded member, which takes about 8 s under load.
-const REPLACEMENT_GRACE: Duration = Duration::from_secs(15);
+/// The same in an upgrade or a recovery. There an operator waits for the member to exit, which takes about 8 s under load.
+const OPERATOR_GRACE: Duration = Duration::from_secs(15);
 
 /// The operations of one fault. Cloning shares what the faults of a testbed share.
 #[derive(Clone, Debug)]
@@ -151,10 +151,7 @@ impl FaultExecutor {
                     control.kill().await?;
                     self.ownership.lock().process_ended(member);
                 }
-                ProcessOperation::Terminate => {
-                    let termination = control.terminate(TERMINATION_GRACE).await?;
-                    return Ok(self.ended(member, termination, TERMINATION_GRACE));
-                }
+                ProcessOperation::Terminate => return self.terminate(member, TERMINATION_GRACE).await,
                 ProcessOperation::Start if control.is_running() => return Ok(ActionOutcome::AlreadyRunning),
                 ProcessOperation::Start => control.start().await?,
                 ProcessOperation::Pause => {
@@ -178,11 +175,21 @@ impl FaultExecutor {
         self.operate(member, operation, outcome).await
     }
 
+    /// Shuts a member down as an operator does, who waits longer for it than the fault `terminate`.
+    pub(super) async fn shut_down(&self, member: MemberIndex) -> ProcessAction {
+        self.operate(member, ProcessOperation::Terminate, self.terminate(member, OPERATOR_GRACE)).await
+    }
+
+    async fn terminate(&self, member: MemberIndex, grace: Duration) -> Result<ActionOutcome, TestbedError> {
+        let termination = self.testbed.member(member)?.terminate(grace).await?;
+        Ok(self.ended(member, termination, grace))
+    }
+
     /// Ends a member's process, if one runs, and starts another etcd on the data it left, with the same settings.
     pub async fn replace(&self, member: MemberIndex, etcd: &EtcdBinary) -> ProcessAction {
         let replaced = async {
-            let termination = self.testbed.member(member)?.replace(etcd, REPLACEMENT_GRACE).await?;
-            Ok(self.ended(member, termination, REPLACEMENT_GRACE))
+            let termination = self.testbed.member(member)?.replace(etcd, OPERATOR_GRACE).await?;
+            Ok(self.ended(member, termination, OPERATOR_GRACE))
         };
         let action = self.operate(member, ProcessOperation::Replace, replaced).await;
         let pid = self.testbed.member(member).ok().and_then(|control| control.pid());

@@ -10,7 +10,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::problem::{Checked, Problem};
 use ticketcd_base::settings::units::{Span, Target};
-use ticketcd_history::fault::{ActionFailure, ActionOutcome, ActionResult, FaultAction, FaultEffect, ProcessOperation, RecoveryStep};
+use ticketcd_history::fault::{
+    ActionFailure, ActionOutcome, ActionResult, FaultAction, FaultEffect, ProcessAction, ProcessOperation, RecoveryStep,
+};
 use ticketcd_history::{MemberIndex, nanos, restore};
 
 use super::executor::Backup;
@@ -197,8 +199,11 @@ async fn rebuild_from(
     lost: &[MemberIndex],
     healing: &mut Healing,
 ) -> Result<(), ActionFailure> {
+    if !lost.is_empty() {
+        executor.testbed.member(survivor)?.await_not_leading().await;
+    }
     // An operator shuts it down cleanly. A kill could lose its latest commit index, which etcd does not sync.
-    healing.actions.extend(end_running(executor, &[survivor], ProcessOperation::Terminate).await);
+    healing.actions.extend(of_running(vec![executor.shut_down(survivor).await]));
     let kept = async { Ok(executor.testbed.member(survivor)?.force_new_cluster().await?) }.await;
     healing.actions.push(action(survivor, RecoveryStep::ForceNewCluster, &kept));
     let kept = kept?;
@@ -221,7 +226,7 @@ async fn lose(
     if !executor.begin_recovery() {
         return Err(not_begun(step, "another recovery is still in progress"));
     }
-    let actions = end_running(executor, members, ProcessOperation::Kill).await;
+    let actions = of_running(executor.all(members, ProcessOperation::Kill).await);
     let ended = |action: &FaultAction| match action {
         FaultAction::Process(action) if action.result.is_ok() => Some(FaultEffect::ProcessEnded { member: action.member, times: 1 }),
         _ => None,
@@ -230,9 +235,9 @@ async fn lose(
     Ok((actions, effects))
 }
 
-/// Ends the processes of members. A member that another fault has ended already needs no action.
-async fn end_running(executor: &FaultExecutor, members: &[MemberIndex], end: ProcessOperation) -> Vec<FaultAction> {
-    let actions = executor.all(members, end).await.into_iter();
+/// The actions that ended a process. A member that another fault had ended already needed no action.
+fn of_running(ends: Vec<ProcessAction>) -> Vec<FaultAction> {
+    let actions = ends.into_iter();
     actions.filter(|action| action.result != ActionResult::Failed(ActionFailure::NotRunning)).map(FaultAction::Process).collect()
 }
 

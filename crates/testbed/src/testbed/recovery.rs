@@ -22,7 +22,10 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a member without peers may take to shut down.
 const GRACE: Duration = Duration::from_secs(10);
 
-/// Pause between two requests to a member that is starting.
+/// How long a member may take to report its status.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Pause between two requests to a member that is starting or stepping down.
 const INTERVAL: Duration = Duration::from_millis(20);
 
 impl Testbed {
@@ -57,6 +60,20 @@ impl Member {
         self.check_ended()?;
         let restored = tokio::task::spawn_blocking(move || self.runner.recovery()?.restore(&snapshot, bump)).await;
         restored.map_err(|error| failed("restore a snapshot", &error))?
+    }
+
+    /// Waits until a member without a quorum no longer takes itself for the leader, which takes up to two election timeouts. A leader
+    /// that is shut down earlier spends 5 s and two election timeouts on handing over to a dead member (`TransferLeadership` in etcd's
+    /// `etcdserver/server.go`). No operator is quick enough to see that.
+    pub(crate) async fn await_not_leading(&self) {
+        let stepped_down = async {
+            let Ok(client) = self.harness.connect(1).await else { return };
+            while client.status(STATUS_TIMEOUT).await.is_ok_and(|status| status.leader_id == status.member_id) {
+                tokio::time::sleep(INTERVAL).await;
+            }
+        };
+        // A member that goes on leading is shut down all the same.
+        let _ = tokio::time::timeout(TIMEOUT, stepped_down).await;
     }
 
     /// Runs the member once with `--force-new-cluster`, and returns the revision that it kept. Meanwhile it listens where no client finds
