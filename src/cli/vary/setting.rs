@@ -20,6 +20,9 @@ const SHORT_NAMES: [(&str, &str); 9] = [
     ("heartbeat-interval", "cluster.heartbeat_interval"),
 ];
 
+/// The flag whose value is a list of settings, each of which can be varied on its own.
+const GATES: &str = "--feature-gates";
+
 /// The longest part of a value that goes into a directory name.
 const NAME_LENGTH_MAX: usize = 24;
 
@@ -42,6 +45,8 @@ pub(super) struct Setting {
     /// The value as tables show it.
     pub(super) label: String,
     change: Change,
+    /// The feature gates that it replaces or leaves out. The scenario's other gates stay.
+    gates: Vec<String>,
     /// The flag with only this value, for errors to quote.
     typed: String,
 }
@@ -95,9 +100,15 @@ impl Setting {
                 _ if key.ends_with(".rate") => (label, to(value.strip_suffix("/s").unwrap_or(value).to_owned())),
                 _ => (label, to(value.to_owned())),
             };
-            Self { key: key.clone(), label, change, typed: format!("{flag} {name}={value}") }
+            let gates = match &change {
+                // With `on`, the list is about the scenario's flag as a whole.
+                _ if key != GATES || values.contains(&"on") => Vec::new(),
+                Change::To(own) => gates_in(own).map(gate_name).collect(),
+                _ => values.iter().flat_map(|value| gates_in(&unquoted(value)).map(gate_name).collect_vec()).collect(),
+            };
+            Self { key: key.clone(), label, change, gates, typed: format!("{flag} {name}={value}") }
         };
-        Ok(values.into_iter().map(setting).collect())
+        Ok(values.iter().copied().map(setting).collect())
     }
 
     fn is_flag(&self) -> bool {
@@ -133,11 +144,21 @@ impl Setting {
             scenario.remove_faults();
         }
         if self.is_flag() && self.change != Change::On {
-            scenario.cluster.flags.retain(|flag| !self.is_set_by(flag));
+            let mut values = self.other_gates(&scenario.cluster.flags);
             if let Change::To(value) = &self.change {
-                scenario.cluster.flags.push(format!("{}={value}", self.key));
+                values.push(value.clone());
+            }
+            scenario.cluster.flags.retain(|flag| !self.is_set_by(flag));
+            if !values.is_empty() {
+                scenario.cluster.flags.push(format!("{}={}", self.key, values.join(",")));
             }
         }
+    }
+
+    /// The feature gates among these flags that are not varied, with their values. There are none unless this setting varies gates.
+    fn other_gates(&self, flags: &[String]) -> Vec<String> {
+        let lists = flags.iter().filter(|flag| !self.gates.is_empty() && self.is_set_by(flag)).map(|flag| etcd_flag(flag).1);
+        lists.flat_map(gates_in).filter(|gate| !self.gates.contains(&gate_name(gate))).map(str::to_owned).collect()
     }
 
     fn is_set_by(&self, flag: &str) -> bool {
@@ -175,6 +196,15 @@ impl Setting {
         let last_name = steps.iter().rposition(|step| step.parse::<usize>().is_err()).unwrap_or(0);
         format!("{}-{}", steps[last_name..].join("."), if value.is_empty() { "empty" } else { &value })
     }
+}
+
+/// The entries of a list such as `A=true,B=false`.
+fn gates_in(list: &str) -> impl Iterator<Item = &str> {
+    list.split(',').map(str::trim).filter(|gate| !gate.is_empty())
+}
+
+fn gate_name(gate: &str) -> String {
+    gate.split_once('=').map_or(gate, |(name, _)| name.trim()).to_owned()
 }
 
 /// A value without the quotes around it, if it has any.

@@ -50,6 +50,16 @@ fn an_etcd_flag_replaces_the_scenarios_own_however_it_is_written() {
 }
 
 #[test]
+fn a_varied_feature_gate_leaves_the_other_gates_as_they_are() {
+    let gates = |flags: &str, values: &str| each(&format!("kv {flags} --vary --feature-gates={values}"), |kv| kv.cluster.flags.join(" "));
+    let other = "--etcd-flag=--feature-gates=B=true";
+    assert_eq!(gates(other, "A=true,A=false"), ["--feature-gates=B=true,A=true", "--feature-gates=B=true,A=false"]);
+    let both = "--etcd-flag=--feature-gates=A=false,B=true --etcd-flag=--feature-gates=C=true";
+    assert_eq!(gates(both, "A=true,default"), ["--feature-gates=B=true,C=true,A=true", "--feature-gates=B=true,C=true"]);
+    assert_eq!(gates("--etcd-flag=--feature-gates=A=false", "A=true,default"), ["--feature-gates=A=true", ""]);
+}
+
+#[test]
 fn off_and_on_work_for_optional_keys_switches_and_faults() {
     let line = "kv --set load.housekeeping.compact_every=9s --vary load.housekeeping.compact_every=off,1s,on";
     assert_eq!(each(line, |kv| kv.load.housekeeping.compact_every.to_string()), ["0s", "1s", "9s"]);
