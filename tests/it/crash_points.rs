@@ -58,6 +58,34 @@ fn each_crash_interrupts_one_defragmentation_which_is_then_repeated() {
 }
 
 #[test]
+fn every_batch_of_a_compaction_counts_as_found() {
+    if !require(Prerequisite::Fuse) {
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let flags = "cluster.flags=['--compaction-batch-limit=1','--compaction-sleep-interval=1ms']";
+    let crash = r#"fault=[{at="0s",inject.crash_points={during="compact",time_limit="1ms"}}]"#;
+    let result = run(directory.path(), &["load.ends_with_faults=true", flags, crash]).expect_code(0).json();
+    // The fault's own keys have 18 revisions. Each batch that removes one of the 10 old ones writes its pages, and then the root.
+    let found = result["coverage"]["crash_points"]["a compaction"]["found"].as_array().unwrap();
+    assert!(found.contains(&"write 20 of the database".into()), "{found:?}");
+    assert_eq!(covered(&result, "a compaction").len(), 1);
+}
+
+#[test]
+fn a_membership_change_begins_with_its_entry_in_the_wal() {
+    if !require(Prerequisite::Fuse) {
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let flags = "cluster.flags=['--strict-reconfig-check=false']";
+    let crash = r#"fault=[{at="0s",inject.crash_points={during="change_membership",time_limit="1ms"}}]"#;
+    run(directory.path(), &["load.ends_with_faults=true", flags, crash]).expect_code(0);
+    let recorded = fs::read_to_string(directory.path().join("run/faults.jsonl")).unwrap();
+    assert!(recorded.contains(r#""steps":["write 1 of the WAL","#) && recorded.contains("write 1 of the database"), "{recorded}");
+}
+
+#[test]
 fn members_install_one_snapshot_after_another() {
     if !require(Prerequisite::Fuse) {
         return;

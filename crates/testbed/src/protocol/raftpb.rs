@@ -79,6 +79,23 @@ struct InternalRaftRequest {
 }
 
 #[derive(Message)]
+struct CompactionRequest {
+    #[prost(int64, tag = "1")]
+    revision: i64,
+    #[prost(bool, tag = "2")]
+    physical: bool,
+}
+
+/// The bytes that a physical compaction at this revision has in its entry.
+pub(crate) fn physical_compaction(revision: i64) -> Vec<u8> {
+    /// The field `compaction` of `InternalRaftRequest`.
+    const TAG: u32 = 7;
+    let mut field = Vec::new();
+    prost::encoding::message::encode(TAG, &CompactionRequest { revision, physical: true }, &mut field);
+    field
+}
+
+#[derive(Message)]
 struct Txn {
     #[prost(message, repeated, tag = "2")]
     success: Vec<RequestOp>,

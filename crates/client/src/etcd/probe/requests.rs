@@ -20,7 +20,7 @@ const LEASE_TTL_SECONDS: i64 = 3_600;
 const TXN_READS_MAX: usize = 10_000;
 
 /// The peer URL of a learner that never starts, without its port. Nothing listens on these sockets.
-const ABSENT_LEARNER: &str = "unix://absent:";
+pub const ABSENT_LEARNER: &str = "unix://absent:";
 /// etcd rejects membership changes until its members have been connected for 5 s (`HealthInterval`).
 const UNHEALTHY: &str = "etcdserver: unhealthy cluster";
 const UNHEALTHY_MAX: Duration = Duration::from_secs(7);

@@ -114,7 +114,7 @@ impl CrashPoints {
             Execution::prepare(self.during, executor).await?;
         }
         let execution = Execution::prepare(self.during, executor).await?;
-        drop(execution.disk.trace(self.during.steps(), None));
+        drop(execution.disk.trace(execution.steps(), None));
         execution.run(&CancellationToken::new()).await;
         let mut steps = execution.disk.steps();
         // A sync changes nothing that a kill could lose, so a kill before it leaves the same files as a kill before the next step.
@@ -125,6 +125,8 @@ impl CrashPoints {
         }
         let mut pending = steps.clone();
         pending.shuffle(&mut stream(executor.seed, "crash points", executor.fault));
+        // These come last. Otherwise hundreds of batches would use up the time before a unique step, such as a rename, has its turn.
+        pending.sort_by_key(|step| !self.during.is_of_later_batch(*step));
         Ok(Agenda { began, steps, pending })
     }
 
@@ -137,7 +139,7 @@ impl CrashPoints {
 
     /// Runs the operation, and crashes the member before `step`. Returns `None` if the operation ended without that step.
     async fn crash_before(&self, step: Step, steps: &[Step], execution: Execution) -> Result<Option<Injection>, Vec<FaultAction>> {
-        let (member, has_stopped) = (execution.member, execution.disk.trace(self.during.steps(), Some(step)));
+        let (member, has_stopped) = (execution.member, execution.disk.trace(execution.steps(), Some(step)));
         let crashed = CancellationToken::new();
         // It is a task because it must go on after the crash: a recorded call that is dropped would leave a gap in the history.
         let mut interrupted = AbortOnDropHandle::new(tokio::spawn({

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_client::etcd::maintainer::Maintainer;
-use ticketcd_client::etcd::probe::{add_and_remove_learner, no_op_write};
+use ticketcd_client::etcd::probe::{ABSENT_LEARNER, add_and_remove_learner, no_op_write};
 use ticketcd_client::etcd::watch::record_past_events;
 use ticketcd_client::etcd::{CallError, Client, RecordingClient, member_at};
 use ticketcd_history::annotation::Purpose;
@@ -20,8 +20,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::fault::FaultExecutor;
 use crate::fault::membership::hand_over;
+use crate::protocol::raftpb::physical_compaction;
 use crate::release::Version;
-use crate::testbed::local::disk::steps::{Action, Role, StepFilter};
+use crate::testbed::local::disk::steps::{Action, Beginning, Role, Step, StepFilter};
 use crate::testbed::{Cluster, Disk};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
@@ -29,7 +30,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a WAL segment is filled at most, as when the cluster has lost its quorum.
 const FILLING_TIMEOUT: Duration = Duration::from_secs(30);
-/// etcd commits its database every 100 ms, so the last steps of an operation come after its response.
+/// etcd commits its database every 100 ms, so the last steps of most operations come after its response.
 const LAST_STEPS: Duration = Duration::from_millis(150);
 
 /// Enough Raft entries for a snapshot, and for a member that misses them to need one, with the flags that the operations ask for.
@@ -42,6 +43,10 @@ const NO_SNAPSHOT_FILES_SINCE: Version = Version::new(3, 8, 0);
 const FILLER_BYTES: usize = 1_000_000;
 const FILLER_OVERHEAD_BYTES: usize = 512;
 const FILLERS_MAX: u32 = 80;
+
+/// How many writes, and how many syncs, belong to the first few batches.
+const EARLY_COMPACTION_STEPS: usize = 12;
+const EARLY_DEFRAGMENTATION_STEPS: usize = 5;
 
 /// These keep a put and its deletion out of the same batch of a compaction, if the batches are small.
 const PUTS_BEFORE_DELETION: u32 = 8;
@@ -76,17 +81,15 @@ impl DiskOperation {
         }
     }
 
-    pub(super) fn steps(self) -> StepFilter {
-        use Role::{Database, Directory, NewDatabase, NewWal, ReceivedDatabase, Snapshot, Wal};
-        let (first, roles, repeats_max): (_, &[Role], _) = match self {
-            Self::InstallSnapshot => (Some((Action::Write, ReceivedDatabase)), &[ReceivedDatabase, Snapshot, Wal, Database, Directory], 2),
-            Self::TakeSnapshot => (Some((Action::Write, Snapshot)), &[Snapshot, Wal, Database], 1),
-            Self::CutWal => (Some((Action::Truncate, Wal)), &[Wal, NewWal, Directory], 2),
-            Self::Compact => (None, &[Database], 12),
-            Self::Defragment => (Some((Action::Write, NewDatabase)), &[NewDatabase, Directory], 5),
-            Self::ChangeMembership => (None, &[Wal, Database], 2),
-        };
-        StepFilter { first, roles, repeats_max }
+    /// Whether the operation has taken all of its steps when etcd responds. Such an operation works in batches, so the number of its steps
+    /// depends on the data.
+    fn ends_with_response(self) -> bool {
+        matches!(self, Self::Compact | Self::Defragment)
+    }
+
+    /// Whether a step belongs to one of the later batches, which much resemble the earlier ones.
+    pub(super) fn is_of_later_batch(self, step: Step) -> bool {
+        step.number > if self == Self::Compact { EARLY_COMPACTION_STEPS } else { EARLY_DEFRAGMENTATION_STEPS }
     }
 
     /// Why members with these flags cannot be crashed at the steps of this operation, as a sentence. `None` if they can.
@@ -152,6 +155,23 @@ impl Execution {
         Ok(execution)
     }
 
+    /// Which of the member's file operations are the steps of this execution.
+    pub(super) fn steps(&self) -> StepFilter {
+        use Action::{Truncate, Write};
+        use Role::{Database, Directory, NewDatabase, NewWal, ReceivedDatabase, Snapshot, Wal};
+        let (beginning, roles, repeats_max): (_, &[Role], _) = match self.operation {
+            DiskOperation::InstallSnapshot => {
+                (Beginning::Step(Write, ReceivedDatabase), &[ReceivedDatabase, Snapshot, Wal, Database, Directory], Some(2))
+            }
+            DiskOperation::TakeSnapshot => (Beginning::Step(Write, Snapshot), &[Snapshot, Wal, Database], Some(1)),
+            DiskOperation::CutWal => (Beginning::Step(Truncate, Wal), &[Wal, NewWal, Directory], Some(2)),
+            DiskOperation::Compact => (Beginning::Entry(physical_compaction(self.compact_at.unwrap_or_default())), &[Database], None),
+            DiskOperation::Defragment => (Beginning::Step(Write, NewDatabase), &[NewDatabase, Directory], None),
+            DiskOperation::ChangeMembership => (Beginning::Entry(ABSENT_LEARNER.into()), &[Wal, Database], Some(2)),
+        };
+        StepFilter { beginning, roles, repeats_max }
+    }
+
     /// A request that fails here is ignored. At worst, the operation does not happen and its step stays uncovered.
     async fn get_ready(&mut self) {
         match self.operation {
@@ -162,7 +182,13 @@ impl Execution {
                 self.append_entries().await;
             }
             // etcd keeps a deletion at the compacted revision and removes the rest of its key, which has been the cause of several bugs.
-            DiskOperation::Compact => self.compact_at = self.replace_key().await.map(|(deletion, _)| deletion),
+            DiskOperation::Compact => {
+                self.compact_at = match self.replace_key().await {
+                    // The trace must know the revision, which is lower if the collectors are far behind.
+                    Some((deletion, _)) => Some(self.maintainer.await_collected(deletion).await),
+                    None => None,
+                };
+            }
             // If the database loses a key first, whatever an interrupted defragmentation left behind is out of date.
             DiskOperation::Defragment => {
                 if let Some((_, after_deletion)) = self.replace_key().await {
@@ -188,7 +214,7 @@ impl Execution {
                 crashed.run_until_cancelled(add_and_remove_learner(self.client(self.other), REQUEST_TIMEOUT)).await;
             }
         }
-        if !crashed.is_cancelled() {
+        if !crashed.is_cancelled() && !self.operation.ends_with_response() {
             // The member may be behind the one that responded.
             crashed.run_until_cancelled(self.await_serving()).await;
             crashed.run_until_cancelled(sleep(LAST_STEPS)).await;
@@ -207,7 +233,7 @@ impl Execution {
         // The member could not serve unless it had installed the snapshot after all.
         if self.operation != DiskOperation::InstallSnapshot {
             self.get_ready().await;
-            drop(self.disk.trace(self.operation.steps(), None));
+            drop(self.disk.trace(self.steps(), None));
             self.run(&CancellationToken::new()).await;
             self.disk.end_trace();
         }

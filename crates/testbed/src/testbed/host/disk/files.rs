@@ -163,7 +163,7 @@ impl Files {
         let Open { number, file } = self.opened(handle)?;
         let length = bytes.len() as u64;
         let role = self.role(number);
-        self.disk.step(Action::Write, role)?;
+        self.disk.step(Action::Write, role, bytes)?;
         self.disk.check_write(&file, role, offset + length)?;
         self.disk.cache.lock().contents.before_write(number, &file, offset..offset + length)?;
         if let Some(tap) = self.wal_tap(number) {
@@ -174,7 +174,7 @@ impl Files {
 
     fn set_length(&self, file: INodeNo, handle: Option<FileHandle>, length: u64) -> io::Result<()> {
         let Open { number, file } = handle.map_or_else(|| self.open_file(file), |handle| self.opened(handle))?;
-        self.disk.step(Action::Truncate, self.role(number))?;
+        self.disk.step(Action::Truncate, self.role(number), &[])?;
         self.check_change()?;
         self.disk.cache.lock().contents.before_resize(number, &file, length)?;
         file.set_len(length)
@@ -191,7 +191,7 @@ impl Files {
     fn sync(&self, handle: FileHandle, scope: SyncScope) -> io::Result<()> {
         let Open { number, file } = self.opened(handle)?;
         let role = self.role(number);
-        self.disk.step(Action::Sync, role)?;
+        self.disk.step(Action::Sync, role, &[])?;
         let content_changes = self.disk.cache.lock().contents.count();
         let name_changes = self.disk.cache.lock().directories.count();
         let wal = self.wal_tap(number).map(|tap| (tap, tap.unsynced(number, &file)));
@@ -215,7 +215,7 @@ impl Files {
 
     fn sync_directory(&self, directory: INodeNo) -> io::Result<()> {
         let path = self.storage.join(self.path(directory)?);
-        self.disk.step(Action::Sync, Some(Role::Directory))?;
+        self.disk.step(Action::Sync, Some(Role::Directory), &[])?;
         let name_changes = self.disk.cache.lock().directories.count();
         self.disk.complete_sync(Some(Role::Directory))?.directories.directory_synced(&path, name_changes);
         Ok(())
@@ -240,7 +240,7 @@ impl Files {
     }
 
     fn move_to(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.disk.step(Action::Rename, Role::of_file(from))?;
+        self.disk.step(Action::Rename, Role::of_file(from), &[])?;
         self.check_change()?;
         let mut cache = self.disk.cache.lock();
         let mut names = self.disk.names.lock();

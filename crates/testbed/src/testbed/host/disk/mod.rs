@@ -208,7 +208,7 @@ impl Disk {
     /// gets a message.
     pub(crate) fn trace(&self, filter: StepFilter, stop: Option<Step>) -> oneshot::Receiver<()> {
         let (stopped, has_stopped) = oneshot::channel();
-        *self.shared.trace.lock() = Some(Trace { filter, steps: Vec::new(), stop: stop.map(|step| (step, stopped)) });
+        *self.shared.trace.lock() = Some(Trace::new(filter, stop.map(|step| (step, stopped))));
         has_stopped
     }
 
@@ -305,9 +305,9 @@ impl Shared {
     ///
     /// # Errors
     /// When the member was killed meanwhile.
-    fn step(&self, action: Action, role: Option<Role>) -> io::Result<()> {
+    fn step(&self, action: Action, role: Option<Role>, written: &[u8]) -> io::Result<()> {
         let kills = self.kills.load(Ordering::SeqCst);
-        let must_stop = self.trace.lock().as_mut().zip(role).is_some_and(|(trace, role)| trace.note(action, role));
+        let must_stop = self.trace.lock().as_mut().zip(role).is_some_and(|(trace, role)| trace.note(action, role, written));
         let began = Instant::now();
         while must_stop && began.elapsed() < STOP_MAX {
             if self.kills.load(Ordering::SeqCst) != kills {

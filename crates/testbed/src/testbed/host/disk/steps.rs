@@ -54,7 +54,7 @@ pub(crate) struct Step {
     pub(crate) action: Action,
     role: Role,
     /// Counted from 1.
-    number: usize,
+    pub(crate) number: usize,
 }
 
 impl fmt::Display for Step {
@@ -78,39 +78,68 @@ impl fmt::Display for Step {
     }
 }
 
+/// How to recognise the first step of an operation among the steps of the load.
+#[derive(Clone, Debug)]
+pub(crate) enum Beginning {
+    /// Only the operation does this.
+    Step(Action, Role),
+    /// The member writes the operation's Raft entry, which contains these bytes, to its WAL.
+    Entry(Vec<u8>),
+}
+
 /// Which of a member's file operations are the steps of an operation.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct StepFilter {
-    /// The step with which the operation begins, if it does not begin at once.
-    pub(crate) first: Option<(Action, Role)>,
+    pub(crate) beginning: Beginning,
     pub(crate) roles: &'static [Role],
-    /// How often each action on a kind of file counts. The later ones only repeat these, or belong to the load.
-    pub(crate) repeats_max: usize,
+    /// How often each action on a kind of file counts, if the later ones belong to the load.
+    pub(crate) repeats_max: Option<usize>,
 }
 
 /// The steps of one operation so far.
 #[derive(Debug)]
 pub(super) struct Trace {
-    pub(super) filter: StepFilter,
+    filter: StepFilter,
+    has_begun: bool,
+    /// The end of what was written to the WAL before the operation began. The kernel may split an entry into two writes.
+    wal_end: Vec<u8>,
     pub(super) steps: Vec<Step>,
     /// The step before which the member is to be stopped, and who waits for that.
-    pub(super) stop: Option<(Step, oneshot::Sender<()>)>,
+    stop: Option<(Step, oneshot::Sender<()>)>,
 }
 
 impl Trace {
-    /// Notes a file operation that is about to be executed, and returns whether the member must stop before it.
-    pub(super) fn note(&mut self, action: Action, role: Role) -> bool {
-        let StepFilter { first, roles, repeats_max } = self.filter;
-        let has_begun = !self.steps.is_empty() || first.is_none_or(|first| first == (action, role));
-        let previous = self.steps.iter().rfind(|step| step.role == role);
-        let continues_write = action == Action::Write && previous.is_some_and(|previous| previous.action == Action::Write);
-        let number = 1 + self.steps.iter().filter(|step| (step.action, step.role) == (action, role)).count();
-        if !has_begun || !roles.contains(&role) || continues_write || number > repeats_max {
+    pub(super) fn new(filter: StepFilter, stop: Option<(Step, oneshot::Sender<()>)>) -> Self {
+        Self { filter, has_begun: false, wal_end: Vec::new(), steps: Vec::new(), stop }
+    }
+
+    /// Notes a file operation that is about to be executed, with the bytes that it writes. Returns whether the member must stop before it.
+    pub(super) fn note(&mut self, action: Action, role: Role, written: &[u8]) -> bool {
+        self.has_begun = self.has_begun || self.begins(action, role, written);
+        if !self.has_begun || !self.filter.roles.contains(&role) {
+            return false;
+        }
+        let earlier = || self.steps.iter().rev().filter(|step| step.role == role);
+        let continues_write = action == Action::Write && earlier().next().is_some_and(|previous| previous.action == Action::Write);
+        let number = 1 + earlier().find(|step| step.action == action).map_or(0, |step| step.number);
+        if continues_write || self.filter.repeats_max.is_some_and(|repeats_max| number > repeats_max) {
             return false;
         }
         let step = Step { action, role, number };
         self.steps.push(step);
         self.stop.take_if(|(awaited, _)| *awaited == step).is_some_and(|(_, stopped)| stopped.send(()).is_ok())
+    }
+
+    fn begins(&mut self, action: Action, role: Role, written: &[u8]) -> bool {
+        match &self.filter.beginning {
+            Beginning::Step(first_action, first_role) => (*first_action, *first_role) == (action, role),
+            Beginning::Entry(_) if role != Role::Wal => false,
+            Beginning::Entry(content) => {
+                self.wal_end.drain(..self.wal_end.len().saturating_sub(content.len()));
+                self.wal_end.extend_from_slice(written);
+                self.wal_end.windows(content.len()).any(|window| window == content)
+            }
+        }
     }
 }
 
@@ -120,7 +149,8 @@ mod tests {
     use super::Role::{Database, NewDatabase, Wal};
     use super::*;
 
-    const FILTER: StepFilter = StepFilter { first: Some((Write, NewDatabase)), roles: &[NewDatabase, Database], repeats_max: 2 };
+    const FILTER: StepFilter =
+        StepFilter { beginning: Beginning::Step(Write, NewDatabase), roles: &[NewDatabase, Database], repeats_max: Some(2) };
     const OPERATIONS: [(Action, Role); 11] = [
         (Sync, Database),
         (Write, NewDatabase),
@@ -137,18 +167,31 @@ mod tests {
 
     #[test]
     fn steps_count_from_the_first_one_and_consecutive_writes_are_one_step() {
-        let mut trace = Trace { filter: FILTER, steps: Vec::new(), stop: None };
-        assert!(!OPERATIONS.into_iter().any(|(action, role)| trace.note(action, role)));
+        let mut trace = Trace::new(FILTER, None);
+        assert!(!OPERATIONS.into_iter().any(|(action, role)| trace.note(action, role, &[])));
         let steps: Vec<String> = trace.steps.iter().map(|step| step.to_string().replace(" of the defragmented copy", "")).collect();
         assert_eq!(steps, ["write 1", "sync 1", "write 2", "sync 2", "rename 1", "sync 1 of the database"]);
+    }
+
+    #[test]
+    fn the_steps_of_the_load_do_not_count_until_the_entry_is_written() {
+        let filter = StepFilter { beginning: Beginning::Entry(b"change".to_vec()), roles: &[Wal, Database], repeats_max: None };
+        let mut trace = Trace::new(filter, None);
+        for (action, role, written) in [(Write, Wal, "a put"), (Sync, Wal, ""), (Write, Database, "change"), (Write, Wal, "a put, a cha")] {
+            trace.note(action, role, written.as_bytes());
+        }
+        assert_eq!(trace.steps, []);
+        trace.note(Write, Wal, b"nge");
+        trace.note(Sync, Database, &[]);
+        assert_eq!(trace.steps.iter().map(Step::to_string).collect::<Vec<_>>(), ["write 1 of the WAL", "sync 1 of the database"]);
     }
 
     #[test]
     fn the_member_stops_before_the_awaited_step() {
         let (stopped, mut has_stopped) = oneshot::channel();
         let awaited = Step { action: Write, role: NewDatabase, number: 2 };
-        let mut trace = Trace { filter: FILTER, steps: Vec::new(), stop: Some((awaited, stopped)) };
-        assert_eq!(OPERATIONS.into_iter().position(|(action, role)| trace.note(action, role)), Some(5));
+        let mut trace = Trace::new(FILTER, Some((awaited, stopped)));
+        assert_eq!(OPERATIONS.into_iter().position(|(action, role)| trace.note(action, role, &[])), Some(5));
         assert_eq!(has_stopped.try_recv(), Ok(()));
     }
 }
