@@ -1,6 +1,5 @@
 //! The operations that faults are made of, on one testbed. Faults overlap, so operations know for which fault they act.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +17,6 @@ use super::links::Links;
 use super::ownership::FaultOwnership;
 use super::target::{self, Aim, Claim, ClusterState, MemberHealth, ResolvedTarget};
 use crate::release::EtcdBinary;
-use crate::snapshot::Revisions;
 use crate::testbed::{Termination, Testbed, TestbedError};
 
 /// How long a member may take to exit after SIGTERM. A leader without followers may hang.
@@ -44,18 +42,9 @@ pub struct FaultExecutor {
     ownership: Arc<Mutex<FaultOwnership>>,
     /// One operation on a process at a time, so that a start does not meet a kill half-way.
     member_locks: Arc<[tokio::sync::Mutex<()>]>,
-    /// The newest snapshot that a fault has saved.
-    pub(super) backup: Arc<tokio::sync::Mutex<Option<Backup>>>,
     pub(super) crash_points: Arc<Mutex<Agendas>>,
     /// The fault that is rebuilding the cluster, if one is. No other fault may choose or start a member meanwhile.
     recovering: Arc<Mutex<Option<u32>>>,
-}
-
-/// A saved snapshot.
-#[derive(Clone, Debug)]
-pub(super) struct Backup {
-    pub(super) path: PathBuf,
-    pub(super) revisions: Revisions,
 }
 
 impl FaultExecutor {
@@ -73,7 +62,6 @@ impl FaultExecutor {
             keys: Keyspace::default(),
             ownership: Arc::default(),
             member_locks,
-            backup: Arc::default(),
             crash_points: Arc::default(),
             recovering: Arc::default(),
         }

@@ -15,11 +15,11 @@ use ticketcd_history::fault::{
 };
 use ticketcd_history::{MemberIndex, nanos, restore};
 
-use super::executor::Backup;
 use super::membership::join;
 use super::settings::{Scope, one_second};
 use super::{Aim, Facts, Fault, FaultExecutor, Healing, Inject, Injected, Injection, Pending, Plan, PlannedFault, ResolvedTarget};
 use crate::release::{self, Etcdutl, ReleaseError, Version};
+use crate::testbed::recovery::Backup;
 use crate::testbed::{Capability, Cluster, PerMember};
 
 /// The largest bump, which leaves a cluster as many revisions as it could ever use.
@@ -52,7 +52,7 @@ impl Fault for SaveSnapshot {
             // The settings were checked: it is one.
             let member = target.members[0];
             // A restore that is due meanwhile waits for this lock.
-            let mut backup = executor.backup.lock().await;
+            let mut backup = executor.testbed.backup.lock().await;
             let began = Instant::now();
             let saved = async { Ok(executor.testbed.member(member)?.save_snapshot().await?) }.await;
             let actions = vec![action(member, RecoveryStep::SaveSnapshot, &saved)];
@@ -92,7 +92,7 @@ impl Fault for Restore {
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
         Box::pin(async move {
-            let backup = executor.backup.lock().await.clone();
+            let backup = executor.testbed.backup.lock().await.clone();
             let backup = backup.ok_or_else(|| not_begun(RecoveryStep::RestoreSnapshot, "no snapshot has been saved"))?;
             let (actions, effects) = lose(&executor, &target.members, RecoveryStep::RestoreSnapshot).await?;
             let (members, bump) = (target.members.clone(), self.bump_revision);
@@ -208,7 +208,7 @@ async fn rebuild_from(
     healing.actions.push(action(survivor, RecoveryStep::ForceNewCluster, &kept));
     let kept = kept?;
     // A newer snapshot would bring back writes that are reported as lost now.
-    executor.backup.lock().await.take_if(|backup| backup.revisions.current > kept);
+    executor.testbed.backup.lock().await.take_if(|backup| backup.revisions.current > kept);
     executor.testbed.announce_restore(executor.fault, restore::Restore::to(kept)).await;
     healing.actions.push(FaultAction::Process(executor.clone().apply(survivor, ProcessOperation::Start).await));
     for member in lost {

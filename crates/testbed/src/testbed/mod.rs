@@ -69,6 +69,8 @@ pub struct Testbed {
     loading_time: Duration,
     /// The member that is removed from the cluster while it runs.
     pub(crate) leaving: watch::Sender<Option<MemberIndex>>,
+    /// The newest snapshot that was saved of the cluster.
+    pub(crate) backup: tokio::sync::Mutex<Option<recovery::Backup>>,
     /// They hold their ports, whether their members run or not.
     _proxies: Vec<Proxy>,
     /// Remove what members leave behind. So they are dropped last.
@@ -108,6 +110,7 @@ impl Testbed {
             demands_user: AtomicBool::new(false),
             loading_time: Duration::ZERO,
             leaving: watch::Sender::new(None),
+            backup: tokio::sync::Mutex::default(),
             _proxies: Vec::new(),
             cleaners: Mutex::default(),
         }

@@ -28,6 +28,13 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
 /// Pause between two requests to a member that is starting or stepping down.
 const INTERVAL: Duration = Duration::from_millis(20);
 
+/// A saved snapshot.
+#[derive(Clone, Debug)]
+pub(crate) struct Backup {
+    pub(crate) path: PathBuf,
+    pub(crate) revisions: Revisions,
+}
+
 impl Testbed {
     /// Records that a fault has restored the cluster, and tells everything that remembers revisions. No member may be running.
     pub(crate) async fn announce_restore(&self, fault: u32, restore: Restore) {
