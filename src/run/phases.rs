@@ -109,11 +109,7 @@ async fn inject_faults(
     let setup = context.setup;
     let plan = &setup.plan;
     let planned = async {
-        if load_may_end_early {
-            injector.run_until(plan, time_up).await;
-        } else {
-            injector.run(plan).await;
-        }
+        let repetitions = if load_may_end_early { injector.run_until(plan, time_up).await } else { injector.run(plan).await };
         context.is_unrecovered.store(injector.has_given_up(), Ordering::Relaxed);
         if !plan.faults.is_empty() && !time_up.is_cancelled() && !context.stop.is_cancelled() {
             context.enter(Phase::Recovery).await;
@@ -122,6 +118,7 @@ async fn inject_faults(
             time_up.run_until_cancelled(sleep(calm)).await;
             time_up.cancel();
         }
+        repetitions.finish().await;
     };
     let first_added = u32::try_from(plan.faults.len()).unwrap_or(u32::MAX);
     let requested = async {
@@ -130,5 +127,5 @@ async fn inject_faults(
         let interventions = page.interventions(context.testbed.capabilities(), members);
         injector.intervene(first_added, interventions).await;
     };
-    tokio::join!(planned, requested, injector.repeat_recoveries(first_added));
+    tokio::join!(planned, requested);
 }

@@ -126,7 +126,10 @@ fn start_time(fault: &PlannedFault) -> String {
         Some(follows) => format!("{} after recovery from fault {}", time(follows.after), follows.fault + 1),
         None => format!("at {}", time(fault.due)),
     };
-    let due = if fault.inject.awaits_nospace() { format!("{due} or later, on every NOSPACE alarm") } else { due };
+    let due = match fault.inject.trigger() {
+        Some(trigger) => format!("{due} or later, on every {}", trigger.name()),
+        None => due,
+    };
     match &fault.when {
         Some(trigger) => format!("{due}, on the next event {}", describe_choice(&trigger.event)),
         None => due,

@@ -123,7 +123,7 @@ impl Bench {
         };
         assert_eq!(plan.check(&self.testbed.capabilities()), Ok(()));
         let ends = Ends { cancel: cancel.clone(), ..Ends::default() };
-        Injector::new(1, &self.testbed, self.sampler.view(), &self.sink, self.sink.now(), ends).run(&plan).await;
+        Injector::new(1, &self.testbed, self.sampler.view(), &self.sink, self.sink.now(), ends).run(&plan).await.finish().await;
         let is_last =
             |stage: FaultStage| matches!(stage, FaultStage::Healed { .. } | FaultStage::NotInjected(_) | FaultStage::NotRecovered { .. });
         // Events reach the readers a moment after they were recorded.
@@ -200,7 +200,7 @@ async fn exclusive_faults_that_are_due_together_take_turns() {
         PlannedFault { due: Duration::ZERO, follows: None, when: None, is_exclusive: true, inject }
     };
     let plan = Plan { faults: vec![pause(0), pause(1)], accompanying: 0 };
-    Injector::new(1, &bench.testbed, bench.sampler.view(), &bench.sink, bench.sink.now(), Ends::default()).run(&plan).await;
+    Injector::new(1, &bench.testbed, bench.sampler.view(), &bench.sink, bench.sink.now(), Ends::default()).run(&plan).await.finish().await;
     eventually("both are healed", async || bench.record.is_healed(0) && bench.record.is_healed(1)).await;
     let injected_at = |event: &Event| match event {
         Event::Fault(event) if matches!(event.stage, FaultStage::Injected { .. }) => Some(Duration::from_nanos(event.at)),

@@ -50,6 +50,25 @@ fn the_load_goes_on_after_the_recovery_from_nospace() {
 }
 
 #[test]
+fn the_recovery_from_nospace_is_repeated_while_the_timetable_goes_on() {
+    let directory = tempfile::tempdir().unwrap();
+    let (result, _) = run(
+        &directory.path().join("run"),
+        &[
+            "cluster.members=1",
+            "cluster.flags=['--quota-backend-bytes=1048576']",
+            "load.workload.kv={put=100,range=0,txn=0,key_space_size=4,val_size=30000}",
+            "load.arrivals.closed.think=50ms",
+            // The second fault waits for the second recovery, so neither may wait until the other is over.
+            "fault=[{at='0s',inject.recover_nospace={}},\
+             {at='0s',after_previous=true,inject.compact={},when.event.log='\"msg\":\"finished defragment'}]",
+        ],
+    );
+    let kinds: Vec<&str> = result.faults.iter().map(|fault| fault.kind.as_str()).collect();
+    assert!(kinds.starts_with(&["recover_nospace", "compact", "recover_nospace"]), "{kinds:?}");
+}
+
+#[test]
 fn steps_follow_each_other_on_a_cluster_across_sites() {
     const ROUND_TRIP_NS: u64 = 40_000_000;
     let directory = tempfile::tempdir().unwrap();

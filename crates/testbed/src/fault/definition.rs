@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use ticketcd_base::settings::footprint::Footprint;
 use ticketcd_base::settings::problem::Checked;
-use ticketcd_history::MemberIndex;
-use ticketcd_history::fault::{FaultAction, FaultEffect, MaintenanceStep, NotRecovered};
+use ticketcd_client::etcd::sampler::View;
+use ticketcd_history::fault::{FaultAction, FaultEffect, MaintenanceStep, NotInjected, NotRecovered};
+use ticketcd_history::{MemberIndex, Nanos};
+use tokio::sync::watch;
 
 use super::{Aim, FaultExecutor, ResolvedTarget, Scope};
 use crate::testbed::{Capabilities, Capability, MissingCapability};
@@ -53,17 +55,12 @@ pub trait Fault: Send + Sync {
         testbed.syncs_writes || !matches!(self.aim(), Aim::Down(_))
     }
 
-    /// Whether it waits for the NOSPACE alarm once it is due. Such a fault is injected again whenever the alarm returns.
-    fn awaits_nospace(&self) -> bool {
-        false
+    /// The state of the cluster that it responds to, if any. The fault and each of its repetitions wait for that state.
+    fn trigger(&self) -> Option<&dyn StateTrigger> {
+        None
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected>;
-
-    /// Whether to inject it again, now that the cluster has recovered from it. Each repetition is a fault of its own in the record.
-    fn is_repeated(&self, _executor: &FaultExecutor) -> bool {
-        false
-    }
 
     /// Whether the effects that were recorded when it was healed show that it did something. Otherwise the run is invalid.
     fn had_effect(&self, _effects: &[FaultEffect]) -> bool {
@@ -74,6 +71,32 @@ pub trait Fault: Send + Sync {
     fn settle(&self, _executor: FaultExecutor) -> Pending<'_, Result<(), NotRecovered>> {
         Box::pin(std::future::ready(Ok(())))
     }
+}
+
+/// A state of the cluster that a fault responds to, such as an alarm.
+///
+/// The state can arise for as long as the load runs, so the load's end is what ends such a fault, and the timetable does not wait for
+/// its repetitions.
+pub trait StateTrigger: Sync {
+    /// What a user calls it, such as `NOSPACE alarm`.
+    fn name(&self) -> &'static str;
+
+    /// Waits until a sample that was taken after `since` shows the state, and returns when the state arose. The fault counts from then.
+    fn arose(&self, view: watch::Receiver<View>, since: Nanos) -> Pending<'_, Nanos>;
+
+    /// What to record if the load ends without the state.
+    fn missed(&self, view: &View) -> NotInjected;
+}
+
+/// The next injection of a fault that stands for a series, with whatever the series must remember. Each injection is a fault of its own
+/// in the record.
+pub trait Repetition: Send {
+    /// Whether the series goes on, now that the cluster has recovered from the previous injection.
+    fn is_wanted(&self) -> bool {
+        true
+    }
+
+    fn repeat(self: Box<Self>, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'static, Injected>;
 }
 
 /// What is known of a fault before it is injected.
@@ -97,6 +120,10 @@ pub struct Injection {
     pub extension: Duration,
     /// Undoes the fault, from when it is first awaited.
     pub heal: Pending<'static, Healing>,
+    /// Whether `heal` is the very work that the fault stands for, and so disturbs the members, as a defragmentation does.
+    pub works_while_healing: bool,
+    /// What to inject once the cluster has recovered, if the load still runs.
+    pub next: Option<Box<dyn Repetition>>,
 }
 
 impl Injection {
@@ -106,7 +133,7 @@ impl Injection {
     }
 
     pub fn new(members: Vec<MemberIndex>, actions: Vec<FaultAction>, effects: Vec<FaultEffect>, heal: Pending<'static, Healing>) -> Self {
-        Self { members, actions, effects, extension: Duration::ZERO, heal }
+        Self { members, actions, effects, extension: Duration::ZERO, heal, works_while_healing: false, next: None }
     }
 }
 
@@ -118,6 +145,14 @@ pub struct Healing {
 }
 
 impl Healing {
+    /// Why the fault's work was not done, if it failed and left the cluster as it was.
+    pub fn undone_work(&self) -> Option<&str> {
+        match self.actions.first() {
+            Some(FaultAction::MaintenanceFailed { detail, .. }) if self.is_complete() => Some(detail),
+            _ => None,
+        }
+    }
+
     /// Whether no action failed.
     pub fn is_complete(&self) -> bool {
         self.actions.iter().all(|action| match action {

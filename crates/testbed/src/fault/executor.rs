@@ -12,7 +12,6 @@ use ticketcd_model::Keyspace;
 use tokio::task::JoinSet;
 
 use super::Instances;
-use super::crash_points::Agendas;
 use super::links::Links;
 use super::ownership::FaultOwnership;
 use super::target::{self, Aim, Claim, ClusterState, MemberHealth, ResolvedTarget};
@@ -42,7 +41,6 @@ pub struct FaultExecutor {
     ownership: Arc<Mutex<FaultOwnership>>,
     /// One operation on a process at a time, so that a start does not meet a kill half-way.
     member_locks: Arc<[tokio::sync::Mutex<()>]>,
-    pub(super) crash_points: Arc<Mutex<Agendas>>,
     /// The fault that is rebuilding the cluster, if one is. No other fault may choose or start a member meanwhile.
     recovering: Arc<Mutex<Option<u32>>>,
 }
@@ -62,7 +60,6 @@ impl FaultExecutor {
             keys: Keyspace::default(),
             ownership: Arc::default(),
             member_locks,
-            crash_points: Arc::default(),
             recovering: Arc::default(),
         }
     }

@@ -2,14 +2,14 @@
 
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ticketcd_client::etcd::maintainer::Maintainer;
 use ticketcd_client::etcd::sampler::{NotInTime, View, await_view};
 use ticketcd_client::record::Sink;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, Invalid};
-use ticketcd_history::fault::{FaultAction, FaultEffect, NoTarget, NotInjected, NotRecovered};
+use ticketcd_history::fault::{FaultEffect, NoTarget, NotInjected, NotRecovered};
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::{MemberIndex, Nanos, nanos};
 use ticketcd_model::Keyspace;
@@ -20,10 +20,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::effects::Effects;
 use super::executor::FaultExecutor;
-use super::maintenance::{await_nospace, database_bytes};
 use super::plan::{Plan, PlannedFault};
 use super::target::{Aim, ResolvedTarget};
-use super::{Inject, Instances};
+use super::{Inject, Instances, Repetition};
 use crate::protocol::log_lines::LogLines;
 use crate::protocol::trigger::{Fired, Trigger, TriggerEvent};
 use crate::testbed::Testbed;
@@ -38,8 +37,8 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 /// others may lack a quorum.
 const SHORT_RECOVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long after the load an alarm is still awaited, because the last writes may have raised one that no sample has shown yet.
-const LAST_ALARM_WAIT: Duration = Duration::from_secs(1);
+/// How long after the load a fault's trigger is still awaited, because no sample may have shown the effect of the last writes yet.
+const LAST_STATE_WAIT: Duration = Duration::from_secs(1);
 
 /// What ends faults early.
 #[derive(Clone, Debug, Default)]
@@ -99,9 +98,7 @@ pub struct Injector {
     turn: Mutex<()>,
     has_given_up: AtomicBool,
     /// How many faults were added to the plan while the load ran. They are numbered after the planned faults.
-    added: AtomicU32,
-    /// The step that has recovered from the NOSPACE alarm once, and is repeated when the alarm returns.
-    repeated: watch::Sender<Option<Inject>>,
+    added: parking_lot::Mutex<u32>,
 }
 
 /// A fault that has all that it waited for.
@@ -111,8 +108,36 @@ struct Ready<'injector> {
     fired: Option<Fired>,
     /// Kept until it is healed.
     turn: Option<MutexGuard<'injector, ()>>,
-    /// When the alarm that it responds to was raised. The fault counts from then.
-    alarm: Option<Nanos>,
+    /// When the state that it responds to arose. The fault counts from then.
+    arose: Option<Nanos>,
+    /// What to inject, unless this is the fault's first injection.
+    repetition: Option<Box<dyn Repetition>>,
+}
+
+impl Ready<'_> {
+    fn new(target: ResolvedTarget) -> Self {
+        Self { target, fired: None, turn: None, arose: None, repetition: None }
+    }
+}
+
+/// The cluster has recovered from an injection.
+struct Recovered {
+    next: Option<Box<dyn Repetition>>,
+}
+
+/// The faults of a plan that go on responding to their triggers until the load ends. Dropping this aborts them.
+#[derive(Debug)]
+#[must_use]
+pub struct Repetitions {
+    faults: JoinSet<()>,
+    sink: Sink,
+}
+
+impl Repetitions {
+    /// Returns when the last repetition is healed and recovered from, or given up.
+    pub async fn finish(mut self) {
+        await_all(&mut self.faults, &self.sink).await;
+    }
 }
 
 /// Takes a fault off the count of those in force when it is dropped, also by a panic.
@@ -169,8 +194,7 @@ impl Injector {
             heal: watch::Sender::new(()),
             turn: Mutex::new(()),
             has_given_up: AtomicBool::new(false),
-            added: AtomicU32::new(0),
-            repeated: watch::Sender::new(None),
+            added: parking_lot::Mutex::new(0),
         })
     }
 
@@ -181,13 +205,13 @@ impl Injector {
 
     /// Executes the plan and records each step. Begins by recording every fault as planned: call it before the load begins.
     ///
-    /// Returns when every fault of it is healed and recovered from, or given up.
-    pub async fn run(self: &Arc<Self>, plan: &Plan) {
-        self.run_until(plan, &CancellationToken::new()).await;
+    /// Returns when every fault of it is healed and recovered from, or given up, apart from the repetitions that wait for a trigger.
+    pub async fn run(self: &Arc<Self>, plan: &Plan) -> Repetitions {
+        self.run_until(plan, &CancellationToken::new()).await
     }
 
     /// The same for a load that may end before the plan: no fault is injected after `ended`, and those in force take their course.
-    pub async fn run_until(self: &Arc<Self>, plan: &Plan, ended: &CancellationToken) {
+    pub async fn run_until(self: &Arc<Self>, plan: &Plan, ended: &CancellationToken) -> Repetitions {
         let timetable_over = CancellationToken::new();
         let timetable = plan.faults.len() - plan.accompanying.min(plan.faults.len());
         for (fault, planned) in (0..).zip(&plan.faults[..timetable]) {
@@ -207,15 +231,26 @@ impl Injector {
             let outcome = outcome.clone();
             let ended = ended.clone();
             faults.spawn(async move {
-                let is_recovered = injector.execute(fault, &planned, previous, &ended).await;
-                outcome.send_replace(is_recovered && injector.repeat(&planned.inject, first_added).await)
+                let Some(recovered) = injector.execute(fault, &planned, previous, &ended).await else { return };
+                let repeated = injector.repeat(&planned.inject, recovered, first_added);
+                // The timetable cannot wait for repetitions that end only with the load.
+                if planned.inject.trigger().is_some() {
+                    outcome.send_replace(true);
+                    drop(outcome);
+                    repeated.await;
+                } else {
+                    outcome.send_replace(repeated.await);
+                }
             });
         }
-        // What waits for a fault that was not recovered from, or that panicked, ends with the senders.
-        drop(outcomes);
-        await_all(&mut faults, &self.sink).await;
+        // A sender is dropped when its fault is over, whether or not it was recovered from, and even by a panic.
+        let outcomes: Vec<_> = outcomes.into_iter().map(|outcome| outcome.subscribe()).collect();
+        for mut outcome in outcomes {
+            while outcome.changed().await.is_ok() {}
+        }
         timetable_over.cancel();
         await_all(&mut accompanying, &self.sink).await;
+        Repetitions { faults, sink: self.sink.clone() }
     }
 
     /// Does what somebody asks for until the load ends. Faults have numbers from `first` on, beyond those of the plan.
@@ -233,75 +268,55 @@ impl Injector {
                 self.heal.send_replace(());
                 continue;
             };
-            let due = Duration::from_nanos(self.sink.now().saturating_sub(self.measurement_began));
-            let next = first + self.added.load(Ordering::Relaxed);
             // A fault without a target is reported to the caller, and does not count as a fault of the run.
-            let target = self.executor.of_fault(next).resolve(inject.aim(), &self.view.borrow(), None);
+            let added = self.add(&inject, first, self.sink.now()).await;
             // Who asked may have gone.
-            let _ = response.send(target.as_ref().map(|_| next).map_err(|reason| *reason));
-            let Ok(target) = target else { continue };
-            self.added.fetch_add(1, Ordering::Relaxed);
-            self.record_planned(next, &inject, due).await;
+            let _ = response.send(added.as_ref().map(|(fault, _)| *fault).map_err(|reason| *reason));
+            let Ok((fault, target)) = added else { continue };
             let injector = Arc::clone(self);
-            faults.spawn(async move {
-                injector.inject(next, &inject, Ready { target, fired: None, turn: None, alarm: None }, &injector.ends.load_over).await
-            });
+            faults.spawn(async move { injector.inject(fault, &inject, Ready::new(target), &injector.ends.load_over).await });
         }
         await_all(&mut faults, &self.sink).await;
     }
 
-    /// Repeats the plan's recovery from NOSPACE whenever the alarm returns, until the load ends or a recovery fails. Each repetition is a
-    /// fault of its own, so that every outage is reported. Run this in the same task as [`Self::intervene`], which also numbers faults
-    /// from `first` on.
-    pub async fn repeat_recoveries(&self, first: u32) {
-        let mut repeated = self.repeated.subscribe();
-        let recovered = async { repeated.wait_for(Option::is_some).await.ok()?.clone() };
-        let Some(inject) = self.ends.load_over.run_until_cancelled(recovered).await.flatten() else { return };
-        while !self.ends.load_over.is_cancelled() {
-            let Some(Ok(Some(alarm))) = self.ends.cancel.run_until_cancelled(self.alarm_for(&inject)).await else { return };
-            if self.inject_again(&inject, first, Some(alarm)).await != Some(true) {
-                return;
-            }
-        }
-    }
-
-    /// Repeats a fault for as long as it asks for that and the load runs. Returns whether the cluster recovered each time.
-    async fn repeat(&self, inject: &Inject, first: u32) -> bool {
-        while inject.is_repeated(&self.executor) && !self.ends.load_over.is_cancelled() && !self.ends.cancel.is_cancelled() {
-            match self.inject_again(inject, first, None).await {
-                Some(true) => {}
-                Some(false) => return false,
-                None => break,
-            }
+    /// Injects the repetitions of a fault for as long as it has any and the load runs. Returns whether the cluster recovered each time.
+    async fn repeat(&self, inject: &Inject, mut previous: Recovered, first: u32) -> bool {
+        while let Some(repetition) = previous.next.filter(|next| next.is_wanted() && !self.ends.load_over.is_cancelled()) {
+            let Some(Ok(arose)) = self.ends.cancel.run_until_cancelled(self.await_state(inject)).await else { break };
+            let Ok((fault, target)) = self.add(inject, first, arose.unwrap_or_else(|| self.sink.now())).await else { break };
+            let ready = Ready { arose, repetition: Some(repetition), ..Ready::new(target) };
+            let Some(recovered) = self.inject(fault, inject, ready, &self.ends.load_over).await else { return false };
+            previous = recovered;
         }
         true
     }
 
-    /// Injects a fault of the plan once more, under the next free number from `first` on. Returns whether the cluster recovered, or `None`
-    /// if the fault has no target.
-    async fn inject_again(&self, inject: &Inject, first: u32, alarm: Option<Nanos>) -> Option<bool> {
-        let target = self.executor.resolve(inject.aim(), &self.view.borrow(), None).ok()?;
-        let fault = first + self.added.fetch_add(1, Ordering::Relaxed);
-        let due = alarm.unwrap_or_else(|| self.sink.now()).saturating_sub(self.measurement_began);
-        self.record_planned(fault, inject, Duration::from_nanos(due)).await;
-        Some(self.inject(fault, inject, Ready { target, fired: None, turn: None, alarm }, &self.ends.load_over).await)
+    /// Adds a fault to the plan under the next free number from `first` on, if it has a target now. Returns the number and the target.
+    async fn add(&self, inject: &Inject, first: u32, due: Nanos) -> Result<(u32, ResolvedTarget), NoTarget> {
+        let (fault, target) = {
+            let mut added = self.added.lock();
+            let fault = first + *added;
+            let target = self.executor.of_fault(fault).resolve(inject.aim(), &self.view.borrow(), None)?;
+            *added += 1;
+            (fault, target)
+        };
+        self.record_planned(fault, inject, Duration::from_nanos(due.saturating_sub(self.measurement_began))).await;
+        Ok((fault, target))
     }
 
-    /// Waits for the NOSPACE alarm if the fault responds to it, and returns when the alarm was raised.
+    /// Waits for the state that a fault responds to, if it has one, and returns when the state arose.
     ///
     /// # Errors
-    /// When the load ends without the alarm.
-    async fn alarm_for(&self, inject: &Inject) -> Result<Option<Nanos>, NotInjected> {
-        if !inject.awaits_nospace() {
-            return Ok(None);
-        }
+    /// When the load ends without the state.
+    async fn await_state(&self, inject: &Inject) -> Result<Option<Nanos>, NotInjected> {
+        let Some(trigger) = inject.trigger() else { return Ok(None) };
         let too_late = async {
             self.ends.load_over.cancelled().await;
-            tokio::time::sleep(LAST_ALARM_WAIT).await;
+            tokio::time::sleep(LAST_STATE_WAIT).await;
         };
         tokio::select! {
-            alarm = await_nospace(self.view.clone(), self.sink.now()) => Ok(Some(alarm)),
-            () = too_late => Err(NotInjected::NoAlarm { database_bytes: database_bytes(&self.view.borrow()) }),
+            arose = trigger.arose(self.view.clone(), self.sink.now()) => Ok(Some(arose)),
+            () = too_late => Err(trigger.missed(&self.view.borrow())),
         }
     }
 
@@ -369,15 +384,16 @@ impl Injector {
         self.record(fault, self.sink.now(), stage).await;
     }
 
-    /// One fault, from waiting until it is due to the recovery after it. Returns whether the cluster recovered. One that follows another is
-    /// due so long after the recovery from that one.
+    /// One fault, from waiting until it is due to the recovery after it. Returns `None` unless the cluster recovered. One that follows
+    /// another is due so long after the recovery from that one.
     async fn execute(
         &self,
         fault: u32,
         planned: &PlannedFault,
         previous: Option<(watch::Receiver<bool>, Duration)>,
         ended: &CancellationToken,
-    ) -> bool {
+    ) -> Option<Recovered> {
+        let ends_with_load = planned.inject.trigger().is_some();
         let due = async {
             let due = match previous {
                 None => self.moment(planned),
@@ -387,8 +403,8 @@ impl Injector {
             Ok::<_, NotInjected>(())
         };
         let resolved = async {
-            // The alarm may be raised before the fault is due.
-            let ((), alarm) = tokio::try_join!(due, self.alarm_for(&planned.inject))?;
+            // The state may arise before the fault is due.
+            let ((), arose) = tokio::try_join!(due, self.await_state(&planned.inject))?;
             let fired = match &planned.when {
                 Some(trigger) => Some(self.triggered(trigger.generated(self.executor.seed, fault)).await?),
                 None => None,
@@ -398,32 +414,29 @@ impl Injector {
             let cause = fired.as_ref().map(|fired| fired.member);
             let resolve = |view: &View| self.executor.of_fault(fault).resolve(planned.inject.aim(), view, cause);
             let late = |late: NotInTime<_>| NotInjected::NoTarget { reason: late.missing, waited: nanos(late.after) };
-            await_view(&mut self.view.clone(), TARGET_WAIT, resolve).await.map(|target| Ready { target, fired, turn, alarm }).map_err(late)
+            let target = await_view(&mut self.view.clone(), TARGET_WAIT, resolve).await.map_err(late)?;
+            Ok(Ready { fired, turn, arose, ..Ready::new(target) })
         };
         let resolved = tokio::select! {
             // In this order nothing is injected after an interruption, and no claim is forgotten.
             biased;
             () = self.ends.cancel.cancelled() => Err(NotInjected::Interrupted),
-            () = ended.cancelled(), if !planned.inject.awaits_nospace() => Err(NotInjected::LoadOver),
+            () = ended.cancelled(), if !ends_with_load => Err(NotInjected::LoadOver),
             resolved = resolved => resolved,
         };
         match resolved {
-            Ok(ready) if ready.alarm.is_some() => {
-                let is_recovered = self.inject(fault, &planned.inject, ready, &self.ends.load_over).await;
-                self.repeated.send_replace(is_recovered.then(|| planned.inject.clone()));
-                is_recovered
-            }
+            Ok(ready) if ends_with_load => self.inject(fault, &planned.inject, ready, &self.ends.load_over).await,
             Ok(ready) => self.inject(fault, &planned.inject, ready, &CancellationToken::new()).await,
             Err(reason) => {
                 self.record(fault, self.sink.now(), FaultStage::NotInjected(reason)).await;
-                false
+                None
             }
         }
     }
 
     /// The same from its injection on. `over` heals it before its time, like an interruption and somebody who heals everything.
-    async fn inject(&self, fault: u32, inject: &Inject, ready: Ready<'_>, over: &CancellationToken) -> bool {
-        let Ready { target, fired, turn, alarm } = ready;
+    async fn inject(&self, fault: u32, inject: &Inject, ready: Ready<'_>, over: &CancellationToken) -> Option<Recovered> {
+        let Ready { target, fired, turn, arose, repetition } = ready;
         let executor = self.executor.of_fault(fault);
         let mut heal = self.heal.subscribe();
         let before = self.view.borrow().clone();
@@ -431,12 +444,16 @@ impl Injector {
         let in_force = InForce(&self.in_force);
         let others = self.in_force.subscribe();
         let began_alone = *others.borrow() == 1;
-        let at = alarm.unwrap_or_else(|| self.sink.now());
-        let injection = match inject.inject(executor.clone(), target).await {
+        let at = arose.unwrap_or_else(|| self.sink.now());
+        let injecting = match repetition {
+            Some(repetition) => repetition.repeat(executor.clone(), target),
+            None => inject.inject(executor.clone(), target),
+        };
+        let injection = match injecting.await {
             Ok(injection) => injection,
             Err(actions) => {
                 self.record(fault, at, FaultStage::NotInjected(NotInjected::Failed { actions })).await;
-                return false;
+                return None;
             }
         };
         // An instance is hit when it has been chosen, which may take a while.
@@ -444,7 +461,6 @@ impl Injector {
         // The event that triggered it goes on.
         drop(fired);
         let members = injection.members;
-        let is_maintenance = matches!(injection.actions.first(), Some(FaultAction::Maintenance(_)));
         let injected = FaultStage::Injected { members: members.clone(), actions: injection.actions, leader: before.leadership() };
         self.record(fault, at, injected).await;
         self.record_effects(fault, injection.effects).await;
@@ -465,14 +481,14 @@ impl Injector {
         };
         let settled = self.watch_until(end, fault, &mut effects).await;
 
-        // A maintenance step does its work here, and that work is what disturbs the members.
-        let healing = if is_maintenance { self.watch_until(injection.heal, fault, &mut effects).await } else { injection.heal.await };
+        let healing =
+            if injection.works_while_healing { self.watch_until(injection.heal, fault, &mut effects).await } else { injection.heal.await };
         let was_alone = began_alone && others.has_changed().is_ok_and(|has_changed| !has_changed);
         drop(in_force);
         drop(turn);
         let is_complete = healing.is_complete();
         // Another fault may be meant to interrupt a step. Without one, the run did not measure what it was asked to.
-        if let Some(FaultAction::MaintenanceFailed { detail, .. }) = healing.actions.first().filter(|_| was_alone && is_complete) {
+        if let Some(detail) = healing.undone_work().filter(|_| was_alone) {
             let reason = InvalidReason::FaultAborted { detail: format!("{detail} (fault {}, {})", fault + 1, inject.name()) };
             self.sink.record(Event::Invalid(Invalid { at: self.sink.now(), reason })).await;
         }
@@ -493,7 +509,7 @@ impl Injector {
         };
         let is_recovered = matches!(stage, FaultStage::Healed { .. });
         self.record(fault, at, stage).await;
-        is_recovered
+        is_recovered.then_some(Recovered { next: injection.next })
     }
 
     /// Waits for something and records meanwhile what the fault visibly causes.

@@ -11,11 +11,11 @@ use ticketcd_base::settings::problem::Checked;
 use ticketcd_base::settings::units::{Span, Target};
 use ticketcd_client::etcd::maintainer::{Maintainer, StepOutcome};
 use ticketcd_client::etcd::sampler::View;
-use ticketcd_history::fault::{FaultAction, MaintenanceStep};
+use ticketcd_history::fault::{FaultAction, MaintenanceStep, NotInjected};
 use ticketcd_history::{MemberIndex, Nanos};
 use tokio::sync::watch;
 
-use super::{Aim, Facts, Fault, FaultExecutor, Healing, Injected, Injection, Pending, ResolvedTarget, Scope};
+use super::{Aim, Facts, Fault, FaultExecutor, Healing, Injected, Injection, Pending, Repetition, ResolvedTarget, Scope, StateTrigger};
 use crate::testbed::Capability;
 
 /// Compacts the history of the key space, like `etcdctl compact`.
@@ -98,12 +98,34 @@ impl Fault for RecoverNospace {
         Facts { aim: Aim::Serving(Target::All), lasts: self.delay.0, needs: &[Capability::DestructiveSteps], footprint: None }
     }
 
-    fn awaits_nospace(&self) -> bool {
-        true
+    fn trigger(&self) -> Option<&dyn StateTrigger> {
+        Some(self)
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
-        step(executor, target.members, MaintenanceStep::RecoverNospace, |maintainer| async move { maintainer.recover_nospace().await })
+        Box::new(self.clone()).repeat(executor, target)
+    }
+}
+
+impl Repetition for RecoverNospace {
+    fn repeat(self: Box<Self>, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'static, Injected> {
+        let injected =
+            step(executor, target.members, MaintenanceStep::RecoverNospace, |maintainer| async move { maintainer.recover_nospace().await });
+        Box::pin(async move { Ok(Injection { next: Some(self), ..injected.await? }) })
+    }
+}
+
+impl StateTrigger for RecoverNospace {
+    fn name(&self) -> &'static str {
+        "NOSPACE alarm"
+    }
+
+    fn arose(&self, view: watch::Receiver<View>, since: Nanos) -> Pending<'_, Nanos> {
+        Box::pin(await_nospace(view, since))
+    }
+
+    fn missed(&self, view: &View) -> NotInjected {
+        NotInjected::NoAlarm { database_bytes: database_bytes(view) }
     }
 }
 
@@ -118,7 +140,7 @@ fn step<Work: Future<Output = StepOutcome> + Send + 'static>(
             let StepOutcome { effects, failures } = work.await;
             Healing { actions: failures, effects }
         });
-        Injection::new(members, vec![FaultAction::Maintenance(step)], Vec::new(), heal)
+        Injection { works_while_healing: true, ..Injection::new(members, vec![FaultAction::Maintenance(step)], Vec::new(), heal) }
     });
     Box::pin(std::future::ready(injection.ok_or_else(Vec::new)))
 }
@@ -127,7 +149,7 @@ fn step<Work: Future<Output = StepOutcome> + Send + 'static>(
 /// the alarm, which is at most one sample before the alarm was raised.
 ///
 /// Only the leader counts, because a member that is cut off goes on reporting an alarm that the others have disarmed.
-pub(super) async fn await_nospace(mut view: watch::Receiver<View>, since: Nanos) -> Nanos {
+async fn await_nospace(mut view: watch::Receiver<View>, since: Nanos) -> Nanos {
     let mut last_clear = since;
     loop {
         match leader_alarm(&view.borrow_and_update(), since) {
@@ -148,7 +170,7 @@ fn leader_alarm(view: &View, since: Nanos) -> Option<(Nanos, bool)> {
 }
 
 /// The size of the leader's database, or 0 without a leader.
-pub(super) fn database_bytes(view: &View) -> u64 {
+fn database_bytes(view: &View) -> u64 {
     view.leader().and_then(|leader| view.member(leader)?.status.as_ref()).map_or(0, |status| status.database_bytes.unsigned_abs())
 }
 

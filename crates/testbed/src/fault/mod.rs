@@ -39,11 +39,11 @@ mod restore;
 mod upgrade;
 
 pub use crash_points::DiskOperation;
-pub use definition::{Facts, Fault, Healing, Injected, Injection, Pending};
+pub use definition::{Facts, Fault, Healing, Injected, Injection, Pending, Repetition, StateTrigger};
 pub use disk::DiskTrouble;
 pub use executor::FaultExecutor;
 pub use generator::FaultGenerator;
-pub use injector::{Ends, Injector, Intervention, RunServices};
+pub use injector::{Ends, Injector, Intervention, Repetitions, RunServices};
 pub use instance_faults::{InstanceTarget, Instances, OnInstances};
 pub use link_set::{Direction, LinkSet, Pair};
 pub use links::isolating;

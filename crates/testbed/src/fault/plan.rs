@@ -120,7 +120,7 @@ impl Plan {
 
     /// Whether a step recovers from the NOSPACE alarm, so that the alarm does not end the run.
     pub fn recovers_nospace(&self) -> bool {
-        self.faults.iter().any(|fault| fault.inject.awaits_nospace())
+        self.faults.iter().any(|fault| matches!(fault.inject, Inject::RecoverNospace(_)))
     }
 
     fn needs(&self, capability: Capability) -> bool {

@@ -84,8 +84,9 @@ pub fn check_timetable(timetable: &[ScheduledFault], load: Span, members: u8) ->
         // Its heal may come later: healing is part of the recovery phase. Its beginning must meet load.
         within_load(format!("fault.{index}.at"), fault.at, load)?;
         check_fault(&format!("fault.{index}.inject"), &fault.inject, members)?;
-        if fault.inject.awaits_nospace() && timetable[..index].iter().any(|earlier| earlier.inject.awaits_nospace()) {
-            let problem = Problem::new(format!("fault.{index}.inject"), "is a second `recover_nospace`");
+        let name = fault.inject.name();
+        if fault.inject.trigger().is_some() && timetable[..index].iter().any(|earlier| earlier.inject.name() == name) {
+            let problem = Problem::new(format!("fault.{index}.inject"), format!("is a second `{name}`"));
             return Err(problem.help("remove it: the first one is repeated whenever the alarm returns"));
         }
         check_restore(index, timetable)?;
@@ -169,7 +170,7 @@ pub fn check_random(random: &RandomFaults, load: Span, members: u8) -> Checked {
             return Err(problem.help("schedule it in a [[fault]] table"));
         }
         check_fault(&format!("random_faults.pool.{index}"), entry, members)?;
-        if entry.awaits_nospace() {
+        if entry.trigger().is_some() {
             let problem = Problem::new(format!("random_faults.pool.{index}"), "waits for an alarm, so it cannot come at a random time");
             return Err(problem.help("schedule it as a `[[fault]]`"));
         }

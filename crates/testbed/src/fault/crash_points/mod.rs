@@ -5,7 +5,6 @@
 
 mod operation;
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use rand::seq::SliceRandom as _;
@@ -23,7 +22,7 @@ use tokio_util::task::AbortOnDropHandle;
 pub use self::operation::DiskOperation;
 use self::operation::Execution;
 use super::membership::MEMBERS_MIN;
-use super::{Aim, Facts, Fault, FaultExecutor, Inject, Injected, Injection, Kill, Pending, PowerLoss, ResolvedTarget, Scope};
+use super::{Aim, Facts, Fault, FaultExecutor, Inject, Injected, Injection, Kill, Pending, PowerLoss, Repetition, ResolvedTarget, Scope};
 use crate::testbed::local::disk::steps::{Action, Step};
 use crate::testbed::{Capabilities, Capability, NameOrder};
 
@@ -43,12 +42,11 @@ pub struct CrashPoints {
     pub time_limit: Option<Span>,
 }
 
-/// The progress of each operation that is being enumerated.
-pub(super) type Agendas = BTreeMap<DiskOperation, Agenda>;
-
-#[derive(Debug)]
-pub(super) struct Agenda {
-    began: Instant,
+/// The crashes that are still to come.
+struct Agenda {
+    during: DiskOperation,
+    /// When the time limit is reached.
+    deadline: Option<Instant>,
     steps: Vec<Step>,
     /// The steps at which no member has crashed yet. The next one is the last.
     pending: Vec<Step>,
@@ -74,41 +72,16 @@ impl Fault for CrashPoints {
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
         Box::pin(async move {
-            let not_crashed = |failure| {
-                let (member, operation, result) = (MemberIndex(0), ProcessOperation::Kill, ActionResult::Failed(failure));
-                vec![FaultAction::Process(ProcessAction { member, pid: None, operation, result, etcd: None })]
-            };
-            if !executor.crash_points.lock().contains_key(&self.during) {
-                let agenda = self.find_steps(&executor).await.map_err(not_crashed)?;
-                executor.crash_points.lock().insert(self.during, agenda);
-            }
-            // An execution may skip a step that the first one took. That step stays uncovered.
-            while let Some((step, steps)) = self.next_step(&executor) {
-                let execution = Execution::prepare(self.during, &executor).await.map_err(not_crashed)?;
-                if let Some(injection) = self.crash_before(step, &steps, execution).await? {
-                    // Getting a member to install a snapshot disturbs the others too.
-                    return Ok(Injection { members: target.members, ..injection });
-                }
-            }
-            Ok(Injection::over(target.members, Vec::new(), Vec::new()))
+            let agenda = self.find_steps(&executor).await.map_err(not_crashed)?;
+            Box::new(agenda).repeat(executor, target).await
         })
-    }
-
-    fn is_repeated(&self, executor: &FaultExecutor) -> bool {
-        let mut agendas = executor.crash_points.lock();
-        let has_time = |agenda: &Agenda| self.time_limit.is_none_or(|limit| agenda.began.elapsed() < limit.0);
-        let goes_on = agendas.get(&self.during).is_some_and(|agenda| !agenda.pending.is_empty() && has_time(agenda));
-        if !goes_on {
-            agendas.remove(&self.during);
-        }
-        goes_on
     }
 }
 
 impl CrashPoints {
     /// Runs the operation undisturbed.
     async fn find_steps(&self, executor: &FaultExecutor) -> Result<Agenda, ActionFailure> {
-        let began = Instant::now();
+        let deadline = self.time_limit.map(|limit| Instant::now() + limit.0);
         // The first preparation finds no key to delete, and a compaction after it would have fewer steps than the later ones.
         if self.during == DiskOperation::Compact {
             Execution::prepare(self.during, executor).await?;
@@ -127,18 +100,33 @@ impl CrashPoints {
         pending.shuffle(&mut stream(executor.seed, "crash points", executor.fault));
         // These come last. Otherwise hundreds of batches would use up the time before a unique step, such as a rename, has its turn.
         pending.sort_by_key(|step| !self.during.is_of_later_batch(*step));
-        Ok(Agenda { began, steps, pending })
+        Ok(Agenda { during: self.during, deadline, steps, pending })
+    }
+}
+
+impl Repetition for Agenda {
+    fn is_wanted(&self) -> bool {
+        !self.pending.is_empty() && self.deadline.is_none_or(|deadline| Instant::now() < deadline)
     }
 
-    /// Takes the next step off the agenda, and returns it with all steps.
-    fn next_step(&self, executor: &FaultExecutor) -> Option<(Step, Vec<Step>)> {
-        let mut agendas = executor.crash_points.lock();
-        let agenda = agendas.get_mut(&self.during)?;
-        Some((agenda.pending.pop()?, agenda.steps.clone()))
+    fn repeat(mut self: Box<Self>, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'static, Injected> {
+        Box::pin(async move {
+            // An execution may skip a step that the first one took. That step stays uncovered.
+            while let Some(step) = self.pending.pop() {
+                let execution = Execution::prepare(self.during, &executor).await.map_err(not_crashed)?;
+                if let Some(injection) = self.crash_before(step, execution).await? {
+                    // Getting a member to install a snapshot disturbs the others too.
+                    return Ok(Injection { members: target.members, next: Some(self), ..injection });
+                }
+            }
+            Ok(Injection::over(target.members, Vec::new(), Vec::new()))
+        })
     }
+}
 
+impl Agenda {
     /// Runs the operation, and crashes the member before `step`. Returns `None` if the operation ended without that step.
-    async fn crash_before(&self, step: Step, steps: &[Step], execution: Execution) -> Result<Option<Injection>, Vec<FaultAction>> {
+    async fn crash_before(&self, step: Step, execution: Execution) -> Result<Option<Injection>, Vec<FaultAction>> {
         let (member, has_stopped) = (execution.member, execution.disk.trace(execution.steps(), Some(step)));
         let crashed = CancellationToken::new();
         // It is a task because it must go on after the crash: a recorded call that is dropped would leave a gap in the history.
@@ -161,7 +149,7 @@ impl CrashPoints {
         };
         let target = ResolvedTarget { members: vec![member], links: Vec::new(), claim: None };
         let mut injection = crash.inject(execution.executor.clone(), target).await?;
-        let (operation, steps) = (self.during.name().to_owned(), steps.iter().map(Step::to_string).collect());
+        let (operation, steps) = (self.during.name().to_owned(), self.steps.iter().map(Step::to_string).collect());
         injection.actions.insert(0, FaultAction::CrashPoint { member, operation, step: step.to_string(), steps });
         let restart = injection.heal;
         injection.heal = Box::pin(async move {
@@ -173,4 +161,9 @@ impl CrashPoints {
         });
         Ok(Some(injection))
     }
+}
+
+fn not_crashed(failure: ActionFailure) -> Vec<FaultAction> {
+    let (member, operation, result) = (MemberIndex(0), ProcessOperation::Kill, ActionResult::Failed(failure));
+    vec![FaultAction::Process(ProcessAction { member, pid: None, operation, result, etcd: None })]
 }
