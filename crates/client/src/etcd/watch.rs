@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ticketcd_history::event::Event;
+use ticketcd_history::request::Range;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchOpened, WatchOptions, WatchRole};
 use ticketcd_history::{Blob, MemberIndex, Revision};
 use ticketcd_wire::response::{Decoded, Malformed};
@@ -62,11 +63,19 @@ impl Watch {
     }
 }
 
-/// Watches the whole key space from a past revision until the first events arrive, and records that as a client's watch. The check `watch`
+/// Watches a range of keys from a past revision until the first events arrive, and records that as a client's watch. The check `watch`
 /// then verifies that the member still has those events.
-pub async fn record_past_events(client: &Client, member: MemberIndex, start_revision: Revision, timeout: Duration, sink: &Sink) {
+pub async fn record_past_events(
+    client: &Client,
+    member: MemberIndex,
+    keys: Range,
+    start_revision: Revision,
+    timeout: Duration,
+    sink: &Sink,
+) {
     let subscription = sink.next_subscription();
-    let opened = WatchOpened { role: WatchRole::Client, ..WatchOpened::collector(subscription, member, start_revision, sink.now()) };
+    let opened = WatchOpened::collector(subscription, member, start_revision, sink.now());
+    let opened = WatchOpened { role: WatchRole::Client, key: keys.key, range_end: keys.range_end, ..opened };
     let range = WatchRange { key: opened.key.clone(), range_end: opened.range_end.clone(), start_revision };
     sink.record(Event::WatchOpened(opened)).await;
     let read = async {

@@ -228,7 +228,8 @@ impl Execution {
         if let Some(compacted) = self.compact_at {
             let request = Request::Compact(Compact { revision: compacted, physical: true });
             self.call(self.member, request).await;
-            record_past_events(self.client(self.member), self.member, compacted, REQUEST_TIMEOUT, &self.maintainer.sink).await;
+            let keys = self.executor.keys.everything();
+            record_past_events(self.client(self.member), self.member, keys, compacted, REQUEST_TIMEOUT, &self.maintainer.sink).await;
         }
         // The member could not serve unless it had installed the snapshot after all.
         if self.operation != DiskOperation::InstallSnapshot {
