@@ -89,6 +89,9 @@ impl Check for Availability {
                     );
                     anomalies.add(&REQUEST_FAILS, *at, Anomaly::of_member(*member, vec![failed, meanwhile]));
                 }
+                None if failures.len() < ATTEMPTS => {
+                    reasons.push(format!("{failed} It was not attempted {ATTEMPTS} times, so this proves nothing."))
+                }
                 None => reasons.push(format!("{failed} The cluster was slow or unstable then, so the machine may be the cause.")),
             }
         }
