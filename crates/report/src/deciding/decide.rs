@@ -2,6 +2,7 @@
 
 use super::expectation::Expectation;
 use itertools::Itertools as _;
+use ticketcd_history::annotation::RejectionCause;
 use ticketcd_judge::core::cause::{Cause, Standing};
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, Verdict};
 use ticketcd_judge::known_bugs::{FollowOnFailures, KnownBug};
@@ -193,6 +194,15 @@ fn not_reached(statistics: &Statistics) -> Option<String> {
 /// A counted load without a sale shows nothing about selling: sales in the warm-up happen without faults.
 fn nothing_sold(load: &LoadResult) -> Option<String> {
     (load.sold == 0).then(|| {
+        let script_failed = load.rejected_because(RejectionCause::ScriptFailed);
+        if script_failed > 0 {
+            return format!(
+                "Nothing was sold in the measurement window, and the purchase script failed on {} of {}: it crashed, timed out or broke \
+                 the protocol. Its error output is in script.log in the run directory.",
+                count(script_failed),
+                counted(load.orders(), "order")
+            );
+        }
         let [sold_out, conflict, rejected, unknown] = [load.sold_out, load.conflict, load.rejected, load.unknown].map(count);
         format!(
             "Nothing was sold in the measurement window ({sold_out} sold out, {conflict} abandoned after conflicts or in a queue, \

@@ -152,6 +152,11 @@ pub struct LoadResult {
 const NEGLIGIBLE_ONE_IN: u64 = 20;
 
 impl LoadResult {
+    /// How many orders were rejected for this cause.
+    pub fn rejected_because(&self, cause: RejectionCause) -> u64 {
+        self.rejected_by.iter().filter(|rejected| rejected.cause == cause).map(|rejected| rejected.orders).sum()
+    }
+
     /// How many orders the counted load had.
     pub fn orders(&self) -> u64 {
         self.sold + self.sold_out + self.conflict + self.rejected + self.unknown

@@ -2,6 +2,7 @@
 
 use itertools::Itertools as _;
 use ticketcd_base::settings::types::Pinning;
+use ticketcd_history::annotation::RejectionCause;
 use ticketcd_judge::core::verdict::{Finding, RevenueRow};
 use ticketcd_judge::explain::Explain;
 
@@ -183,11 +184,14 @@ fn outcomes(load: &LoadResult) -> Vec<Line> {
     // The shop itself declines some orders, such as an unpaid reservation. Those are no failures of the cluster.
     let not_served = load.rejected + load.unknown;
     let failed = failed_orders(load).unwrap_or(not_served).min(not_served);
+    // Neither is a purchase script that fails, but the shop did not decline those orders.
+    let script_failed = load.rejected_because(RejectionCause::ScriptFailed).min(not_served - failed);
     let parts = nonzero_counts(&[
         (load.sold, "sold"),
         (load.sold_out, "sold out"),
         (load.conflict, "gave up"),
-        (not_served - failed, "declined"),
+        (not_served - failed - script_failed, "declined"),
+        (script_failed, "lost to script errors (see script.log)"),
         (failed, "failed"),
     ]);
     let shed = (load.shed > 0).then(|| format!("{} {busy}", counted_were(load.shed, "more operation")));
