@@ -79,7 +79,7 @@ fn remains(directory: &Path) -> Option<String> {
 }
 
 /// Asks on a terminal; elsewhere nobody can answer.
-fn is_confirmed() -> Result<bool, Failure> {
+pub(super) fn is_confirmed() -> Result<bool, Failure> {
     if !std::io::stdin().is_terminal() {
         return Ok(false);
     }

@@ -14,6 +14,7 @@ use ticketcd_testbed::testbed::{Capability, Cluster, local};
 use tokio_util::sync::CancellationToken;
 
 use super::output::{Judged, conclude};
+use super::recorded::Consent;
 use super::run::new_seed;
 use super::series::keep_violation;
 use super::{Exit, Failure, interruptible, note_wrapped, offered, print, print_json, shown, shrink};
@@ -173,7 +174,8 @@ async fn shrink_findings(summary: &Summary, jobs: u8, interrupted: &Cancellation
     for runs in occurrences(&summary.runs) {
         for (kept, found) in runs.into_iter().take(RUNS_SHRUNK_MAX).take_while(|_| !interrupted.is_cancelled()) {
             let directory = Path::new(&summary.directory).join(kept);
-            let shortest = shrink::shorten(&directory, Some(&found.kind), shrink::FOR_DEFAULT, jobs, interrupted).await?;
+            let shortest =
+                shrink::shorten(&directory, Some(&found.kind), shrink::FOR_DEFAULT, jobs, Consent { yes: false }, interrupted).await?;
             if shortest.as_ref().is_some_and(Tried::is_reliable) {
                 break;
             }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use itertools::{Itertools, iproduct};
+use itertools::{Itertools, iproduct, izip};
 use rand::RngExt;
 use ticketcd_base::printable::shell;
 use ticketcd_base::settings::streams::stream;
@@ -14,10 +14,11 @@ use ticketcd_report::matrix::{MatrixResult, MatrixRow, VariantResult, VariedSett
 use ticketcd_report::numbers::count;
 
 use super::output::Judged;
-use super::run_flags::{RunFlags, etcd_override};
+use super::recorded::{self, Consent};
+use super::run_flags::RunFlags;
 use super::series::{PlannedRun, Policy, run_series};
 use super::{Exit, Failure, note_wrapped, print_as, shown};
-use crate::scenario::{self, Scenario};
+use crate::scenario::Scenario;
 
 /// The variant of a plan that only repeats: nothing varies but the seed.
 const UNVARIED: &str = "run";
@@ -68,9 +69,14 @@ pub(super) async fn run(name: &str, flags: &RunFlags, seed: u64, judged: &Judged
     run_matrix(runs.collect(), variants.iter().map(Variant::described).collect(), repetitions, flags, judged).await
 }
 
-/// Reads a recorded matrix, and plans its runs again: the same scenarios with the same seeds, on the same builds of etcd. With a
-/// `variant`, only its runs are planned.
-pub(super) fn replan(matrix: &Path, variant: Option<&str>) -> Result<(MatrixResult, Vec<PlannedRun>), Failure> {
+/// Reads a recorded matrix, and plans its runs again: the same scenarios with the same seeds, on the same builds of etcd unless
+/// `etcd` is given. With a `variant`, only its runs are planned.
+pub(super) async fn replan(
+    matrix: &Path,
+    variant: Option<&str>,
+    etcd: Option<String>,
+    consent: Consent,
+) -> Result<(MatrixResult, Vec<PlannedRun>), Failure> {
     let refused = |reason: String| Failure::Usage(format!("cannot rerun {}: {reason}", matrix.display()));
     let mut recorded = read_matrix(matrix).ok_or_else(|| refused("its matrix.json cannot be read".to_owned()))?;
     if let Some(variant) = variant {
@@ -82,17 +88,19 @@ pub(super) fn replan(matrix: &Path, variant: Option<&str>) -> Result<(MatrixResu
     } else if !recorded.not_run.is_empty() {
         note_wrapped(&format!("note: not recorded, and not run again: {}", recorded.not_run.join(", ")));
     }
-    let planned = |row: &MatrixRow| {
+    let read = |row: &MatrixRow| {
         // A matrix of someone else may name any directory.
         let plain = is_plain_name(&row.directory).then(|| RunDir::new(matrix.join(&row.directory)));
         let directory = plain.ok_or_else(|| refused(format!("{:?} is no directory of it", row.directory)))?;
         let info = directory.read_info().map_err(|error| refused(error.to_string()))?;
-        // A cluster that existed before has the etcd it has.
-        let etcd = (!info.etcd.path.is_empty()).then(|| etcd_override(&info.etcd.path));
-        let scenario = scenario::load_with(&directory.scenario().display().to_string(), etcd.as_slice())?;
-        Ok(PlannedRun { variant: row.variant.clone(), directory: row.directory.clone(), scenario, seed: info.seed })
+        Ok((directory.path().to_owned(), info))
     };
-    let runs: Vec<PlannedRun> = recorded.rows.iter().map(planned).collect::<Result<_, Failure>>()?;
+    let recordings: Vec<_> = recorded.rows.iter().map(read).collect::<Result<_, Failure>>()?;
+    let seeds = recordings.iter().map(|(_, info)| info.seed).collect_vec();
+    let scenarios = recorded::scenarios(matrix, recordings, etcd, consent).await?;
+    let runs: Vec<PlannedRun> = izip!(&recorded.rows, scenarios, seeds)
+        .map(|(row, scenario, seed)| PlannedRun { variant: row.variant.clone(), directory: row.directory.clone(), scenario, seed })
+        .collect();
     if runs.is_empty() {
         return Err(refused("it has no run".to_owned()));
     }

@@ -28,6 +28,7 @@ mod offered;
 mod output;
 mod pod;
 mod query;
+mod recorded;
 mod rehearse;
 mod report;
 mod rerun;

@@ -1,6 +1,6 @@
 //! `ticketcd rerun`: repeat a recorded run.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::ValueHint;
 use ticketcd_history::run_dir::RunDir;
@@ -8,11 +8,13 @@ use ticketcd_history::run_dir::RunDir;
 use ticketcd_base::printable::shell;
 use ticketcd_report::matrix::MATRIX;
 use ticketcd_report::synthetic;
+use ticketcd_testbed::release::Version;
 
 use super::output::Judged;
-use super::run::run_and_conclude;
+use super::recorded::{self, Consent};
+use super::run::run_once;
 use super::run_flags::{LiveFlags, RunFlags};
-use super::{Exit, Failure, matrix, verify};
+use super::{Exit, Failure, matrix, note_wrapped, verify};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -22,6 +24,11 @@ pub(super) struct Args {
     /// Output directory. It must be new or empty [default: reports/NAME-TIME]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     out: Option<PathBuf>,
+    /// etcd version, or the path of an etcd binary, to use instead of the recorded one [default: the recorded binary, or else its version]
+    #[arg(long, value_name = "VERSION|PATH", value_hint = ValueHint::FilePath)]
+    etcd: Option<String>,
+    #[command(flatten)]
+    consent: Consent,
     /// Stop the load as soon as a violation is found
     #[arg(long)]
     fail_fast: bool,
@@ -39,7 +46,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
         _ => (directory.as_path(), None),
     };
     if !run.run_info().exists() && matrix.join(MATRIX).exists() {
-        let (recorded, runs) = matrix::replan(matrix, variant)?;
+        let (recorded, runs) = matrix::replan(matrix, variant, args.etcd, args.consent).await?;
         // The runs of one variant are not the whole suite, so they cannot verify a build.
         return match recorded.verification.filter(|_| variant.is_none()) {
             Some(verification) => {
@@ -56,13 +63,17 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     }
     if info.program.is_some() {
         let directory = directory.display();
-        let again = format!("ticketcd exec {} --seed {} -- COMMAND", shell::word(&run.scenario().to_string_lossy()), info.seed);
+        // The scenario may contain the path of a binary that only the other machine has.
+        let is_missing = !info.etcd.path.is_empty() && !Path::new(&info.etcd.path).exists();
+        let version = info.etcd.version.parse::<Version>().ok().filter(|_| is_missing).map(|version| version.to_string());
+        let etcd = args.etcd.or(version).map(|etcd| format!(" {}", shell::option("etcd", &etcd))).unwrap_or_default();
+        let again = format!("ticketcd exec {}{etcd} --seed {} -- COMMAND", shell::word(&run.scenario().to_string_lossy()), info.seed);
         return Err(Failure::Usage(format!(
             "cannot rerun {directory}: the command of its program is not recorded; repeat it with: {again}"
         )));
     }
-    // The version that ran then, not the one that would be chosen today. A cluster that existed before has the one it has.
-    let etcd = Some(info.etcd.path).filter(|path| !path.is_empty()).into_iter().collect();
-    let flags = RunFlags { seed: Some(info.seed), etcd, ..flags };
-    run_and_conclude(&run.scenario().display().to_string(), &flags, LiveFlags::default(), &args.judged).await
+    let seed = info.seed;
+    let scenario = recorded::scenario(directory, info, args.etcd, args.consent).await?;
+    scenario.advice().iter().for_each(|sentence| note_wrapped(&format!("note: {sentence}")));
+    run_once(flags.options(scenario, seed), LiveFlags::default(), &args.judged).await
 }

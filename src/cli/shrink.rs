@@ -15,6 +15,7 @@ use ticketcd_report::numbers::counted;
 use tokio_util::sync::CancellationToken;
 
 use super::hunt::{JOBS_MAX, default_jobs};
+use super::recorded::{self, Consent};
 use super::{Exit, Failure, cannot_write, interruptible, print};
 use crate::hunt::record::{Found, findings};
 use crate::hunt::shrink::{RUNS, Shrinking, Tried};
@@ -37,11 +38,14 @@ pub(super) struct Args {
     /// Number of parallel runs. The number that the hunt used works best [default: one per CPU core, at most 4]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=JOBS_MAX))]
     jobs: Option<u8>,
+    #[command(flatten)]
+    consent: Consent,
 }
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let interrupted = interruptible("healing faults and writing the shortest scenario so far")?;
-    let shortest = shorten(&args.run_dir, args.anomaly.as_deref(), args.time, args.jobs.unwrap_or_else(default_jobs), &interrupted).await;
+    let jobs = args.jobs.unwrap_or_else(default_jobs);
+    let shortest = shorten(&args.run_dir, args.anomaly.as_deref(), args.time, jobs, args.consent, &interrupted).await;
     Ok(match shortest? {
         _ if interrupted.is_cancelled() => Exit::INTERRUPTED,
         Some(_) => Exit::PASS,
@@ -56,13 +60,15 @@ pub(super) async fn shorten(
     kind: Option<&str>,
     time: Span,
     jobs: u8,
+    consent: Consent,
     interrupted: &CancellationToken,
 ) -> Result<Option<Tried>, Failure> {
     let (until, name) = (Instant::now() + time.0, directory.display().to_string());
     let refused = |reason: String| Failure::Usage(format!("cannot shrink {name}: {reason}"));
-    let seed = RunDir::new(directory).read_info().map_err(|error| refused(error.to_string()))?.seed;
+    let info = RunDir::new(directory).read_info().map_err(|error| refused(error.to_string()))?;
+    let seed = info.seed;
     let result = index::read_result(directory).ok_or_else(|| refused("it has no result.json; `ticketcd report` writes it".to_owned()))?;
-    let scenario = crate::scenario::load(&RunDir::new(directory).scenario().display().to_string(), &[])?;
+    let scenario = recorded::scenario(directory, info, None, consent).await?;
     let fitting = findings(&result, &scenario).into_iter().filter(|found| !found.is_waived && kind.is_none_or(|kind| kind == found.kind));
     let wanted = fitting.max_by_key(|found| found.count).ok_or_else(|| match kind {
         Some(kind) => refused(format!("the run has no violation of the kind {kind}")),

@@ -6,7 +6,7 @@ use ticketcd_testbed::testbed::{CoordinatorSite, Prepared};
 use tokio_util::sync::CancellationToken;
 
 use super::planned::PlannedRun;
-use super::{Recorded, RunError, kubernetes, prepare, record};
+use super::{Recorded, RunError, inputs, kubernetes, prepare, record};
 use crate::scenario::Scenario;
 use crate::tasks::blocking;
 
@@ -20,10 +20,16 @@ pub(super) fn is_local(scenario: &Scenario) -> bool {
 pub(super) async fn launch(mut run: PlannedRun, interrupted: Option<CancellationToken>) -> Result<Recorded, RunError> {
     match run.options.scenario.cluster.backend.coordinator_site() {
         CoordinatorSite::ThisMachine => {
+            if let Some(script) = inputs::missing_script(&run.options.scenario) {
+                return Err(RunError::Refused(format!(
+                    "the script {script} does not exist; a relative path starts at the current directory, so run ticketcd there or correct the \
+                     path"
+                )));
+            }
             let prepared = prepare(&mut run, None).await?;
             record(run, prepared, None, interrupted).await
         }
-        CoordinatorSite::Pod => kubernetes::launch(run, interrupted).await,
+        CoordinatorSite::Pod => kubernetes::launch(run, interrupted).await.inspect(|recorded| inputs::adopt(&recorded.directory)),
     }
 }
 

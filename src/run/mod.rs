@@ -14,6 +14,7 @@ mod dry_run;
 mod exec;
 mod guard;
 mod host;
+pub mod inputs;
 pub mod interrupt;
 pub mod kubernetes;
 mod launcher;
@@ -48,6 +49,7 @@ use crate::scenario::{self, RunKind, Scenario, Unavailable};
 
 pub use dry_run::{DryRun, DryRunDetails, dry_run};
 use guard::Guard;
+use inputs::Gathered;
 use kubernetes::InPod;
 pub use launcher::describe;
 use planned::PlannedRun;
@@ -211,7 +213,9 @@ async fn record(
         note(Preflight::inspect(&run, &prepared, guard).await?.render(Screen::of_stderr()).trim_end());
     }
     prepared.try_writes(&keys).await?;
-    let setup = Setup { guard: guard.map(Arc::new), ..Setup::new(run, prepared, run_tag, keys, in_pod)? };
+    let scenario = run.options.scenario.clone();
+    let inputs = blocking(move || Gathered::of(scenario, &etcd)).await?;
+    let setup = Setup { guard: guard.map(Arc::new), ..Setup::new(run, prepared, inputs, run_tag, keys, in_pod)? };
     let conducted = conduct::conduct(&setup, is_alone, interrupted).await;
     Ok(Recorded { directory: setup.directory, conducted })
 }

@@ -18,6 +18,7 @@ use tokio::task::JoinError;
 use super::directory::{self, DirectoryError};
 use super::exec::Exec;
 use super::guard::Guard;
+use super::inputs::Gathered;
 use super::kubernetes::InPod;
 use super::planned::PlannedRun;
 use super::{RunOptions, host};
@@ -103,10 +104,11 @@ pub(super) struct Setup {
 }
 
 impl Setup {
-    /// Makes the run directory and writes the resolved scenario into it. Every key of the run is one of `keys`.
+    /// Makes the run directory and writes the resolved scenario and its inputs into it. Every key of the run is one of `keys`.
     pub(super) fn new(
         PlannedRun { options, plan }: PlannedRun,
         prepared: Prepared,
+        inputs: Gathered,
         run_tag: String,
         keys: Keyspace,
         in_pod: Option<InPod>,
@@ -125,11 +127,12 @@ impl Setup {
         let directory = directory::create_for(options.directory.as_deref(), &scenario.name)?;
         let unwritable = |error| DirectoryError::Unwritable { path: directory.clone(), error };
         fs::create_dir(RunDir::new(&directory).members()).map_err(unwritable)?;
-        fs::write(RunDir::new(&directory).scenario(), scenario.to_toml()).map_err(unwritable)?;
+        let scenario_sha256 = fingerprint(&inputs.scenario);
+        inputs.write(&directory).map_err(unwritable)?;
         let mut info = RunInfo {
             format_version: FORMAT_VERSION,
             scenario: scenario.name.clone(),
-            scenario_sha256: fingerprint(&scenario.to_toml()),
+            scenario_sha256,
             seed: options.seed,
             run_tag,
             prefix: keys.prefix().to_owned(),

@@ -66,6 +66,7 @@ mod published_interfaces;
 mod queries;
 mod rehearse;
 mod report_page;
+mod rerun;
 mod reset_connections;
 mod restore;
 mod runbook;

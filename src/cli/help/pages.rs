@@ -90,7 +90,13 @@ const EXAMPLES: &[(&str, &[Example])] = &[
             ("Upgrade a copy of your own data", "ticketcd rehearse --from 3.5 --to 3.6 --snapshot backup.db"),
         ],
     ),
-    ("ticketcd rerun", &[("Repeat a run with the same scenario and seed", "ticketcd rerun reports/RUN")]),
+    (
+        "ticketcd rerun",
+        &[
+            ("Repeat a run with the same scenario and seed", "ticketcd rerun reports/RUN"),
+            ("Repeat it on your own build of etcd", "ticketcd rerun reports/RUN --etcd ./bin/etcd"),
+        ],
+    ),
     ("ticketcd heal", &[("Show the pending heal commands, and run them if you agree", "ticketcd heal reports/RUN")]),
     (
         "ticketcd hunt",

@@ -1,0 +1,73 @@
+//! Loading the scenarios of recorded runs in order to run them again, with the user's consent where they need it.
+
+use std::path::{Path, PathBuf};
+
+use ticketcd_base::printable;
+use ticketcd_base::terminal::note;
+use ticketcd_history::run_info::RunInfo;
+
+use super::heal::is_confirmed;
+use super::{Failure, note_wrapped};
+use crate::run::inputs::{InputError, Restorer};
+use crate::scenario::Scenario;
+use crate::tasks::blocking;
+
+#[derive(Clone, Copy, clap::Args)]
+pub(super) struct Consent {
+    /// Run the scripts and programs that the run directory specifies, without asking for confirmation. Use it only if you trust the
+    /// directory
+    #[arg(long)]
+    pub(super) yes: bool,
+}
+
+/// The scenarios of these runs, ready for this machine. `source` is the directory that the user named, and `etcd` replaces the binary
+/// that the members start with.
+pub(super) async fn scenarios(
+    source: &Path,
+    runs: Vec<(PathBuf, RunInfo)>,
+    etcd: Option<String>,
+    consent: Consent,
+) -> Result<Vec<Scenario>, Failure> {
+    let source = source.to_owned();
+    let restore = move || {
+        let failed = |error| failure(&source, error);
+        let mut restorer = Restorer::new(etcd);
+        let scenarios = runs.iter().map(|(directory, info)| restorer.scenario(directory, info)).collect::<Result<Vec<_>, _>>();
+        let scenarios = scenarios.map_err(failed)?;
+        ask(&source, &restorer.actions(), consent)?;
+        restorer.finish().map_err(failed)?.iter().for_each(|sentence| note_wrapped(&format!("note: {}", printable::text(sentence))));
+        Ok::<_, Failure>(scenarios)
+    };
+    blocking(restore).await?
+}
+
+/// As [`scenarios`], for a single run.
+pub(super) async fn scenario(directory: &Path, info: RunInfo, etcd: Option<String>, consent: Consent) -> Result<Scenario, Failure> {
+    let mut scenarios = scenarios(directory, vec![(directory.to_owned(), info)], etcd, consent).await?;
+    scenarios.pop().ok_or_else(|| Failure::Internal("a run has no scenario".to_owned()))
+}
+
+fn ask(source: &Path, actions: &[&str], consent: Consent) -> Result<(), Failure> {
+    if actions.is_empty() {
+        return Ok(());
+    }
+    note_wrapped(&format!("Repeating {} needs your consent, because it would:", printable::text(&source.to_string_lossy())));
+    // They are neither wrapped nor shortened: the user must see exactly what will run.
+    actions.iter().for_each(|action| note(format_args!("  {}", printable::text(action))));
+    if consent.yes || is_confirmed()? {
+        return Ok(());
+    }
+    Err(Failure::usage("nothing was run; review the list above, and pass --yes if you trust this run directory"))
+}
+
+fn failure(source: &Path, error: InputError) -> Failure {
+    let message = format!("cannot repeat {}: {error}", source.display());
+    match error {
+        InputError::Scenario(error) => error.into(),
+        InputError::UnknownEtcd { .. } | InputError::NoEtcd { .. } => {
+            Failure::NotCarriedOut(format!("{message}\nTo choose the etcd yourself, use `ticketcd rerun --etcd VERSION|PATH`."))
+        }
+        InputError::Unwritable { .. } | InputError::Cache(_) => Failure::NotCarriedOut(message),
+        _ => Failure::Usage(message),
+    }
+}

@@ -1,0 +1,36 @@
+//! Why a recorded run cannot be repeated on this machine.
+
+use std::io;
+use std::path::PathBuf;
+
+use ticketcd_history::io_reason;
+use ticketcd_history::run_file::RunFileError;
+use ticketcd_testbed::release::ReleaseError;
+
+use crate::scenario::ScenarioError;
+
+#[derive(Debug, thiserror::Error)]
+pub enum InputError {
+    #[error(transparent)]
+    Unreadable(#[from] RunFileError),
+    #[error("{}: {error}", path.display())]
+    Malformed { path: PathBuf, error: serde_json::Error },
+    #[error(transparent)]
+    Scenario(#[from] ScenarioError),
+    #[error("the run needs {path}, which is neither on this machine nor saved with the run; copy the file to the current directory")]
+    MissingFile { path: String },
+    #[error("{} was changed after the run, because its SHA-256 is not the recorded one; get an intact copy of the run", path.display())]
+    ChangedCopy { path: PathBuf },
+    #[error("cannot copy a saved file to {}: {}", path.display(), io_reason(error))]
+    Unwritable { path: PathBuf, error: io::Error },
+    #[error("the run used the etcd binary {path}, which is not on this machine, and does not record its version")]
+    UnknownEtcd { path: String },
+    #[error("etcd {name} is not available: {error}")]
+    NoEtcd { name: String, error: Box<ReleaseError> },
+    #[error("--etcd does not apply, because the run used an existing cluster or an image")]
+    NoBinaryToReplace,
+    #[error("--etcd would replace the different builds that its runs compare; repeat one variant at a time, as MATRIX/VARIANT")]
+    SeveralBuilds,
+    #[error(transparent)]
+    Cache(Box<ReleaseError>),
+}

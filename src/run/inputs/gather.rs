@@ -1,0 +1,115 @@
+//! Describing the inputs of a run before it starts, and saving those that may be shared.
+
+use std::fs;
+use std::io;
+use std::path::Path;
+
+use itertools::Itertools as _;
+use sha2::{Digest, Sha256};
+use ticketcd_history::blob::to_hex;
+use ticketcd_history::run_dir::RunDir;
+use ticketcd_history::run_info::EtcdInfo;
+use ticketcd_testbed::release;
+
+use super::references::{self, Role};
+use super::{COPY_BYTES_MAX, EtcdInput, FileInput, Inputs, sha256_of};
+use crate::scenario::Scenario;
+
+/// The folder of a run directory that contains the saved files.
+const COPIES: &str = "inputs";
+
+/// An argument of a script whose file name contains one of these is taken for a credential.
+const SECRET_NAMES: [&str; 10] = ["key", "secret", "token", "passw", "credential", "kubeconfig", ".env", ".netrc", ".p12", "id_"];
+
+/// The scenario and the inputs of a run, ready to be written to its directory.
+pub(in crate::run) struct Gathered {
+    /// The text of the scenario. It names a cached etcd by its version, which means the same on any machine.
+    pub(in crate::run) scenario: String,
+    inputs: Inputs,
+    /// The name and the content of each saved file.
+    copies: Vec<(String, Vec<u8>)>,
+}
+
+impl Gathered {
+    /// Reads the inputs of a prepared scenario, whose members start with `etcd`. It blocks, because it hashes binaries and snapshots.
+    pub(in crate::run) fn of(mut scenario: Scenario, etcd: &EtcdInfo) -> Self {
+        let mut inputs = Inputs::default();
+        let builds = references::etcd_names(&mut scenario).into_iter().map(|name| name.clone()).unique();
+        let builds: Vec<_> = builds.filter_map(|name| describe_etcd(&name, etcd).map(|build| (name, build))).collect();
+        for name in references::etcd_names(&mut scenario) {
+            if let Some((_, build)) = builds.iter().find(|(original, _)| original == name) {
+                name.clone_from(&build.named);
+            }
+        }
+        inputs.etcd.extend(builds.into_iter().map(|(_, build)| build).unique());
+        let mut gathered = Self { scenario: scenario.to_toml(), inputs, copies: Vec::new() };
+        for (role, named) in references::files(&scenario).into_iter().unique_by(|(_, named)| named.clone()) {
+            gathered.add_file(role, named);
+        }
+        gathered
+    }
+
+    fn add_file(&mut self, role: Role, named: String) {
+        let Ok(path) = std::path::absolute(&named) else { return };
+        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let (sha256, copy) = match role {
+            Role::Secret => (None, None),
+            // A snapshot is never saved, however small it is: it contains the user's data in plain text.
+            Role::Snapshot | Role::Certificate => (sha256_of(&path), None),
+            _ if !path.is_file() => return,
+            Role::Program if references::installed_name(&named).is_some() => return,
+            Role::Argument if is_named_like_a_secret(&name) => (None, None),
+            Role::Program | Role::Script | Role::Argument => match read_small(&path) {
+                Some(content) if has_private_key(&content) => (None, None),
+                Some(content) => (Some(to_hex(&Sha256::digest(&content))), Some(self.add_copy(&name, content))),
+                None => (sha256_of(&path), None),
+            },
+        };
+        self.inputs.files.push(FileInput { named, path: path.display().to_string(), sha256, copy });
+    }
+
+    /// A copy keeps its file name, because interpreters go by the extension. Returns its path in the run directory.
+    fn add_copy(&mut self, name: &str, content: Vec<u8>) -> String {
+        let mut copy = format!("{COPIES}/{name}");
+        if self.copies.iter().any(|(other, _)| *other == copy) {
+            copy = format!("{COPIES}/{}-{name}", self.copies.len() + 1);
+        }
+        self.copies.push((copy.clone(), content));
+        copy
+    }
+
+    pub(in crate::run) fn write(self, directory: &Path) -> io::Result<()> {
+        fs::write(RunDir::new(directory).scenario(), &self.scenario)?;
+        for (copy, content) in &self.copies {
+            fs::create_dir_all(directory.join(COPIES))?;
+            fs::write(directory.join(copy), content)?;
+        }
+        self.inputs.write(directory)
+    }
+}
+
+/// The script that a scenario passes to an interpreter, if there is no such file. The interpreter would start, and then fail every order.
+pub(in crate::run) fn missing_script(scenario: &Scenario) -> Option<String> {
+    let is_missing = |(role, path): &(Role, String)| *role == Role::Script && !path.contains(' ') && !Path::new(path).exists();
+    references::files(scenario).into_iter().find(is_missing).map(|(_, path)| path)
+}
+
+fn describe_etcd(name: &str, first: &EtcdInfo) -> Option<EtcdInput> {
+    let EtcdInfo { path, version, sha256, .. } = if first.path == name { first.clone() } else { release::resolve(Some(name)).ok()?.info() };
+    let is_cached = release::cache_directory().is_ok_and(|cache| Path::new(&path) == cache.join("etcd").join(&version).join("etcd"));
+    Some(EtcdInput { named: if is_cached { version.clone() } else { path.clone() }, path, version, sha256 })
+}
+
+fn read_small(path: &Path) -> Option<Vec<u8>> {
+    (path.metadata().ok()?.len() <= COPY_BYTES_MAX).then(|| fs::read(path).ok())?
+}
+
+fn is_named_like_a_secret(name: &str) -> bool {
+    let name = name.to_lowercase();
+    !references::has_script_extension(&name) && SECRET_NAMES.iter().any(|part| name.contains(part))
+}
+
+/// Only text is searched, because any program that reads keys contains their marker.
+fn has_private_key(content: &[u8]) -> bool {
+    std::str::from_utf8(content).is_ok_and(|text| text.contains("PRIVATE KEY-----"))
+}

@@ -1,0 +1,242 @@
+//! Turning the scenarios of recorded runs into scenarios that work on this machine.
+//!
+//! This has two steps, because a run directory may come from a stranger. [`Restorer::scenario`] executes and writes nothing that the
+//! directory chose, and collects what needs the user's consent. [`Restorer::finish`] may be called only with that consent.
+
+use std::cell::OnceCell;
+use std::collections::BTreeMap;
+use std::fs::{self, Permissions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+
+use itertools::Itertools as _;
+use sha2::{Digest, Sha256};
+use tempfile::NamedTempFile;
+use ticketcd_history::blob::to_hex;
+use ticketcd_history::run_file::{self, RunFileError};
+use ticketcd_history::run_info::{EtcdInfo, RunInfo};
+use ticketcd_history::text;
+use ticketcd_testbed::release::{self, Installed};
+use ticketcd_testbed::testbed::{Backend, PerMember};
+
+use super::find_etcd::{self, Choice};
+use super::references::{self, Role};
+use super::{COPY_BYTES_MAX, EtcdInput, FileInput, InputError, Inputs, consent, read_scenario, sha256_of};
+use crate::scenario::{self, Scenario, fingerprint};
+
+/// Prepares one or more recorded runs for being repeated. All of its methods block.
+#[derive(Default)]
+pub struct Restorer {
+    /// The etcd that the user wants the members to start with, instead of the recorded one.
+    replacement: Option<String>,
+    /// What `replacement` has replaced in the earlier runs.
+    replaced: Option<PerMember<String>>,
+    installed: OnceCell<Vec<Installed>>,
+    /// The name of each etcd that will run, with the build that it stands in for.
+    builds: Vec<(String, EtcdInput)>,
+    /// The saved files that are needed, by the place that they will be copied to.
+    copies: BTreeMap<PathBuf, SavedFile>,
+    actions: Vec<String>,
+    notes: Vec<String>,
+}
+
+struct SavedFile {
+    run_directory: PathBuf,
+    name: String,
+    sha256: String,
+}
+
+/// A run directory that is being read.
+struct Recording<'a> {
+    directory: &'a Path,
+    inputs: Inputs,
+    is_own: bool,
+}
+
+impl Restorer {
+    pub fn new(etcd: Option<String>) -> Self {
+        Self { replacement: etcd, ..Self::default() }
+    }
+
+    /// The scenario of a recorded run, with the paths of this machine.
+    ///
+    /// # Errors
+    /// When the directory is damaged, or a file that the run needs is not available.
+    pub fn scenario(&mut self, directory: &Path, info: &RunInfo) -> Result<Scenario, InputError> {
+        let (bytes, inputs) = (read_scenario(directory)?, Inputs::read(directory)?);
+        let path = directory.join("scenario.toml");
+        let decoded = text::decode(&bytes).map_err(|error| RunFileError::Io { path: path.clone(), error })?;
+        let mut scenario = scenario::parse(&path.display().to_string(), &String::from_utf8_lossy(&decoded))?;
+        let run = Recording { directory, is_own: inputs.is_own(&bytes), inputs };
+        let mut moved = BTreeMap::new();
+        let actions_before = self.actions.len();
+        for (role, named) in references::files(&scenario) {
+            moved.extend(self.find_file(&run, role, &named)?.filter(|path| *path != named).map(|path| (named, path)));
+        }
+        if !run.is_own {
+            // The commands are shown as they were recorded, and before the saved files that they use.
+            self.actions.splice(actions_before..actions_before, consent::actions(&scenario));
+        }
+        references::visit_files(&mut scenario, &mut |_, named| moved.get(named).cloned());
+        self.find_builds(&run, &info.etcd, &mut scenario)?;
+        Ok(scenario)
+    }
+
+    /// What the runs would do that needs the user's consent. Each entry continues the sentence "it would…".
+    pub fn actions(&self) -> Vec<&str> {
+        self.actions.iter().map(String::as_str).unique().collect()
+    }
+
+    /// Copies the saved files into place and installs the etcd that is missing. Returns a sentence for each input that differs from the
+    /// recorded one.
+    ///
+    /// # Errors
+    /// When a saved file was changed or cannot be copied, or an etcd is not available.
+    pub fn finish(mut self) -> Result<Vec<String>, InputError> {
+        for (target, saved) in &self.copies {
+            saved.copy_to(target)?;
+        }
+        for (name, used) in self.builds.iter().unique() {
+            let now = release::resolve(Some(name)).map_err(|error| InputError::NoEtcd { name: name.clone(), error: error.into() })?;
+            if !used.sha256.is_empty() && now.sha256 != used.sha256 {
+                self.notes.push(format!(
+                    "the etcd binary differs from the recorded one: the run used etcd {} (SHA-256 {:.12}), and this is etcd {} (SHA-256 \
+                     {:.12}) at {}",
+                    used.version,
+                    used.sha256,
+                    now.version,
+                    now.sha256,
+                    now.path.display()
+                ));
+            }
+        }
+        Ok(self.notes.into_iter().unique().collect())
+    }
+
+    fn find_builds(&mut self, run: &Recording<'_>, first: &EtcdInfo, scenario: &mut Scenario) -> Result<(), InputError> {
+        let cluster = &mut scenario.cluster;
+        let has_binary = !cluster.exists() && cluster.image.is_none() && cluster.backend != Backend::Kubernetes;
+        if has_binary && cluster.etcd.is_none() && !first.path.is_empty() {
+            cluster.etcd = Some(first.path.clone().into());
+        }
+        let replacement = self.replacement.clone();
+        if let Some(replacement) = &replacement {
+            let recorded = cluster.etcd.take().unwrap_or_else(|| String::new().into());
+            if !has_binary {
+                return Err(InputError::NoBinaryToReplace);
+            }
+            if *self.replaced.get_or_insert_with(|| recorded.clone()) != recorded {
+                return Err(InputError::SeveralBuilds);
+            }
+            self.builds.extend(recorded.named().iter().map(|named| (replacement.clone(), run.etcd(named, first))));
+        }
+        for name in references::etcd_names(scenario) {
+            let used = run.etcd(name, first);
+            *name = self.find_build(&used, run.is_own)?;
+            self.builds.push((name.clone(), used));
+        }
+        if let Some(replacement) = replacement {
+            scenario.cluster.etcd = Some(replacement.into());
+        }
+        Ok(())
+    }
+
+    fn find_build(&mut self, used: &EtcdInput, is_own: bool) -> Result<String, InputError> {
+        // Whoever rebuilds their etcd in place and repeats a run wants to test the new build.
+        if is_own && Path::new(&used.path).is_file() {
+            return Ok(used.path.clone());
+        }
+        match find_etcd::choose(used, self.installed.get_or_init(|| release::installed().unwrap_or_default()))? {
+            Choice::Trusted(name) => Ok(name),
+            Choice::NeedsConsent(name) => {
+                self.actions.push(format!("run {name} as etcd"));
+                Ok(name)
+            }
+        }
+    }
+
+    /// Where a file of the run is on this machine. `None` for a word of a command that stays as it is.
+    fn find_file(&mut self, run: &Recording<'_>, role: Role, named: &str) -> Result<Option<String>, InputError> {
+        let recorded = run.inputs.files.iter().find(|file| file.named == named);
+        if recorded.is_none() && matches!(role, Role::Program | Role::Script | Role::Argument) {
+            let is_missing_program = role == Role::Program && !Path::new(named).exists();
+            return Ok(references::installed_name(named).filter(|_| is_missing_program).map(str::to_owned));
+        }
+        let (sha256, copy) = recorded.map_or((None, None), |file| (file.sha256.as_ref(), file.copy.as_ref()));
+        let original = recorded.map_or(named, |file| &file.path);
+        // The user supplies a file that is not saved by putting it into the current directory.
+        let supplied = Path::new(named).file_name().filter(|_| copy.is_none()).and_then(|name| std::path::absolute(name).ok());
+        let supplied = supplied.map(|path| path.display().to_string());
+        let existing = |places: [&str; 2]| {
+            let places = places.into_iter().map(str::to_owned).chain(supplied.clone());
+            places.filter(|place| Path::new(place).exists()).unique().collect_vec()
+        };
+        let is_same = |place: &String| sha256.is_some() && sha256_of(Path::new(place)).as_ref() == sha256;
+        if let Some(same) = existing([named, original]).into_iter().find(is_same) {
+            return Ok(Some(same));
+        }
+        // As with etcd, a user who has edited their own script wants to test the new one.
+        let other = existing([original, named]).into_iter().next().filter(|_| run.is_own || copy.is_none());
+        match (other, sha256.zip(copy)) {
+            (Some(other), _) => {
+                if let Some(sha256) = sha256 {
+                    let saved = copy.map(|copy| format!(", which is saved as {}", run.directory.join(copy).display())).unwrap_or_default();
+                    self.notes.push(format!("{other} differs from the file that the run used (SHA-256 {sha256:.12}){saved}"));
+                }
+                if !run.is_own && other != named && role == Role::Secret {
+                    self.actions.push(format!("read {other} in place of {named}"));
+                }
+                Ok(Some(other))
+            }
+            (None, Some((sha256, copy))) => self.plan_copy(run, copy, sha256).map(Some),
+            (None, None) => Err(InputError::MissingFile { path: named.to_owned() }),
+        }
+    }
+
+    /// A saved file runs from the cache. In the run directory it may have lost its permissions, and it could load neighbours that the
+    /// user was never shown. A temporary directory would not outlast the run, as a hook that heals a member must.
+    fn plan_copy(&mut self, run: &Recording<'_>, name: &str, sha256: &str) -> Result<String, InputError> {
+        // This rejects a name that leads out of the directory, before it becomes part of another path.
+        run_file::open(run.directory, name, COPY_BYTES_MAX)?;
+        let contents = run.inputs.files.iter().map(|FileInput { copy, sha256, .. }| format!("{copy:?} {sha256:?}")).join("\n");
+        let cache = release::cache_directory().map_err(|error| InputError::Cache(error.into()))?;
+        let target = cache.join("saved").join(format!("{:.32}", fingerprint(&contents))).join(name);
+        if !self.copies.contains_key(&target) {
+            self.actions.push(format!("use the saved file {}", run.directory.join(name).display()));
+            let saved = SavedFile { run_directory: run.directory.to_owned(), name: name.to_owned(), sha256: sha256.to_owned() };
+            self.copies.insert(target.clone(), saved);
+        }
+        Ok(target.display().to_string())
+    }
+}
+
+impl Recording<'_> {
+    /// What is known of the etcd with this name. Earlier builds described only the one that all members started with.
+    fn etcd(&self, named: &str, first: &EtcdInfo) -> EtcdInput {
+        self.inputs.etcd.iter().find(|etcd| etcd.named == named).cloned().unwrap_or_else(|| {
+            let EtcdInfo { version, sha256, .. } = if first.path == named { first.clone() } else { EtcdInfo::default() };
+            EtcdInput { named: named.to_owned(), path: named.to_owned(), version, sha256 }
+        })
+    }
+}
+
+impl SavedFile {
+    fn copy_to(&self, target: &Path) -> Result<(), InputError> {
+        let content = run_file::read(&self.run_directory, &self.name, COPY_BYTES_MAX)?;
+        if to_hex(&Sha256::digest(&content)) != self.sha256 {
+            return Err(InputError::ChangedCopy { path: self.run_directory.join(&self.name) });
+        }
+        write_executable(target, &content).map_err(|error| InputError::Unwritable { path: target.to_owned(), error })
+    }
+}
+
+/// Replaces the file in one step, because another rerun may be executing it.
+fn write_executable(path: &Path, content: &[u8]) -> io::Result<()> {
+    let directory = path.parent().ok_or(io::ErrorKind::NotFound)?;
+    fs::create_dir_all(directory)?;
+    let mut file = NamedTempFile::new_in(directory)?;
+    file.write_all(content)?;
+    file.as_file().set_permissions(Permissions::from_mode(0o700))?;
+    file.persist(path).map(drop).map_err(|failed| failed.error)
+}
