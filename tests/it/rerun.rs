@@ -166,6 +166,10 @@ fn your_own_run_needs_no_consent_until_it_is_changed_or_needs_a_saved_file() {
     fs::write(machine.at("run/scenario.toml"), scenario).unwrap();
     fs::remove_file(machine.at("start")).unwrap();
     machine.assert_refuses(&[], "use the saved file run/inputs/start");
+
+    machine.script("elsewhere/start", "exit 1");
+    let output = machine.command(&["rerun", "../run"]).current_dir(machine.at("elsewhere")).run();
+    output.expect_code(64).expect_unwrapped("use ./start in place of");
 }
 
 #[test]

@@ -9,7 +9,7 @@ use etcd_client::{AlarmAction, AlarmOptions, AlarmType, PutOptions, UserAddOptio
 use ticketcd_testbed::snapshot::{Destination, Snapshot};
 
 use crate::crash_points::LIGHT_LOAD;
-use crate::support::{Prerequisite, etcd, newest_of_line, require, restoring};
+use crate::support::{Prerequisite, etcd, newest_of_line, read_json, require, restoring, ticketcd};
 use origin::{Origin, Outcome, contents, gzip, zip};
 
 /// Whether there is the tool that restores a snapshot for the default etcd.
@@ -46,6 +46,31 @@ async fn crash_points_write_only_below_the_prefix_of_the_run() {
     let run = Outcome::of_run(&etcd(), &snapshot, &[&LIGHT_LOAD[..], &settings].concat());
     assert_eq!(run.passed()["keys"], 20);
     assert_eq!(run.result["coverage"]["crash_points"].as_object().unwrap().len(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_snapshot_is_not_saved_and_a_rerun_recognises_it_by_its_hash() {
+    if !can_restore() {
+        return;
+    }
+    let mut origin = Origin::start(&etcd(), 1, &[]).await;
+    origin.put_keys(20, b"mine").await;
+    let snapshot = origin.save().await;
+    let database = origin.stop().await.join("member/snap/db");
+    let directory = tempfile::tempdir().unwrap();
+    let at = |name: &str| directory.path().join(name);
+    let settings = ["cluster.members=1", "load.duration=1s", "load.warm_up=0s", &format!("cluster.snapshot={snapshot:?}")];
+    ticketcd(&["run", "kv", "--clients", "2", "--out", "run"]).set(&settings).current_dir(&directory).run().expect_code(0);
+    assert!(!at("run/inputs").exists() && read_json(&at("run/inputs.json"))["files"][0]["sha256"].is_string());
+
+    let rerun = || ticketcd(&["rerun", "run"]).current_dir(&directory).run();
+    let supplied = directory.path().join(snapshot.file_name().unwrap());
+    fs::rename(&snapshot, at("away")).unwrap();
+    rerun().expect_code(64).expect_unwrapped("copy the file to the current directory");
+    fs::rename(at("away"), &supplied).unwrap();
+    assert!(!rerun().expect_code(0).unwrapped().contains("differs from"));
+    fs::copy(database, &supplied).unwrap();
+    rerun().expect_code(0).expect_unwrapped("differs from the file that the run used");
 }
 
 #[tokio::test(flavor = "multi_thread")]

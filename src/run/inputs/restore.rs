@@ -184,8 +184,9 @@ impl Restorer {
                     let saved = copy.map(|copy| format!(", which is saved as {}", run.directory.join(copy).display())).unwrap_or_default();
                     self.notes.push(format!("{other} differs from the file that the run used (SHA-256 {sha256:.12}){saved}"));
                 }
-                if !run.is_own && other != named && role == Role::Secret {
-                    self.actions.push(format!("read {other} in place of {named}"));
+                // The current directory may be a stranger's too, so a file there is not trusted for having the right name.
+                if other != original && !matches!(role, Role::Snapshot | Role::Certificate) {
+                    self.actions.push(format!("use {other} in place of {original}"));
                 }
                 Ok(Some(other))
             }
