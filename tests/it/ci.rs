@@ -202,12 +202,17 @@ fn the_gitlab_job_runs_in_another_project() {
     assert_eq!((again.status.code(), job.builds()), (Some(0), 1), "{again:?}");
 }
 
-/// Runs a shell command under one of the scripts in `tools`, in an empty directory. Returns the exit code and the standard output.
-fn under_tool(tool: &[&str], command: &str) -> (Option<i32>, String) {
+/// Runs a shell command under `tools/must-pass`, in an empty directory. Returns the exit code, and the numbers of attempts and of
+/// logged retries.
+fn must_pass(command: &str) -> (Option<i32>, usize, usize) {
     let directory = tempfile::tempdir().unwrap();
-    let mut script = Command::new(root().join("tools").join(tool[0]));
-    let output = script.args(&tool[1..]).args(["sh", "-c", command]).current_dir(directory.path()).output().unwrap();
-    (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
+    let log = directory.path().join("retries");
+    let mut tool = Command::new(root().join("tools/must-pass"));
+    tool.args(["out", "sh", "-c", &format!("echo attempt; {command}")]).env("RETRY_LOG", &log).current_dir(&directory);
+    let output = tool.output().unwrap();
+    let retries = fs::read_to_string(log).unwrap_or_default();
+    assert!(String::from_utf8_lossy(&output.stderr).starts_with(&retries), "{output:?}");
+    (output.status.code(), String::from_utf8_lossy(&output.stdout).lines().count(), retries.lines().count())
 }
 
 #[test]
@@ -216,20 +221,29 @@ fn a_run_on_a_release_gets_a_second_attempt_only_if_it_was_unknown_or_invalid() 
     for (first, second, code, attempts) in
         [(0, 1, 0, 1), (1, 0, 1, 1), (6, 0, 6, 1), (2, 0, 0, 2), (4, 0, 0, 2), (2, 2, 2, 2), (4, 4, 4, 2)]
     {
-        let run = format!("echo attempt; if mkdir tried; then exit {first}; else exit {second}; fi");
-        let (exit, printed) = under_tool(&["must-pass", "out"], &run);
-        assert_eq!((exit, printed.lines().count()), (Some(code), attempts), "{first}, then {second}");
+        let run = format!("if mkdir tried 2>/dev/null; then exit {first}; else exit {second}; fi");
+        assert_eq!(must_pass(&run), (Some(code), attempts, attempts - 1), "{first}, then {second}");
+    }
+}
+
+#[test]
+fn a_suite_gets_no_second_attempt_and_may_repeat_only_a_few_runs() {
+    // The runs that the suite has repeated, its exit code, and that of the tool.
+    for (repeated, exit, code) in [("", 0, 0), ("a", 4, 4), ("a b", 0, 0), ("a b c", 0, 1)] {
+        let suite = format!("mkdir out; : >out/matrix.json; for run in {repeated}; do mkdir out/$run-first-try; done; exit {exit}");
+        assert_eq!(must_pass(&suite), (Some(code), 1, repeated.split_whitespace().count()), "{repeated}");
     }
 }
 
 /// A test program whose tests behave as their names say.
 const TEST_PROGRAM: &str = r#"#!/bin/sh
 [ -z "$LISTS_NOTHING" ] || exit 0
-[ "$1" != --list ] || exec printf '%s: test\n' passes skips fails hangs
+[ "$1" != --list ] || exec printf '%s: test\n' passes skips fails hangs retries
 case $2 in
 skips) echo 'SKIPPED skips: it needs Go.' ;;
 fails) echo 'the assertion' && exit 101 ;;
 hangs) exec sleep 600 ;;
+retries) printf 'RETRY %s\n' first second ;;
 esac
 "#;
 
@@ -250,10 +264,14 @@ fn run_tool(stages: &str, lists_nothing: &str) -> std::process::Output {
     // Another process writes them: a child of this one could inherit an open file, which then cannot be executed.
     let install = r#"printf %s "$1" >fake-0123 && printf %s "$2" >cargo && chmod +x *"#;
     assert!(Command::new("sh").args(["-c", install, "sh", TEST_PROGRAM, BUILT_CARGO]).current_dir(&directory).status().unwrap().success());
-    fs::write(at("stages"), "fake::fails bad 60\nfake::hangs stuck 1 alone\n* good 60\n").unwrap();
+    fs::write(at("stages"), "fake::fails bad 60\nfake::hangs stuck 1 alone\nfake::retries flaky 60\n* good 60\n").unwrap();
     let mut tool = Command::new(root().join("tools/run-tests"));
     tool.arg(stages).env("CARGO", at("cargo")).env("TEST_STAGES", at("stages")).env_remove("TEST_FILTER");
-    tool.env("LISTS_NOTHING", lists_nothing).current_dir(&directory).output().unwrap()
+    // These retries must not count as those of the CI run that this test is part of.
+    tool.env("RETRY_LOG", at("retries"));
+    let output = tool.env("LISTS_NOTHING", lists_nothing).current_dir(&directory).output().unwrap();
+    assert_eq!(fs::read_to_string(at("retries")).unwrap_or_default().lines().count(), if stages == "flaky" { 2 } else { 0 });
+    output
 }
 
 #[test]
@@ -266,10 +284,11 @@ fn a_test_program_that_lists_no_tests_is_an_error() {
 #[test]
 fn a_stage_fails_for_a_failed_test_for_one_that_hangs_and_without_any() {
     for (stages, code, part, counts) in [
-        ("good", 0, "SKIPPED skips: it needs Go.", "1 passed, 0 failed, 1 skipped"),
-        ("good,bad", 1, "the assertion", "1 passed, 1 failed, 1 skipped"),
-        ("stuck", 1, "TIMEOUT", "0 passed, 1 failed, 0 skipped"),
-        ("misspelt", 1, "", "0 passed, 0 failed, 0 skipped"),
+        ("good", 0, "SKIPPED skips: it needs Go.", "1 passed, 0 failed, 1 skipped, 0 retries"),
+        ("flaky", 0, "RETRY fake::retries: second", "1 passed, 0 failed, 0 skipped, 2 retries"),
+        ("good,bad", 1, "the assertion", "1 passed, 1 failed, 1 skipped, 0 retries"),
+        ("stuck", 1, "TIMEOUT", "0 passed, 1 failed, 0 skipped, 0 retries"),
+        ("misspelt", 1, "", "0 passed, 0 failed, 0 skipped, 0 retries"),
     ] {
         let (exit, printed) = run_stages(stages);
         assert_eq!((exit, printed.lines().last()), (Some(code), Some(counts)), "{stages}: {printed}");

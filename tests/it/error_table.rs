@@ -368,6 +368,9 @@ async fn too_many_requests_are_refused_before_they_are_proposed() {
         // Whether application is held up while enough entries are committed is a race: it is run until it is won, with more reads each
         // time, as far as a transaction has room.
         for round in 0..ROUNDS_MAX {
+            if round > 0 {
+                crate::support::report_retry(&format!("overloading {}: attempt {} of {ROUNDS_MAX}", provoked.binary, round + 1));
+            }
             let mut slow = vec![put("slow")];
             slow.resize((30 << round).min(120), read.clone());
             let mut slow_client = client.clone();

@@ -2,15 +2,18 @@
 
 use serde_json::Value;
 
-use crate::support::ticketcd;
+use crate::support::{report_retry, ticketcd};
 
-/// How often it may get away.
+/// The bug is a race, so the release may get away even on an idle machine.
 const TRIES: u64 = 5;
 
 #[test]
 fn etcd_3_5_1_is_convicted_of_letting_members_drift_apart() {
     let directory = tempfile::tempdir().unwrap();
     for seed in 1..=TRIES {
+        if seed > 1 {
+            report_retry(&format!("convicting etcd 3.5.1: attempt {seed} of {TRIES}"));
+        }
         let out = format!("run-{seed}");
         let output =
             ticketcd(&["run", "crash-recovery", "--etcd", "3.5.1", "--fail-fast", "--json", "--seed", &seed.to_string(), "--out", &out])

@@ -7,7 +7,7 @@ use std::sync::{Mutex, OnceLock};
 use serde_json::Value;
 
 use crate::crash_points::LIGHT_LOAD;
-use crate::support::{Prerequisite, find_check, go_build, require, ticketcd, ticketcd_binary};
+use crate::support::{Prerequisite, find_check, go_build, require, ticketcd, ticketcd_binary, with_retries};
 
 /// A bug, and the check and the kind of anomaly that must report it.
 type Detection = (&'static str, &'static str, &'static str);
@@ -95,9 +95,9 @@ fn assert_detected(detections: &[Detection]) {
     let next = || left.lock().unwrap().next();
     let work = || {
         while let Some(&(bug, check, kind)) = next() {
-            if !TRIES.into_iter().any(|seconds| reports(&run("api", bug, seconds), check, kind)) {
-                missed.lock().unwrap().push(format!("{bug} is not reported as {check}/{kind}"));
-            }
+            let detect = |seconds| reports(&run("api", bug, seconds), check, kind).then_some(());
+            let detected = with_retries(&format!("detecting {bug} as {check}/{kind}"), &TRIES, detect);
+            missed.lock().unwrap().extend(detected.err());
         }
     };
     std::thread::scope(|scope| {
@@ -137,8 +137,8 @@ fn bugs_of_leases_and_watches_are_detected() {
 #[test]
 fn leases_that_never_expire_are_detected() {
     if require(Prerequisite::Go) {
-        let is_detected = |seconds| reports(&run("api", "lease-never-expires", seconds), "leases", "late_expiry");
-        assert!([10, 25].into_iter().any(is_detected));
+        let detect = |seconds| reports(&run("api", "lease-never-expires", seconds), "leases", "late_expiry").then_some(());
+        with_retries("detecting lease-never-expires", &[10, 25], detect).unwrap();
     }
 }
 
@@ -150,7 +150,9 @@ fn explanation(bug: &str, settings: &[&str], check: &str, kind: &str) -> String 
         run.env("SEEDED_BUG", bug).current_dir(&directory).run().json()
     };
     // If the machine stalls during a control, the right verdict is unknown. A pass gets no second try.
-    let result = Some(run()).filter(|result| result["verdict"] != "unknown").unwrap_or_else(run);
+    let result =
+        with_retries(&format!("reaching a verdict on {bug}"), &[(); 2], |()| Some(run()).filter(|result| result["verdict"] != "unknown"))
+            .unwrap();
     assert!(reports(&result, check, kind), "{bug}: {}", result["reasons"]);
     find_check(&result, check)["anomalies"][0]["first"]["explanation"].to_string()
 }
@@ -213,7 +215,8 @@ fn exec_reports_bugs_of_etcd_in_the_requests_of_a_program() {
     for (bug, check, kind) in
         [("range-count-only-wrong", "reads", "wrong_count"), ("watch-filtered-event-dropped", "watch", "missed_event")]
     {
-        let mut results = TRIES.into_iter().map(|seconds| exec(bug, seconds));
-        assert!(results.any(|result| reports(&result, check, kind) && result["program"]["etcd"] == "violation"), "{bug}");
+        let detect =
+            |seconds| Some(exec(bug, seconds)).filter(|result| reports(result, check, kind) && result["program"]["etcd"] == "violation");
+        with_retries(&format!("detecting {bug} under exec"), &TRIES, detect).unwrap();
     }
 }

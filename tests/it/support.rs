@@ -1,6 +1,7 @@
 //! What the tests of several modules need.
 
 mod program;
+mod retries;
 
 use std::fs::File;
 use std::io::Write;
@@ -21,6 +22,7 @@ use ticketcd_testbed::testbed::local::{self, LocalOptions};
 use ticketcd_testbed::testbed::{Cluster, StartOptions, Testbed, TestbedError};
 
 pub use program::{Output, Running, Ticketcd, read_json, ticketcd, ticketcd_binary, ticketcd_via, unwrapped};
+pub use retries::{report_retry, with_retries};
 
 /// The etcd that tests run: the one that runs use by default.
 pub fn etcd() -> EtcdBinary {
