@@ -86,12 +86,16 @@ FUZZ_SECONDS ?= 60
 fuzz:
 	FUZZ_SECONDS=$(FUZZ_SECONDS) fuzz/run.sh $(FUZZ_TARGETS)
 
-# `verify` and two more scenarios on the newest release of each line of etcd, and an upgrade through all of them. These releases have a cache of their own:
-# what other runs take by default stays as it is.
+# The whole of `verify` on the newest release of etcd, a few scenarios on each older line, and an upgrade through all of them. These releases
+# have a cache of their own: what other runs take by default stays as it is.
 RELEASES = target/releases
-RELEASE_LINES = 3.5 3.6 3.7
-# The first third of the suite; VERIFY_FLAGS= for all of it.
-VERIFY_FLAGS = --budget 150s
+OLDER_LINES = 3.5 3.6
+NEWEST_LINE = 3.7
+RELEASE_LINES = $(OLDER_LINES) $(NEWEST_LINE)
+# SCENARIO@LINE. The suite has already covered the first two scenarios on the newest line.
+RELEASE_RUNS = $(foreach scenario,verify-sale api kubernetes,$(addprefix $(scenario)@,$(OLDER_LINES))) kubernetes@$(NEWEST_LINE) holds@$(NEWEST_LINE)
+# What `verify` switches on for its runs: etcd's assertions, and the checks of Raft, the WAL and availability.
+AS_IN_VERIFY = --set cluster.assertions=true --set cluster.record_protocol=true --set cluster.check_availability=true
 # No release of etcd has fixed this one, and the scenario kubernetes meets it now and then. When the waiver expires, look whether one has.
 WAIVED = known=[{issue="etcd/prev-kv-at-creation",check="watch",until="2027-06-30"}]
 releases install-releases release-scenarios release-rehearsal: export TICKETCD_CACHE = $(CURDIR)/$(RELEASES)
@@ -100,12 +104,15 @@ install-releases: build
 
 releases: install-releases
 	rm -rf $(RELEASES)/runs
-	for line in $(RELEASE_LINES); do tools/must-pass $(RELEASES)/runs/verify-$$line $(TICKETCD) verify --etcd $$line --seed 1 $(VERIFY_FLAGS) || exit; done
-	$(MAKE) --jobs 2 --output-sync release-scenarios release-rehearsal
+	tools/must-pass $(RELEASES)/runs/verify $(TICKETCD) verify --etcd $(NEWEST_LINE) --seed 1 $(VERIFY_FLAGS)
+	$(MAKE) --jobs 3 --output-sync release-rehearsal release-scenarios
 
-release-scenarios:
-	for scenario in holds kubernetes; do printf '%s\n' $(RELEASE_LINES) | xargs -P 0 -I LINE \
-		tools/must-pass $(RELEASES)/runs/$$scenario-LINE $(TICKETCD) run $$scenario --etcd LINE --seed 1 --set '$(WAIVED)' || exit; done
+release-scenarios: $(RELEASE_RUNS)
+
+.PHONY: $(RELEASE_RUNS)
+$(filter verify-sale@% api@%,$(RELEASE_RUNS)): RUN_FLAGS = $(AS_IN_VERIFY)
+$(RELEASE_RUNS):
+	tools/must-pass $(RELEASES)/runs/$@ $(TICKETCD) run $(subst @, --etcd ,$@) --seed 1 --set '$(WAIVED)' $(RUN_FLAGS)
 
 # It waits for members to shut down most of the time, so it can run beside the scenarios.
 release-rehearsal:
@@ -116,7 +123,8 @@ check:
 	$(CARGO) clippy --locked --workspace --all-targets --test kubernetes --features parquet,ticketcd-fuzz/targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps
 
-# Whether the Rust code compiles for macOS, on any system. Nothing is linked or run, so `true` stands in for the C compiler.
+# Whether the Rust code compiles for macOS, on any system; CI does not run it.
+# Nothing is linked or run, so `true` stands in for the C compiler.
 check-macos:
 	rustup target add aarch64-apple-darwin
 	CC_aarch64_apple_darwin=true AR_aarch64_apple_darwin=true SDKROOT=/ $(CARGO) clippy --locked --workspace --exclude ticketcd-fuzz --target aarch64-apple-darwin -- -D warnings

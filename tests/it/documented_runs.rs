@@ -1,6 +1,6 @@
 //! Every command in the `sh` blocks of the documentation is run, in one directory, in a shell as a reader would: those that need
-//! the same run or the same cluster share it. A command that is not run is in a list, with the reason. Runs that would take too
-//! long, and that mean nothing when shortened, are validated with `--dry-run` instead.
+//! the same run or the same cluster share it. A command that is not run is in a list, with the reason. A run whose result no
+//! other command reads is validated with `--dry-run` instead: shortened and without its faults, it would show little more than that.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -92,9 +92,8 @@ const SHORTER: &str = "--set load.duration=2s --set load.warm_up=0s --set fault=
 /// Removes the scenario's objectives. A command with `--objective` replaces them already, and keeps its own.
 const NO_OBJECTIVES: &str = "--set objective=[]";
 
-/// What a scenario needs besides. One names times after the shorter load; the other has more buyers for its one ticket than that serves.
-const SHORTER_STILL: [(&str, &str); 2] =
-    [("flash-sale", "--set load.arrivals.spike.at=1s --set load.arrivals.spike.for=500ms"), ("contention", "--set load.buyers=16")];
+/// The spike of `flash-sale` would come after the shorter load.
+const EARLY_SPIKE: &str = "--set load.arrivals.spike.at=1s --set load.arrivals.spike.for=500ms";
 
 /// So few tickets that an unsafe shop oversells within the shorter load.
 const SCARCE: &str = "--set dataset.stock.min=5 --set dataset.stock.max=10";
@@ -200,10 +199,13 @@ fn is_unsafe(command: &str) -> bool {
     command.contains("naive") && !command.contains("strategy.command") && !command.contains("--strategy optimistic")
 }
 
-/// Whether a command is only validated with `--dry-run`: it makes a run for each value of a setting, or uses an example for operators.
+/// Whether a command is only validated with `--dry-run`: it makes a run for each value of a setting, uses an example for operators, or
+/// is a run that writes no named directory and needs neither the reader's cluster nor their script.
 fn is_only_validated(command: &str) -> bool {
     let has_dry_run = ["ticketcd run ", "ticketcd exec ", "ticketcd capacity "].iter().any(|beginning| command.starts_with(*beginning));
-    has_dry_run && (command.contains(" --vary") || command.contains(OPERATOR_EXAMPLES))
+    let stands_alone =
+        command.starts_with("ticketcd run ") && ![" --out ", " --endpoints ", "strategy.command"].iter().any(|part| command.contains(part));
+    stands_alone || (has_dry_run && (command.contains(" --vary") || command.contains(OPERATOR_EXAMPLES)))
 }
 
 /// The command as a dry run. What follows ` -- ` belongs to the program under `exec`, so the flag goes before it.
@@ -267,7 +269,7 @@ fn shortened(command: &str) -> String {
     if verb != Some("run") {
         return command.to_owned();
     }
-    let more = SHORTER_STILL.iter().find(|(of, _)| Some(*of) == scenario).map_or("", |(_, more)| more);
+    let more = if scenario == Some("flash-sale") { EARLY_SPIKE } else { "" };
     let scarce = if is_unsafe(command) { SCARCE } else { "" };
     let objectives = if value(&words, "--objective").is_some() { "" } else { NO_OBJECTIVES };
     format!("{command} {SHORTER} {objectives} {more} {scarce}")

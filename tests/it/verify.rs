@@ -1,4 +1,4 @@
-//! `ticketcd verify` as CI runs it. `make releases` requires its pass on each release line.
+//! `ticketcd verify` as CI runs it. `make releases` requires the whole suite to pass on the newest release.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};
