@@ -27,7 +27,6 @@ use crate::hunt::record::findings;
 use crate::run::suite::{Ended, Suite, run_suite};
 use crate::run::{self, Finished, RunOptions};
 use crate::scenario::Scenario;
-use crate::scenario::suite::needs_whole_machine;
 
 /// What a run takes beside its load: the start, the drain, the audits and the checks.
 const AROUND_LOAD: Duration = Duration::from_secs(25);
@@ -233,7 +232,7 @@ impl Series<'_> {
 impl PlannedRun {
     /// A run that demands a concurrency keeps a queue at its cluster. It would starve others, as would the heaviest runs of the suite.
     fn saturates(&self) -> bool {
-        self.scenario.load.in_flight_min.is_some() || needs_whole_machine(&self.scenario)
+        self.scenario.load.in_flight_min.is_some() || self.scenario.verify.alone
     }
 
     /// Why its result shows less than it was meant to, if it does.

@@ -25,8 +25,8 @@ use super::{Exit, Failure, matrix, print_as, shown};
 use crate::run::{self, RunError};
 use crate::scenario::configuration::Configurator;
 use crate::scenario::suite::{self, Target};
-use crate::scenario::types::{Inject, ScheduledFault};
-use crate::scenario::{self, CANARIES, Embedded, LOCAL_SUITE, RUSH_SUITE, STORE_SUITE, SUITE, Scenario};
+use crate::scenario::types::{Inject, RunsOn, ScheduledFault};
+use crate::scenario::{self, Scenario};
 use crate::tasks::blocking;
 
 /// The name of the suite in `matrix.json`, and of its directory.
@@ -37,9 +37,6 @@ const ROUND: Duration = Duration::from_secs(300);
 
 /// The shortest budget that is accepted. It is enough for the first third of the suite.
 const BUDGET_MIN: Duration = Duration::from_secs(150);
-
-/// The runs before the rush. They find most bugs within seconds, and take equally long, so that the rush soon has the machine for itself.
-const BEFORE_RUSH: usize = 3;
 
 /// Seeds, at most: a day.
 const ROUNDS_MAX: u32 = 288;
@@ -107,20 +104,20 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let mut overrides = [args.external.overrides()?, args.backend.overrides(), args.kubernetes.overrides()].concat();
     overrides.extend(args.etcd.as_deref().map(etcd_override));
     let load = |name| scenario::load_adjusted(name, &overrides, |scenario| suite::adapt_cluster(scenario, &args.etcd_flag));
-    let load_all = |files: &[Embedded]| files.iter().map(|file| load(file.name)).collect::<Result<Vec<Scenario>, _>>();
-    let mut scenarios = load_all(SUITE)?;
+    let load_all = |kinds: &[RunsOn]| suite::names(kinds)?.into_iter().map(load).collect::<Result<Vec<Scenario>, _>>();
+    // The other scenarios may not be valid on this backend.
+    let mut scenarios = load_all(&[RunsOn::Any])?;
 
     let is_local = scenarios[0].cluster.backend == Backend::Local;
     if is_local {
-        scenarios.splice(BEFORE_RUSH..BEFORE_RUSH, load_all(RUSH_SUITE)?);
-        scenarios.extend([load_all(LOCAL_SUITE)?, load_all(CANARIES)?].concat());
+        scenarios = load_all(&[RunsOn::Any, RunsOn::Local])?;
     }
 
     // All scenarios name the same etcd.
     let prepared = run::describe(&scenarios[0]).await?;
     let etcd = prepared.etcd();
     if etcd.compatible.is_some() {
-        scenarios.splice(0..0, load_all(STORE_SUITE)?);
+        scenarios.splice(0..0, load_all(&[RunsOn::CompatibleStore])?);
     }
     let open_in = |release| bugs_of(release).into_iter().filter(|bug| bug.is_open_in_line(release)).collect();
     let open_bugs: Vec<_> = etcd.release().map(open_in).unwrap_or_default();

@@ -13,7 +13,6 @@ use rand::seq::IndexedRandom as _;
 use ticketcd_report::configurations::{Setting, pairs};
 
 use super::Scenario;
-use super::suite::short_name;
 use super::types::Cluster;
 
 /// How many random combinations are compared for each run.
@@ -22,9 +21,6 @@ const CANDIDATES: usize = 64;
 /// In the first pass through the suite, a setting that makes a run much slower must add this many pairs to be chosen. That gives each such
 /// setting about two runs, and keeps the pass within its time. Later passes cover the remaining pairs.
 const PRICE_OF_SLOW_SETTING: usize = 7;
-
-/// The runs whose faults make sense on any number of members. The others are written for a particular number.
-const OF_ANY_SIZE: [&str; 6] = ["sale", "api", "power-loss", "restart", "locks", "coordination"];
 
 /// etcd once assumed that no WAL entry exceeds 10 MiB, and gRPC limits a message to 4 MiB by default.
 const RAISED_LIMITS: [&str; 2] = ["--max-request-bytes=11534336", "--max-txn-ops=1024"];
@@ -82,7 +78,7 @@ impl Configurator {
         let restores = faults.iter().any(|fault| fault.inject.restores());
         let fits = |members: &u8| {
             let resized = || Scenario { cluster: Cluster { members: *members, ..cluster.clone() }, ..scenario.clone() };
-            *members == cluster.members || (OF_ANY_SIZE.contains(&short_name(scenario)) && resized().check_faults().is_ok())
+            *members == cluster.members || (scenario.verify.any_size && resized().check_faults().is_ok())
         };
         let members = (1..=5).filter(fits).collect_vec();
         // Without its strict check, etcd would skip what makes growing from one member special.
@@ -147,9 +143,10 @@ mod tests {
     use ticketcd_base::settings::streams::stream;
 
     use super::*;
-    use crate::scenario::suite::is_varied;
+    use crate::scenario::load;
+    use crate::scenario::suite::{is_varied, names};
+    use crate::scenario::types::RunsOn;
     use crate::scenario::validate::validate;
-    use crate::scenario::{LOCAL_SUITE, SUITE, load};
 
     /// Configures the suite a number of times, and returns the configurator with the scenarios of the last pass.
     fn configured(passes: u32, seed: u64) -> (Configurator, Vec<Scenario>) {
@@ -159,7 +156,8 @@ mod tests {
     fn configured_with(flags: &[&str], passes: u32, seed: u64) -> (Configurator, Vec<Scenario>) {
         let gates = ["LeaseCheckpoint", "LeaseCheckpointPersist", "InitialCorruptCheck", "A", "B", "C", "D", "E", "F"];
         let mut configurator = Configurator::new(gates.map(|gate| (gate.to_owned(), false)).into());
-        let mut suite = SUITE.iter().chain(LOCAL_SUITE).map(|file| load(file.name, &[]).unwrap()).filter(is_varied).collect_vec();
+        let names = names(&[RunsOn::Any, RunsOn::Local]).unwrap();
+        let mut suite = names.into_iter().map(|name| load(name, &[]).unwrap()).filter(is_varied).collect_vec();
         suite.iter_mut().for_each(|scenario| scenario.cluster.flags.extend(flags.iter().map(ToString::to_string)));
         let mut scenarios = Vec::new();
         for pass in 0..passes {

@@ -62,22 +62,21 @@ pub const CANARIES: &[Embedded] = embed!(
 /// What the names of the scenarios begin with that exist only for `ticketcd verify`.
 pub(super) const SUITE_PREFIX: &str = "verify-";
 
-const VERIFYING: &[Embedded] =
-    embed!("scenarios/verify/", "verify-", ["sale", "api-faults", "power-loss", "restart", "locks", "crashes", "votes", "wal-cut"]);
+const FIRST_IN_SUITE: &[Embedded] = embed!("scenarios/verify/", "verify-", ["kubernetes", "sale"]);
 const API: &[Embedded] = embed!("scenarios/", "", ["api"]);
-
-/// The suite of `ticketcd verify`, in its order: the sale first, and then what finds most.
-pub const SUITE: &[Embedded] =
-    &[VERIFYING[0], API[0], VERIFYING[1], VERIFYING[2], VERIFYING[3], VERIFYING[4], VERIFYING[5], VERIFYING[6], VERIFYING[7]];
-
-/// What it runs among them on the backend `local`: two runs that need the whole machine, for their buyers and for their large values.
-pub const RUSH_SUITE: &[Embedded] = embed!("scenarios/verify/", "verify-", ["rush", "backlog"]);
-
-/// What it runs after that on the backend `local`, before the canaries.
-pub const LOCAL_SUITE: &[Embedded] = embed!(
+const REST_OF_SUITE: &[Embedded] = embed!(
     "scenarios/verify/",
     "verify-",
     [
+        "api-faults",
+        "rush",
+        "backlog",
+        "power-loss",
+        "restart",
+        "locks",
+        "crashes",
+        "votes",
+        "wal-cut",
         "auth",
         "coordination",
         "watches",
@@ -91,12 +90,15 @@ pub const LOCAL_SUITE: &[Embedded] = embed!(
         "deposed",
         "membership",
         "missed-membership",
-        "five"
+        "five",
     ]
 );
 
-/// What `ticketcd verify` runs first on a store that is not etcd.
-pub const STORE_SUITE: &[Embedded] = embed!("scenarios/verify/", "verify-", ["kubernetes"]);
+/// The suite of `ticketcd verify`, with what finds most bugs first. The runs before the rush take equally long, so that the rush soon has
+/// the machine to itself.
+pub fn suite_files() -> impl Iterator<Item = &'static Embedded> {
+    [FIRST_IN_SUITE, API, REST_OF_SUITE, CANARIES].into_iter().flatten()
+}
 
 const LIBRARY: &[Embedded] = embed!(
     "scenarios/",

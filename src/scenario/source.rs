@@ -9,7 +9,7 @@ use ticketcd_base::settings::limits::FILE_BYTES_MAX;
 use ticketcd_base::settings::nearest;
 use ticketcd_history::{io_reason, text};
 
-use super::{CANARIES, Embedded, LESSON_PREFIX, LESSONS, LOCAL_SUITE, RUSH_SUITE, STORE_SUITE, SUITE, ScenarioError, library};
+use super::{Embedded, LESSON_PREFIX, LESSONS, ScenarioError, library, suite_files};
 
 /// The file in which a run keeps its scenario.
 const RUN_SCENARIO: &str = "scenario.toml";
@@ -54,7 +54,7 @@ impl Source {
 }
 
 fn built_in() -> impl Iterator<Item = &'static Embedded> {
-    [library(), LESSONS, CANARIES, SUITE, RUSH_SUITE, LOCAL_SUITE, STORE_SUITE].into_iter().flatten()
+    library().iter().chain(LESSONS).chain(suite_files())
 }
 
 /// The names that `ticketcd lesson` accepts.

@@ -2,32 +2,20 @@
 
 use itertools::Itertools as _;
 use ticketcd_history::run_info::EtcdInfo;
-use ticketcd_judge::known_bugs::{DIVERGES_ON_OLD_READS, KnownBug, SNAPSHOT_INSTALL, serious_bugs};
+use ticketcd_judge::known_bugs::{DIVERGES_ON_OLD_READS, KnownBug, serious_bugs};
 use ticketcd_load::table::Workload;
 use ticketcd_testbed::release::Version;
 use ticketcd_testbed::testbed::{Backend, Capabilities, Capability};
 
-use super::library::{RUSH_SUITE, SUITE_PREFIX};
-use super::{Scenario, waivers};
+use super::library::SUITE_PREFIX;
+use super::types::{Needed, RunsOn};
+use super::{Scenario, ScenarioError, parse, suite_files, waivers};
 
 /// etcd's flag for how far behind a follower may be before it is sent a snapshot. Until 3.5 `--snapshot-count` had that effect too.
 pub const CATCH_UP: &str = "--snapshot-catchup-entries";
 
 /// The flags of built-in scenarios that older releases lack, each with the first release that has it.
 const NEWER_FLAGS: [(&str, Version); 2] = [(CATCH_UP, Version::new(3, 5, 14)), ("--compaction-sleep-interval", Version::new(3, 5, 16))];
-
-/// The canaries whose conditions the other runs have too. Each runs only on a release that has its bug and could be upgraded, to name it.
-const REDUNDANT_CANARIES: [&str; 9] = [
-    "etcd#13766",
-    "etcd#14370",
-    "etcd#14685",
-    "etcd#15271",
-    "etcd#17780",
-    "etcd#18089",
-    "etcd#20221",
-    DIVERGES_ON_OLD_READS,
-    SNAPSHOT_INSTALL,
-];
 
 /// Every run adds users, and at etcd's default cost each password would take the members 100 ms of CPU time.
 const CHEAP_PASSWORDS: &str = "--bcrypt-cost=4";
@@ -49,11 +37,17 @@ pub fn short_name(scenario: &Scenario) -> &str {
 
 /// Whether a run gets a seeded configuration and the availability probes. A canary needs the exact conditions of its bug.
 pub fn is_varied(scenario: &Scenario) -> bool {
-    scenario.canary.is_none() && !needs_whole_machine(scenario)
+    scenario.canary.is_none() && !scenario.verify.alone
 }
 
-pub fn needs_whole_machine(scenario: &Scenario) -> bool {
-    RUSH_SUITE.iter().any(|file| file.name == scenario.name)
+/// The names of the scenarios that are written for these kinds of cluster, in the order of the suite.
+///
+/// # Errors
+/// When a built-in scenario is not valid.
+pub fn names(kinds: &[RunsOn]) -> Result<Vec<&'static str>, ScenarioError> {
+    let kind = |scenario: Scenario| if scenario.canary.is_some() { RunsOn::Local } else { scenario.verify.runs_on };
+    let files = suite_files().map(|file| parse(file.name, file.text).map(|scenario| (file.name, kind(scenario))));
+    files.filter_map_ok(|(name, kind)| kinds.contains(&kind).then_some(name)).collect()
 }
 
 /// Gives the members etcd's assertions and the user's flags. Where that is possible, it also records the protocol and checks availability.
@@ -114,9 +108,7 @@ pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> 
     }
     // Without their faults these repeat what the others do.
     let has_faults = |scenario: &Scenario| !scenario.faults.is_empty() || scenario.random_faults.is_some();
-    let needs_none =
-        |scenario: &Scenario| ["kubernetes", "sale", "api", "locks"].contains(&short_name(scenario)) || scenario.canary.is_some();
-    scenarios.retain(|scenario| has_faults(scenario) || needs_none(scenario));
+    scenarios.retain(|scenario| has_faults(scenario) || scenario.verify.needed == Needed::Always || scenario.canary.is_some());
     scenarios.retain(|scenario| {
         let Some(lacking) = scenario.unsupported_by(target.etcd) else { return true };
         notes.push(format!("The scenario {} was skipped, because the store lacks: {lacking}.", short_name(scenario)));
@@ -137,7 +129,8 @@ fn overridden_flag(scenario: &Scenario) -> Option<String> {
 fn is_redundant(scenario: &Scenario, Target { etcd, capabilities, .. }: &Target<'_>) -> bool {
     let bug = scenario.canary.as_ref().and_then(|canary| KnownBug::named(&canary.bug));
     bug.filter(|_| capabilities.has(Capability::StorageFaults)).is_some_and(|bug| {
-        REDUNDANT_CANARIES.contains(&bug.name) && etcd.release().is_some_and(|release| !bug.is_in(release) || bug.is_open_in_line(release))
+        scenario.verify.needed == Needed::IfAffected
+            && etcd.release().is_some_and(|release| !bug.is_in(release) || bug.is_open_in_line(release))
     })
 }
 
@@ -174,12 +167,16 @@ mod tests {
     use ticketcd_testbed::testbed::{Capability, local};
 
     use super::*;
+    use crate::scenario::load;
     use crate::scenario::validate::validate;
-    use crate::scenario::{CANARIES, LOCAL_SUITE, SUITE, load};
+
+    fn loaded(kinds: &[RunsOn]) -> Vec<Scenario> {
+        names(kinds).unwrap().into_iter().map(|name| load(name, &[]).unwrap()).collect()
+    }
 
     /// The whole local suite with flags of the user's, on a machine with or without FUSE.
     fn whole_suite(version: &str, flags: &[&str], has_fuse: bool) -> (Vec<Scenario>, Vec<String>) {
-        let mut scenarios = SUITE.iter().chain(LOCAL_SUITE).chain(CANARIES).map(|file| load(file.name, &[]).unwrap()).collect_vec();
+        let mut scenarios = loaded(&[RunsOn::Any, RunsOn::Local]);
         let flags = flags.iter().map(ToString::to_string).collect_vec();
         scenarios.iter_mut().for_each(|scenario| adapt_cluster(scenario, &flags));
         let etcd = &EtcdInfo { version: version.to_owned(), ..EtcdInfo::default() };
@@ -190,11 +187,24 @@ mod tests {
     }
 
     fn adapted(version: &str, capabilities: Capabilities) -> (Vec<Scenario>, Vec<String>) {
-        let mut scenarios: Vec<Scenario> = SUITE.iter().map(|file| load(file.name, &[]).unwrap()).collect();
+        let mut scenarios = loaded(&[RunsOn::Any]);
         let open_bugs = ["etcd#22294", DIVERGES_ON_OLD_READS].map(|name| KnownBug::named(name).unwrap());
         let etcd = &EtcdInfo { version: version.to_owned(), ..EtcdInfo::default() };
         let notes = adapt(&mut scenarios, &Target { capabilities, etcd, open_bugs: &open_bugs });
         (scenarios, notes)
+    }
+
+    #[test]
+    fn the_files_say_where_and_how_their_scenarios_run() {
+        let whole = loaded(&[RunsOn::Any, RunsOn::Local, RunsOn::CompatibleStore]);
+        let with = |has: fn(&Scenario) -> bool| whole.iter().filter(|scenario| has(scenario)).map(short_name).join(" ");
+        assert_eq!(with(|scenario| scenario.verify.alone), "rush backlog");
+        assert_eq!(with(|scenario| scenario.verify.any_size), "sale api power-loss restart locks coordination");
+        assert_eq!(with(|scenario| scenario.verify.needed == Needed::Always), "kubernetes sale api locks");
+        assert_eq!(whole.iter().filter(|scenario| scenario.verify.needed == Needed::IfAffected).count(), 9);
+        let anywhere = loaded(&[RunsOn::Any]);
+        assert_eq!(anywhere.iter().map(short_name).join(" "), "sale api api-faults power-loss restart locks crashes votes wal-cut");
+        assert_eq!(names(&[RunsOn::CompatibleStore]).unwrap(), ["verify-kubernetes"]);
     }
 
     #[test]

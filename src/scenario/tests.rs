@@ -6,7 +6,7 @@ use ticketcd_base::settings::units::{Rate, Span};
 use ticketcd_judge::known_bugs::KNOWN_BUGS;
 use ticketcd_testbed::testbed::PerMember;
 
-use super::{CANARIES, LESSONS, LOCAL_SUITE, RUSH_SUITE, STORE_SUITE, SUITE, Scenario, library, load, parse};
+use super::{CANARIES, LESSONS, Scenario, library, load, parse, suite_files};
 
 /// The error of a scenario that cannot be used.
 fn mistake(text: &str) -> String {
@@ -61,7 +61,7 @@ fn every_known_bug_has_one_canary_or_a_reason() {
 #[test]
 fn what_is_written_out_is_read_back_the_same_and_fits_the_schema() {
     let validator = jsonschema::validator_for(&super::schema()).unwrap();
-    for embedded in library().iter().chain(LESSONS).chain(CANARIES).chain(SUITE).chain(RUSH_SUITE).chain(LOCAL_SUITE).chain(STORE_SUITE) {
+    for embedded in library().iter().chain(LESSONS).chain(suite_files()) {
         let scenario = parse(embedded.name, embedded.text).unwrap();
         let text = scenario.to_toml();
         assert_eq!(parse("resolved", &text).unwrap(), scenario);

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use ticketcd_model::Keyspace;
 
 pub use super::program::Program;
+pub use super::suite_role::{Needed, RunsOn, SuiteRole};
 pub use ticketcd_base::settings::types::*;
 pub use ticketcd_load::settings::Load;
 pub use ticketcd_load::table::*;
@@ -41,6 +42,9 @@ pub struct Scenario {
     /// The known etcd bug that the scenario reproduces, for `ticketcd canary`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub canary: Option<Canary>,
+    /// How `ticketcd verify` treats the scenario, if it is part of the suite. Other commands ignore this table.
+    #[serde(default, skip_serializing_if = "SuiteRole::is_default")]
+    pub verify: SuiteRole,
     /// The cluster to test.
     #[serde(default)]
     pub cluster: Cluster,
