@@ -121,7 +121,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     }
     let open_in = |release| bugs_of(release).into_iter().filter(|bug| bug.is_open_in_line(release)).collect();
     let open_bugs: Vec<_> = etcd.release().map(open_in).unwrap_or_default();
-    let target = Target { capabilities: prepared.capabilities(), etcd: &etcd, open_bugs: &open_bugs };
+    let target = Target { capabilities: prepared.capabilities(), etcd: &etcd, open_bugs: &open_bugs, flags: &args.etcd_flag };
     let mut notes = suite::adapt(&mut scenarios, &target);
     notes.extend((!is_local).then(|| ONLY_LOCAL.to_owned()));
     notes.extend(etcd.release().map(|_| BEYOND_THE_SUITE.to_owned()));

@@ -5,7 +5,7 @@ use ticketcd_history::run_info::EtcdInfo;
 use ticketcd_judge::known_bugs::{DIVERGES_ON_OLD_READS, KnownBug, serious_bugs};
 use ticketcd_load::table::Workload;
 use ticketcd_testbed::release::Version;
-use ticketcd_testbed::testbed::{Backend, Capabilities, Capability};
+use ticketcd_testbed::testbed::{Backend, Capabilities, Capability, Cluster};
 
 use super::library::SUITE_PREFIX;
 use super::types::{Needed, RunsOn};
@@ -28,6 +28,8 @@ pub struct Target<'verify> {
     pub capabilities: Capabilities,
     pub etcd: &'verify EtcdInfo,
     pub open_bugs: &'verify [&'static KnownBug],
+    /// The user's flags, which [`adapt_cluster`] has put after those of each scenario.
+    pub flags: &'verify [String],
 }
 
 /// `sale` for `verify-sale`.
@@ -82,9 +84,13 @@ pub fn adapt_cluster(scenario: &mut Scenario, flags: &[String]) {
 /// release will fail. Returns what was left out, a sentence each.
 pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> {
     let mut notes = Vec::new();
+    // Only a scenario's own flags can be overridden or left out, so the user's are set aside until that is done.
+    for Scenario { cluster, .. } in scenarios.iter_mut() {
+        cluster.flags.truncate(cluster.flags.len().saturating_sub(target.flags.len()));
+    }
     scenarios.retain(|scenario| is_expected_to_pass(scenario, target) && !is_redundant(scenario, target));
     scenarios.retain(|scenario| {
-        let Some(flag) = overridden_flag(scenario).filter(|_| scenario.canary.is_some()) else { return true };
+        let Some(flag) = overridden_flag(scenario, target.flags).filter(|_| scenario.canary.is_some()) else { return true };
         notes.push(format!("The canaries that need their own {flag} were skipped."));
         false
     });
@@ -98,6 +104,7 @@ pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> 
         if let Some(release) = target.etcd.release() {
             scenario.fit_release(release);
         }
+        scenario.cluster.flags.extend_from_slice(target.flags);
         notes.extend(scenario.leave_out_impossible_crash_points(target.etcd.release()));
         scenario.known.extend(target.open_bugs.iter().flat_map(|bug| waivers::of_signature(bug)));
     }
@@ -119,10 +126,12 @@ pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> 
 }
 
 /// The name of a flag of the scenario to which the user has given another value.
-fn overridden_flag(scenario: &Scenario) -> Option<String> {
-    let flags = scenario.cluster.flags_by_new_names();
-    let names = flags.iter().unique().filter_map(|flag| Some(flag.split_once('=')?.0));
-    names.duplicates().next().map(str::to_owned)
+fn overridden_flag(scenario: &Scenario, of_user: &[String]) -> Option<String> {
+    let user = Cluster { flags: of_user.to_vec(), ..Cluster::default() };
+    scenario.cluster.flags_by_new_names().iter().find_map(|flag| {
+        let (name, own) = flag.split_once('=')?;
+        (user.flag::<String>(name)? != own).then(|| name.to_owned())
+    })
 }
 
 /// The runs that replace these canaries need FUSE.
@@ -181,7 +190,7 @@ mod tests {
         scenarios.iter_mut().for_each(|scenario| adapt_cluster(scenario, &flags));
         let etcd = &EtcdInfo { version: version.to_owned(), ..EtcdInfo::default() };
         let capabilities = local::CAPABILITIES.with(Capability::StorageFaults, has_fuse);
-        let notes = adapt(&mut scenarios, &Target { capabilities, etcd, open_bugs: &[] });
+        let notes = adapt(&mut scenarios, &Target { capabilities, etcd, open_bugs: &[], flags: &flags });
         scenarios.iter().for_each(|scenario| assert_eq!(validate(scenario), Ok(()), "{}", scenario.name));
         (scenarios, notes)
     }
@@ -190,7 +199,7 @@ mod tests {
         let mut scenarios = loaded(&[RunsOn::Any]);
         let open_bugs = ["etcd#22294", DIVERGES_ON_OLD_READS].map(|name| KnownBug::named(name).unwrap());
         let etcd = &EtcdInfo { version: version.to_owned(), ..EtcdInfo::default() };
-        let notes = adapt(&mut scenarios, &Target { capabilities, etcd, open_bugs: &open_bugs });
+        let notes = adapt(&mut scenarios, &Target { capabilities, etcd, open_bugs: &open_bugs, flags: &[] });
         (scenarios, notes)
     }
 
@@ -217,7 +226,7 @@ mod tests {
     fn the_canary_of_an_open_bug_runs_if_the_bug_has_a_signature() {
         let mut scenarios = ["canary-22376", "canary-20271"].map(|name| load(name, &[]).unwrap()).to_vec();
         let open_bugs = ["etcd#22376", "etcd#20271"].map(|name| KnownBug::named(name).unwrap());
-        adapt(&mut scenarios, &Target { capabilities: local::CAPABILITIES, etcd: &EtcdInfo::default(), open_bugs: &open_bugs });
+        adapt(&mut scenarios, &Target { capabilities: local::CAPABILITIES, etcd: &EtcdInfo::default(), open_bugs: &open_bugs, flags: &[] });
         assert_eq!(scenarios.iter().map(short_name).collect_vec(), ["canary-22376"]);
     }
 
@@ -226,7 +235,7 @@ mod tests {
         let first = |version: &str| {
             let mut scenarios = ["verify-sale", "canary-13766", "canary-20418"].map(|name| load(name, &[]).unwrap()).to_vec();
             let etcd = &EtcdInfo { version: version.to_owned(), ..EtcdInfo::default() };
-            adapt(&mut scenarios, &Target { capabilities: local::CAPABILITIES, etcd, open_bugs: &[] });
+            adapt(&mut scenarios, &Target { capabilities: local::CAPABILITIES, etcd, open_bugs: &[], flags: &[] });
             scenarios.remove(0).name
         };
         assert_eq!(["3.6.8", "3.6.9"].map(first), ["canary-20418", "verify-sale"]);
@@ -239,7 +248,7 @@ mod tests {
             let etcd = &EtcdInfo { version: version.to_owned(), ..EtcdInfo::default() };
             adapt(
                 &mut scenarios,
-                &Target { capabilities: local::CAPABILITIES.with(Capability::StorageFaults, true), etcd, open_bugs: &[] },
+                &Target { capabilities: local::CAPABILITIES.with(Capability::StorageFaults, true), etcd, open_bugs: &[], flags: &[] },
             );
             scenarios.iter().map(short_name).sorted().join(" ")
         };
@@ -293,6 +302,22 @@ mod tests {
     }
 
     #[test]
+    fn a_flag_that_the_user_repeats_skips_no_canary() {
+        let count = |flags| whole_suite("3.7.5", flags, true).0.len();
+        assert_eq!(count(&["--log-level=info", "--log-level=debug"]), count(&[]));
+        assert_eq!(count(&["--snapshot-count=15", "--snapshot-count=10"]), count(&["--snapshot-count=10"]));
+    }
+
+    #[test]
+    fn a_flag_of_the_user_is_kept_even_if_the_release_lacks_it() {
+        let own = "--compaction-sleep-interval=5ms";
+        for scenario in whole_suite("3.5.15", &[own], true).0 {
+            let kept = scenario.cluster.flags.iter().filter(|flag| flag.starts_with("--compaction-sleep-interval")).collect_vec();
+            assert_eq!(kept, [own], "{}", scenario.name);
+        }
+    }
+
+    #[test]
     fn without_fuse_members_are_still_killed_after_a_snapshot_and_during_a_compaction() {
         let (scenarios, _) = whole_suite("3.7.5", &[], false);
         let names = scenarios.iter().map(short_name).collect_vec();
@@ -308,7 +333,8 @@ mod tests {
         in_containers.cluster.backend = Backend::Docker;
         adapt_cluster(&mut in_containers, &[]);
         let mut scenarios = vec![in_containers];
-        let notes = adapt(&mut scenarios, &Target { capabilities: local::CAPABILITIES, etcd: &EtcdInfo::default(), open_bugs: &[] });
+        let notes =
+            adapt(&mut scenarios, &Target { capabilities: local::CAPABILITIES, etcd: &EtcdInfo::default(), open_bugs: &[], flags: &[] });
         assert_eq!(scenarios.len(), 0);
         assert!(notes.iter().any(|note| note.starts_with("Raft and the WAL were not checked")), "{notes:?}");
     }
