@@ -10,7 +10,7 @@ use std::iter::repeat_with;
 use itertools::Itertools as _;
 use rand::Rng;
 use rand::seq::IndexedRandom as _;
-use ticketcd_report::configurations::{Setting, pairs};
+use ticketcd_report::configurations::Setting;
 
 use super::Scenario;
 use super::types::Cluster;
@@ -22,16 +22,40 @@ const CANDIDATES: usize = 64;
 /// setting about two runs, and keeps the pass within its time. Later passes cover the remaining pairs.
 const PRICE_OF_SLOW_SETTING: usize = 7;
 
+const GATEWAY: &str = "--enable-grpc-gateway";
+
 /// etcd once assumed that no WAL entry exceeds 10 MiB, and gRPC limits a message to 4 MiB by default.
 const RAISED_LIMITS: [&str; 2] = ["--max-request-bytes=11534336", "--max-txn-ops=1024"];
+
+/// How many combinations are generated at most. The user's flags can leave none that is valid.
+const SAMPLES_MAX: usize = 64 * CANDIDATES;
+
+/// One of the things that are varied, with its value in a run.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Choice {
+    Workload(&'static str),
+    Members(u8),
+    Grown(bool),
+    Auth(Option<Tokens>),
+    Tls(bool),
+    Gateway(bool),
+    RaisedLimits(bool),
+    Gate { name: String, is_on: bool, is_default: bool },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Tokens {
+    Simple,
+    Jwt,
+}
 
 /// Chooses the configuration of each run in turn.
 pub struct Configurator {
     /// The feature gates of the release, each with its default.
     gates: Vec<(String, bool)>,
-    tried: BTreeSet<Setting>,
-    covered: BTreeSet<(Setting, Setting)>,
-    possible: BTreeSet<(Setting, Setting)>,
+    tried: BTreeSet<Choice>,
+    covered: BTreeSet<(Choice, Choice)>,
+    possible: BTreeSet<(Choice, Choice)>,
 }
 
 impl Configurator {
@@ -47,34 +71,37 @@ impl Configurator {
     /// Gives a scenario its configuration, and returns that. Flags that the scenario already has take precedence.
     pub fn configure(&mut self, scenario: &mut Scenario, is_first_pass: bool, random: &mut impl Rng) -> Vec<Setting> {
         let choices = self.choices(scenario, is_first_pass);
-        self.possible.extend(pairs(&choices.concat()).filter(|(one, other)| one.name != other.name && !conflict(one, other)));
+        for (values, others) in choices.iter().tuple_combinations() {
+            let combined = values.iter().cartesian_product(others).filter(|(one, other)| !conflict(one, other));
+            self.possible.extend(combined.map(pair));
+        }
 
         let sample = || choices.iter().filter_map(|values| values.choose(random).cloned()).collect_vec();
-        let is_valid = |settings: &Vec<Setting>| !settings.iter().tuple_combinations().any(|(one, other)| conflict(one, other));
+        let is_valid = |chosen: &Vec<Choice>| !chosen.iter().tuple_combinations().any(|(one, other)| conflict(one, other));
         let price = if is_first_pass { PRICE_OF_SLOW_SETTING } else { 0 };
-        let merit = |settings: &Vec<Setting>| {
-            let new_pairs = pairs(settings).filter(|pair| !self.covered.contains(pair)).count();
-            let slow = settings.iter().filter(|setting| is_slow(setting)).count();
-            let new_values = settings.iter().filter(|setting| !self.tried.contains(setting)).count();
+        let merit = |chosen: &Vec<Choice>| {
+            let new_pairs = pairs(chosen).filter(|pair| !self.covered.contains(pair)).count();
+            let slow = chosen.iter().filter(|choice| choice.is_slow()).count();
+            let new_values = chosen.iter().filter(|choice| !self.tried.contains(choice)).count();
             (new_values, new_pairs.cast_signed() - (price * slow).cast_signed(), Reverse(slow))
         };
-        let settings = repeat_with(sample).filter(is_valid).take(CANDIDATES).max_by_key(merit).unwrap_or_default();
-        self.tried.extend(settings.iter().cloned());
-        self.covered.extend(pairs(&settings));
+        let chosen = repeat_with(sample).take(SAMPLES_MAX).filter(is_valid).take(CANDIDATES).max_by_key(merit).unwrap_or_default();
+        self.tried.extend(chosen.iter().cloned());
+        self.covered.extend(pairs(&chosen));
 
-        let flags = settings.iter().flat_map(|setting| apply(setting, scenario)).collect_vec();
+        let flags = chosen.iter().flat_map(|choice| choice.apply(&mut scenario.cluster)).collect_vec();
         scenario.cluster.flags.splice(0..0, flags);
-        settings
+        chosen.iter().map(Choice::setting).collect()
     }
 
-    /// The values that each setting can have in this scenario.
-    fn choices(&self, scenario: &Scenario, is_first_pass: bool) -> Vec<Vec<Setting>> {
-        let of = |name: &str, values: &[(&str, bool)]| {
-            values.iter().filter(|(_, is_possible)| *is_possible).map(|(value, _)| Setting::new(name, value)).collect_vec()
+    /// The values that each setting can have in this scenario. A setting that a flag decides has only the flag's value.
+    fn choices(&self, scenario: &Scenario, is_first_pass: bool) -> Vec<Vec<Choice>> {
+        let possible = |values: &[(Choice, bool)]| {
+            values.iter().filter(|(_, is_possible)| *is_possible).map(|(choice, _)| choice.clone()).collect_vec()
         };
         let Scenario { cluster, faults, load, .. } = scenario;
         let flags = cluster.flags_by_new_names();
-        let is_unset = |flag: &str| !flags.iter().any(|own| own.contains(flag));
+        let is_unset = |flag: &str| !flags.iter().any(|own| own.starts_with(flag));
         let restores = faults.iter().any(|fault| fault.inject.restores());
         let fits = |members: &u8| {
             let resized = || Scenario { cluster: Cluster { members: *members, ..cluster.clone() }, ..scenario.clone() };
@@ -89,53 +116,108 @@ impl Configurator {
             Some(tokens) => (!tokens.starts_with("jwt"), tokens.starts_with("jwt")),
             None => (true, !keeps_simple_tokens),
         };
+        // Limits that a flag sets are neither etcd's defaults nor the raised ones, so they count as neither.
+        let has_free_limits = is_unset("--max-request-bytes") && is_unset("--max-txn-ops");
+        let switch = |set: Option<bool>, default: bool| set.map_or_else(|| vec![default, !default], |is_on| vec![is_on]).into_iter();
+        let gateway = last_switch(flags.iter().map(String::as_str), GATEWAY);
         let mut choices = vec![
-            of("workload", &[(load.workload.name(), true)]),
-            members.iter().map(|members| Setting::new("members", &members.to_string())).collect(),
-            of("grown", &[(Setting::OFF, true), (Setting::ON, can_grow)]),
-            of("auth", &[(Setting::OFF, !cluster.auth), ("simple", may_be_simple && !restores), ("JWT", may_be_jwt)]),
-            of("TLS", &[(Setting::OFF, true), (Setting::ON, true)]),
-            of("gateway", &[(Setting::OFF, true), (Setting::ON, is_unset("--enable-grpc-gateway"))]),
-            of("limits", &[(Setting::DEFAULT, true), ("raised", is_unset("--max-request-bytes"))]),
+            vec![Choice::Workload(load.workload.name())],
+            members.into_iter().map(Choice::Members).collect(),
+            possible(&[(Choice::Grown(false), true), (Choice::Grown(true), can_grow)]),
+            possible(&[
+                (Choice::Auth(None), !cluster.auth),
+                (Choice::Auth(Some(Tokens::Simple)), may_be_simple && !restores),
+                (Choice::Auth(Some(Tokens::Jwt)), may_be_jwt),
+            ]),
+            vec![Choice::Tls(false), Choice::Tls(true)],
+            switch(gateway, false).map(Choice::Gateway).collect(),
+            possible(&[(Choice::RaisedLimits(false), has_free_limits), (Choice::RaisedLimits(true), has_free_limits)]),
         ];
-        let flipped = |is_on: bool| if is_on { "false" } else { "true" };
-        choices.extend(self.gates.iter().map(|(gate, is_on)| of(gate, &[(Setting::DEFAULT, true), (flipped(*is_on), is_unset(gate))])));
+        let gates = cluster.flag::<String>("--feature-gates").unwrap_or_default();
+        for (name, default) in &self.gates {
+            let gate = |is_on| Choice::Gate { name: name.clone(), is_on, is_default: is_on == *default };
+            choices.push(switch(last_switch(gates.split(','), name), *default).map(gate).collect());
+        }
         choices
     }
 }
 
-fn is_slow(Setting { name, value }: &Setting) -> bool {
-    matches!(
-        (name.as_str(), value.as_str()),
-        ("members", "4" | "5") | ("grown" | "TLS", Setting::ON) | ("limits", "raised") | ("InitialCorruptCheck", "true")
-    )
+/// The value of the last `NAME` or `NAME=VALUE`, read as Go reads a boolean.
+fn last_switch<'a>(switches: impl DoubleEndedIterator<Item = &'a str>, name: &str) -> Option<bool> {
+    let mut values = switches.map(|switch| switch.split_once('=').unwrap_or((switch, "true")));
+    values.rfind(|(found, _)| *found == name).map(|(_, value)| value.starts_with(['t', 'T', '1']))
+}
+
+fn pair((one, other): (&Choice, &Choice)) -> (Choice, Choice) {
+    (one.min(other).clone(), one.max(other).clone())
+}
+
+fn pairs(chosen: &[Choice]) -> impl Iterator<Item = (Choice, Choice)> {
+    chosen.iter().tuple_combinations().map(pair)
 }
 
 /// Whether etcd cannot have both settings.
-fn conflict(one: &Setting, other: &Setting) -> bool {
-    let has = |name, value| [one, other].contains(&&Setting::new(name, value));
-    (has("grown", Setting::ON) && has("members", "1"))
-        || (has("LeaseCheckpointPersist", "true") && has("LeaseCheckpoint", Setting::DEFAULT))
+fn conflict(one: &Choice, other: &Choice) -> bool {
+    let excludes = |one: &Choice, other: &Choice| {
+        matches!((one, other), (Choice::Grown(true), Choice::Members(1)))
+            || (one.is_gate("LeaseCheckpointPersist", true) && other.is_gate("LeaseCheckpoint", false))
+    };
+    excludes(one, other) || excludes(other, one)
 }
 
-/// Puts a setting into a scenario, and returns the flags that it needs.
-fn apply(setting: &Setting, Scenario { cluster, .. }: &mut Scenario) -> Vec<String> {
-    let mut flags = Vec::new();
-    match (setting.name.as_str(), setting.value.as_str()) {
-        ("workload", _) | (_, Setting::OFF | Setting::DEFAULT) => {}
-        ("members", members) => cluster.members = members.parse().unwrap_or(cluster.members),
-        ("grown", _) => cluster.grows = true,
-        ("auth", tokens) => (cluster.auth, cluster.jwt) = (true, tokens == "JWT"),
-        ("TLS", _) => cluster.tls = true,
-        ("gateway", _) => flags.push("--enable-grpc-gateway=true".to_owned()),
-        ("limits", _) => flags.extend(RAISED_LIMITS.map(str::to_owned)),
-        (gate, value) => {
-            flags.push(format!("--feature-gates={gate}={value}"));
-            // By default, the first comparison of hashes would come after the run has ended.
-            flags.extend((gate == "CompactHashCheck").then(|| "--compact-hash-check-time=2s".to_owned()));
+impl Choice {
+    fn is_gate(&self, gate: &str, value: bool) -> bool {
+        matches!(self, Self::Gate { name, is_on, .. } if name == gate && *is_on == value)
+    }
+
+    fn is_slow(&self) -> bool {
+        matches!(self, Self::Members(4..) | Self::Grown(true) | Self::Tls(true) | Self::RaisedLimits(true))
+            || self.is_gate("InitialCorruptCheck", true)
+    }
+
+    /// Puts it into a cluster's settings, and returns the flags that it needs.
+    fn apply(&self, cluster: &mut Cluster) -> Vec<String> {
+        let mut flags = Vec::new();
+        match self {
+            Self::Members(members) => cluster.members = *members,
+            Self::Grown(true) => cluster.grows = true,
+            Self::Auth(Some(tokens)) => (cluster.auth, cluster.jwt) = (true, *tokens == Tokens::Jwt),
+            Self::Tls(true) => cluster.tls = true,
+            Self::Gateway(true) => flags.push(format!("{GATEWAY}=true")),
+            Self::RaisedLimits(true) => flags.extend(RAISED_LIMITS.map(str::to_owned)),
+            Self::Gate { name, is_on, is_default: false } => {
+                flags.push(format!("--feature-gates={name}={is_on}"));
+                // By default, the first comparison of hashes would come after the run has ended.
+                flags.extend(self.is_gate("CompactHashCheck", true).then(|| "--compact-hash-check-time=2s".to_owned()));
+            }
+            Self::Workload(_)
+            | Self::Grown(false)
+            | Self::Auth(None)
+            | Self::Tls(false)
+            | Self::Gateway(false)
+            | Self::RaisedLimits(false)
+            | Self::Gate { is_default: true, .. } => {}
+        }
+        flags
+    }
+
+    /// Its form in `matrix.json`.
+    fn setting(&self) -> Setting {
+        let switch = |name, is_on: bool| Setting::new(name, if is_on { Setting::ON } else { Setting::OFF });
+        match self {
+            Self::Workload(name) => Setting::new("workload", name),
+            Self::Members(members) => Setting::new("members", &members.to_string()),
+            Self::Grown(is_on) => switch("grown", *is_on),
+            Self::Auth(None) => switch("auth", false),
+            Self::Auth(Some(Tokens::Simple)) => Setting::new("auth", "simple"),
+            Self::Auth(Some(Tokens::Jwt)) => Setting::new("auth", "JWT"),
+            Self::Tls(is_on) => switch("TLS", *is_on),
+            Self::Gateway(is_on) => switch("gateway", *is_on),
+            Self::RaisedLimits(are_raised) => Setting::new("limits", if *are_raised { "raised" } else { Setting::DEFAULT }),
+            Self::Gate { name, is_default: true, .. } => Setting::new(name, Setting::DEFAULT),
+            Self::Gate { name, is_on, .. } => Setting::new(name, &is_on.to_string()),
         }
     }
-    flags
 }
 
 #[cfg(test)]
@@ -179,22 +261,40 @@ mod tests {
     fn one_pass_has_every_value_and_each_kind_of_token_where_leases_expire() {
         for seed in 0..3 {
             let (Configurator { possible, covered, .. }, _) = configured(1, seed);
-            let values =
-                |pairs: &BTreeSet<(Setting, Setting)>| pairs.iter().flat_map(|(one, other)| [one.clone(), other.clone()]).collect();
-            let [possible_values, covered_values]: [BTreeSet<Setting>; 2] = [&possible, &covered].map(values);
+            let values = |pairs: &BTreeSet<(Choice, Choice)>| pairs.iter().flat_map(|(one, other)| [one.clone(), other.clone()]).collect();
+            let [possible_values, covered_values]: [BTreeSet<Choice>; 2] = [&possible, &covered].map(values);
             assert_eq!(possible_values, covered_values);
-            for tokens in ["simple", "JWT"] {
-                assert!(covered.contains(&(Setting::new("auth", tokens), Setting::new("workload", "api"))), "{tokens} with seed {seed}");
+            for tokens in [Tokens::Simple, Tokens::Jwt] {
+                assert!(covered.contains(&(Choice::Workload("api"), Choice::Auth(Some(tokens)))), "{tokens:?} with seed {seed}");
             }
         }
     }
 
     #[test]
     fn no_setting_contradicts_a_flag_of_the_user() {
-        let is_tried = |flag, name, value| configured_with(&[flag], 1, 1).0.tried.contains(&Setting::new(name, value));
+        let is_tried =
+            |flag, name, value| configured_with(&[flag], 1, 1).0.tried.iter().map(Choice::setting).contains(&Setting::new(name, value));
         assert_eq!(["simple", "JWT"].map(|tokens| is_tried("--auth-token=simple", "auth", tokens)), [true, false]);
         assert_eq!(["simple", "JWT"].map(|tokens| is_tried("--auth-token=jwt,priv-key=k", "auth", tokens)), [false, true]);
         assert!(!is_tried("--experimental-enable-lease-checkpoint=false", "LeaseCheckpointPersist", "true"));
+    }
+
+    #[test]
+    fn a_setting_that_the_user_decides_is_recorded_with_the_users_value() {
+        let flags =
+            ["--enable-grpc-gateway", "--feature-gates=A=true,B=false", "--feature-gates=LeaseCheckpointPersist=true", "--max-txn-ops=9"];
+        let tried = configured_with(&flags, 1, 1).0.tried.iter().map(Choice::setting).collect_vec();
+        let values = |name| tried.iter().filter(|setting| setting.name == name).map(|setting| &setting.value).join(" ");
+        assert_eq!(
+            ["gateway", "A", "B", "C", "LeaseCheckpoint", "limits"].map(values),
+            ["on", "true", "default", "default true", "true", ""]
+        );
+    }
+
+    #[test]
+    fn flags_that_contradict_each_other_leave_a_run_without_a_configuration() {
+        let (configurator, _) = configured_with(&["--feature-gates=LeaseCheckpointPersist=true,LeaseCheckpoint=false"], 1, 1);
+        assert_eq!(configurator.tried, BTreeSet::new());
     }
 
     #[test]

@@ -27,7 +27,7 @@ impl Setting {
 }
 
 /// Every pair of these settings, each pair in a fixed order.
-pub fn pairs(settings: &[Setting]) -> impl Iterator<Item = (Setting, Setting)> {
+fn pairs(settings: &[Setting]) -> impl Iterator<Item = (Setting, Setting)> {
     settings.iter().tuple_combinations().map(|(one, other): (&Setting, &Setting)| (one.min(other).clone(), one.max(other).clone()))
 }
 
