@@ -117,14 +117,15 @@ impl Verification {
         let skipped = (!self.left_out.is_empty())
             .then(|| format!("{}, for lack of time (raise --budget)", counted(self.left_out.len() as u64, "run")));
         let waived = self.open_bugs.iter().filter(|bug| bug.was_seen).map(|bug| &bug.name).join(", ");
-        let repeated = self.repeated.iter().map(|repeated| &repeated.run).join(", ");
+        let names = self.repeated.iter().map(|repeated| &repeated.run).join(", ");
+        let repeated = (!names.is_empty()).then(|| format!("{names} ({} needed a second try)", counted(self.repeated.len() as u64, "run")));
         let lines = [
             ("Covered", self.configurations_line(matrix).into_iter().chain(self.coverage.crash_point_line(false)).join(" "), ""),
             ("Untested", untested, ""),
             ("Unreached", coverage_points.unwrap_or_default(), " (--verbose lists them)"),
             ("Skipped", skipped.unwrap_or_default(), ""),
             ("Waived", waived, " (occurred here; not fixed in any patch release of this version)"),
-            ("Repeated", repeated, " (the first try showed too little)"),
+            ("Repeated", repeated.unwrap_or_default(), ""),
         ];
         lines.into_iter().filter(|(_, text, _)| !text.is_empty()).map(|(label, text, remark)| (label, text + remark)).collect()
     }
@@ -378,7 +379,13 @@ VIOLATION  A member failed in the run `run-3` (3 of 42; 39 others were not run).
         verification.open_bugs[0].was_seen = true;
         verification.repeated.push(RepeatedRun { run: "run-1".to_owned(), first_try: String::new(), reason: String::new() });
         let text = shown(&matrix, Verbosity::Normal);
-        for part in ["PASS  ", "apart from known bugs", "Skipped     2 runs", "Waived      etcd#22294", "Repeated    run-1"] {
+        for part in [
+            "PASS  ",
+            "apart from known bugs",
+            "Skipped     2 runs",
+            "Waived      etcd#22294",
+            "Repeated    run-1 (1 run needed a second try)",
+        ] {
             assert!(text.contains(part), "{part} is not in {text}");
         }
     }
