@@ -30,7 +30,7 @@ const ROLES_MAX: usize = 8;
 const PAUSE_BETWEEN_CHANGES: Duration = Duration::from_millis(30);
 /// The administrator makes changes only in the first part of each cycle. Every change rebuilds a member's permission cache, so a cache
 /// that is wrong after a snapshot or a restart can only be noticed during the quiet rest of the cycle.
-const CYCLE: Duration = Duration::from_millis(4_500);
+pub(super) const CYCLE: Duration = Duration::from_millis(4_500);
 const CHANGING_PART_OF_CYCLE: Duration = Duration::from_secs(2);
 /// When the alarm is active, in milliseconds within each pair of cycles. A member that is down during the changes of the first cycle
 /// does not see the alarm being raised, and a member that is down during the second cycle's changes does not see it being disarmed.
@@ -100,14 +100,19 @@ impl Administrator {
         }
     }
 
+    /// How far the schedule has advanced, in the milliseconds of a cycle of the default length.
+    fn schedule_ms(&self) -> u128 {
+        self.began.elapsed().as_nanos() * CYCLE.as_millis() / self.shared.cycle.as_nanos().max(1)
+    }
+
     /// Whether users and roles should be changed now: during the first part of each cycle, and after it until a deleted user is back.
     fn should_change_permissions(&self) -> bool {
-        self.began.elapsed().as_millis() % CYCLE.as_millis() < CHANGING_PART_OF_CYCLE.as_millis() || self.user_may_be_deleted
+        self.schedule_ms() % CYCLE.as_millis() < CHANGING_PART_OF_CYCLE.as_millis() || self.user_may_be_deleted
     }
 
     /// Whether the schedule, which repeats every two cycles, says that the NOSPACE alarm should be active now.
     fn should_alarm_be_active(&self) -> bool {
-        let now_ms = self.began.elapsed().as_millis() % (2 * CYCLE.as_millis());
+        let now_ms = self.schedule_ms() % (2 * CYCLE.as_millis());
         self.shared.raises_alarms && ALARM_PERIODS_MS.iter().any(|period| period.contains(&now_ms))
     }
 

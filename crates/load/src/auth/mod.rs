@@ -13,6 +13,7 @@ mod settings;
 mod user;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use ticketcd_base::settings::generator::Generator;
 use ticketcd_base::settings::streams::stream;
@@ -58,6 +59,7 @@ struct AuthWorkload {
     seed: u64,
     mix: Weights,
     raises_alarms: bool,
+    cycle: Duration,
 }
 
 impl AuthWorkload {
@@ -71,7 +73,7 @@ impl AuthWorkload {
             (Purpose::Watch, settings.watch),
             (Purpose::Admin, settings.admin),
         ]);
-        Self { keys: plan.keys.clone(), seed: plan.seed, mix, raises_alarms: settings.raises_alarms }
+        Self { keys: plan.keys.clone(), seed: plan.seed, mix, raises_alarms: settings.raises_alarms, cycle: settings.cycle.0 }
     }
 
     /// Sets up the cluster before the load: the roles with fixed permissions, the users, and three leases with one key each.

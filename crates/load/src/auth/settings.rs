@@ -2,11 +2,14 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_base::settings::problem::Checked;
+use ticketcd_base::settings::limits::SPAN_MAX;
+use ticketcd_base::settings::problem::{Checked, span};
+use ticketcd_base::settings::units::Span;
 use ticketcd_client::etcd::seeding::Target;
 use ticketcd_history::store::Feature;
 
 use super::AuthWorkload;
+use super::administrator::CYCLE;
 use crate::worker::Pending;
 use crate::workload::{
     Amount, Behaviours, Blocked, Footprint, Leases, OVERHEAD_BYTES, SeedError, Space, Started, WorkloadContext, WorkloadPlan,
@@ -36,16 +39,19 @@ pub struct AuthSettings {
     pub admin: u32,
     /// Let the administrator also raise and disarm the `NOSPACE` alarm.
     pub raises_alarms: bool,
+    /// The administrator changes users and roles during the first four ninths of each cycle of this length, and then rests.
+    pub cycle: Span,
 }
 
 impl Default for AuthSettings {
     fn default() -> Self {
-        Self { put: 20, range: 20, txn: 30, delete: 5, lease: 10, watch: 10, admin: 12, raises_alarms: true }
+        Self { put: 20, range: 20, txn: 30, delete: 5, lease: 10, watch: 10, admin: 12, raises_alarms: true, cycle: Span(CYCLE) }
     }
 }
 
 impl WorkloadSettings for AuthSettings {
     fn check(&self, path: &str, _txn_operations_max: u32) -> Checked {
+        span(&format!("{path}.cycle"), self.cycle, SPAN_MAX)?;
         check_weights(path, &self.weights())
     }
 
