@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use itertools::Itertools as _;
 use ticketcd_base::printable::shell;
+use ticketcd_base::settings::units::Span;
 use ticketcd_base::terminal::{Screen, note};
 use ticketcd_judge::known_bugs::KnownBug;
 use ticketcd_report::decide::unmet;
@@ -27,11 +28,13 @@ use crate::hunt::record::findings;
 use crate::run::suite::{Ended, Suite, run_suite};
 use crate::run::{self, Finished, RunOptions};
 use crate::scenario::Scenario;
+use crate::scenario::types::TimeScale;
 
 /// What a run takes beside its load: the start, the drain, the audits and the checks.
 const AROUND_LOAD: Duration = Duration::from_secs(25);
 
 /// A run that is to be made.
+#[derive(Clone)]
 pub(super) struct PlannedRun {
     pub(super) variant: String,
     /// Where it is recorded, relative to the series.
@@ -85,12 +88,18 @@ struct Series<'a> {
 
 /// Runs a series. `matrix` has no row yet, and a label for each of the `runs`.
 pub(super) async fn run_series(
-    runs: Vec<PlannedRun>,
-    matrix: MatrixResult,
+    mut runs: Vec<PlannedRun>,
+    mut matrix: MatrixResult,
     policy: Policy,
     flags: &RunFlags,
     expected: Option<&Expectation>,
 ) -> Result<Completed, Failure> {
+    // Once for all runs: they would disturb each other's measurements, and only runs with the same factor can be compared.
+    run::adapt_to_machine(runs.iter_mut().map(|run| &mut run.scenario).collect()).await?;
+    if let Some(verification) = &mut matrix.verification {
+        let remark = runs.first().and_then(|run| run.scenario.time_scale_note());
+        verification.notes.extend(remark.filter(|remark| !verification.notes.contains(remark)));
+    }
     check_releases(&runs, flags).await?;
     let directory = create_directory(flags.out.as_deref(), policy.name)?;
     if matrix.repetitions > 1 {
@@ -171,9 +180,11 @@ impl Suite for Series<'_> {
         let finished = ended.outcome?;
         let result = &finished.result;
         let is_first_try = !self.repeated.contains(&run.directory);
-        let may_repeat = self.policy.repeats && is_first_try && !self.is_stopped && !result.interrupted && self.has_time_for(&run);
-        if let Some(why) = run.lack_of_evidence(result).filter(|_| may_repeat) {
-            return self.repeat(run, label, &finished, why).map(ControlFlow::Continue);
+        let may_repeat = self.policy.repeats && is_first_try && !self.is_stopped && !result.interrupted;
+        if let Some(why) = run.lack_of_evidence(result).filter(|_| may_repeat)
+            && let Some(again) = run.second_tries(result.verdict).find(|again| self.has_time_for(again))
+        {
+            return self.repeat(again, label, &finished, why).map(ControlFlow::Continue);
         }
         let Completed { matrix, directory, surprises } = &mut self.completed;
         if let Some(surprise) = self.expected.and_then(|expected| unmet(expected, result.verdict, &result.checks)) {
@@ -247,6 +258,19 @@ impl PlannedRun {
         }
     }
 
+    /// The ways to repeat it, the best first. A run without a verdict may have lacked time for a reason that the measurement of the
+    /// machine missed, such as a slow disk or a program that started later.
+    fn second_tries(&self, verdict: RunVerdict) -> impl Iterator<Item = Self> {
+        let slower = match self.scenario.time_scale {
+            Some(TimeScale::Fixed(factor)) if verdict != RunVerdict::Pass => {
+                let scenario = Scenario { time_scale: Some(TimeScale::Fixed(factor.doubled())), ..self.scenario.clone() };
+                Some(Self { scenario, ..self.clone() })
+            }
+            _ => None,
+        };
+        slower.into_iter().chain([self.clone()])
+    }
+
     fn is_canary_of(&self, bug: &KnownBug) -> bool {
         self.scenario.canary.as_ref().is_some_and(|canary| canary.bug == bug.name)
     }
@@ -260,7 +284,8 @@ impl PlannedRun {
     /// How long it takes at most, as a rule.
     fn estimate(&self) -> Duration {
         let load = &self.scenario.load;
-        AROUND_LOAD + if load.ends_with_faults { load.duration.0 / 2 } else { load.duration.0 }
+        let Span(duration) = self.scenario.time_factor().times(load.duration);
+        AROUND_LOAD + if load.ends_with_faults { duration / 2 } else { duration }
     }
 }
 

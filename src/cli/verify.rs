@@ -55,10 +55,11 @@ const ONLY_LOCAL: &str = "Availability, other configurations, crash points, reco
 /// partitions and power loss, followed by the reproducers of known bugs. It crashes members at each step of their disk operations, rehearses
 /// disaster recovery, and checks that every kind of valid request succeeds afterwards. Each run gets a seeded configuration (members,
 /// authentication, TLS, size limits, the JSON gateway and feature gates), turns on etcd's own assertions, and checks Raft and the
-/// WAL. The suite takes about five minutes on two cores and stops at the first violation.
+/// WAL. The suite takes about five minutes on two cores and stops at the first violation. On a slow or busy machine, all of its times are
+/// stretched by a measured factor, so that it tests the same and takes longer.
 ///
-/// A run that ends without a verdict is repeated once. A known bug does not fail the suite if no patch release of the same minor version
-/// fixes it, but only the findings that this bug has caused are waived.
+/// A run that ends without a verdict is repeated once, at half the pace. A known bug does not fail the suite if no patch release of the
+/// same minor version fixes it, but only the findings that this bug has caused are waived.
 ///
 /// With --endpoints, `verify` tests an existing cluster instead. It then injects no faults and writes only under a prefix. On an
 /// etcd-compatible store, such as kine, it sends the requests of a Kubernetes API server and skips what the store does not support.

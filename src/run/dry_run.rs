@@ -52,7 +52,7 @@ pub async fn dry_run(options: RunOptions) -> Result<DryRun, RunError> {
         inspect(&run, &prepared).await?.map(DryRunDetails::Preflight)
     };
     let RunOptions { scenario, kind, seed, .. } = run.options;
-    Ok(DryRun { scenario, kind, plan: run.plan, seed, details })
+    Ok(DryRun { scenario: scenario.scaled(), kind, plan: run.plan, seed, details })
 }
 
 /// A version of etcd could only be checked by downloading it, but a path can be checked now.

@@ -27,6 +27,7 @@ mod preflight;
 mod readers;
 pub mod rehearsal;
 mod setup;
+mod speed;
 pub mod suite;
 mod workload_load;
 
@@ -56,6 +57,7 @@ use planned::PlannedRun;
 pub use preflight::Preflight;
 pub use setup::RunError;
 use setup::{Setup, new_run_tag};
+pub use speed::adapt_to_machine;
 
 use crate::tasks::blocking;
 pub(crate) use setup::{base36, purchase_date};
@@ -133,7 +135,7 @@ pub fn note_left_out(faults: &[(&'static str, Unavailable)]) {
 /// the same.
 async fn prepare(run: &mut PlannedRun, pods: Option<RunPods>) -> Result<Prepared, RunError> {
     let scenario = &mut run.options.scenario;
-    let wanted = scenario.cluster.clone();
+    let wanted = scenario.scaled().cluster;
     let mut later = Vec::new();
     // No other testbed replaces a member's etcd.
     if wanted.backend == Backend::Local {
@@ -178,7 +180,8 @@ struct Recorded {
 }
 
 /// Runs a scenario and judges it. `interrupted` ends the run; without that token, the run watches for Ctrl-C itself.
-async fn run_until(options: RunOptions, interrupted: Option<CancellationToken>) -> Result<Finished, RunError> {
+async fn run_until(mut options: RunOptions, interrupted: Option<CancellationToken>) -> Result<Finished, RunError> {
+    adapt_to_machine(vec![&mut options.scenario]).await?;
     let page = options.page.clone();
     let run = PlannedRun::new(options);
     run.check_program()?;

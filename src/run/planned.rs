@@ -16,7 +16,7 @@ pub(super) struct PlannedRun {
 
 impl PlannedRun {
     pub(super) fn new(options: RunOptions) -> Self {
-        Self { plan: options.scenario.fault_plan(options.seed), options }
+        Self { plan: options.scenario.scaled().fault_plan(options.seed), options }
     }
 
     /// Removes what the testbed cannot do and the run is allowed to skip. Returns the names of what it removed, each with the reason.
@@ -29,7 +29,7 @@ impl PlannedRun {
         };
         if !skipped.is_empty() {
             // The run records the reduced scenario, and a rerun must generate the same plan from it. Filtering the plan would not give that.
-            self.plan = scenario.fault_plan(*seed);
+            self.plan = scenario.scaled().fault_plan(*seed);
         }
         skipped
     }

@@ -106,7 +106,7 @@ pub(super) struct Setup {
 impl Setup {
     /// Makes the run directory and writes the resolved scenario and its inputs into it. Every key of the run is one of `keys`.
     pub(super) fn new(
-        PlannedRun { options, plan }: PlannedRun,
+        PlannedRun { mut options, plan }: PlannedRun,
         prepared: Prepared,
         inputs: Gathered,
         run_tag: String,
@@ -114,6 +114,9 @@ impl Setup {
         in_pod: Option<InPod>,
     ) -> Result<Self, RunError> {
         let supervisor = platform::current().this_program();
+        // The record keeps the times as they were written, along with their factor. The run itself sees only the product.
+        let recorded = options.scenario.to_toml();
+        options.scenario = options.scenario.scaled();
         let scenario = &options.scenario;
         let capabilities = prepared.capabilities();
         let load = match (&options.kind, scenario.load.drivers.unwrap_or(0)) {

@@ -54,6 +54,8 @@ impl Scenario {
     /// # Errors
     /// When not even a short load fits, or when the scenario is not valid with one.
     pub fn fit(&mut self, budget: Span) -> Result<Option<String>, BudgetError> {
+        // A budget is in real time, so the times must be final.
+        *self = Self { time_scale: None, ..self.scaled() };
         let available = budget.0.saturating_sub(self.around_load());
         if available < LOAD_MIN {
             return Err(BudgetError::TooShort { budget, needed: Span(self.around_load() + LOAD_MIN) });

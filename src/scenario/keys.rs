@@ -175,6 +175,7 @@ fn words_of_definition(name: &str) -> Option<&'static str> {
         "Rate" => "rate: operations per second, or a percentage such as `\"60%\"`",
         "Bound" => "number, with or without a unit",
         "Target" => "target: `leader`, `follower`, `any`, `minority`, `majority`, `all` or a member such as `m1`",
+        "TimeScale" => "`auto`, or a number from 1 to 10",
         "PerMember" => "text, or a list with one for each member",
         _ => return None,
     })

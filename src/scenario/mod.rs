@@ -27,6 +27,7 @@ mod source;
 mod suggestions;
 pub mod suite;
 mod suite_role;
+mod time_scale;
 mod too_short;
 mod validate;
 pub mod waivers;
@@ -114,10 +115,11 @@ pub fn fingerprint(text: &str) -> String {
 /// # Errors
 /// As for [`parse`].
 pub fn terms(origin: &str, text: &str) -> Result<Terms, ScenarioError> {
-    let scenario = parse(origin, text)?;
+    let recorded = parse(origin, text)?;
+    let scenario = recorded.scaled();
     Ok(Terms {
         scenario_sha256: fingerprint(text),
-        advice: scenario.advice(),
+        advice: recorded.time_scale_note().into_iter().chain(recorded.advice()).collect(),
         is_to_sell: scenario.load.is_to_sell(),
         program: ProgramTerms {
             must_exit: scenario.program.must_exit,

@@ -10,6 +10,7 @@ use toml::de::DeTable;
 use toml::{Table, Value};
 
 use super::deserializer::deserialize;
+use super::time_scale::{TimeScale, sets_time};
 use super::validate::validate;
 use super::{Scenario, ScenarioError, Source, describe_problem};
 
@@ -112,6 +113,10 @@ impl Override {
             return Err("numbers cannot contain commas: write 10000 for ten thousand".to_owned());
         }
         Ok(values)
+    }
+
+    fn sets_time(&self) -> bool {
+        self.value.as_ref().is_some_and(|value| sets_time(&self.path, value))
     }
 
     /// Advice for a rejected value that looks like several values.
@@ -217,6 +222,11 @@ pub(super) fn load(source: &Source, overrides: &[Override], adjust: impl FnOnce(
     // A mistake in the file itself is shown there.
     let original = source.scenario()?;
     let mut scenario = if overrides.is_empty() { original } else { overridden(source, overrides)? };
+    // A time that the user has typed means just that, and the scenario's other times must stay in proportion to it.
+    if scenario.time_scale == Some(TimeScale::Auto) && cause(overrides, "time_scale").is_none() && overrides.iter().any(Override::sets_time)
+    {
+        scenario.time_scale = None;
+    }
     adjust(&mut scenario);
     match validate(&scenario) {
         Ok(()) => Ok(scenario),

@@ -93,7 +93,10 @@ impl Scenario {
             ("client", format!("workload {}", describe_choice(&load.workload)))
         };
         let warm_up = if load.warm_up.0.is_zero() { String::new() } else { format!(", after a warm-up of {}", time(load.warm_up.0)) };
-        vec![format!("{} {}{warm_up}", counted(load.buyers.into(), client), self.length()), arrivals_line(&load.arrivals), work]
+        let mut lines =
+            vec![format!("{} {}{warm_up}", counted(load.buyers.into(), client), self.length()), arrivals_line(&load.arrivals), work];
+        lines.extend(self.adapts_to_machine().then(|| "on a slow machine, all times are stretched (time_scale)".to_owned()));
+        lines
     }
 
     fn program_line(&self) -> String {

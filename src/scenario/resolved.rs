@@ -22,7 +22,7 @@ impl Scenario {
     }
 
     /// This goes through the text, because `Table::try_from` would compile a second serializer for every type of a scenario.
-    fn to_table(&self) -> Table {
+    pub(super) fn to_table(&self) -> Table {
         toml::from_str(&self.to_toml()).unwrap_or_else(|error| unreachable!("a scenario is written as valid TOML: {error}"))
     }
 }

@@ -6,6 +6,7 @@ use ticketcd_model::Keyspace;
 
 pub use super::program::Program;
 pub use super::suite_role::{Needed, RunsOn, SuiteRole};
+pub use super::time_scale::{Factor, TimeScale};
 pub use ticketcd_base::settings::types::*;
 pub use ticketcd_load::settings::Load;
 pub use ticketcd_load::table::*;
@@ -36,6 +37,11 @@ pub struct Scenario {
     /// The situations (coverage targets) that the scenario is meant to reach. `ticketcd verify` lists any that none of its runs reached.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reaches: Vec<CoveragePoint>,
+    /// Multiplies every time in the scenario and divides every rate, for a machine that is too slow for them as written. `auto` measures the
+    /// machine before the run, and is ignored if you set a time, a rate or a budget on the command line. Objectives and etcd flags are not
+    /// changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_scale: Option<TimeScale>,
     /// A question that `ticketcd lesson` asks a class before the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lesson: Option<Lesson>,

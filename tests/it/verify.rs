@@ -171,7 +171,8 @@ fn a_run_without_a_verdict_gets_a_second_try_even_with_one_job() {
     let at = directory.path();
     // Its clients think too long for all of them to be busy at once, which makes the run invalid.
     let load = ["load.duration=1s", "load.warm_up=0s", "load.buyers=500", "load.in_flight_min=500", "load.arrivals={closed={think='5s'}}"];
-    let settings: Vec<&str> = load.into_iter().chain(["cluster.members=1"]).flat_map(|setting| ["--set", setting]).collect();
+    let settings: Vec<&str> =
+        load.into_iter().chain(["cluster.members=1", "time_scale=1"]).flat_map(|setting| ["--set", setting]).collect();
     let output = run_in_ci(at, &[&["run", "kv", "--json", "--out", "first/kv"][..], &settings].concat());
     output.expect_code(4);
     let mut suite =
@@ -181,25 +182,49 @@ fn a_run_without_a_verdict_gets_a_second_try_even_with_one_job() {
 
     run_in_ci(at, &["rerun", "first", "--out", "out"]).expect_code(4).expect_stdout("Repeated    kv");
     assert!(at.join("out/kv-first-try/result.json").exists() && at.join("out/kv/result.json").exists());
+    let recorded = |run: &str| fs::read_to_string(at.join("out").join(run).join("scenario.toml")).unwrap();
+    assert!(recorded("kv-first-try").contains("time_scale = 1.0") && recorded("kv").contains("time_scale = 2.0"));
+}
+
+#[test]
+fn a_stretched_run_records_its_factor_and_is_repeated_with_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let at = directory.path();
+    let script = format!("#!/bin/sh\necho \"flags: $*\" >&2\nexec {} \"$@\"\n", etcd_binary().display());
+    fs::write(at.join("etcd"), script).unwrap();
+    fs::set_permissions(at.join("etcd"), fs::Permissions::from_mode(0o755)).unwrap();
+    let scenario = "name = 'mine'\ntime_scale = 'auto'\ncluster = { members = 1, election_timeout = '200ms', heartbeat_interval = '20ms' }\n\
+                    load = { buyers = 2, workload.kv = {}, warm_up = '0s', duration = '1s', arrivals.closed = { think = '5ms' } }";
+    fs::write(at.join("mine.toml"), scenario).unwrap();
+    for (arguments, out, time_scale) in
+        [(&["run", "mine.toml", "--etcd", "./etcd"][..], "first", "1.5"), (&["rerun", "first"], "again", "1")]
+    {
+        let output = ticketcd(arguments).args(&["--json", "--out", out]).current_dir(at).env("TICKETCD_TIME_SCALE", time_scale).run();
+        let notes = output.expect_code(0).json()["notes"].to_string();
+        assert!(notes.contains("multiplied by 1.5") && !notes.contains("modified"), "{notes}");
+        let log = fs::read_to_string(at.join(out).join("members/m1.log")).unwrap();
+        assert!(log.replace('=', " ").contains("--election-timeout 300"), "{log}");
+    }
 }
 
 /// A missed situation does not change the verdict of `verify`, so `make releases` would not notice it.
-fn assert_passes_and_reaches(scenario: &str, situation: &str) {
+fn assert_passes_and_reaches(scenario: &str, situation: &str, time_scale: &str) {
     let directory = tempfile::tempdir().unwrap();
-    let output = run_in_ci(directory.path(), &["run", scenario, "--set", "cluster.record_protocol=true", "--json", "--out", "out"]);
+    let command = ticketcd(&["run", scenario, "--json", "--out", "out"]).set(&["cluster.record_protocol=true"]);
+    let output = command.current_dir(directory.path()).env("TICKETCD_TIME_SCALE", time_scale).run();
     let reached = &output.expect_code(0).json()["coverage"]["situations"];
     assert!(reached.as_array().unwrap().contains(&situation.into()), "{scenario} reached only {reached}");
 }
 
-/// It runs alone, as it does in the suite.
+/// It runs alone and measures the machine, as it does in the suite.
 #[test]
 fn a_backlog_is_reached_and_passes() {
-    assert_passes_and_reaches("verify-backlog", "inherited_backlog");
+    assert_passes_and_reaches("verify-backlog", "inherited_backlog", "");
 }
 
 #[test]
 fn a_missed_change_of_membership_is_reached_and_passes() {
-    assert_passes_and_reaches("verify-missed-membership", "snapshot_with_members");
+    assert_passes_and_reaches("verify-missed-membership", "snapshot_with_members", "1");
 }
 
 #[test]

@@ -6,6 +6,7 @@ mod objectives;
 use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, Problem, between};
 use ticketcd_base::settings::types::{Dataset, Lesson};
+use ticketcd_base::settings::units::Span;
 use ticketcd_report::expectation::Expectation;
 use ticketcd_testbed::fault::Inject;
 use ticketcd_testbed::fault::settings::{check_random, check_timetable};
@@ -26,12 +27,25 @@ pub(super) fn validate(scenario: &Scenario) -> Checked {
     load::workload(scenario)?;
     dataset(&scenario.dataset)?;
     load::load(scenario)?;
+    time_scale(scenario)?;
     scenario.program.check()?;
     objectives::objectives(scenario)?;
     objectives::known(&scenario.known)?;
     // How many members an existing cluster has is known when it was looked at: one endpoint may lead to all of them.
     let is_external = scenario.cluster.exists();
     faults(scenario, if is_external { *limits::MEMBERS.end() } else { scenario.cluster.members })
+}
+
+/// Whether the times that have a hard limit stay within it when they are multiplied.
+fn time_scale(scenario: &Scenario) -> Checked {
+    let limited = [
+        ("load.duration", scenario.load.duration, limits::SPAN_MAX),
+        ("cluster.election_timeout", scenario.cluster.election_timeout, limits::ELECTION_TIMEOUT_MAX),
+    ];
+    match limited.into_iter().find(|(_, time, limit)| scenario.time_factor().times(*time).0 > *limit) {
+        Some((key, _, limit)) => Err(Problem::new("time_scale", format!("this factor makes {key} longer than {}", Span(limit)))),
+        None => Ok(()),
+    }
 }
 
 /// Whether the faults make sense on a cluster of this size.

@@ -4,7 +4,8 @@
 //! ticketcd(&["run", "flash-sail"]).current_dir(&directory).run().expect_code(64).expect_stderr("flash-sale");
 //! ```
 //!
-//! The builder has no defaults of its own: the environment, the working directory and the standard streams are those of a [`Command`].
+//! The environment, the working directory and the standard streams are those of a [`Command`], except that the times of scenarios are not
+//! stretched: tests that run side by side would take each other for a slow machine.
 
 use std::ffi::OsStr;
 use std::fmt;
@@ -37,7 +38,9 @@ pub struct Ticketcd(Command);
 impl Ticketcd {
     /// Starts the program at this path instead, such as a copy of the binary.
     pub fn at(program: &Path) -> Self {
-        Self(Command::new(program))
+        let mut command = Command::new(program);
+        command.env("TICKETCD_TIME_SCALE", "1");
+        Self(command)
     }
 
     pub fn arg(mut self, argument: impl AsRef<OsStr>) -> Self {
