@@ -73,21 +73,20 @@ impl Fault for MoveLeader {
     }
 }
 
-/// Asks the current leader to hand over to a member.
+/// Asks the current leader to hand over to a member. Only the leader has to respond: a member that is behind in applying entries can win
+/// the election long before it would report its own id.
 pub(super) async fn hand_over(testbed: &Testbed, to: MemberIndex) -> Result<(), ActionFailure> {
-    let (mut next, mut leader) = (None, None);
-    for (member, client) in clients(testbed, &[]).await {
-        let Ok(status) = client.status(REQUEST_TIMEOUT).await else { continue };
-        if member == to {
-            next = Some(status.member_id);
-        }
-        if status.leader_id == status.member_id {
-            leader = Some(client);
+    let refused = |detail: &str| ActionFailure::Refused { detail: detail.to_owned() };
+    let mut clients = clients(testbed, &[]).await;
+    clients.sort_by_key(|(member, _)| *member == to);
+    for (_, client) in clients {
+        if client.status(REQUEST_TIMEOUT).await.is_ok_and(|status| status.leader_id == status.member_id) {
+            let listed = client.member_list(REQUEST_TIMEOUT).await.map_err(|error| refused(&error.to_string()))?;
+            let next = listed.iter().find(|listed| listed.name == to.name()).ok_or_else(|| refused("it is not a member"))?;
+            return client.move_leader(next.id, REQUEST_TIMEOUT).await.map_err(|error| refused(&error.to_string()));
         }
     }
-    let refused = |detail: &str| ActionFailure::Refused { detail: detail.to_owned() };
-    let (next, leader) = (next.ok_or_else(|| refused("it does not respond"))?, leader.ok_or_else(|| refused("there is no leader"))?);
-    leader.move_leader(next, REQUEST_TIMEOUT).await.map_err(|error| refused(&error.to_string()))
+    Err(refused("there is no leader"))
 }
 
 /// Kills a member (SIGKILL) and removes it from the cluster. A new member with an empty disk later takes its place.
