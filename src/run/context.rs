@@ -296,7 +296,7 @@ impl RunContext<'_> {
     pub(super) fn assignment(&self) -> Result<Assignment, InvalidReason> {
         let members = self.testbed.members().map(|member| self.testbed.access(member, Route::Load));
         let assignment = Assignment {
-            scenario: self.scenario.to_toml(),
+            scenario: self.setup.recorded.clone(),
             seed: self.setup.options.seed,
             run_tag: self.setup.info.run_tag.clone(),
             prefix: self.setup.info.prefix.clone(),

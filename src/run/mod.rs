@@ -143,7 +143,9 @@ async fn prepare(run: &mut PlannedRun, pods: Option<RunPods>) -> Result<Prepared
         later = blocking(move || fault::replacements(&plan)).await?.map_err(|error| RunError::Refused(error.to_string()))?;
     }
     let prepared = blocking(move || Prepared::with(&wanted, &Provided { later, pods })).await??;
-    prepared.pin(&mut scenario.cluster);
+    let mut pinned = scenario.cluster.clone();
+    prepared.pin(&mut pinned);
+    scenario.set_scaled_cluster(pinned);
     if let Some(lacking) = scenario.unsupported_by(&prepared.etcd()) {
         return Err(RunError::Refused(format!(
             "this store is not etcd, and lacks what the scenario {} needs: {lacking}. Run the scenario kubernetes, or `ticketcd verify`, which \

@@ -86,6 +86,8 @@ pub(super) enum LoadOrigin {
 /// What a run needs before anything is started.
 pub(super) struct Setup {
     pub(super) options: RunOptions,
+    /// The scenario for the drivers, in TOML. Its times are as written, whereas those in `options` are scaled.
+    pub(super) recorded: String,
     /// What breaks, and when.
     pub(super) plan: Plan,
     /// The run directory, absolute.
@@ -168,7 +170,7 @@ impl Setup {
         if let LoadOrigin::Program(exec) = &load {
             exec.describe(scenario, &mut info);
         }
-        let setup = Self { options, plan, directory, prepared, supervisor, keys, info, load, in_pod, guard: None };
+        let setup = Self { options, recorded, plan, directory, prepared, supervisor, keys, info, load, in_pod, guard: None };
         // Written again once the members are known. Written now so that a failure before that leaves a readable record.
         setup.write_info(&setup.info)?;
         Ok(setup)

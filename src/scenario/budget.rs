@@ -10,6 +10,7 @@ use ticketcd_report::numbers::{counted, duration};
 use ticketcd_testbed::fault::settings::ScheduledFault;
 
 use super::Scenario;
+use super::time_scale::TimeScale;
 use super::validate::validate;
 
 /// What a cluster takes until it is healthy, on a slow machine.
@@ -46,7 +47,7 @@ pub enum BudgetError {
 impl Scenario {
     /// How long a run is expected to take, everything included.
     pub fn predicted(&self) -> Duration {
-        self.around_load() + self.load.duration.0
+        self.around_load() + self.time_factor().times(self.load.duration).0
     }
 
     /// Shortens the scenario to what fits the budget, and describes what it lost; none when all of it fits.
@@ -54,11 +55,12 @@ impl Scenario {
     /// # Errors
     /// When not even a short load fits, or when the scenario is not valid with one.
     pub fn fit(&mut self, budget: Span) -> Result<Option<String>, BudgetError> {
-        // A budget is in real time, so the times must be final.
-        *self = Self { time_scale: None, ..self.scaled() };
-        let available = budget.0.saturating_sub(self.around_load());
+        // A factor that is measured later would break the budget.
+        self.time_scale.take_if(|scale| *scale == TimeScale::Auto);
+        let factor = self.time_factor();
+        let available = factor.written(budget.0.saturating_sub(self.around_load()));
         if available < LOAD_MIN {
-            return Err(BudgetError::TooShort { budget, needed: Span(self.around_load() + LOAD_MIN) });
+            return Err(BudgetError::TooShort { budget, needed: Span(self.around_load() + factor.times(Span(LOAD_MIN)).0) });
         }
         if self.load.duration.0 <= available {
             return Ok(None);
@@ -91,7 +93,7 @@ impl Scenario {
         let shop = &self.dataset;
         let keys = u64::from(shop.users) + u64::from(shop.events) * (2 + u64::from(shop.ticket_types));
         let calibration = if self.load.arrivals.has_share() { CALIBRATION } else { Duration::ZERO };
-        START + Duration::from_secs(keys.div_ceil(KEYS_PER_SECOND)) + calibration + self.load.warm_up.0 + END
+        START + Duration::from_secs(keys.div_ceil(KEYS_PER_SECOND)) + calibration + self.time_factor().times(self.load.warm_up).0 + END
     }
 }
 

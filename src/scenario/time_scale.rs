@@ -7,6 +7,7 @@
 use std::borrow::Cow;
 use std::fmt;
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::{Error, Visitor};
@@ -14,8 +15,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value as SchemaNode;
 use ticketcd_base::settings::types::Arrivals;
 use ticketcd_base::settings::units::{Rate, Span};
-use ticketcd_load::table::Workload;
-use ticketcd_testbed::testbed::Backend;
+use ticketcd_testbed::testbed::{Backend, Cluster};
 use toml::Value;
 
 use super::Scenario;
@@ -52,7 +52,12 @@ impl Factor {
 
     /// Rounded to a microsecond, to hide the error of binary fractions.
     pub fn times(self, span: Span) -> Span {
-        Span(std::time::Duration::from_micros((span.0.as_secs_f64() * self.0 * 1e6).round() as u64))
+        Span(Duration::from_micros((span.0.as_secs_f64() * self.0 * 1e6).round() as u64))
+    }
+
+    /// The time as written that takes this long in a run.
+    pub(super) fn written(self, real: Duration) -> Duration {
+        real.div_f64(self.0)
     }
 
     /// Slows down a time or a rate. A share of the calibrated rate follows the machine as it is.
@@ -89,22 +94,24 @@ impl Scenario {
         }
     }
 
-    /// The scenario with the times that a run really uses.
+    /// The scenario with the times that a run really uses. It is not for validation, because the limits apply to the times as written.
     pub fn scaled(&self) -> Self {
-        let factor = self.time_factor();
+        self.multiplied(self.time_factor())
+    }
+
+    /// Replaces the cluster with one whose times are those of [`Self::scaled`], and turns them back into the times as written.
+    pub fn set_scaled_cluster(&mut self, cluster: Cluster) {
+        self.cluster = Self { cluster, ..self.clone() }.multiplied(Factor(self.time_factor().0.recip())).cluster;
+    }
+
+    fn multiplied(&self, factor: Factor) -> Self {
         if factor == Factor::ONE {
             return self.clone();
         }
         let mut document = Value::Table(Self { time_scale: None, ..self.clone() }.to_table());
         visit_times(&mut document, &[&SCHEMA], &mut |value| factor.apply(value));
         let text = super::in_toml(toml::to_string(&document));
-        let read = super::Source::new(&self.name, &text).scenario();
-        let mut scaled = read.unwrap_or_else(|error| unreachable!("only times have changed: {error}"));
-        // Only the shop may have a strategy that differs from the default.
-        if self.load.workload != Workload::Shop {
-            scaled.load.strategy.clone_from(&self.load.strategy);
-        }
-        scaled
+        super::Source::new(&self.name, &text).scenario().unwrap_or_else(|error| unreachable!("only times have changed: {error}"))
     }
 
     /// A sentence for the report, if the times differ from those in the file.
@@ -230,16 +237,8 @@ mod tests {
             let scenario = with(file.name, &[]);
             assert!(scenario.adapts_to_machine(), "{}", file.name);
             let scaled = Scenario { time_scale: Some(TimeScale::Fixed(Factor::MAX)), ..scenario.clone() }.scaled();
-            let [before, after] = [&scenario, &scaled].map(|used| {
-                let mut document = Value::Table(used.to_table());
-                if used.load.workload != Workload::Shop {
-                    document["load"].as_table_mut().unwrap().remove("strategy");
-                }
-                times(&document)
-            });
+            let [before, after] = [&scenario, &scaled].map(|scenario| times(&scenario.to_table().into()));
             assert_eq!(before.iter().map(|time| Span(time.0 * 10)).collect::<Vec<_>>(), after, "{}", file.name);
-            let doubled = with(file.name, &["time_scale=2"]).scaled();
-            assert_eq!(parse("as a load driver gets it", &doubled.to_toml()).unwrap(), doubled);
             assert_eq!(scaled.scaled(), scaled);
         }
     }
@@ -254,6 +253,14 @@ mod tests {
         };
         assert_eq!(arrivals("100", "4"), arrivals("25", "1"));
         assert_eq!(arrivals("'60%'", "4"), arrivals("'60%'", "1"));
+    }
+
+    #[test]
+    fn a_scaled_cluster_is_recorded_with_its_times_as_written() {
+        let written = with("verify-backlog", &["time_scale=2.75"]);
+        let mut recorded = written.clone();
+        recorded.set_scaled_cluster(written.scaled().cluster);
+        assert_eq!(recorded, written);
     }
 
     #[test]
@@ -288,8 +295,8 @@ mod tests {
         adapting.fit(Span::seconds(600)).unwrap();
         assert!(!adapting.adapts_to_machine());
         let mut slow = with("api", &["time_scale=10"]);
-        assert!(slow.fit(Span::seconds(60)).unwrap().is_some_and(|lost| lost.contains("shortened")));
-        assert!(slow.scaled().load.duration < Span::seconds(60));
+        assert!(slow.fit(Span::seconds(100)).unwrap().is_some_and(|lost| lost.contains("shortened")));
+        assert!(slow.scaled().load.duration < Span::seconds(100) && (90..=100).contains(&slow.predicted().as_secs()));
     }
 
     #[test]
