@@ -105,6 +105,8 @@ enum Command {
     /// power loss, and reproducers of known bugs. It enables etcd's own assertions and also checks Raft and the WAL. It stops at the first
     /// violation, and reports what it did and did not test. Known bugs that are still open in the release line are listed and waived.
     ///
+    /// On a slow or busy machine, the suite stretches all its times by a measured factor and takes longer.
+    ///
     /// With --endpoints, it runs only what is safe on an existing cluster: it injects no faults and writes only under a prefix. On an
     /// etcd-compatible store such as kine, it runs the requests of a Kubernetes API server and whatever else the store supports.
     Verify(Box<verify::Args>),
