@@ -50,7 +50,7 @@ impl Preflight {
     /// # Errors
     /// When the run may not use its prefix.
     pub(super) async fn inspect(run: &PlannedRun, prepared: &Prepared, guard: &Guard) -> Result<Self, RunError> {
-        let (load, keys) = (&run.options.scenario.load, &guard.keys);
+        let (load, keys) = (&run.options.scenario.scaled().load, &guard.keys);
         let leftovers = prepared.leftovers().await;
         if let Err(error) = prepared.check_keys(keys).await {
             // They may be the keys that are in the way.
