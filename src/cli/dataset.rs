@@ -10,7 +10,7 @@ use ticketcd_base::settings::types;
 use ticketcd_base::settings::units::{Bound, Span};
 use ticketcd_base::terminal::note;
 use ticketcd_client::etcd::quota::{Usage, tombstone_bytes};
-use ticketcd_client::etcd::remains::count_keys;
+use ticketcd_client::etcd::remains::{count_keys, count_leases};
 use ticketcd_client::record::Sink;
 use ticketcd_load::workload::OVERHEAD_BYTES;
 use ticketcd_model::Keyspace;
@@ -165,6 +165,9 @@ async fn run_command(command: &Command, connection: &Connection, stop: Cancellat
             let sentence = format!("Removed {removed} under {prefix}.");
             if outcome.is_err() && removed != Removed::default() {
                 note(printable::text(&sentence));
+            }
+            if outcome.is_ok() && count_leases(&target.clients, prefix, target.timeout).await.is_none() {
+                note("ticketcd: the cluster did not list its leases for this user, so a lease without a key may remain until it expires");
             }
             outcome.map(|()| (sentence, json!({ "prefix": prefix, "removed": removed.keys, "revoked": removed.leases })))
         }

@@ -247,11 +247,11 @@ async fn the_limit_on_leases_can_be_lifted() {
 async fn the_brake_leaves_room_for_the_clean_up() {
     // The tombstones of the first load are as large as its writes. The second has more bytes in flight than the quota has room for.
     let long_keys = "load.workload.kv={put=0,txn=1,txn_ops=50,key_size=400,key_space_size=1000000,sequential_keys=true}";
-    for load in [[long_keys, "load.buyers=8"], ["load.workload.kv={val_size=300000,key_space_size=1000}", "load.buyers=128"]] {
+    for load in [[long_keys, "load.buyers=8"], ["load.workload.kv={val_size=700000,key_space_size=1000}", "load.buyers=128"]] {
         let (output, result) = run_harmlessly(&[load[0], load[1], "load.duration='100s'", "load.timeout='10s'"]).await;
         output.expect_unwrapped("The load was stopped early");
         let used = result["impact"]["database_bytes_after"].as_i64().unwrap();
-        assert!((QUOTA / 2..QUOTA).contains(&used), "{output}");
+        assert!((QUOTA / 8..QUOTA).contains(&used), "{output}");
     }
 }
 

@@ -26,6 +26,15 @@ use super::worker::{Pending, Worker};
 /// The approximate number of bytes that etcd stores for each write, in addition to the key and the value.
 pub const OVERHEAD_BYTES: u64 = 120;
 
+/// The most that one operation can make the database grow, if it writes `bytes` in all and its largest value has `value_bytes`.
+///
+/// etcd's database keeps up to four values in one leaf, however large they are, and each commit copies the last leaf to new pages. The old
+/// copies are freed only later, so a single write or deletion can need many times the size of a value.
+pub fn operation_bytes_max(bytes: u64, value_bytes: u64) -> u64 {
+    const COPIED_VALUES: u64 = 16;
+    bytes + COPIED_VALUES * value_bytes
+}
+
 /// The settings that a scenario gives a workload.
 pub trait WorkloadSettings: Send + Sync {
     /// Validates the settings. `path` is their dotted path in the scenario, and `txn_operations_max` is the cluster's `--max-txn-ops`.

@@ -44,7 +44,7 @@ pub struct Cat {
 }
 
 /// The kinds of events: the first word of a printed line.
-const KINDS: [&str; 32] = [
+const KINDS: [&str; 33] = [
     "phase",
     "order_placed",
     "order_closed",
@@ -73,6 +73,7 @@ const KINDS: [&str; 32] = [
     "snapshot_page",
     "rate_step",
     "probe",
+    "impact",
     "program",
     "driver_sample",
     "driver_lost",

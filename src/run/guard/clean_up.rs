@@ -45,6 +45,12 @@ impl Guard {
 
         let clients = &target.clients;
         let statuses = settled_statuses(clients).await;
+        let database_bytes_after = statuses.iter().map(|status| status.database_bytes.unsigned_abs()).max().filter(|bytes| *bytes > 0);
+        if self.quotas().any(|(_, quota)| database_bytes_after >= Some(quota.0)) {
+            tracing::warn!(
+                "the database has reached its quota, so etcd rejects writes: compact, defragment, and run `etcdctl alarm disarm`"
+            );
+        }
         // A pod's addresses and files are of no use to the user, whose own command prints what to do.
         let settings = settings.filter(|_| setup.in_pod.is_none());
         Impact {
@@ -57,7 +63,7 @@ impl Guard {
             obstacle,
             clean_command: settings.and_then(|settings| settings.clean_command(self.keys.prefix())),
             database_bytes_before: self.members.iter().map(|member| member.database_bytes).max().unwrap_or(0),
-            database_bytes_after: statuses.iter().map(|status| status.database_bytes.unsigned_abs()).max().filter(|bytes| *bytes > 0),
+            database_bytes_after,
             revision: statuses.iter().map(|status| status.revision).max().unwrap_or(0),
             etcdctl: settings.filter(|_| setup.info.etcd.compatible.is_none()).map(|settings| settings.etcdctl()),
             unfinished_defragmentation: sink.guest().and_then(Guest::unfinished_defragmentation).map(MemberIndex::name),

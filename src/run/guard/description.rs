@@ -33,7 +33,7 @@ impl Guard {
             (
                 "load",
                 format!(
-                    "{load}; the database grows by about {}, and by up to {} more when the keys are removed",
+                    "{load}; the database would grow by about {}, and by up to {} more when the keys are removed",
                     size(growth),
                     size(clean_up)
                 ),

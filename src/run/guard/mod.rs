@@ -106,7 +106,8 @@ impl Guard {
         if needed + self.load.space.operation_bytes_max >= free {
             let largest = size(self.load.space.operation_bytes_max);
             return Err(RunError::Refused(format!(
-                "{state}, which leaves no room for an operation that writes {largest}. Use smaller values"
+                "{state}, and a single operation can make it grow by up to {largest}, because etcd copies recent values with every commit. Use \
+                 smaller values, or raise --quota-backend-bytes"
             )));
         }
         Ok(())

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use ticketcd_base::terminal::{Screen, note};
 use ticketcd_client::etcd::Client;
-use ticketcd_client::etcd::quota::{Quota, size_lag};
+use ticketcd_client::etcd::quota::{Quota, Usage, size_lag};
 use ticketcd_client::etcd::remains::count_keys;
 use ticketcd_client::etcd::sampler::View;
 use ticketcd_client::record::Clock;
@@ -50,6 +50,8 @@ pub(super) struct Brake {
     /// The run's keys when they were last counted, and the operations that had ended by then.
     counted_keys: f64,
     counted_after: u64,
+    /// The free pages that the clean-up can use without making the file grow. They are read only when the load would otherwise stop.
+    reusable_bytes: u64,
 }
 
 impl Brake {
@@ -61,7 +63,16 @@ impl Brake {
             (found.id, Reading { member: found.index, quota, at: clock.now(), database_bytes, operations: 0, bytes_per_operation: 0.0 })
         });
         let readings = readings.collect();
-        let brake = Self { guard, clients, clock, readings, ended: VecDeque::new(), counted_keys: space.keys.initial, counted_after: 0 };
+        let brake = Self {
+            guard,
+            clients,
+            clock,
+            readings,
+            ended: VecDeque::new(),
+            counted_keys: space.keys.initial,
+            counted_after: 0,
+            reusable_bytes: 0,
+        };
         brake.renew_allowance();
         brake
     }
@@ -78,6 +89,10 @@ impl Brake {
             let uncertain_bytes = self.guard.clean_up_bytes(self.live_keys(&fullest) - self.counted_keys);
             if uncertain_bytes > self.room_below(fullest.quota.planned_max(), &fullest) {
                 self.count_keys().await;
+            }
+            self.reusable_bytes = 0;
+            if self.room_below(fullest.quota.planned_max(), &fullest) == 0 {
+                self.read_free_pages().await;
             }
             if self.room_below(fullest.quota.planned_max(), &fullest) == 0 {
                 return self.stop_load(&fullest, &stop);
@@ -128,9 +143,21 @@ impl Brake {
         }
     }
 
+    async fn read_free_pages(&mut self) {
+        let mut reusable = Vec::new();
+        for client in &self.clients {
+            reusable.push(Usage::read(client, None).await.map_or(0, |usage| usage.room_below(0)));
+        }
+        self.reusable_bytes = reusable.into_iter().min().unwrap_or(0);
+    }
+
     /// The bytes that are left below `size_max` once the clean-up and the largest single operation are provided for.
     fn room_below(&self, size_max: u64, reading: &Reading) -> u64 {
-        let reserved = self.guard.clean_up_bytes(self.live_keys(reading)).saturating_add(self.guard.load.space.operation_bytes_max);
+        let reserved = self
+            .guard
+            .clean_up_bytes(self.live_keys(reading))
+            .saturating_sub(self.reusable_bytes)
+            .saturating_add(self.guard.load.space.operation_bytes_max);
         size_max.saturating_sub(reading.database_bytes).saturating_sub(reserved)
     }
 
@@ -149,16 +176,17 @@ impl Brake {
     }
 
     fn stop_load(&self, reading: &Reading, stop: &CancellationToken) {
+        let reserved = self.guard.clean_up_bytes(self.live_keys(reading)) + self.guard.load.space.operation_bytes_max;
         let Reading { member, database_bytes, quota: Quota(quota_bytes), .. } = *reading;
         self.guard.stopped.get_or_init(|| LoadStopped::NearQuota { member, database_bytes, quota_bytes });
         stop.cancel();
         note(Screen::of_stderr().message(&format!(
-            "\nThe database of {} has {} of its quota of {}, and removing the run's keys will add up to {}. Stopping the load before the \
+            "\nThe database of {} has {} of its quota of {}, and up to {} more are needed to finish and clean up. Stopping the load before the \
              cluster rejects writes.",
             member.name(),
             size(database_bytes),
             size(quota_bytes),
-            size(self.guard.clean_up_bytes(self.live_keys(reading)))
+            size(reserved)
         )));
     }
 }

@@ -15,7 +15,7 @@ use super::keys::Keys;
 use crate::worker::Pending;
 use crate::workload::{
     Amount, Behaviours, Blocked, Footprint, Leases, OVERHEAD_BYTES, RandomWeights, SeedError, Space, Started, WorkloadContext,
-    WorkloadPlan, WorkloadSettings, check_weights, fraction_of_mix, seeding_client,
+    WorkloadPlan, WorkloadSettings, check_weights, fraction_of_mix, operation_bytes_max, seeding_client,
 };
 
 /// etcd sends a watch that is behind at most this many revisions at a time.
@@ -136,7 +136,7 @@ impl WorkloadSettings for ApiSettings {
             space: Space {
                 bytes: Amount::growing(f64::from(self.keys) * write_bytes, writes * write_bytes),
                 // One put operation every few seconds writes all the large values.
-                operation_bytes_max: large_bytes,
+                operation_bytes_max: operation_bytes_max(large_bytes, self.large_value_size.into()),
                 keys: Amount::growing(self.keys.into(), fraction(self.lease))
                     .adding_at_most(f64::from(plan.clients) * LEASED_KEYS_PER_CLIENT),
                 key_bytes: KEY_BYTES,

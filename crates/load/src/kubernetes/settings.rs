@@ -14,7 +14,7 @@ use super::{KubernetesWorkload, OBJECTS_PER_LEASE_MAX};
 use crate::worker::Pending;
 use crate::workload::{
     Amount, Blocked, Footprint, Leases, OVERHEAD_BYTES, RandomWeights, SeedError, Space, Started, WorkloadContext, WorkloadPlan,
-    WorkloadSettings, check_weights, fraction_of_mix, seeding_client,
+    WorkloadSettings, check_weights, fraction_of_mix, operation_bytes_max, seeding_client,
 };
 
 /// The usual length of a key.
@@ -121,7 +121,7 @@ impl WorkloadSettings for KubernetesSettings {
         Ok(Footprint {
             space: Space {
                 bytes: Amount::growing(f64::from(self.objects) * object_bytes as f64, writes * object_bytes as f64),
-                operation_bytes_max: object_bytes,
+                operation_bytes_max: operation_bytes_max(object_bytes, object_bytes),
                 keys: Amount::growing(self.objects.into(), fraction(self.create + self.event)),
                 key_bytes: KEY_BYTES,
             },

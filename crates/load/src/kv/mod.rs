@@ -55,7 +55,7 @@ struct KvWorker {
     client: RecordingClient,
     rng: ChaCha8Rng,
     values: Values,
-    /// The key of this worker's latest single put.
+    /// The key of this worker's latest put, which may have been part of a transaction.
     last_put_key: Option<Blob>,
 }
 
@@ -175,6 +175,7 @@ impl KvWorker {
             }
             Purpose::Txn => {
                 let first = shared.sample_key_number(settings.txn_ops, rng);
+                *last_put_key = Some(shared.key(first));
                 let numbers = (0..u64::from(settings.txn_ops)).map(|offset| (first + offset) % u64::from(settings.key_space_size));
                 let puts = numbers.map(|number| TxnOp::Put(shared.put_unique_value(number, values))).collect();
                 Request::Txn(Txn { success: puts, ..Txn::default() })

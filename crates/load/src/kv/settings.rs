@@ -18,7 +18,7 @@ use crate::choice::Weights;
 use crate::worker::Pending;
 use crate::workload::{
     Amount, Behaviours, Blocked, Footprint, Leases, OVERHEAD_BYTES, RandomWeights, SeedError, Space, Started, WorkloadContext,
-    WorkloadPlan, WorkloadSettings, check_weights, fraction_of_mix, seeding_client,
+    WorkloadPlan, WorkloadSettings, check_weights, fraction_of_mix, operation_bytes_max, seeding_client,
 };
 
 /// A transaction with more bytes of values than this counts as large.
@@ -400,7 +400,7 @@ impl WorkloadSettings for KvSettings {
         Ok(Footprint {
             space: Space {
                 bytes: Amount::growing(initial_keys * write_bytes as f64, writes * write_bytes as f64),
-                operation_bytes_max: u64::from(writes_max) * write_bytes,
+                operation_bytes_max: operation_bytes_max(u64::from(writes_max) * write_bytes, write_bytes),
                 keys: Amount::growing(initial_keys, writes).adding_at_most(new_keys_max),
                 key_bytes,
             },

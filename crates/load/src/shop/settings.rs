@@ -14,7 +14,7 @@ use super::{OrderGenerator, ShopWorkload, Strategy, WatchWorkload};
 use crate::worker::Pending;
 use crate::workload::{
     ActiveWorkload, Amount, Behaviours, Blocked, Footprint, Leases, OVERHEAD_BYTES, SeedError, Space, Started, WorkloadContext,
-    WorkloadPlan, WorkloadSettings, fraction_of_mix, seeding_client,
+    WorkloadPlan, WorkloadSettings, fraction_of_mix, operation_bytes_max, seeding_client,
 };
 
 /// The approximate bytes that one purchase writes: a ticket, the event and the user's purchases, plus etcd's overhead for each.
@@ -108,6 +108,7 @@ impl WorkloadSettings for ShopSettings<'_> {
         let dataset = generate_dataset(plan)?;
         let bytes: u64 = dataset.entries.iter().map(|entry| (entry.key.len() + entry.value.len()) as u64 + OVERHEAD_BYTES).sum();
         let tickets: u64 = dataset.catalogue.events.iter().flat_map(|event| &event.kinds).map(|kind| kind.total.unsigned_abs()).sum();
+        let largest_value = dataset.entries.iter().map(|entry| entry.value.len() as u64).fold(PURCHASE_BYTES, u64::max);
         // There cannot be more purchases than tickets, and each user has one key for each event.
         let purchase_keys = tickets.min(u64::from(plan.dataset.users) * u64::from(plan.dataset.events));
         let per_operation = |of_orders: Amount| Amount { per_operation: of_orders.per_operation * orders, ..of_orders };
@@ -115,7 +116,7 @@ impl WorkloadSettings for ShopSettings<'_> {
         Ok(Footprint {
             space: Space {
                 bytes: Amount::growing(bytes as f64, orders * PURCHASE_BYTES as f64).adding_at_most((tickets * PURCHASE_BYTES) as f64),
-                operation_bytes_max: PURCHASE_BYTES * u64::from(self.types_max),
+                operation_bytes_max: operation_bytes_max(PURCHASE_BYTES * u64::from(self.types_max), largest_value),
                 keys: Amount::growing(dataset.entries.len() as f64, orders).adding_at_most(purchase_keys as f64),
                 key_bytes: KEY_BYTES,
             },

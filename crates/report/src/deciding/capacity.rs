@@ -79,6 +79,8 @@ fn judge_step(index: usize, step: &RateStep, objectives: &[Objective], statistic
     let share = |part: u64, all: u64| part as f64 / all.max(1) as f64;
     let mut outcomes = OutcomeCounts::default();
     due_in(&statistics.samples, &window).filter(|sample| sample.is_load()).for_each(|sample| outcomes.add(sample.outcome));
+    // The step's own count includes the operations that were held back.
+    let is_slowed = step.shed > outcomes.shed && statistics.impact.as_ref().is_some_and(|impact| impact.held_back.total() > 0);
     // An older record has the shed operations of a step only in the step's own count.
     outcomes.shed = outcomes.shed.max(step.shed);
     let failed_share = share(outcomes.failed(), outcomes.ended());
@@ -88,7 +90,8 @@ fn judge_step(index: usize, step: &RateStep, objectives: &[Objective], statistic
 
     let mut missed: Vec<String> = Vec::new();
     if shed_share > LOST_SHARE_MAX {
-        missed.push(format!("{} shed because every client was busy", percent(shed_share)));
+        let fate = if is_slowed { "shed, or held back by ticketcd" } else { "shed because every client was busy" };
+        missed.push(format!("{} {fate}", percent(shed_share)));
     }
     // An objective of the scenario takes the place of this bound.
     if failed_share > LOST_SHARE_MAX && !objectives.iter().any(|objective| objective.metric.parse() == Ok(Metric::FailedShare)) {
@@ -151,13 +154,14 @@ pub(crate) fn result(
     let above = steps.iter().enumerate().filter(|(_, step)| !step.missed.is_empty() && step.offered_per_second > per_second.unwrap_or(0.0));
     let there = above.min_by(|(_, one), (_, other)| one.offered_per_second.total_cmp(&other.offered_per_second));
     let limited_by = there.and_then(|(index, _)| {
-        let window = step_window(index, statistics.timeline.steps.get(index)?);
+        let step = statistics.timeline.steps.get(index)?;
+        let window = step_window(index, step);
         let pressure = Pressure {
             purchase_ms: main_line(lines, &window.name, Clock::Service).map(|line| line.p50_ms),
             attempts_lost_share: statistics.attempts_lost_share(),
             members_on_this_host,
             members: statistics.resources.members().count(),
-            slowdown: statistics.impact.as_ref().and_then(bottleneck::slowdown),
+            slowdown: statistics.impact.as_ref().filter(|_| step.shed > 0).and_then(bottleneck::slowdown),
             ..Pressure::default()
         };
         Some(bottleneck::decide(&statistics.resources.during(&window), &pressure))

@@ -147,9 +147,11 @@ fn reasons_invalid(statistics: &Statistics) -> Vec<String> {
         ));
     }
     if reasons.is_empty() && statistics.load().achieved == 0 {
-        reasons.push(
-            "No operation was completed in the measurement window. Check the members' logs, or use a longer load.duration.".to_owned(),
-        );
+        let advice = match statistics.stopped {
+            Some(_) => "The load was stopped before the database could reach its quota, so write less or use a shorter load.warm_up.",
+            None => "Check the members' logs, or use a longer load.duration.",
+        };
+        reasons.push(format!("No operation was completed in the measurement window. {advice}"));
     }
     let (offered, shed) = statistics.undisturbed_offer();
     if offered > 0 && shed as f64 > SHED_SHARE_MAX * offered as f64 {

@@ -91,10 +91,15 @@ pub fn judge(objectives: &[Objective], statistics: &Statistics, latency: &[Laten
 }
 
 /// A load that ticketcd slowed down is not the one that the objective is about. It may meet a limit that the whole load would exceed, and
-/// miss a rate that the whole load would reach.
+/// miss a rate that the whole load would reach. Its pauses also look like outages.
 fn at_reduced_load(result: ObjectiveResult) -> ObjectiveResult {
     let is_rate = result.unit == Unit::PerSecond;
-    if result.outcome != if is_rate { ObjectiveOutcome::Missed } else { ObjectiveOutcome::Met } {
+    let is_decided = match result.outcome {
+        ObjectiveOutcome::Met => is_rate,
+        ObjectiveOutcome::Missed => !is_rate && !matches!(result.metric.parse(), Ok(Metric::Outage(_))),
+        ObjectiveOutcome::Unknown => true,
+    };
+    if is_decided {
         return result;
     }
     let sentence = format!("{}, but ticketcd slowed the load down to protect the cluster's other clients", result.sentence);
