@@ -115,7 +115,7 @@ pub(super) struct ExternalFlags {
     /// File that contains the user's password on its first line
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, requires = EXISTING)]
     password_file: Option<PathBuf>,
-    /// Allow these things, which affect every client. With `leases`, the load is not slowed down to let other leases expire on time
+    /// Allow these operations, which affect the whole cluster. `leases` lifts the limit on new leases per second
     #[arg(long, value_delimiter = ',', value_parser = PossibleValuesParser::new(Maintenance::ALL.map(|(name, _)| name)), requires = EXISTING)]
     allow: Vec<String>,
     /// The members' database quota, such as 8GiB. A run stays below 90% of it [default: what the members report, or 2GiB]
