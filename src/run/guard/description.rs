@@ -70,7 +70,9 @@ impl Guard {
             lines.push(format!("granted at no more than {rate}/s, {reason}; this slows the run down unless you pass --allow leases"));
         }
         if renewed > REVOCATIONS_PER_SECOND {
-            lines.push("if the run is killed, they expire together and delay other clients' leases, unless you clean up first".to_owned());
+            lines.push(
+                "if the run is killed, those kept alive expire together and delay other leases, unless you clean up first".to_owned(),
+            );
         }
         lines
     }
