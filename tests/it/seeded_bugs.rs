@@ -207,6 +207,8 @@ fn exec_reports_bugs_of_etcd_in_the_requests_of_a_program() {
             .arg(ticketcd_binary())
             .args(&["run", "api", "--endpoints", "{endpoints}", "--allow", "compact", "--set", "cluster.flags=[]"])
             .args(&["--set", &format!("load.duration={seconds}s")])
+            // Few watches have a filter, and the proxy slows the load down, so two seconds of the usual mix often don't reach the bug.
+            .set(&["load.workload.api.watch=12", "load.operations_min=3000"])
             .env("SEEDED_BUG", bug)
             .current_dir(&directory)
             .run()
