@@ -50,11 +50,33 @@ fn each_crash_interrupts_one_defragmentation_which_is_then_repeated() {
     for step in ["write 1 of the defragmented copy", "rename 1 of the defragmented copy"] {
         assert!(covered.iter().any(|covered| covered == step), "{step} is not in {covered:?}");
     }
-    // etcd's own log is the known answer: each crash leaves one defragmentation unfinished, and costs one more start.
+    // etcd's own log is the known answer: each crash leaves one defragmentation unfinished, and costs a start before and one after its
+    // repetition.
     let finished = logged(at, "finished defragment");
     assert_eq!(logged(at, "starting defragment") - finished, covered.len());
     assert!(finished > covered.len(), "{finished} finished, for {covered:?}");
-    assert_eq!(logged(at, "starting an etcd server"), 2 * 3 + covered.len());
+    assert_eq!(logged(at, "starting an etcd server"), 2 * 3 + 2 * covered.len());
+}
+
+#[test]
+fn a_member_crashes_after_each_kind_of_change_and_shows_what_it_has_kept() {
+    if !require(Prerequisite::Fuse) {
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let at = directory.path();
+    let crash = r#"fault=[{at="0s",inject.crash_points={during="change_state"}}]"#;
+    let flags = "cluster.flags=['--strict-reconfig-check=false','--bcrypt-cost=4']";
+    // Without writes of the load, no change has to be given up.
+    let result = run(at, &["load.ends_with_faults=true", "load.workload.kv.put=0", flags, crash]).expect_code(0).json();
+    assert_eq!(covered(&result, "a series of changes").len(), 20);
+    assert_eq!(logged(at, "starting an etcd server"), 2 * 3 + 20);
+    // One for each crash, two in each audit, and one for each member across the restart.
+    assert_eq!(find_check(&result, "replicas")["evidence"]["auth_comparisons"], 20 + 2 * 2 + 3);
+    let read = ticketcd(&["history", "cat", "run", "--kind", "admissions"]).current_dir(at).run().expect_code(0).stdout;
+    let readings_with = |text: &str| read.lines().filter(|line| line.contains(text)).count();
+    // The permission exists from the second change of its series to the fifth.
+    assert_eq!([readings_with("no_space"), readings_with(r#""access":"read""#)], [1, 4], "{read}");
 }
 
 #[test]

@@ -2,7 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::auth::Permission;
 use crate::coding::{ARRAY, Input, Output, Recorded, UNSIGNED, recorded};
+use crate::maintenance::Alarm;
 use crate::request::KeyValue;
 use crate::{MemberIndex, Nanos, Revision};
 
@@ -103,6 +105,41 @@ pub struct AuditFacts {
 }
 
 recorded!(AuditFacts { before, after, leases; read_at, members });
+
+/// The users, roles and alarms that members had at one moment. A member that did not tell is left out.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Admissions {
+    pub at: Nanos,
+    pub occasion: Occasion,
+    pub members: Vec<(MemberIndex, Admission)>,
+}
+
+recorded!(Admissions { at, occasion, members });
+
+/// Why members were compared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Occasion {
+    Audit(AuditStage),
+    /// This member has restarted from a crash point.
+    Crash(MemberIndex),
+}
+
+recorded!(enum Occasion { 0 => Audit(value), 1 => Crash(value) });
+
+/// What a member consults before it applies a request: its users, roles and alarms. Every list is sorted.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Admission {
+    /// It counts the changes to users and roles. etcd 3.4 does not report it.
+    pub auth_revision: Option<u64>,
+    /// Each user with its roles. Only the first users of a long list have theirs.
+    pub users: Vec<(String, Vec<String>)>,
+    /// Each role with its permissions. Only the first roles of a long list have theirs.
+    pub roles: Vec<(String, Vec<Permission>)>,
+    pub alarms: Vec<Alarm>,
+}
+
+recorded!(Admission { auth_revision, users, roles, alarms });
 
 /// The ids of a cluster's members, in order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

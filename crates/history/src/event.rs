@@ -7,7 +7,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::annotation::{CancelPlaced, OrderClosed, OrderPlaced, QueryClosed};
-use crate::audit::{AuditClosed, AuditPage};
+use crate::audit::{Admissions, AuditClosed, AuditPage};
 use crate::call::{Invoke, Return};
 use crate::coding::{is_default, recorded};
 use crate::driver::{DriverLost, DriverSample};
@@ -85,6 +85,8 @@ pub enum Event {
     Probe(ProbeAttempt),
     /// The run has cleaned up on an existing cluster.
     Impact(Box<Impact>),
+    /// The members' users, roles and alarms were read.
+    Admissions(Admissions),
 }
 
 recorded!(enum Event {
@@ -94,7 +96,7 @@ recorded!(enum Event {
     17 => AuditClosed(value), 18 => WorkerClosed(value), 19 => Invalid(value), 20 => Ended(value), 21 => CancelPlaced(value),
     22 => Metrics(value), 23 => Host(value), 24 => TokensRenewed(value), 25 => SnapshotPage(value), 26 => RateStep(value),
     27 => DriverSample(value), 28 => DriverLost(value),
-    30 => Program(value), 31 => Protocol(value), 32 => Probe(value), 33 => Impact(value),
+    30 => Program(value), 31 => Protocol(value), 32 => Probe(value), 33 => Impact(value), 34 => Admissions(value),
 });
 
 impl Event {

@@ -59,3 +59,11 @@ pub fn range<'call>(transport: &'call Transport, range: &Range) -> Pending<'call
     let request = Request::Range(Range { stream: false, ..range.clone() });
     Box::pin(async move { call(transport, &request).expect("`call` sends every range").await })
 }
+
+/// Reads the revision of a member's auth store. `etcd-client` has no call for that.
+pub fn auth_revision(transport: &Transport) -> Pending<'_, Decoded<u64>> {
+    Box::pin(async move {
+        let mut messages = transport.call("/etcdserverpb.Auth/AuthStatus", request::grpc_message(&())).await?;
+        Ok(response::auth_revision(messages.pop_message()?))
+    })
+}

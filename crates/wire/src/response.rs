@@ -121,6 +121,17 @@ pub fn decode(request: &Request, message: Bytes, nesting_max: u32) -> Decoded<Re
     Ok(Reply { header: header.map(ResponseHeader), body })
 }
 
+/// The files in `proto/` leave out the auth service.
+#[derive(prost::Message)]
+struct AuthStatusResponse {
+    #[prost(uint64, tag = "3")]
+    auth_revision: u64,
+}
+
+pub(crate) fn auth_revision(message: Bytes) -> Decoded<u64> {
+    Ok(AuthStatusResponse::decode(message)?.auth_revision)
+}
+
 fn decode_election(request: &ElectionRequest, message: Bytes) -> Decoded<(Option<PbResponseHeader>, ElectionResponse)> {
     Ok(match request {
         ElectionRequest::Campaign { .. } => {

@@ -44,7 +44,7 @@ pub struct Cat {
 }
 
 /// The kinds of events: the first word of a printed line.
-const KINDS: [&str; 33] = [
+const KINDS: [&str; 34] = [
     "phase",
     "order_placed",
     "order_closed",
@@ -74,6 +74,7 @@ const KINDS: [&str; 33] = [
     "rate_step",
     "probe",
     "impact",
+    "admissions",
     "program",
     "driver_sample",
     "driver_lost",

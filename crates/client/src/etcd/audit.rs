@@ -4,13 +4,14 @@
 use std::time::Duration;
 
 use itertools::Itertools as _;
-use ticketcd_history::audit::{AuditClosed, AuditFacts, AuditFailure, AuditPage, AuditStage, AuditStatus, MemberList};
+use ticketcd_history::audit::{AuditClosed, AuditFacts, AuditFailure, AuditPage, AuditStage, AuditStatus, MemberList, Occasion};
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{KeyValue, Range};
 use ticketcd_history::snapshot::{KeyState, SnapshotPage, SnapshotStage};
 use ticketcd_history::{Blob, MemberIndex, Nanos, Revision};
 use tokio::time::Instant;
 
+use super::admission::record_admissions;
 use super::client::Client;
 use super::client_error::ClientError;
 use super::collector::range_of;
@@ -51,6 +52,8 @@ pub async fn audit(stage: AuditStage, clients: &[Client], sink: &Sink) {
             (clock.now(), outcome)
         })
     };
+    // These requests go through Raft, so they must be over before a member can be at rest.
+    record_admissions(Occasion::Audit(stage), clients, |_| true, sink).await;
     record(stage, at_one_index(read_all).await, sink).await;
 }
 

@@ -316,6 +316,12 @@ impl Client {
         Ok(KeyspaceHash { hash: response.hash(), compact_revision: response.compact_version(), revision: newest })
     }
 
+    /// The revision of the member's auth store.
+    pub(super) async fn auth_revision(&self, timeout: Duration) -> Result<u64, ClientError> {
+        let sent = async { self.channel().send(|channel| wire::auth_revision(&channel.transport)).await.result };
+        self.remote.ask(timeout, sent).await?.map_err(|error| self.malformed(error))
+    }
+
     /// The ids of the leases the member knows, in order.
     pub async fn leases(&self, timeout: Duration) -> Result<Vec<i64>, ClientError> {
         let response = self.ask(timeout, |etcd| async { etcd.lease_client().leases().await }).await?;

@@ -1,5 +1,6 @@
 //! Clients of members: requests, failover, the meaning of errors, watches, samples, metrics.
 
+pub mod admission;
 pub mod audit;
 mod balancer;
 pub mod barrier;

@@ -141,16 +141,17 @@ async fn alarm(etcd: &Client, request: &AlarmRequest) -> Result<HeaderAndBody, E
     let mut options = AlarmOptions::new();
     options.with_member(request.alarm.member_id);
     let mut response = etcd.maintenance_client().alarm(action, kind, Some(options)).await?;
-    let recorded = |raised: &etcd_client::AlarmMember| {
-        let kind = match raised.alarm() {
-            AlarmType::None => AlarmKind::Any,
-            AlarmType::Nospace => AlarmKind::NoSpace,
-            AlarmType::Corrupt => AlarmKind::Corrupt,
-        };
-        Alarm { member_id: raised.member_id(), kind }
-    };
-    let alarms = response.alarms().iter().map(recorded).collect();
+    let alarms = response.alarms().iter().map(recorded_alarm).collect();
     Ok((response.take_header(), ResponseBody::Maintenance(MaintenanceResponse::Alarms(alarms))))
+}
+
+pub(super) fn recorded_alarm(raised: &etcd_client::AlarmMember) -> Alarm {
+    let kind = match raised.alarm() {
+        AlarmType::None => AlarmKind::Any,
+        AlarmType::Nospace => AlarmKind::NoSpace,
+        AlarmType::Corrupt => AlarmKind::Corrupt,
+    };
+    Alarm { member_id: raised.member_id(), kind }
 }
 
 /// A member rejects a watch within the stream, with a gRPC error as Go prints it. That becomes the error of the call.

@@ -5,7 +5,7 @@ use super::*;
 /// Kinds that no synthetic run shows, because it would take a race inside a member, a new member, a cluster that stands still, or a
 /// request that no shop sends. `tests/it/seeded_bugs.rs` shows the latter on a real etcd. The simulated cluster has neither Raft
 /// nor a WAL, users or elections: those kinds have their mutations in the tests of their checks.
-const WITHOUT_EXAMPLE: [(&str, &str); 59] = [
+const WITHOUT_EXAMPLE: [(&str, &str); 61] = [
     ("availability", "request_fails"),
     ("recovery", "not_restarted"),
     ("exclusion", "two_holders"),
@@ -65,6 +65,8 @@ const WITHOUT_EXAMPLE: [(&str, &str); 59] = [
     ("logs", "recreated_key_compacted"),
     ("recovery", "not_recovered"),
     ("replicas", "different_members"),
+    ("replicas", "different_auth"),
+    ("replicas", "different_alarms"),
 ];
 
 #[test]

@@ -36,10 +36,14 @@ pub fn no_op_write(bytes: usize) -> Request {
 /// # Errors
 /// The name of the request that failed, with its error.
 pub async fn add_and_remove_learner(client: &Client, timeout: Duration) -> Result<(), (&'static str, ClientError)> {
-    // etcd derives a member's id from its URL and the current second, and rejects the id of a removed member.
-    let peer_url = format!("{ABSENT_LEARNER}{}", rand::random_range(1..=u16::MAX));
-    let id = add_learner(client, &peer_url, timeout).await.map_err(|error| ("MemberAdd", error))?;
+    let id = add_absent_learner(client, timeout).await.map_err(|error| ("MemberAdd", error))?;
     change_members(client, timeout, || client.remove_member(id, timeout)).await.map_err(|error| ("MemberRemove", error))
+}
+
+/// Adds a learner that never starts, unless there is one already. Returns its id.
+pub async fn add_absent_learner(client: &Client, timeout: Duration) -> Result<u64, ClientError> {
+    // etcd derives a member's id from its URL and the current second, and rejects the id of a removed member.
+    add_learner(client, &format!("{ABSENT_LEARNER}{}", rand::random_range(1..=u16::MAX)), timeout).await
 }
 
 /// Adds a learner, unless there is one already: the response to an earlier request may have been lost.

@@ -1,5 +1,5 @@
-//! Replicas: at rest every member has the same revision, the same hash, the same leases, members and content; and after a
-//! restart of all members each has what it had before.
+//! Replicas: at rest every member has the same revision, the same hash, the same leases, members, users, roles, alarms and content;
+//! and after a restart of all members each has what it had before.
 //!
 //! Source: etcd replicates by Raft ("In Search of an Understandable Consensus Algorithm", Ongaro and Ousterhout, 2014: state
 //! machine safety, no two members apply different entries at one index), and applying an entry is deterministic. So members
@@ -14,6 +14,7 @@
 //!
 //! All contents are kept in one map from key-value to the members that have it: in a healthy cluster one copy.
 
+mod admission;
 #[cfg(test)]
 mod tests;
 
@@ -24,6 +25,7 @@ use indexmap::IndexMap;
 use itertools::Itertools;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
+use self::admission::AdmissionComparer;
 use crate::core::anomalies::{Anomalies, evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::audits::{Audits, MemberSet, member_bit, stage_name};
@@ -43,7 +45,16 @@ pub static CHECK: CheckInfo = CheckInfo {
     name: "replicas",
     promise: "All members hold the same data once the cluster is idle, and again after all members are restarted.",
     source: "Raft's state machine safety, and etcd's durability",
-    kinds: &[&DIFFERENT_HASH, &DIFFERENT_CONTENT, &DIFFERENT_REVISION, &DIFFERENT_LEASES, &DIFFERENT_MEMBERS, &LOST_AFTER_RESTART],
+    kinds: &[
+        &DIFFERENT_HASH,
+        &DIFFERENT_CONTENT,
+        &DIFFERENT_REVISION,
+        &DIFFERENT_LEASES,
+        &DIFFERENT_MEMBERS,
+        &DIFFERENT_AUTH,
+        &DIFFERENT_ALARMS,
+        &LOST_AFTER_RESTART,
+    ],
     basis: Basis::Audits,
     view: None,
     online: false,
@@ -60,6 +71,10 @@ static DIFFERENT_LEASES: AnomalyKind = AnomalyKind::new("different_leases", "Idl
     .undetectable_if_shared("leases of other clients are granted and expire during the audit");
 static DIFFERENT_MEMBERS: AnomalyKind = AnomalyKind::new("different_members", "Idle members have different member lists.")
     .undetectable_if_shared("the membership may change during the audit");
+static DIFFERENT_AUTH: AnomalyKind = AnomalyKind::new("different_auth", "Members have different users, roles or auth revisions.")
+    .undetectable_if_shared("users and roles belong to other clients, and are not read");
+static DIFFERENT_ALARMS: AnomalyKind = AnomalyKind::new("different_alarms", "Members have different alarms.")
+    .undetectable_if_shared("alarms may be raised and disarmed during the audit");
 static LOST_AFTER_RESTART: AnomalyKind = AnomalyKind::new("lost_after_restart", "A member lost data when all members were restarted.")
     .undetectable_if_shared("the members are not restarted for a second audit");
 
@@ -71,8 +86,9 @@ pub struct Replicas {
     /// Keys deleted after the first audit began, with the revision of the last deletion.
     deleted: FxHashMap<Blob, Revision>,
     auditing: bool,
-    /// The hashes that were compared during the load, after crash points.
-    after_crashes: Comparisons,
+    /// What was compared as soon as it was observed: the hashes after crash points, and all users, roles and alarms.
+    early: Comparisons,
+    admissions: AdmissionComparer,
     now: Nanos,
     /// Whether there is one reading only: of a single member that is not restarted, or through an address that leads to several.
     is_alone: bool,
@@ -111,14 +127,15 @@ impl Check for Replicas {
             }
             Observation::Event(Event::Fault(FaultEvent { at, stage: FaultStage::Effect(effect), .. })) => {
                 let FaultEffect::HashCompared { member, other, revision, is_equal } = *effect else { return };
-                self.after_crashes.count += 1;
+                self.early.count += 1;
                 if !is_equal {
                     let (one, two) = (member.name(), other.name());
                     let explanation = vec![format!("After its crash, {one} has another hash than {two} at revision {revision}.")];
                     let anomaly = Anomaly { members: vec![one, two], revision: Some(revision), ..Anomaly::of_member(member, explanation) };
-                    self.after_crashes.anomalies.add(&DIFFERENT_HASH, *at, anomaly);
+                    self.early.anomalies.add(&DIFFERENT_HASH, *at, anomaly);
                 }
             }
+            Observation::Event(Event::Admissions(read)) => self.admissions.observe(read, &mut self.early.anomalies),
             Observation::Revision(revision) => {
                 self.now = self.now.max(revision.at);
                 if self.auditing {
@@ -136,7 +153,7 @@ impl Check for Replicas {
     }
 
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
-        let mut found = std::mem::take(&mut self.after_crashes);
+        let mut found = std::mem::take(&mut self.early);
         for stage in [AuditStage::Healed, AuditStage::Restarted] {
             if self.audits.any(stage) {
                 found.reasons.extend(self.audits.missing(stage, end.info));
@@ -151,12 +168,13 @@ impl Check for Replicas {
             reasons.push("No two readings could be compared.".to_owned());
         }
         let audited = |stage| u64::from(self.audits.complete(stage).count_ones());
-        let counts = evidence([
+        let mut counts = evidence([
             ("members_healed", audited(AuditStage::Healed)),
             ("members_restarted", audited(AuditStage::Restarted)),
             ("comparisons", count),
             ("key_values", self.contents.len() as u64),
         ]);
+        counts.extend((self.admissions.count > 0).then(|| ("auth_comparisons".to_owned(), self.admissions.count)));
         anomalies.into_finding(&CHECK, counts, one_reason(&reasons))
     }
 }

@@ -3,8 +3,10 @@ use crate::core::engine::Judge;
 use crate::core::verdict::{AnomalyGroup, Finding, Verdict};
 use crate::testing::{Record, RequestOutcome, Shape, Simulation};
 use ticketcd_history::MemberIndex;
-use ticketcd_history::audit::{AuditClosed, AuditFacts, AuditFailure, AuditPage, AuditStage, MemberList};
+use ticketcd_history::audit::{Admission, Admissions, AuditClosed, AuditFacts, AuditFailure, AuditPage, AuditStage, MemberList, Occasion};
+use ticketcd_history::auth::Permission;
 use ticketcd_history::event::Event;
+use ticketcd_history::maintenance::{Alarm, AlarmKind};
 use ticketcd_history::request::KeyValue;
 use ticketcd_history::run_info::Gateway;
 
@@ -244,4 +246,48 @@ fn one_reading_of_one_member_is_compared_with_nothing() {
     };
     assert!(applies(1, true, None) && applies(3, false, None));
     assert!(!applies(1, false, None) && !applies(1, false, Some(Gateway::Balancer)));
+}
+
+fn admission() -> Admission {
+    let permission = Permission { key: "a".into(), ..Permission::default() };
+    let (users, roles) = (vec![("ann".to_owned(), vec!["clerk".to_owned()])], vec![("clerk".to_owned(), vec![permission])]);
+    Admission { auth_revision: Some(5), users, roles, alarms: Vec::new() }
+}
+
+/// The findings when these members had an edited admission at these stages, and the same one otherwise.
+fn judge_admissions(stages: &[AuditStage], members: &[u8], edit: impl Fn(&mut Admission)) -> Finding {
+    let mut audited = record(3);
+    for stage in [Healed, Restarted] {
+        let mut read = vec![admission(); 3];
+        for member in members.iter().filter(|_| stages.contains(&stage)) {
+            edit(&mut read[usize::from(*member)]);
+        }
+        let members = (0..).map(MemberIndex).zip(read).collect();
+        let last = audited.events.len() - 1;
+        audited.events.insert(last, Event::Admissions(Admissions { at: 0, occasion: Occasion::Audit(stage), members }));
+    }
+    judge(&audited)
+}
+
+#[test]
+fn members_with_other_users_roles_or_alarms_differ() {
+    let kinds = |edit: fn(&mut Admission)| {
+        let finding = judge_admissions(&[Healed, Restarted], &[1], edit);
+        verdict(&finding).1.join(" ")
+    };
+    assert_eq!(kinds(|_| {}), "");
+    assert_eq!(kinds(|admission| admission.auth_revision = None), "", "a release without AuthStatus");
+    assert_eq!(kinds(|admission| admission.auth_revision = Some(6)), "different_auth");
+    assert_eq!(kinds(|admission| admission.users.clear()), "different_auth");
+    assert_eq!(kinds(|admission| admission.users[0].1.clear()), "different_auth");
+    assert_eq!(kinds(|admission| admission.roles[0].1.clear()), "different_auth");
+    assert_eq!(kinds(|admission| admission.alarms.push(Alarm { member_id: 1, kind: AlarmKind::NoSpace })), "different_alarms");
+}
+
+#[test]
+fn a_role_that_all_members_forget_is_lost_unless_somebody_changed_it() {
+    let forgotten = judge_admissions(&[Restarted], &[0, 1, 2], |admission| admission.roles.clear());
+    assert_eq!(verdict(&forgotten), (Verdict::Violation, vec!["lost_after_restart"]));
+    let deleted = judge_admissions(&[Restarted], &[0, 1, 2], |admission| (admission.roles, admission.auth_revision) = (vec![], Some(6)));
+    assert_eq!(verdict(&deleted), (Verdict::Pass, vec![]));
 }

@@ -2,9 +2,13 @@
 //!
 //! The steps are not listed anywhere, because they differ between builds of etcd, and a bug may be a step too many. The operation runs once
 //! undisturbed to find them. Each crash is then a fault of its own in the record, so that a finding names its step.
+//!
+//! With `change_state`, the crashes come after whole changes instead. The module `changes` lists those.
 
+mod changes;
 mod operation;
 
+use std::fmt;
 use std::time::{Duration, Instant};
 
 use rand::seq::SliceRandom as _;
@@ -19,8 +23,9 @@ use ticketcd_history::fault::{ActionFailure, ActionResult, FaultAction, ProcessA
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
+use self::changes::Change;
 pub use self::operation::DiskOperation;
-use self::operation::Execution;
+use self::operation::{Execution, Urgency};
 use super::membership::MEMBERS_MIN;
 use super::{Aim, Facts, Fault, FaultExecutor, Inject, Injected, Injection, Kill, Pending, PowerLoss, Repetition, ResolvedTarget, Scope};
 use crate::testbed::local::disk::steps::{Action, Step};
@@ -47,9 +52,26 @@ struct Agenda {
     during: DiskOperation,
     /// When the time limit is reached.
     deadline: Option<Instant>,
-    steps: Vec<Step>,
-    /// The steps at which no member has crashed yet. The next one is the last.
-    pending: Vec<Step>,
+    points: Vec<Point>,
+    /// The points at which no member has crashed yet. The next one is the last.
+    pending: Vec<Point>,
+}
+
+/// Where a member is crashed.
+#[derive(Clone, Copy)]
+enum Point {
+    Before(Step),
+    After(Change),
+}
+
+/// Completes "a crash before …".
+impl fmt::Display for Point {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Before(step) => step.fmt(formatter),
+            Self::After(change) => write!(formatter, "the write that follows {}", change.name()),
+        }
+    }
 }
 
 impl Fault for CrashPoints {
@@ -72,16 +94,27 @@ impl Fault for CrashPoints {
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
         Box::pin(async move {
-            let agenda = self.find_steps(&executor).await.map_err(not_crashed)?;
+            let agenda = self.agenda(&executor).await.map_err(not_crashed)?;
             Box::new(agenda).repeat(executor, target).await
         })
     }
 }
 
 impl CrashPoints {
-    /// Runs the operation undisturbed.
-    async fn find_steps(&self, executor: &FaultExecutor) -> Result<Agenda, ActionFailure> {
+    async fn agenda(&self, executor: &FaultExecutor) -> Result<Agenda, ActionFailure> {
         let deadline = self.time_limit.map(|limit| Instant::now() + limit.0);
+        let points: Vec<Point> = match self.during {
+            DiskOperation::ChangeState => Change::all().map(Point::After).collect(),
+            _ => self.find_steps(executor).await?.into_iter().map(Point::Before).collect(),
+        };
+        let mut pending = points.clone();
+        pending.shuffle(&mut stream(executor.seed, "crash points", executor.fault));
+        pending.sort_by_key(|point| if let Point::Before(step) = point { self.during.urgency(*step) } else { Urgency::Usual });
+        Ok(Agenda { during: self.during, deadline, points, pending })
+    }
+
+    /// Runs the operation undisturbed.
+    async fn find_steps(&self, executor: &FaultExecutor) -> Result<Vec<Step>, ActionFailure> {
         // The first preparation finds no key to delete, and a compaction after it would have fewer steps than the later ones.
         if self.during == DiskOperation::Compact {
             Execution::prepare(self.during, executor).await?;
@@ -96,11 +129,7 @@ impl CrashPoints {
         if steps.is_empty() {
             return Err(ActionFailure::Refused { detail: self.during.why_not_seen() });
         }
-        let mut pending = steps.clone();
-        pending.shuffle(&mut stream(executor.seed, "crash points", executor.fault));
-        // These come last. Otherwise hundreds of batches would use up the time before a unique step, such as a rename, has its turn.
-        pending.sort_by_key(|step| !self.during.is_of_later_batch(*step));
-        Ok(Agenda { during: self.during, deadline, steps, pending })
+        Ok(steps)
     }
 }
 
@@ -112,9 +141,13 @@ impl Repetition for Agenda {
     fn repeat(mut self: Box<Self>, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'static, Injected> {
         Box::pin(async move {
             // An execution may skip a step that the first one took. That step stays uncovered.
-            while let Some(step) = self.pending.pop() {
+            while let Some(point) = self.pending.pop() {
                 let execution = Execution::prepare(self.during, &executor).await.map_err(not_crashed)?;
-                if let Some(injection) = self.crash_before(step, execution).await? {
+                let crashed = match point {
+                    Point::Before(step) => self.crash_before(step, execution).await?,
+                    Point::After(change) => self.crash_after(change, execution).await?,
+                };
+                if let Some(injection) = crashed {
                     // Getting a member to install a snapshot disturbs the others too.
                     return Ok(Injection { members: target.members, next: Some(self), ..injection });
                 }
@@ -127,7 +160,7 @@ impl Repetition for Agenda {
 impl Agenda {
     /// Runs the operation, and crashes the member before `step`. Returns `None` if the operation ended without that step.
     async fn crash_before(&self, step: Step, execution: Execution) -> Result<Option<Injection>, Vec<FaultAction>> {
-        let (member, has_stopped) = (execution.member, execution.disk.trace(execution.steps(), Some(step)));
+        let has_stopped = execution.disk.trace(execution.steps(), Some(step));
         let crashed = CancellationToken::new();
         // It is a task because it must go on after the crash: a recorded call that is dropped would leave a gap in the history.
         let mut interrupted = AbortOnDropHandle::new(tokio::spawn({
@@ -141,18 +174,10 @@ impl Agenda {
             return Ok(None);
         }
         crashed.cancel();
-        let (target, restart_after) = (Target::Member(member.0), Span::default());
-        let crash = if step.action == Action::Sync {
-            Inject::PowerLoss(PowerLoss { target, restart_after, names: NameOrder::Journaled, lose_all: false })
-        } else {
-            Inject::Kill(Kill { target, restart_after })
-        };
-        let target = ResolvedTarget { members: vec![member], links: Vec::new(), claim: None };
-        let mut injection = crash.inject(execution.executor.clone(), target).await?;
-        let (operation, steps) = (self.during.name().to_owned(), self.steps.iter().map(Step::to_string).collect());
-        injection.actions.insert(0, FaultAction::CrashPoint { member, operation, step: step.to_string(), steps });
+        let mut injection = self.crash(Point::Before(step), &execution).await?;
         let restart = injection.heal;
         injection.heal = Box::pin(async move {
+            execution.before_restart().await;
             let mut healing = restart.await;
             // The operation does not panic, and it is expected to fail because its member has crashed.
             let _ = (&mut interrupted).await;
@@ -160,6 +185,40 @@ impl Agenda {
             healing
         });
         Ok(Some(injection))
+    }
+
+    /// Makes a change, and crashes the member once it has stored that. Returns `None` if other writes kept getting in between.
+    async fn crash_after(&self, change: Change, execution: Execution) -> Result<Option<Injection>, Vec<FaultAction>> {
+        let Some(series) = changes::make_last(change, &execution).await else { return Ok(None) };
+        let mut injection = match self.crash(Point::After(change), &execution).await {
+            Ok(injection) => injection,
+            Err(failed) => {
+                series.finish().await;
+                return Err(failed);
+            }
+        };
+        let restart = injection.heal;
+        injection.heal = Box::pin(async move {
+            let mut healing = restart.await;
+            healing.effects.extend(series.audit_and_finish().await);
+            healing
+        });
+        Ok(Some(injection))
+    }
+
+    async fn crash(&self, point: Point, execution: &Execution) -> Injected {
+        let member = execution.member;
+        let (target, restart_after) = (Target::Member(member.0), Span::default());
+        let crash = if matches!(point, Point::Before(step) if step.action == Action::Sync) {
+            Inject::PowerLoss(PowerLoss { target, restart_after, names: NameOrder::Journaled, lose_all: false })
+        } else {
+            Inject::Kill(Kill { target, restart_after })
+        };
+        let target = ResolvedTarget { members: vec![member], links: Vec::new(), claim: None };
+        let mut injection = crash.inject(execution.executor.clone(), target).await?;
+        let (operation, steps) = (self.during.name().to_owned(), self.points.iter().map(Point::to_string).collect());
+        injection.actions.insert(0, FaultAction::CrashPoint { member, operation, step: point.to_string(), steps });
+        Ok(injection)
     }
 }
 

@@ -6,11 +6,13 @@ use std::time::{Duration, Instant};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_client::etcd::admission::record_admissions;
 use ticketcd_client::etcd::maintainer::Maintainer;
 use ticketcd_client::etcd::probe::{ABSENT_LEARNER, add_and_remove_learner, no_op_write};
 use ticketcd_client::etcd::watch::record_past_events;
 use ticketcd_client::etcd::{CallError, Client, RecordingClient, member_at};
 use ticketcd_history::annotation::Purpose;
+use ticketcd_history::audit::Occasion;
 use ticketcd_history::fault::{ActionFailure, FaultEffect, ProcessOperation};
 use ticketcd_history::request::{Compact, Put, Request, Txn, TxnOp, delete, get, put, scan};
 use ticketcd_history::{Blob, MemberIndex, Revision};
@@ -25,9 +27,9 @@ use crate::release::Version;
 use crate::testbed::local::disk::steps::{Action, Beginning, Role, Step, StepFilter};
 use crate::testbed::{Cluster, Disk};
 
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a restarted member may take to serve again before its audit is skipped. The fault then goes on waiting for its recovery.
-const START_TIMEOUT: Duration = Duration::from_secs(20);
+pub(super) const START_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a WAL segment is filled at most, as when the cluster has lost its quorum.
 const FILLING_TIMEOUT: Duration = Duration::from_secs(30);
 /// etcd commits its database every 100 ms, so the last steps of most operations come after its response.
@@ -67,6 +69,18 @@ pub enum DiskOperation {
     Defragment,
     /// A member applies the addition and the removal of a learner. Without `--strict-reconfig-check=false`, each change waits for 5 s.
     ChangeMembership,
+    /// A member applies each kind of change to keys, leases, users, roles, alarms and members, and crashes once that is in its database
+    /// and before any other write. The load must leave gaps for that: about ten writes a second are fine.
+    ChangeState,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Urgency {
+    /// One of the later batches, which much resemble the earlier ones. There may be hundreds.
+    Last,
+    Usual,
+    /// A crash here leaves files of a kind that no other step leaves.
+    First,
 }
 
 impl DiskOperation {
@@ -78,6 +92,7 @@ impl DiskOperation {
             Self::Compact => "a compaction",
             Self::Defragment => "a defragmentation",
             Self::ChangeMembership => "a membership change",
+            Self::ChangeState => "a series of changes",
         }
     }
 
@@ -87,9 +102,17 @@ impl DiskOperation {
         matches!(self, Self::Compact | Self::Defragment)
     }
 
-    /// Whether a step belongs to one of the later batches, which much resemble the earlier ones.
-    pub(super) fn is_of_later_batch(self, step: Step) -> bool {
-        step.number > if self == Self::Compact { EARLY_COMPACTION_STEPS } else { EARLY_DEFRAGMENTATION_STEPS }
+    /// How soon a step gets its crash, in case the time does not suffice for all.
+    pub(super) fn urgency(self, step: Step) -> Urgency {
+        let early_steps = if self == Self::Compact { EARLY_COMPACTION_STEPS } else { EARLY_DEFRAGMENTATION_STEPS };
+        match (self, step.action) {
+            // The segment has outgrown its preallocated length, and the end of its last record is still in etcd's buffer.
+            (Self::CutWal, Action::Truncate) if step.number == 1 && step.role == Role::Wal => Urgency::First,
+            // The copy is complete, so it is the leftover that can do the most harm.
+            (Self::Defragment, Action::Rename) => Urgency::First,
+            _ if step.number > early_steps => Urgency::Last,
+            _ => Urgency::Usual,
+        }
     }
 
     /// Why members with these flags cannot be crashed at the steps of this operation, as a sentence. `None` if they can.
@@ -117,7 +140,7 @@ impl DiskOperation {
         let advice = match self {
             Self::InstallSnapshot | Self::TakeSnapshot => "; set --snapshot-count=10 and --snapshot-catchup-entries=20 in cluster.flags",
             Self::CutWal => "; --max-request-bytes must allow requests of 1 MB",
-            Self::Compact | Self::Defragment | Self::ChangeMembership => "",
+            Self::Compact | Self::Defragment | Self::ChangeMembership | Self::ChangeState => "",
         };
         format!("no member began {}{advice}", self.name())
     }
@@ -128,11 +151,11 @@ impl DiskOperation {
 pub(super) struct Execution {
     operation: DiskOperation,
     pub(super) executor: FaultExecutor,
-    maintainer: Maintainer,
+    pub(super) maintainer: Maintainer,
     pub(super) member: MemberIndex,
     pub(super) disk: Arc<Disk>,
     /// A member that stays up, and gets the requests.
-    other: MemberIndex,
+    pub(super) other: MemberIndex,
     /// The revision at which to compact.
     compact_at: Option<Revision>,
 }
@@ -143,9 +166,13 @@ impl Execution {
         let refused = |detail: &str| ActionFailure::Refused { detail: detail.to_owned() };
         let maintainer = executor.maintainer.clone().ok_or_else(|| refused("crash points need a run"))?;
         let size = executor.testbed.size();
-        // A leader that has sent a snapshot keeps its log for 30 s, and would not send another. So each leader is the next one to fall behind.
+        let leader = || async { maintainer.await_leader().await.ok_or_else(|| refused("the cluster has no leader")) };
         let member = match operation {
-            DiskOperation::InstallSnapshot => maintainer.await_leader().await.ok_or_else(|| refused("the cluster has no leader"))?,
+            // A leader that has sent a snapshot keeps its log for 30 s, and would not send another. So each leader is the next one to fall
+            // behind.
+            DiskOperation::InstallSnapshot => leader().await?,
+            // Every member applies a change in the same way, and the crash of a follower costs no election.
+            DiskOperation::ChangeState => member_at((leader().await?.index() + 1) % size),
             _ => member_at(executor.fault as usize % size),
         };
         let (other, disk) = (member_at((member.index() + 1) % size), executor.testbed.member(member)?.disk()?);
@@ -168,6 +195,8 @@ impl Execution {
             DiskOperation::Compact => (Beginning::Entry(physical_compaction(self.compact_at.unwrap_or_default())), &[Database], None),
             DiskOperation::Defragment => (Beginning::Step(Write, NewDatabase), &[NewDatabase, Directory], None),
             DiskOperation::ChangeMembership => (Beginning::Entry(ABSENT_LEARNER.into()), &[Wal, Database], Some(2)),
+            // Its crashes come between changes, and not within one.
+            DiskOperation::ChangeState => (Beginning::Step(Write, Wal), &[], None),
         };
         StepFilter { beginning, roles, repeats_max }
     }
@@ -189,13 +218,24 @@ impl Execution {
                     None => None,
                 };
             }
-            // If the database loses a key first, whatever an interrupted defragmentation left behind is out of date.
-            DiskOperation::Defragment => {
-                if let Some((_, after_deletion)) = self.replace_key().await {
-                    self.maintainer.compact_at(after_deletion).await;
-                }
+            DiskOperation::Defragment | DiskOperation::TakeSnapshot | DiskOperation::CutWal | DiskOperation::ChangeMembership => {
+                self.outdate_leftovers().await;
             }
-            DiskOperation::TakeSnapshot | DiskOperation::CutWal | DiskOperation::ChangeMembership => {}
+            DiskOperation::ChangeState => {}
+        }
+    }
+
+    /// Removes every trace of a key from the database, so that whatever an interrupted operation has left behind is out of date.
+    async fn outdate_leftovers(&self) {
+        if let Some((_, after_deletion)) = self.replace_key().await {
+            self.maintainer.compact_at(after_deletion).await;
+        }
+    }
+
+    /// A member repeats the installation of a snapshot as soon as it starts, so the data must change while it is down.
+    pub(super) async fn before_restart(&self) {
+        if self.operation == DiskOperation::InstallSnapshot {
+            self.replace_key().await;
         }
     }
 
@@ -213,6 +253,7 @@ impl Execution {
             DiskOperation::ChangeMembership => {
                 crashed.run_until_cancelled(add_and_remove_learner(self.client(self.other), REQUEST_TIMEOUT)).await;
             }
+            DiskOperation::ChangeState => {}
         }
         if !crashed.is_cancelled() && !self.operation.ends_with_response() {
             // The member may be behind the one that responded.
@@ -238,15 +279,31 @@ impl Execution {
             self.run(&CancellationToken::new()).await;
             self.disk.end_trace();
         }
-        match self.compare_hashes().await {
+        // A member indexes its database only when it starts. Until then it ignores any record that the new file should not have.
+        if self.operation == DiskOperation::Defragment {
+            self.executor.clone().apply(self.member, ProcessOperation::Kill).await;
+            self.executor.clone().apply(self.member, ProcessOperation::Start).await;
+            self.await_serving().await.then_some(())?;
+        }
+        self.record_admissions().await;
+        self.compare_hashes().await
+    }
+
+    pub(super) async fn record_admissions(&self) {
+        let Maintainer { clients, sink, .. } = &self.maintainer;
+        record_admissions(Occasion::Crash(self.member), clients, |member| [self.member, self.other].contains(&member), sink).await;
+    }
+
+    pub(super) async fn compare_hashes(&self) -> Option<FaultEffect> {
+        match self.try_to_compare_hashes().await {
             // An election or a compaction may have got in the way.
-            None => self.compare_hashes().await,
+            None => self.try_to_compare_hashes().await,
             compared => compared,
         }
     }
 
     /// `None` if a request fails, or if a compaction makes the hashes incomparable.
-    async fn compare_hashes(&self) -> Option<FaultEffect> {
+    async fn try_to_compare_hashes(&self) -> Option<FaultEffect> {
         let Self { member, other, .. } = *self;
         // The revision is new, so it is above the compacted one. Each member has applied it once it has served a linearizable read.
         let revision = self.put("").await?;
@@ -271,17 +328,17 @@ impl Execution {
         self.call(self.other, Request::Put(self.unique_put(suffix))).await
     }
 
-    fn unique_put(&self, suffix: &str) -> Put {
+    pub(super) fn unique_put(&self, suffix: &str) -> Put {
         put(self.key(suffix), self.maintainer.sink.now().to_string().into())
     }
 
     /// One of the keys that give a compaction something to remove.
-    fn key(&self, suffix: &str) -> Blob {
+    pub(super) fn key(&self, suffix: &str) -> Blob {
         self.executor.keys.meta(format_args!("crash-points{suffix}"))
     }
 
     /// Sends a request and records it. Returns the revision of its response.
-    async fn call(&self, member: MemberIndex, request: Request) -> Option<Revision> {
+    pub(super) async fn call(&self, member: MemberIndex, request: Request) -> Option<Revision> {
         let mut client = RecordingClient::new(self.maintainer.clients.clone(), member, REQUEST_TIMEOUT, self.maintainer.sink.clone());
         let response = CallError::response(client.call(Purpose::Settle, &[], request).await);
         client.close().await;
@@ -309,7 +366,7 @@ impl Execution {
         self.executor.testbed.await_member_healthy(self.member, START_TIMEOUT).await.is_ok()
     }
 
-    fn client(&self, member: MemberIndex) -> &Client {
+    pub(super) fn client(&self, member: MemberIndex) -> &Client {
         &self.maintainer.clients[member.index()]
     }
 }

@@ -11,8 +11,10 @@ use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::sync::Arc;
 
+use itertools::Itertools as _;
 use nix::errno::Errno;
 use nix::unistd::{Whence, lseek};
+use rand::seq::IndexedRandom as _;
 use rand::{Rng, RngExt};
 
 use super::SyncScope;
@@ -180,11 +182,14 @@ impl Change {
 
     /// A length that the file has on the disk while this change is not complete there. An append grows it page by page.
     fn sample_length(&self, random: &mut impl Rng) -> u64 {
-        if self.written.is_empty() || self.written.end <= self.length {
-            return self.length;
-        }
-        let reached = random.random_range(self.length..self.written.end);
-        self.length.max(reached - reached % u64::from(PAGE_BYTES))
+        let pages = self.appended_pages();
+        if pages.is_empty() || random.random_ratio(1, 4) { self.length } else { random.random_range(pages) * u64::from(PAGE_BYTES) }
+    }
+
+    /// The numbers of the pages that begin inside what it appended.
+    fn appended_pages(&self) -> Range<u64> {
+        let end = if self.written.is_empty() { 0 } else { self.written.end };
+        self.length / u64::from(PAGE_BYTES) + 1..end.div_ceil(PAGE_BYTES.into())
     }
 }
 
@@ -220,7 +225,7 @@ fn undo_all(file: &File, changes: &[Change]) -> io::Result<u64> {
 /// a surviving one has cut off comes back.
 fn tear(file: &File, changes: &[Change], random: &mut impl Rng) -> io::Result<u64> {
     // The journal has the lengths that the changes before this one set.
-    let journaled = if random.random_bool(0.5) { changes.len() } else { random.random_range(0..=changes.len()) };
+    let journaled = sample_journaled(changes, random);
     let length = match changes.get(journaled) {
         Some(change) => change.sample_length(random),
         None => file.metadata()?.len(),
@@ -230,6 +235,19 @@ fn tear(file: &File, changes: &[Change], random: &mut impl Rng) -> io::Result<u6
     let lost_bytes = undo_all(file, &changes[end..])? + undo_sectors(file, &changes[first..end], length, random)?;
     file.set_len(length)?;
     Ok(lost_bytes)
+}
+
+/// How many changes have their lengths in the journal.
+///
+/// A file that ends in the middle of a write is the hardest to recover from, and few small appends cross a page. So those that do are
+/// chosen more often than their share.
+fn sample_journaled(changes: &[Change], random: &mut impl Rng) -> usize {
+    let divisible = changes.iter().positions(|change| !change.appended_pages().is_empty()).collect_vec();
+    match divisible.choose(random) {
+        Some(position) if random.random_ratio(1, 3) => *position,
+        _ if random.random_bool(0.5) => changes.len(),
+        _ => random.random_range(0..=changes.len()),
+    }
 }
 
 /// Takes random sectors of changes back, and all beyond `length`; returns how many written bytes are lost.
@@ -389,6 +407,14 @@ mod tests {
     fn a_long_append_may_end_at_any_page() {
         let left = outcomes(&[b'a'; SECTOR], |bench| bench.write(SECTOR, &[b'b'; 19 * SECTOR]));
         assert_eq!(left.iter().map(String::len).collect::<BTreeSet<_>>(), BTreeSet::from([1, 8, 16, 20]));
+    }
+
+    /// As in a WAL that was repaired, and so has no preallocated space left.
+    #[test]
+    fn many_small_appends_often_end_inside_the_one_that_crosses_a_page() {
+        let append = |bench: &mut Bench| (1..50).for_each(|record| bench.write(record * 100, &[b'b'; 100]));
+        let inside = (0..200).filter(|seed| cut(*seed, &[b'a'; 100], &append).0.len() == usize::from(PAGE_BYTES)).count();
+        assert!((30..80).contains(&inside), "{inside} of 200");
     }
 
     /// As etcd clears the end of its log when it starts.

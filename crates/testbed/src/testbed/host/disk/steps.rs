@@ -52,7 +52,7 @@ impl Role {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Step {
     pub(crate) action: Action,
-    role: Role,
+    pub(crate) role: Role,
     /// Counted from 1.
     pub(crate) number: usize,
 }

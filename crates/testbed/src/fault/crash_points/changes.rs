@@ -1,0 +1,244 @@
+//! Each kind of change to a member's stored state, made so that it is the last one in the member's database.
+//!
+//! Every kind has its own code to store itself and the index of its Raft entry. If that code forgets something, the next write usually
+//! makes up for it. So only a crash in between shows that a change is lost, or that it is applied twice.
+
+use std::time::{Duration, Instant};
+
+use ticketcd_client::etcd::Client;
+use ticketcd_client::etcd::probe::{add_absent_learner, add_and_remove_learner};
+use ticketcd_history::Revision;
+use ticketcd_history::auth::{Access, AuthRequest, Permission};
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::fault::FaultEffect;
+use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceRequest};
+use ticketcd_history::request::{Put, Request, Txn, TxnOp, delete, get};
+use tokio::time::sleep;
+
+use super::operation::{Execution, REQUEST_TIMEOUT, START_TIMEOUT};
+
+/// How often a change is made before its crash is given up, because a write of the load came after it each time.
+const ATTEMPTS: u32 = 8;
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
+/// Long enough that a lease which wrongly survives its revocation is still there in the audit.
+const LEASE_TTL_SECONDS: i64 = 3_600;
+/// No member has this id, which distinguishes the alarm from a real one and from that of the workload `auth`.
+const ALARM_MEMBER_ID: u64 = 2;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Change {
+    Put,
+    Txn,
+    Delete,
+    Compact,
+    LeaseGrant,
+    LeaseAttach,
+    LeaseRevoke,
+    RoleAdd,
+    RoleGrantPermission,
+    UserAdd,
+    UserGrantRole,
+    UserChangePassword,
+    RoleRevokePermission,
+    UserRevokeRole,
+    RoleDelete,
+    UserDelete,
+    AlarmRaise,
+    AlarmDisarm,
+    MemberAdd,
+    MemberRemove,
+}
+
+/// Each change needs those before it in its series, and a whole series leaves nothing behind.
+const SERIES: [&[Change]; 5] = {
+    use Change::{
+        AlarmDisarm, AlarmRaise, Compact, Delete, LeaseAttach, LeaseGrant, LeaseRevoke, MemberAdd, MemberRemove, Put, RoleAdd, RoleDelete,
+        RoleGrantPermission, RoleRevokePermission, Txn, UserAdd, UserChangePassword, UserDelete, UserGrantRole, UserRevokeRole,
+    };
+    [
+        &[Put, Txn, Delete, Compact],
+        &[LeaseGrant, LeaseAttach, LeaseRevoke],
+        &[
+            RoleAdd,
+            RoleGrantPermission,
+            UserAdd,
+            UserGrantRole,
+            UserChangePassword,
+            RoleRevokePermission,
+            UserRevokeRole,
+            RoleDelete,
+            UserDelete,
+        ],
+        &[AlarmRaise, AlarmDisarm],
+        &[MemberAdd, MemberRemove],
+    ]
+};
+
+impl Change {
+    pub(super) fn all() -> impl Iterator<Item = Self> {
+        SERIES.into_iter().flatten().copied()
+    }
+
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Put => "a put",
+            Self::Txn => "a transaction",
+            Self::Delete => "a deletion",
+            Self::Compact => "a compaction",
+            Self::LeaseGrant => "a LeaseGrant",
+            Self::LeaseAttach => "a put with a lease",
+            Self::LeaseRevoke => "a LeaseRevoke",
+            Self::RoleAdd => "a RoleAdd",
+            Self::RoleGrantPermission => "a RoleGrantPermission",
+            Self::UserAdd => "a UserAdd",
+            Self::UserGrantRole => "a UserGrantRole",
+            Self::UserChangePassword => "a UserChangePassword",
+            Self::RoleRevokePermission => "a RoleRevokePermission",
+            Self::UserRevokeRole => "a UserRevokeRole",
+            Self::RoleDelete => "a RoleDelete",
+            Self::UserDelete => "a UserDelete",
+            Self::AlarmRaise => "the raising of an alarm",
+            Self::AlarmDisarm => "the disarming of an alarm",
+            Self::MemberAdd => "a MemberAdd",
+            Self::MemberRemove => "a MemberRemove",
+        }
+    }
+}
+
+/// A series of changes that has begun.
+pub(super) struct Series {
+    execution: Execution,
+    /// The id of its lease, which also names its key, its user and its role.
+    id: i64,
+    remaining: &'static [Change],
+}
+
+/// Makes `change`, and has the member commit its database before any other write. Returns the unfinished series of that change.
+pub(super) async fn make_last(change: Change, execution: &Execution) -> Option<Series> {
+    let changes = SERIES.into_iter().find(|series| series.contains(&change))?;
+    for _ in 0..ATTEMPTS {
+        let mut series = Series { execution: execution.clone(), id: execution.maintainer.sink.now().cast_signed(), remaining: changes };
+        let changed_at = series.make_up_to(change).await;
+        if changed_at.is_some() && series.commit().await == changed_at {
+            return Some(series);
+        }
+        series.finish().await;
+        // A request that fails may have waited for its timeout, and the next one would do the same.
+        changed_at?;
+    }
+    None
+}
+
+impl Series {
+    /// Returns the revision that `last` left the key space at.
+    async fn make_up_to(&mut self, last: Change) -> Option<Revision> {
+        while let Some((&change, later)) = self.remaining.split_first() {
+            self.remaining = later;
+            let revision = self.make(change).await?;
+            if change == last {
+                return Some(revision);
+            }
+        }
+        None
+    }
+
+    /// Waits for the member to apply what was changed, and has it commit its database. Returns its revision at that moment.
+    async fn commit(&self) -> Option<Revision> {
+        let client = self.execution.client(self.execution.member);
+        self.read(client).await?;
+        // `Hash` begins with a commit, and adds no entry to the log.
+        match client.call(&Request::Maintenance(MaintenanceRequest::Hash), REQUEST_TIMEOUT).await {
+            CallOutcome::Ok(response) => Some(response.revision),
+            _ => None,
+        }
+    }
+
+    /// Compares the restarted member with another. The rest of the series comes in between, because it fails on a member that has lost the
+    /// change, which then shows in the hash.
+    pub(super) async fn audit_and_finish(self) -> Option<FaultEffect> {
+        let execution = self.execution.clone();
+        // `/health` would fail while the alarm is raised.
+        let is_serving = retry(|| self.read(execution.client(execution.member))).await;
+        if is_serving {
+            execution.record_admissions().await;
+        }
+        self.finish().await;
+        if is_serving { execution.compare_hashes().await } else { None }
+    }
+
+    /// Makes the remaining changes. It insists on those without which the cluster would stay blocked or keep a learner.
+    pub(super) async fn finish(self) {
+        for &change in self.remaining {
+            match change {
+                Change::AlarmDisarm | Change::MemberRemove => drop(retry(|| self.make(change)).await),
+                _ => drop(self.make(change).await),
+            }
+        }
+    }
+
+    /// Returns the revision of the key space directly after the change, or one from before a change that leaves it alone.
+    async fn make(&self, change: Change) -> Option<Revision> {
+        let (execution, id) = (&self.execution, self.id);
+        let client = execution.client(execution.other);
+        let put = execution.unique_put(&format!("-{id}"));
+        let (key, name) = (put.key.clone(), || format!("crash-points-{id}"));
+        let auth = |request| Request::Auth(Box::new(request));
+        let alarm = |action| {
+            let alarm = Alarm { member_id: ALARM_MEMBER_ID, kind: AlarmKind::NoSpace };
+            Request::Maintenance(MaintenanceRequest::Alarm(AlarmRequest { action, alarm }))
+        };
+        let request = match change {
+            Change::Put => Request::Put(put),
+            Change::Txn => Request::Txn(Txn { success: vec![TxnOp::Put(put)], ..Txn::default() }),
+            Change::Delete => Request::Delete(delete(get(key))),
+            Change::LeaseGrant => Request::LeaseGrant { id, ttl: LEASE_TTL_SECONDS },
+            Change::LeaseAttach => Request::Put(Put { lease: id, ..put }),
+            Change::LeaseRevoke => Request::LeaseRevoke { id },
+            Change::RoleAdd => auth(AuthRequest::RoleAdd { role: name() }),
+            Change::RoleGrantPermission => {
+                let permission = Permission { access: Access::Read, key, ..Permission::default() };
+                auth(AuthRequest::RoleGrantPermission { role: name(), permission })
+            }
+            Change::UserAdd => auth(AuthRequest::UserAdd { user: name(), no_password: false }),
+            Change::UserGrantRole => auth(AuthRequest::UserGrantRole { user: name(), role: name() }),
+            Change::UserChangePassword => auth(AuthRequest::UserChangePassword { user: name() }),
+            Change::RoleRevokePermission => auth(AuthRequest::RoleRevokePermission { role: name(), key, range_end: "".into() }),
+            Change::UserRevokeRole => auth(AuthRequest::UserRevokeRole { user: name(), role: name() }),
+            Change::RoleDelete => auth(AuthRequest::RoleDelete { role: name() }),
+            Change::UserDelete => auth(AuthRequest::UserDelete { user: name() }),
+            Change::AlarmRaise => alarm(AlarmAction::Raise),
+            Change::AlarmDisarm => alarm(AlarmAction::Disarm),
+            Change::Compact => {
+                let before = self.read(client).await?;
+                return execution.maintainer.compact_at(before).await.failures.is_empty().then_some(before);
+            }
+            Change::MemberAdd => {
+                let before = self.read(client).await?;
+                return add_absent_learner(client, REQUEST_TIMEOUT).await.ok().map(|_| before);
+            }
+            Change::MemberRemove => {
+                let before = self.read(client).await?;
+                // It takes over the learner that is there.
+                return add_and_remove_learner(client, REQUEST_TIMEOUT).await.ok().map(|()| before);
+            }
+        };
+        execution.call(execution.other, request).await
+    }
+
+    /// Reads linearizably, and returns the revision.
+    async fn read(&self, client: &Client) -> Option<Revision> {
+        Some(client.range(&get(self.execution.key("")), REQUEST_TIMEOUT).await.ok()?.revision)
+    }
+}
+
+/// Returns whether an attempt succeeded within the time that a member may need to start.
+async fn retry<Attempt: Future<Output = Option<Revision>>>(attempt: impl Fn() -> Attempt) -> bool {
+    let began = Instant::now();
+    while attempt().await.is_none() {
+        if began.elapsed() > START_TIMEOUT {
+            return false;
+        }
+        sleep(RETRY_PAUSE).await;
+    }
+    true
+}
