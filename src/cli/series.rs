@@ -94,8 +94,15 @@ pub(super) async fn run_series(
     flags: &RunFlags,
     expected: Option<&Expectation>,
 ) -> Result<Completed, Failure> {
-    // Once for all runs: they would disturb each other's measurements, and only runs with the same factor can be compared.
-    run::adapt_to_machine(runs.iter_mut().map(|run| &mut run.scenario).collect()).await?;
+    // Once for all runs: they would disturb each other's measurements. Only runs with the same factor can be compared, so if one variant
+    // keeps its times, all do. The runs of a suite are not compared.
+    if matrix.verification.is_some() || runs.iter().all(|run| run.scenario.adapts_to_machine()) {
+        run::adapt_to_machine(runs.iter_mut().map(|run| &mut run.scenario).collect()).await?;
+    } else {
+        for run in &mut runs {
+            run.scenario.time_scale.take_if(|scale| *scale == TimeScale::Auto);
+        }
+    }
     if let Some(verification) = &mut matrix.verification {
         let remark = runs.first().and_then(|run| run.scenario.time_scale_note());
         verification.notes.extend(remark.filter(|remark| !verification.notes.contains(remark)));

@@ -10,7 +10,7 @@ use toml::de::DeTable;
 use toml::{Table, Value};
 
 use super::deserializer::deserialize;
-use super::time_scale::{TimeScale, sets_time};
+use super::time_scale::sets_time;
 use super::validate::validate;
 use super::{Scenario, ScenarioError, Source, describe_problem};
 
@@ -223,8 +223,7 @@ pub(super) fn load(source: &Source, overrides: &[Override], adjust: impl FnOnce(
     let original = source.scenario()?;
     let mut scenario = if overrides.is_empty() { original } else { overridden(source, overrides)? };
     // A time that the user has typed means just that, and the scenario's other times must stay in proportion to it.
-    if scenario.time_scale == Some(TimeScale::Auto) && cause(overrides, "time_scale").is_none() && overrides.iter().any(Override::sets_time)
-    {
+    if cause(overrides, "time_scale").is_none() && overrides.iter().any(Override::sets_time) {
         scenario.time_scale = None;
     }
     adjust(&mut scenario);

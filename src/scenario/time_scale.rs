@@ -79,11 +79,14 @@ impl fmt::Display for Factor {
 
 impl Scenario {
     /// Whether its factor is still to be measured. This machine's speed says nothing about a cluster elsewhere, and a search for the
-    /// highest rate is a benchmark, which must use etcd's real timeouts.
+    /// highest rate is a benchmark, which must use etcd's real timeouts. Objectives and etcd's flags are not scaled, so the times that
+    /// they depend on must not be either.
     pub fn adapts_to_machine(&self) -> bool {
         self.time_scale == Some(TimeScale::Auto)
             && matches!(self.cluster.backend, Backend::Local | Backend::Docker)
             && !matches!(self.load.arrivals, Arrivals::Search(_))
+            && self.objectives.is_empty()
+            && ["--election-timeout", "--heartbeat-interval"].iter().all(|flag| self.cluster.flag::<String>(flag).is_none())
     }
 
     /// What its times are multiplied by, as far as that is known.
@@ -281,6 +284,8 @@ mod tests {
             "fault.1.inject.kill.restart_after=1s",
             "fault=[{ at = '1s', inject.move_leader = {} }]",
             "load.arrivals={ constant = { rate = 5 } }",
+            "cluster.flags=['--election-timeout=500']",
+            "objective=[{ metric = 'outage.write.max', below = '3s' }]",
         ] {
             assert!(!adapts(&[setting]), "{setting}");
         }

@@ -38,8 +38,8 @@ pub struct Scenario {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reaches: Vec<CoveragePoint>,
     /// Multiplies every time in the scenario and divides every rate, for a machine that is too slow for them as written. `auto` measures the
-    /// machine before the run, and is ignored if you set a time, a rate or a budget on the command line. Objectives and etcd flags are not
-    /// changed.
+    /// machine before the run. The key is ignored if you set a time or a rate on the command line. `auto` is also ignored with objectives,
+    /// and with the `--budget` of `run`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_scale: Option<TimeScale>,
     /// A question that `ticketcd lesson` asks a class before the run.

@@ -25,9 +25,9 @@ use super::choice::Weights;
 use super::worker::{ANY_LEASE_ID, Pending, Values, Worker, call_etcd, record_operation_end};
 use super::workload::{ActiveWorkload, WorkloadPlan};
 
-/// A lease is used for much longer than this, so it survives only if its keep-alives work.
-const LEASE_TTL_SECONDS: i64 = 3;
 const VALUE_BYTES: u32 = 8;
+/// The default TTL, to which the other times belong. A lease is used for much longer, so it survives only if its keep-alives work.
+const LEASE_TTL: Duration = Duration::from_secs(3);
 /// How long a client usually waits for a lock or for leadership.
 const PATIENT_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// How long an impatient client waits before it gives up.
@@ -46,6 +46,7 @@ struct CoordinationWorkload {
     mix: Weights,
     /// The number of locks, and also the number of elections.
     names: u32,
+    lease_ttl: Duration,
 }
 
 /// A client that competes for locks and in elections.
@@ -70,7 +71,12 @@ enum WaitOutcome {
 impl CoordinationWorkload {
     fn new(settings: &CoordinationSettings, plan: &WorkloadPlan<'_>) -> Self {
         let mix = Weights(vec![(Purpose::Lock, settings.lock), (Purpose::Election, settings.election)]);
-        Self { keys: plan.keys.clone(), seed: plan.seed, mix, names: settings.names }
+        Self { keys: plan.keys.clone(), seed: plan.seed, mix, names: settings.names, lease_ttl: settings.lease_ttl.0 }
+    }
+
+    /// Keeps a time in proportion to the TTL.
+    fn scaled(&self, time: Duration) -> Duration {
+        time.mul_f64(self.lease_ttl.div_duration_f64(LEASE_TTL))
     }
 }
 
@@ -117,7 +123,7 @@ impl Participant {
         }
         self.resigned_key = None;
         self.lease = None;
-        let grant = Request::LeaseGrant { id: ANY_LEASE_ID, ttl: LEASE_TTL_SECONDS };
+        let grant = Request::LeaseGrant { id: ANY_LEASE_ID, ttl: self.shared.lease_ttl.as_secs_f64().ceil() as i64 };
         let ResponseBody::Lease { id, .. } = self.send(Purpose::Lease, grant).await? else { return None };
         self.lease = Some(id);
         // The deletion of this key shows the checks when the lease ended.
@@ -130,12 +136,13 @@ impl Participant {
     async fn wait_in_queue(&mut self, purpose: Purpose, request: Request, lease: i64) -> WaitOutcome {
         let mut random = Generator::new(&mut self.rng);
         let is_impatient = random.percent(IMPATIENT_PERCENT);
-        let timeout = if is_impatient { IMPATIENT_TIMEOUT } else { PATIENT_TIMEOUT };
+        let [impatient, patient] = [IMPATIENT_TIMEOUT, PATIENT_TIMEOUT].map(|timeout| self.shared.scaled(timeout));
+        let timeout = if is_impatient { impatient } else { patient };
         // The revocation needs a second client, because this one is busy waiting.
         let mut revoker = (!is_impatient && random.percent(REVOKING_PERCENT)).then(|| self.client.fork());
         let revoke_soon = async {
             let Some(client) = &mut revoker else { return };
-            sleep(IMPATIENT_TIMEOUT).await;
+            sleep(impatient).await;
             call_etcd(client, Purpose::Lease, Request::LeaseRevoke { id: lease }).await;
         };
         let (outcome, ()) = tokio::join!(self.client.call_within(timeout, purpose, &[], request), revoke_soon);
@@ -179,7 +186,8 @@ impl Participant {
     }
 
     async fn sleep_for_random_hold_time(&mut self) {
-        sleep(Duration::from_millis(Generator::new(&mut self.rng).pick(&HOLD_TIMES_MS))).await;
+        let held = Duration::from_millis(Generator::new(&mut self.rng).pick(&HOLD_TIMES_MS));
+        sleep(self.shared.scaled(held)).await;
     }
 
     /// Revokes this client's lease, if it has one, which also removes the client from every queue.

@@ -3,11 +3,13 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::generator::Generator;
-use ticketcd_base::settings::problem::{Checked, between};
+use ticketcd_base::settings::limits::SPAN_MAX;
+use ticketcd_base::settings::problem::{Checked, between, span};
+use ticketcd_base::settings::units::Span;
 use ticketcd_client::etcd::seeding::Target;
 use ticketcd_history::store::Feature;
 
-use super::CoordinationWorkload;
+use super::{CoordinationWorkload, LEASE_TTL};
 use crate::worker::Pending;
 use crate::workload::{
     Amount, Behaviours, Blocked, Footprint, Leases, OVERHEAD_BYTES, RandomWeights, SeedError, Space, Started, WorkloadContext,
@@ -30,17 +32,20 @@ pub struct CoordinationSettings {
     pub election: u32,
     /// Number of locks, and also the number of elections. All clients share them.
     pub names: u32,
+    /// The TTL of each client's lease, rounded up to seconds. Clients wait for a lock for up to half as long.
+    pub lease_ttl: Span,
 }
 
 impl Default for CoordinationSettings {
     fn default() -> Self {
-        Self { lock: 1, election: 1, names: 2 }
+        Self { lock: 1, election: 1, names: 2, lease_ttl: Span(LEASE_TTL) }
     }
 }
 
 impl WorkloadSettings for CoordinationSettings {
     fn check(&self, path: &str, _txn_operations_max: u32) -> Checked {
         between(&format!("{path}.names"), self.names, 1, NAMES_MAX)?;
+        span(&format!("{path}.lease_ttl"), self.lease_ttl, SPAN_MAX)?;
         check_weights(path, &self.weights())
     }
 
