@@ -206,6 +206,8 @@ fn the_gitlab_job_runs_in_another_project() {
 /// logged retries.
 fn must_pass(command: &str) -> (Option<i32>, usize, usize) {
     let directory = tempfile::tempdir().unwrap();
+    // The tool calls this as `sh rerun FIRST_TRY`.
+    fs::write(directory.path().join("rerun"), "[ $1 != out/hopeless-first-try ]").unwrap();
     let log = directory.path().join("retries");
     let mut tool = Command::new(root().join("tools/must-pass"));
     tool.args(["out", "sh", "-c", &format!("echo attempt; {command}")]).env("RETRY_LOG", &log).current_dir(&directory);
@@ -229,7 +231,7 @@ fn a_run_on_a_release_gets_a_second_attempt_only_if_it_was_unknown_or_invalid() 
 #[test]
 fn a_suite_gets_no_second_attempt_and_may_repeat_only_a_few_runs() {
     // The runs that the suite has repeated, its exit code, and that of the tool.
-    for (repeated, exit, code) in [("", 0, 0), ("a", 4, 4), ("a b", 0, 0), ("a b c", 0, 1)] {
+    for (repeated, exit, code) in [("", 0, 0), ("a", 4, 4), ("a b", 0, 0), ("a b c", 0, 1), ("hopeless", 0, 1)] {
         let suite = format!("mkdir out; : >out/matrix.json; for run in {repeated}; do mkdir out/$run-first-try; done; exit {exit}");
         assert_eq!(must_pass(&suite), (Some(code), 1, repeated.split_whitespace().count()), "{repeated}");
     }
