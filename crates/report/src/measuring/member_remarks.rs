@@ -126,12 +126,19 @@ impl Evidence<'_> {
     fn slow_responses(&self, window: &Window) -> Vec<MemberRemark> {
         let Some(operation) = self.operation else { return Vec::new() };
         let timeline = &self.statistics.timeline;
-        let elections = timeline.leadership.elections().collect_vec();
+        let elections = timeline.leadership.elections().sorted().collect_vec();
+        // Each outage's beginning, with the latest end of any outage that had begun by then.
+        let mut outages = self.outages.iter().map(|outage| (outage.from_seconds, outage.until_seconds)).collect_vec();
+        outages.sort_by(|one, other| one.0.total_cmp(&other.0));
+        for index in 1..outages.len() {
+            outages[index].1 = outages[index].1.max(outages[index - 1].1);
+        }
         // A member that was down, cut off or without a leader is not slow, and it needs a moment to catch up afterwards.
         let met_outage = |sample: &Sample| {
             let [from, until] = [sample.due.saturating_sub(FOLLOW_ON_TIME), sample.done()].map(|at| timeline.seconds(at));
-            let waited_for_election = elections.iter().any(|at| (sample.due..=sample.done()).contains(at));
-            waited_for_election || self.outages.iter().any(|outage| outage.from_seconds <= until && from <= outage.until_seconds)
+            let next_election = elections.get(elections.partition_point(|at| *at < sample.due));
+            let begun = &outages[..outages.partition_point(|(began, _)| *began <= until)];
+            next_election.is_some_and(|at| *at <= sample.done()) || begun.last().is_some_and(|(_, ended)| from <= *ended)
         };
         let samples = self.statistics.samples.iter().filter(|sample| sample.is_of(operation) && window.contains(sample.due));
         let distributions = by_member(samples.filter(|sample| !met_outage(sample)), Clock::Service);
