@@ -4,6 +4,7 @@
 //! on another machine. No verdict depends on these files, and the runs of earlier builds don't have them.
 
 mod consent;
+mod earlier_run;
 mod error;
 mod find_etcd;
 mod gather;

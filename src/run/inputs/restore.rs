@@ -22,7 +22,7 @@ use ticketcd_testbed::testbed::{Backend, PerMember};
 
 use super::find_etcd::{self, Choice};
 use super::references::{self, Role};
-use super::{COPY_BYTES_MAX, EtcdInput, FileInput, InputError, Inputs, consent, read_scenario, sha256_of};
+use super::{COPY_BYTES_MAX, EtcdInput, FileInput, InputError, Inputs, consent, earlier_run, read_scenario, sha256_of};
 use crate::scenario::{self, Scenario, fingerprint};
 
 /// Prepares one or more recorded runs for being repeated. All of its methods block.
@@ -68,7 +68,8 @@ impl Restorer {
         let path = directory.join("scenario.toml");
         let decoded = text::decode(&bytes).map_err(|error| RunFileError::Io { path: path.clone(), error })?;
         let mut scenario = scenario::parse(&path.display().to_string(), &String::from_utf8_lossy(&decoded))?;
-        let run = Recording { directory, is_own: inputs.is_own(&bytes), inputs };
+        let is_own = inputs.is_own(&bytes) || earlier_run::is_own(directory, info, &scenario);
+        let run = Recording { directory, inputs, is_own };
         let mut moved = BTreeMap::new();
         let actions_before = self.actions.len();
         for (role, named) in references::files(&scenario) {
