@@ -40,7 +40,8 @@ pub(super) struct Args {
     #[arg(long)]
     back: bool,
     /// Start from your own data, and verify that it is unchanged. Pass a snapshot or a copy of a data directory, either as it is or packed
-    /// with gzip, zstd, zip or tar. Problems that block an upgrade from 3.5 to 3.6 can only be found in a data directory
+    /// with gzip, zstd, zip or tar. Problems that block an upgrade from 3.5 to 3.6 can only be found in a data directory. A file of up
+    /// to 1 MiB is copied into the run directory
     #[arg(long, value_name = "FILE|DIR", value_hint = ValueHint::AnyPath)]
     snapshot: Option<PathBuf>,
     /// Kill and partition members during the rehearsal

@@ -9,7 +9,7 @@ use etcd_client::{AlarmAction, AlarmOptions, AlarmType, PutOptions, UserAddOptio
 use ticketcd_testbed::snapshot::{Destination, Snapshot};
 
 use crate::crash_points::LIGHT_LOAD;
-use crate::support::{Prerequisite, etcd, newest_of_line, read_json, require, restoring, ticketcd};
+use crate::support::{Prerequisite, etcd, find_check, newest_of_line, read_json, require, restoring, ticketcd};
 use origin::{Origin, Outcome, contents, gzip, zip};
 
 /// Whether there is the tool that restores a snapshot for the default etcd.
@@ -49,12 +49,42 @@ async fn crash_points_write_only_below_the_prefix_of_the_run() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_snapshot_is_not_saved_and_a_rerun_recognises_it_by_its_hash() {
+async fn a_small_snapshot_is_saved_for_a_rerun_unless_it_contains_a_private_key() {
+    if !can_restore() {
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let at = |name: &str| directory.path().join(name);
+    let mut origin = Origin::start(&etcd(), 1, &[]).await;
+    origin.put_keys(20, b"mine").await;
+    fs::rename(origin.save().await, at("small.db")).unwrap();
+    origin.put_keys(1, b"-----BEGIN PRIVATE KEY-----").await;
+    fs::rename(origin.save().await, at("secret.db")).unwrap();
+    origin.stop().await;
+    let settings =
+        ["cluster.members=1", "cluster.election_timeout=100ms", "cluster.heartbeat_interval=10ms", "load.duration=1s", "load.warm_up=0s"];
+    for name in ["small", "secret"] {
+        let run = ticketcd(&["run", "kv", "--clients", "2", "--out", name]).set(&settings).set(&[&format!("cluster.snapshot='{name}.db'")]);
+        run.current_dir(&directory).run().expect_code(0);
+        fs::remove_file(at(&format!("{name}.db"))).unwrap();
+    }
+    assert!(!at("secret/inputs").exists());
+
+    let rerun = || ticketcd(&["rerun", "small", "--json"]).current_dir(&directory).run();
+    assert_eq!(find_check(&rerun().expect_code(0).json(), "snapshot")["evidence"]["keys"], 20);
+    fs::write(at("small/inputs/small.db"), "other").unwrap();
+    rerun().expect_code(64).expect_unwrapped("was changed after the run");
+    fs::remove_file(at("small/inputs/small.db")).unwrap();
+    rerun().expect_code(64).expect_unwrapped("copy the file to the current directory");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_large_snapshot_is_not_saved_and_a_rerun_recognises_it_by_its_hash() {
     if !can_restore() {
         return;
     }
     let mut origin = Origin::start(&etcd(), 1, &[]).await;
-    origin.put_keys(20, b"mine").await;
+    origin.put_keys(20, &vec![b'x'; 60_000]).await;
     let snapshot = origin.save().await;
     let database = origin.stop().await.join("member/snap/db");
     let directory = tempfile::tempdir().unwrap();

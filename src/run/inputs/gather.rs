@@ -12,7 +12,7 @@ use ticketcd_history::run_info::EtcdInfo;
 use ticketcd_testbed::release;
 
 use super::references::{self, Role};
-use super::{COPY_BYTES_MAX, EtcdInput, FileInput, Inputs, sha256_of};
+use super::{COPY_BYTES_MAX, EtcdInput, FileInput, Inputs, SNAPSHOT_BYTES_MAX, sha256_of};
 use crate::scenario::Scenario;
 
 /// The folder of a run directory that contains the saved files.
@@ -54,12 +54,15 @@ impl Gathered {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let (sha256, copy) = match role {
             Role::Secret => (None, None),
-            // A snapshot is never saved, however small it is: it contains the user's data in plain text.
-            Role::Snapshot | Role::Certificate => (sha256_of(&path), None),
+            Role::Snapshot => match read_small(&path, SNAPSHOT_BYTES_MAX).filter(|content| !has_key_marker(content)) {
+                Some(content) => (Some(to_hex(&Sha256::digest(&content))), Some(self.add_copy(&name, content))),
+                None => (sha256_of(&path), None),
+            },
+            Role::Certificate => (sha256_of(&path), None),
             _ if !path.is_file() => return,
             Role::Program if references::installed_name(&named).is_some() => return,
             Role::Argument if is_named_like_a_secret(&name) => (None, None),
-            Role::Program | Role::Script | Role::Argument => match read_small(&path) {
+            Role::Program | Role::Script | Role::Argument => match read_small(&path, COPY_BYTES_MAX) {
                 Some(content) if has_private_key(&content) => (None, None),
                 Some(content) => (Some(to_hex(&Sha256::digest(&content))), Some(self.add_copy(&name, content))),
                 None => (sha256_of(&path), None),
@@ -100,8 +103,8 @@ fn describe_etcd(name: &str, first: &EtcdInfo) -> Option<EtcdInput> {
     Some(EtcdInput { named: if is_cached { version.clone() } else { path.clone() }, path, version, sha256 })
 }
 
-fn read_small(path: &Path) -> Option<Vec<u8>> {
-    (path.metadata().ok()?.len() <= COPY_BYTES_MAX).then(|| fs::read(path).ok())?
+fn read_small(path: &Path, bytes_max: u64) -> Option<Vec<u8>> {
+    path.metadata().ok().filter(|file| file.is_file() && file.len() <= bytes_max).and_then(|_| fs::read(path).ok())
 }
 
 fn is_named_like_a_secret(name: &str) -> bool {
@@ -111,5 +114,9 @@ fn is_named_like_a_secret(name: &str) -> bool {
 
 /// Only text is searched, because any program that reads keys contains their marker.
 fn has_private_key(content: &[u8]) -> bool {
-    std::str::from_utf8(content).is_ok_and(|text| text.contains("PRIVATE KEY-----"))
+    std::str::from_utf8(content).is_ok() && has_key_marker(content)
+}
+
+fn has_key_marker(content: &[u8]) -> bool {
+    String::from_utf8_lossy(content).contains("PRIVATE KEY-----")
 }

@@ -1,7 +1,7 @@
 //! What a run depends on outside its scenario: etcd binaries, scripts, snapshots and credentials.
 //!
-//! A run describes these inputs in `inputs.json` and keeps copies of its scripts in `inputs/`. [`Restorer`] uses both to repeat the run
-//! on another machine. No verdict depends on these files, and the runs of earlier builds don't have them.
+//! A run describes these inputs in `inputs.json` and keeps copies of its scripts and of a small snapshot in `inputs/`. [`Restorer`] uses
+//! both to repeat the run on another machine. No verdict depends on these files, and the runs of earlier builds don't have them.
 
 mod consent;
 mod earlier_run;
@@ -30,6 +30,10 @@ const MANIFEST: &str = "inputs.json";
 
 /// The largest file that is saved with a run. A matrix has a copy in each of its runs.
 const COPY_BYTES_MAX: u64 = 16 << 20;
+
+/// The largest snapshot that is saved with a run. A snapshot contains the user's data, and run directories get shared, so the limit is
+/// meant to admit a test fixture and to exclude a production backup.
+const SNAPSHOT_BYTES_MAX: u64 = 1 << 20;
 
 /// The content of `inputs.json`.
 #[derive(Debug, Default, Serialize, Deserialize)]

@@ -70,16 +70,18 @@ impl Restorer {
         let mut scenario = scenario::parse(&path.display().to_string(), &String::from_utf8_lossy(&decoded))?;
         let is_own = inputs.is_own(&bytes) || earlier_run::is_own(directory, info, &scenario);
         let run = Recording { directory, inputs, is_own };
+        // A saved snapshot needs no consent, so its path must never replace that of a script with the same name.
+        let key = |role, named: &str| (role == Role::Snapshot, named.to_owned());
         let mut moved = BTreeMap::new();
         let actions_before = self.actions.len();
         for (role, named) in references::files(&scenario) {
-            moved.extend(self.find_file(&run, role, &named)?.filter(|path| *path != named).map(|path| (named, path)));
+            moved.extend(self.find_file(&run, role, &named)?.filter(|path| *path != named).map(|path| (key(role, &named), path)));
         }
         if !run.is_own {
             // The commands are shown as they were recorded, and before the saved files that they use.
             self.actions.splice(actions_before..actions_before, consent::actions(&scenario));
         }
-        references::visit_files(&mut scenario, &mut |_, named| moved.get(named).cloned());
+        references::visit_files(&mut scenario, &mut |role, named| moved.get(&key(role, named)).cloned());
         self.find_builds(&run, &info.etcd, &mut scenario)?;
         Ok(scenario)
     }
@@ -165,6 +167,8 @@ impl Restorer {
             return Ok(references::installed_name(named).filter(|_| is_missing_program).map(str::to_owned));
         }
         let (sha256, copy) = recorded.map_or((None, None), |file| (file.sha256.as_ref(), file.copy.as_ref()));
+        // The manual tells users to delete a saved snapshot before they share a run with someone who must not see its data.
+        let copy = copy.filter(|copy| role != Role::Snapshot || run.directory.join(copy).exists());
         let original = recorded.map_or(named, |file| &file.path);
         // The user supplies a file that is not saved by putting it into the current directory.
         let supplied = Path::new(named).file_name().filter(|_| copy.is_none()).and_then(|name| std::path::absolute(name).ok());
@@ -190,6 +194,12 @@ impl Restorer {
                     self.actions.push(format!("use {other} in place of {original}"));
                 }
                 Ok(Some(other))
+            }
+            // A snapshot is only read, so it needs no consent and can stay where it is.
+            (None, Some((sha256, copy))) if role == Role::Snapshot => {
+                SavedFile { run_directory: run.directory.to_owned(), name: copy.clone(), sha256: sha256.clone() }.read()?;
+                let path = run.directory.join(copy);
+                Ok(Some(std::path::absolute(&path).unwrap_or(path).display().to_string()))
             }
             (None, Some((sha256, copy))) => self.plan_copy(run, copy, sha256).map(Some),
             (None, None) => Err(InputError::MissingFile { path: named.to_owned() }),
@@ -224,12 +234,17 @@ impl Recording<'_> {
 }
 
 impl SavedFile {
-    fn copy_to(&self, target: &Path) -> Result<(), InputError> {
+    /// Its content, if that is still the recorded one.
+    fn read(&self) -> Result<Vec<u8>, InputError> {
         let content = run_file::read(&self.run_directory, &self.name, COPY_BYTES_MAX)?;
         if to_hex(&Sha256::digest(&content)) != self.sha256 {
             return Err(InputError::ChangedCopy { path: self.run_directory.join(&self.name) });
         }
-        write_executable(target, &content).map_err(|error| InputError::Unwritable { path: target.to_owned(), error })
+        Ok(content)
+    }
+
+    fn copy_to(&self, target: &Path) -> Result<(), InputError> {
+        write_executable(target, &self.read()?).map_err(|error| InputError::Unwritable { path: target.to_owned(), error })
     }
 }
 
