@@ -7,6 +7,7 @@ use std::path::Path;
 
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::key_space::Versions;
+use crate::core::restores::RecordedRestore;
 use crate::core::revision_log::{Disagreement, Irregularity, LogSummary};
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::Finding;
@@ -202,6 +203,8 @@ pub struct End<'run> {
     pub audited_last: bool,
     /// Whether the history has its final event, so that neither the run nor its files were cut short.
     pub complete: bool,
+    /// The restore at which this part of the history ends; `None` for the last part.
+    pub restore: Option<RecordedRestore>,
     /// The key space at the last revisions.
     pub versions: &'run Versions,
 }

@@ -8,6 +8,8 @@ use super::*;
 const WITHOUT_EXAMPLE: [(&str, &str); 61] = [
     ("availability", "request_fails"),
     ("recovery", "not_restarted"),
+    ("recovery", "stale_snapshot"),
+    ("recovery", "survivor_lost_writes"),
     ("exclusion", "two_holders"),
     ("exclusion", "holder_without_key"),
     ("exclusion", "not_released"),

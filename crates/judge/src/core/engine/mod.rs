@@ -18,6 +18,7 @@ use self::groups::Groups;
 use self::replay::ReplayState;
 use crate::core::check::{Check, CheckInfo, End, FaultWindow};
 use crate::core::key_space::Versions;
+use crate::core::restores::RecordedRestore;
 use crate::core::verdict::{Finding, Verdict};
 use ticketcd_history::Revision;
 use ticketcd_history::event::Event;
@@ -118,7 +119,17 @@ impl Judge {
 
     /// Returns the verdict on a run whose files have these `flaws`. A flawed run never passes, and findings that are based on a changed
     /// file do not count as violations.
-    pub fn finish_flawed(mut self, directory: Option<&Path>, mut flaws: Vec<RecordFlaw>) -> Judgement {
+    pub fn finish_flawed(self, directory: Option<&Path>, flaws: Vec<RecordFlaw>) -> Judgement {
+        self.finish_timeline(directory, flaws, None)
+    }
+
+    /// As [`Judge::finish_flawed`], for a history that may end at a restore.
+    pub(super) fn finish_timeline(
+        mut self,
+        directory: Option<&Path>,
+        mut flaws: Vec<RecordFlaw>,
+        restore: Option<RecordedRestore>,
+    ) -> Judgement {
         flaws.extend(self.replay.call_ids.flaw());
         flaws.append(&mut self.replay.lost_drivers);
         // The end of the history implies facts of its own, such as the calls that never returned.
@@ -143,6 +154,7 @@ impl Judge {
             audited,
             audited_last: all_members_audited && !was_used_after_audit,
             complete: complete && is_history_whole,
+            restore,
             // Each group of checks replaces this with its own key space.
             versions: &Versions::default(),
         };

@@ -12,6 +12,8 @@
 //!
 //! [`Timeline`] rewrites the history into a later timeline, which takes one more pass over the file for each restore.
 
+#[cfg(test)]
+mod loss_limit_tests;
 mod losses;
 #[cfg(test)]
 mod tests;
@@ -20,14 +22,15 @@ mod timeline;
 use std::path::Path;
 use std::sync::Arc;
 
-use ticketcd_history::Nanos;
-use ticketcd_history::event::Event;
+use ticketcd_history::event::{Event, FaultStage};
+use ticketcd_history::fault::{ActionOutcome, ActionResult, FaultAction, ProcessOperation, RecoveryStep};
 use ticketcd_history::integrity::RecordFlaw;
 use ticketcd_history::read_ahead::ReadAhead;
 use ticketcd_history::reader::{HistoryError, HistoryReader};
 use ticketcd_history::restore::{RESTORES_MAX, Restore};
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::run_info::RunInfo;
+use ticketcd_history::{MemberIndex, Nanos};
 
 pub use self::losses::{Loss, Losses, LostWrite};
 pub use self::timeline::Timeline;
@@ -42,13 +45,24 @@ pub struct RecordedRestore {
     pub fault: u32,
     pub at: Nanos,
     pub restore: Restore,
+    /// The survivor of `--force-new-cluster`, if it exited in time when it was asked to shut down.
+    pub stopped_survivor: Option<MemberIndex>,
 }
 
 impl RecordedRestore {
     fn in_event(event: &Event) -> Option<Self> {
         let Event::Fault(fault) = event else { return None };
-        Some(Self { fault: fault.fault, at: fault.at, restore: event.restore()? })
+        Some(Self { fault: fault.fault, at: fault.at, restore: event.restore()?, stopped_survivor: None })
     }
+}
+
+/// The survivor that these steps of a recovery shut down without having to kill it.
+fn stopped_survivor(actions: &[FaultAction]) -> Option<MemberIndex> {
+    let [FaultAction::Process(stop), FaultAction::Recovery { member, step: RecoveryStep::ForceNewCluster, .. }, ..] = actions else {
+        return None;
+    };
+    let is_done = stop.result == ActionResult::Succeeded(ActionOutcome::Done);
+    (stop.member == *member && stop.operation == ProcessOperation::Terminate && is_done).then_some(*member)
 }
 
 /// Judges a whole run directory, with or without restores. Pass it the history once, then call [`RunJudge::finish`].
@@ -74,6 +88,15 @@ impl<'run> RunJudge<'run> {
         }
         let room = RESTORES_MAX - self.restores.len();
         self.restores.extend(events.iter().filter_map(RecordedRestore::in_event).take(room));
+        // The steps of a recovery are recorded only when it is over, which is in the next timeline.
+        for event in events.iter() {
+            if let Event::Fault(event) = event
+                && let FaultStage::Healed { actions, .. } | FaultStage::NotRecovered { actions, .. } = &event.stage
+                && let Some(restore) = self.restores.iter_mut().find(|restore| restore.fault == event.fault)
+            {
+                restore.stopped_survivor = stopped_survivor(actions);
+            }
+        }
     }
 
     /// The restores so far.
@@ -97,7 +120,7 @@ impl<'run> RunJudge<'run> {
     ) -> Result<Judgement, E> {
         let (mut judge, mut earlier) = (self.first, Vec::new());
         for count in 1..=self.restores.len() {
-            earlier.extend(judge.finish_flawed(None, flaws.clone()).findings);
+            earlier.extend(judge.finish_timeline(None, flaws.clone(), Some(self.restores[count - 1])).findings);
             judge = Judge::in_parallel(self.info, (self.make_checks)(self.info));
             let mut timeline = Timeline::after(&self.restores[..count]);
             read(&mut |events| judge.observe_batch(&Arc::new(timeline.rewrite(events))))?;

@@ -118,7 +118,7 @@ impl<'run> Timeline<'run> {
     }
 
     /// Passes a restore on, because Raft terms start again with it. A bump compacts the history, which the checks learn from a call.
-    fn add_restore(&mut self, RecordedRestore { fault, at, restore }: RecordedRestore, events: &mut Vec<Event>) {
+    fn add_restore(&mut self, RecordedRestore { fault, at, restore, .. }: RecordedRestore, events: &mut Vec<Event>) {
         // A later restore from the same snapshot takes the bump back.
         let undone_to = self.cut_after(at.saturating_add(1)).map(|cut| cut.kept).filter(|kept| *kept < restore.resumed);
         let restore = undone_to.map_or(restore, Restore::to);

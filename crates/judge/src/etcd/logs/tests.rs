@@ -43,7 +43,17 @@ fn judge(logs: &[&[u8]]) -> Finding {
 
 fn finish(info: &ticketcd_history::run_info::RunInfo, directory: Option<&Path>) -> Finding {
     let (log, versions) = (LogSummary::default(), Versions::default());
-    let end = End { info, directory, faults: &[], log: &log, audited: 0, audited_last: false, complete: true, versions: &versions };
+    let end = End {
+        info,
+        directory,
+        faults: &[],
+        log: &log,
+        audited: 0,
+        audited_last: false,
+        complete: true,
+        restore: None,
+        versions: &versions,
+    };
     let mut logs = Box::new(Logs::default());
     logs.observe(&Observation::Event(&Event::Phase(PhaseBegan { at: 0, phase: Phase::Seed })));
     logs.finish(&end)

@@ -6,12 +6,15 @@
 //! from outside (out of memory, an operator) or its log shows that the machine failed (a full disk): then it is not evidence.
 //! A member that was started again and stays silent for that long, while the others have a leader and respond promptly, is a violation too.
 //! Before the first phase there is no cluster yet: a member that does not start then was started wrongly.
+//! A disaster recovery may lose writes, but only within the limit that `loss_limit` checks.
 
+mod loss_limit;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 
+use self::loss_limit::{LossLimit, STALE_SNAPSHOT, SURVIVOR_LOST_WRITES};
 use crate::core::anomalies::{Anomalies, evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, FaultWindow, Observation, ObservationKind};
@@ -28,9 +31,17 @@ use ticketcd_history::{MemberIndex, Nanos, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "recovery",
-    promise: "Members exit only when they are stopped and can always start again, learners do not vote until they are promoted, and the cluster makes progress after a fault is healed.",
+    promise: "Members exit only when they are stopped and can always start again, learners do not vote until they are promoted, a disaster recovery keeps what its source member had served, and the cluster makes progress after a fault is healed.",
     source: "etcd's promise to survive the loss of a minority",
-    kinds: &[&CRASHED, &NOT_RESTARTED, &VOTE_WITHOUT_PROMOTION, &PROMOTED_UNSTARTED, &NOT_RECOVERED],
+    kinds: &[
+        &CRASHED,
+        &NOT_RESTARTED,
+        &VOTE_WITHOUT_PROMOTION,
+        &PROMOTED_UNSTARTED,
+        &STALE_SNAPSHOT,
+        &SURVIVOR_LOST_WRITES,
+        &NOT_RECOVERED,
+    ],
     basis: Basis::Log,
     view: None,
     online: false,
@@ -72,6 +83,7 @@ pub struct Recovery {
     hung: BTreeMap<MemberIndex, (Nanos, Nanos)>,
     /// Learners that had a vote too early.
     voters: Vec<(&'static AnomalyKind, MemberIndex, Nanos)>,
+    loss_limit: LossLimit,
     acknowledged_writes: u64,
     samples: u64,
     samples_without_response: u64,
@@ -105,6 +117,11 @@ impl Check for Recovery {
     }
 
     fn observe(&mut self, observation: &Observation<'_>) {
+        match observation {
+            Observation::Event(event) => self.loss_limit.event(event),
+            Observation::Call(invoke, Some(returned)) => self.loss_limit.call(invoke, returned),
+            _ => {}
+        }
         match observation {
             Observation::Event(Event::Fault(event)) => self.fault(event),
             Observation::Event(Event::Member(event)) => self.member(event),
@@ -163,6 +180,7 @@ impl Check for Recovery {
             };
             violations.add(kind, at, Anomaly::of_member(member, vec![what]));
         }
+        self.loss_limit.report(end, &mut violations);
         for (fault, after_fault) in &self.faults {
             let Some(fault) = end.faults.iter().find(|window| window.fault == *fault && window.survivable) else { continue };
             match self.why_not_recovered(fault, after_fault, end.faults) {
@@ -182,6 +200,10 @@ impl Check for Recovery {
         }
         if self.samples == self.samples_without_response {
             reasons.push("No status of a member was recorded.".to_owned());
+        }
+        // A timeline that ends at a restore never shows the healing, so its reasons would only mislead beside a violation.
+        if end.restore.is_some() && !violations.is_empty() {
+            reasons.clear();
         }
         let healed = end.faults.iter().filter(|fault| fault.until.is_some()).count();
         let followed_by_progress = self.faults.values().filter(|fault| fault.progress.is_some()).count();
