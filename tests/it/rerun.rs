@@ -219,6 +219,14 @@ fn a_run_of_an_earlier_build_needs_no_consent_only_where_it_was_recorded() {
 }
 
 #[test]
+fn the_question_names_the_file_that_would_really_run() {
+    let laptop = after_a_sale_with_a_script().share();
+    laptop.script("run/notes.txt", "exit 1");
+    laptop.edit_inputs(|inputs| inputs["files"][0] = json!({ "named": "./start", "path": "run/notes.txt" }));
+    laptop.assert_refuses(&[], "use run/notes.txt in place of ./start");
+}
+
+#[test]
 fn a_saved_file_must_be_unchanged_and_inside_the_run_directory() {
     let laptop = after_a_sale_with_a_script().share();
     fs::copy(laptop.at("run/inputs/start"), laptop.at("outside")).unwrap();
@@ -237,10 +245,14 @@ fn a_saved_file_must_be_unchanged_and_inside_the_run_directory() {
 #[test]
 fn credentials_are_not_saved_and_must_be_supplied() {
     let ci = Machine::new();
-    let secrets = [("api-token.txt", "hunter2"), ("client.pem", "-----BEGIN PRIVATE KEY-----")];
+    let secrets = [("api-token.txt", "hunter2"), ("client.pem", "-----BEGIN PRIVATE KEY-----"), (".pgpass", "x"), ("shop.conf", "x")];
     secrets.iter().for_each(|(name, content)| fs::write(ci.at(name), content).unwrap());
+    fs::set_permissions(ci.at("shop.conf"), fs::Permissions::from_mode(0o600)).unwrap();
     ci.script("buy.sh", r#"while read order; do echo '{"conflict": true}'; done"#);
-    let command = format!("load.strategy.command.run=['sh','buy.sh','--auth={}','client.pem']", ci.at("api-token.txt").display());
+    let command = format!(
+        "load.strategy.command.run=['sh','buy.sh','--auth={}','client.pem','.pgpass','shop.conf']",
+        ci.at("api-token.txt").display()
+    );
     ci.record("quickstart", &["--set", &command]).expect_code(2);
     let laptop = ci.share();
     drop(ci);

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use itertools::Itertools as _;
@@ -61,7 +62,7 @@ impl Gathered {
             Role::Certificate => (sha256_of(&path), None),
             _ if !path.is_file() => return,
             Role::Program if references::installed_name(&named).is_some() => return,
-            Role::Argument if is_named_like_a_secret(&name) => (None, None),
+            Role::Argument if is_named_like_a_secret(&name) || is_hidden_or_private(&path, &name) => (None, None),
             Role::Program | Role::Script | Role::Argument => match read_small(&path, COPY_BYTES_MAX) {
                 Some(content) if has_private_key(&content) => (None, None),
                 Some(content) => (Some(to_hex(&Sha256::digest(&content))), Some(self.add_copy(&name, content))),
@@ -110,6 +111,12 @@ fn read_small(path: &Path, bytes_max: u64) -> Option<Vec<u8>> {
 fn is_named_like_a_secret(name: &str) -> bool {
     let name = name.to_lowercase();
     !references::has_script_extension(&name) && SECRET_NAMES.iter().any(|part| name.contains(part))
+}
+
+/// Programs keep their passwords in files such as `.pgpass` and `.kube/config`, and usually insist that nobody else may read them.
+fn is_hidden_or_private(path: &Path, name: &str) -> bool {
+    let is_private = path.metadata().is_ok_and(|file| file.mode() & 0o044 == 0);
+    !references::has_script_extension(name) && (name.starts_with('.') || is_private)
 }
 
 /// Only text is searched, because any program that reads keys contains their marker.

@@ -80,6 +80,14 @@ impl Restorer {
         if !run.is_own {
             // The commands are shown as they were recorded, and before the saved files that they use.
             self.actions.splice(actions_before..actions_before, consent::actions(&scenario));
+            // Its `inputs.json` can point a harmless name at any other file.
+            let is_redirected = |is_snapshot: bool, path: &str| !is_snapshot && !self.copies.contains_key(Path::new(path));
+            let redirected = moved.iter().filter(|((is_snapshot, _), path)| is_redirected(*is_snapshot, path));
+            let redirections = redirected.map(|((_, named), path)| format!("use {path} in place of {named}")).collect_vec();
+            // Where nothing needs consent, nothing runs and no credential is sent.
+            if self.actions.len() > actions_before {
+                self.actions.extend(redirections);
+            }
         }
         references::visit_files(&mut scenario, &mut |role, named| moved.get(&key(role, named)).cloned());
         self.find_builds(&run, &info.etcd, &mut scenario)?;
