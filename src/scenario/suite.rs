@@ -282,7 +282,7 @@ mod tests {
             let kept = faults.filter(|fault| matches!(fault.inject, Inject::CrashPoints(_))).count();
             let operation = |note: &String| Some(note.strip_prefix("Crashes during ")?.split_once(" were not tested")?.0.to_owned());
             let named = notes.iter().filter_map(operation).sorted().collect_vec();
-            assert_eq!(kept + named.len(), 6, "{notes:?}");
+            assert_eq!(kept + named.len(), 7, "{notes:?}");
             named
         };
         assert_eq!(left_out("3.7.5", &[]), [""; 0]);

@@ -73,8 +73,8 @@ fn a_member_crashes_after_each_kind_of_change_and_shows_what_it_has_kept() {
     assert_eq!(logged(at, "starting an etcd server"), 2 * 3 + 20);
     // One for each crash, two in each audit, and one for each member across the restart.
     assert_eq!(find_check(&result, "replicas")["evidence"]["auth_comparisons"], 20 + 2 * 2 + 3);
-    let read = ticketcd(&["history", "cat", "run", "--kind", "admissions"]).current_dir(at).run().expect_code(0).stdout;
-    let readings_with = |text: &str| read.lines().filter(|line| line.contains(text)).count();
+    let read = ticketcd(&["history", "cat", "run", "--kind", "admissions"]).current_dir(at).run();
+    let readings_with = |text: &str| read.expect_code(0).stdout.lines().filter(|line| line.contains(text)).count();
     // The permission exists from the second change of its series to the fifth.
     assert_eq!([readings_with("no_space"), readings_with(r#""access":"read""#)], [1, 4], "{read}");
 }
