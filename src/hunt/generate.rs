@@ -62,7 +62,7 @@ pub fn generate(hunt_seed: u64, index: u32) -> Result<GeneratedScenario, Scenari
     let mut random = stream(hunt_seed, "hunt", index);
     let mut generator = Generator::new(&mut random);
     let seed = generator.number(0..RUN_SEED_MAX);
-    let mut scenario = Scenario::new(&format!("hunt-{hunt_seed}-{index}"));
+    let mut scenario = Scenario::new(&format!("{}{hunt_seed}-{index}", scenario::HUNT_PREFIX));
     scenario.description = format!("Drawn: ticketcd hunt --seed {hunt_seed}, run {index}.");
     scenario.cluster = cluster(&mut generator);
     (scenario.dataset, scenario.load) = dataset_and_load(&mut generator);

@@ -110,6 +110,9 @@ pub fn fingerprint(text: &str) -> String {
     to_hex(&Sha256::digest(text.as_bytes()))
 }
 
+/// What the name of every scenario that `hunt` generates begins with.
+pub const HUNT_PREFIX: &str = "hunt-";
+
 /// What a run with the scenario in `text` owes, as its report needs it.
 ///
 /// # Errors
@@ -121,6 +124,7 @@ pub fn terms(origin: &str, text: &str) -> Result<Terms, ScenarioError> {
         scenario_sha256: fingerprint(text),
         advice: recorded.time_scale_note().into_iter().chain(recorded.advice()).collect(),
         is_to_sell: scenario.load.is_to_sell(),
+        may_oversell: scenario.name.starts_with(HUNT_PREFIX) && scenario.load.strategy.fails_by_design().contains(&"oversell"),
         program: ProgramTerms {
             must_exit: scenario.program.must_exit,
             fails_on_warnings: scenario.program.fail_on_warnings,

@@ -19,7 +19,8 @@ pub fn with_unit(value: f64, unit: Unit) -> String {
         Unit::Share => precise_percent(value),
         Unit::Bytes => mebibytes(value / MIB),
         Unit::Processors => percent(value),
-        Unit::Count => whole(value),
+        Unit::Count if value.fract() == 0.0 => whole(value),
+        Unit::Count => tenths(value),
     }
 }
 

@@ -106,6 +106,10 @@ pub enum Metric {
     UnknownShare,
     /// Orders given up after conflicts, of all.
     ConflictShare,
+    /// Compare-and-swap transactions that were sent for each one whose compares held.
+    AttemptsPerSuccess,
+    /// The longest time from the healing of a fault until its members responded again and followed the leader.
+    Recovery,
     /// The longest time without a successful request of a kind.
     Outage(Access),
     /// The longest time without a leader.
@@ -240,7 +244,7 @@ impl Metric {
 
     const CLOCKS: [Clock; 2] = [Clock::Response, Clock::Service];
 
-    const OTHERS: [(Self, &str, &str); 16] = [
+    const OTHERS: [(Self, &str, &str); 18] = [
         (Self::PurchasesPerSecond, "purchases_per_second", "Orders sold per second"),
         (Self::OperationsPerSecond, "operations_per_second", "Successful operations per second"),
         (Self::Capacity, "capacity_per_second", "Highest rate that meets every other objective (rate search only)"),
@@ -248,6 +252,8 @@ impl Metric {
         (Self::FailedShare, "failed_share", "Share of operations that failed or timed out"),
         (Self::UnknownShare, "unknown_share", "Share of orders (or operations) whose outcome the client never learnt"),
         (Self::ConflictShare, "conflict_share", "Share of orders abandoned after conflicts with other buyers"),
+        (Self::AttemptsPerSuccess, "attempts_per_success", "Compare-and-swap transactions sent for each that succeeded"),
+        (Self::Recovery, "recovery.max", "Longest time that members took to rejoin after a fault was healed"),
         (Self::Outage(Access::Write), "outage.write.max", "Longest time without a successful write"),
         (Self::Outage(Access::Read), "outage.read.max", "Longest time without a successful linearizable read"),
         (Self::LeaderOutage, "outage.leader.max", "Longest time without a leader"),
@@ -293,9 +299,9 @@ impl Metric {
 
     pub fn unit(self) -> Unit {
         match self {
-            Self::Latency { .. } | Self::Outage(_) | Self::LeaderOutage | Self::LeaseLateness => Unit::Milliseconds,
+            Self::Latency { .. } | Self::Outage(_) | Self::LeaderOutage | Self::LeaseLateness | Self::Recovery => Unit::Milliseconds,
             Self::SlowestMember { .. } | Self::Members(Resource::Disk(..)) => Unit::Milliseconds,
-            Self::FailedRequests | Self::LeaderChanges => Unit::Count,
+            Self::FailedRequests | Self::LeaderChanges | Self::AttemptsPerSuccess => Unit::Count,
             Self::PurchasesPerSecond | Self::OperationsPerSecond | Self::Capacity => Unit::PerSecond,
             Self::ShedShare | Self::FailedShare | Self::UnknownShare | Self::ConflictShare => Unit::Share,
             Self::Members(Resource::Memory | Resource::Database) => Unit::Bytes,
@@ -314,6 +320,7 @@ impl Metric {
                 | Self::Outage(_)
                 | Self::LeaderOutage
                 | Self::FailedRequests
+                | Self::Recovery
                 | Self::Members(_)
         )
     }
@@ -440,7 +447,7 @@ mod tests {
             assert_eq!(name.parse::<Metric>(), Ok(metric), "{name}");
             count += 1;
         }
-        assert_eq!(count, 2 * Metric::OPERATIONS.len() * 2 * 8 + 8 * 8 + 2 * 7 + 16);
+        assert_eq!(count, 2 * Metric::OPERATIONS.len() * 2 * 8 + 8 * 8 + 2 * 7 + 18);
         let p999 = |operation| Metric::Latency { operation, clock: Clock::Response, statistic: Statistic::P999 };
         assert_eq!("purchase.response.p99.9".parse(), Ok(p999(Timed::All(Purpose::Purchase))));
         assert_eq!("purchase.sold.response.p99.9".parse(), Ok(p999(Timed::SoldPurchase)));

@@ -32,8 +32,7 @@ use crate::deciding::rollback::Revisions;
 use crate::deciding::terms::Terms;
 use crate::deciding::waivers::{WaiverResult, WaiverState};
 use crate::deciding::{capacity, flaws, objectives};
-use crate::measuring::bottleneck::{self, Pressure};
-use crate::measuring::coverage::Reliance;
+use crate::measuring::bottleneck::{self, Demand, Pressure};
 use crate::measuring::coverage_points::CoveragePoints;
 use crate::measuring::delivery::Deliveries;
 use crate::measuring::latency::{self, Clock};
@@ -96,7 +95,7 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     let kind = RunKind::new(info.program.is_some(), terms.is_some_and(|terms| terms.is_to_sell));
     let program_terms = terms.map(|terms| terms.program.clone()).unwrap_or_default();
     let mut program = info.program.clone().map(|info| ProgramRecord::new(info, program_terms));
-    let (mut statistics, mut reliance, mut walkthroughs) = (Statistics::default(), Reliance::default(), Walkthroughs::default());
+    let (mut statistics, mut walkthroughs) = (Statistics::default(), Walkthroughs::default());
     let (mut coverage_points, mut member_outages) = (CoveragePoints::new(&info, directory), MemberOutages::default());
     let (mut revisions, mut list_sizes) = (Revisions::new(&info), ListSizes::new(&info));
     let model = terms.map(|terms| if terms.arrivals.is_closed() { LoadModel::ClosedLoop } else { LoadModel::OpenLoop });
@@ -104,7 +103,6 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     statistics.deliveries = Deliveries::new(&info);
     let (mut judgement, restores) = judge_history(directory, &info, |event| {
         statistics.observe(event);
-        reliance.observe(event);
         coverage_points.observe(event);
         revisions.observe(event);
         list_sizes.observe(event);
@@ -121,7 +119,7 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     let losses = losses.finish();
     let notes = notes_on_history(&info, &judgement, &list_sizes, &statistics);
     let drivers = statistics.resources.drivers.results(&info.drivers, statistics.timeline.load().as_ref());
-    let coverage = reliance.conclude(&info, &mut judgement.findings, &statistics.timeline.faults);
+    let coverage = statistics.reliance.conclude(&info, &mut judgement.findings, &statistics.timeline.faults);
     let mut result = RunResult { drivers, coverage, notes, walkthroughs: walkthroughs.finish(), ..describe(info) };
     result.restores = losses.iter().map(RestoreResult::new).collect();
     result.coverage.coverage_points = coverage_points.into_reached();
@@ -261,6 +259,9 @@ fn add_own_load(result: &mut RunResult, statistics: &mut Statistics, terms: Opti
 fn apply_terms(result: &mut RunResult, statistics: &mut Statistics, terms: &Terms, kind: RunKind) {
     result.objectives = objectives::judge(&capacity::of_the_run(terms), statistics, &result.latency);
     result.known = WaiverResult::all(&terms.known, &result.checks, result.etcd.release(), &result.started);
+    if !terms.may_oversell {
+        result.known = std::mem::take(&mut result.known).into_iter().map(WaiverResult::without_oversell).collect();
+    }
     if let Some(minimum) = terms.in_flight_min.filter(|_| statistics.ended && !statistics.interrupted) {
         statistics.invalid.extend(too_few_in_flight(result, minimum, kind == RunKind::Sale));
     }
@@ -293,7 +294,9 @@ fn compared_less(info: &RunInfo) -> Option<String> {
             "A grpc-proxy responded for the cluster, so the members were not compared (check: replicas), and their metrics were not read. Serializable reads may come \
              from the proxy's cache, so they were not compared with earlier reads (check: serializable)."
         }
-        None if info.is_shared() && info.members.len() == 1 => "Only one member responded, so members were not compared (check: replicas).",
+        None if info.is_shared() && info.members.len() == 1 => {
+            "The run used only one member, so members were not compared (check: replicas)."
+        }
         None => return None,
     };
     Some(why.to_owned())
@@ -367,10 +370,24 @@ fn pressure(result: &RunResult, statistics: &Statistics, terms: Option<&Terms>, 
     let in_flight = statistics.in_flight_median();
     // Without a median nothing was in flight, and no share is computed.
     let buyers_waited = f64::from(in_flight.unwrap_or(0)) * load.seconds;
-    let buyers = terms.filter(|terms| terms.arrivals.is_closed()).map(|terms| terms.buyers);
+    let window = statistics.timeline.load().unwrap_or_default();
+    let demand = match terms {
+        Some(terms) if terms.arrivals.is_closed() => {
+            in_flight.map(|waiting| Demand::of_closed_loop(f64::from(waiting) / f64::from(terms.buyers)))
+        }
+        Some(_) => {
+            let has_faults = statistics.timeline.disturbed(window.from, window.until, 0);
+            Some(Demand::of_open_loop(
+                load.outcomes.unwrap_or_default(),
+                load.succeeded_late,
+                has_faults.then(|| statistics.undisturbed_offer()),
+            ))
+        }
+        None => None,
+    };
     Pressure {
-        offered_and_shed: statistics.undisturbed_offer(),
-        waiting_share: in_flight.zip(buyers).map(|(waiting, buyers)| f64::from(waiting) / f64::from(buyers)),
+        demand: demand.unwrap_or_default(),
+        queued_and_requests: statistics.in_flight.typical_queue(&window),
         recorder_wait_share: if buyers_waited > 0.0 { load.recorder_wait_seconds / buyers_waited } else { 0.0 },
         attempts_lost_share: statistics.attempts_lost_share(),
         purchase_ms: result.measured_main(Clock::Service).map(|line| line.p50_ms),

@@ -9,15 +9,17 @@ use ticketcd_base::settings::metric::Metric;
 use ticketcd_base::settings::types::Objective;
 use ticketcd_history::event::RateStep;
 
-use crate::deciding::objectives::{self, Measured, ObjectiveOutcome};
+use crate::deciding::objectives::{self, ObjectiveOutcome};
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::deciding::terms::Terms;
-use crate::measuring::bottleneck::{self, LimitKind, Pressure};
+use crate::measuring::bottleneck::{self, Demand, LimitKind, Pressure};
+use crate::measuring::figure::Figure;
 use crate::measuring::latency::{self, Clock, LatencyLine, Statistic, due_in, main_line, per_second, succeeded_in};
+use crate::measuring::metrics;
 use crate::measuring::operations::OutcomeCounts;
 use crate::measuring::rate_search::{CapacityResult, CapacityStep, Search, StepOutcome};
 use crate::measuring::statistics::Statistics;
-use crate::measuring::windows::step_window;
+use crate::measuring::windows::Window;
 use crate::numbers::{milliseconds, percent, rate, whole};
 use crate::table::Table;
 
@@ -68,14 +70,13 @@ pub(crate) fn of_the_run(terms: &Terms) -> Vec<Objective> {
 
 /// Judges the last step, as soon as it is recorded.
 pub fn judge_last(objectives: &[Objective], statistics: &Statistics) -> Option<StepOutcome> {
-    let (index, step) = statistics.timeline.steps.iter().enumerate().next_back()?;
-    let (lines, _) = latency::measure(&statistics.samples, &[step_window(index, step)]);
-    Some(outcome(&judge_step(index, step, objectives, statistics, &lines)))
+    let (window, step) = statistics.timeline.step_windows().zip(&statistics.timeline.steps).last()?;
+    let (lines, _) = latency::measure(&statistics.samples, std::slice::from_ref(&window));
+    Some(outcome(&judge_step(window, step, objectives, statistics, &lines)))
 }
 
 /// Judges a step by the latencies of its part of the run, which are among `lines`.
-fn judge_step(index: usize, step: &RateStep, objectives: &[Objective], statistics: &Statistics, lines: &[LatencyLine]) -> CapacityStep {
-    let window = step_window(index, step);
+fn judge_step(window: Window, step: &RateStep, objectives: &[Objective], statistics: &Statistics, lines: &[LatencyLine]) -> CapacityStep {
     let share = |part: u64, all: u64| part as f64 / all.max(1) as f64;
     let mut outcomes = OutcomeCounts::default();
     due_in(&statistics.samples, &window).filter(|sample| sample.is_load()).for_each(|sample| outcomes.add(sample.outcome));
@@ -101,10 +102,10 @@ fn judge_step(index: usize, step: &RateStep, objectives: &[Objective], statistic
         let Ok(metric) = objective.metric.parse::<Metric>() else { continue };
         // These are counted for each step; elsewhere they exist for the whole load only.
         let measured = match metric {
-            Metric::FailedShare => Ok(Measured::of(failed_share, outcomes.ended())),
-            Metric::ShedShare => Ok(Measured::of(shed_share, outcomes.due())),
-            Metric::OperationsPerSecond => Ok(Measured::of(succeeded_per_second, succeeded)),
-            _ => objectives::measure(metric, &window.name, statistics, lines),
+            Metric::FailedShare => Ok(Figure::exact(failed_share, outcomes.ended())),
+            Metric::ShedShare => Ok(Figure::exact(shed_share, outcomes.due())),
+            Metric::OperationsPerSecond => Ok(Figure::exact(succeeded_per_second, succeeded)),
+            _ => metrics::measure(metric, &window.name, statistics, lines),
         };
         let judged = objectives::judge_one(&Objective { operations_min: None, ..objective.clone() }, measured);
         if judged.outcome != ObjectiveOutcome::Met {
@@ -141,8 +142,8 @@ pub(crate) fn result(
     lines: &[LatencyLine],
     members_on_this_host: bool,
 ) -> Option<CapacityResult> {
-    let steps = statistics.timeline.steps.iter().enumerate();
-    let steps: Vec<CapacityStep> = steps.map(|(index, step)| judge_step(index, step, objectives, statistics, lines)).collect();
+    let steps = statistics.timeline.step_windows().zip(&statistics.timeline.steps);
+    let steps: Vec<CapacityStep> = steps.map(|(window, step)| judge_step(window, step, objectives, statistics, lines)).collect();
     let mut search = Search::from_first(steps.first()?.offered_per_second);
     steps.iter().for_each(|step| search.observe_at(step.offered_per_second, outcome(step)));
     let highest_met = steps.iter().filter(|step| step.missed.is_empty()).map(|step| step.offered_per_second).reduce(f64::max);
@@ -154,9 +155,10 @@ pub(crate) fn result(
     let above = steps.iter().enumerate().filter(|(_, step)| !step.missed.is_empty() && step.offered_per_second > per_second.unwrap_or(0.0));
     let there = above.min_by(|(_, one), (_, other)| one.offered_per_second.total_cmp(&other.offered_per_second));
     let limited_by = there.and_then(|(index, _)| {
-        let step = statistics.timeline.steps.get(index)?;
-        let window = step_window(index, step);
+        let (step, window) = statistics.timeline.steps.iter().zip(statistics.timeline.step_windows()).nth(index)?;
         let pressure = Pressure {
+            demand: Demand::Exceeded,
+            queued_and_requests: statistics.in_flight.typical_queue(&window),
             purchase_ms: main_line(lines, &window.name, Clock::Service).map(|line| line.p50_ms),
             attempts_lost_share: statistics.attempts_lost_share(),
             members_on_this_host,
@@ -194,7 +196,10 @@ impl CapacityResult {
             (Some(held), true) => format!("at least {}", rate(held)),
             (Some(held), false) => rate(held),
         };
-        let interval = self.interval_per_second.map(|(low, high)| format!(" ({} to {})", whole(low), rate(high))).unwrap_or_default();
+        let interval = self
+            .interval_per_second
+            .map(|(low, high)| format!(" ({} to {} in this search; repeat it to see how much searches differ)", whole(low), rate(high)))
+            .unwrap_or_default();
         let confirmed = if self.is_confirmed || self.per_second.is_none() { "" } else { " (the load ended before that was confirmed)" };
         let above = self.missed_at_per_second.map(|missed| format!("; missed at {}: {}", rate(missed), self.missed.join(", ")));
         format!("{capacity}{interval}{confirmed}{}", above.unwrap_or_default())

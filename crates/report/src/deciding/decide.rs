@@ -2,19 +2,19 @@
 
 use super::expectation::Expectation;
 use itertools::Itertools as _;
-use ticketcd_history::annotation::RejectionCause;
 use ticketcd_judge::core::cause::{Cause, Standing};
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, Verdict};
+use ticketcd_judge::etcd::divergence;
 use ticketcd_judge::known_bugs::{FollowOnFailures, KnownBug};
 
 use crate::deciding::objectives::ObjectiveOutcome;
 use crate::deciding::program::ProgramResult;
-use crate::deciding::result::{RunResult, RunVerdict, meaning_of_kind};
-use crate::deciding::waivers::{WaiverResult, WaiverState, cut_short_by, is_waived, standing};
+use crate::deciding::result::{RunResult, RunVerdict};
+use crate::deciding::statement::Statement;
+use crate::deciding::waivers::{WaiverResult, cut_short_by, is_waived, standing};
 use crate::measuring::in_flight::InFlight;
-use crate::measuring::statistics::{self, LoadResult, Statistics};
-use crate::measuring::windows::FaultResult;
-use crate::numbers::{count, counted, rate, times};
+use crate::measuring::statistics::{self, LoadModel, LoadResult, Statistics};
+use crate::numbers::{count, counted};
 
 /// A run that sheds more than this share of its undisturbed load did not test its scenario.
 const SHED_SHARE_MAX: f64 = 0.5;
@@ -30,29 +30,33 @@ const EXIT_INTERRUPTED: u8 = 130;
 /// why objectives are not known.
 pub fn decide(result: &mut RunResult, statistics: &Statistics, is_to_sell: bool, record_lacks: Option<&str>, no_scenario: Option<&str>) {
     record_standings(result);
-    let RunResult { checks: findings, objectives, known, .. } = &*result;
+    let (RunResult { checks: findings, objectives, known, program, .. }, load) = (&*result, &statistics.load());
     // A waived bug that ended a member or made members differ explains some lack of evidence, and no other reason for doubt.
     let waived_bug = cut_short_by(known);
-    let sentences =
-        |outcome| objectives.iter().filter(move |objective| objective.outcome == outcome).map(|objective| objective.sentence.clone());
+    let objectives = |outcome| objectives.iter().filter(move |objective| objective.outcome == outcome).map(Statement::Objective);
     // The cause before what follows from it.
-    let mut open = Vec::from_iter(record_lacks.map(str::to_owned));
-    open.extend(findings.iter().filter(|finding| is_inconclusive(finding, known, waived_bug)).map(describe_inconclusive));
-    open.extend(result.program.as_ref().and_then(ProgramResult::missing_evidence));
-    open.extend(sentences(ObjectiveOutcome::Unknown));
-    open.extend(no_scenario.map(|reason| format!("The objectives were not checked, because the scenario cannot be read: {reason}")));
-    open.extend(findings.is_empty().then(|| "No check ran.".to_owned()));
+    let mut open = Vec::from_iter(record_lacks.map(|lack| Statement::Reported(lack.to_owned())));
+    open.extend(findings.iter().filter(|finding| is_inconclusive(finding, known, waived_bug)).map(Statement::Inconclusive));
+    open.extend(program.as_ref().and_then(ProgramResult::missing_evidence).map(Statement::Reported));
+    open.extend(objectives(ObjectiveOutcome::Unknown));
+    open.extend(no_scenario.map(Statement::ScenarioUnreadable));
+    open.extend(findings.is_empty().then_some(Statement::NoCheckRan));
     open.extend(not_reached(statistics).filter(|_| waived_bug.is_none()));
-    open.extend(is_to_sell.then(|| nothing_sold(&statistics.load())).flatten());
-    open.extend(most_failed(statistics).filter(|_| waived_bug.is_none_or(|bug| bug.follow_on != Some(FollowOnFailures::MemberDown))));
+    // Sales in the warm-up happen without faults, and those after the load without load.
+    let nothing_sold = is_to_sell && load.sold_in_time() == 0;
+    open.extend(nothing_sold.then_some(Statement::NothingSold(load)));
+    if waived_bug.is_none_or(|bug| bug.follow_on != Some(FollowOnFailures::MemberDown)) {
+        open.extend(most_failed(statistics, load).or_else(|| nothing_succeeded(load).filter(|_| !nothing_sold)));
+    }
     let by_precedence = [
-        (RunVerdict::Violation, violations(findings, known)),
-        (RunVerdict::ProgramFailed, result.program.iter().flat_map(ProgramResult::failures).collect()),
-        (RunVerdict::Invalid, reasons_invalid(statistics)),
+        (RunVerdict::Violation, violations(result)),
+        (RunVerdict::ProgramFailed, program.iter().flat_map(ProgramResult::failures).map(Statement::Reported).collect()),
+        (RunVerdict::Invalid, reasons_invalid(statistics, load)),
         (RunVerdict::Unknown, open),
-        (RunVerdict::ObjectiveMissed, sentences(ObjectiveOutcome::Missed).collect()),
+        (RunVerdict::ObjectiveMissed, objectives(ObjectiveOutcome::Missed).collect()),
     ];
-    (result.verdict, result.reasons) = by_precedence.into_iter().find(|(_, why)| !why.is_empty()).unwrap_or((RunVerdict::Pass, Vec::new()));
+    let (verdict, reasons) = by_precedence.into_iter().find(|(_, why)| !why.is_empty()).unwrap_or((RunVerdict::Pass, Vec::new()));
+    (result.verdict, result.reasons) = (verdict, reasons.iter().map(Statement::to_string).collect());
     let is_interrupted = statistics.interrupted && result.verdict != RunVerdict::Violation;
     result.exit_code = if is_interrupted { EXIT_INTERRUPTED } else { result.verdict.exit_code() };
 }
@@ -71,37 +75,30 @@ fn record_standings(RunResult { checks, known, .. }: &mut RunResult) {
     }
 }
 
-/// A reason for each kind of violation, and one for all checks that failed only as a consequence.
-fn violations(findings: &[Finding], known: &[WaiverResult]) -> Vec<String> {
+/// A reason for each kind of violation, and one for all checks that failed only as a consequence. A rollback that is the root cause comes
+/// first, and replaces the disagreement between members that it explains.
+pub(crate) fn violations(RunResult { checks, known, rollback, .. }: &RunResult) -> Vec<Statement<'_>> {
+    let is_rolled_back = rollback.as_ref().is_some_and(|rollback| rollback.is_root_cause);
     let (mut reasons, mut consequences) = (Vec::new(), Vec::new());
-    for finding in findings.iter().filter(|finding| finding.verdict == Verdict::Violation && !is_waived(known, finding)) {
+    for finding in checks.iter().filter(|finding| finding.verdict == Verdict::Violation && !is_waived(known, finding)) {
         let with_standing = |standing| finding.anomalies.iter().filter(move |group| group.standing.as_ref() == Some(standing));
-        let own: Vec<String> = with_standing(&Standing::Violation).map(|group| describe_violation(finding, group, known)).collect();
-        match with_standing(&Standing::Consequence).find_map(|group| group.consequence_of.as_deref()) {
+        let own = with_standing(&Standing::Violation).map(|group| Statement::Violation { finding, group, known }).collect_vec();
+        match with_standing(&Standing::Consequence).find_map(|group| Some((group.consequence_of.as_deref()?, &group.cause))) {
+            _ if is_rolled_back && finding.name == divergence::CHECK.name => {}
             _ if !own.is_empty() => reasons.extend(own),
-            Some(cause) => consequences.push((cause, finding.name.as_str())),
-            None => reasons.push(format!("The check `{}` found a violation.", finding.name)),
+            Some((_, Some(Cause::Divergence { .. }))) if is_rolled_back => {}
+            Some((cause, _)) => consequences.push((cause, finding.name.as_str())),
+            None => reasons.push(Statement::CheckFailed(finding)),
         }
     }
-    for cause in consequences.iter().map(|(cause, _)| cause).unique() {
-        let checks = consequences.iter().filter(|(other, _)| other == cause).map(|(_, check)| check).join(", ");
-        reasons.push(format!("More checks failed as a consequence of {cause} ({checks})."));
+    for cause in consequences.iter().map(|(cause, _)| *cause).unique() {
+        let checks = consequences.iter().filter(|(other, _)| *other == cause).map(|(_, check)| *check).collect();
+        reasons.push(Statement::Consequences { cause, checks });
+    }
+    if let Some(rollback) = rollback {
+        reasons.insert(if is_rolled_back { 0 } else { reasons.len() }, Statement::Rollback(rollback));
     }
     reasons
-}
-
-/// What went wrong, how often, and which check says so.
-pub(crate) fn describe_violation(finding: &Finding, group: &AnomalyGroup, known: &[WaiverResult]) -> String {
-    let meaning = meaning_of_kind(&finding.name, &group.kind).unwrap_or("A guarantee was violated.");
-    let expired = known.iter().find(|waiver| waiver.state == WaiverState::Expired && waiver.covers(finding, group));
-    let remark = match (expired, &group.known_bug) {
-        (Some(WaiverResult { issue, until, .. }), _) => {
-            format!(" It is known as {issue}, but its waiver expired after {until}: upgrade etcd, or extend the date in [[known]].")
-        }
-        (None, Some(bug)) if !meaning.contains(bug.as_str()) => format!(" It has the signature of the known bug {bug}."),
-        _ => String::new(),
-    };
-    format!("{meaning} This happened {} ({}: {}).{remark}", times(group.count), finding.name, group.kind)
 }
 
 /// Whether a check leaves the run without a verdict. A lack of evidence that the `waived_bug` explains does not.
@@ -116,53 +113,23 @@ fn is_inconclusive(finding: &Finding, known: &[WaiverResult], waived_bug: Option
     is_open && !is_explained
 }
 
-fn describe_inconclusive(finding: &Finding) -> String {
-    let cause = finding.anomalies.iter().find_map(|group| group.consequence_of.as_ref());
-    let why = match (cause, &finding.reason) {
-        (Some(cause), _) => format!(" What it found may be a consequence of {cause}."),
-        (None, Some(reason)) => format!(" {reason}"),
-        (None, None) => String::new(),
-    };
-    inconclusive_sentence(&finding.name) + &why
-}
-
-/// The sentence that begins the reason for an inconclusive check. `result.json` stores reasons as text, so reports recognise them by it.
-pub(crate) fn inconclusive_sentence(check: &str) -> String {
-    format!("The check `{check}` is inconclusive.")
-}
-
 /// Why the run is invalid. A truncated record is not judged here: the checks report the missing evidence.
-fn reasons_invalid(statistics: &Statistics) -> Vec<String> {
+fn reasons_invalid<'run>(statistics: &'run Statistics, load: &LoadResult) -> Vec<Statement<'run>> {
     // An environment failure comes first: it may be why a step failed or a fault was not injected.
-    let mut reasons = statistics.environment_failures.reasons();
-    reasons.extend_from_slice(&statistics.invalid);
+    let reported = statistics.environment_failures.reasons().into_iter().chain(statistics.invalid.iter().cloned());
+    let mut reasons = reported.map(Statement::Reported).collect_vec();
     if !statistics.ended || statistics.interrupted {
         return reasons;
     }
-    for (number, fault) in (1..).zip(&statistics.timeline.faults).filter(|(_, fault)| fault.not_injected) {
-        let FaultResult { kind, target, trouble, .. } = &fault.described;
-        let why = trouble.as_deref().unwrap_or("no reason recorded");
-        reasons.push(format!(
-            "Fault {number}, {kind} ({target}), was not injected: {why}. Change the fault's target or time, or remove it from the scenario."
-        ));
-    }
-    if reasons.is_empty() && statistics.load().achieved == 0 {
-        let advice = match statistics.stopped {
-            Some(_) => "The load was stopped before the database could reach its quota, so write less or use a shorter load.warm_up.",
-            None => "Check the members' logs, or use a longer load.duration.",
-        };
-        reasons.push(format!("No operation was completed in the measurement window. {advice}"));
+    let not_injected = (1..).zip(&statistics.timeline.faults).filter(|(_, fault)| fault.not_injected);
+    reasons.extend(not_injected.map(|(number, fault)| Statement::FaultNotInjected(number, &fault.described)));
+    if reasons.is_empty() && load.achieved == 0 {
+        reasons.push(Statement::NothingCompleted(statistics.stopped.as_ref()));
     }
     let (offered, shed) = statistics.undisturbed_offer();
     if offered > 0 && shed as f64 > SHED_SHARE_MAX * offered as f64 {
         // An operation is shed a little after it was due, so the two counts do not cover quite the same seconds.
-        let [shed, offered] = [shed.min(offered), offered].map(count);
-        reasons.push(format!(
-            "While no fault was active, {shed} of {offered} operations were shed because every client was busy, and a run needs to \
-             send at least half of its load. This run managed {}, so try a lower --rate. More --clients help only \
-             if the cluster has room to spare.",
-            rate(statistics.load().operations_per_second)
-        ));
+        reasons.push(Statement::MostShed { shed: shed.min(offered), offered, per_second: load.operations_per_second });
     }
     reasons
 }
@@ -186,46 +153,21 @@ pub(crate) fn too_few_in_flight(result: &RunResult, minimum: u32, is_sale: bool)
 }
 
 /// The first fault whose turn did not come: what it was to show is open.
-fn not_reached(statistics: &Statistics) -> Option<String> {
+fn not_reached(statistics: &Statistics) -> Option<Statement<'_>> {
     let (number, fault) = (1..).zip(&statistics.timeline.faults).find(|(_, fault)| fault.not_reached)?;
-    let FaultResult { kind, target, trouble, .. } = &fault.described;
-    let (kind, why) = (kind.replace('_', " "), trouble.as_deref().unwrap_or("no reason recorded"));
-    Some(format!("Fault {number}, {kind} ({target}), and the faults after it were not injected: {why}. Try a longer load.duration."))
+    Some(Statement::FaultNotReached(number, &fault.described))
 }
 
-/// A counted load without a sale shows nothing about selling: sales in the warm-up happen without faults.
-fn nothing_sold(load: &LoadResult) -> Option<String> {
-    (load.sold == 0).then(|| {
-        let script_failed = load.rejected_because(RejectionCause::ScriptFailed);
-        if script_failed > 0 {
-            return format!(
-                "Nothing was sold in the measurement window, and the purchase script failed on {} of {}: it crashed, timed out or broke \
-                 the protocol. Its error output is in script.log in the run directory.",
-                count(script_failed),
-                counted(load.orders(), "order")
-            );
-        }
-        let [sold_out, conflict, rejected, unknown] = [load.sold_out, load.conflict, load.rejected, load.unknown].map(count);
-        format!(
-            "Nothing was sold in the measurement window ({sold_out} sold out, {conflict} abandoned after conflicts or in a queue, \
-             {rejected} rejected, {unknown} unknown), so the run did not test selling. Use a longer load.duration, more stock \
-             (dataset.stock) or fewer buyers (load.buyers)."
-        )
-    })
+/// A throughput of 0/s shows nothing about the load, whatever caused it. A user's program has its own rules for what it must have done.
+fn nothing_succeeded(load: &LoadResult) -> Option<Statement<'_>> {
+    let has_no_rate = load.achieved > 0 && load.succeeded_in_time() == 0 && load.model != Some(LoadModel::Program);
+    has_no_rate.then_some(Statement::NothingSucceeded(load))
 }
 
 /// Where most operations fail and no fault explains it, the checks cover only the few that succeeded.
-fn most_failed(statistics: &Statistics) -> Option<String> {
+fn most_failed<'run>(statistics: &Statistics, load: &'run LoadResult) -> Option<Statement<'run>> {
     let statistics::Ended { all, failed } = statistics.undisturbed();
-    (failed as f64 > FAILED_SHARE_MAX * all as f64).then(|| {
-        let errors = statistics.load().errors;
-        let error = errors.first().map(|error| format!(" (most often with \"{}\")", error.in_words())).unwrap_or_default();
-        let [failed, all] = [failed, all].map(count);
-        format!(
-            "While no fault was active, {failed} of {all} operations failed{error}, so the checks cover only the few that succeeded. \
-             Fix the cause of these errors, or lower the load."
-        )
-    })
+    (failed as f64 > FAILED_SHARE_MAX * all as f64).then(|| Statement::MostFailed { failed, all, error: load.main_error() })
 }
 
 /// The difference between the expected and the actual verdict, if there is one.
@@ -250,12 +192,13 @@ mod tests {
 
     use ticketcd_base::settings::types::Objective;
     use ticketcd_history::OrderKey;
-    use ticketcd_history::annotation::{OrderClosed, OrderOutcome, OrderPlaced};
+    use ticketcd_history::annotation::{OrderClosed, OrderOutcome, OrderPlaced, Purpose, QueryClosed};
     use ticketcd_history::event::{Ended, Event, Phase, PhaseBegan};
 
     use super::*;
     use crate::deciding::objectives::ObjectiveResult;
-    use crate::measuring::windows::FaultHistory;
+    use crate::deciding::waivers::WaiverState;
+    use crate::measuring::windows::{FaultHistory, FaultResult};
 
     fn finding(name: &str, verdict: Verdict) -> Finding {
         Finding {
@@ -391,9 +334,20 @@ mod tests {
         };
         let nothing = decided(OrderOutcome::Conflict, true);
         assert_eq!((nothing.verdict, nothing.exit_code), (RunVerdict::Unknown, 2));
-        assert!(nothing.reasons[0].contains("Nothing was sold in the measurement window") && nothing.reasons[0].contains("1 abandoned"));
+        assert!(nothing.reasons[0].contains("Nothing was sold in the measurement window") && nothing.reasons[0].contains("1 gave up"));
         assert_eq!(decided(OrderOutcome::Sold { revision: 3 }, true).exit_code, 0);
         assert_eq!(decided(OrderOutcome::Conflict, false).exit_code, 0, "buyers that only look around sell nothing");
+    }
+
+    #[test]
+    fn what_succeeds_only_after_the_load_is_no_pass() {
+        let mut late = load_of(OrderOutcome::Sold { revision: 3 });
+        late.observe(&Event::Phase(PhaseBegan { phase: Phase::LoadOver, at: 11 }));
+        for (is_to_sell, words) in [(true, "1 sold later"), (false, "No operation succeeded in the measurement window (1 succeeded later)")]
+        {
+            let result = decide(&result(&[finding("a", Verdict::Pass)], &[], &[]), &late, is_to_sell, None, None);
+            assert!(result.exit_code == 2 && result.reasons.len() == 1 && result.reasons[0].contains(words), "{:?}", result.reasons);
+        }
     }
 
     #[test]
@@ -453,7 +407,14 @@ mod tests {
         assert!(most_failed.reasons[0].starts_with("While no fault was active, 1 of 1 operations failed"), "{:?}", most_failed.reasons);
         let mut during_a_fault = load_of(OrderOutcome::Unknown);
         during_a_fault.timeline.faults.push(FaultHistory { from: Some(5), ..FaultHistory::default() });
-        assert_eq!(decided(&pass, &during_a_fault).verdict, RunVerdict::Pass, "the fault explains it");
+        let reasons = decided(&pass, &during_a_fault).reasons;
+        assert!(reasons.len() == 1 && reasons[0].starts_with("No operation succeeded in the measurement window (1 failed)"), "{reasons:?}");
+        let (purpose, responded) = (Purpose::Search, true);
+        during_a_fault.observe(&Event::QueryClosed(QueryClosed { worker: 2, purpose, due: 13, sent: 13, done: 14, responded }));
+        for worker in 3..6 {
+            during_a_fault.observe(&Event::QueryClosed(QueryClosed { worker, purpose, due: 13, sent: 13, done: 14, responded: false }));
+        }
+        assert_eq!(decided(&pass, &during_a_fault).verdict, RunVerdict::Pass, "the fault explains that most failed");
         assert_eq!(decided(&pass, &load_of(OrderOutcome::SoldOut)).verdict, RunVerdict::Pass, "sold out is a response, not a failure");
     }
 }

@@ -11,6 +11,7 @@ pub(crate) mod restored;
 pub mod result;
 mod rollback;
 pub mod spread;
+pub(crate) mod statement;
 pub mod terms;
 pub mod verification;
 pub mod waivers;

@@ -3,19 +3,16 @@
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_base::settings::metric::{Access, DiskWrite, Metric, Resource, Statistic, Timed, Unit, UnknownMetric};
+use ticketcd_base::settings::metric::{Metric, Unit};
 use ticketcd_base::settings::types::Objective;
 use ticketcd_base::settings::units::Bound;
-use ticketcd_history::annotation::Purpose;
 
-use crate::measuring::availability::Outage;
 use crate::measuring::disk_latency::BucketBounds;
-use crate::measuring::distribution::{Distribution, Unmeasured};
-use crate::measuring::latency::{LatencyLine, due_in, line_of, per_second, succeeded_in};
-use crate::measuring::member_figures::by_member;
-use crate::measuring::resources::ResourcesResult;
-use crate::measuring::statistics::{LoadModel, Statistics};
-use crate::numbers::{MIB, count, counted, with_unit};
+use crate::measuring::figure::{Figure, NotMeasured, Precision, Timeout, Unfinished};
+use crate::measuring::latency::LatencyLine;
+use crate::measuring::metrics::measure;
+use crate::measuring::statistics::Statistics;
+use crate::numbers::{MIB, count, counted, list, with_unit};
 use crate::table::{BAD, DOUBTFUL, GOOD, Outcome};
 
 /// An objective, with what was measured.
@@ -37,7 +34,8 @@ pub struct ObjectiveResult {
     /// Both bounds of that bucket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bucket: Option<BucketBounds>,
-    /// Whether the true value may be any amount higher, because operations timed out, were shed or did not finish.
+    /// Whether the true value may be any amount higher, because operations timed out, were shed or did not finish,
+    /// because something was still going on when measuring ended, or because a member could not be measured.
     #[serde(default)]
     pub is_lower_bound: bool,
     /// How many operations it was computed from; none when it could not be measured.
@@ -107,9 +105,8 @@ fn at_reduced_load(result: ObjectiveResult) -> ObjectiveResult {
 }
 
 /// Compares an objective to what was measured, or says why nothing was.
-pub(crate) fn judge_one(objective: &Objective, measured: Result<Measured, NotMeasured>) -> ObjectiveResult {
-    let metric = objective.metric.parse::<Metric>().ok();
-    let unit = metric.map_or(Unit::Share, Metric::unit);
+pub(crate) fn judge_one(objective: &Objective, measured: Result<Figure, NotMeasured>) -> ObjectiveResult {
+    let unit = objective.metric.parse::<Metric>().map_or(Unit::Share, Metric::unit);
     let bound = objective.below.or(objective.above);
     let side = if objective.below.is_some() { "below" } else { "above" };
     let wanted = bound.map(|bound| format!("{side} {}", describe_bound(bound, unit))).unwrap_or_default();
@@ -119,28 +116,27 @@ pub(crate) fn judge_one(objective: &Objective, measured: Result<Measured, NotMea
     };
     // Validation guarantees a bound of the right kind.
     let (outcome, sentence) = match (&measured, bound.and_then(|bound| unit.of(bound))) {
-        (Ok(measured), Some(limit)) => {
-            let at_least = if measured.is_lower_bound { "at least " } else { "" };
-            let value = measured
-                .bucket
-                .map_or_else(|| format!("{at_least}{}", describe_value(measured.value, limit, unit)), BucketBounds::in_words);
-            let place = measured.member.as_ref().map(|member| format!(" on {member}")).unwrap_or_default();
+        (Ok(figure), Some(limit)) => {
+            let at_least = if figure.is_lower_bound() { "at least " } else { "" };
+            let value =
+                figure.bucket().map_or_else(|| format!("{at_least}{}", describe_value(figure.value, limit, unit)), BucketBounds::in_words);
+            let place = figure.member.as_ref().map(|member| format!(" on {member}")).unwrap_or_default();
             let mut sentence = format!("{name} was {value}{place}; required: {wanted}");
-            let mut outcome = measured.compare(limit, objective.below.is_some());
-            let operations = counted(measured.operations, if measured.bucket.is_some() { "disk write" } else { "operation" });
+            let mut outcome = compare(figure, limit, objective.below.is_some());
+            let samples = counted(figure.samples, if figure.bucket().is_some() { "disk write" } else { "operation" });
             let mut remarks = Vec::new();
-            if let Some(least) = objective.operations_min.map(u64::from).filter(|least| measured.operations < *least) {
+            if let Some(least) = objective.operations_min.map(u64::from).filter(|least| figure.samples < *least) {
                 outcome = ObjectiveOutcome::Unknown;
-                remarks.push(format!("based on only {operations}, but operations_min is {}", count(least)));
+                remarks.push(format!("based on only {samples}, but operations_min is {}", count(least)));
             } else if outcome == ObjectiveOutcome::Unknown {
-                remarks.push(measured.explain_unknown(metric));
-            } else if measured.is_lower_bound {
-                remarks.extend(measured.unmeasured.lower_bounds());
-            } else if measured.is_uncertain {
-                remarks.push(format!("based on only {operations}"));
+                remarks.extend(explain_unknown(&figure.precision));
+            } else if figure.is_lower_bound() {
+                remarks.extend(figure.unmeasured().lower_bounds());
+            } else if figure.is_uncertain {
+                remarks.push(format!("based on only {samples}"));
             }
-            remarks.extend(measured.unmeasured.left_out());
-            remarks.extend(measured.stall_caveat.map(str::to_owned));
+            remarks.extend(figure.unmeasured().left_out());
+            remarks.extend(figure.stall_caveat.map(str::to_owned));
             if !remarks.is_empty() {
                 sentence += &format!(" ({})", remarks.join("; "));
             }
@@ -155,251 +151,60 @@ pub(crate) fn judge_one(objective: &Objective, measured: Result<Measured, NotMea
         below: objective.below.map(|bound| bound.to_string()),
         above: objective.above.map(|bound| bound.to_string()),
         operations_min: objective.operations_min,
-        measured: measured.as_ref().ok().map(|measured| measured.value),
-        bucket: measured.as_ref().ok().and_then(|measured| measured.bucket),
-        is_lower_bound: measured.as_ref().is_ok_and(|measured| measured.is_lower_bound),
-        operations: measured.as_ref().ok().map(|measured| measured.operations),
+        measured: measured.as_ref().ok().map(|figure| figure.value),
+        bucket: measured.as_ref().ok().and_then(Figure::bucket),
+        is_lower_bound: measured.as_ref().is_ok_and(Figure::is_lower_bound),
+        operations: measured.as_ref().ok().map(|figure| figure.samples),
         unit,
         outcome,
         sentence,
     }
 }
 
-/// The value of a metric, and what it was computed from.
-#[derive(Default)]
-pub(crate) struct Measured {
-    value: f64,
-    /// The most that the true value can be. It may be infinite.
-    at_most: f64,
-    is_lower_bound: bool,
-    operations: u64,
-    /// Whether these are too few for such a figure.
-    is_uncertain: bool,
-    unmeasured: Unmeasured,
-    model: Option<LoadModel>,
-    stall_caveat: Option<&'static str>,
-    /// The bucket that the true value lies in, for a percentile from one of etcd's histograms.
-    bucket: Option<BucketBounds>,
-    /// The member that the value is from, if it is the highest of several.
-    member: Option<String>,
-}
-
-impl Measured {
-    pub(crate) fn of(value: f64, operations: u64) -> Self {
-        Self { value, at_most: value, operations, ..Self::default() }
-    }
-
-    fn of_outage(Outage { seconds, is_lower_bound, .. }: Outage, requests: u64) -> Self {
-        let value = seconds * 1e3;
-        Self { at_most: if is_lower_bound { f64::INFINITY } else { value }, is_lower_bound, ..Self::of(value, requests) }
-    }
-
-    /// A percentile of disk writes, on the member where it is highest.
-    fn of_disks(resources: &ResourcesResult, write: DiskWrite, statistic: Statistic) -> Option<Self> {
-        let members =
-            resources.members.iter().filter_map(|member| Some((member, member.disk(write)?.count, member.disk(write)?.bucket(statistic)?)));
-        let (member, writes, bucket) = members.rev().max_by(|one, other| one.2.ceiling_ms().total_cmp(&other.2.ceiling_ms()))?;
-        Some(Self {
-            is_lower_bound: bucket.at_most_ms.is_none(),
-            is_uncertain: writes < statistic.operations_min(),
-            bucket: Some(bucket),
-            member: Some(member.name.clone()),
-            ..Self::of(bucket.figure_ms(), writes)
-        })
-    }
-
-    /// An objective is decided only if every value that the metric may have gives the same outcome.
-    fn compare(&self, limit: f64, must_be_below: bool) -> ObjectiveOutcome {
-        // No disk write takes exactly as long as a bucket's bound, so a limit at either bound is decided.
-        let range = self.bucket.map_or([self.value, self.at_most], |bucket| [bucket.above_ms.next_up(), bucket.ceiling_ms().next_down()]);
-        match range.map(|value| if must_be_below { value < limit } else { value > limit }) {
-            [true, true] => ObjectiveOutcome::Met,
-            [false, false] => ObjectiveOutcome::Missed,
-            _ => ObjectiveOutcome::Unknown,
-        }
-    }
-
-    /// Why the lower bounds leave an objective open, and which settings would decide it.
-    fn explain_unknown(&self, metric: Option<Metric>) -> String {
-        if let Some(BucketBounds { above_ms, at_most_ms }) = self.bucket {
-            let bounds = [Some(above_ms).filter(|ms| *ms > 0.0), at_most_ms].into_iter().flatten().map(|ms| format!("{ms}ms")).join(" or ");
-            return format!("etcd's histogram is no more precise than that; to decide it, use {bounds} as the bound");
-        }
-        let Unmeasured { timed_out, gave_up, shed, unfinished, .. } = self.unmeasured;
-        let timeout = match metric {
-            Some(Metric::LeaseLateness) => return "the run ended while a lease was overdue; to decide it, raise load.duration".to_owned(),
-            Some(Metric::Outage(_) | Metric::LeaderOutage) => {
-                return "the load ended in the middle of an outage; to decide it, raise load.duration".to_owned();
-            }
-            Some(Metric::Latency { operation, .. } | Metric::SlowestMember { operation, .. })
-                if matches!(operation, Timed::All(Purpose::Housekeeping | Purpose::Defragment)) =>
-            {
-                "use a bound below the fixed timeout of housekeeping"
-            }
-            _ if self.model == Some(LoadModel::Program) => "raise the program's timeout above the bound",
-            _ => "raise load.timeout above the bound",
-        };
-        let remedies = [
-            (timed_out, timeout),
-            (gave_up, "let buyers wait longer (load.strategy)"),
-            (shed, "add clients (load.buyers)"),
-            (unfinished, "let the run finish"),
-        ];
-        let remedies = remedies.into_iter().filter(|(operations, _)| *operations > 0).map(|(_, remedy)| remedy).join(" and ");
-        format!("the true value is unknown because {}; to decide it, {remedies}", self.unmeasured.lower_bounds().unwrap_or_default())
+/// An objective is decided only if every value that the figure may have gives the same outcome.
+fn compare(figure: &Figure, limit: f64, must_be_below: bool) -> ObjectiveOutcome {
+    match figure.range().map(|value| if must_be_below { value < limit } else { value > limit }) {
+        [true, true] => ObjectiveOutcome::Met,
+        [false, false] => ObjectiveOutcome::Missed,
+        _ => ObjectiveOutcome::Unknown,
     }
 }
 
-/// Why a metric has no value.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum NotMeasured {
-    #[error(transparent)]
-    UnknownMetric(#[from] UnknownMetric),
-    #[error("the load did not begin")]
-    NoLoad,
-    #[error("the run has no phase `{0}`")]
-    NoPhase(String),
-    #[error("no such operation completed in that phase")]
-    NoLatency,
-    #[error("every such operation in that phase was rejected or shed")]
-    NothingTimed,
-    #[error("the load has no duration")]
-    NoDuration,
-    #[error("the load has not searched for it (load.arrivals.search)")]
-    NoSearch,
-    #[error("the load sent no {} in that phase", .0.request())]
-    NoRequestOf(Access),
-    #[error("the load sent no write and no linearizable read in that phase")]
-    NoRequest,
-    #[error("none of the members that were sampled reported itself as the leader")]
-    NoLeaderReported,
-    #[error("no lease was seen to expire under one leader, on a cluster that ticketcd started")]
-    NoExpiry,
-    #[error("the metrics of no member could be read twice in that phase")]
-    NoMemberMetrics,
-    #[error("no member's metrics show a {} in that phase", .0.title())]
-    NoDiskWrites(DiskWrite),
-    #[error("no such operation in that phase is known to have been served by a member")]
-    NoMemberLatency,
-    #[error("no operation was due")]
-    NothingDue,
-    #[error("no order was placed")]
-    NoOrder,
-    #[error("no operation ended")]
-    NothingEnded,
-}
-
-/// The value of a metric, or why it has none. Without operations there is none, rather than a good one.
-pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, latency: &[LatencyLine]) -> Result<Measured, NotMeasured> {
-    let windows = statistics.timeline.windows();
-    let window = windows.iter().find(|window| window.name == phase).ok_or_else(|| match phase {
-        "steady" => NotMeasured::NoLoad,
-        _ => NotMeasured::NoPhase(phase.to_owned()),
-    })?;
-    let load = statistics.load();
-    match metric {
-        Metric::Latency { operation, clock, statistic } => {
-            let samples = || due_in(&statistics.samples, window).filter(|sample| sample.is_of(operation));
-            let has_none = || operation == Timed::SoldPurchase || samples().next().is_none();
-            let missing = || if has_none() { NotMeasured::NoLatency } else { NotMeasured::NothingTimed };
-            let line = line_of(latency, operation, phase, clock).ok_or_else(missing)?;
-            let figure = line.figure(statistic);
-            let is_exact = line.unmeasured.lower_bounds().is_none();
-            let is_disturbed = !matches!(operation, Timed::Delivery(_)) && statistics.timeline.disturbed(window.from, window.until, 0);
-            Ok(Measured {
-                value: figure.ms,
-                at_most: if is_exact { figure.ms } else { Distribution::collect(samples(), clock).at_most(statistic) },
-                is_lower_bound: figure.is_lower_bound,
-                operations: line.count,
-                is_uncertain: figure.is_uncertain,
-                unmeasured: line.unmeasured,
-                model: statistics.model,
-                stall_caveat: load.stall_caveat().filter(|_| is_disturbed),
-                ..Measured::default()
-            })
+/// Why a figure is not exact, and which settings would decide an objective that it leaves open. `None` for an exact figure.
+fn explain_unknown(precision: &Precision) -> Option<String> {
+    let (why, remedy) = match precision {
+        Precision::Exact => return None,
+        Precision::Bucket(BucketBounds { above_ms, at_most_ms }) => {
+            let bounds =
+                [Some(*above_ms).filter(|ms| *ms > 0.0), *at_most_ms].into_iter().flatten().map(|ms| format!("{ms}ms")).join(" or ");
+            ("etcd's histogram is no more precise than that".to_owned(), format!("use {bounds} as the bound"))
         }
-        Metric::SlowestMember { operation, clock, statistic } => {
-            let samples = || due_in(&statistics.samples, window).filter(|sample| sample.is_of(operation));
-            let members = by_member(samples(), clock);
-            let timed = || members.iter().filter(|(_, latencies)| latencies.count() > 0);
-            let slowest = timed().max_by(|(_, one), (_, other)| one.at_least(statistic).total_cmp(&other.at_least(statistic)));
-            let (member, latencies) = slowest.ok_or(NotMeasured::NoMemberLatency)?;
-            // An operation that was cut short before it reached a member might have gone to any of them.
-            let at_most = |latencies: &Distribution| {
-                let mut latencies = latencies.clone();
-                samples()
-                    .filter(|sample| sample.member.is_none() && sample.outcome.is_lower_bound())
-                    .for_each(|sample| latencies.add(sample));
-                latencies.at_most(statistic)
+        Precision::AtLeast(Unfinished::Outage) => {
+            ("the load ended in the middle of an outage".to_owned(), "raise load.duration".to_owned())
+        }
+        Precision::AtLeast(Unfinished::Lease) => ("the run ended while a lease was overdue".to_owned(), "raise load.duration".to_owned()),
+        Precision::AtLeast(Unfinished::Recovery) => return Some("the members did not recover from a fault".to_owned()),
+        Precision::AtLeast(Unfinished::Members(names)) => (
+            format!("{} could not be measured throughout that phase", list(names.iter(), "and")),
+            "use a phase in which every running member responds for a few seconds".to_owned(),
+        ),
+        Precision::Operations { unmeasured, timeout, .. } => {
+            let timeout = match timeout {
+                Timeout::Load => "raise load.timeout above the bound",
+                Timeout::Program => "raise the program's timeout above the bound",
+                Timeout::Maintenance => "use a bound below the fixed timeout of housekeeping",
             };
-            let value = latencies.at_least(statistic);
-            Ok(Measured {
-                at_most: timed().map(|(_, latencies)| at_most(latencies)).fold(value, f64::max),
-                is_lower_bound: timed().any(|(_, latencies)| latencies.is_lower_bound(statistic)),
-                is_uncertain: latencies.count() < statistic.operations_min(),
-                unmeasured: Distribution::collect(samples(), clock).unmeasured,
-                model: statistics.model,
-                stall_caveat: load.stall_caveat().filter(|_| statistics.timeline.disturbed(window.from, window.until, 0)),
-                member: Some(member.name()),
-                ..Measured::of(value, latencies.count())
-            })
+            let remedies = [
+                (unmeasured.timed_out, timeout),
+                (unmeasured.gave_up, "let buyers wait longer (load.strategy)"),
+                (unmeasured.shed, "add clients (load.buyers)"),
+                (unmeasured.unfinished, "let the run finish"),
+            ];
+            let remedies = remedies.into_iter().filter(|(operations, _)| *operations > 0).map(|(_, remedy)| remedy).join(" and ");
+            (format!("the true value is unknown because {}", unmeasured.lower_bounds()?), remedies)
         }
-        Metric::LeaseLateness => {
-            let (worst, is_lower_bound) = statistics.lease_expiry.and_then(|expiry| expiry.worst()).ok_or(NotMeasured::NoExpiry)?;
-            Ok(Measured {
-                is_lower_bound,
-                at_most: if is_lower_bound { f64::INFINITY } else { worst },
-                ..Measured::of(worst, load.achieved)
-            })
-        }
-        Metric::LeaderChanges => {
-            let changes = statistics.timeline.leadership.changes(window.from, window.until).ok_or(NotMeasured::NoLeaderReported)?;
-            Ok(Measured::of(changes as f64, load.achieved))
-        }
-        Metric::PurchasesPerSecond | Metric::OperationsPerSecond if window.until <= window.from => Err(NotMeasured::NoDuration),
-        Metric::PurchasesPerSecond => {
-            let (_, sold) = succeeded_in(statistics.samples.iter(), window);
-            Ok(Measured::of(per_second(sold, window), sold))
-        }
-        Metric::OperationsPerSecond => Ok(Measured::of(load.operations_per_second, load.succeeded_in_time())),
-        Metric::Capacity => {
-            let capacity = statistics.capacity.as_ref().ok_or(NotMeasured::NoSearch)?;
-            Ok(Measured::of(capacity.per_second.unwrap_or(0.0), load.achieved))
-        }
-        Metric::Outage(access) => {
-            let outage = statistics.outages.in_window(window, &statistics.timeline).outage(access);
-            let outage = outage.ok_or(NotMeasured::NoRequestOf(access))?;
-            Ok(Measured::of_outage(outage, statistics.outages.requests(Some(access), window)))
-        }
-        Metric::LeaderOutage => {
-            let outage = statistics.outages.in_window(window, &statistics.timeline).leader_outage.ok_or(NotMeasured::NoLeaderReported)?;
-            Ok(Measured::of_outage(outage, statistics.outages.requests(None, window)))
-        }
-        Metric::FailedRequests => {
-            let failed = statistics.outages.in_window(window, &statistics.timeline).failed_requests;
-            match statistics.outages.requests(None, window).max(failed) {
-                0 => Err(NotMeasured::NoRequest),
-                requests => Ok(Measured::of(failed as f64, requests)),
-            }
-        }
-        Metric::Members(resource) => {
-            let resources = statistics.resources.during(window);
-            let measured = match resource {
-                Resource::Disk(write, statistic) if statistic != Statistic::Mean => Measured::of_disks(&resources, write, statistic),
-                _ => resources.most(resource).map(|most| Measured::of(most, load.achieved)),
-            };
-            measured.ok_or(match resource {
-                Resource::Disk(write, _) if !resources.members.is_empty() => NotMeasured::NoDiskWrites(write),
-                _ => NotMeasured::NoMemberMetrics,
-            })
-        }
-        Metric::ShedShare | Metric::FailedShare | Metric::UnknownShare | Metric::ConflictShare => match load.share(metric) {
-            Some((part, all)) if all > 0 => Ok(Measured::of(part as f64 / all as f64, all)),
-            _ if metric == Metric::ShedShare => Err(NotMeasured::NothingDue),
-            _ if metric == Metric::ConflictShare => Err(NotMeasured::NoOrder),
-            _ => Err(NotMeasured::NothingEnded),
-        },
-    }
+    };
+    Some(format!("{why}; to decide it, {remedy}"))
 }
 
 /// A measured value in the usual format, or with more digits if it would look like the limit that it is compared with.
@@ -410,7 +215,8 @@ fn describe_value(value: f64, limit: f64, unit: Unit) -> String {
         Unit::Milliseconds => format!("{} ms", decimal(value, if value < 10.0 { 3 } else { 1 })),
         Unit::PerSecond => format!("{}/s", decimal(value, 2)),
         Unit::Share | Unit::Processors => format!("{}%", decimal(value * 100.0, 3)),
-        Unit::Bytes | Unit::Count => usual,
+        Unit::Count => decimal(value, 3),
+        Unit::Bytes => usual,
     }
 }
 

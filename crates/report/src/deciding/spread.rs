@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_base::settings::metric::{Access, Metric, Unit};
+use ticketcd_base::settings::metric::{Metric, Unit};
 
 use crate::deciding::result::RunResult;
-use crate::measuring::availability::LoadAvailability;
-use crate::measuring::latency::{LatencyLine, line_of};
+use crate::measuring::availability::Outage;
+use crate::measuring::latency::line_of;
 use crate::measuring::member_figures::slowest;
+use crate::measuring::windows::longest_recovery;
 
 /// How sure an interval is, where there are enough runs.
 const CONFIDENCE: f64 = 0.95;
@@ -38,48 +39,41 @@ pub struct MetricSpread {
 
 /// Every metric of a run's whole counted load that has a value, by name: milliseconds, rates per second and shares from 0 to 1.
 pub fn figures(result: &RunResult) -> BTreeMap<String, f64> {
-    Metric::all().filter_map(|(metric, name)| Some((name, figure(metric, result)?))).collect()
+    Metric::all().filter_map(|(metric, name)| Some((name, figure(metric, result)?.0))).collect()
 }
 
 /// The names of those [`figures`] that are only lower bounds.
 pub fn lower_bounds(result: &RunResult) -> BTreeSet<String> {
-    let name = |line: &LatencyLine, statistic| Metric::Latency { operation: line.operation, clock: line.clock, statistic }.to_string();
-    let lines = result.latency.iter().filter(|line| line.phase == "steady");
-    let outages = result.availability.iter().flat_map(|LoadAvailability { whole, .. }| {
-        let of_requests = Access::ALL.map(|access| (Metric::Outage(access), whole.outage(access)));
-        of_requests.into_iter().chain([(Metric::LeaderOutage, whole.leader_outage)])
-    });
-    let outages = outages.filter(|(_, outage)| outage.is_some_and(|outage| outage.is_lower_bound)).map(|(metric, _)| metric.to_string());
-    let capacity = result.capacity.iter().filter(|capacity| capacity.is_lower_bound).map(|_| Metric::Capacity.to_string());
-    let leases = result.lease_expiry.and_then(|expiry| expiry.overdue).map(|_| Metric::LeaseLateness.to_string());
-    let of_members = result.member_figures.iter().flat_map(|member| &member.latency);
-    let of_members = of_members.flat_map(|line| line.at_least.iter().map(move |statistic| format!("members.{}", name(line, *statistic))));
-    lines
-        .flat_map(|line| line.at_least.iter().map(move |statistic| name(line, *statistic)))
-        .chain(outages)
-        .chain(capacity)
-        .chain(leases)
-        .chain(of_members)
-        .collect()
+    Metric::all().filter_map(|(metric, name)| figure(metric, result)?.1.then_some(name)).collect()
 }
 
-/// A metric of the whole counted load. Without operations there is none.
-fn figure(metric: Metric, result: &RunResult) -> Option<f64> {
-    let RunResult { load, latency, resources, .. } = result;
+/// A metric of the whole counted load, and whether it is only a lower bound. Without operations there is none.
+fn figure(metric: Metric, result: &RunResult) -> Option<(f64, bool)> {
+    let RunResult { load, latency, resources, member_figures, .. } = result;
+    let exact = |value: f64| (value, false);
+    let of_outage = |outage: Outage| (outage.seconds * 1e3, outage.is_lower_bound);
+    let availability = result.availability.as_ref().map(|availability| &availability.whole);
     match metric {
-        Metric::Latency { operation, clock, statistic } => Some(line_of(latency, operation, "steady", clock)?.figure(statistic).ms),
-        Metric::PurchasesPerSecond => (load.orders() > 0 && load.seconds > 0.0).then_some(load.purchases_per_second),
-        Metric::OperationsPerSecond => (load.seconds > 0.0).then_some(load.operations_per_second),
-        Metric::Capacity => result.capacity.as_ref()?.per_second,
-        Metric::LeaderOutage => Some(result.availability.as_ref()?.whole.leader_outage?.seconds * 1e3),
-        Metric::Outage(access) => Some(result.availability.as_ref()?.whole.outage(access)?.seconds * 1e3),
-        Metric::FailedRequests => Some(result.availability.as_ref()?.whole.failed_requests as f64),
-        Metric::Members(resource) => resources.most(resource),
-        Metric::SlowestMember { operation, clock, statistic } => Some(slowest(&result.member_figures, operation, clock, statistic)?.ms),
-        Metric::LeaseLateness => Some(result.lease_expiry?.worst()?.0),
-        Metric::LeaderChanges => result.leader_changes.map(|changes| changes as f64),
+        Metric::Latency { operation, clock, statistic } => {
+            line_of(latency, operation, "steady", clock).map(|line| line.figure(statistic)).map(|figure| (figure.ms, figure.is_lower_bound))
+        }
+        Metric::SlowestMember { operation, clock, statistic } => {
+            let mut lines = member_figures.iter().filter_map(|member| line_of(&member.latency, operation, "steady", clock));
+            Some((slowest(member_figures, operation, clock, statistic)?.ms, lines.any(|line| line.figure(statistic).is_lower_bound)))
+        }
+        Metric::PurchasesPerSecond => (load.orders() > 0 && load.seconds > 0.0).then_some(load.purchases_per_second).map(exact),
+        Metric::OperationsPerSecond => (load.seconds > 0.0).then_some(load.operations_per_second).map(exact),
+        Metric::Capacity => result.capacity.as_ref().and_then(|capacity| Some((capacity.per_second?, capacity.is_lower_bound))),
+        Metric::LeaderOutage => availability?.leader_outage.map(of_outage),
+        Metric::Outage(access) => availability?.outage(access).map(of_outage),
+        Metric::FailedRequests => Some(exact(availability?.failed_requests as f64)),
+        Metric::Members(resource) => resources.most(resource).map(exact),
+        Metric::AttemptsPerSuccess => load.attempts?.per_success().map(exact),
+        Metric::Recovery => longest_recovery(result.faults.iter().filter(|fault| fault.start_seconds.is_some())),
+        Metric::LeaseLateness => result.lease_expiry?.worst(),
+        Metric::LeaderChanges => result.leader_changes.map(|changes| exact(changes as f64)),
         Metric::ShedShare | Metric::FailedShare | Metric::UnknownShare | Metric::ConflictShare => {
-            load.share(metric).filter(|(_, all)| *all > 0).map(|(part, all)| part as f64 / all as f64)
+            load.share(metric).filter(|(_, all)| *all > 0).map(|(part, all)| exact(part as f64 / all as f64))
         }
     }
 }

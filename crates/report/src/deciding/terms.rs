@@ -17,6 +17,8 @@ pub struct Terms {
     pub members: Pinning,
     /// Whether tickets are to be sold: then a run without sales has shown nothing.
     pub is_to_sell: bool,
+    /// Whether `hunt` generated it with a strategy that oversells on any etcd. Only then can an oversell be waived.
+    pub may_oversell: bool,
     /// What the author of the scenario probably did not intend, in sentences.
     pub advice: Vec<String>,
     pub program: ProgramTerms,

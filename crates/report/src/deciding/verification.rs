@@ -10,8 +10,8 @@ use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, LogLine};
 use ticketcd_judge::explain;
 use ticketcd_judge::known_bugs::{KnownBug, bugs_of};
 
-use crate::deciding::decide::describe_violation;
 use crate::deciding::result::{RunResult, RunVerdict, groups};
+use crate::deciding::statement::Statement;
 use crate::deciding::waivers::{WaiverState, standing};
 use crate::measuring::configurations::Configurations;
 use crate::measuring::coverage::Coverage;
@@ -112,7 +112,8 @@ impl FailedRun {
         let (shown, explanation) = match (&crash, main) {
             (Some((finding, _)), _) => (*finding, Vec::new()),
             (None, Some((finding, group))) => {
-                let sentences = [describe_violation(finding, group, &result.known), group.first.explanation.join(" ")];
+                let sentences =
+                    [Statement::Violation { finding, group, known: &result.known }.to_string(), group.first.explanation.join(" ")];
                 (*finding, sentences.into())
             }
             (None, None) => return failed,

@@ -11,7 +11,8 @@
 //!   member, the bug's panic was logged.
 //! * Anything else: the named check's findings, unless they belong to a known bug.
 //!
-//! No waiver covers an oversell or a permission bypass, unless the bypass is the waived bug itself.
+//! No waiver covers an oversell or a permission bypass, unless the bypass is the waived bug itself, or `hunt` generated the
+//! scenario with a strategy that is meant to oversell.
 
 use chrono::{DateTime, NaiveDate, Utc};
 use itertools::Itertools as _;
@@ -101,6 +102,16 @@ impl WaiverResult {
         known.iter().map(judge).collect()
     }
 
+    fn is_for_designed_oversell(&self) -> bool {
+        self.issue == BY_DESIGN && self.check == "oversell"
+    }
+
+    /// The same waiver in a run that is not meant to oversell.
+    #[must_use]
+    pub(crate) fn without_oversell(self) -> Self {
+        Self { state: if self.is_for_designed_oversell() { WaiverState::Unused } else { self.state }, ..self }
+    }
+
     /// What can be verified of a known bug that has no signature.
     fn may_have_occurred(&self, findings: &[Finding], release: Option<&str>) -> bool {
         let Some(bug) = KnownBug::named(&self.issue).filter(|bug| !bug.has_signature()) else { return true };
@@ -121,7 +132,7 @@ impl WaiverResult {
             return (is_named || self.check == Known::ANY_CHECK) && (recognised == Some(bug) || !is_never_excused(finding, group));
         }
         let can_cause = bug.is_none_or(|bug| !bug.has_signature() && bug.checks.contains(&finding.name.as_str()));
-        is_named && can_cause && recognised.is_none() && (self.issue == BY_DESIGN || !is_never_excused(finding, group))
+        is_named && can_cause && recognised.is_none() && (self.is_for_designed_oversell() || !is_never_excused(finding, group))
     }
 
     /// Whether this waiver of a divergence also covers a consequence of it. Of a bug with a signature, the judge has said that.
@@ -150,7 +161,10 @@ impl WaiverResult {
             WaiverState::Expired => {
                 format!("The violation that {check} reports is known as {issue}, but its waiver expired after {until}.")
             }
-            WaiverState::Unused if check == "oversell" && issue != BY_DESIGN => {
+            WaiverState::Unused if self.is_for_designed_oversell() => format!(
+                "The waiver \"{issue}\" had no effect. It covers an oversell only in a scenario that `hunt` generated for an unsafe strategy."
+            ),
+            WaiverState::Unused if check == "oversell" => {
                 format!(
                     "The waiver of {issue} has no effect, because an oversell cannot be waived. To expect one, use --expect violation:oversell."
                 )
@@ -309,6 +323,9 @@ mod tests {
     fn nothing_excuses_an_oversell_or_a_permission_bypass() {
         for (check, kind) in [("oversell", "oversold"), ("authorization", "unauthorized")] {
             assert_eq!(alone("ours", check, check, group(kind, None)), Standing::Violation);
+            let found = [finding(check, vec![group(kind, None)])];
+            let by_design = WaiverResult::all(&[Known::forever(BY_DESIGN, check)], &found, None, STARTED).remove(0).without_oversell();
+            assert!(!is_waived(&[by_design], &found[0]));
             assert_eq!(alone(DIVERGES, "any", check, group(kind, Some(DIVERGES))), Standing::Violation);
         }
         let published = "CVE-2026-33413";

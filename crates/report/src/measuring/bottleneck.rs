@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::impact::{HeldBack, Impact};
 
+use crate::measuring::operations::OutcomeCounts;
 use crate::measuring::resources::{HostResources, MemberResources, ResourcesResult};
 use crate::numbers::{count, counted, mebibytes, milliseconds, percent};
 
@@ -47,6 +48,15 @@ const QUOTA_SHARE: f64 = 0.95;
 /// An open load of which less than this is shed has been made: single operations are shed at the peaks of a Poisson process.
 const SHED_SHARE: f64 = 0.01;
 
+/// With enough clients nothing is shed, and a cluster that falls behind shows in operations that time out or end after the load.
+const OVERDUE_SHARE: f64 = 0.1;
+
+/// A smaller part of the load than this, between faults, is too little to judge the cluster by.
+const UNDISTURBED_SHARE: f64 = 0.25;
+
+/// Acquiring a free lock is one of four requests. When most requests in flight wait for a lock, they wait for each other.
+const QUEUED_SHARE: f64 = 0.6;
+
 /// Buyers of a closed load of whom fewer than half are waiting for a response spend most of their time thinking: the pace is theirs.
 const WAITING_SHARE: f64 = 0.5;
 
@@ -83,6 +93,8 @@ pub enum LimitKind {
     NotKnown,
     /// The members' apply loop: entries are committed faster than they are applied.
     Apply,
+    /// The queue for a lock or an election.
+    Lock,
 }
 
 /// What limited a run.
@@ -103,13 +115,49 @@ impl Default for LimitResult {
     }
 }
 
+/// Whether the cluster met the demand. A bottleneck is named only on evidence that it did not.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub enum Demand {
+    /// An open-loop load was served. The counts may leave out the time around faults.
+    KeptUp { offered: u64, shed: u64, excludes_faults: bool },
+    /// Most clients of a closed-loop load were in their think time.
+    Thinking { waiting_share: f64 },
+    /// An open-loop load fell behind, or the clients of a closed-loop load were mostly waiting.
+    Exceeded,
+    /// Faults covered too much of the load to tell, or the load was too short.
+    #[default]
+    NotKnown,
+}
+
+impl Demand {
+    /// `waiting_share` is the share of the clients that were waiting for a response in the middle of the load.
+    pub(crate) fn of_closed_loop(waiting_share: f64) -> Self {
+        if waiting_share < WAITING_SHARE { Self::Thinking { waiting_share } } else { Self::Exceeded }
+    }
+
+    /// `undisturbed` are the operations that were offered and shed away from faults, if there were any faults.
+    pub(crate) fn of_open_loop(outcomes: OutcomeCounts, succeeded_late: u64, undisturbed: Option<(u64, u64)>) -> Self {
+        let (due, overdue) = (outcomes.due(), succeeded_late + outcomes.timed_out + outcomes.unfinished);
+        let exceeds = |part: u64, share: f64, all: u64| part as f64 > share * all as f64;
+        match undisturbed {
+            _ if due == 0 => Self::NotKnown,
+            _ if !exceeds(outcomes.shed, SHED_SHARE, due) && !exceeds(overdue, OVERDUE_SHARE, due) => {
+                Self::KeptUp { offered: due, shed: outcomes.shed, excludes_faults: false }
+            }
+            None => Self::Exceeded,
+            Some((offered, _)) if !exceeds(offered, UNDISTURBED_SHARE, due) => Self::NotKnown,
+            Some((offered, shed)) if exceeds(shed, SHED_SHARE, offered) => Self::Exceeded,
+            Some((offered, shed)) => Self::KeptUp { offered, shed, excludes_faults: true },
+        }
+    }
+}
+
 /// How loaded the cluster was, in addition to the resource samples.
 #[derive(Default)]
 pub struct Pressure {
-    /// Operations that were due outside faults, and how many of them were shed because every buyer was busy.
-    pub offered_and_shed: (u64, u64),
-    /// In the closed model, the share of buyers waiting for a response in the middle of the load.
-    pub waiting_share: Option<f64>,
+    pub demand: Demand,
+    /// At a typical moment, the requests that were waiting for a lock, and all requests in flight.
+    pub queued_and_requests: (u64, u64),
     /// Share of the duration of operations that buyers spent waiting for the recorder.
     pub recorder_wait_share: f64,
     /// Share of all transactions that failed because another buyer came first.
@@ -147,6 +195,7 @@ pub fn decide(resources: &ResourcesResult, pressure: &Pressure) -> LimitResult {
     let near = [
         quota(&resources.members),
         recorder(pressure),
+        lock_queue(pressure),
         conflicts(pressure),
         one_member(&resources.members),
         processors(resources, pressure),
@@ -157,29 +206,30 @@ pub fn decide(resources: &ResourcesResult, pressure: &Pressure) -> LimitResult {
         network(resources),
     ];
     let mut near = near.into_iter().flatten();
-    let (by, sentence) = match requested_and_reached(pressure) {
-        Some(met) if quota(&resources.members).is_none() => (LimitKind::Nothing, format!("nothing: {met}")),
-        _ => near.next().unwrap_or_else(|| (LimitKind::ResponseTime, response_time(resources, pressure))),
+    let (by, sentence) = match pressure.demand {
+        // A full quota refuses writes, however few there are.
+        demand if demand == Demand::Exceeded || quota(&resources.members).is_some() => {
+            near.next().unwrap_or_else(|| (LimitKind::ResponseTime, response_time(resources, pressure)))
+        }
+        Demand::KeptUp { offered, shed, excludes_faults } => {
+            let scope = if excludes_faults { ", not counting faults and the seconds around them" } else { "" };
+            let shed = format!("{} of {} shed{scope}", count(shed), counted(offered, "operation"));
+            (LimitKind::Nothing, format!("nothing: the cluster kept up with the requested rate ({shed})"))
+        }
+        Demand::Thinking { waiting_share } => {
+            let clients = format!("typically {} of the clients were waiting for a response", percent(waiting_share));
+            (LimitKind::Nothing, format!("nothing: the cluster kept up with the load; {clients} and the rest were in their think time"))
+        }
+        Demand::Exceeded | Demand::NotKnown => (LimitKind::NotKnown, "not known: too little of the load ran undisturbed".to_owned()),
     };
     LimitResult { by, sentence, also: near.map(|(_, sentence)| sentence).collect() }
 }
 
-/// How the requested load was reached, if it was.
-fn requested_and_reached(pressure: &Pressure) -> Option<String> {
-    if let Some(waiting) = pressure.waiting_share {
-        let buyers =
-            format!("typically {} of the clients were waiting for a response and the rest were in their think time", percent(waiting));
-        return (waiting < WAITING_SHARE).then(|| format!("the cluster kept up with the load; {buyers}"));
-    }
-    let (offered, shed) = pressure.offered_and_shed;
-    let met = offered > 0 && shed as f64 <= SHED_SHARE * offered as f64;
-    met.then(|| {
-        format!(
-            "the cluster kept up with the requested rate ({} of {} shed, not counting faults and the seconds around them)",
-            count(shed),
-            counted(offered, "operation")
-        )
-    })
+fn lock_queue(pressure: &Pressure) -> Option<(LimitKind, String)> {
+    let (queued, requests) = pressure.queued_and_requests;
+    let sentence =
+        || format!("the queue for a lock: typically {} of {} in flight were waiting for one", count(queued), counted(requests, "request"));
+    (queued > 1 && queued as f64 >= QUEUED_SHARE * requests as f64).then(|| (LimitKind::Lock, sentence()))
 }
 
 fn quota(members: &[MemberResources]) -> Option<(LimitKind, String)> {
@@ -202,7 +252,8 @@ fn recorder(pressure: &Pressure) -> Option<(LimitKind, String)> {
 
 fn conflicts(pressure: &Pressure) -> Option<(LimitKind, String)> {
     let share = pressure.attempts_lost_share;
-    let sentence = || format!("conflicts: {} of all transactions failed because another buyer changed the same keys first", percent(share));
+    let sentence =
+        || format!("conflicts: {} of all transactions failed because another client changed the same keys first", percent(share));
     (share >= ATTEMPTS_LOST_SHARE).then(|| (LimitKind::Conflicts, sentence()))
 }
 
@@ -391,7 +442,7 @@ mod tests {
 
     /// Buyers who do not think, and wait 10 ms for each response.
     fn pressed() -> Pressure {
-        Pressure { waiting_share: Some(1.0), purchase_ms: Some(10.0), members_on_this_host: true, ..Pressure::default() }
+        Pressure { demand: Demand::Exceeded, purchase_ms: Some(10.0), members_on_this_host: true, ..Pressure::default() }
     }
 
     #[track_caller]
@@ -415,19 +466,39 @@ mod tests {
 
     #[test]
     fn a_load_that_was_met_was_limited_by_nothing() {
-        let thinking = Pressure { waiting_share: Some(0.2), ..pressed() };
+        let thinking = Pressure { demand: Demand::of_closed_loop(0.2), ..pressed() };
         assert_limit(&calm(), &thinking, LimitKind::Nothing, &["20% of the clients"]);
-        let open = Pressure { waiting_share: None, offered_and_shed: (1000, 10), ..pressed() };
-        assert_limit(&calm(), &open, LimitKind::Nothing, &["10 of 1,000"]);
-        let shed = Pressure { offered_and_shed: (1000, 11), ..open };
-        assert_limit(&calm(), &shed, LimitKind::ResponseTime, &[]);
+        assert_limit(&calm(), &open(10, 0, None), LimitKind::Nothing, &["(10 of 1,000 operations shed)"]);
+        assert_limit(&calm(), &open(11, 0, None), LimitKind::ResponseTime, &[]);
+        assert_limit(&calm(), &open(0, 500, None), LimitKind::ResponseTime, &[]);
+    }
+
+    fn open(shed: u64, succeeded_late: u64, undisturbed: Option<(u64, u64)>) -> Pressure {
+        let outcomes = OutcomeCounts { succeeded: 1_000 - shed, shed, ..OutcomeCounts::default() };
+        Pressure { demand: Demand::of_open_loop(outcomes, succeeded_late, undisturbed), ..pressed() }
+    }
+
+    #[test]
+    fn under_faults_a_bottleneck_needs_enough_undisturbed_load() {
+        assert_limit(&calm(), &open(0, 0, Some((0, 0))), LimitKind::Nothing, &["(0 of 1,000 operations shed)"]);
+        assert_limit(&calm(), &open(57, 0, Some((120, 0))), LimitKind::NotKnown, &[]);
+        assert_limit(&calm(), &open(57, 0, Some((600, 0))), LimitKind::Nothing, &["0 of 600", "not counting faults"]);
+        assert_limit(&calm(), &open(57, 0, Some((600, 30))), LimitKind::ResponseTime, &[]);
+    }
+
+    #[test]
+    fn clients_that_wait_for_a_lock_wait_for_each_other() {
+        let queued = |queued_and_requests| Pressure { queued_and_requests, ..pressed() };
+        assert_limit(&calm(), &queued((59, 60)), LimitKind::Lock, &["59 of 60 requests"]);
+        assert_limit(&calm(), &queued((15, 60)), LimitKind::ResponseTime, &[]);
+        assert_limit(&calm(), &queued((1, 1)), LimitKind::ResponseTime, &[]);
     }
 
     #[test]
     fn resources_near_their_limit_are_named_although_the_load_was_reached() {
         let mut resources = calm();
         resources.host.as_mut().unwrap().busy_percent = 95.0;
-        let limit = decide(&resources, &Pressure { waiting_share: Some(0.2), ..pressed() });
+        let limit = decide(&resources, &Pressure { demand: Demand::of_closed_loop(0.2), ..pressed() });
         assert_eq!((limit.by, limit.also.len()), (LimitKind::Nothing, 1));
         assert!(limit.also[0].contains("95% of 4 CPUs"), "{limit:?}");
     }
@@ -550,7 +621,7 @@ mod tests {
         let waiting = Pressure { recorder_wait_share: 0.2, ..losing };
         assert_limit(&resources, &waiting, LimitKind::OwnClient, &["20% of their time"]);
         resources.members[1].no_space = true;
-        let met = Pressure { waiting_share: Some(0.1), ..pressed() };
+        let met = Pressure { demand: Demand::of_closed_loop(0.1), ..pressed() };
         assert_limit(&resources, &met, LimitKind::Quota, &["m2 raised its NOSPACE alarm at 10 MiB of 2,048 MiB"]);
         let mut near = calm();
         near.members[0].database_mib = 2000.0;

@@ -11,7 +11,7 @@ use ticketcd_history::event::Event;
 use ticketcd_history::{Nanos, OrderKey};
 
 use crate::measuring::in_flight::InFlight;
-use crate::measuring::outages::is_of_load;
+use crate::measuring::traffic::Class;
 use crate::measuring::windows::{SECOND, Window};
 
 const RESOLUTION: Nanos = SECOND / 1_000;
@@ -23,12 +23,14 @@ struct Change {
     transactions: i32,
     requests: i32,
     requests_sent: u32,
+    queued: i32,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct OpenRequest {
     sent: Nanos,
     is_purchase_transaction: bool,
+    is_queued: bool,
 }
 
 /// Gathers the beginnings and ends of orders and requests from the event stream.
@@ -43,7 +45,7 @@ pub(crate) struct Concurrency {
 }
 
 impl Concurrency {
-    pub(crate) fn observe(&mut self, event: &Event) {
+    pub(crate) fn observe(&mut self, event: &Event, class: Option<Class>) {
         match event {
             Event::OrderPlaced(placed) if !self.orders.contains_key(&placed.order) => {
                 self.orders.insert(placed.order, placed.sent);
@@ -57,7 +59,7 @@ impl Concurrency {
             Event::Invoke(invoke) => {
                 // A call that was dropped has no return.
                 self.end_request(invoke.id.worker, invoke.sent);
-                if is_of_load(invoke.purpose) {
+                if class.is_some_and(|class| class.origin.needs_service()) {
                     self.begin_request(invoke);
                 }
             }
@@ -68,10 +70,12 @@ impl Concurrency {
 
     fn begin_request(&mut self, invoke: &Invoke) {
         let is_purchase_transaction = invoke.purpose == Purpose::Purchase && !invoke.orders.is_empty() && invoke.request.may_write();
-        self.requests.insert(invoke.id.worker, OpenRequest { sent: invoke.sent, is_purchase_transaction });
+        let is_queued = invoke.request.queues_at().is_some();
+        self.requests.insert(invoke.id.worker, OpenRequest { sent: invoke.sent, is_purchase_transaction, is_queued });
         let change = self.change(invoke.sent);
         change.requests += 1;
         change.requests_sent += 1;
+        change.queued += i32::from(is_queued);
         change.transactions += i32::from(is_purchase_transaction);
     }
 
@@ -79,6 +83,7 @@ impl Concurrency {
         let Some(request) = self.requests.remove(&worker) else { return };
         let change = self.change(done.max(request.sent));
         change.requests -= 1;
+        change.queued -= i32::from(request.is_queued);
         change.transactions -= i32::from(request.is_purchase_transaction);
     }
 
@@ -96,7 +101,12 @@ impl Concurrency {
                 requests: requests.saturating_add_signed(change.requests.into()),
             };
             let requests_sent = last.requests_sent + u64::from(change.requests_sent);
-            last = Point { at: millisecond.saturating_mul(RESOLUTION), in_flight, requests_sent };
+            last = Point {
+                at: millisecond.saturating_mul(RESOLUTION),
+                in_flight,
+                requests_sent,
+                queued: last.queued.saturating_add_signed(change.queued.into()),
+            };
             last
         };
         ConcurrencyCurve(self.changes.iter().sorted_unstable_by_key(|(millisecond, _)| **millisecond).map(advance).collect())
@@ -109,6 +119,8 @@ struct Point {
     in_flight: InFlight,
     /// Since the run began.
     requests_sent: u64,
+    /// Requests that wait for a lock or for the leadership of an election.
+    queued: u64,
 }
 
 /// What was in flight over time. A point holds until the next one.
@@ -130,6 +142,13 @@ impl ConcurrencyCurve {
         within.map(|point| point.in_flight).fold(self.at(window.from), InFlight::max)
     }
 
+    /// At a typical moment of a window, how many requests were waiting for a lock, and how many were in flight in all.
+    pub(crate) fn typical_queue(&self, window: &Window) -> (u64, u64) {
+        const MOMENTS: u64 = 101;
+        let points = (0..MOMENTS).map(|moment| self.point(window.from + (window.until - window.from) / MOMENTS * moment));
+        points.map(|point| (point.queued, point.in_flight.requests)).sorted_unstable().nth(MOMENTS as usize / 2).unwrap_or_default()
+    }
+
     /// How many requests were in flight at any time between two moments.
     pub(crate) fn requests_between(&self, from: Nanos, until: Nanos) -> u64 {
         let first = self.point(from);
@@ -145,6 +164,7 @@ mod tests {
     use ticketcd_history::{Blob, MemberIndex};
 
     use super::*;
+    use crate::measuring::traffic::Traffic;
 
     fn key(buyer: u32) -> OrderKey {
         OrderKey { buyer, sequence: 1 }
@@ -172,8 +192,8 @@ mod tests {
     }
 
     fn curve(events: &[Vec<Event>]) -> ConcurrencyCurve {
-        let mut concurrency = Concurrency::default();
-        events.iter().flatten().for_each(|event| concurrency.observe(event));
+        let (mut concurrency, mut traffic) = (Concurrency::default(), Traffic::default());
+        events.iter().flatten().for_each(|event| concurrency.observe(event, traffic.classify(event)));
         concurrency.curve()
     }
 
@@ -186,10 +206,21 @@ mod tests {
         let curve = curve(&[order(1, 115, 200), order(2, 100, 130)]);
         let at = |millisecond: Nanos| counts(curve.at(millisecond * RESOLUTION));
         assert_eq!([99, 100, 112, 120, 127, 130, 200].map(at), [[0; 3], [1, 0, 1], [1; 3], [2, 1, 2], [2; 3], [1; 3], [0; 3]]);
-        let window =
-            |from: Nanos, until: Nanos| Window { name: String::new(), from: from * RESOLUTION, until: until * RESOLUTION, fault: None };
+        let window = |from: Nanos, until: Nanos| Window {
+            name: String::new(),
+            from: from * RESOLUTION,
+            until: until * RESOLUTION,
+            ..Window::default()
+        };
         assert_eq!(counts(curve.peak(&window(0, 120))), [2, 1, 2]);
         assert_eq!(counts(curve.peak(&window(150, 160))), [1; 3]);
+    }
+
+    #[test]
+    fn the_typical_queue_is_that_of_most_of_the_time() {
+        let waits = |worker, until| call(worker, Purpose::Purchase, Request::Lock { name: Blob::default(), lease: 1 }, 0, Some(until));
+        let curve = curve(&[waits(1, 900), waits(2, 700), waits(3, 100), order(4, 0, 1_000)]);
+        assert_eq!(curve.typical_queue(&Window { until: SECOND, ..Window::default() }), (2, 3));
     }
 
     #[test]

@@ -7,22 +7,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use itertools::Itertools as _;
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::Nanos;
-use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose};
-use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
+use ticketcd_history::annotation::{OrderClosed, OrderOutcome};
+use ticketcd_history::call::{CallId, CallOutcome, Return};
 use ticketcd_history::event::Event;
 use ticketcd_history::fault::{FaultAction, FaultEffect};
 use ticketcd_history::maintenance::MaintenanceRequest;
 use ticketcd_history::request::{Range, Request, TxnOp};
 use ticketcd_history::run_info::RunInfo;
-use ticketcd_history::watch::{WatchBatch, WatchBody, WatchRole};
+use ticketcd_history::watch::{WatchBatch, WatchBody};
 use ticketcd_judge::core::verdict::{Finding, Verdict};
 use ticketcd_judge::not_checked::{self, NotChecked};
 
 use crate::measuring::coverage_points::CoveragePoint;
+use crate::measuring::traffic::Class;
 use crate::measuring::windows::{FaultHistory, SECOND};
 use crate::numbers::list;
 use crate::table::{DOUBTFUL, GOOD, Table};
@@ -328,15 +329,14 @@ fn fault_plural(kind: &str) -> String {
 pub(crate) struct Reliance {
     /// What the requests without a response yet rely on.
     open: FxHashMap<CallId, Guarantees>,
-    collectors: FxHashSet<u32>,
     is_of_program: bool,
     slots: BTreeMap<Nanos, Guarantees>,
 }
 
 impl Reliance {
-    pub(crate) fn observe(&mut self, event: &Event) {
+    pub(crate) fn observe(&mut self, event: &Event, class: Option<Class>) {
         match event {
-            Event::Invoke(Invoke { purpose: Purpose::Seed | Purpose::Barrier | Purpose::Settle, .. }) => {}
+            _ if class.is_some_and(|class| !class.earns_coverage()) => {}
             Event::Program(_) => self.is_of_program = true,
             // A user's program places no orders: any of its writes may be a sale, and the check knows whether there were any.
             Event::Invoke(invoke) if self.is_of_program && invoke.request.may_write() => {
@@ -353,14 +353,15 @@ impl Reliance {
             Event::OrderClosed(OrderClosed { done, outcome: OrderOutcome::Sold { .. }, .. }) => {
                 self.note(*done, Guarantee::TicketSale.bit())
             }
-            Event::WatchOpened(opened) if opened.role == WatchRole::Collector => drop(self.collectors.insert(opened.subscription)),
-            Event::WatchBatch(WatchBatch { subscription, at, body: WatchBody::Events(_), .. })
-                if !self.collectors.contains(subscription) =>
-            {
-                self.note(*at, Guarantee::Watches.bit());
-            }
+            Event::WatchBatch(WatchBatch { at, body: WatchBody::Events(_), .. }) => self.note(*at, Guarantee::Watches.bit()),
             _ => {}
         }
+    }
+
+    /// Whether the load ever relied on a guarantee.
+    #[cfg(test)]
+    pub(crate) fn has(&self, guarantee: Guarantee) -> bool {
+        self.between(0, Nanos::MAX) & guarantee.bit() != 0
     }
 
     fn note(&mut self, at: Nanos, guarantees: Guarantees) {
@@ -436,27 +437,33 @@ fn read(range: &Range, is_local: bool) -> Guarantees {
 #[cfg(test)]
 mod tests {
     use ticketcd_history::MemberIndex;
+    use ticketcd_history::annotation::Purpose;
+    use ticketcd_history::call::Invoke;
+    use ticketcd_history::event::{Phase, PhaseBegan};
     use ticketcd_history::request::{Put, RangeResponse, Response, ResponseBody};
 
     use super::*;
+    use crate::measuring::statistics::Statistics;
     use crate::measuring::windows::FaultResult;
     use crate::testing::found_by_ledger;
 
-    fn call(reliance: &mut Reliance, second: u64, purpose: Purpose, request: Request, body: ResponseBody) {
+    fn call(statistics: &mut Statistics, second: u64, purpose: Purpose, request: Request, body: ResponseBody) {
         let id = CallId { worker: 1, sequence: 1 };
         let at = second * SECOND;
-        reliance.observe(&Event::Invoke(Invoke { id, member: MemberIndex(0), sent: at, purpose, orders: Vec::new(), request }));
+        statistics.observe(&Event::Invoke(Invoke { id, member: MemberIndex(0), sent: at, purpose, orders: Vec::new(), request }));
         let outcome = CallOutcome::Ok(Response { member_id: 1, revision: 2, raft_term: 2, body });
-        reliance.observe(&Event::Return(Return { id, done: at, outcome, retried: false }));
+        statistics.observe(&Event::Return(Return { id, done: at, outcome, retried: false }));
     }
 
-    /// Puts at 5 s, a read at 20 s, and a kill from 4 s to 6 s. The serializable read is of the harness.
+    /// Puts at 5 s, a read at 20 s, and a kill from 4 s to 6 s. The other reads are ticketcd's own.
     fn covered(reads: Verdict) -> Coverage {
-        let mut reliance = Reliance::default();
+        let mut statistics = Statistics::default();
         let found = || ResponseBody::Range(RangeResponse::default());
-        call(&mut reliance, 1, Purpose::Seed, Request::Range(Range { serializable: true, ..Range::default() }), found());
-        call(&mut reliance, 5, Purpose::Put, Request::Put(Put::default()), ResponseBody::Put { prev_kv: None });
-        call(&mut reliance, 20, Purpose::Range, Request::Range(Range::default()), found());
+        call(&mut statistics, 1, Purpose::Seed, Request::Range(Range { serializable: true, ..Range::default() }), found());
+        call(&mut statistics, 5, Purpose::Put, Request::Put(Put::default()), ResponseBody::Put { prev_kv: None });
+        call(&mut statistics, 20, Purpose::Range, Request::Range(Range::default()), found());
+        statistics.observe(&Event::Phase(PhaseBegan { phase: Phase::LoadOver, at: 21 * SECOND }));
+        call(&mut statistics, 22, Purpose::Range, Request::Range(Range { serializable: true, ..Range::default() }), found());
         let finding = |(name, verdict): (&str, _)| Finding { name: name.to_owned(), verdict, ..found_by_ledger("", "") };
         let findings =
             [("authorship", Verdict::Pass), ("real_time", reads), ("reads", Verdict::Pass), ("watch", Verdict::Pass)].map(finding);
@@ -466,7 +473,7 @@ mod tests {
             ended: Some(6 * SECOND),
             ..FaultHistory::default()
         };
-        reliance.coverage(&findings, &[fault("kill", Some(4 * SECOND)), fault("power_loss", None)])
+        statistics.reliance.coverage(&findings, &[fault("kill", Some(4 * SECOND)), fault("power_loss", None)])
     }
 
     #[test]

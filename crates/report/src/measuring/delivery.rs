@@ -9,13 +9,14 @@ use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use ticketcd_base::settings::limits;
 use ticketcd_history::call::{CallId, CallOutcome};
-use ticketcd_history::event::{Event, Phase};
+use ticketcd_history::event::Event;
 use ticketcd_history::request::Request;
 use ticketcd_history::run_info::{RunInfo, WorkloadKind};
 use ticketcd_history::watch::{WatchBody, WatchRole};
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
 use crate::measuring::latency::{Clock, LatencyLine, Timed, empty_histogram, line};
+use crate::measuring::traffic::Class;
 use crate::measuring::watchers::{Watchers, WatchersResult};
 
 /// Matches the writes of the counted load with their deliveries. Only what has not met its counterpart yet is kept.
@@ -23,7 +24,6 @@ use crate::measuring::watchers::{Watchers, WatchersResult};
 pub(crate) struct Deliveries {
     /// Present in a run of the workload `kv`.
     watchers: Option<Watchers>,
-    is_counted: bool,
     /// Writes that were sent and have no response yet.
     sent: FxHashMap<CallId, Nanos>,
     /// The member of each collector's subscription.
@@ -40,14 +40,14 @@ impl Deliveries {
         Self { watchers: (info.workload == WorkloadKind::Kv).then(Watchers::default), ..Self::default() }
     }
 
-    pub(crate) fn observe(&mut self, event: &Event) {
+    pub(crate) fn observe(&mut self, event: &Event, class: Option<Class>) {
         if let Some(watchers) = &mut self.watchers {
             watchers.observe(event);
         }
         match event {
-            Event::Phase(began) => self.is_counted = matches!(began.phase, Phase::Measurement | Phase::Recovery),
             Event::Invoke(invoke)
-                if self.is_counted && matches!(invoke.request, Request::Put(_) | Request::Txn(_) | Request::Delete(_)) =>
+                if class.is_some_and(Class::is_measured)
+                    && matches!(invoke.request, Request::Put(_) | Request::Txn(_) | Request::Delete(_)) =>
             {
                 self.sent.insert(invoke.id, invoke.sent);
             }
@@ -132,12 +132,13 @@ impl Deliveries {
 mod tests {
     use ticketcd_history::Blob;
     use ticketcd_history::call::{Invoke, Return};
-    use ticketcd_history::event::PhaseBegan;
+    use ticketcd_history::event::{Phase, PhaseBegan};
     use ticketcd_history::request::{KeyValue, Put, Response, ResponseBody};
     use ticketcd_history::watch::{WatchBatch, WatchEvent, WatchOpened, WatchOptions};
 
     use super::*;
     use crate::measuring::latency::Statistic;
+    use crate::measuring::traffic::Traffic;
 
     const MS: Nanos = 1_000_000;
 
@@ -178,7 +179,7 @@ mod tests {
 
     #[test]
     fn each_member_has_the_time_from_a_write_to_its_delivery_in_either_order() {
-        let mut deliveries = Deliveries::default();
+        let (mut deliveries, mut traffic) = (Deliveries::default(), Traffic::default());
         let began = |phase| Event::Phase(PhaseBegan { at: 0, phase });
         let events = [
             opened(1, 0, WatchRole::Collector),
@@ -200,7 +201,7 @@ mod tests {
             responded(3, 4),
             delivered(1, 4, 9_000 * MS),
         ];
-        events.iter().for_each(|event| deliveries.observe(event));
+        events.iter().for_each(|event| deliveries.observe(event, traffic.classify(event)));
         let lines = deliveries.lines(1.0);
         let shown: Vec<_> = lines.iter().map(|line| (line.operation.name(), line.count, line.figure(Statistic::Max).ms.round())).collect();
         let expected = [("delivery", 2, 40.0), ("delivery.m1", 1, 2.0), ("delivery.m2", 1, 40.0)];

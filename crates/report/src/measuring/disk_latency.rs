@@ -96,7 +96,6 @@ impl DiskHistogram {
         // A restarted member counts from zero, so everything in its first sample happened after the earlier sample.
         let then = if earlier.incarnation == later.incarnation { buckets(then, write) } else { &[] };
         let now = buckets(now, write);
-        let count_in = |all: &[Bucket], like: &Bucket| all.iter().find(|one| one.above_us == like.above_us).map_or(0, |one| one.count);
         // Someone else restarted the member, or another member responded at its address. The difference would be meaningless.
         if then.iter().any(|bucket| count_in(now, bucket) < bucket.count) {
             return;
@@ -105,6 +104,11 @@ impl DiskHistogram {
             let total = self.0.entry((bucket.above_us, bucket.at_most_us)).or_default();
             *total = total.saturating_add(bucket.count.saturating_sub(count_in(then, bucket)));
         }
+    }
+
+    /// Adds one write.
+    pub(crate) fn add_one(&mut self, bucket: &Bucket) {
+        *self.0.entry((bucket.above_us, bucket.at_most_us)).or_default() += 1;
     }
 
     /// None if there were no writes, or if the samples have no buckets.
@@ -120,6 +124,21 @@ impl DiskHistogram {
         };
         Some(DiskLatency { count, p50: at(500)?, p90: at(900)?, p95: at(950)?, p99: at(990)?, p999: at(999)?, max: at(1_000)? })
     }
+}
+
+/// The bucket of the slowest write that ended between two samples of one process; none if no write ended.
+pub(crate) fn slowest_between<'sample>(
+    write: DiskWrite,
+    earlier: &MetricsSample,
+    later: &'sample MetricsSample,
+) -> Option<&'sample Bucket> {
+    let (then, now) = (buckets(earlier.metrics.as_deref()?, write), buckets(later.metrics.as_deref()?, write));
+    let grown = now.iter().filter(|bucket| bucket.count > count_in(then, bucket));
+    grown.max_by_key(|bucket| bucket.above_us).filter(|_| earlier.incarnation == later.incarnation)
+}
+
+fn count_in(all: &[Bucket], like: &Bucket) -> u64 {
+    all.iter().find(|one| one.above_us == like.above_us).map_or(0, |one| one.count)
 }
 
 fn buckets(metrics: &MemberMetrics, write: DiskWrite) -> &[Bucket] {

@@ -25,6 +25,20 @@ impl Growth {
         (self.to_mib - self.from_mib) / self.seconds
     }
 
+    /// Whether the bytes in use confirm this growth of a database file. Once compactions free space, the file creeps up with every busy
+    /// moment, and only the size that is left after each of them shows whether the data grows.
+    pub(crate) fn survives_compaction(self, in_use: &[(Nanos, u64)]) -> bool {
+        let falls = in_use.windows(2).filter(|pair| pair[1].1 < pair[0].1 - pair[0].1 / 10).map(|pair| pair[1]);
+        match falls.collect::<Vec<_>>().as_slice() {
+            [] => true,
+            [_] => false,
+            left @ [(from, first), .., (until, last)] => {
+                let expected_mib = self.mib_per_second() * until.saturating_sub(*from) as f64 / 1e9;
+                left.is_sorted_by_key(|(_, bytes)| *bytes) && last.saturating_sub(*first) as f64 / MIB >= expected_mib / 2.0
+            }
+        }
+    }
+
     /// How long it would take to reach a size at this rate; none if it has been reached.
     pub fn seconds_until(self, mib: f64) -> Option<f64> {
         (mib > self.to_mib).then(|| (mib - self.to_mib) / self.mib_per_second())
@@ -94,6 +108,16 @@ mod tests {
         ] {
             assert_eq!(growth(sizes.clone(), &DATABASE), None, "{sizes:?}");
         }
+    }
+
+    #[test]
+    fn a_database_that_each_compaction_brings_back_to_its_level_does_not_grow() {
+        let survives = |left: &[u64]| {
+            let sizes = left.iter().flat_map(|mib| [(mib + 10) << 20, mib << 20]);
+            let in_use: Vec<_> = (0..).map(|step| step * 10_000_000_000).zip(sizes).collect();
+            Growth { from_mib: 18.0, to_mib: 21.0, seconds: 55.0 }.survives_compaction(&in_use)
+        };
+        assert_eq!([&[7, 9, 8, 7, 9][..], &[7, 7, 7], &[7], &[7, 9, 11], &[]].map(survives), [false, false, false, true, true]);
     }
 
     #[test]

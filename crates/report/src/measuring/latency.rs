@@ -14,6 +14,7 @@ use ticketcd_base::settings::metric::Metric;
 use ticketcd_history::Nanos;
 
 use crate::measuring::distribution::{Distribution, Unmeasured, percentile_ms};
+use crate::measuring::ramp_up::counted_at;
 use crate::measuring::windows::{SECOND, Window};
 use crate::numbers::{count, milliseconds, tenths};
 
@@ -196,9 +197,9 @@ pub(crate) fn due_in<'a>(samples: &'a [Sample], window: &'a Window) -> impl Iter
     samples.iter().filter(move |sample| is_whole_load || window.contains(sample.due))
 }
 
-/// How many operations succeeded within a window, whenever they were due, and how many of them were sales. Every rate counts these.
+/// How many successes count in a window, and how many of them were sales. Every rate counts these.
 pub(crate) fn succeeded_in<'a>(samples: impl Iterator<Item = &'a Sample>, window: &Window) -> (u64, u64) {
-    let succeeded = samples.filter(|sample| sample.outcome.is_success() && window.contains(sample.done()));
+    let succeeded = samples.filter(|sample| counted_at(sample, window).is_some());
     succeeded.fold((0, 0), |(all, sold), sample| (all + 1, sold + u64::from(sample.sold)))
 }
 
@@ -357,7 +358,7 @@ mod tests {
     use super::*;
 
     fn measured() -> Window {
-        Window { name: "steady".to_owned(), from: 0, until: 1_000_000_000, fault: None }
+        Window { name: "steady".to_owned(), from: 0, until: 1_000_000_000, ..Window::default() }
     }
 
     #[test]

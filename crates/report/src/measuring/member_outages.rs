@@ -196,7 +196,7 @@ mod tests {
         ];
         let mut outages = MemberOutages::default();
         events.iter().for_each(|event| outages.observe(event));
-        let outages = outages.finish(3, &Window { name: String::new(), from: 10 * SECOND, until: 20 * SECOND, fault: None });
+        let outages = outages.finish(3, &Window { name: String::new(), from: 10 * SECOND, until: 20 * SECOND, ..Window::default() });
         let found: Vec<_> = outages.iter().map(|one| (one.member.as_str(), one.state, one.from_seconds, one.until_seconds)).collect();
         let expected = [
             ("m1", OutageState::Partitioned, 1.0, 3.0),

@@ -13,6 +13,7 @@ macro_rules! variant_table {
     };
 }
 
+pub mod attempts;
 pub mod availability;
 pub mod bottleneck;
 pub(crate) mod concurrency;
@@ -27,6 +28,7 @@ pub mod drivers;
 pub mod environment_failures;
 pub mod failure_causes;
 pub mod failures;
+pub(crate) mod figure;
 pub mod growth;
 pub mod in_flight;
 pub mod latency;
@@ -35,8 +37,10 @@ pub(crate) mod list_sizes;
 pub mod member_figures;
 pub mod member_outages;
 pub mod member_remarks;
+pub(crate) mod metrics;
 pub mod operations;
 pub(crate) mod outages;
+pub(crate) mod ramp_up;
 pub mod rate_search;
 pub mod resources;
 pub mod restores;
@@ -44,6 +48,7 @@ pub mod rollback;
 pub mod series;
 pub mod statistics;
 pub mod steps;
+pub(crate) mod traffic;
 pub mod upgrade;
 pub mod watchers;
 pub mod windows;

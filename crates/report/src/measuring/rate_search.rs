@@ -43,7 +43,8 @@ pub struct CapacityResult {
     /// The highest rate at which everything is met in nine of ten steps, operations a second, and never more than a step met; none
     /// when no step met everything.
     pub per_second: Option<f64>,
-    /// It is between these two with a probability of 90%; none unless a rate above the interval was tried and missed.
+    /// Where the steps of this search place it, with a probability of 90%. The interval does not cover how much one search differs from the
+    /// next. None unless a rate above the interval was tried and missed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interval_per_second: Option<(f64, f64)>,
     /// The lowest rate above it at which something was missed; none when nothing was.

@@ -4,11 +4,11 @@ use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::{DiskWrite, Resource, Statistic};
-use ticketcd_history::event::Event;
-use ticketcd_history::metrics::{HostSample, MemberMetrics, MetricsSample, Timer};
+use ticketcd_history::event::{Event, MemberChange, MemberEvent};
+use ticketcd_history::metrics::{Bucket, HostSample, MemberMetrics, MetricsSample, Timer};
 use ticketcd_history::{MemberIndex, Nanos};
 
-use crate::measuring::disk_latency::{DiskHistogram, DiskLatency};
+use crate::measuring::disk_latency::{DiskHistogram, DiskLatency, slowest_between};
 use crate::measuring::drivers::Drivers;
 use crate::measuring::growth::{self, Growth};
 use crate::measuring::windows::{SECOND, Window};
@@ -19,6 +19,9 @@ const NO_SPACE_ALARM: &str = "NOSPACE";
 
 /// A member whose last sample is older than this at the end of the load has no trend.
 const SAMPLE_AGE_MAX: Nanos = 3 * SECOND;
+
+/// A disk write that takes longer than this is a stall, which must not be lost because it ended just outside a window.
+const STALL_US: u64 = 64_000;
 
 /// What the cluster and the machine were busy with. Without samples, which not every run can take, its parts are empty.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -149,6 +152,8 @@ pub struct Samples {
     pub(crate) drivers: Drivers,
     /// What members said of themselves.
     statuses: Vec<StatusSample>,
+    /// When the processes of members started and ended.
+    lives: Vec<MemberEvent>,
 }
 
 /// A status response of a member.
@@ -168,6 +173,7 @@ impl Samples {
         match event {
             Event::Metrics(sample) => self.members.push(sample.clone()),
             Event::DriverSample(_) | Event::DriverLost(_) => self.drivers.observe(event),
+            Event::Member(change) => self.lives.push(change.clone()),
             Event::Host(sample) => self.host.push(sample.clone()),
             Event::Sample(sample) => {
                 let Some(status) = &sample.status else { return };
@@ -187,6 +193,55 @@ impl Samples {
     /// The samples of a member that have its metrics.
     pub(crate) fn readable(&self, member: MemberIndex, window: &Window) -> Vec<&MetricsSample> {
         self.members.iter().filter(|sample| sample.member == member && sample.metrics.is_some() && window.contains(sample.at)).collect()
+    }
+
+    /// The members whose use of a resource in a window is not known, although they were running. `measured` are the window's figures.
+    pub(crate) fn unmeasured(&self, resource: Resource, window: &Window, measured: &ResourcesResult) -> Vec<String> {
+        let is_unmeasured = |member: &MemberIndex| {
+            let was_sampled = self.members.iter().any(|sample| sample.member == *member && window.contains(sample.at));
+            let has_figures = measured.members.iter().any(|figures| figures.name == member.name());
+            let is_complete = has_figures && self.is_seen_to_end(*member, resource, window);
+            was_sampled && !is_complete && !self.was_down(*member, window)
+        };
+        self.members().filter(is_unmeasured).map(|member| member.name()).collect()
+    }
+
+    fn was_down(&self, member: MemberIndex, window: &Window) -> bool {
+        let changes = || self.lives.iter().filter(|event| event.member == member);
+        let has_exited = |event: &MemberEvent| matches!(event.change, MemberChange::Exited { .. });
+        changes().rfind(|event| event.at < window.from).is_some_and(has_exited) || changes().any(|event| window.contains(event.at))
+    }
+
+    /// Whether a member could still be read at the end of a window, and was not stuck in an fsync that never returned.
+    fn is_seen_to_end(&self, member: MemberIndex, resource: Resource, window: &Window) -> bool {
+        let (before, after) = self.readable_around(member, window.until);
+        let Some(last_inside) = before.last() else { return false };
+        let last = after.last().unwrap_or(last_inside);
+        let is_stuck = |(then, now): (&MemberMetrics, &MemberMetrics)| then.fsync.count == now.fsync.count && now.proposals_pending > 0;
+        let never_returned = matches!(resource, Resource::Disk(DiskWrite::Fsync, _))
+            && !after.is_empty()
+            && last_inside.metrics.as_deref().zip(last.metrics.as_deref()).is_some_and(is_stuck);
+        window.until.saturating_sub(last.at) <= SAMPLE_AGE_MAX && !never_returned
+    }
+
+    /// The readable samples of a member before a moment, and from that moment on.
+    fn readable_around(&self, member: MemberIndex, at: Nanos) -> (Vec<&MetricsSample>, Vec<&MetricsSample>) {
+        self.members.iter().filter(|sample| sample.member == member && sample.metrics.is_some()).partition(|sample| sample.at < at)
+    }
+
+    /// The stalls at the edges of a window, which the samples within it do not show. etcd counts a write only when it returns, and a
+    /// member makes one at a time, so a write that was under way at the end is in the first later sample that has any new one.
+    fn stalls_at_edges(&self, member: MemberIndex, write: DiskWrite, window: &Window) -> Vec<&Bucket> {
+        let across = |at: Nanos| {
+            let (before, after) = self.readable_around(member, at);
+            let last = before.last()?;
+            after.into_iter().find_map(|later| Some((later.at, slowest_between(write, last, later)?)))
+        };
+        // What precedes other windows may be slow for a reason of its own, such as the previous fault.
+        let first_inside = self.readable(member, window).first().map(|sample| sample.at);
+        let at_start = window.fault.and_then(|_| across(window.from)).filter(|(at, _)| Some(*at) == first_inside);
+        let at_end = window.owns_its_end.then(|| across(window.until)).flatten();
+        at_start.into_iter().chain(at_end).map(|(_, bucket)| bucket).filter(|bucket| bucket.above_us >= STALL_US).collect()
     }
 
     /// The figures of a part of the run.
@@ -249,7 +304,15 @@ impl Samples {
         let percentiles = |write| {
             let mut histogram = DiskHistogram::default();
             read.iter().tuple_windows().for_each(|((earlier, _), (later, _))| histogram.add(write, earlier, later));
+            self.stalls_at_edges(member, write, window).into_iter().for_each(|stall| histogram.add_one(stall));
             histogram.latency()
+        };
+        let mean_with_stalls = |write, timer: Timer| {
+            let add = |all: Timer, stall: &Bucket| Timer {
+                count: all.count.saturating_add(1),
+                sum_us: all.sum_us.saturating_add(stall.above_us),
+            };
+            mean_ms(self.stalls_at_edges(member, write, window).into_iter().fold(timer, add))
         };
         let (last, quota_mib) = read.last().map(|(sample, metrics)| (sample, metrics.quota_bytes as f64 / MIB))?;
         // A restarted member grows quickly while it catches up, which says nothing about the load.
@@ -257,15 +320,17 @@ impl Samples {
         let trend = |bytes: Figure<'_, u64>, threshold| {
             growth::at_end(&read.iter().map(|(sample, metrics)| (sample.at, bytes(metrics))).collect_vec(), threshold).filter(|_| has_trend)
         };
-        let database_growth = trend(&|metrics| metrics.database_bytes, &growth::DATABASE);
+        let in_use = read.iter().map(|(sample, metrics)| (sample.at, metrics.database_in_use_bytes)).collect_vec();
+        let database_growth =
+            trend(&|metrics| metrics.database_bytes, &growth::DATABASE).filter(|growth| growth.survives_compaction(&in_use));
         Some(MemberResources {
             name: member.name(),
             seconds,
-            fsync_ms: mean_ms(fsync),
+            fsync_ms: mean_with_stalls(DiskWrite::Fsync, fsync),
             fsync_share: fsync.sum_us as f64 / 1e6 / seconds,
             fsync: percentiles(DiskWrite::Fsync),
             backend_commit: percentiles(DiskWrite::Commit),
-            backend_commit_ms: mean_ms(backend_commit),
+            backend_commit_ms: mean_with_stalls(DiskWrite::Commit, backend_commit),
             backend_commit_share: backend_commit.sum_us as f64 / 1e6 / seconds,
             peer_round_trip_ms: mean_ms(timer(&|metrics| metrics.peer_round_trip)).or_else(|| self.round_trip_before(member, window.until)),
             status_ms: nine_of_ten(&statuses),
@@ -345,7 +410,7 @@ mod tests {
     fn during(events: &[Event], from: u64, until: u64) -> ResourcesResult {
         let mut samples = Samples::default();
         events.iter().for_each(|event| samples.observe(event));
-        samples.during(&Window { name: "steady".to_owned(), from: from * SECOND, until: until * SECOND, fault: None })
+        samples.during(&Window { name: "steady".to_owned(), from: from * SECOND, until: until * SECOND, ..Window::default() })
     }
 
     #[test]

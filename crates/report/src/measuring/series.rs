@@ -8,6 +8,7 @@ use ticketcd_history::Nanos;
 use crate::measuring::distribution::Distribution;
 use crate::measuring::latency::{Clock, Seconds, Statistic};
 use crate::measuring::operations::{Outcome, OutcomeCounts, Sample};
+use crate::measuring::ramp_up::counted_at;
 use crate::measuring::statistics::Statistics;
 use crate::measuring::windows::SECOND;
 
@@ -24,7 +25,8 @@ pub struct SecondResult {
     /// What became of the operations that were due, whenever they ended.
     #[serde(default)]
     pub outcomes: Option<OutcomeCounts>,
-    /// Operations of all kinds that succeeded in this second.
+    /// Operations of all kinds that succeeded in this second. The first seconds of an open-loop load also have the operations that ended
+    /// after the load and still count in its rate.
     pub achieved: u64,
     /// Operations that ended and had failed: refused, without response in time, or with no member to send them to.
     #[serde(default)]
@@ -105,9 +107,11 @@ pub fn seconds(statistics: &Statistics) -> Vec<SecondResult> {
         if let Some(second) = due.get_mut(place(sample.due)) {
             second.push(sample);
         }
-        if let Some(second) = seconds.get_mut(place(sample.done())).filter(|_| load.contains(sample.done())) {
-            second.achieved += u64::from(sample.outcome.is_success());
+        if let Some(second) = counted_at(sample, &load).and_then(|at| seconds.get_mut(place(at))) {
+            second.achieved += 1;
             second.sold += u64::from(sample.sold);
+        }
+        if let Some(second) = seconds.get_mut(place(sample.done())).filter(|_| load.contains(sample.done())) {
             second.timed_out += u64::from(sample.outcome == Outcome::TimedOut);
             *second.failed.get_or_insert_default() += u64::from(sample.outcome.is_failure());
         }

@@ -16,7 +16,9 @@ use ticketcd_history::impact::Impact;
 use ticketcd_history::releases::MemberReleases;
 use ticketcd_judge::explain::Explain;
 
+use crate::measuring::attempts::{Attempts, AttemptsResult};
 use crate::measuring::concurrency::{Concurrency, ConcurrencyCurve};
+use crate::measuring::coverage::Reliance;
 use crate::measuring::delivery::Deliveries;
 use crate::measuring::downtime::Downtime;
 use crate::measuring::environment_failures::EnvironmentFailures;
@@ -26,9 +28,11 @@ use crate::measuring::in_flight::InFlight;
 use crate::measuring::latency::{per_second, succeeded_in};
 use crate::measuring::operations::{EndedOperation, Operations, Outcome, OutcomeCounts, Sample};
 use crate::measuring::outages::Outages;
+use crate::measuring::ramp_up;
 use crate::measuring::rate_search::CapacityResult;
 use crate::measuring::resources::Samples;
-use crate::measuring::windows::{FOLLOW_ON_TIME, SECOND, Timeline};
+use crate::measuring::traffic::Traffic;
+use crate::measuring::windows::{FOLLOW_ON_TIME, SECOND, Timeline, Window};
 use crate::numbers::{counted, milliseconds};
 use ticketcd_judge::etcd::leases::lateness::LeaseExpiry;
 
@@ -76,7 +80,7 @@ pub struct LoadResult {
     /// What became of them. These counts add up to `offered`. None in results of earlier versions.
     #[serde(default)]
     pub outcomes: Option<OutcomeCounts>,
-    /// Operations that succeeded only after the load had ended. They are in no rate.
+    /// Operations that succeeded too long after the load had ended to count in any rate.
     #[serde(default)]
     pub succeeded_late: u64,
     /// Of these, orders sold.
@@ -116,6 +120,9 @@ pub struct LoadResult {
     /// The failed operations by member, cause and fault, the most frequent first.
     #[serde(default)]
     pub failures: Vec<FailureGroup>,
+    /// How often compare-and-swap transactions failed their compares; none if the load sent none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub attempts: Option<AttemptsResult>,
     /// Orders that their buyers cancelled. They are not subtracted from `sold`.
     #[serde(default)]
     pub cancelled: u64,
@@ -176,6 +183,11 @@ impl LoadResult {
     /// The count behind `operations_per_second`.
     pub fn succeeded_in_time(&self) -> u64 {
         self.succeeded().saturating_sub(self.succeeded_late)
+    }
+
+    /// The error with which most operations failed.
+    pub(crate) fn main_error(&self) -> Option<&RequestError> {
+        self.errors.first().filter(|error| error.operations != Some(0))
     }
 
     /// What to say wherever the latency of this load under faults is shown.
@@ -311,6 +323,8 @@ pub struct Statistics {
     pub samples: Vec<Sample>,
     /// What decides when operations start, if the scenario says.
     pub model: Option<LoadModel>,
+    traffic: Traffic,
+    pub(crate) reliance: Reliance,
     operations: Operations,
     /// The outcomes of the samples that are load.
     counts: OutcomeCounts,
@@ -334,8 +348,7 @@ pub struct Statistics {
     orders_sold: FxHashMap<u32, u64>,
     /// How long writes took to reach watches.
     pub(crate) deliveries: Deliveries,
-    /// Transactions sent for orders, and of these, those that were lost to other buyers.
-    attempts: (u64, u64),
+    attempts: Attempts,
     /// How the load went, as it was recorded about once a second.
     pub(crate) load: Vec<LoadSample>,
     pub releases: MemberReleases,
@@ -363,12 +376,15 @@ pub struct Statistics {
 
 impl Statistics {
     pub fn observe(&mut self, event: &Event) {
+        let class = self.traffic.classify(event);
         self.timeline.observe(event);
+        self.reliance.observe(event, class);
         self.resources.observe(event);
         self.downtime.observe(event);
-        self.outages.observe(event, &self.timeline);
-        self.concurrency.observe(event);
-        self.deliveries.observe(event);
+        self.outages.observe(event, class, &self.timeline);
+        self.concurrency.observe(event, class);
+        self.attempts.observe(event, class);
+        self.deliveries.observe(event, class);
         self.environment_failures.observe(event, &self.timeline);
         if let Some(request) = FailedRequest::of(event)
             && self.timeline.began(Phase::Measurement).is_some()
@@ -391,6 +407,10 @@ impl Statistics {
             Event::Load(sample) if self.timeline.began(Phase::Measurement).is_some() => {
                 self.load.push(LoadSample { shed_operations: Vec::new(), ..*sample });
                 self.operations.take_shed().into_iter().for_each(|shed| self.add_sample(shed));
+            }
+            Event::RateStep(_) => {
+                let step = self.timeline.step_windows().last();
+                self.note_ramp_up(step);
             }
             Event::Sample(sample) => self.releases.observe(sample),
             Event::Calibrated(calibrated) => self.outcomes.calibrated_per_second = Some(calibrated.millihertz as f64 / 1000.0),
@@ -415,6 +435,12 @@ impl Statistics {
             self.outcomes.unknown += u64::from(sample.purpose == Purpose::Purchase && sample.outcome == Outcome::Unfinished);
             self.add_sample(sample);
         }
+        self.note_ramp_up(self.timeline.load().filter(|_| self.model == Some(LoadModel::OpenLoop)));
+    }
+
+    /// For a window of an open-loop load whose operations have all ended.
+    fn note_ramp_up(&mut self, window: Option<Window>) {
+        self.timeline.ramp_ups.extend(window.and_then(|window| Some((window.from, ramp_up::measure(&self.samples, &window)?))));
     }
 
     /// How many ticket types sold out between two moments.
@@ -436,10 +462,6 @@ impl Statistics {
     }
 
     fn count_order(&mut self, closed: &OrderClosed) {
-        self.attempts.0 += u64::from(closed.attempts);
-        // The last one was not lost, unless the order was given up for that.
-        let kept = u32::from(closed.outcome != OrderOutcome::Conflict);
-        self.attempts.1 += u64::from(closed.attempts.saturating_sub(kept));
         *match &closed.outcome {
             OrderOutcome::Sold { .. } => {
                 *self.orders_sold.entry(closed.order.buyer).or_default() += 1;
@@ -534,6 +556,7 @@ impl Statistics {
             failed_operations: Some(counts.failed()),
             failed_share: (counts.ended() > 0).then(|| counts.failed() as f64 / counts.ended() as f64),
             unknown_operations: Some(self.unknown_operations),
+            attempts: self.attempts.result(),
             errors: self.errors.most_frequent(),
             failures: self.failed_operations.groups(&self.timeline),
             recorder_wait_seconds: self.load.iter().map(|sample| sample.recorder_wait).sum::<u64>() as f64 / 1e9,
@@ -548,10 +571,9 @@ impl Statistics {
         StartLateness::of(&self.samples, self.load.iter().map(|sample| sample.waited_for_buyer).sum())
     }
 
-    /// Share of all transactions sent for orders that were lost to other buyers.
+    /// Share of the compare-and-swap transactions that were lost to other clients.
     pub fn attempts_lost_share(&self) -> f64 {
-        let (all, lost) = self.attempts;
-        if all > 0 { lost as f64 / all as f64 } else { 0.0 }
+        self.attempts.result().map_or(0.0, |attempts| attempts.failed_compares as f64 / attempts.all() as f64)
     }
 
     /// Operations in flight at the middle moment: of the seconds' ends, as many had fewer as had more. A fault that holds

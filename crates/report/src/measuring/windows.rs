@@ -1,5 +1,7 @@
 //! The parts of a run that statistics are split by: the whole load, and before, during and after each fault.
 
+use std::collections::BTreeMap;
+
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -77,6 +79,12 @@ impl FaultResult {
     }
 }
 
+/// The longest recovery from these injected faults in milliseconds, and whether any of them was never recovered from.
+pub(crate) fn longest_recovery<'run>(faults: impl Iterator<Item = &'run FaultResult> + Clone) -> Option<(f64, bool)> {
+    let recoveries = faults.map(|fault| fault.recovered_after_seconds);
+    Some((recoveries.clone().flatten().reduce(f64::max)? * 1e3, recoveries.into_iter().any(|seconds| seconds.is_none())))
+}
+
 /// Something that was done for a fault, or that it visibly caused.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct FaultEventResult {
@@ -125,12 +133,14 @@ pub struct Timeline {
     pub leadership: LeadershipLog,
     /// When the process of a leader ended.
     pub leader_exits: Vec<Nanos>,
+    /// By the moments at which an open-loop load began with nothing in flight.
+    pub(crate) ramp_ups: BTreeMap<Nanos, RampUp>,
     /// When the last event was.
     pub last: Nanos,
 }
 
 /// A named span of the run. An operation belongs to it when it was meant to start within it.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct Window {
     /// `steady`, `before fault 1`, …
     pub name: String,
@@ -139,6 +149,18 @@ pub struct Window {
     pub until: Nanos,
     /// The position of the fault that is active throughout, for `during fault 1` and the like.
     pub fault: Option<usize>,
+    /// Whether a disk write that was under way at its end belongs to it. It does not if a fault or another rate begins there.
+    pub owns_its_end: bool,
+    /// Set if an open-loop load began here with nothing in flight.
+    pub ramp_up: Option<RampUp>,
+}
+
+/// How an open-loop load got going.
+#[derive(Clone, Copy, Debug)]
+pub struct RampUp {
+    pub(crate) first_success: Nanos,
+    /// The longest response time among the operations that were due before the first success.
+    pub(crate) response_us: u32,
 }
 
 impl Window {
@@ -215,7 +237,16 @@ impl Timeline {
     pub fn load(&self) -> Option<Window> {
         let from = self.began(Phase::Measurement)?;
         let until = self.began(Phase::LoadOver).or(self.began(Phase::Drain)).unwrap_or(self.last).max(from);
-        Some(Window { name: "steady".to_owned(), from, until, fault: None })
+        Some(Window { owns_its_end: true, ..self.window("steady".to_owned(), from, until) })
+    }
+
+    fn window(&self, name: String, from: Nanos, until: Nanos) -> Window {
+        Window { name, from, until, ramp_up: self.ramp_ups.get(&from).copied(), ..Window::default() }
+    }
+
+    /// The steps of the search for the highest rate: `step 1` is the first.
+    pub(crate) fn step_windows(&self) -> impl Iterator<Item = Window> {
+        (1..).zip(&self.steps).map(|(number, step): (usize, _)| self.window(format!("step {number}"), step.from, step.until))
     }
 
     /// Whether any fault was in force between two moments, or ended at most `follow_on` before them.
@@ -231,7 +262,7 @@ impl Timeline {
         let fault = self.faults.get(index)?;
         let from = fault.from.filter(|from| *from >= load.from)?;
         let until = fault.until.unwrap_or(load.until).clamp(from, load.until.max(from));
-        Some(Window { name: format!("during fault {}", index + 1), from, until, fault: Some(index) })
+        Some(Window { fault: Some(index), owns_its_end: true, ..self.window(format!("during fault {}", index + 1), from, until) })
     }
 
     /// The load as a whole, the steps of a search, then before, during and after each fault that was injected. "Before" reaches back to where the
@@ -239,23 +270,21 @@ impl Timeline {
     pub fn windows(&self) -> Vec<Window> {
         let Some(load) = self.load() else { return Vec::new() };
         let mut windows = vec![load.clone()];
-        windows.extend(self.steps.iter().enumerate().map(|(index, step)| step_window(index, step)));
+        windows.extend(self.step_windows());
         for (index, during) in (0..self.faults.len()).filter_map(|index| Some((index, self.during(index)?))) {
             let Window { from, until, .. } = during;
             let others = || self.faults.iter().enumerate().filter(move |(other, _)| *other != index).map(|(_, fault)| fault);
             let calm_since = others().filter_map(|other| other.until).filter(|healed| *healed <= from).max().unwrap_or(load.from);
             let calm_until = others().filter_map(|other| other.from).filter(|began| *began >= until).min().unwrap_or(load.until);
-            let calm = |when: &str, from, until| Window { name: format!("{when} fault {}", index + 1), from, until, fault: None };
+            let calm = |when: &str, from, until| Window {
+                owns_its_end: until == load.until,
+                ..self.window(format!("{when} fault {}", index + 1), from, until)
+            };
             let around = [calm("before", calm_since.max(load.from), from), during, calm("after", until, calm_until)];
             windows.extend(around.into_iter().filter(|window| window.from < window.until));
         }
         windows
     }
-}
-
-/// The part of the run that a step of the search for the highest rate was: `step 1` is the first.
-pub(crate) fn step_window(index: usize, step: &RateStep) -> Window {
-    Window { name: format!("step {}", index + 1), from: step.from, until: step.until, fault: None }
 }
 
 impl FaultHistory {

@@ -89,22 +89,23 @@ mod tests {
 
     use super::*;
     use crate::deciding::build::describe;
-    use crate::measuring::coverage::{Exercised, Reliance};
+    use crate::measuring::coverage::Exercised;
+    use crate::measuring::statistics::Statistics;
 
     const SIZE: Size = Size { operations: 900, tickets: 3, buyers: 12, seed: 5 };
     const SALE: &str = "No ticket was oversold, no order was lost or duplicated, and revenue adds up.";
 
     /// A synthetic sale, judged as a run with this description.
     fn judged(info: RunInfo) -> RunResult {
-        let (mut judge, mut reliance) = (Judge::new(&info, standard_checks(&info)), Reliance::default());
+        let (mut judge, mut statistics) = (Judge::new(&info, standard_checks(&info)), Statistics::default());
         let generated = synth::generate_run(&info, &SIZE, None, &mut |event| {
             judge.observe(event);
-            reliance.observe(event);
+            statistics.observe(event);
             Ok(())
         });
         generated.unwrap();
         let mut checks = judge.finish(None).findings;
-        let mut coverage = reliance.conclude(&info, &mut checks, &[]);
+        let mut coverage = statistics.reliance.conclude(&info, &mut checks, &[]);
         coverage.exercised.retain(|exercised| exercised.guarantee != Guarantee::SerializableReads);
         RunResult { checks, coverage, ..describe(info) }
     }

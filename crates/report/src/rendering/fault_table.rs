@@ -30,6 +30,10 @@ pub(crate) fn fault_table(result: &RunResult) -> Table {
     if has_maintenance {
         headings.insert(2, "#took");
     }
+    let has_slow_recovery = faults.iter().take(ROWS_MAX).any(|(_, fault)| has_recovered_slowly(fault, result));
+    if has_slow_recovery {
+        headings.insert(headings.len() - 1, "#recovery");
+    }
     let mut table = Table::new(&headings);
     if faults.is_empty() {
         return table;
@@ -45,6 +49,9 @@ pub(crate) fn fault_table(result: &RunResult) -> Table {
         ];
         if has_maintenance {
             figures.insert(1, fault.step.as_ref().filter(|step| step.seconds > 0.0).map(|step| milliseconds(step.seconds * 1e3)));
+        }
+        if has_slow_recovery {
+            figures.insert(figures.len() - 1, fault.recovered_after_seconds.map(|took| milliseconds(took * 1e3)));
         }
         let figures = figures.into_iter().map(|cell| cell.unwrap_or_else(|| "–".to_owned()));
         table.row("", String::new(), [format!("{number} {}", fault_name(fault))].into_iter().chain(figures));
@@ -63,6 +70,13 @@ pub(crate) fn fault_table(result: &RunResult) -> Table {
         table.row("", String::new(), [format!("+ {name}")].into_iter().chain(blanks).chain([count(failed)]));
     }
     table
+}
+
+/// Every member needs a moment to start and to find the leader. One that takes longer had to catch up. A sale saturates its members, and
+/// its table has less room.
+fn has_recovered_slowly(fault: &FaultResult, result: &RunResult) -> bool {
+    let slow_seconds = if result.kind() == RunKind::Sale { 5.0 } else { 1.0 };
+    fault.recovered_after_seconds.is_some_and(|took| took >= slow_seconds)
 }
 
 pub(crate) fn in_flight_heading(result: &RunResult) -> &'static str {
@@ -99,6 +113,15 @@ mod tests {
 
     use super::*;
     use crate::measuring::statistics::LoadResult;
+
+    #[test]
+    fn a_slow_recovery_gets_a_column() {
+        let text = |took| {
+            let fault = FaultResult { start_seconds: Some(1.0), recovered_after_seconds: Some(took), ..FaultResult::default() };
+            fault_table(&RunResult { faults: vec![fault], ..RunResult::default() }).on(Screen::plain(200), 0)
+        };
+        assert!(text(8.6).contains("recovery") && text(8.6).contains("8.6 s") && !text(0.3).contains("recovery"), "{}", text(8.6));
+    }
 
     #[test]
     fn the_failed_operations_add_up_to_the_total_however_many_faults_there_are() {

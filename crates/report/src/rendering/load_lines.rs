@@ -7,11 +7,12 @@ use ticketcd_judge::core::verdict::{Finding, RevenueRow};
 use ticketcd_judge::explain::Explain;
 
 use crate::deciding::result::{RunKind, RunResult, TicketsResult};
+use crate::deciding::statement::most_often;
 use crate::measuring::bottleneck::{LimitKind, disturbance};
 use crate::measuring::latency::{Clock, Statistic};
 use crate::measuring::statistics::{LoadResult, WarmUpResult};
 use crate::measuring::windows::FaultResult;
-use crate::numbers::{count, counted, counted_were, list, money, nonzero_counts, percent, precise_percent, rate, seconds};
+use crate::numbers::{count, counted, counted_were, list, money, nonzero_counts, percent, precise_percent, rate, seconds, tenths};
 use crate::rendering::conclusion::{Oversold, oversold};
 use crate::rendering::placement;
 use crate::table::Table;
@@ -27,10 +28,13 @@ pub(crate) fn overview(result: &RunResult) -> Vec<Line> {
     let load = &result.load;
     let mut lines = vec![("Tickets", Vec::from_iter(tickets(result))), ("Revenue", revenue(result))];
     if has_load(load) {
+        // The summary of a sale under faults has no line to spare, and its table of faults accounts for the failures.
+        let error = load.main_error().filter(|_| result.kind() != RunKind::Sale || result.faults.is_empty());
         lines.extend(outcomes(load));
-        lines.push(("Failed", Vec::from_iter(failed_share(load))));
+        lines.push(("Failed", Vec::from_iter(failed_share(load).map(|share| share + &most_often(error)))));
         lines.push(("Throughput", vec![throughput(load)]));
         lines.push(("Latency", if result.kind() == RunKind::Benchmark { Vec::new() } else { latency(result) }));
+        lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| result.faults.is_empty()))));
         lines.push(("Concurrency", Vec::from_iter(concurrency(load))));
         lines.push(("Clocks", Vec::from_iter(placement::clocks(&result.drivers))));
         let limit = (result.limited_by.by != LimitKind::NotKnown).then(|| result.limited_by.sentence.clone());
@@ -74,6 +78,7 @@ pub(crate) fn details(result: &RunResult) -> Vec<Line> {
     lines.push(("Load", vec![offered(load)]));
     lines.push(("Failures", failed(load, &result.faults).into_iter().skip(1).collect()));
     let rejections = load.rejected_by.iter().map(|rejected| format!("{} {}", count(rejected.orders), rejected.cause.in_words()));
+    lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| !result.faults.is_empty()))));
     lines.push(("Rejected", rejections.collect()));
     lines.extend((load.unknown > 0).then(|| ("Unknown", vec![without_response(load.unknown, checks)])));
     lines.extend(load.members.map(|mode| ("Clients", vec![clients(mode).to_owned()])));
@@ -226,6 +231,15 @@ fn throughput(load: &LoadResult) -> String {
     let late = all.saturating_sub(in_time);
     let late = if late > 0 { format!(", and {} more after the load ended", count(late)) } else { String::new() };
     format!("{} ({} {verb} in {}{late})", rate(per_second), counted(in_time, unit), seconds(load.seconds))
+}
+
+/// Nothing if no compare failed.
+fn attempts(load: &LoadResult) -> Option<String> {
+    let attempts = load.attempts.filter(|attempts| attempts.failed_compares > 0)?;
+    let each = attempts.per_success().map_or_else(|| "none succeeded".to_owned(), |each| format!("{} per success", tenths(each)));
+    let (failed, most) = (count(attempts.failed_compares), attempts.failed_in_a_row_max);
+    let in_a_row = if most > 1 { format!(", up to {} in a row", count(most)) } else { String::new() };
+    Some(format!("{each}: compares failed in {failed} of {}{in_a_row}", counted(attempts.all(), "transaction")))
 }
 
 fn concurrency(load: &LoadResult) -> Option<String> {

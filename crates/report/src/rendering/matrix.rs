@@ -401,7 +401,7 @@ fn is_shown(spread: &MetricSpread) -> bool {
 
 /// What an interval of [`medians`] means.
 pub(crate) const INTERVAL_LEGEND: &str =
-    "Interval: holds the median of all runs that could be made of this plan with that confidence; from six runs on, 95%.";
+    "Interval: the range in which the true median lies, with the confidence shown. Six runs or more give 95%.";
 
 /// The medians with their intervals, metric by metric, the variants below each other.
 pub(crate) fn medians(matrix: &MatrixResult) -> Table {

@@ -7,6 +7,9 @@ use crate::measuring::latency::{Clock, LatencyFigure, LatencyLine, Statistic, Ti
 use crate::numbers::{count, rate};
 use crate::table::Table;
 
+/// Where the watch latency comes from, unless the workload `kv` has watchers.
+pub(crate) const OWN_WATCHES: &str = "ticketcd's own watches";
+
 const STATISTICS: [Statistic; 4] = [Statistic::P50, Statistic::P95, Statistic::P99, Statistic::Max];
 
 /// A row for each kind of operation in the measurement window. The counts of the load's rows add up to the run's totals.
@@ -52,7 +55,10 @@ pub(crate) fn legend(result: &RunResult) -> Vec<String> {
     ];
     let is_shown = |purposes: &[Purpose; 2]| measured_lines(result).any(|line| purposes.map(Timed::All).contains(&line.operation));
     let uncounted = uncounted.into_iter().filter(|(purposes, _)| is_shown(purposes));
-    explain_marks(&figures).into_iter().chain(uncounted.map(|(_, kinds)| format!("{kinds} are not part of the load's totals."))).collect()
+    let uncounted = uncounted.map(|(_, kinds)| format!("{kinds} are not part of the load's totals."));
+    let is_of_collectors = result.watchers.is_none() && measured_lines(result).any(|line| line.operation == Timed::Delivery(None));
+    let collectors = is_of_collectors.then(|| format!("Watch latency is measured on {OWN_WATCHES}, which are not part of the load."));
+    explain_marks(&figures).into_iter().chain(uncounted).chain(collectors).collect()
 }
 
 /// A line for each mark that any of these figures has.

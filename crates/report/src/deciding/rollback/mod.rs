@@ -19,6 +19,7 @@ use ticketcd_history::{MemberIndex, Nanos, Revision, seconds};
 use ticketcd_judge::core::verdict::{Anomaly, Finding};
 use ticketcd_judge::etcd::divergence;
 
+use crate::deciding::decide::violations;
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::measuring::rollback::Rollback;
 use crate::measuring::windows::SECOND;
@@ -129,14 +130,12 @@ impl Revisions {
             }
             other => other.is_none(),
         };
-        if result.verdict == RunVerdict::Violation {
-            rollback.is_root_cause = is_explained;
-            if is_explained {
-                result.reasons.retain(|reason| !reason.contains(divergence::CHECK.name));
-            }
-            result.reasons.insert(if is_explained { 0 } else { result.reasons.len() }, rollback.sentence());
-        }
+        let is_violation = result.verdict == RunVerdict::Violation;
+        rollback.is_root_cause = is_violation && is_explained;
         result.rollback = Some(rollback);
+        if is_violation {
+            result.reasons = violations(result).iter().map(ToString::to_string).collect();
+        }
     }
 
     /// Replays the writes in the order in which they were sent: each one takes back the acknowledged writes at or above its revision.

@@ -6,6 +6,8 @@ use ticketcd_history::event::MemberStatus;
 use ticketcd_history::request::{Put, Request, Response, ResponseBody};
 
 use super::*;
+use crate::deciding::decide::decide;
+use crate::measuring::statistics::Statistics;
 use crate::testing::found_by_ledger;
 
 const MILLISECOND: Nanos = SECOND / 1_000;
@@ -73,8 +75,8 @@ impl Cluster {
             finding
         };
         let checks: Vec<Finding> = anomalies.iter().chain(&[("real_time", "write_went_back", 1)]).map(finding).collect();
-        let reasons = checks.iter().map(|finding| finding.name.clone()).collect();
-        let mut result = RunResult { verdict: RunVerdict::Violation, checks, reasons, ..RunResult::default() };
+        let mut result = RunResult { checks, ..RunResult::default() };
+        decide(&mut result, &Statistics::default(), false, None, None);
         self.revisions.explain(&mut result);
         result
     }
@@ -115,7 +117,7 @@ fn a_rollback_leads_the_verdict_instead_of_the_disagreement_that_it_explains() {
     let cluster = restored();
     let sentence = format!("The revision went back from 300 to 100, and {} acknowledged writes were lost.", cluster.lost);
     let result = cluster.explained(&[("divergence", "members_disagree", 120)]);
-    assert_eq!(result.reasons, [sentence.as_str(), "real_time"]);
+    assert!(matches!(&result.reasons[..], [first, other] if *first == sentence && other.contains("(real_time: ")), "{:?}", result.reasons);
     let group = &result.checks[0].anomalies[0];
     assert_eq!((group.kind.as_str(), &group.first.explanation[0]), ("revision_rewritten", &sentence));
 }
@@ -123,7 +125,7 @@ fn a_rollback_leads_the_verdict_instead_of_the_disagreement_that_it_explains() {
 #[test]
 fn a_true_divergence_is_still_called_one() {
     let before_the_backup = restored().explained(&[("divergence", "members_disagree", 90)]);
-    assert_eq!((before_the_backup.reasons[0].as_str(), before_the_backup.rollback.unwrap().is_root_cause), ("divergence", false));
+    assert!(before_the_backup.reasons[0].contains("(divergence: members_disagree)") && !before_the_backup.rollback.unwrap().is_root_cause);
 
     let differing = restored().explained(&[("divergence", "members_disagree", 120), ("replicas", "different_content", 120)]);
     assert_eq!((differing.checks[0].anomalies[0].kind.as_str(), differing.rollback), ("members_disagree", None));

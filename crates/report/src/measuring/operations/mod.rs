@@ -14,6 +14,7 @@ use ticketcd_history::{MemberIndex, Nanos, OrderKey};
 use self::attribution::Attribution;
 use self::shedding::ShedOperations;
 use crate::measuring::failures::{FailedOperation, Failures};
+use crate::measuring::traffic::Origin;
 use crate::numbers::nonzero_counts;
 
 /// What became of an operation that was due.
@@ -155,7 +156,7 @@ impl Sample {
 
     /// Whether it is part of the load. Compactions and defragmentations are timed like the load, but are in none of its counts or rates.
     pub fn is_load(&self) -> bool {
-        !Timed::All(self.purpose).is_housekeeping()
+        Origin::of(self.purpose).is_operation()
     }
 
     pub fn is_of(&self, operation: Timed) -> bool {

@@ -14,9 +14,9 @@ mod service;
 
 use std::collections::BTreeMap;
 
+use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use ticketcd_base::settings::metric::Access;
-use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, Phase};
 use ticketcd_history::request::Request;
@@ -25,12 +25,15 @@ use ticketcd_history::{MemberIndex, Nanos};
 use self::service::{Disruptions, Gap, Service, Success};
 use crate::measuring::availability::{AvailabilityResult, LoadAvailability, Outage, RequestCounts};
 use crate::measuring::failure_causes::{FailedAttempt, FailureCause};
+use crate::measuring::traffic::Class;
 use crate::measuring::windows::{SECOND, Timeline, Window};
 
 /// Requests are counted in steps of this length: short enough for an election to show.
 const TICK: Nanos = SECOND / 10;
-/// A gap at the end of the load counts as an unfinished outage from this length on.
+/// Under a fault, a gap at the end of the load is an unfinished outage from this length on, even if no request shows it.
 const UNFINISHED_MIN: Nanos = SECOND / 2;
+/// A gap that is this many times as long as the median one is more than a pause between two requests.
+const UNUSUAL_FACTOR: u64 = 3;
 /// Intervals of a result, at most: those of a long run have several ticks.
 const INTERVALS_MAX: u64 = 600;
 
@@ -61,9 +64,9 @@ pub(crate) struct Outages {
 
 impl Outages {
     /// `timeline` has observed every event up to this one.
-    pub(crate) fn observe(&mut self, event: &Event, timeline: &Timeline) {
+    pub(crate) fn observe(&mut self, event: &Event, class: Option<Class>, timeline: &Timeline) {
         match event {
-            Event::Invoke(invoke) if is_of_load(invoke.purpose) => self.invoked(invoke),
+            Event::Invoke(invoke) if class.is_some_and(|class| class.origin.needs_service()) => self.invoked(invoke),
             Event::Program(_) => self.is_of_program = true,
             Event::Return(returned) => {
                 let Some(request) = self.open.remove(&returned.id.worker) else { return };
@@ -118,7 +121,7 @@ impl Outages {
         }
         let Some(access) = request.access else { return };
         let own = &mut self.services[access as usize];
-        // A workload may read its keys once more after the load, which does not make it a load of reads.
+        // What clients send while they finish does not make it a load of that kind of request.
         if load_over.is_none_or(|over| request.sent < over) {
             own.record_end(done);
         }
@@ -157,8 +160,9 @@ impl Outages {
 
     fn measure(&self, window: &Window, timeline: &Timeline, disruptions: &Disruptions) -> AvailabilityResult {
         let load = &timeline.load().unwrap_or_else(|| window.clone());
-        let longest = |gaps| longest_outage(gaps, window, load, timeline);
-        let outage = |access| self.unserved_times(access, window, load, timeline, disruptions).map(longest);
+        let longest = |gaps, is_open| longest_outage(gaps, is_open, window, timeline);
+        let outage =
+            |access| self.unserved_times(access, window, load, timeline, disruptions).map(|(gaps, is_open)| longest(gaps, is_open));
         let bounds = if window.fault.is_some() { load } else { window };
         let cut = |gap: Gap| Gap { began: gap.began.max(bounds.from), ended: gap.ended.min(bounds.until) };
         let belongs = |failed: &&FailedAttempt| match window.fault {
@@ -169,12 +173,17 @@ impl Outages {
         AvailabilityResult {
             write_outage: outage(Access::Write),
             read_outage: outage(Access::Read),
-            leader_outage: self.leaderless_times(window, timeline, disruptions).map(|gaps| longest(gaps.into_iter().map(cut).collect())),
+            leader_outage: self.leaderless_times(window, timeline, disruptions).map(|gaps| {
+                let gaps: Vec<Gap> = gaps.into_iter().map(cut).collect();
+                let is_open = gaps.last().is_some_and(|last| last.ended >= load.until);
+                longest(gaps, is_open)
+            }),
             failed_requests: self.failed.iter().filter(belongs).count() as u64,
         }
     }
 
-    /// The gaps between the successful requests of one kind. None if the load sent no such request in the window.
+    /// The gaps between the successful requests of one kind, and whether the end of the last one is unknown. None if the load sent no such
+    /// request in the window.
     fn unserved_times(
         &self,
         access: Access,
@@ -182,14 +191,31 @@ impl Outages {
         load: &Window,
         timeline: &Timeline,
         disruptions: &Disruptions,
-    ) -> Option<Vec<Gap>> {
+    ) -> Option<(Vec<Gap>, bool)> {
         let service = &self.services[access as usize];
         let (from, until) = if window.fault.is_some() { service.widen(window, load, disruptions) } else { (window.from, window.until) };
         let until = until.min(load.until);
-        (service.requests(from, until) > 0).then(|| match self.is_of_program {
+        if service.requests(from, until) == 0 {
+            return None;
+        }
+        let mut gaps = match self.is_of_program {
             true => service.gaps_of_program(from, until, load, timeline, disruptions),
             false => service.gaps(from, until, disruptions).collect(),
-        })
+        };
+        let usual = gaps.iter().rev().skip(1).map(Gap::length).sorted_unstable().nth(gaps.len().saturating_sub(1) / 2).unwrap_or(0);
+        let Some(last) = gaps.last_mut().filter(|_| until == load.until) else { return Some((gaps, false)) };
+        // An ordinary pause between two requests is no outage, even if the last request then hangs at one member.
+        let has_begun = last.length() >= TICK.max(usual.saturating_mul(UNUSUAL_FACTOR));
+        // The last requests of the load show how an outage went on, whoever caused it.
+        if let Some(served) = service.served_after(until, disruptions).filter(|_| has_begun) {
+            last.ended = served;
+            return Some((gaps, false));
+        }
+        // Clients whose reads fail never get to their writes.
+        let is_unserved = has_begun && self.services.iter().any(Service::ends_unserved);
+        let is_under_fault = last.length() >= UNFINISHED_MIN
+            && timeline.faults.iter().any(|fault| fault.can_stop_quorum && !fault.only_slows() && fault.is_active(until, until));
+        Some((gaps, is_unserved || is_under_fault))
     }
 
     /// Of the whole counted load; none without a request.
@@ -215,14 +241,15 @@ impl Outages {
     }
 }
 
-/// The longest of the gaps in a window. The window of a fault counts only that fault's share of each gap.
-fn longest_outage(gaps: Vec<Gap>, window: &Window, load: &Window, timeline: &Timeline) -> Outage {
+/// The longest of the gaps in a window. The window of a fault counts only that fault's share of each gap. If the last
+/// gap `is_open`, its end was not seen.
+fn longest_outage(gaps: Vec<Gap>, is_open: bool, window: &Window, timeline: &Timeline) -> Outage {
+    let end = gaps.last().map(|last| last.ended);
     let charged: Vec<Gap> =
         gaps.into_iter().filter_map(|gap| window.fault.map_or(Some(gap), |fault| share_of_fault(gap, fault, timeline))).collect();
     let longest = charged.iter().copied().max_by_key(Gap::length).unwrap_or(Gap { began: window.from, ended: window.from });
-    // An outage under a fault that outlasts the load has no known end. A short gap is only the pause between two requests.
-    let is_lower_bound = charged.last().is_some_and(|last| last.ended >= load.until && last.length() >= UNFINISHED_MIN)
-        && timeline.faults.iter().any(|fault| fault.can_stop_quorum && !fault.only_slows() && fault.is_active(load.until, load.until));
+    // Another fault may have taken the last gap over.
+    let is_lower_bound = is_open && charged.last().is_some_and(|last| Some(last.ended) == end);
     Outage { start_seconds: timeline.seconds(longest.began), seconds: longest.length() as f64 / 1e9, is_lower_bound }
 }
 
@@ -244,12 +271,6 @@ fn share_of_fault(gap: Gap, fault: usize, timeline: &Timeline) -> Option<Gap> {
     let has_begun_gap = |from: &Nanos| *from >= survived_since && from.saturating_add(SECOND) >= gap.began;
     let next = rivals.filter_map(|rival| rival.from).filter(has_begun_gap).min();
     Some(Gap { ended: next.map_or(gap.ended, |from| from.max(gap.began)), ..gap })
-}
-
-/// Whether an application would send the request: the harness sends others for itself.
-pub(super) fn is_of_load(purpose: Purpose) -> bool {
-    use Purpose::{Barrier, Defragment, Housekeeping, Invalid, Seed, Settle};
-    !matches!(purpose, Seed | Barrier | Housekeeping | Defragment | Settle | Invalid)
 }
 
 fn access(request: &Request) -> Option<Access> {

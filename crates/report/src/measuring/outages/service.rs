@@ -90,6 +90,17 @@ impl Service {
         (before.map_or(load.from, |success| success.done), after.map_or(load.until, |success| success.done))
     }
 
+    /// When the gap that was open at a moment ended, if a request that had been sent by then ended it.
+    pub(super) fn served_after(&self, at: Nanos, disruptions: &Disruptions) -> Option<Nanos> {
+        let next = self.split_at(at.saturating_sub(1)).1.iter().find(|success| disruptions.is_proof(success))?;
+        (next.sent < at).then_some(next.done)
+    }
+
+    /// Whether the record ends with a request that failed or got no response.
+    pub(super) fn ends_unserved(&self) -> bool {
+        self.is_failing || self.in_flight > 0
+    }
+
     /// How many requests ended between two moments, to a tick.
     pub(super) fn requests(&self, from: Nanos, until: Nanos) -> u64 {
         self.ended.range(from / TICK..=until.max(from) / TICK).map(|(_, requests)| requests).sum()

@@ -1,4 +1,5 @@
 use ticketcd_history::MemberIndex;
+use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallId;
 use ticketcd_history::event::{Ended, FaultEvent, FaultStage, MemberSample, MemberStatus, PhaseBegan};
 use ticketcd_history::fault::Leadership;
@@ -127,12 +128,12 @@ fn a_shop_that_is_sold_out_is_not_down() {
 
 #[test]
 fn writes_that_fail_or_wait_are_down_while_reads_succeed() {
-    for (waited, outcome, failed) in [((2_002, 2_003), timeout(), 1), ((2_002, 12_000), ok(), 0)] {
+    for (waited, outcome, outage, failed) in [((2_002, 2_003), timeout(), 8_000, 1), ((2_002, 12_000), ok(), 10_000, 0)] {
         let mut load = Load::default();
         load.serve(put, 10, 2_000);
         load.call(put(), waited, outcome, false);
         load.serve(get, 5, 9_995);
-        assert_eq!(figures(&load.statistics(), "steady"), (Some(8_000), Some(10), failed));
+        assert_eq!(figures(&load.statistics(), "steady"), (Some(outage), Some(10), failed));
     }
 }
 
@@ -268,6 +269,28 @@ fn an_outage_that_outlasts_the_load_is_a_lower_bound() {
         let outage = statistics.outages.of_load(&statistics.timeline).unwrap().whole.write_outage.unwrap();
         assert_eq!((outage.seconds, outage.is_lower_bound), expected);
     }
+}
+
+#[test]
+fn an_outage_that_outlasts_the_load_needs_no_fault() {
+    for (last_served, outcome, expected) in [(8_800, timeout(), (1.2, true)), (8_800, ok(), (6.0, false)), (9_990, ok(), (0.01, false))] {
+        let mut load = Load::default();
+        load.serve(put, 10, last_served);
+        load.call(put(), (last_served + 5, 14_800), outcome, false);
+        let statistics = load.statistics();
+        let outage = statistics.outages.of_load(&statistics.timeline).unwrap().whole.write_outage.unwrap();
+        assert_eq!((outage.seconds, outage.is_lower_bound), expected);
+    }
+}
+
+#[test]
+fn a_late_timeout_at_one_member_is_no_outage_while_the_others_serve() {
+    let mut load = Load::default();
+    load.serve(put, 10, 9_990);
+    load.call(put(), (9_995, 14_800), timeout(), false);
+    let statistics = load.statistics();
+    let outage = statistics.outages.of_load(&statistics.timeline).unwrap().whole.write_outage.unwrap();
+    assert_eq!((outage.seconds, outage.is_lower_bound), (0.01, false));
 }
 
 #[test]

@@ -60,7 +60,7 @@ impl Made {
             Sample::new(Purpose::Purchase, due, due, due + (self.milliseconds * 1_000_000) + (number % 7) * 100_000, true)
         };
         let samples: Vec<Sample> = (0..SECONDS * 100).map(sample).collect();
-        let load = Window { name: "steady".to_owned(), from: 0, until: SECONDS * SECOND, fault: None };
+        let load = Window { name: "steady".to_owned(), from: 0, until: SECONDS * SECOND, ..Window::default() };
         write_log(File::create(path.join("latency.hlog")).unwrap(), &samples, Some(&load)).unwrap();
         path
     }
@@ -270,7 +270,7 @@ fn a_lower_bound_is_never_the_better_figure() {
     let timing_out = |number, milliseconds: u64| {
         let mut made = Made { milliseconds, ..Made::new(number) };
         let sample = Sample::new(Purpose::Purchase, 0, 0, milliseconds * 1_000_000, false).with_outcome(Outcome::TimedOut);
-        let load = Window { name: "steady".to_owned(), from: 0, until: SECOND, fault: None };
+        let load = Window { name: "steady".to_owned(), from: 0, until: SECOND, ..Window::default() };
         made.result.latency = measure(&[sample], &[load]).0;
         made
     };
@@ -289,7 +289,7 @@ fn a_lower_bound_is_never_the_better_figure() {
 fn the_notes_say_what_the_latencies_leave_out() {
     let mut candidate = Made::new(2);
     let succeeded = Sample::new(Purpose::Purchase, 0, 0, 1_000, true);
-    let load = Window { name: "steady".to_owned(), from: 0, until: SECOND, fault: None };
+    let load = Window { name: "steady".to_owned(), from: 0, until: SECOND, ..Window::default() };
     candidate.result.latency = measure(&[succeeded, Sample { sold: false, ..succeeded }.with_outcome(Outcome::Error)], &[load]).0;
     candidate.result.load.model = Some(crate::measuring::statistics::LoadModel::ClosedLoop);
     candidate.result.faults = vec![FaultResult::default()];

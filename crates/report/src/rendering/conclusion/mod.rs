@@ -6,14 +6,14 @@ mod shop;
 mod tests;
 
 use itertools::Itertools as _;
-use ticketcd_judge::checks::{check_infos, is_of_shop};
+use ticketcd_judge::checks::is_of_shop;
 use ticketcd_judge::core::cause::Standing;
 use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
 
 pub use self::shop::{Oversold, oversold};
-use crate::deciding::decide::inconclusive_sentence;
 use crate::deciding::objectives::ObjectiveOutcome;
 use crate::deciding::result::{RunResult, RunVerdict, groups, meaning_of_kind};
+use crate::deciding::statement::Statement;
 use crate::deciding::waivers::{self, WaiverState};
 use crate::measuring::bottleneck::disturbance;
 use crate::numbers::seconds;
@@ -149,8 +149,9 @@ fn fails_the_run(result: &RunResult, finding: &Finding) -> bool {
 fn unknown(result: &RunResult) -> Conclusion<'_> {
     let mut conclusion = with_reasons("No violation was found, but there is not enough evidence for a pass.", &[]);
     let mut checks = Vec::new();
+    let of_checks = result.checks.iter().map(|finding| (Statement::Inconclusive(finding).to_string(), finding.name.as_str())).collect_vec();
     for reason in &result.reasons {
-        let check = check_infos().iter().map(|check| check.name).find(|check| reason.starts_with(&inconclusive_sentence(check)));
+        let check = of_checks.iter().find(|(statement, _)| statement == reason).map(|(_, check)| *check);
         checks.extend(check);
         if check.is_none() || checks.len() <= UNKNOWN_CHECKS_MAX {
             conclusion.details.push(as_sentence(reason));
@@ -202,7 +203,7 @@ fn with_reasons(headline: &str, reasons: &[String]) -> Conclusion<'static> {
 
 fn interruption(result: &RunResult) -> Option<String> {
     let when = match result.load.seconds {
-        load if load > 0.0 => format!("{} into the measurement window", seconds(load)),
+        load if load > 0.0 && result.load.offered + result.load.achieved > 0 => format!("{} into the measurement window", seconds(load)),
         _ => "before the measurement window".to_owned(),
     };
     result.interrupted.then(|| format!("The run was interrupted {when}; the verdict covers what was recorded."))

@@ -6,11 +6,12 @@ use ticketcd_judge::core::verdict::Verdict;
 
 use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
 use crate::deciding::result::{RunKind, RunResult};
+use crate::deciding::statement::most_often;
 use crate::measuring::latency::{Clock, Statistic, Timed};
 use crate::numbers::{count, counted, money, precise_percent, rate, seconds};
 use crate::rendering::conclusion::oversold;
 use crate::rendering::load_lines::{has_load, revenue_by_source, sold_out};
-use crate::rendering::operation_table::operation_title;
+use crate::rendering::operation_table::{OWN_WATCHES, operation_title};
 use crate::table::{BAD, DOUBTFUL};
 
 pub(super) struct Tile {
@@ -74,15 +75,15 @@ fn tickets(result: &RunResult) -> Option<Tile> {
         let remark = [format!("of {}", count(tickets.stock))].into_iter().chain(sold_out(tickets)).join("; ");
         return Some(Tile::new("Tickets sold", count(tickets.sold), remark));
     }
-    // The unsold tickets of other types would hide an oversell in the totals.
-    let (value, remark) = match oversold(result) {
-        Some(over) => (
-            share(over.stock + over.excess, over.stock),
-            format!("{} too many, in {}", count(over.excess), counted(over.types, "ticket type")),
-        ),
-        None => (share(tickets.sold, tickets.stock), "the stock left its limits during the run".to_owned()),
+    // The unsold tickets of other types would hide an oversell in the totals, so the tile leads with the excess.
+    let (name, value, remark) = match oversold(result) {
+        Some(over) => {
+            let types = counted(over.types, "ticket type");
+            ("Tickets oversold", count(over.excess), format!("{} sold in {types}", share(over.stock + over.excess, over.stock)))
+        }
+        None => ("Tickets sold", share(tickets.sold, tickets.stock), "the stock left its limits during the run".to_owned()),
     };
-    Some(Tile { class: BAD.class, ..Tile::new("Tickets sold", value, remark) })
+    Some(Tile { class: BAD.class, ..Tile::new(name, value, remark) })
 }
 
 fn revenue(result: &RunResult) -> Option<Tile> {
@@ -123,7 +124,7 @@ fn errors(result: &RunResult) -> Option<Tile> {
     let load = &result.load;
     let failed = load.failed_operations?;
     let shed = if load.shed > 0 { format!("; {} more were shed", count(load.shed)) } else { String::new() };
-    let remark = format!("{} of {} failed{shed}", count(failed), counted(load.achieved, "operation"));
+    let remark = format!("{} of {} failed{}{shed}", count(failed), counted(load.achieved, "operation"), most_often(load.main_error()));
     let tile =
         Tile::new("Error rate", load.failed_share.map_or_else(|| "–".to_owned(), precise_percent), remark).showing(Metric::FailedShare);
     // Errors violate no guarantee, but a green verdict must not hide them.
@@ -153,5 +154,6 @@ fn watch_latency(result: &RunResult) -> Option<Tile> {
     let line = result.latency.iter().find(|line| line.operation == Timed::Delivery(None)).filter(|_| result.tickets.is_none())?;
     let [p50, p99] = [Statistic::P50, Statistic::P99].map(|statistic| line.figure(statistic).with_unit());
     let metric = Metric::Latency { operation: line.operation, clock: line.clock, statistic: Statistic::P99 };
-    Some(Tile::new("p99 watch latency", p99, format!("p50 {p50}")).showing(metric))
+    let source = if result.watchers.is_none() { format!("; on {OWN_WATCHES}") } else { String::new() };
+    Some(Tile::new("p99 watch latency", p99, format!("p50 {p50}{source}")).showing(metric))
 }

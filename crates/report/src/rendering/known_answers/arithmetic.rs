@@ -5,7 +5,7 @@ use ticketcd_history::annotation::{OrderOutcome, Purpose, RejectionCause};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::ShedOperation;
 
-use super::history::{History, MS, Run, failure, refusal, timeout};
+use super::history::{History, MS, OPEN_LOOP, Run, failure, refusal, timeout};
 use crate::deciding::objectives::ObjectiveOutcome::{self, Met, Missed, Unknown};
 use crate::deciding::spread::lower_bounds;
 use crate::measuring::latency::{Clock, Statistic};
@@ -204,6 +204,34 @@ fn housekeeping_is_timed_but_is_not_load() {
     assert_eq!((result.load.offered, result.load.failed_share, result.load.operations_per_second), (1, Some(0.0), 1.0));
     let names: Vec<String> = result.latency.iter().filter(|line| line.clock == Clock::Response).map(|line| line.operation.name()).collect();
     assert_eq!(names, ["put", "compact", "defragment"]);
+}
+
+/// 100 writes a second for 3 s, each of which ends when `done` says.
+fn open_loop(done: impl Fn(u64, Nanos) -> Nanos) -> Run {
+    let mut history = History::lasting(3_000 * MS);
+    history.arrivals = Some(OPEN_LOOP);
+    (0..300).for_each(|number| history.query(Purpose::Put, number * 10 * MS, done(number, number * 10 * MS), &[]));
+    history.into_run()
+}
+
+#[test]
+fn a_cluster_that_keeps_up_reports_the_offered_rate_whatever_its_latency() {
+    for leader_ms in [1, 250, 1_200] {
+        // Two of three writes go through a follower, and take twice as long.
+        let run = open_loop(|number, due| due + leader_ms * MS * if number % 3 == 0 { 1 } else { 2 });
+        let result = &run.report.result;
+        assert_eq!((result.load.operations_per_second, result.load.succeeded_late), (100.0, 0), "{leader_ms} ms");
+        assert_eq!(result.series.iter().map(|second| second.achieved).sum::<u64>(), 300);
+        assert_eq!(run.line(Purpose::Put, Clock::Response).per_second, 100.0);
+    }
+}
+
+#[test]
+fn a_queue_that_is_served_after_the_load_does_not_raise_the_rate() {
+    let half_as_fast = open_loop(|number, _| (number * 20 + 10) * MS);
+    assert_eq!((half_as_fast.report.result.load.operations_per_second, half_as_fast.report.result.load.succeeded_late), (50.0, 150));
+    let frozen_at_the_end = open_loop(|_, due| if due < 1_500 * MS { due + MS } else { 3_001 * MS });
+    assert_eq!(frozen_at_the_end.report.result.load.operations_per_second, 50.0);
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Synthetic histories of a load, and the run directories that are made of them.
 
+use ticketcd_base::settings::types::Pinning;
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome, OrderPlaced, Purpose, QueryClosed};
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Ended, Event, FaultEvent, FaultStage, LoadSample, Phase, PhaseBegan, ShedOperation};
@@ -11,11 +12,13 @@ use ticketcd_history::{MemberIndex, Nanos, OrderKey};
 
 use crate::deciding::build::{Report, build};
 use crate::deciding::objectives::{ObjectiveResult, judge};
-use crate::deciding::terms::Terms;
+use crate::deciding::terms::{ProgramTerms, Terms};
 use crate::measuring::latency::{Clock, LatencyLine, Timed, line_of};
 use crate::rendering::files::write;
 
 pub(super) const MS: Nanos = 1_000_000;
+
+pub(super) const OPEN_LOOP: &str = "constant = { rate = 100 }";
 
 /// A load that begins at 0. Every operation has a worker of its own.
 pub(super) struct History {
@@ -24,6 +27,8 @@ pub(super) struct History {
     pub(super) workers: u32,
     /// The members that `run.json` lists.
     pub(super) members: Vec<MemberInfo>,
+    /// The arrivals of its scenario, in TOML. Without them, the run has no readable scenario.
+    pub(super) arrivals: Option<&'static str>,
 }
 
 pub(super) fn failure(code: &str, message: &str) -> CallOutcome {
@@ -41,7 +46,13 @@ pub(super) fn refusal() -> CallOutcome {
 impl History {
     pub(super) fn lasting(length: Nanos) -> Self {
         let phases = [(Phase::Measurement, 0), (Phase::LoadOver, length)];
-        Self { events: phases.map(|(phase, at)| Event::Phase(PhaseBegan { phase, at })).into(), length, workers: 0, members: Vec::new() }
+        Self {
+            events: phases.map(|(phase, at)| Event::Phase(PhaseBegan { phase, at })).into(),
+            length,
+            workers: 0,
+            members: Vec::new(),
+            arrivals: None,
+        }
     }
 
     /// An operation that is no order. It succeeds unless it has requests that fail.
@@ -101,15 +112,31 @@ impl History {
         let directory = tempfile::tempdir().unwrap();
         let run = RunDir::new(directory.path());
         run.write_info(&RunInfo { format_version: FORMAT_VERSION, members: self.members, ..RunInfo::default() }).unwrap();
-        std::fs::write(run.scenario(), "").unwrap();
+        std::fs::write(run.scenario(), self.arrivals.unwrap_or_default()).unwrap();
         self.events.push(Event::Ended(Ended { at: self.length + 1_000 * MS, interrupted: false, stopped: None }));
         let mut history = HistoryWriter::create(&run.history()).unwrap();
         self.events.iter().for_each(|event| history.append(event).unwrap());
         history.finish(run.bound_files().unwrap()).unwrap();
-        let report = build(directory.path(), |_, _| Err::<Terms, _>("these runs have no scenario")).unwrap();
+        let report = build(directory.path(), terms).unwrap();
         write(&report, directory.path()).unwrap();
         Run { report, directory }
     }
+}
+
+fn terms(_: &str, arrivals: &str) -> Result<Terms, toml::de::Error> {
+    Ok(Terms {
+        scenario_sha256: String::new(),
+        objectives: Vec::new(),
+        known: Vec::new(),
+        arrivals: toml::from_str(arrivals)?,
+        buyers: 10,
+        in_flight_min: None,
+        members: Pinning::Pinned,
+        is_to_sell: false,
+        may_oversell: false,
+        advice: Vec::new(),
+        program: ProgramTerms::default(),
+    })
 }
 
 pub(super) struct Run {

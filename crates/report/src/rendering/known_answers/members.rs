@@ -4,6 +4,7 @@ use ticketcd_base::terminal::Screen;
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose, QueryClosed};
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, MemberSample, MemberStatus, ShedOperation};
+use ticketcd_history::member::{MemberChange, MemberEvent, ProcessExit};
 use ticketcd_history::metrics::{Bucket, MemberMetrics, MetricsSample};
 use ticketcd_history::request::{Put, Request};
 use ticketcd_history::run_info::MemberInfo;
@@ -82,7 +83,9 @@ fn disk_percentiles_count_the_writes_of_the_window_across_a_restart() {
     history.metrics(0, 2, 7, fsyncs(&[(2, 390), (128, 10)]));
     // Counts that go back without a known restart give no difference.
     history.metrics(0, 2, 8, fsyncs(&[(2, 5), (1_024, 900)]));
-    history.metrics(0, 2, 11, fsyncs(&[(2, 5), (1_024, 9_000)]));
+    // The first sample after the window shows that no stall was under way, so later ones are not the window's.
+    history.metrics(0, 2, 10, fsyncs(&[(2, 6), (1_024, 900)]));
+    history.metrics(0, 2, 11, fsyncs(&[(2, 6), (1_024, 9_000)]));
     let run = history.into_run();
     let fsync = run.report.result.resources.members[0].fsync.clone().unwrap();
     let bucket = |above_ms, at_most_ms| BucketBounds { above_ms, at_most_ms: Some(at_most_ms) };
@@ -106,6 +109,49 @@ fn a_bound_inside_the_measured_bucket_decides_nothing() {
 fn a_stall_is_pointed_out_although_the_p99_hides_it() {
     let run = cluster([FAST, &[(2, 900), (8_192, 1)], FAST], 0, [0; 3]).into_run();
     assert_eq!(remarks(&run), [(RemarkKind::DiskStall, "m2".to_owned())]);
+}
+
+#[test]
+fn a_stall_that_ends_after_its_fault_belongs_to_that_fault() {
+    let mut history = History::lasting(10 * SECOND);
+    // m2's 31st fsync begins at 3.1 s and returns at 6.9 s.
+    for second in 0..10 {
+        history.metrics(0, 1, second, fsyncs(&[(2, 10 * second)]));
+        history.metrics(
+            1,
+            1,
+            second,
+            if second < 7 { fsyncs(&[(2, 10 * second.min(3))]) } else { fsyncs(&[(2, 10 * second), (4_096, 1)]) },
+        );
+    }
+    history.fault(3_100 * MS, 5_500 * MS);
+    let run = history.into_run();
+    let during = run.decide("members.fsync.max below 1024ms during fault 1");
+    assert!(during.outcome == Missed && during.sentence.contains("between 2.0 s and 4.1 s on m2"), "{during:?}");
+    assert_eq!(run.decide("members.fsync.mean below 1s during fault 1").outcome, Missed);
+    assert_eq!(run.decide("members.fsync.max below 1024ms before fault 1").outcome, Met);
+}
+
+#[test]
+fn a_running_member_that_was_not_measured_leaves_an_objective_open() {
+    let run = |trouble: &dyn Fn(&mut History)| {
+        let mut history = cluster([FAST; 3], 0, [0; 3]);
+        history.events.retain(|event| !matches!(event, Event::Metrics(sample) if sample.member.0 == 1 && sample.at > 0));
+        trouble(&mut history);
+        history.into_run()
+    };
+    let silent = run(&|_| {});
+    let objective = silent.decide("members.fsync.max below 8ms");
+    assert!(objective.outcome == Unknown && objective.sentence.contains("m2 could not be measured"), "{objective:?}");
+    assert_eq!(silent.decide("members.fsync.max below 1ms").outcome, Missed, "the other members decide that");
+    let stuck = |history: &mut History| {
+        [9, 10].into_iter().for_each(|second| history.metrics(1, 1, second, MemberMetrics { proposals_pending: 5, ..fsyncs(FAST) }))
+    };
+    assert_eq!(run(&stuck).decide("members.fsync.max below 8ms").outcome, Unknown, "its last fsync never returned");
+    let change = MemberChange::Exited { exit: ProcessExit::Code(0), expected: true };
+    let killed =
+        |history: &mut History| history.events.push(Event::Member(MemberEvent { member: MemberIndex(1), at: MS, change: change.clone() }));
+    assert_eq!(run(&killed).decide("members.fsync.max below 8ms").outcome, Met, "a member that is down makes no fsync");
 }
 
 #[test]

@@ -4,3 +4,4 @@ mod agreement;
 mod arithmetic;
 mod history;
 mod members;
+mod statements;

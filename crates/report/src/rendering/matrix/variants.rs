@@ -52,6 +52,8 @@ pub(crate) fn figures(matrix: &MatrixResult) -> Vec<Figure> {
         figures.extend([figure("sold", Metric::PurchasesPerSecond), figure("errors", Metric::FailedShare)]);
         let rare = [figure("shed", Metric::ShedShare), figure("conflicts", Metric::ConflictShare)];
         figures.extend(rare.into_iter().filter(|figure| values(figure.metric).any(|share| share > 0.0)));
+        let has_retries = values(Metric::AttemptsPerSuccess).any(|attempts| attempts > 1.0);
+        figures.extend(has_retries.then(|| figure("attempts", Metric::AttemptsPerSuccess)));
         figures.extend(latencies(matrix));
     }
     if has_faults(matrix) {

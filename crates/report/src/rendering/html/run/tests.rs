@@ -5,6 +5,8 @@ use ticketcd_history::annotation::Purpose;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_judge::core::verdict::{EventStock, Finding, StockSecond};
 
+use ticketcd_judge::shop::oversell::{TICKETS_OF_OVERSOLD_TYPES, TICKETS_OVERSOLD, TYPES_OVERSOLD};
+
 use super::*;
 use crate::deciding::build::describe;
 use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
@@ -182,6 +184,10 @@ fn a_figure_that_violates_something_is_highlighted() {
         "<div class=\"violation\"><dt>outage.write.max during fault 1</dt><dd>1.3 s",
     ];
     assert_in_order(&page(&result), &parts);
+
+    let evidence = [(TYPES_OVERSOLD, 1), (TICKETS_OF_OVERSOLD_TYPES, 30), (TICKETS_OVERSOLD, 20)];
+    result.checks.last_mut().unwrap().evidence.extend(evidence.map(|(name, count)| (name.to_owned(), count)));
+    assert_in_order(&page(&result), &["<dt>Tickets oversold</dt><dd>20<small>50 of 30 sold in 1 ticket type"]);
 }
 
 #[test]

@@ -1,0 +1,160 @@
+//! The reasons for a verdict. Each holds the evidence that it rests on, and this module alone puts it into English.
+
+use std::fmt;
+
+use ticketcd_history::annotation::RejectionCause;
+use ticketcd_history::event::LoadStopped;
+use ticketcd_judge::core::verdict::{AnomalyGroup, Finding};
+
+use crate::deciding::objectives::ObjectiveResult;
+use crate::deciding::result::meaning_of_kind;
+use crate::deciding::waivers::{WaiverResult, WaiverState};
+use crate::measuring::failures::RequestError;
+use crate::measuring::rollback::Rollback;
+use crate::measuring::statistics::LoadResult;
+use crate::measuring::windows::FaultResult;
+use crate::numbers::{count, counted, nonzero_counts, rate, times};
+
+/// A reason for a verdict. Faults are numbered from 1.
+pub(crate) enum Statement<'run> {
+    Violation {
+        finding: &'run Finding,
+        group: &'run AnomalyGroup,
+        known: &'run [WaiverResult],
+    },
+    /// A check that failed, but has no anomaly to show for it.
+    CheckFailed(&'run Finding),
+    Consequences {
+        cause: &'run str,
+        checks: Vec<&'run str>,
+    },
+    Rollback(&'run Rollback),
+    Inconclusive(&'run Finding),
+    NoCheckRan,
+    Objective(&'run ObjectiveResult),
+    ScenarioUnreadable(&'run str),
+    FaultNotInjected(usize, &'run FaultResult),
+    /// The first fault whose turn did not come.
+    FaultNotReached(usize, &'run FaultResult),
+    NothingCompleted(Option<&'run LoadStopped>),
+    NothingSucceeded(&'run LoadResult),
+    NothingSold(&'run LoadResult),
+    /// These two count only the operations that no fault disturbed.
+    MostShed {
+        shed: u64,
+        offered: u64,
+        per_second: f64,
+    },
+    MostFailed {
+        failed: u64,
+        all: u64,
+        error: Option<&'run RequestError>,
+    },
+    /// What the run, a user's program or the record itself reported, in its own words.
+    Reported(String),
+}
+
+impl fmt::Display for Statement<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let trouble = |fault: &FaultResult| fault.trouble.clone().unwrap_or_else(|| "no reason recorded".to_owned());
+        match self {
+            Self::Violation { finding, group, known } => {
+                let meaning = meaning_of_kind(&finding.name, &group.kind).unwrap_or("A guarantee was violated.");
+                write!(out, "{meaning} This happened {} ({}: {}).", times(group.count), finding.name, group.kind)?;
+                let expired = known.iter().find(|waiver| waiver.state == WaiverState::Expired && waiver.covers(finding, group));
+                match (expired, &group.known_bug) {
+                    (Some(WaiverResult { issue, until, .. }), _) => {
+                        write!(
+                            out,
+                            " It is known as {issue}, but its waiver expired after {until}: upgrade etcd, or extend the date in [[known]]."
+                        )
+                    }
+                    (None, Some(bug)) if !meaning.contains(bug.as_str()) => write!(out, " It has the signature of the known bug {bug}."),
+                    _ => Ok(()),
+                }
+            }
+            Self::CheckFailed(finding) => write!(out, "The check `{}` found a violation.", finding.name),
+            Self::Consequences { cause, checks } => write!(out, "More checks failed as a consequence of {cause} ({}).", checks.join(", ")),
+            Self::Rollback(rollback) => out.write_str(&rollback.sentence()),
+            Self::Inconclusive(finding) => {
+                write!(out, "The check `{}` is inconclusive.", finding.name)?;
+                match (finding.anomalies.iter().find_map(|group| group.consequence_of.as_ref()), &finding.reason) {
+                    (Some(cause), _) => write!(out, " What it found may be a consequence of {cause}."),
+                    (None, Some(reason)) => write!(out, " {reason}"),
+                    (None, None) => Ok(()),
+                }
+            }
+            Self::NoCheckRan => out.write_str("No check ran."),
+            Self::Objective(objective) => out.write_str(&objective.sentence),
+            Self::ScenarioUnreadable(reason) => {
+                write!(out, "The objectives were not checked, because the scenario cannot be read: {reason}")
+            }
+            Self::FaultNotInjected(number, fault) => write!(
+                out,
+                "Fault {number}, {} ({}), was not injected: {}. Change the fault's target or time, or remove it from the scenario.",
+                fault.kind,
+                fault.target,
+                trouble(fault)
+            ),
+            Self::FaultNotReached(number, fault) => write!(
+                out,
+                "Fault {number}, {} ({}), and the faults after it were not injected: {}. Try a longer load.duration.",
+                fault.kind.replace('_', " "),
+                fault.target,
+                trouble(fault)
+            ),
+            Self::NothingCompleted(stopped) => {
+                let advice = match stopped {
+                    Some(_) => "The load was stopped before the database could reach its quota, so write less or use a shorter load.warm_up.",
+                    None => "Check the members' logs, or use a longer load.duration.",
+                };
+                write!(out, "No operation was completed in the measurement window. {advice}")
+            }
+            Self::NothingSucceeded(load) => write!(
+                out,
+                "No operation succeeded in the measurement window ({}), so the run did not test the cluster under this load. Use a longer \
+                 load.duration or a lower load.",
+                nonzero_counts(&[(load.achieved - load.succeeded(), "failed"), (load.succeeded(), "succeeded later")]).join(", ")
+            ),
+            Self::NothingSold(load) if load.rejected_because(RejectionCause::ScriptFailed) > 0 => write!(
+                out,
+                "Nothing was sold in the measurement window, and the purchase script failed on {} of {}: it crashed, timed out or broke \
+                 the protocol. Its error output is in script.log in the run directory.",
+                count(load.rejected_because(RejectionCause::ScriptFailed)),
+                counted(load.orders(), "order")
+            ),
+            Self::NothingSold(load) => {
+                let [sold_out, conflict, rejected, unknown] = [load.sold_out, load.conflict, load.rejected, load.unknown].map(count);
+                let late = if load.sold > 0 { format!(", {} sold later", count(load.sold)) } else { String::new() };
+                write!(
+                    out,
+                    "Nothing was sold in the measurement window ({sold_out} sold out, {conflict} gave up, {rejected} rejected, {unknown} \
+                     without a response{late}), so the run did not test selling. Use a longer load.duration, more stock (dataset.stock) or \
+                     fewer buyers (load.buyers)."
+                )
+            }
+            Self::MostShed { shed, offered, per_second } => write!(
+                out,
+                "While no fault was active, {} of {} operations were shed because every client was busy, and a run needs to send at least \
+                 half of its load. This run managed {}, so try a lower --rate. More --clients help only if the cluster has room to spare.",
+                count(*shed),
+                count(*offered),
+                rate(*per_second)
+            ),
+            Self::MostFailed { failed, all, error } => write!(
+                out,
+                "While no fault was active, {} of {} operations failed{}, so the checks cover only the few that succeeded. Fix the cause of \
+                 these errors, or lower the load.",
+                count(*failed),
+                count(*all),
+                most_often(*error)
+            ),
+            Self::Reported(text) => out.write_str(text),
+        }
+    }
+}
+
+/// What follows a count of failures.
+pub(crate) fn most_often(error: Option<&RequestError>) -> String {
+    error.map(|error| format!(" (most often with \"{}\")", error.in_words())).unwrap_or_default()
+}

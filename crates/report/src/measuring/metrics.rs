@@ -1,0 +1,169 @@
+//! The figure of each metric in a part of the run. Without samples there is no figure, rather than a good one.
+
+use ticketcd_base::settings::metric::{Clock, Metric, Resource, Statistic, Timed};
+
+use crate::measuring::availability::Outage;
+use crate::measuring::distribution::Distribution;
+use crate::measuring::figure::{Figure, NotMeasured, Precision, Timeout, Unfinished};
+use crate::measuring::latency::{LatencyLine, due_in, line_of, per_second, succeeded_in};
+use crate::measuring::member_figures::by_member;
+use crate::measuring::operations::Sample;
+use crate::measuring::statistics::{LoadModel, Statistics};
+use crate::measuring::traffic::Origin;
+use crate::measuring::windows::{Window, longest_recovery};
+
+pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, latency: &[LatencyLine]) -> Result<Figure, NotMeasured> {
+    let Statistics { timeline, outages, .. } = statistics;
+    let window = &timeline.windows().into_iter().find(|window| window.name == phase).ok_or_else(|| match phase {
+        "steady" => NotMeasured::NoLoad,
+        _ => NotMeasured::NoPhase(phase.to_owned()),
+    })?;
+    let load = statistics.load();
+    let of_outage = |outage: Outage, access| {
+        Figure::exact(outage.seconds * 1e3, outages.requests(access, window))
+            .at_least_if(outage.is_lower_bound.then_some(Unfinished::Outage))
+    };
+    match metric {
+        Metric::Latency { operation, clock, statistic } => {
+            Latencies { statistics, window, operation, clock }.of_cluster(statistic, latency)
+        }
+        Metric::SlowestMember { operation, clock, statistic } => Latencies { statistics, window, operation, clock }.of_slowest(statistic),
+        Metric::LeaseLateness => {
+            let (worst, is_overdue) = statistics.lease_expiry.and_then(|expiry| expiry.worst()).ok_or(NotMeasured::NoExpiry)?;
+            Ok(Figure::exact(worst, load.achieved).at_least_if(is_overdue.then_some(Unfinished::Lease)))
+        }
+        Metric::LeaderChanges => {
+            let changes = timeline.leadership.changes(window.from, window.until).ok_or(NotMeasured::NoLeaderReported)?;
+            Ok(Figure::exact(changes as f64, load.achieved))
+        }
+        Metric::PurchasesPerSecond | Metric::OperationsPerSecond if window.until <= window.from => Err(NotMeasured::NoDuration),
+        Metric::PurchasesPerSecond => {
+            let (_, sold) = succeeded_in(statistics.samples.iter(), window);
+            Ok(Figure::exact(per_second(sold, window), sold))
+        }
+        Metric::OperationsPerSecond => Ok(Figure::exact(load.operations_per_second, load.succeeded_in_time())),
+        Metric::Capacity => {
+            let capacity = statistics.capacity.as_ref().ok_or(NotMeasured::NoSearch)?;
+            Ok(Figure::exact(capacity.per_second.unwrap_or(0.0), load.achieved))
+        }
+        Metric::Outage(access) => {
+            Ok(of_outage(outages.in_window(window, timeline).outage(access).ok_or(NotMeasured::NoRequestOf(access))?, Some(access)))
+        }
+        Metric::LeaderOutage => {
+            Ok(of_outage(outages.in_window(window, timeline).leader_outage.ok_or(NotMeasured::NoLeaderReported)?, None))
+        }
+        Metric::FailedRequests => {
+            let failed = outages.in_window(window, timeline).failed_requests;
+            match outages.requests(None, window).max(failed) {
+                0 => Err(NotMeasured::NoRequest),
+                requests => Ok(Figure::exact(failed as f64, requests)),
+            }
+        }
+        Metric::AttemptsPerSuccess => {
+            load.attempts.and_then(|attempts| Some(Figure::exact(attempts.per_success()?, attempts.all()))).ok_or(NotMeasured::NoSwap)
+        }
+        Metric::Recovery => {
+            let is_meant = |index: usize| window.fault == Some(index) || phase == "steady";
+            let faults = timeline.faults.iter().enumerate().filter(|(index, fault)| is_meant(*index) && fault.from.is_some());
+            let (ms, is_open) = longest_recovery(faults.map(|(_, fault)| &fault.described)).ok_or(NotMeasured::NoRecovery)?;
+            Ok(Figure::exact(ms, load.achieved).at_least_if(is_open.then_some(Unfinished::Recovery)))
+        }
+        Metric::Members(resource) => of_members(resource, statistics, window, load.achieved),
+        Metric::ShedShare | Metric::FailedShare | Metric::UnknownShare | Metric::ConflictShare => match load.share(metric) {
+            Some((part, all)) if all > 0 => Ok(Figure::exact(part as f64 / all as f64, all)),
+            _ if metric == Metric::ShedShare => Err(NotMeasured::NothingDue),
+            _ if metric == Metric::ConflictShare => Err(NotMeasured::NoOrder),
+            _ => Err(NotMeasured::NothingEnded),
+        },
+    }
+}
+
+/// A resource, on the member that needed most of it. A member that could not be measured may have needed more.
+fn of_members(resource: Resource, statistics: &Statistics, window: &Window, operations: u64) -> Result<Figure, NotMeasured> {
+    let resources = statistics.resources.during(window);
+    let figure = match resource {
+        Resource::Disk(write, statistic) if statistic != Statistic::Mean => {
+            let members = resources
+                .members
+                .iter()
+                .filter_map(|member| Some((member, member.disk(write)?.count, member.disk(write)?.bucket(statistic)?)));
+            let slowest = members.rev().max_by(|one, other| one.2.ceiling_ms().total_cmp(&other.2.ceiling_ms()));
+            slowest.map(|(member, writes, bucket)| Figure {
+                precision: Precision::Bucket(bucket),
+                is_uncertain: writes < statistic.operations_min(),
+                member: Some(member.name.clone()),
+                ..Figure::exact(bucket.figure_ms(), writes)
+            })
+        }
+        _ => resources.most(resource).map(|most| Figure::exact(most, operations)),
+    };
+    let figure = figure.ok_or(match resource {
+        Resource::Disk(write, _) if !resources.members.is_empty() => NotMeasured::NoDiskWrites(write),
+        _ => NotMeasured::NoMemberMetrics,
+    })?;
+    let unmeasured = statistics.resources.unmeasured(resource, window, &resources);
+    Ok(figure.at_least_if((!unmeasured.is_empty()).then_some(Unfinished::Members(unmeasured))))
+}
+
+/// The latencies of one kind of operation in one window, on one clock.
+struct Latencies<'run> {
+    statistics: &'run Statistics,
+    window: &'run Window,
+    operation: Timed,
+    clock: Clock,
+}
+
+impl Latencies<'_> {
+    fn samples(&self) -> impl Iterator<Item = &Sample> {
+        due_in(&self.statistics.samples, self.window).filter(|sample| sample.is_of(self.operation))
+    }
+
+    fn of_cluster(&self, statistic: Statistic, lines: &[LatencyLine]) -> Result<Figure, NotMeasured> {
+        let has_none = || self.operation == Timed::SoldPurchase || self.samples().next().is_none();
+        let missing = || if has_none() { NotMeasured::NoLatency } else { NotMeasured::NothingTimed };
+        let line = line_of(lines, self.operation, &self.window.name, self.clock).ok_or_else(missing)?;
+        let (figure, unmeasured) = (line.figure(statistic), line.unmeasured);
+        let is_exact = unmeasured.lower_bounds().is_none();
+        let at_most = if is_exact { figure.ms } else { Distribution::collect(self.samples(), self.clock).at_most(statistic) };
+        let precision = Precision::Operations { unmeasured, at_most, is_lower_bound: figure.is_lower_bound, timeout: self.timeout() };
+        Ok(self.figure(figure.ms, line.count, statistic, precision))
+    }
+
+    fn of_slowest(&self, statistic: Statistic) -> Result<Figure, NotMeasured> {
+        let members = by_member(self.samples(), self.clock);
+        let timed = || members.iter().filter(|(_, latencies)| latencies.count() > 0);
+        let slowest = timed().max_by(|(_, one), (_, other)| one.at_least(statistic).total_cmp(&other.at_least(statistic)));
+        let (member, latencies) = slowest.ok_or(NotMeasured::NoMemberLatency)?;
+        // An operation that was cut short before it reached a member might have gone to any of them.
+        let at_most = |latencies: &Distribution| {
+            let mut latencies = latencies.clone();
+            self.samples()
+                .filter(|sample| sample.member.is_none() && sample.outcome.is_lower_bound())
+                .for_each(|sample| latencies.add(sample));
+            latencies.at_most(statistic)
+        };
+        let value = latencies.at_least(statistic);
+        let precision = Precision::Operations {
+            unmeasured: Distribution::collect(self.samples(), self.clock).unmeasured,
+            at_most: timed().map(|(_, latencies)| at_most(latencies)).fold(value, f64::max),
+            is_lower_bound: timed().any(|(_, latencies)| latencies.is_lower_bound(statistic)),
+            timeout: self.timeout(),
+        };
+        Ok(Figure { member: Some(member.name()), ..self.figure(value, latencies.count(), statistic, precision) })
+    }
+
+    fn figure(&self, value: f64, samples: u64, statistic: Statistic, precision: Precision) -> Figure {
+        let Self { statistics, window, operation, .. } = self;
+        let is_disturbed = !matches!(operation, Timed::Delivery(_)) && statistics.timeline.disturbed(window.from, window.until, 0);
+        let stall_caveat = statistics.model.and_then(LoadModel::stall_caveat).filter(|_| is_disturbed);
+        Figure { precision, is_uncertain: samples < statistic.operations_min(), stall_caveat, ..Figure::exact(value, samples) }
+    }
+
+    fn timeout(&self) -> Timeout {
+        match self.operation {
+            Timed::All(purpose) if Origin::of(purpose) == Origin::Maintenance => Timeout::Maintenance,
+            _ if self.statistics.model == Some(LoadModel::Program) => Timeout::Program,
+            _ => Timeout::Load,
+        }
+    }
+}

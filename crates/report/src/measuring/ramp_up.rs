@@ -1,0 +1,31 @@
+//! Which successes count in the rate of a window.
+//!
+//! The load begins with nothing in flight, so for one response time nothing can succeed. A cluster that keeps up makes good that loss just
+//! after the window. An operation that ends there counts if it was no slower than the first operations, which met no queue. Behind a
+//! cluster that does not keep up, the last operations are slower than the first ones, and so they don't count.
+
+use ticketcd_history::Nanos;
+
+use crate::measuring::operations::{Outcome, Sample};
+use crate::measuring::windows::{RampUp, Window};
+
+/// None if nothing succeeded, or if the clients could not start all operations at the end: then their number limited the queue.
+pub(crate) fn measure(samples: &[Sample], window: &Window) -> Option<RampUp> {
+    let load = || samples.iter().filter(|sample| sample.is_load() && window.contains(sample.due));
+    let served = || load().filter(|sample| sample.outcome == Outcome::Succeeded);
+    let first_success = served().map(Sample::done).min().filter(|done| window.contains(*done))?;
+    let response_us = served().filter(|sample| sample.due < first_success).map(|sample| sample.response_us).max()?;
+    let end = window.until.saturating_sub(u64::from(response_us) * 1_000);
+    (!load().any(|sample| sample.outcome == Outcome::Shed && sample.due >= end)).then_some(RampUp { first_success, response_us })
+}
+
+/// The moment of a window at which an operation counts as a success, if it does. One that ended after the window counts at its start,
+/// where it takes the place of an operation that would have been in flight.
+pub(crate) fn counted_at(sample: &Sample, window: &Window) -> Option<Nanos> {
+    let done = sample.outcome.is_success().then(|| sample.done())?;
+    if window.contains(done) {
+        return Some(done);
+    }
+    let ramp_up = window.ramp_up.filter(|ramp_up| window.contains(sample.due) && sample.response_us <= ramp_up.response_us)?;
+    Some(done.saturating_sub(window.until - window.from).max(ramp_up.first_success)).filter(|at| window.contains(*at))
+}

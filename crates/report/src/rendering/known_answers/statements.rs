@@ -1,0 +1,171 @@
+//! On random runs, the statements agree with each other, and losing evidence never makes an objective look met.
+
+use itertools::iproduct;
+use rand::{RngExt as _, SeedableRng as _};
+use rand_chacha::ChaCha8Rng;
+use ticketcd_base::terminal::Screen;
+use ticketcd_history::annotation::{Purpose, QueryClosed};
+use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
+use ticketcd_history::event::{Event, FaultEvent, FaultStage};
+use ticketcd_history::metrics::{Bucket, MemberMetrics, MetricsSample};
+use ticketcd_history::request::{Compare, CompareTarget, Put, Range, RangeResponse, Relation, Request, Response, ResponseBody, Txn};
+use ticketcd_history::{Blob, MemberIndex, Nanos};
+
+use super::history::{History, MS, OPEN_LOOP, Run, timeout};
+use crate::deciding::objectives::ObjectiveOutcome::{Met, Missed, Unknown};
+use crate::measuring::attempts::AttemptsResult;
+use crate::measuring::bottleneck::LimitKind;
+use crate::measuring::coverage::Guarantee;
+use crate::rendering::facts::Verbosity;
+use crate::rendering::summary;
+
+const LENGTH_MS: u64 = 4_000;
+const MIXES: [&[Purpose]; 4] = [&[Purpose::Put], &[Purpose::Range], &[Purpose::Put, Purpose::Range], &[Purpose::Update, Purpose::Get]];
+const LOOPS: [&str; 2] = [OPEN_LOOP, "closed = {}"];
+/// When a fault stops the cluster, and when it is healed: never, at the start, in the middle, and beyond the end.
+const FAULTS_MS: [Option<(u64, u64)>; 4] = [None, Some((0, 900)), Some((1_500, 2_400)), Some((3_600, 4_800))];
+const OBJECTIVES: [&str; 7] = [
+    "outage.write.max below 500ms",
+    "outage.read.max below 500ms",
+    "put.response.max below 500ms",
+    "range.response.p90 below 20ms",
+    "operations_per_second above 24",
+    "members.fsync.max below 512ms",
+    "members.fsync.max below 512ms during fault 1",
+];
+
+/// Evidence that a record may lack.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Loss {
+    Nothing,
+    /// Clients give up after 300 ms.
+    SlowResponses,
+    /// The member whose disk stalls cannot be read.
+    MemberMetrics,
+    /// Nobody told ticketcd about the fault.
+    Fault,
+}
+
+impl History {
+    /// An operation of one request. `compares_hold` is none if it times out.
+    fn operation(&mut self, purpose: Purpose, sent: Nanos, done: Nanos, compares_hold: Option<bool>) -> QueryClosed {
+        self.workers += 1;
+        let id = CallId { worker: self.workers, sequence: 1 };
+        let (request, body) = match purpose {
+            Purpose::Put => (Request::Put(Put::default()), ResponseBody::Put { prev_kv: None }),
+            Purpose::Update => (
+                Request::Txn(Txn {
+                    compares: vec![Compare {
+                        key: Blob::default(),
+                        range_end: Blob::default(),
+                        target: CompareTarget::Version(0),
+                        relation: Relation::Equal,
+                    }],
+                    ..Txn::default()
+                }),
+                ResponseBody::Txn { succeeded: compares_hold == Some(true), responses: Vec::new() },
+            ),
+            _ => (Request::Range(Range::default()), ResponseBody::Range(RangeResponse::default())),
+        };
+        let outcome = compares_hold.map_or_else(timeout, |_| CallOutcome::Ok(Response { member_id: 1, revision: 1, raft_term: 1, body }));
+        self.events.push(Event::Invoke(Invoke { id, member: MemberIndex(0), sent, purpose, orders: Vec::new(), request }));
+        self.events.push(Event::Return(Return { id, done, outcome, retried: false }));
+        QueryClosed { worker: self.workers, purpose, due: sent, sent, done, responded: compares_hold.is_some() }
+    }
+}
+
+fn random_run(seed: u64, mix: &[Purpose], arrivals: &'static str, fault: Option<(u64, u64)>, loss: Loss) -> Run {
+    let (mut random, mut history) = (ChaCha8Rng::seed_from_u64(seed), History::lasting(LENGTH_MS * MS));
+    history.arrivals = Some(arrivals);
+    if let Some((from, until)) = fault.filter(|_| loss != Loss::Fault) {
+        history.fault(from * MS, until * MS);
+    }
+    for sent in (0..LENGTH_MS).step_by(40) {
+        let (purpose, took, holds) = (mix[random.random_range(0..mix.len())], random.random_range(1..30), random.random_bool(0.7));
+        let done = fault.filter(|(from, until)| (*from..*until).contains(&(sent + took))).map_or(sent, |(_, until)| until) + took;
+        let gives_up = loss == Loss::SlowResponses && done > sent + 300;
+        let closed = history.operation(purpose, sent * MS, if gives_up { sent + 300 } else { done } * MS, (!gives_up).then_some(holds));
+        history.events.push(Event::QueryClosed(closed));
+    }
+    // The key that a client reads back when it closes.
+    history.operation(Purpose::Range, (LENGTH_MS + 900) * MS, (LENGTH_MS + 901) * MS, Some(true));
+    for (at, member) in iproduct!((50..LENGTH_MS + 1_000).step_by(300), 0..2) {
+        let stall = fault.filter(|_| member == 1);
+        let fast = stall.filter(|(from, until)| (*from..*until).contains(&at)).map_or(at, |(from, _)| from);
+        let slow = u64::from(stall.is_some_and(|(_, until)| at >= until));
+        let buckets = [(1_000, fast), (512_000, slow)].map(|(above_us, count)| Bucket { above_us, at_most_us: Some(2 * above_us), count });
+        let metrics = Box::new(MemberMetrics { fsync_buckets: buckets.into(), ..MemberMetrics::default() });
+        let metrics = (member == 0 || loss != Loss::MemberMetrics).then_some(metrics);
+        history.events.push(Event::Metrics(MetricsSample { member: MemberIndex(member), incarnation: 1, at: at * MS, metrics }));
+    }
+    // A record is in the order of time. The sort is stable, so an operation still ends after its request.
+    history.events.sort_by_key(|event| match event {
+        Event::Invoke(invoke) => invoke.sent,
+        Event::Return(returned) => returned.done,
+        Event::QueryClosed(closed) => closed.done,
+        Event::Metrics(sample) => sample.at,
+        Event::Fault(fault) => fault.at,
+        Event::Phase(began) => began.at,
+        _ => Nanos::MAX,
+    });
+    history.into_run()
+}
+
+fn assert_statements_agree(run: &Run, mix: &[Purpose]) {
+    let result = &run.report.result;
+    let (load, text) = (&result.load, summary::render_with(result, Verbosity::Verbose, Screen::plain(400)));
+    let availability = &result.availability.as_ref().unwrap().whole;
+    let has_reads = mix.iter().any(|purpose| matches!(purpose, Purpose::Range | Purpose::Get));
+    assert_eq!(run.report.statistics.reliance.has(Guarantee::LinearizableReads), has_reads, "{text}");
+    assert!(availability.read_outage.is_some() || !has_reads, "{text}");
+    assert_eq!(text.contains("no request failed"), load.failed_operations == Some(0), "{text}");
+    assert_eq!(text.contains("most often with"), load.failed_operations != Some(0), "{text}");
+    assert_eq!(load.attempts.is_some(), mix.contains(&Purpose::Update), "{text}");
+    assert!(load.operations_per_second <= load.offered as f64 / load.seconds, "{text}");
+    assert!(result.limited_by.by != LimitKind::Nothing || load.succeeded_in_time() * 10 >= load.offered * 9, "{text}");
+}
+
+#[test]
+fn statements_agree_and_less_evidence_never_meets_an_objective() {
+    for (seed, (mix, arrivals, fault)) in (0..).zip(iproduct!(MIXES, LOOPS, FAULTS_MS)) {
+        let whole = random_run(seed, mix, arrivals, fault, Loss::Nothing);
+        assert_statements_agree(&whole, mix);
+        // How a load arrives makes no difference to these objectives.
+        if fault.is_none() || arrivals != OPEN_LOOP {
+            continue;
+        }
+        let not_met: Vec<_> = OBJECTIVES.into_iter().filter(|objective| whole.decide(objective).outcome != Met).collect();
+        for loss in [Loss::SlowResponses, Loss::MemberMetrics, Loss::Fault] {
+            let less = random_run(seed, mix, arrivals, fault, loss);
+            assert_statements_agree(&less, mix);
+            for after in not_met.iter().map(|objective| less.decide(objective)) {
+                assert_ne!(after.outcome, Met, "seed {seed}, without {loss:?}: {}", after.sentence);
+            }
+        }
+    }
+}
+
+#[test]
+fn attempts_are_counted_for_each_success() {
+    let mut history = History::lasting(1_000 * MS);
+    for (number, holds) in (0..).zip([Some(false), Some(false), Some(true), None, Some(false), Some(true)]) {
+        // One client sends them all.
+        history.workers = 0;
+        history.operation(Purpose::Update, number * 10 * MS, (number * 10 + 1) * MS, holds);
+    }
+    let run = history.into_run();
+    assert_eq!(run.report.result.load.attempts, Some(AttemptsResult { succeeded: 2, failed_compares: 3, failed_in_a_row_max: 2 }));
+    assert_eq!(run.decide("attempts_per_success below 2").sentence, "attempts_per_success was 2.5; required: below 2");
+}
+
+#[test]
+fn a_recovery_is_timed_from_the_healing_and_is_open_if_it_never_ends() {
+    let mut history = History::lasting(20_000 * MS);
+    let injected = || FaultStage::Injected { members: Vec::new(), actions: Vec::new(), leader: None };
+    let healed = FaultStage::Healed { actions: Vec::new(), recovered_after: 8_600 * MS };
+    let stages = [(0, 1_000, injected()), (0, 12_000, healed), (1, 15_000, injected())];
+    history.events.extend(stages.map(|(fault, at, stage)| Event::Fault(FaultEvent { fault, at: at * MS, stage })));
+    let run = history.into_run();
+    let outcomes = ["8s", "9s during fault 1", "9s"].map(|bound| run.decide(&format!("recovery.max below {bound}")).outcome);
+    assert_eq!(outcomes, [Missed, Met, Unknown]);
+}
