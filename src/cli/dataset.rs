@@ -142,7 +142,8 @@ async fn run_command(command: &Command, connection: &Connection, stop: Cancellat
                 let Shop { users, events, seed, .. } = *shop;
                 let there = if skipped == 0 { String::new() } else { format!(", {} already existed", count(skipped as u64)) };
                 let content = format!("{} users and {} events", count(users.into()), count(events.into()));
-                let sentence = format!("Wrote {} keys under {prefix}{there}: {content}, seed {seed}.", count(written as u64));
+                let sentence =
+                    format!("Wrote {} keys and a marker key under {prefix}{there}: {content}, seed {seed}.", count(written as u64));
                 let json = json!({
                     "prefix": prefix, "written": written, "already_existed": skipped, "users": users, "events": events, "seed": seed,
                 });

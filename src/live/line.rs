@@ -9,7 +9,7 @@ use ticketcd_base::terminal::{Screen, note};
 use ticketcd_client::record::Reader;
 use ticketcd_history::event::{Event, Phase};
 use ticketcd_history::{Nanos, nanos, seconds};
-use ticketcd_report::operations::{Operations, OutcomeCounts};
+use ticketcd_report::operations::{EndedOperation, Operations, OutcomeCounts};
 
 use super::state::State;
 
@@ -64,8 +64,9 @@ impl Default for Progress {
 
 impl Reader for Progress {
     fn observe(&mut self, event: &Event) -> io::Result<()> {
-        self.count(event);
-        if let Some((at, text)) = self.state.observe(event) {
+        let ended = self.operations.observe(event);
+        self.count(event, ended.as_ref());
+        if let Some((at, text)) = self.state.observe(event, ended.as_ref()) {
             self.print_event(at, &text);
         }
         Ok(())
@@ -102,9 +103,9 @@ impl Progress {
         self
     }
 
-    fn count(&mut self, event: &Event) {
+    fn count(&mut self, event: &Event, ended: Option<&EndedOperation>) {
         self.latest = self.latest.max(event.time().unwrap_or(0));
-        if let Some(ended) = self.operations.observe(event).filter(|ended| ended.is_counted && ended.sample.is_load()) {
+        if let Some(ended) = ended.filter(|ended| ended.is_counted && ended.sample.is_load()) {
             self.outcomes.add(ended.sample.outcome);
         }
         match event {

@@ -130,11 +130,12 @@ pub(super) struct Painter {
 
 impl Painter {
     pub(super) fn observe(&mut self, event: &Event) {
-        if let Some((at, text)) = self.state.observe(event) {
+        let ended = self.operations.observe(event);
+        if let Some((at, text)) = self.state.observe(event, ended.as_ref()) {
             self.news.push_front(News { at: seconds(at), text: printable::text(&text).into_owned() });
             self.news.truncate(NEWS_SHOWN);
         }
-        if let Some(ended) = self.operations.observe(event).filter(|ended| ended.sample.is_load()) {
+        if let Some(ended) = ended.filter(|ended| ended.sample.is_load()) {
             self.count_operation(&ended.sample);
         }
         match event {

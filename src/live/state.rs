@@ -11,17 +11,23 @@ use ticketcd_history::leadership::LeaderTracker;
 use ticketcd_history::program::{ProgramChange, ProgramEvent};
 use ticketcd_history::{MemberIndex, Nanos, OrderKey};
 use ticketcd_judge::explain::{self, Explain};
-use ticketcd_report::numbers::{self, count, counted};
+use ticketcd_report::numbers::{self, counted};
+use ticketcd_report::operations::EndedOperation;
+use ticketcd_report::orders::OrderCounts;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub(super) struct Orders {
     pub(super) sold: u64,
     pub(super) not_sold: u64,
     pub(super) unknown: u64,
+    /// The same orders in the words of the summary. The counts above are labels of a released Prometheus metric.
+    #[serde(skip)]
+    outcomes: OrderCounts,
 }
 
 impl Orders {
-    fn observe(&mut self, outcome: &OrderOutcome) {
+    fn observe(&mut self, outcome: &OrderOutcome, has_failed: bool) {
+        self.outcomes.add(outcome, has_failed);
         match outcome {
             OrderOutcome::Sold { .. } => self.sold += 1,
             OrderOutcome::Unknown => self.unknown += 1,
@@ -90,8 +96,8 @@ pub(super) struct State {
 }
 
 impl State {
-    /// Takes in an event. Returns what there is to say about it, and when it was.
-    pub(super) fn observe(&mut self, event: &Event) -> Option<(Nanos, String)> {
+    /// Takes in an event, and the operation that it `ended`. Returns what there is to say about the event, and when it was.
+    pub(super) fn observe(&mut self, event: &Event, ended: Option<&EndedOperation>) -> Option<(Nanos, String)> {
         match event {
             Event::Phase(began) => {
                 self.phase = Some(began.phase);
@@ -110,7 +116,7 @@ impl State {
             Event::OrderClosed(closed) => {
                 if let Some(is_counted) = self.open.remove(&closed.order).unwrap_or(Some(false)) {
                     let orders = if is_counted { &mut self.counted } else { &mut self.before };
-                    orders.observe(&closed.outcome);
+                    orders.observe(&closed.outcome, ended.is_some_and(|ended| ended.failed.is_some()));
                 }
             }
             Event::SnapshotPage(page) => {
@@ -245,13 +251,8 @@ impl State {
     }
 
     fn orders_in_words(&self, rate: Option<f64>) -> Vec<String> {
-        let Orders { sold, not_sold, unknown } = self.orders();
-        let rate = rate.map(|rate| format!(" ({})", numbers::rate(rate))).unwrap_or_default();
-        vec![
-            format!("{} sold{rate}", counted(sold, "order")),
-            format!("{} not sold", count(not_sold)),
-            format!("{} unknown", count(unknown)),
-        ]
+        let (orders, rate) = (self.orders(), rate.map(|rate| format!(" ({})", numbers::rate(rate))).unwrap_or_default());
+        [vec![format!("{} sold{rate}", counted(orders.sold, "order"))], orders.outcomes.unsold()].concat()
     }
 }
 
@@ -305,14 +306,14 @@ mod tests {
     use super::*;
 
     fn phase(state: &mut State, phase: Phase, at: Nanos) -> String {
-        state.observe(&Event::Phase(PhaseBegan { phase, at })).unwrap().1
+        state.observe(&Event::Phase(PhaseBegan { phase, at }), None).unwrap().1
     }
 
     fn order(state: &mut State, sequence: u32, due: Nanos, outcome: OrderOutcome) {
         let order = OrderKey { buyer: 1, sequence };
         let (user, event): (Blob, Blob) = ("ann".into(), "e1".into());
-        state.observe(&Event::OrderPlaced(OrderPlaced { order, user, event, items: Vec::new(), due, sent: due }));
-        state.observe(&Event::OrderClosed(OrderClosed { order, done: due + 1, outcome, paid_cents: 0, attempts: 1 }));
+        state.observe(&Event::OrderPlaced(OrderPlaced { order, user, event, items: Vec::new(), due, sent: due }), None);
+        state.observe(&Event::OrderClosed(OrderClosed { order, done: due + 1, outcome, paid_cents: 0, attempts: 1 }), None);
     }
 
     #[test]
@@ -320,7 +321,7 @@ mod tests {
         let mut state = State::default();
         assert_eq!(phase(&mut state, Phase::WarmUp, 1), "warming up");
         order(&mut state, 1, 2, OrderOutcome::Sold { revision: 7 });
-        assert_eq!(state.describe(2.0).join(" · "), "warming up: 1 order sold (2.0/s) · 0 not sold · 0 unknown");
+        assert_eq!(state.describe(2.0).join(" · "), "warming up: 1 order sold (2.0/s)");
         assert_eq!(phase(&mut state, Phase::Measurement, 10), "measuring: the counts restart at 0 (the warm-up sold 1 order)");
         // It was due before.
         order(&mut state, 2, 9, OrderOutcome::Sold { revision: 8 });
@@ -328,7 +329,7 @@ mod tests {
         order(&mut state, 4, 11, OrderOutcome::SoldOut);
         assert_eq!(state.orders().sold, 1);
         let drained = phase(&mut state, Phase::Drain, 20);
-        assert_eq!(drained, "waiting for in-flight requests; in the measurement window: 1 order sold, 1 not sold, 0 unknown");
+        assert_eq!(drained, "waiting for in-flight requests; in the measurement window: 1 order sold, 1 sold out");
     }
 
     fn exited(member: u8) -> Event {
@@ -346,7 +347,7 @@ mod tests {
         let mut state = State::default();
         let responded = Event::Sample(MemberSample { member: MemberIndex(0), at: 21, status: Some(MemberStatus::default()), took: 0 });
         let mut after = |event: &Event| {
-            state.observe(event);
+            state.observe(event, None);
             state.members().next()
         };
         assert_eq!(after(&responded), Some(MemberState::Leads));
@@ -361,14 +362,14 @@ mod tests {
         let mut state = State::default();
         order(&mut state, 1, 2, OrderOutcome::Sold { revision: 7 });
         phase(&mut state, Phase::Audit, 20);
-        assert_eq!((state.observe(&exited(0)), state.observe(&exited(1))), (None, None));
+        assert_eq!((state.observe(&exited(0), None), state.observe(&exited(1), None)), (None, None));
         assert_eq!(state.describe(0.0).join(" · "), "stopping every member · m1 stopped, m2 stopped");
-        assert_eq!(state.observe(&started(0)).map(|(_, text)| text).as_deref(), Some(RESTARTED));
-        assert_eq!(state.observe(&started(1)), None, "announced once");
+        assert_eq!(state.observe(&started(0), None).map(|(_, text)| text).as_deref(), Some(RESTARTED));
+        assert_eq!(state.observe(&started(1), None), None, "announced once");
         let audited = state.describe(0.0).join(" · ");
         assert_eq!(audited, "auditing every member again after the restart · m1 starting, m2 starting");
         // The end of the run, after the last audit.
-        state.observe(&exited(0));
+        state.observe(&exited(0), None);
         assert!(state.describe(0.0)[0].starts_with("stopping every member"));
     }
 }

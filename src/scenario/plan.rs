@@ -37,7 +37,9 @@ impl Scenario {
             ("Objectives", self.objectives.iter().map(objective_line).collect()),
         ];
         let mut text = String::new();
-        for (heading, mut lines) in sections {
+        // Other workloads write their own initial keys, so "none" would be wrong for them.
+        let has_own_keys = !has_shop && matches!(kind, RunKind::Workload);
+        for (heading, mut lines) in sections.into_iter().filter(|(heading, _)| *heading != "Dataset" || !has_own_keys) {
             if lines.is_empty() {
                 lines.push("none".to_owned());
             }

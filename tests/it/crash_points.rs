@@ -214,5 +214,5 @@ fn a_short_load_is_extended_to_its_minimum_or_is_invalid() {
     // Three clients that think for 50 ms need more than 2 s for these.
     let result = run_for("150").expect_code(0).json();
     assert!(result["load"]["seconds"].as_f64().is_some_and(|seconds| (2.0..30.0).contains(&seconds)), "{}", result["load"]);
-    run_for("1000000").expect_code(4).expect_stdout("the run was too short");
+    run_for("1000000").expect_code(4).expect_stdout("The run was too short");
 }

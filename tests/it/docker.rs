@@ -211,7 +211,7 @@ async fn a_container_that_someone_removes_ends_the_run_with_its_name() {
     let notes: String = notes.map(|line| line + "\n").collect();
     assert_eq!(child.wait().unwrap().code(), Some(4), "{notes}");
     assert!(removed.elapsed() < END_TIMEOUT, "it took {} s to end", removed.elapsed().as_secs());
-    let expected = format!("the container of m2 disappeared during the run: something other than ticketcd removed {}", name.unwrap());
+    let expected = format!("container of m2 disappeared during the run: something other than ticketcd removed {}", name.unwrap());
     let reasons = read_json(&Path::new(&out).join("result.json"))["reasons"].to_string();
     assert!(notes.contains(&expected) && reasons.contains(&expected), "{reasons}: {notes}");
     assert_eq!(belongings(&docker, pid).await, Vec::<String>::new());

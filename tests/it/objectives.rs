@@ -133,7 +133,7 @@ fn a_full_database_stops_the_load_and_makes_the_run_invalid() {
     let run = ticketcd(&["run", &file.display().to_string(), "--seed", "1", "--out", &out]).run();
     let result = read_json(&RunDir::new(&out).result());
     assert_eq!(run.code, Some(4), "{}", result["reasons"]);
-    assert!(result["reasons"][0].as_str().unwrap().starts_with("the database reached its quota"), "{}", result["reasons"]);
+    assert!(result["reasons"][0].as_str().unwrap().starts_with("The database reached its quota"), "{}", result["reasons"]);
     assert!(result["load"]["seconds"].as_f64().unwrap() < 100.0, "{}", result["load"]);
     assert_eq!(ticketcd(&["check", &out]).run().code, Some(4), "the cause is in the history");
 }

@@ -229,7 +229,7 @@ fn summary_of_an_interrupted_run() {
 
 #[test]
 fn summary_of_an_invalid_run() {
-    let reasons = vec!["m2 exited (exit code 1) before the cluster was healthy".to_owned()];
+    let reasons = vec!["m2 exited (exit code 1) before the cluster was healthy.".to_owned()];
     assert_summaries(
         "summary_of_an_invalid_run",
         &RunResult { verdict: RunVerdict::Invalid, exit_code: 4, reasons, ..describe(run_info()) },

@@ -117,7 +117,7 @@ fn an_eviction_makes_the_run_invalid() {
         let settings = [&LASTING[..], &["cluster.members=1", &duration]].concat();
         let run = namespace.start_in_pods(role, "run quickstart --drivers 1", &settings).await_load();
         namespace.evict(role);
-        run.end().assert(4, &format!("the pod of {named} was lost during the run: it was evicted"));
+        run.end().assert(4, &format!("pod of {named} was lost during the run: it was evicted"));
         namespace.await_nothing_left();
     }
 }

@@ -17,7 +17,7 @@ pub fn with_unit(value: f64, unit: Unit) -> String {
         Unit::Milliseconds => milliseconds(value),
         Unit::PerSecond => rate(value),
         Unit::Share => precise_percent(value),
-        Unit::Bytes => mebibytes(value / MIB),
+        Unit::Bytes => size(value / MIB),
         Unit::Processors => percent(value),
         Unit::Count if value.fract() == 0.0 => whole(value),
         Unit::Count => tenths(value),

@@ -5,16 +5,15 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use ticketcd_history::call::{CallOutcome, Return};
-use ticketcd_history::event::{Event, LoadStopped};
+use ticketcd_history::event::Event;
 use ticketcd_history::read_ahead::ReadAhead;
 use ticketcd_history::reader::{HistoryError, HistoryReader};
 use ticketcd_history::releases::ReleasePeriod;
 use ticketcd_history::run_dir::{RunDir, RunDirError};
 use ticketcd_history::run_file::{self, RunFileError, SCENARIO_BYTES_MAX};
-use ticketcd_history::run_info::{Gateway, Profile, RunInfo, TestbedInfo};
+use ticketcd_history::run_info::{Profile, RunInfo, TestbedInfo};
 use ticketcd_history::{MemberIndex, Nanos, io_reason};
 use ticketcd_judge::checks::standard_checks;
-use ticketcd_judge::core::check::CheckInfo;
 use ticketcd_judge::core::engine::Judgement;
 use ticketcd_judge::core::restores::{Loss, Losses, RecordedRestore, RunJudge, read_again};
 use ticketcd_judge::core::verdict::{Finding, TicketSales};
@@ -22,17 +21,15 @@ use ticketcd_judge::etcd::leases::lateness::LeaseExpiry;
 use ticketcd_judge::etcd::protocol::walkthrough::Walkthroughs;
 use ticketcd_judge::explain;
 
-use crate::deciding::decide::{decide, too_few_in_flight};
+use crate::deciding::decide::decide;
 use crate::deciding::program::ProgramRecord;
-use crate::deciding::restored;
-use crate::deciding::result::{
-    DEVELOPMENT_BUILD, MemberResult, ReleaseResult, RunKind, RunResult, RunVerdict, SCHEMA_VERSION, TicketsResult,
-};
+use crate::deciding::result::{MemberResult, ReleaseResult, RunKind, RunResult, RunVerdict, SCHEMA_VERSION, TicketsResult};
 use crate::deciding::rollback::Revisions;
+use crate::deciding::statement::notes::Note;
 use crate::deciding::terms::Terms;
 use crate::deciding::waivers::{WaiverResult, WaiverState};
 use crate::deciding::{capacity, flaws, objectives};
-use crate::measuring::bottleneck::{self, Demand, Pressure};
+use crate::measuring::bottleneck::{self, Demand, Pressure, Slowdown};
 use crate::measuring::coverage_points::CoveragePoints;
 use crate::measuring::delivery::Deliveries;
 use crate::measuring::latency::{self, Clock};
@@ -43,8 +40,6 @@ use crate::measuring::restores::RestoreResult;
 use crate::measuring::statistics::{LoadModel, Statistics};
 use crate::measuring::windows::{FaultHistory, FaultResult, Timeline};
 use crate::measuring::{member_figures, series, upgrade};
-use crate::numbers::{MIB, counted, mebibytes};
-use crate::table::capitalized;
 
 /// A run directory cannot be judged.
 #[derive(Debug, thiserror::Error)]
@@ -134,15 +129,14 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
         apply_terms(&mut result, &mut statistics, terms, kind);
     }
 
-    let flaws = itertools::join(judgement.flaws.iter().map(|flaw| flaws::describe(flaw, statistics.ended)), "; ");
-    let record_lacks = (!flaws.is_empty()).then_some(flaws);
+    let record_lacks = flaws::sentence(&judgement.flaws, statistics.ended);
     result.program = program.map(|program| program.finish(&result.checks, &result.known, &judgement.faults, record_lacks.is_none()));
     decide(&mut result, &statistics, kind == RunKind::Sale, record_lacks.as_deref(), scenario.as_ref().err().map(String::as_str));
     revisions.explain(&mut result);
     // A flaw of the record is reported once: as a note, unless it is already the first reason.
     let record_lacks = record_lacks.filter(|lack| result.reasons.first() != Some(lack));
-    let first_notes = restored.map(|restored| restored::notes(restored, &result)).into_iter().flatten().chain(record_lacks);
-    result.notes.splice(0..0, first_notes);
+    let of_restored = restored.map(|restored| Note::of_restored(restored, &result)).into_iter().flatten();
+    result.notes.splice(0..0, of_restored.map(|note| note.to_string()).chain(record_lacks));
     Ok(Report { result, statistics, losses, directory: directory.to_owned() })
 }
 
@@ -178,16 +172,14 @@ fn judge_history(
 
 /// What could not be checked, and what was unusual about the load.
 fn notes_on_history(info: &RunInfo, judgement: &Judgement, list_sizes: &ListSizes, statistics: &Statistics) -> Vec<String> {
-    let mut notes = explain::store(&info.etcd);
-    notes.extend(judgement.left_out.iter().map(|check| left_out(check)));
-    notes.extend(compared_less(info));
-    notes.extend(list_sizes.note());
-    notes.extend(statistics.stopped.as_ref().map(stopped_early));
-    if statistics.tokens_renewed > 0 {
-        let tokens = counted(statistics.tokens_renewed, "auth token");
-        notes.push(format!("{tokens} had to be renewed during the run, because members rejected tokens that had expired or been revoked."));
-    }
-    notes
+    let notes = [
+        info.testbed.gateway.map(Note::NotCompared),
+        list_sizes.finish().map(Note::Lists),
+        statistics.stopped.as_ref().map(Note::StoppedEarly),
+        (statistics.tokens_renewed > 0).then_some(Note::TokensRenewed(statistics.tokens_renewed)),
+    ];
+    let notes = judgement.left_out.iter().map(|check| Note::LeftOut(check)).chain(notes.into_iter().flatten());
+    explain::store(&info.etcd).into_iter().chain(notes.map(|note| note.to_string())).collect()
 }
 
 /// Adds the findings and the figures that the checks computed. It also completes the statistics, which need to know when tickets sold out.
@@ -219,15 +211,14 @@ fn add_measurements(result: &mut RunResult, statistics: &Statistics, kind: RunKi
     result.upgrade = upgrade::steps(statistics, &result.faults, &result.latency, &result.etcd.version);
     result.series = series::seconds(statistics);
     result.leadership = statistics.outages.leader_periods(timeline);
-    add_member_figures(result, statistics, kind);
+    add_member_figures(result, statistics);
     add_releases(&mut result.members, statistics);
     if statistics.releases.differ() && result.etcd.release().is_some() {
         result.etcd_version = explain::releases(statistics.releases.versions());
     }
 }
 
-fn add_member_figures(result: &mut RunResult, statistics: &Statistics, kind: RunKind) {
-    const HOUR: f64 = 3_600.0;
+fn add_member_figures(result: &mut RunResult, statistics: &Statistics) {
     let timeline = &statistics.timeline;
     result.leader_changes = timeline.load().and_then(|load| timeline.leadership.changes(load.from, load.until));
     result.member_figures = member_figures::measure(statistics, result.members.len());
@@ -236,8 +227,6 @@ fn add_member_figures(result: &mut RunResult, statistics: &Statistics, kind: Run
         resources: &result.resources,
         outages: &result.member_outages,
         operation: result.measured_main(Clock::Service).map(|line| line.operation),
-        // A benchmark stands for a lasting load. A sale ends, so its quota matters only if it is close.
-        quota_horizon_seconds: if kind == RunKind::Benchmark { 30.0 * 24.0 * HOUR } else { HOUR },
     };
     result.member_remarks = evidence.remarks();
 }
@@ -262,54 +251,16 @@ fn apply_terms(result: &mut RunResult, statistics: &mut Statistics, terms: &Term
     if !terms.may_oversell {
         result.known = std::mem::take(&mut result.known).into_iter().map(WaiverResult::without_oversell).collect();
     }
-    if let Some(minimum) = terms.in_flight_min.filter(|_| statistics.ended && !statistics.interrupted) {
-        statistics.invalid.extend(too_few_in_flight(result, minimum, kind == RunKind::Sale));
-    }
-    if terms.scenario_sha256 != result.scenario_sha256 {
-        let modified = "scenario.toml was modified after the run (its hash differs); its current objectives and waivers are used.";
-        result.notes.push(modified.to_owned());
-    }
+    statistics.in_flight_min = terms.in_flight_min;
+    result.notes.extend((terms.scenario_sha256 != result.scenario_sha256).then(|| Note::ScenarioModified.to_string()));
     // The advice is about ticketcd's own clients.
     if kind != RunKind::Program {
         result.notes.extend(terms.advice.iter().cloned());
     }
     result.notes.extend(result.known.iter().filter(|waiver| waiver.state == WaiverState::Unused).map(WaiverResult::sentence));
     if result.capacity.is_some() && result.tool_profile == Some(Profile::Dev) {
-        result.notes.push(format!("{}.", capitalized(DEVELOPMENT_BUILD)));
+        result.notes.push(Note::DevelopmentBuild.to_string());
     }
-}
-
-/// A check that was left out, because others used the cluster too.
-fn left_out(check: &CheckInfo) -> String {
-    format!("The check `{}` is not possible on an existing cluster: {}.", check.name.replace('_', " "), check.if_shared.why())
-}
-
-/// Which checks were left out, because the run had no client for each of several members.
-fn compared_less(info: &RunInfo) -> Option<String> {
-    let why = match info.testbed.gateway {
-        Some(Gateway::Balancer) => {
-            "Several members responded at one address, so they were not compared (check: replicas), and their metrics were not read."
-        }
-        Some(Gateway::Proxy) => {
-            "A grpc-proxy responded for the cluster, so the members were not compared (check: replicas), and their metrics were not read. Serializable reads may come \
-             from the proxy's cache, so they were not compared with earlier reads (check: serializable)."
-        }
-        None if info.is_shared() && info.members.len() == 1 => {
-            "The run used only one member, so members were not compared (check: replicas)."
-        }
-        None => return None,
-    };
-    Some(why.to_owned())
-}
-
-/// That the load was stopped to protect the cluster.
-fn stopped_early(stopped: &LoadStopped) -> String {
-    let LoadStopped::NearQuota { member, database_bytes, quota_bytes } = stopped;
-    let [database, quota] = [*database_bytes, *quota_bytes].map(|bytes| mebibytes(bytes as f64 / MIB));
-    format!(
-        "The load was stopped early to leave room for the clean-up, when {}'s database had reached {database} of its {quota} quota.",
-        member.name()
-    )
 }
 
 /// The content of `run.json` as a result, with everything else empty.
@@ -393,7 +344,7 @@ fn pressure(result: &RunResult, statistics: &Statistics, terms: Option<&Terms>, 
         purchase_ms: result.measured_main(Clock::Service).map(|line| line.p50_ms),
         members_on_this_host,
         members: statistics.resources.members().count(),
-        slowdown: statistics.impact.as_ref().and_then(bottleneck::slowdown),
+        slowdown: statistics.impact.as_ref().and_then(Slowdown::of),
     }
 }
 

@@ -5,22 +5,23 @@
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::Serialize;
-use ticketcd_base::settings::metric::Metric;
+use ticketcd_base::settings::metric::{Metric, Unit};
 use ticketcd_base::settings::types::Objective;
 use ticketcd_history::event::RateStep;
 
 use crate::deciding::objectives::{self, ObjectiveOutcome};
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::deciding::terms::Terms;
-use crate::measuring::bottleneck::{self, Demand, LimitKind, Pressure};
+use crate::measuring::bottleneck::{self, Demand, LimitKind, Pressure, Slowdown};
 use crate::measuring::figure::Figure;
 use crate::measuring::latency::{self, Clock, LatencyLine, Statistic, due_in, main_line, per_second, succeeded_in};
 use crate::measuring::metrics;
 use crate::measuring::operations::OutcomeCounts;
 use crate::measuring::rate_search::{CapacityResult, CapacityStep, Search, StepOutcome};
+use crate::measuring::reading::Reading;
 use crate::measuring::statistics::Statistics;
 use crate::measuring::windows::Window;
-use crate::numbers::{milliseconds, percent, rate, whole};
+use crate::numbers::{percent, rate, whole};
 use crate::table::Table;
 
 /// Operations that may fail, and that may be left out because every buyer is busy.
@@ -163,7 +164,7 @@ pub(crate) fn result(
             attempts_lost_share: statistics.attempts_lost_share(),
             members_on_this_host,
             members: statistics.resources.members().count(),
-            slowdown: statistics.impact.as_ref().filter(|_| step.shed > 0).and_then(bottleneck::slowdown),
+            slowdown: statistics.impact.as_ref().filter(|_| step.shed > 0).and_then(Slowdown::of),
             ..Pressure::default()
         };
         Some(bottleneck::decide(&statistics.resources.during(&window), &pressure))
@@ -189,13 +190,13 @@ fn interval(search: &Search, steps: &[CapacityStep], capacity: f64) -> Option<(f
 }
 
 impl CapacityResult {
+    pub(crate) fn reading(&self) -> Option<Reading> {
+        Some(Reading::exact(self.per_second?, Unit::PerSecond).at_least_if(self.is_lower_bound))
+    }
+
     /// The result in words: `812/s; at 870/s purchase.response.p99 was 61 ms`.
     pub(crate) fn sentence(&self) -> String {
-        let capacity = match (self.per_second, self.is_lower_bound) {
-            (None, _) => "no rate was held".to_owned(),
-            (Some(held), true) => format!("at least {}", rate(held)),
-            (Some(held), false) => rate(held),
-        };
+        let capacity = self.reading().map_or_else(|| "no rate was held".to_owned(), Reading::with_unit);
         let interval = self
             .interval_per_second
             .map(|(low, high)| format!(" ({} to {} in this search; repeat it to see how much searches differ)", whole(low), rate(high)))
@@ -211,8 +212,7 @@ impl CapacityResult {
         let rows = steps.map(|step| {
             let [offered, succeeded] = [step.offered_per_second, step.succeeded_per_second].map(whole);
             let time = |(statistic, ms): (Statistic, Option<f64>)| {
-                let mark = if step.at_least.contains(&statistic) { "≥" } else { "" };
-                ms.map(|ms| format!("{mark}{}", milliseconds(ms))).unwrap_or_default()
+                ms.map(|ms| Reading::milliseconds(ms).at_least_if(step.at_least.contains(&statistic)).in_cell()).unwrap_or_default()
             };
             let [p50, p99] = [(Statistic::P50, step.p50_ms), (Statistic::P99, step.p99_ms)].map(time);
             let [failed, shed] = [step.failed_share, step.shed_share].map(percent);

@@ -14,13 +14,15 @@ use crate::deciding::statement::Statement;
 use crate::deciding::waivers::{WaiverResult, cut_short_by, is_waived, standing};
 use crate::measuring::in_flight::InFlight;
 use crate::measuring::statistics::{self, LoadModel, LoadResult, Statistics};
-use crate::numbers::{count, counted};
 
 /// A run that sheds more than this share of its undisturbed load did not test its scenario.
 const SHED_SHARE_MAX: f64 = 0.5;
 
 /// A run in which more than this share of the undisturbed operations failed shows little about its load.
 const FAILED_SHARE_MAX: f64 = 0.5;
+
+/// Checks whose lack of evidence is explained one by one. A truncated record leaves twenty of them without evidence.
+const INCONCLUSIVE_MAX: usize = 3;
 
 /// The exit code of a run that was interrupted, unless it found a violation.
 const EXIT_INTERRUPTED: u8 = 130;
@@ -36,7 +38,7 @@ pub fn decide(result: &mut RunResult, statistics: &Statistics, is_to_sell: bool,
     let objectives = |outcome| objectives.iter().filter(move |objective| objective.outcome == outcome).map(Statement::Objective);
     // The cause before what follows from it.
     let mut open = Vec::from_iter(record_lacks.map(|lack| Statement::Reported(lack.to_owned())));
-    open.extend(findings.iter().filter(|finding| is_inconclusive(finding, known, waived_bug)).map(Statement::Inconclusive));
+    open.extend(inconclusive(result).take(INCONCLUSIVE_MAX).map(Statement::Inconclusive));
     open.extend(program.as_ref().and_then(ProgramResult::missing_evidence).map(Statement::Reported));
     open.extend(objectives(ObjectiveOutcome::Unknown));
     open.extend(no_scenario.map(Statement::ScenarioUnreadable));
@@ -48,15 +50,17 @@ pub fn decide(result: &mut RunResult, statistics: &Statistics, is_to_sell: bool,
     if waived_bug.is_none_or(|bug| bug.follow_on != Some(FollowOnFailures::MemberDown)) {
         open.extend(most_failed(statistics, load).or_else(|| nothing_succeeded(load).filter(|_| !nothing_sold)));
     }
+    let more = inconclusive(result).skip(INCONCLUSIVE_MAX).map(|finding| finding.name.as_str()).collect_vec();
+    open.extend((!more.is_empty()).then_some(Statement::MoreInconclusive(more)));
     let by_precedence = [
         (RunVerdict::Violation, violations(result)),
         (RunVerdict::ProgramFailed, program.iter().flat_map(ProgramResult::failures).map(Statement::Reported).collect()),
-        (RunVerdict::Invalid, reasons_invalid(statistics, load)),
+        (RunVerdict::Invalid, reasons_invalid(result, statistics, is_to_sell)),
         (RunVerdict::Unknown, open),
         (RunVerdict::ObjectiveMissed, objectives(ObjectiveOutcome::Missed).collect()),
     ];
     let (verdict, reasons) = by_precedence.into_iter().find(|(_, why)| !why.is_empty()).unwrap_or((RunVerdict::Pass, Vec::new()));
-    (result.verdict, result.reasons) = (verdict, reasons.iter().map(Statement::to_string).collect());
+    (result.verdict, result.reasons) = (verdict, reasons.iter().map(Statement::sentence).collect());
     let is_interrupted = statistics.interrupted && result.verdict != RunVerdict::Violation;
     result.exit_code = if is_interrupted { EXIT_INTERRUPTED } else { result.verdict.exit_code() };
 }
@@ -101,6 +105,11 @@ pub(crate) fn violations(RunResult { checks, known, rollback, .. }: &RunResult) 
     reasons
 }
 
+/// The checks that leave the run without a verdict.
+pub(crate) fn inconclusive(RunResult { checks, known, .. }: &RunResult) -> impl Iterator<Item = &Finding> {
+    checks.iter().filter(|finding| is_inconclusive(finding, known, cut_short_by(known)))
+}
+
 /// Whether a check leaves the run without a verdict. A lack of evidence that the `waived_bug` explains does not.
 fn is_inconclusive(finding: &Finding, known: &[WaiverResult], waived_bug: Option<&KnownBug>) -> bool {
     let mut doubtful = finding.anomalies.iter().filter(|group| group.standing == Some(Standing::Inconclusive)).peekable();
@@ -114,13 +123,15 @@ fn is_inconclusive(finding: &Finding, known: &[WaiverResult], waived_bug: Option
 }
 
 /// Why the run is invalid. A truncated record is not judged here: the checks report the missing evidence.
-fn reasons_invalid<'run>(statistics: &'run Statistics, load: &LoadResult) -> Vec<Statement<'run>> {
+fn reasons_invalid<'run>(result: &RunResult, statistics: &'run Statistics, is_sale: bool) -> Vec<Statement<'run>> {
+    let load = statistics.load();
     // An environment failure comes first: it may be why a step failed or a fault was not injected.
-    let reported = statistics.environment_failures.reasons().into_iter().chain(statistics.invalid.iter().cloned());
-    let mut reasons = reported.map(Statement::Reported).collect_vec();
+    let environment = statistics.environment_failures.reasons().into_iter().map(Statement::Reported);
+    let mut reasons = environment.chain(statistics.invalid.iter().map(Statement::Invalid)).collect_vec();
     if !statistics.ended || statistics.interrupted {
         return reasons;
     }
+    reasons.extend(statistics.in_flight_min.and_then(|minimum| too_few_in_flight(result, minimum, is_sale)));
     let not_injected = (1..).zip(&statistics.timeline.faults).filter(|(_, fault)| fault.not_injected);
     reasons.extend(not_injected.map(|(number, fault)| Statement::FaultNotInjected(number, &fault.described)));
     if reasons.is_empty() && load.achieved == 0 {
@@ -135,21 +146,12 @@ fn reasons_invalid<'run>(statistics: &'run Statistics, load: &LoadResult) -> Vec
 }
 
 /// Why a run that lacks the concurrency that its scenario demands is invalid. A sale counts purchase transactions, any other load requests.
-pub(crate) fn too_few_in_flight(result: &RunResult, minimum: u32, is_sale: bool) -> Option<String> {
-    let what = if is_sale { "purchase transaction" } else { "request" };
+fn too_few_in_flight(result: &RunResult, minimum: u32, is_sale: bool) -> Option<Statement<'static>> {
     let number = |in_flight: InFlight| if is_sale { in_flight.transactions } else { in_flight.requests };
-    let at_faults = (1..).zip(&result.faults).filter_map(|(position, fault)| Some((position, number(fault.in_flight?))));
-    let (when, lowest) = match at_faults.min_by_key(|(_, in_flight)| *in_flight) {
-        Some((position, lowest)) => (format!("When fault {position} began"), lowest),
-        None => ("At the peak".to_owned(), number(result.load.in_flight_peak?)),
-    };
-    (lowest < minimum.into()).then(|| {
-        format!(
-            "{when}, the load had {} in flight, but load.in_flight_min demands {}. Add clients (load.buyers) or lower the minimum.",
-            counted(lowest, what),
-            count(minimum.into())
-        )
-    })
+    let at_faults = (1..).zip(&result.faults).filter_map(|(position, fault)| Some((Some(position), number(fault.in_flight?))));
+    let at_peak = result.load.in_flight_peak.map(|peak| (None, number(peak)));
+    let (fault, in_flight) = at_faults.min_by_key(|(_, in_flight)| *in_flight).or(at_peak)?;
+    (in_flight < minimum.into()).then_some(Statement::TooFewInFlight { fault, in_flight, minimum, is_sale })
 }
 
 /// The first fault whose turn did not come: what it was to show is open.
@@ -248,6 +250,8 @@ mod tests {
         let in_flight = |transactions| Some(InFlight { orders: 900, transactions, requests: 800 });
         let mut result = RunResult::default();
         result.load.in_flight_peak = in_flight(700);
+        let too_few_in_flight =
+            |result: &RunResult, minimum, is_sale| too_few_in_flight(result, minimum, is_sale).map(|why| why.sentence());
         assert_eq!(too_few_in_flight(&result, 700, true), None);
         assert!(too_few_in_flight(&result, 701, true).unwrap().starts_with("At the peak, the load had 700 purchase transactions"));
         result.faults = [None, in_flight(600), in_flight(1)].map(|in_flight| FaultResult { in_flight, ..FaultResult::default() }).into();
@@ -258,7 +262,7 @@ mod tests {
     #[test]
     fn a_violation_dominates_everything() {
         let mut statistics = ended(true);
-        statistics.invalid.push("the disk is full".to_owned());
+        statistics.invalid.push(ticketcd_history::invalid::InvalidReason::NotRecorded);
         let findings = [finding("a", Verdict::Unknown), finding("b", Verdict::Violation)];
         let objectives = [objective(ObjectiveOutcome::Missed)];
         let decision = decide(&result(&findings, &objectives, &[]), &statistics, false, None, None);
@@ -291,6 +295,14 @@ mod tests {
     }
 
     #[test]
+    fn many_checks_without_evidence_do_not_hide_the_reason_that_says_what_to_change() {
+        let findings = ["a", "b", "c", "d", "e"].map(|name| finding(name, Verdict::Unknown));
+        let reasons = decide(&result(&findings, &[], &[]), &Statistics::default(), true, None, None).reasons;
+        assert!(reasons[3].starts_with("Nothing was sold"), "{reasons:?}");
+        assert_eq!(reasons[4..], ["These checks are inconclusive too: d, e."]);
+    }
+
+    #[test]
     fn what_the_record_lacks_comes_before_its_consequences() {
         let statistics = Statistics::default();
         let decided = |verdict| {
@@ -298,10 +310,10 @@ mod tests {
             let record_lacks = Some("7 bytes are gone");
             decide(&result(&findings, &[], &[]), &statistics, false, record_lacks, None)
         };
-        assert_eq!(decided(Verdict::Unknown).reasons, ["7 bytes are gone", "The check `a` is inconclusive."]);
+        assert_eq!(decided(Verdict::Unknown).reasons, ["7 bytes are gone.", "The check `a` is inconclusive."]);
         assert_eq!(decided(Verdict::Violation).reasons, ["The check `a` found a violation."]);
         let pass = decided(Verdict::Pass);
-        assert_eq!((pass.exit_code, pass.reasons), (2, vec!["7 bytes are gone".to_owned()]), "what is missing may speak against it");
+        assert_eq!((pass.exit_code, pass.reasons), (2, vec!["7 bytes are gone.".to_owned()]), "what is missing may speak against it");
     }
 
     /// A counted load in which an order was placed and ended so.

@@ -4,6 +4,14 @@ use ticketcd_history::integrity::{CallFlaw, ChainBreak, RecordFlaw};
 use ticketcd_judge::explain::Explain as _;
 
 use crate::numbers::counted;
+use crate::table::capitalized;
+
+/// All flaws of a record in one sentence; none if it has none.
+pub(crate) fn sentence(flaws: &[RecordFlaw], ended: bool) -> Option<String> {
+    let clauses = itertools::join(flaws.iter().map(|flaw| describe(flaw, ended)), "; ") + ".";
+    let begins_with_name = matches!(flaws.first()?, RecordFlaw::FileChanged { .. } | RecordFlaw::FileMissing { .. });
+    Some(if begins_with_name { clauses } else { capitalized(&clauses) })
+}
 
 /// A flaw in a clause that begins in lower case. `ended`: whether the history has its last event.
 pub fn describe(flaw: &RecordFlaw, ended: bool) -> String {

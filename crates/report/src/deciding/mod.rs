@@ -7,7 +7,6 @@ pub mod expectation;
 pub mod flaws;
 pub mod objectives;
 pub mod program;
-pub(crate) mod restored;
 pub mod result;
 mod rollback;
 pub mod spread;

@@ -186,6 +186,11 @@ impl RunResult {
         self.checks.iter().find(|finding| finding.name == check)
     }
 
+    /// Whether ticketcd held operations back. Its pauses then cannot be told from outages.
+    pub(crate) fn was_slowed(&self) -> bool {
+        self.impact.as_ref().is_some_and(|impact| impact.held_back.total() > 0)
+    }
+
     pub(crate) fn kind(&self) -> RunKind {
         RunKind::new(self.program.is_some(), self.load.orders() > 0)
     }

@@ -10,6 +10,7 @@ use crate::deciding::result::RunResult;
 use crate::measuring::availability::Outage;
 use crate::measuring::latency::line_of;
 use crate::measuring::member_figures::slowest;
+use crate::measuring::reading::Reading;
 use crate::measuring::windows::longest_recovery;
 
 /// How sure an interval is, where there are enough runs.
@@ -37,40 +38,43 @@ pub struct MetricSpread {
     pub is_lower_bound: bool,
 }
 
+impl MetricSpread {
+    /// One of its values, with its unit and its mark.
+    pub(crate) fn reading(&self, value: f64) -> Reading {
+        Reading::exact(value, self.unit).at_least_if(self.is_lower_bound)
+    }
+}
+
 /// Every metric of a run's whole counted load that has a value, by name: milliseconds, rates per second and shares from 0 to 1.
 pub fn figures(result: &RunResult) -> BTreeMap<String, f64> {
-    Metric::all().filter_map(|(metric, name)| Some((name, figure(metric, result)?.0))).collect()
+    Metric::all().filter_map(|(metric, name)| Some((name, reading(metric, result)?.value))).collect()
 }
 
 /// The names of those [`figures`] that are only lower bounds.
 pub fn lower_bounds(result: &RunResult) -> BTreeSet<String> {
-    Metric::all().filter_map(|(metric, name)| figure(metric, result)?.1.then_some(name)).collect()
+    Metric::all().filter_map(|(metric, name)| reading(metric, result)?.is_lower_bound.then_some(name)).collect()
 }
 
-/// A metric of the whole counted load, and whether it is only a lower bound. Without operations there is none.
-fn figure(metric: Metric, result: &RunResult) -> Option<(f64, bool)> {
-    let RunResult { load, latency, resources, member_figures, .. } = result;
-    let exact = |value: f64| (value, false);
-    let of_outage = |outage: Outage| (outage.seconds * 1e3, outage.is_lower_bound);
+/// A metric of the whole counted load, as matrices, comparisons and tiles show it. None if it was not measured.
+pub(crate) fn reading(metric: Metric, result: &RunResult) -> Option<Reading> {
+    let RunResult { load, resources, .. } = result;
+    let exact = |value: f64| Reading::exact(value, metric.unit());
+    let bounded = |(value, is_lower_bound)| exact(value).at_least_if(is_lower_bound);
     let availability = result.availability.as_ref().map(|availability| &availability.whole);
     match metric {
-        Metric::Latency { operation, clock, statistic } => {
-            line_of(latency, operation, "steady", clock).map(|line| line.figure(statistic)).map(|figure| (figure.ms, figure.is_lower_bound))
-        }
-        Metric::SlowestMember { operation, clock, statistic } => {
-            let mut lines = member_figures.iter().filter_map(|member| line_of(&member.latency, operation, "steady", clock));
-            Some((slowest(member_figures, operation, clock, statistic)?.ms, lines.any(|line| line.figure(statistic).is_lower_bound)))
-        }
+        Metric::Latency { operation, clock, statistic } => Some(line_of(&result.latency, operation, "steady", clock)?.figure(statistic)),
+        Metric::SlowestMember { operation, clock, statistic } => slowest(&result.member_figures, operation, clock, statistic),
         Metric::PurchasesPerSecond => (load.orders() > 0 && load.seconds > 0.0).then_some(load.purchases_per_second).map(exact),
         Metric::OperationsPerSecond => (load.seconds > 0.0).then_some(load.operations_per_second).map(exact),
-        Metric::Capacity => result.capacity.as_ref().and_then(|capacity| Some((capacity.per_second?, capacity.is_lower_bound))),
-        Metric::LeaderOutage => availability?.leader_outage.map(of_outage),
-        Metric::Outage(access) => availability?.outage(access).map(of_outage),
+        Metric::Capacity => result.capacity.as_ref()?.reading(),
+        Metric::LeaderOutage => availability?.leader_outage.map(Outage::reading),
+        Metric::Outage(access) => availability?.outage(access).filter(|_| !result.was_slowed()).map(Outage::reading),
         Metric::FailedRequests => Some(exact(availability?.failed_requests as f64)),
-        Metric::Members(resource) => resources.most(resource).map(exact),
+        // A member without metrics may have needed more.
+        Metric::Members(resource) => Some(bounded((resources.most(resource)?, resources.members.len() < result.members.len()))),
         Metric::AttemptsPerSuccess => load.attempts?.per_success().map(exact),
-        Metric::Recovery => longest_recovery(result.faults.iter().filter(|fault| fault.start_seconds.is_some())),
-        Metric::LeaseLateness => result.lease_expiry?.worst(),
+        Metric::Recovery => longest_recovery(result.faults.iter().filter(|fault| fault.start_seconds.is_some())).map(bounded),
+        Metric::LeaseLateness => result.lease_expiry?.worst().map(bounded),
         Metric::LeaderChanges => result.leader_changes.map(|changes| exact(changes as f64)),
         Metric::ShedShare | Metric::FailedShare | Metric::UnknownShare | Metric::ConflictShare => {
             load.share(metric).filter(|(_, all)| *all > 0).map(|(part, all)| exact(part as f64 / all as f64))

@@ -162,7 +162,8 @@ impl WaiverResult {
                 format!("The violation that {check} reports is known as {issue}, but its waiver expired after {until}.")
             }
             WaiverState::Unused if self.is_for_designed_oversell() => format!(
-                "The waiver \"{issue}\" had no effect. It covers an oversell only in a scenario that `hunt` generated for an unsafe strategy."
+                "The waiver \"{issue}\" had no effect. It covers an oversell only in a scenario that `hunt` generated for an \
+                 unsafe strategy."
             ),
             WaiverState::Unused if check == "oversell" => {
                 format!(

@@ -5,7 +5,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::Access;
 
-use crate::numbers::{count, counted, milliseconds};
+use crate::measuring::reading::Reading;
+use crate::numbers::{count, counted};
 
 /// What a part of a run cost its clients.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -87,7 +88,8 @@ impl AvailabilityResult {
         let outages = Access::ALL.into_iter().filter_map(outage).chain(leaderless).join(", ");
         let longest = if outages.is_empty() { outages } else { format!("{lead}: {outages}; ") };
         match self.failed_requests {
-            0 => format!("{longest}no request failed"),
+            // An error that etcd returns for the content of a request is not counted here, but may make its operation fail.
+            0 => format!("{longest}no request failed because of an outage"),
             failed => format!("{longest}{} failed", counted(failed, "request")),
         }
     }
@@ -103,6 +105,10 @@ impl LoadAvailability {
 
 impl Outage {
     pub(crate) fn length(self) -> String {
-        format!("{}{}", if self.is_lower_bound { "≥" } else { "" }, milliseconds(self.seconds * 1e3))
+        self.reading().in_cell()
+    }
+
+    pub(crate) fn reading(self) -> Reading {
+        Reading::milliseconds(self.seconds * 1e3).at_least_if(self.is_lower_bound)
     }
 }

@@ -6,11 +6,10 @@
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_history::impact::{HeldBack, Impact};
+use ticketcd_history::impact::Impact;
 
 use crate::measuring::operations::OutcomeCounts;
-use crate::measuring::resources::{HostResources, MemberResources, ResourcesResult};
-use crate::numbers::{count, counted, mebibytes, milliseconds, percent};
+use crate::measuring::resources::{MemberResources, ResourcesResult};
 
 /// Above this share of a machine's processor time something always waits for a processor: some idle time is left even by
 /// a load that could use more, between one wake-up and the next.
@@ -110,8 +109,94 @@ pub struct LimitResult {
 
 impl Default for LimitResult {
     fn default() -> Self {
-        let sentence = "not known: there are too few samples of the members and of this machine".to_owned();
-        Self { by: LimitKind::NotKnown, sentence, also: Vec::new() }
+        Self::new(Limit::NoSamples, [])
+    }
+}
+
+impl LimitResult {
+    fn new<'run>(limit: Limit<'run>, also: impl IntoIterator<Item = Limit<'run>>) -> Self {
+        Self { by: limit.kind(), sentence: limit.to_string(), also: also.into_iter().map(|other| other.to_string()).collect() }
+    }
+
+    /// The sentence, if there is evidence for it. That no measured resource was busy does not show what the limit was.
+    pub(crate) fn shown(&self) -> Option<&str> {
+        (!matches!(self.by, LimitKind::NotKnown | LimitKind::ResponseTime)).then_some(&self.sentence)
+    }
+}
+
+/// A diagnosis, with the figures that it rests on. A lone number is a share, from 0 to 1.
+#[derive(Clone, Copy)]
+pub(crate) enum Limit<'run> {
+    KeptUp { offered: u64, shed: u64, excludes_faults: bool },
+    Thinking { waiting_share: f64 },
+    Slowed(Slowdown),
+    Quota(&'run MemberResources),
+    Recorder(f64),
+    LockQueue { queued: u64, requests: u64 },
+    Conflicts(f64),
+    OneMember { member: &'run MemberResources, what: &'static str, ms: f64, others_ms: f64 },
+    HostCpu(CpuShares),
+    OwnCpu(f64),
+    MemberCpu { member: &'run MemberResources, share: f64, processors: u64 },
+    FsyncBusy { share: f64, mean_ms: Option<f64> },
+    CommitBusy(f64),
+    FsyncLatency { mean_ms: f64, share: f64 },
+    Apply { wait_ms: f64 },
+    Network { round_trip_ms: f64, proposal_ms: f64, own_ms: f64 },
+    NoneNear,
+    Disturbed,
+    NoSamples,
+}
+
+impl Limit<'_> {
+    fn kind(self) -> LimitKind {
+        match self {
+            Self::KeptUp { .. } | Self::Thinking { .. } => LimitKind::Nothing,
+            Self::Slowed(_) | Self::Recorder(_) | Self::OwnCpu(_) => LimitKind::OwnClient,
+            Self::Quota(_) => LimitKind::Quota,
+            Self::LockQueue { .. } => LimitKind::Lock,
+            Self::Conflicts(_) => LimitKind::Conflicts,
+            Self::OneMember { .. } => LimitKind::OneMember,
+            Self::HostCpu(shares) => shares.largest(),
+            Self::MemberCpu { .. } => LimitKind::ServerCpu,
+            Self::FsyncBusy { .. } | Self::CommitBusy(_) | Self::FsyncLatency { .. } => LimitKind::Disk,
+            Self::Apply { .. } => LimitKind::Apply,
+            Self::Network { .. } => LimitKind::Network,
+            Self::NoneNear => LimitKind::ResponseTime,
+            Self::Disturbed | Self::NoSamples => LimitKind::NotKnown,
+        }
+    }
+}
+
+/// Who had which share of this machine's CPU time.
+#[derive(Clone, Copy)]
+pub(crate) struct CpuShares {
+    pub(crate) processors: f64,
+    pub(crate) busy: f64,
+    pub(crate) members: f64,
+    pub(crate) own: f64,
+    pub(crate) others: f64,
+    /// Whether `others` includes a member. A store that is not etcd reports no CPU time, and a short load may have one sample of a member.
+    pub(crate) lacks_a_member: bool,
+}
+
+impl CpuShares {
+    /// `local_members` is the number of members that run on this machine; none if they run elsewhere.
+    fn of(resources: &ResourcesResult, local_members: Option<usize>) -> Option<Self> {
+        let host = resources.host.as_ref()?;
+        let of_all = |percent_of_one: f64| percent_of_one / 100.0 / host.processors;
+        let members = local_members.map_or(0.0, |_| resources.members.iter().map(|member| of_all(member.cpu_percent)).sum());
+        let (busy, own) = (host.busy_percent / 100.0, of_all(host.own_cpu_percent));
+        let lacks_a_member = local_members.is_some_and(|all| members == 0.0 || resources.members.len() < all);
+        Some(Self { processors: host.processors, busy, members, own, others: (busy - members - own).max(0.0), lacks_a_member })
+    }
+
+    pub(crate) fn largest(self) -> LimitKind {
+        match self {
+            Self { members, own, others, .. } if others > members.max(own) => LimitKind::OtherPrograms,
+            Self { members, own, .. } if own >= members => LimitKind::OwnClient,
+            _ => LimitKind::ServerCpu,
+        }
     }
 }
 
@@ -169,153 +254,90 @@ pub struct Pressure {
     /// How many members there are, with those whose metrics could not be read twice.
     pub members: usize,
     /// Why ticketcd held operations back, if it did.
-    pub slowdown: Option<String>,
+    pub slowdown: Option<Slowdown>,
 }
 
-/// Why ticketcd held operations back to spare an existing cluster, as the end of a sentence; `None` if it did not.
-pub(crate) fn slowdown(impact: &Impact) -> Option<String> {
-    let HeldBack { for_leases, for_space } = impact.held_back;
-    let limit = count(impact.lease_limit.unwrap_or(0).into());
-    let reasons = [
-        (for_leases, format!("so that other clients' leases expire on time (at most {limit} new leases/s without --allow leases)")),
-        (for_space, "so that the writes in flight could not fill the database".to_owned()),
-    ];
-    Some(reasons.into_iter().filter(|(operations, _)| *operations > 0).map(|(_, reason)| reason).join(", and "))
-        .filter(|text| !text.is_empty())
+/// Why ticketcd held operations back to spare an existing cluster.
+#[derive(Clone, Copy)]
+pub struct Slowdown {
+    /// The new leases that were allowed per second, if that limit held operations back.
+    pub(crate) lease_limit: Option<u32>,
+    pub(crate) for_space: bool,
+}
+
+impl Slowdown {
+    /// None if nothing was held back.
+    pub(crate) fn of(impact: &Impact) -> Option<Self> {
+        let lease_limit = (impact.held_back.for_leases > 0).then(|| impact.lease_limit.unwrap_or(0));
+        (impact.held_back.total() > 0).then_some(Self { lease_limit, for_space: impact.held_back.for_space > 0 })
+    }
 }
 
 pub fn decide(resources: &ResourcesResult, pressure: &Pressure) -> LimitResult {
-    if let Some(reason) = &pressure.slowdown {
-        return LimitResult { by: LimitKind::OwnClient, sentence: format!("ticketcd: it slowed the load down {reason}"), also: Vec::new() };
+    if let Some(slowdown) = pressure.slowdown {
+        return LimitResult::new(Limit::Slowed(slowdown), []);
     }
     if resources.members.is_empty() && resources.host.is_none() {
         return LimitResult::default();
     }
+    let Pressure { queued_and_requests: (queued, requests), recorder_wait_share, attempts_lost_share, .. } = *pressure;
+    let cpu = CpuShares::of(resources, pressure.members_on_this_host.then_some(pressure.members));
     // Causes before their effects: a full quota refuses instead of slowing down, and conflicts keep CPUs busy.
     let near = [
         quota(&resources.members),
-        recorder(pressure),
-        lock_queue(pressure),
-        conflicts(pressure),
+        (recorder_wait_share >= RECORDER_WAIT_SHARE).then_some(Limit::Recorder(recorder_wait_share)),
+        (queued > 1 && queued as f64 >= QUEUED_SHARE * requests as f64).then_some(Limit::LockQueue { queued, requests }),
+        (attempts_lost_share >= ATTEMPTS_LOST_SHARE).then_some(Limit::Conflicts(attempts_lost_share)),
         one_member(&resources.members),
-        processors(resources, pressure),
-        own_processor(resources),
+        cpu.filter(|cpu| cpu.busy >= PROCESSORS_BUSY_SHARE).map(Limit::HostCpu),
+        // CPUs may be idle while a container's limit keeps ticketcd from using them.
+        resources.host.as_ref().map(|host| host.own_late_share).filter(|share| *share >= OWN_LATE_SHARE).map(Limit::OwnCpu),
         member_processors(&resources.members),
         disk(&resources.members, pressure),
         apply_loop(resources),
         network(resources),
     ];
     let mut near = near.into_iter().flatten();
-    let (by, sentence) = match pressure.demand {
+    let limit = match pressure.demand {
         // A full quota refuses writes, however few there are.
-        demand if demand == Demand::Exceeded || quota(&resources.members).is_some() => {
-            near.next().unwrap_or_else(|| (LimitKind::ResponseTime, response_time(resources, pressure)))
-        }
-        Demand::KeptUp { offered, shed, excludes_faults } => {
-            let scope = if excludes_faults { ", not counting faults and the seconds around them" } else { "" };
-            let shed = format!("{} of {} shed{scope}", count(shed), counted(offered, "operation"));
-            (LimitKind::Nothing, format!("nothing: the cluster kept up with the requested rate ({shed})"))
-        }
-        Demand::Thinking { waiting_share } => {
-            let clients = format!("typically {} of the clients were waiting for a response", percent(waiting_share));
-            (LimitKind::Nothing, format!("nothing: the cluster kept up with the load; {clients} and the rest were in their think time"))
-        }
-        Demand::Exceeded | Demand::NotKnown => (LimitKind::NotKnown, "not known: too little of the load ran undisturbed".to_owned()),
+        demand if demand == Demand::Exceeded || quota(&resources.members).is_some() => near.next().unwrap_or(Limit::NoneNear),
+        Demand::KeptUp { offered, shed, excludes_faults } => Limit::KeptUp { offered, shed, excludes_faults },
+        Demand::Thinking { waiting_share } => Limit::Thinking { waiting_share },
+        Demand::Exceeded | Demand::NotKnown => Limit::Disturbed,
     };
-    LimitResult { by, sentence, also: near.map(|(_, sentence)| sentence).collect() }
+    LimitResult::new(limit, near)
 }
 
-fn lock_queue(pressure: &Pressure) -> Option<(LimitKind, String)> {
-    let (queued, requests) = pressure.queued_and_requests;
-    let sentence =
-        || format!("the queue for a lock: typically {} of {} in flight were waiting for one", count(queued), counted(requests, "request"));
-    (queued > 1 && queued as f64 >= QUEUED_SHARE * requests as f64).then(|| (LimitKind::Lock, sentence()))
-}
-
-fn quota(members: &[MemberResources]) -> Option<(LimitKind, String)> {
+fn quota(members: &[MemberResources]) -> Option<Limit<'_>> {
     let near = |member: &&MemberResources| member.quota_mib > 0.0 && member.database_mib >= QUOTA_SHARE * member.quota_mib;
-    let member = members.iter().find(|member| member.no_space).or_else(|| members.iter().find(near))?;
-    let (name, [database, quota]) = (&member.name, [member.database_mib, member.quota_mib].map(mebibytes));
-    let sentence = if member.no_space {
-        format!("the quota: {name} raised its NOSPACE alarm at {database} of {quota}")
-    } else {
-        format!("the quota: {name}'s database uses {database} of the {quota} allowed")
-    };
-    Some((LimitKind::Quota, sentence))
-}
-
-fn recorder(pressure: &Pressure) -> Option<(LimitKind, String)> {
-    let share = pressure.recorder_wait_share;
-    let sentence = || format!("ticketcd: clients spent {} of their time waiting for their requests to be recorded", percent(share));
-    (share >= RECORDER_WAIT_SHARE).then(|| (LimitKind::OwnClient, sentence()))
-}
-
-fn conflicts(pressure: &Pressure) -> Option<(LimitKind, String)> {
-    let share = pressure.attempts_lost_share;
-    let sentence =
-        || format!("conflicts: {} of all transactions failed because another client changed the same keys first", percent(share));
-    (share >= ATTEMPTS_LOST_SHARE).then(|| (LimitKind::Conflicts, sentence()))
+    members.iter().find(|member| member.no_space).or_else(|| members.iter().find(near)).map(Limit::Quota)
 }
 
 /// A figure of a member, where it was measured.
 type Figure = fn(&MemberResources) -> Option<f64>;
 
-fn one_member(members: &[MemberResources]) -> Option<(LimitKind, String)> {
+fn one_member(members: &[MemberResources]) -> Option<Limit<'_>> {
     let figures: [(&str, Figure); 2] = [("WAL fsync", |member| member.fsync_ms), ("a status request", |member| member.status_ms)];
     figures.into_iter().find_map(|(what, figure)| {
         let times = members.iter().filter_map(|member| Some((figure(member)?, member)));
-        let ((slowest, member), (next, _)) = times.sorted_by(|(one, _), (other, _)| other.total_cmp(one)).next_tuple()?;
-        let role = if member.leads { "the leader" } else { "a follower" };
-        let takes = format!("{what} takes {} on this member, but at most {} on the others", milliseconds(slowest), milliseconds(next));
-        (slowest >= SLOW_MS && slowest >= SLOWER * next).then(|| (LimitKind::OneMember, format!("{}, {role}: {takes}", member.name)))
+        let ((ms, member), (others_ms, _)) = times.sorted_by(|(one, _), (other, _)| other.total_cmp(one)).next_tuple()?;
+        (ms >= SLOW_MS && ms >= SLOWER * others_ms).then_some(Limit::OneMember { member, what, ms, others_ms })
     })
 }
 
-/// Processors may be free, and this program may not use them: a container has its limits.
-fn own_processor(resources: &ResourcesResult) -> Option<(LimitKind, String)> {
-    let share = resources.host.as_ref()?.own_late_share;
-    let sentence = || format!("ticketcd: it got too little CPU time and spent {} of the time waiting for a CPU", percent(share));
-    (share >= OWN_LATE_SHARE).then(|| (LimitKind::OwnClient, sentence()))
-}
-
-fn processors(resources: &ResourcesResult, pressure: &Pressure) -> Option<(LimitKind, String)> {
-    let host = resources.host.as_ref()?;
-    let busy = host.busy_percent / 100.0;
-    if busy < PROCESSORS_BUSY_SHARE {
-        return None;
-    }
-    let (members, own, others) = shares(host, resources, pressure.members_on_this_host);
-    // A store that is not etcd has no metrics that state its CPU time, and a short load may have one sample of a member.
-    let lacks_a_member = pressure.members_on_this_host && (members == 0.0 || resources.members.len() < pressure.members);
-    let of_members = if members > 0.0 { format!("members {}, ", percent(members)) } else { String::new() };
-    let rest = if lacks_a_member { "unmeasured members and other programs" } else { "other programs" };
-    let parts = format!("{of_members}ticketcd {}, {rest} {}", percent(own), percent(others));
-    let (kind, whose) = if others > members.max(own) && lacks_a_member {
-        (LimitKind::OtherPrograms, "CPU time of the members or of other programs on this machine")
-    } else if others > members.max(own) {
-        (LimitKind::OtherPrograms, "CPU time of other programs on this machine")
-    } else if own >= members {
-        (LimitKind::OwnClient, "ticketcd's CPU time")
-    } else {
-        (LimitKind::ServerCpu, "the members' CPU time")
-    };
-    Some((kind, format!("{whose}: {} of {:.0} CPUs were busy ({parts})", percent(busy), host.processors)))
-}
-
 /// A member that uses all the CPUs that it may, on whichever machine it runs.
-fn member_processors(members: &[MemberResources]) -> Option<(LimitKind, String)> {
+fn member_processors(members: &[MemberResources]) -> Option<Limit<'_>> {
     let shares = members.iter().filter_map(|member| {
         let processors = member.processors?;
         Some((member.cpu_percent / 100.0 / processors as f64, processors, member))
     });
     let (share, processors, member) = shares.max_by(|one, other| one.0.total_cmp(&other.0))?;
-    let sentence = || format!("the members' CPU time: {} used {} of its {}", member.name, percent(share), counted(processors, "CPU"));
-    (share >= PROCESSORS_BUSY_SHARE).then(|| (LimitKind::ServerCpu, sentence()))
+    (share >= PROCESSORS_BUSY_SHARE).then_some(Limit::MemberCpu { member, share, processors })
 }
 
 /// The share of a machine's processor time that went to programs other than this one and the members, which ran there too.
 pub fn others_share(resources: &ResourcesResult) -> Option<f64> {
-    resources.host.as_ref().map(|host| shares(host, resources, true).2)
+    CpuShares::of(resources, Some(resources.members.len())).map(|shares| shares.others)
 }
 
 /// The CPU share of other programs, if it is so large that the figures of a run with this many `members` cannot be compared. `None` if a
@@ -324,91 +346,33 @@ pub(crate) fn disturbance(resources: &ResourcesResult, members: usize) -> Option
     others_share(resources).filter(|share| resources.members.len() >= members && *share > DISTURBED_SHARE)
 }
 
-/// The shares that the members, this program and all others had of the machine's processor time.
-fn shares(host: &HostResources, resources: &ResourcesResult, members_on_this_host: bool) -> (f64, f64, f64) {
-    let of_all = |percent_of_one: f64| percent_of_one / 100.0 / host.processors;
-    let members = if members_on_this_host { resources.members.iter().map(|member| of_all(member.cpu_percent)).sum() } else { 0.0 };
-    let own = of_all(host.own_cpu_percent);
-    (members, own, (host.busy_percent / 100.0 - members - own).max(0.0))
-}
-
-fn disk(members: &[MemberResources], pressure: &Pressure) -> Option<(LimitKind, String)> {
-    // Without members the disk limits nothing.
-    let fsync_share = majority(members, |member| Some(member.fsync_share)).unwrap_or(0.0);
-    let commit_share = majority(members, |member| Some(member.backend_commit_share)).unwrap_or(0.0);
-    let fsync_ms = majority(members, |member| member.fsync_ms);
-    let of_a_purchase = part_of_a_purchase(fsync_ms, pressure);
-    let mean = fsync_ms.map(|mean| format!(" ({} per fsync)", milliseconds(mean))).unwrap_or_default();
-    let sentence = if fsync_share >= DISK_BUSY_SHARE {
-        format!("the disk: a majority of members spent {} of the time in WAL fsync{mean}", percent(fsync_share))
-    } else if commit_share >= DISK_BUSY_SHARE {
-        format!("the disk: a majority of members spent {} of the time in database commits", percent(commit_share))
-    } else if let (Some(share), Some(mean)) = (of_a_purchase, fsync_ms) {
-        format!(
-            "the disk: WAL fsync takes {} on a majority of members, which is {} of the median latency",
-            milliseconds(mean),
-            percent(share)
-        )
-    } else {
-        return None;
+fn disk(members: &[MemberResources], pressure: &Pressure) -> Option<Limit<'static>> {
+    let busy = |figure: Figure| majority(members, figure).filter(|share| *share >= DISK_BUSY_SHARE);
+    let mean_ms = majority(members, |member| member.fsync_ms);
+    let latency = || {
+        let (mean_ms, median_ms) = (mean_ms?, pressure.purchase_ms.filter(|median| *median > 0.0)?);
+        // The mean of the parts may exceed the median of the wholes.
+        (mean_ms >= PURCHASE_TIME_SHARE * median_ms).then(|| Limit::FsyncLatency { mean_ms, share: (mean_ms / median_ms).min(1.0) })
     };
-    Some((LimitKind::Disk, sentence))
+    let fsync = busy(|member| Some(member.fsync_share)).map(|share| Limit::FsyncBusy { share, mean_ms });
+    fsync.or_else(|| busy(|member| Some(member.backend_commit_share)).map(Limit::CommitBusy)).or_else(latency)
 }
 
 /// A proposal is pending until it is applied: where most of that time lies after its commit, neither disk nor network explains it.
-fn apply_loop(resources: &ResourcesResult) -> Option<(LimitKind, String)> {
-    let wait = majority(&resources.members, |member| member.apply_wait_ms)?;
-    let proposal = resources.proposal_ms?;
-    let sentence =
-        || format!("the apply loop: on a majority of members, a committed entry waits {} before it is applied", milliseconds(wait));
-    (wait >= SLOW_MS && wait >= PROPOSAL_TIME_SHARE * proposal).then(|| (LimitKind::Apply, sentence()))
+fn apply_loop(resources: &ResourcesResult) -> Option<Limit<'static>> {
+    let wait_ms = majority(&resources.members, |member| member.apply_wait_ms)?;
+    (wait_ms >= SLOW_MS && wait_ms >= PROPOSAL_TIME_SHARE * resources.proposal_ms?).then_some(Limit::Apply { wait_ms })
 }
 
 /// A member that has quick disks and responds at once, and whose proposals take long all the same, waits for the network if the round trip
 /// to its peers accounts for that time.
-fn network(resources: &ResourcesResult) -> Option<(LimitKind, String)> {
+fn network(resources: &ResourcesResult) -> Option<Limit<'static>> {
     let members = &resources.members;
-    let own = majority(members, |member| Some(member.fsync_ms? + member.status_ms?))?;
-    let proposal = resources.proposal_ms.filter(|took| members.len() > 1 && *took >= SLOW_MS && *took >= SLOWER * own)?;
-    let round_trip = majority(members, |member| member.peer_round_trip_ms)?;
-    if ROUND_TRIPS_OF_A_PROPOSAL * round_trip < PROPOSAL_TIME_SHARE * proposal {
-        return None;
-    }
-    let [proposal, own, round_trip] = [proposal, own, round_trip].map(milliseconds);
-    let sentence = format!(
-        "the network: a round trip between members takes {round_trip}, and a proposal takes {proposal}, of which \
-         only {own} is a member's own work"
-    );
-    Some((LimitKind::Network, sentence))
-}
-
-/// The share that something has of the median purchase, when that is most of it.
-fn part_of_a_purchase(part_ms: Option<f64>, pressure: &Pressure) -> Option<f64> {
-    let share = part_ms? / pressure.purchase_ms.filter(|whole| *whole > 0.0)?;
-    // The mean of the parts may exceed the median of the wholes.
-    (share >= PURCHASE_TIME_SHARE).then_some(share.min(1.0))
-}
-
-fn response_time(resources: &ResourcesResult, pressure: &Pressure) -> String {
-    let purchase = pressure.purchase_ms.map(|median| format!(" (median {})", milliseconds(median))).unwrap_or_default();
-    let mut figures = Vec::new();
-    figures.extend(resources.host.as_ref().map(|host| format!("CPUs {:.0}% busy", host.busy_percent)));
-    figures.extend(majority(&resources.members, |member| member.fsync_ms).map(|mean| format!("WAL fsync {}", milliseconds(mean))));
-    let figures = if figures.is_empty() { String::new() } else { format!(" ({})", figures.join(", ")) };
-    match not_measured(resources, pressure) {
-        Some(missing) => format!("response latency{purchase}: no measured resource was near its limit{figures}, but {missing}"),
-        None => format!("response latency{purchase}: no resource was near its limit{figures}"),
-    }
-}
-
-/// What may have been the limit without showing in the samples.
-fn not_measured(resources: &ResourcesResult, pressure: &Pressure) -> Option<String> {
-    let Some(busiest) = resources.members.iter().max_by(|one, other| one.cpu_percent.total_cmp(&other.cpu_percent)) else {
-        return Some("the members' metrics were not available".to_owned());
-    };
-    let MemberResources { name, cpu_percent, processors, .. } = busiest;
-    let is_unknown = processors.is_none() && !pressure.members_on_this_host;
-    is_unknown.then(|| format!("{name} used {cpu_percent:.0}% of a CPU and does not report how many CPUs it has"))
+    let own_ms = majority(members, |member| Some(member.fsync_ms? + member.status_ms?))?;
+    let proposal_ms = resources.proposal_ms.filter(|took| members.len() > 1 && *took >= SLOW_MS && *took >= SLOWER * own_ms)?;
+    let round_trip_ms = majority(members, |member| member.peer_round_trip_ms)?;
+    let explains = ROUND_TRIPS_OF_A_PROPOSAL * round_trip_ms >= PROPOSAL_TIME_SHARE * proposal_ms;
+    explains.then_some(Limit::Network { round_trip_ms, proposal_ms, own_ms })
 }
 
 /// What a majority of the members reaches: a write waits for as many, not for the slowest.
@@ -419,6 +383,7 @@ fn majority(members: &[MemberResources], figure: Figure) -> Option<f64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::measuring::resources::HostResources;
 
     fn member(name: &str) -> MemberResources {
         MemberResources {
@@ -460,8 +425,9 @@ mod tests {
     }
 
     #[test]
-    fn when_nothing_is_near_its_limit_it_is_the_response_time() {
-        assert_limit(&calm(), &pressed(), LimitKind::ResponseTime, &["10 ms", "30% busy", "1.0 ms"]);
+    fn when_nothing_is_near_its_limit_no_bottleneck_is_shown() {
+        assert_limit(&calm(), &pressed(), LimitKind::ResponseTime, &["not known"]);
+        assert_eq!(decide(&calm(), &pressed()).shown(), None);
     }
 
     #[test]
@@ -597,7 +563,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cpu_of_a_member_on_another_machine_is_named_or_said_to_be_unknown() {
+    fn the_cpu_of_a_member_on_another_machine_is_named_only_if_its_cpus_are_known() {
         let remote = Pressure { members_on_this_host: false, ..pressed() };
         let busy = |processors| {
             let mut resources = calm();
@@ -605,10 +571,10 @@ mod tests {
             resources
         };
         assert_limit(&busy(Some(2)), &remote, LimitKind::ServerCpu, &["m2 used 95% of its 2 CPUs"]);
-        assert_limit(&busy(Some(8)), &remote, LimitKind::ResponseTime, &["no resource was near its limit"]);
-        assert_limit(&busy(None), &remote, LimitKind::ResponseTime, &["no measured resource", "m2 used 190% of a CPU"]);
+        assert_limit(&busy(Some(8)), &remote, LimitKind::ResponseTime, &[]);
+        assert_limit(&busy(None), &remote, LimitKind::ResponseTime, &["no measured resource"]);
         let without_metrics = ResourcesResult { members: Vec::new(), ..calm() };
-        assert_limit(&without_metrics, &remote, LimitKind::ResponseTime, &["metrics were not available"]);
+        assert_limit(&without_metrics, &remote, LimitKind::ResponseTime, &["no measured resource"]);
     }
 
     #[test]

@@ -124,6 +124,9 @@ pub struct Coverage {
     pub exercised: Vec<Exercised>,
     /// Those that were not: the verdict says nothing about them.
     pub not_exercised: Vec<Guarantee>,
+    /// Of these, the guarantees that the load relied on, but whose check could not run or reached no verdict.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub used_but_unchecked: Vec<Guarantee>,
     /// The kinds of faults that were injected: `kill`, `partition`, …
     pub faults: BTreeSet<String>,
     /// Those of `kill`, `pause`, `partition` and `power_loss` that were not.
@@ -245,11 +248,15 @@ impl Coverage {
         .collect()
     }
 
-    /// The main parts of etcd that were left out, in one sentence for a short summary.
+    /// The main parts of etcd that were left out, for a short summary.
     pub fn summary(&self) -> Option<String> {
         let missing = MAIN_GUARANTEES.into_iter().filter(|guarantee| self.not_exercised.contains(guarantee));
-        let names = list(missing.map(Guarantee::name), "or");
-        (!names.is_empty()).then(|| format!("This run did not exercise {names}."))
+        let (used, unused): (Vec<_>, Vec<_>) = missing.partition(|guarantee| self.used_but_unchecked.contains(guarantee));
+        let [used, unused] =
+            [(used, "and"), (unused, "or")].map(|(some, conjunction)| list(some.into_iter().map(Guarantee::name), conjunction));
+        let unused = (!unused.is_empty()).then(|| format!("This run did not exercise {unused}."));
+        let used = (!used.is_empty()).then(|| format!("The load used {used}, but they could not be checked."));
+        unused.into_iter().chain(used).reduce(|first, second| format!("{first} {second}"))
     }
 
     pub(crate) fn has(&self, guarantee: Guarantee) -> bool {
@@ -401,7 +408,9 @@ impl Reliance {
                 exercised.insert(guarantee, under.map(|(kind, _)| kind.clone()).collect());
             }
         }
-        Coverage::new(exercised, injected.into_iter().map(|(kind, _)| kind).collect())
+        let coverage = Coverage::new(exercised, injected.into_iter().map(|(kind, _)| kind).collect());
+        let is_used = |guarantee: &Guarantee| ever & !throughout & guarantee.bit() != 0;
+        Coverage { used_but_unchecked: coverage.not_exercised.iter().copied().filter(is_used).collect(), ..coverage }
     }
 }
 
@@ -493,6 +502,7 @@ mod tests {
     fn a_check_without_a_verdict_covers_nothing_until_another_run_does() {
         let unknown = covered(Verdict::Unknown);
         assert!(unknown.not_exercised.contains(&Guarantee::LinearizableReads));
+        assert!(unknown.summary().unwrap().ends_with("permissions. The load used linearizable reads, but they could not be checked."));
         assert_eq!(unknown.union(&covered(Verdict::Pass)), covered(Verdict::Pass));
     }
 

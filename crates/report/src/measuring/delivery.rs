@@ -203,7 +203,8 @@ mod tests {
         ];
         events.iter().for_each(|event| deliveries.observe(event, traffic.classify(event)));
         let lines = deliveries.lines(1.0);
-        let shown: Vec<_> = lines.iter().map(|line| (line.operation.name(), line.count, line.figure(Statistic::Max).ms.round())).collect();
+        let shown: Vec<_> =
+            lines.iter().map(|line| (line.operation.name(), line.count, line.figure(Statistic::Max).value.round())).collect();
         let expected = [("delivery", 2, 40.0), ("delivery.m1", 1, 2.0), ("delivery.m2", 1, 40.0)];
         assert_eq!(shown, expected.map(|(name, count, ms)| (name.to_owned(), count, ms)));
         assert!(deliveries.written.is_empty() && deliveries.early.is_empty(), "nothing waits for ever");

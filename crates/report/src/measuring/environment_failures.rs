@@ -65,9 +65,9 @@ impl EnvironmentFailure {
 
     fn cause(self) -> &'static str {
         match self {
-            Self::Quota => "the database reached its quota",
+            Self::Quota => "The database reached its quota",
             Self::OpenFiles => "ticketcd reached the limit of open files",
-            Self::Sockets => "this machine ran out of local ports or socket buffers",
+            Self::Sockets => "This machine ran out of local ports or socket buffers",
             Self::Auth => "etcd rejected the user",
         }
     }

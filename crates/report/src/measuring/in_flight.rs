@@ -30,6 +30,7 @@ impl InFlight {
     pub(crate) fn in_words(self) -> String {
         match self.orders {
             0 => counted(self.requests, "request"),
+            orders if self.transactions == 0 => counted(orders, "order"),
             orders => format!("{} and {}", counted(orders, "order"), counted(self.transactions, "purchase transaction")),
         }
     }

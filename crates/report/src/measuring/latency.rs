@@ -15,8 +15,8 @@ use ticketcd_history::Nanos;
 
 use crate::measuring::distribution::{Distribution, Unmeasured, percentile_ms};
 use crate::measuring::ramp_up::counted_at;
+use crate::measuring::reading::Reading;
 use crate::measuring::windows::{SECOND, Window};
-use crate::numbers::{count, milliseconds, tenths};
 
 pub use ticketcd_base::settings::metric::{Clock, Statistic, Timed};
 
@@ -70,19 +70,8 @@ pub struct LatencyLine {
     pub unmeasured: Unmeasured,
 }
 
-/// A statistic of a latency line, with what a reader must know about it.
-#[derive(Clone, Copy)]
-pub struct LatencyFigure {
-    /// Its value, milliseconds.
-    pub ms: f64,
-    /// Whether it was computed from too few operations.
-    pub is_uncertain: bool,
-    /// Whether the true value may be any amount higher.
-    pub is_lower_bound: bool,
-}
-
 impl LatencyLine {
-    pub fn figure(&self, statistic: Statistic) -> LatencyFigure {
+    pub fn figure(&self, statistic: Statistic) -> Reading {
         let ms = match statistic {
             Statistic::P50 => self.p50_ms,
             Statistic::P90 => self.p90_ms,
@@ -93,42 +82,8 @@ impl LatencyLine {
             Statistic::Mean => self.mean_ms,
             Statistic::Stddev => self.stddev_ms,
         };
-        LatencyFigure { ms, is_uncertain: self.too_few_for.contains(&statistic), is_lower_bound: self.at_least.contains(&statistic) }
-    }
-}
-
-impl LatencyFigure {
-    /// What the mark of a lower bound means, for below a table.
-    pub const LOWER_BOUND_LEGEND: &str = "≥ at least: operations that timed out or were shed count with the time that they had waited";
-
-    /// With its unit: `12 ms`, `~12 ms`, `at least 2.0 s`.
-    pub fn with_unit(self) -> String {
-        format!("{}{}", self.mark("at least "), milliseconds(self.ms))
-    }
-
-    /// With its unit, for a table: `12 ms`, `~12 ms`, `≥2.0 s`.
-    pub fn in_cell(self) -> String {
-        format!("{}{}", self.mark("≥"), milliseconds(self.ms))
-    }
-
-    /// For a table whose heading has the unit: `12.3`, `~12.3`, `≥2,004.0`.
-    pub fn in_table(self) -> String {
-        format!("{}{}", self.mark("≥"), tenths(self.ms))
-    }
-
-    /// Both marks say that the figure may be too low, so the stronger one is enough.
-    fn mark(self, at_least: &'static str) -> &'static str {
-        match (self.is_lower_bound, self.is_uncertain) {
-            (true, _) => at_least,
-            (false, true) => "~",
-            (false, false) => "",
-        }
-    }
-
-    /// What the mark means, for below a table.
-    pub fn legend() -> String {
-        let [p95, p99, p999] = [Statistic::P95, Statistic::P99, Statistic::P999].map(|statistic| count(statistic.operations_min()));
-        format!("~ approximate: too few operations ({p95} are needed for p95, {p99} for p99, {p999} for p99.9)")
+        Reading { is_uncertain: self.too_few_for.contains(&statistic), ..Reading::milliseconds(ms) }
+            .at_least_if(self.at_least.contains(&statistic))
     }
 }
 

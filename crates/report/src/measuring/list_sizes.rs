@@ -7,9 +7,15 @@ use ticketcd_history::event::Event;
 use ticketcd_history::request::{Request, Response, ResponseBody};
 use ticketcd_history::run_info::{RunInfo, WorkloadKind};
 
-use crate::numbers::{MIB, count, counted, tenths};
-
-const KIB: f64 = 1_024.0;
+/// How many keys the lists of a run had.
+pub(crate) struct Lists {
+    pub(crate) workload: WorkloadKind,
+    pub(crate) is_of_all_namespaces: bool,
+    pub(crate) mean: u64,
+    pub(crate) largest: u64,
+    /// The keys in the largest response, and the bytes of those keys and their values.
+    pub(crate) largest_response: (u64, u64),
+}
 
 #[derive(Default)]
 pub(crate) struct ListSizes {
@@ -20,7 +26,6 @@ pub(crate) struct ListSizes {
     lists: u64,
     keys: u64,
     largest_list: u64,
-    /// The keys in the largest response, and the bytes of those keys and their values.
     largest_response: (u64, u64),
 }
 
@@ -54,25 +59,9 @@ impl ListSizes {
         }
     }
 
-    pub(crate) fn note(&self) -> Option<String> {
-        let noun = if self.workload == WorkloadKind::Kv { "key" } else { "object" };
-        let mean = self.keys.checked_div(self.lists)?;
-        let sizes = match self.largest_list {
-            largest if largest == mean => counted(mean, noun),
-            largest => format!("{} on average, and at most {}", counted(mean, noun), count(largest)),
-        };
-        let (keys, bytes) = (self.largest_response.0, self.largest_response.1 as f64);
-        let size = if bytes < MIB { format!("{} KiB", tenths(bytes / KIB)) } else { format!("{} MiB", tenths(bytes / MIB)) };
-        let response = format!("The largest response had {} ({size}).", counted(keys, noun));
-        Some(if self.workload == WorkloadKind::Kv {
-            format!("Each list read the whole key range: {sizes}. {response}")
-        } else if self.is_of_all_namespaces {
-            format!("Each list read all namespaces: {sizes}. {response}")
-        } else {
-            format!(
-                "Each list read one namespace: {sizes}. {response} There is a namespace for every four clients, so more clients make \
-                 each list smaller. To list all objects, set load.workload.kubernetes.list_all_namespaces."
-            )
-        })
+    /// None if no list succeeded.
+    pub(crate) fn finish(&self) -> Option<Lists> {
+        let Self { workload, is_of_all_namespaces, largest_list: largest, largest_response, .. } = *self;
+        Some(Lists { workload, is_of_all_namespaces, mean: self.keys.checked_div(self.lists)?, largest, largest_response })
     }
 }

@@ -8,14 +8,15 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::{Clock, DiskWrite, Statistic, Timed};
 
-use crate::measuring::disk_latency::{DiskLatency, bound};
+use crate::measuring::disk_latency::{BucketBounds, DiskLatency};
+use crate::measuring::growth::Growth;
 use crate::measuring::member_figures::by_member;
 use crate::measuring::member_outages::MemberOutage;
 use crate::measuring::operations::Sample;
+use crate::measuring::reading::Reading;
 use crate::measuring::resources::{MemberResources, ResourcesResult};
 use crate::measuring::statistics::Statistics;
 use crate::measuring::windows::{FOLLOW_ON_TIME, Window};
-use crate::numbers::{list, mebibytes, milliseconds, seconds, size, time_left};
 
 /// The percentiles by which members are compared. Each has the samples that it needs, and the factor by which a slow member exceeds
 /// the others. The tail needs more of both, because a few slow samples happen on any machine.
@@ -26,6 +27,9 @@ const LATENCY_TESTS: [Test; 2] = [Test::new(Statistic::P50, "median", 20, 3.0, 1
 
 /// etcd's FAQ recommends a p99 below these.
 const RECOMMENDED_MS: [(DiskWrite, f64); 2] = [(DiskWrite::Fsync, 10.0), (DiskWrite::Commit, 25.0)];
+
+/// A forecast reaches at most this many times as far as the measurement. A few seconds show nothing about the next hours.
+const FORECAST_FACTOR: f64 = 100.0;
 
 /// The faults during which members are compared separately. A crash loop has many more.
 const FAULTS_MAX: usize = 12;
@@ -51,7 +55,7 @@ pub enum RemarkKind {
     SlowResponses,
     /// The p99 of WAL fsyncs or backend commits was above what etcd recommends.
     DiskAboveAdvice,
-    /// The p99 of WAL fsyncs lies in the bucket that contains etcd's recommendation.
+    /// The p99 of WAL fsyncs lies in the bucket that contains etcd's recommendation. Only results of earlier builds have it.
     DiskNearAdvice,
     /// A single WAL fsync took longer than a second, which a percentile hides.
     DiskStall,
@@ -59,6 +63,51 @@ pub enum RemarkKind {
     DatabaseGrowth,
     /// Memory was still growing at the end.
     MemoryGrowth,
+}
+
+/// A remark, with the figures that it rests on.
+pub(crate) enum Remark {
+    SlowDisk(Outlier, BucketBounds),
+    SlowResponses(Outlier, Timed, Reading),
+    DiskAboveAdvice { write: DiskWrite, limit_ms: f64, p99: Vec<(String, BucketBounds)> },
+    DiskStall { members: Vec<String>, longest: BucketBounds },
+    DatabaseGrowth { member: String, growth: Growth, quota_mib: f64, seconds_left: f64 },
+    MemoryGrowth { members: Vec<String>, fastest: (String, Growth) },
+}
+
+impl Remark {
+    pub(crate) fn members(&self) -> Vec<String> {
+        match self {
+            Self::SlowDisk(Outlier { member, .. }, _)
+            | Self::SlowResponses(Outlier { member, .. }, ..)
+            | Self::DatabaseGrowth { member, .. } => vec![member.clone()],
+            Self::DiskAboveAdvice { p99, .. } => p99.iter().map(|(member, _)| member.clone()).collect(),
+            Self::DiskStall { members, .. } | Self::MemoryGrowth { members, .. } => members.clone(),
+        }
+    }
+
+    fn result(&self) -> MemberRemark {
+        let kind = match self {
+            Self::SlowDisk(..) => RemarkKind::SlowDisk,
+            Self::SlowResponses(..) => RemarkKind::SlowResponses,
+            Self::DiskAboveAdvice { .. } => RemarkKind::DiskAboveAdvice,
+            Self::DiskStall { .. } => RemarkKind::DiskStall,
+            Self::DatabaseGrowth { .. } => RemarkKind::DatabaseGrowth,
+            Self::MemoryGrowth { .. } => RemarkKind::MemoryGrowth,
+        };
+        MemberRemark { kind, members: self.members(), sentence: self.to_string() }
+    }
+}
+
+/// A member that was certainly slower than at least half of the others.
+pub(crate) struct Outlier {
+    pub(crate) member: String,
+    /// The fault during which it was; none for the whole load.
+    pub(crate) fault: Option<usize>,
+    pub(crate) statistic: &'static str,
+    /// The faster members, and the highest figure among them.
+    pub(crate) others: Vec<String>,
+    pub(crate) others_ms: f64,
 }
 
 struct Test {
@@ -69,12 +118,12 @@ struct Test {
     difference_ms: f64,
 }
 
-/// The range in which a member's percentile lies.
-struct Standing {
+/// The range in which a member's percentile lies, and the figure that shows it.
+struct Standing<F> {
     member: String,
     low_ms: f64,
     high_ms: f64,
-    in_words: String,
+    figure: F,
 }
 
 impl Test {
@@ -82,15 +131,15 @@ impl Test {
         Self { statistic, name, samples_min, factor, difference_ms }
     }
 
-    /// Each member that is certainly slower than at least half of the others, with the highest figure and the names of those others.
-    fn slow<'all>(&self, all: &'all [Standing]) -> Vec<(&'all Standing, f64, String)> {
-        let slow = |one: &'all Standing| {
-            let is_faster = |other: &&Standing| one.low_ms >= (self.factor * other.high_ms).max(other.high_ms + self.difference_ms);
-            let faster: Vec<&Standing> = all.iter().filter(is_faster).collect();
-            let highest = faster.iter().map(|other| other.high_ms).reduce(f64::max)?;
-            (2 * faster.len() + 1 >= all.len()).then(|| (one, highest, list(faster.iter().map(|other| &other.member), "and")))
+    fn outliers<F: Copy>(&self, all: &[Standing<F>], window: &Window) -> Vec<(Outlier, F)> {
+        let outlier = |one: &Standing<F>| {
+            let is_faster = |other: &&Standing<F>| one.low_ms >= (self.factor * other.high_ms).max(other.high_ms + self.difference_ms);
+            let others_ms = all.iter().filter(is_faster).map(|other| other.high_ms).reduce(f64::max)?;
+            let others = all.iter().filter(is_faster).map(|other| other.member.clone()).collect_vec();
+            (2 * others.len() + 1 >= all.len())
+                .then(|| (Outlier { member: one.member.clone(), fault: window.fault, statistic: self.name, others, others_ms }, one.figure))
         };
-        all.iter().filter_map(slow).collect()
+        all.iter().filter_map(outlier).collect()
     }
 }
 
@@ -101,8 +150,6 @@ pub(crate) struct Evidence<'run> {
     pub(crate) outages: &'run [MemberOutage],
     /// The operation by whose latency members are compared.
     pub(crate) operation: Option<Timed>,
-    /// A database that is further than this from its quota gets no remark.
-    pub(crate) quota_horizon_seconds: f64,
 }
 
 impl Evidence<'_> {
@@ -113,17 +160,16 @@ impl Evidence<'_> {
         let windows: Vec<Window> = timeline.load().into_iter().chain(faults).collect();
         let disks = windows.iter().flat_map(|window| slow_disks(&self.statistics.resources.during(window).members, window));
         let responses = windows.iter().flat_map(|window| self.slow_responses(window));
-        let mut remarks: Vec<MemberRemark> = disks.chain(responses).unique_by(|remark| remark.members.clone()).collect();
+        let mut remarks = disks.chain(responses).unique_by(Remark::members).collect_vec();
         remarks.extend(RECOMMENDED_MS.into_iter().filter_map(|(write, limit)| above_advice(members, write, limit)));
-        remarks.extend(near_advice(members));
         remarks.extend(disk_stall(members));
-        remarks.extend(database_growth(members, self.quota_horizon_seconds));
+        remarks.extend(database_growth(members));
         remarks.extend(memory_growth(members));
-        remarks
+        remarks.iter().map(Remark::result).collect()
     }
 
     /// Compares service times, because the wait for a free client is not the member's doing.
-    fn slow_responses(&self, window: &Window) -> Vec<MemberRemark> {
+    fn slow_responses(&self, window: &Window) -> Vec<Remark> {
         let Some(operation) = self.operation else { return Vec::new() };
         let timeline = &self.statistics.timeline;
         let elections = timeline.leadership.elections().sorted().collect_vec();
@@ -142,57 +188,27 @@ impl Evidence<'_> {
         };
         let samples = self.statistics.samples.iter().filter(|sample| sample.is_of(operation) && window.contains(sample.due));
         let distributions = by_member(samples.filter(|sample| !met_outage(sample)), Clock::Service);
-        let mut remarks = Vec::new();
-        for test in &LATENCY_TESTS {
+        let outliers = LATENCY_TESTS.iter().flat_map(|test| {
             let measured = distributions.iter().filter(|(_, latencies)| latencies.count() >= test.samples_min);
             let standings = measured.map(|(member, latencies)| {
                 let (low_ms, high_ms) = (latencies.at_least(test.statistic), latencies.at_most(test.statistic));
-                let at_least = if high_ms > low_ms { "at least " } else { "" };
-                Standing { member: member.name(), low_ms, high_ms, in_words: format!("{at_least}{}", milliseconds(low_ms)) }
+                Standing { member: member.name(), low_ms, high_ms, figure: Reading::milliseconds(low_ms).at_least_if(high_ms > low_ms) }
             });
-            for (Standing { member, in_words, .. }, others_ms, others) in test.slow(&standings.collect_vec()) {
-                let sentence = format!(
-                    "{member} responded slowly{}: its {} service time for {} was {in_words}, but at most {} on {others}.",
-                    when(window),
-                    test.name,
-                    operation.name().replace('_', " "),
-                    milliseconds(others_ms)
-                );
-                remarks.push(MemberRemark { kind: RemarkKind::SlowResponses, members: vec![member.clone()], sentence });
-            }
-        }
-        remarks
+            test.outliers(&standings.collect_vec(), window)
+        });
+        outliers.map(|(outlier, latency)| Remark::SlowResponses(outlier, operation, latency)).collect()
     }
 }
 
-/// ` during fault 1`, or nothing for the whole load.
-fn when(window: &Window) -> String {
-    window.fault.map(|_| format!(" {}", window.name)).unwrap_or_default()
-}
-
-fn slow_disks(members: &[MemberResources], window: &Window) -> Vec<MemberRemark> {
-    let mut remarks = Vec::new();
-    for test in &DISK_TESTS {
+fn slow_disks(members: &[MemberResources], window: &Window) -> Vec<Remark> {
+    let outliers = DISK_TESTS.iter().flat_map(|test| {
         let standings = members.iter().filter_map(|member| {
             let bucket = member.fsync.as_ref().filter(|fsync| fsync.count >= test.samples_min)?.bucket(test.statistic)?;
-            Some(Standing {
-                member: member.name.clone(),
-                low_ms: bucket.above_ms,
-                high_ms: bucket.ceiling_ms(),
-                in_words: bucket.in_words(),
-            })
+            Some(Standing { member: member.name.clone(), low_ms: bucket.above_ms, high_ms: bucket.ceiling_ms(), figure: bucket })
         });
-        for (Standing { member, in_words, .. }, others_ms, others) in test.slow(&standings.collect_vec()) {
-            let sentence = format!(
-                "{member} had a slow disk{}: its {} WAL fsync took {in_words}, but at most {} on {others}.",
-                when(window),
-                test.name,
-                bound(others_ms)
-            );
-            remarks.push(MemberRemark { kind: RemarkKind::SlowDisk, members: vec![member.clone()], sentence });
-        }
-    }
-    remarks
+        test.outliers(&standings.collect_vec(), window)
+    });
+    outliers.map(|(outlier, bucket)| Remark::SlowDisk(outlier, bucket)).collect()
 }
 
 /// Whether the p99 is above a limit, on more evidence than a slow write or two. With few writes, a lower percentile must show it.
@@ -201,79 +217,31 @@ fn p99_exceeds(latency: &DiskLatency, limit_ms: f64) -> bool {
     percentiles.into_iter().any(|(statistic, bucket)| latency.count >= statistic.operations_min() && bucket.above_ms >= limit_ms)
 }
 
-fn above_advice(members: &[MemberResources], write: DiskWrite, limit_ms: f64) -> Option<MemberRemark> {
-    let above =
-        members.iter().filter_map(|member| Some((&member.name, member.disk(write).filter(|disk| p99_exceeds(disk, limit_ms))?.p99)));
-    let above = above.collect_vec();
-    let groups = above.iter().map(|(_, bucket)| bucket.in_words()).unique().map(|words| {
-        let names = above.iter().filter(|(_, bucket)| bucket.in_words() == words).map(|(name, _)| name);
-        format!("{words} on {}", list(names, "and"))
-    });
-    let figures = groups.reduce(|first, next| format!("{first}; {next}"))?;
-    Some(MemberRemark {
-        kind: RemarkKind::DiskAboveAdvice,
-        members: above.iter().map(|(name, _)| (*name).clone()).collect(),
-        sentence: format!("The {} p99 was above the {} that etcd recommends: {figures}.", write.title(), bound(limit_ms)),
-    })
-}
-
-fn near_advice(members: &[MemberResources]) -> Option<MemberRemark> {
-    let [(write, limit_ms), _] = RECOMMENDED_MS;
-    let is_near =
-        |disk: &&DiskLatency| disk.p99.above_ms < limit_ms && limit_ms < disk.p99.ceiling_ms() && p99_exceeds(disk, disk.p99.above_ms);
-    let near = members.iter().filter_map(|member| Some((member.name.clone(), member.disk(write).filter(is_near)?.p99))).collect_vec();
-    let (figure, names) = (near.first()?.1.in_words(), list(near.iter().map(|(name, _)| name), "and"));
-    Some(MemberRemark {
-        kind: RemarkKind::DiskNearAdvice,
-        members: near.into_iter().map(|(name, _)| name).collect(),
-        sentence: format!(
-            "The {} p99 was {figure} on {names}, so it may be above the {} that etcd recommends.",
-            write.title(),
-            bound(limit_ms)
-        ),
-    })
+fn above_advice(members: &[MemberResources], write: DiskWrite, limit_ms: f64) -> Option<Remark> {
+    let above = |member: &MemberResources| Some((member.name.clone(), member.disk(write).filter(|disk| p99_exceeds(disk, limit_ms))?.p99));
+    let p99 = members.iter().filter_map(above).collect_vec();
+    (!p99.is_empty()).then_some(Remark::DiskAboveAdvice { write, limit_ms, p99 })
 }
 
 /// A stalled disk completes few fsyncs, so they hardly move the p99.
-fn disk_stall(members: &[MemberResources]) -> Option<MemberRemark> {
+fn disk_stall(members: &[MemberResources]) -> Option<Remark> {
     /// etcd logs "slow fdatasync" from here on.
     const STALL_MS: f64 = 1_000.0;
     let longest = members.iter().filter_map(|member| Some((member.name.clone(), member.fsync.as_ref()?.max)));
-    let stalled = longest.filter(|(_, bucket)| bucket.above_ms >= STALL_MS).collect_vec();
-    let worst = stalled.iter().map(|(_, bucket)| *bucket).max_by(|one, other| one.above_ms.total_cmp(&other.above_ms))?;
-    let names = list(stalled.iter().map(|(name, _)| name), "and");
-    Some(MemberRemark {
-        kind: RemarkKind::DiskStall,
-        members: stalled.into_iter().map(|(name, _)| name).collect(),
-        sentence: format!("The disk stalled on {names}: the longest WAL fsync took {}.", worst.in_words()),
-    })
+    let (members, buckets): (Vec<_>, Vec<_>) = longest.filter(|(_, bucket)| bucket.above_ms >= STALL_MS).unzip();
+    Some(Remark::DiskStall { members, longest: buckets.into_iter().max_by(|one, other| one.above_ms.total_cmp(&other.above_ms))? })
 }
 
 /// All members store the same data, and the first to reach its quota stops the writes of the whole cluster.
-fn database_growth(members: &[MemberResources], horizon_seconds: f64) -> Option<MemberRemark> {
+fn database_growth(members: &[MemberResources]) -> Option<Remark> {
     let growing = members.iter().filter_map(|member| Some((member, member.database_growth?, member.seconds_until_quota?)));
-    let (member, growth, left) = growing.filter(|(.., left)| *left <= horizon_seconds).min_by(|one, other| one.2.total_cmp(&other.2))?;
-    let sentence = format!(
-        "{}'s database was still growing at the end, by {}/s. At that rate it goes from {} to its quota of {} in about {}, unless a \
-         compaction frees space first.",
-        member.name,
-        size(growth.mib_per_second()),
-        size(growth.to_mib),
-        mebibytes(member.quota_mib),
-        time_left(left)
-    );
-    Some(MemberRemark { kind: RemarkKind::DatabaseGrowth, members: vec![member.name.clone()], sentence })
+    let (member, growth, seconds_left) =
+        growing.filter(|(member, _, left)| *left <= FORECAST_FACTOR * member.seconds).min_by(|one, other| one.2.total_cmp(&other.2))?;
+    Some(Remark::DatabaseGrowth { member: member.name.clone(), growth, quota_mib: member.quota_mib, seconds_left })
 }
 
-fn memory_growth(members: &[MemberResources]) -> Option<MemberRemark> {
-    let growing = members.iter().filter_map(|member| Some((member.name.clone(), member.memory_growth?))).collect_vec();
-    let (name, growth) = growing.iter().max_by(|(_, one), (_, other)| one.mib_per_second().total_cmp(&other.mib_per_second()))?;
-    let sentence = format!(
-        "Memory had not levelled off on {}: in the last {}, {name}'s peak rose from {} to {}.",
-        list(growing.iter().map(|(name, _)| name), "and"),
-        seconds(growth.seconds),
-        mebibytes(growth.from_mib),
-        mebibytes(growth.to_mib)
-    );
-    Some(MemberRemark { kind: RemarkKind::MemoryGrowth, members: growing.into_iter().map(|(name, _)| name).collect(), sentence })
+fn memory_growth(members: &[MemberResources]) -> Option<Remark> {
+    let growing = members.iter().filter_map(|member| Some((member.name.clone(), member.memory_growth?)));
+    let fastest = growing.clone().max_by(|(_, one), (_, other)| one.mib_per_second().total_cmp(&other.mib_per_second()))?;
+    Some(Remark::MemoryGrowth { members: growing.map(|(name, _)| name).collect(), fastest })
 }

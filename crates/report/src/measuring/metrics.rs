@@ -124,9 +124,9 @@ impl Latencies<'_> {
         let line = line_of(lines, self.operation, &self.window.name, self.clock).ok_or_else(missing)?;
         let (figure, unmeasured) = (line.figure(statistic), line.unmeasured);
         let is_exact = unmeasured.lower_bounds().is_none();
-        let at_most = if is_exact { figure.ms } else { Distribution::collect(self.samples(), self.clock).at_most(statistic) };
+        let at_most = if is_exact { figure.value } else { Distribution::collect(self.samples(), self.clock).at_most(statistic) };
         let precision = Precision::Operations { unmeasured, at_most, is_lower_bound: figure.is_lower_bound, timeout: self.timeout() };
-        Ok(self.figure(figure.ms, line.count, statistic, precision))
+        Ok(self.figure(figure.value, line.count, statistic, precision))
     }
 
     fn of_slowest(&self, statistic: Statistic) -> Result<Figure, NotMeasured> {

@@ -13,8 +13,8 @@ use ticketcd_history::Nanos;
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose, RejectionCause};
 use ticketcd_history::event::{Event, LoadSample, LoadStopped, Phase};
 use ticketcd_history::impact::Impact;
+use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::releases::MemberReleases;
-use ticketcd_judge::explain::Explain;
 
 use crate::measuring::attempts::{Attempts, AttemptsResult};
 use crate::measuring::concurrency::{Concurrency, ConcurrencyCurve};
@@ -27,6 +27,7 @@ use crate::measuring::failures::{FailedOperation, FailedRequest, RequestError, R
 use crate::measuring::in_flight::InFlight;
 use crate::measuring::latency::{per_second, succeeded_in};
 use crate::measuring::operations::{EndedOperation, Operations, Outcome, OutcomeCounts, Sample};
+use crate::measuring::orders::OrderCounts;
 use crate::measuring::outages::Outages;
 use crate::measuring::ramp_up;
 use crate::measuring::rate_search::CapacityResult;
@@ -56,9 +57,7 @@ impl LoadModel {
     pub fn stall_caveat(self) -> Option<&'static str> {
         match self {
             Self::OpenLoop => None,
-            Self::ClosedLoop => Some(
-                "a closed-loop load cannot measure a stall, because a client that is stuck sends nothing; use `run --rate` to measure one",
-            ),
+            Self::ClosedLoop => Some("a closed-loop load cannot measure a stall, as stuck clients send nothing; use --rate"),
             Self::Program => {
                 Some("only the requests that the program sent are timed, so a stall that kept it from sending is not measured")
             }
@@ -101,6 +100,9 @@ pub struct LoadResult {
     pub rejected_by: Vec<RejectedOrders>,
     /// Orders whose outcome the buyer never learnt.
     pub unknown: u64,
+    /// What became of the orders, in the words of the summary. None in results of earlier builds, and without orders.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub order_outcomes: Option<OrderCounts>,
     /// Operations other than orders that were refused or got no response.
     #[serde(default)]
     pub failed: u64,
@@ -167,6 +169,16 @@ impl LoadResult {
     /// How many orders the counted load had.
     pub fn orders(&self) -> u64 {
         self.sold + self.sold_out + self.conflict + self.rejected + self.unknown
+    }
+
+    /// What became of the orders. For a result of an earlier build, this is derived from its other counts.
+    pub(crate) fn order_counts(&self) -> OrderCounts {
+        self.order_outcomes.unwrap_or_else(|| {
+            let unserved = self.rejected + self.unknown;
+            let failed = self.failed_operations.map_or(unserved, |all| all.saturating_sub(self.failed).min(unserved));
+            let (sold, sold_out, gave_up) = (self.sold, self.sold_out, self.conflict);
+            OrderCounts { sold, sold_out, gave_up, failed, declined: unserved - failed, ..OrderCounts::default() }
+        })
     }
 
     /// The orders that were sold only after the load had ended, if they are so many that the rate would not seem to fit the number sold.
@@ -361,7 +373,9 @@ pub struct Statistics {
     /// From the check `leases`.
     pub(crate) lease_expiry: Option<LeaseExpiry>,
     /// Reasons why the run is invalid, as the run itself gave them.
-    pub invalid: Vec<String>,
+    pub invalid: Vec<InvalidReason>,
+    /// The concurrency that the scenario demands.
+    pub(crate) in_flight_min: Option<u32>,
     /// How many tokens clients had to renew.
     pub tokens_renewed: u64,
     /// Whether the run was interrupted by Ctrl-C.
@@ -414,7 +428,7 @@ impl Statistics {
             }
             Event::Sample(sample) => self.releases.observe(sample),
             Event::Calibrated(calibrated) => self.outcomes.calibrated_per_second = Some(calibrated.millihertz as f64 / 1000.0),
-            Event::Invalid(invalid) => self.invalid.push(invalid.reason.in_words().to_string()),
+            Event::Invalid(invalid) => self.invalid.push(invalid.reason.clone()),
             Event::TokensRenewed(renewed) => self.tokens_renewed += u64::from(renewed.tokens),
             Event::Impact(impact) => self.impact = Some(Impact::clone(impact)),
             Event::Ended(ended) => {
@@ -432,7 +446,10 @@ impl Statistics {
         self.sold_out_at = sold_out_at;
         for sample in self.operations.take_remaining(&self.samples, self.timeline.last) {
             // An order that was placed but never closed is unknown.
-            self.outcomes.unknown += u64::from(sample.purpose == Purpose::Purchase && sample.outcome == Outcome::Unfinished);
+            if sample.purpose == Purpose::Purchase && sample.outcome == Outcome::Unfinished {
+                self.outcomes.unknown += 1;
+                self.outcomes.order_outcomes.get_or_insert_default().unfinished += 1;
+            }
             self.add_sample(sample);
         }
         self.note_ramp_up(self.timeline.load().filter(|_| self.model == Some(LoadModel::OpenLoop)));
@@ -454,14 +471,15 @@ impl Statistics {
         let is_order = ended.sample.purpose == Purpose::Purchase;
         let is_done = u64::from(matches!(closed.outcome, OrderOutcome::Sold { .. }));
         match (ended.is_counted, is_order) {
-            (true, true) => self.count_order(closed),
+            (true, true) => self.count_order(closed, ended.failed.is_some()),
             (true, false) => self.outcomes.cancelled += is_done,
             (false, true) => self.outcomes.warm_up.sold += is_done,
             (false, false) => self.outcomes.warm_up.cancelled += is_done,
         }
     }
 
-    fn count_order(&mut self, closed: &OrderClosed) {
+    fn count_order(&mut self, closed: &OrderClosed, has_failed: bool) {
+        self.outcomes.order_outcomes.get_or_insert_default().add(&closed.outcome, has_failed);
         *match &closed.outcome {
             OrderOutcome::Sold { .. } => {
                 *self.orders_sold.entry(closed.order.buyer).or_default() += 1;

@@ -11,9 +11,10 @@ use ticketcd_history::{MemberIndex, Nanos};
 use crate::measuring::availability::AvailabilityResult;
 use crate::measuring::downtime::{CLUSTER_VERSION, REPLACE};
 use crate::measuring::latency::{Clock, LatencyLine, Statistic, line_of};
+use crate::measuring::reading::Reading;
 use crate::measuring::statistics::Statistics;
 use crate::measuring::windows::FaultResult;
-use crate::numbers::{count, counted, milliseconds, seconds};
+use crate::numbers::{count, counted, seconds};
 use crate::table::Table;
 
 /// A step of an upgrade or downgrade under load.
@@ -151,8 +152,8 @@ impl UpgradeStepResult {
     fn cells(&self, number: u64) -> [String; 9] {
         let time = |value: Option<f64>| value.map(seconds).unwrap_or_default();
         let latency = |(when, value): (&str, Option<f64>)| {
-            let mark = if self.p99_at_least.iter().any(|bounded| bounded == when) { "≥" } else { "" };
-            value.map(|ms| format!("{mark}{}", milliseconds(ms))).unwrap_or_default()
+            let is_lower_bound = self.p99_at_least.iter().any(|bounded| bounded == when);
+            value.map(|ms| Reading::milliseconds(ms).at_least_if(is_lower_bound).in_cell()).unwrap_or_default()
         };
         let title = match (self.state, self.leader_changes) {
             (StepState::NotBegun, _) => format!("{} (not begun)", self.title()),

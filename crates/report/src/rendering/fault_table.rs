@@ -32,6 +32,8 @@ pub(crate) fn fault_table(result: &RunResult) -> Table {
     }
     let has_slow_recovery = faults.iter().take(ROWS_MAX).any(|(_, fault)| has_recovered_slowly(fault, result));
     if has_slow_recovery {
+        // The shorter heading makes room, so that the table still fits 100 columns.
+        headings[2 + usize::from(has_maintenance)] = "#in flight";
         headings.insert(headings.len() - 1, "#recovery");
     }
     let mut table = Table::new(&headings);

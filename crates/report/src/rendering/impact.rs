@@ -3,7 +3,7 @@
 use ticketcd_history::impact::{Impact, Obstacle};
 use ticketcd_history::quantity::keys_and_leases;
 
-use crate::measuring::bottleneck::slowdown;
+use crate::measuring::bottleneck::Slowdown;
 use crate::numbers::{MIB, counted, size};
 use crate::rendering::document::Block;
 
@@ -22,7 +22,7 @@ pub(crate) fn blocks(impact: &Impact) -> Vec<Block> {
 
 fn slowed(impact: &Impact) -> Option<String> {
     let held_back = counted(impact.held_back.total(), "operation");
-    slowdown(impact).map(|reason| format!("ticketcd held back {held_back}, counting the warm-up, {reason}."))
+    Slowdown::of(impact).map(|reason| format!("ticketcd held back {held_back}, counting the warm-up, {reason}."))
 }
 
 /// What the clean-up removed and what it left, with the command that removes the rest.

@@ -2,13 +2,12 @@
 
 use itertools::Itertools as _;
 use ticketcd_base::settings::types::Pinning;
-use ticketcd_history::annotation::RejectionCause;
 use ticketcd_judge::core::verdict::{Finding, RevenueRow};
 use ticketcd_judge::explain::Explain;
 
 use crate::deciding::result::{RunKind, RunResult, TicketsResult};
 use crate::deciding::statement::most_often;
-use crate::measuring::bottleneck::{LimitKind, disturbance};
+use crate::measuring::bottleneck::disturbance;
 use crate::measuring::latency::{Clock, Statistic};
 use crate::measuring::statistics::{LoadResult, WarmUpResult};
 use crate::measuring::windows::FaultResult;
@@ -28,17 +27,14 @@ pub(crate) fn overview(result: &RunResult) -> Vec<Line> {
     let load = &result.load;
     let mut lines = vec![("Tickets", Vec::from_iter(tickets(result))), ("Revenue", revenue(result))];
     if has_load(load) {
-        // The summary of a sale under faults has no line to spare, and its table of faults accounts for the failures.
-        let error = load.main_error().filter(|_| result.kind() != RunKind::Sale || result.faults.is_empty());
         lines.extend(outcomes(load));
-        lines.push(("Failed", Vec::from_iter(failed_share(load).map(|share| share + &most_often(error)))));
+        lines.push(("Failed", Vec::from_iter(failed_share(load).map(|share| share + &most_often(load.main_error())))));
         lines.push(("Throughput", vec![throughput(load)]));
         lines.push(("Latency", if result.kind() == RunKind::Benchmark { Vec::new() } else { latency(result) }));
         lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| result.faults.is_empty()))));
         lines.push(("Concurrency", Vec::from_iter(concurrency(load))));
         lines.push(("Clocks", Vec::from_iter(placement::clocks(&result.drivers))));
-        let limit = (result.limited_by.by != LimitKind::NotKnown).then(|| result.limited_by.sentence.clone());
-        lines.push(("Bottleneck", Vec::from_iter(limit)));
+        lines.push(("Bottleneck", Vec::from_iter(result.limited_by.shown().map(str::to_owned))));
         lines.push(("Disturbed", Vec::from_iter(disturbed(result))));
         let has_faults = result.faults.iter().any(|fault| fault.start_seconds.is_some());
         lines.push(("Caveat", Vec::from_iter(load.stall_caveat().filter(|_| has_faults).map(str::to_owned))));
@@ -77,12 +73,13 @@ pub(crate) fn details(result: &RunResult) -> Vec<Line> {
     }
     lines.push(("Load", vec![offered(load)]));
     lines.push(("Failures", failed(load, &result.faults).into_iter().skip(1).collect()));
-    let rejections = load.rejected_by.iter().map(|rejected| format!("{} {}", count(rejected.orders), rejected.cause.in_words()));
+    let rejections = load.rejected_by.iter().map(|rejected| format!("{} {}", count(rejected.orders), rejected.cause.in_words())).join(", ");
     lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| !result.faults.is_empty()))));
-    lines.push(("Rejected", rejections.collect()));
-    lines.extend((load.unknown > 0).then(|| ("Unknown", vec![without_response(load.unknown, checks)])));
+    lines.push(("Causes", Vec::from_iter((!rejections.is_empty()).then(|| format!("of failed or declined orders: {rejections}")))));
+    lines.extend((load.unknown > 0).then(|| ("No response", vec![without_response(load.unknown, checks)])));
     lines.extend(load.members.map(|mode| ("Clients", vec![clients(mode).to_owned()])));
-    lines.extend(result.availability.as_ref().map(|availability| ("Outage", vec![availability.sentence()])));
+    let availability = result.availability.as_ref().filter(|_| !result.was_slowed());
+    lines.extend(availability.map(|availability| ("Outage", vec![availability.sentence()])));
     lines.extend(load.start_lateness.as_ref().map(|lateness| ("Starts", vec![lateness.sentence()])));
     lines.push(("Warm-up", Vec::from_iter(warm_up(&load.warm_up))));
     lines.push(("Buyers", Vec::from_iter(fairness(load))));
@@ -186,19 +183,7 @@ fn outcomes(load: &LoadResult) -> Vec<Line> {
         let parts = nonzero_counts(&[(load.succeeded(), "succeeded"), (failed, "failed"), (unfinished, "unfinished"), (load.shed, &shed)]);
         return vec![("Operations", vec![as_sum(load.achieved + unfinished + load.shed, &parts)])];
     }
-    // The shop itself declines some orders, such as an unpaid reservation. Those are no failures of the cluster.
-    let not_served = load.rejected + load.unknown;
-    let failed = failed_orders(load).unwrap_or(not_served).min(not_served);
-    // Neither is a purchase script that fails, but the shop did not decline those orders.
-    let script_failed = load.rejected_because(RejectionCause::ScriptFailed).min(not_served - failed);
-    let parts = nonzero_counts(&[
-        (load.sold, "sold"),
-        (load.sold_out, "sold out"),
-        (load.conflict, "gave up"),
-        (not_served - failed - script_failed, "declined"),
-        (script_failed, "lost to script errors (see script.log)"),
-        (failed, "failed"),
-    ]);
+    let parts = [nonzero_counts(&[(load.sold, "sold")]), load.order_counts().unsold()].concat();
     let shed = (load.shed > 0).then(|| format!("{} {busy}", counted_were(load.shed, "more operation")));
     vec![("Orders", vec![as_sum(load.orders(), &parts)]), ("Shed", Vec::from_iter(shed))]
 }
@@ -208,16 +193,12 @@ fn actor(load: &LoadResult) -> &'static str {
     if load.orders() > 0 { "buyer" } else { "client" }
 }
 
-fn failed_orders(load: &LoadResult) -> Option<u64> {
-    Some(load.failed_operations?.saturating_sub(load.failed))
-}
-
 /// How many operations failed, and in a sale how many of them were orders.
 fn failed_share(load: &LoadResult) -> Option<String> {
-    let total = failed(load, &[]).into_iter().next()?;
-    Some(match failed_orders(load).filter(|_| load.orders() > 0 && load.achieved > load.orders()) {
-        Some(_) if load.failed == 0 => format!("{total}, all of them orders"),
-        Some(orders) => format!("{total} = {} + {} other", counted(orders, "order"), count(load.failed)),
+    let (total, orders) = (failed(load, &[]).into_iter().next()?, load.order_counts().failed);
+    Some(match load.failed_operations.filter(|_| load.orders() > 0 && load.achieved > load.orders()) {
+        Some(all) if all <= orders => format!("{total}, all of them orders"),
+        Some(all) => format!("{total} = {} + {} other", counted(orders, "order"), count(all - orders)),
         None => total,
     })
 }
@@ -314,7 +295,9 @@ fn offered(load: &LoadResult) -> String {
     }
     // The rate is that of the operations that succeeded.
     let succeeded = if load.succeeded() < load.achieved { format!(", {} succeeded", count(load.succeeded())) } else { String::new() };
-    text.push_str(&format!("{succeeded} ({})", rate(load.operations_per_second)));
+    let late =
+        if load.succeeded_late > 0 { format!(" without the {} that ended later", count(load.succeeded_late)) } else { String::new() };
+    text.push_str(&format!("{succeeded} ({}{late})", rate(load.operations_per_second)));
     if load.shed > 0 {
         text.push_str(&format!(", {} shed because every {} was busy", count(load.shed), actor(load)));
     }

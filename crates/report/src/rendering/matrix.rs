@@ -19,8 +19,9 @@ use crate::deciding::result::{RunResult, RunVerdict, causes};
 use crate::deciding::spread::{MetricSpread, figures, lower_bounds, spreads};
 use crate::deciding::verification::Verification;
 use crate::measuring::bottleneck::disturbance;
-use crate::measuring::latency::{Clock, LatencyFigure, Statistic};
-use crate::numbers::{count, percent, whole, with_unit};
+use crate::measuring::latency::{Clock, Statistic};
+use crate::measuring::reading::Reading;
+use crate::numbers::{count, percent, whole};
 use crate::rendering::files::{PAGE, escaped, is_plain_name};
 use crate::rendering::summary::verdict_word;
 use crate::table::Table;
@@ -122,12 +123,18 @@ pub struct MatrixRow {
     pub faults: BTreeSet<String>,
     /// Orders sold.
     pub sold: u64,
+    /// Of these, the orders that were sold after the load had ended, and so are in no rate.
+    #[serde(default)]
+    pub sold_late: u64,
     /// Orders sold per second.
     pub purchases_per_second: f64,
     /// Orders given up after conflicts.
     pub conflict: u64,
     /// Orders without a response.
     pub unknown: u64,
+    /// Orders that failed, with or without a response. None in matrices of earlier builds.
+    #[serde(default)]
+    pub failed: Option<u64>,
     /// Buyers who placed an order.
     #[serde(default)]
     pub buyers_tried: u64,
@@ -283,9 +290,11 @@ impl MatrixRow {
             operations: result.load.achieved,
             faults: result.coverage.faults.clone(),
             sold: result.load.sold,
+            sold_late: result.load.sold_late().unwrap_or(0),
             purchases_per_second: result.load.purchases_per_second,
             conflict: result.load.conflict,
             unknown: result.load.unknown,
+            failed: Some(result.load.order_counts().failed),
             buyers_tried: result.load.fairness.buyers_tried,
             buyers_served: result.load.fairness.buyers_served,
             largest_share: result.load.fairness.largest_share,
@@ -302,9 +311,8 @@ impl MatrixRow {
 
     /// A percentile of the response time of purchases.
     fn latency(&self, statistic: Statistic, ms: Option<f64>) -> String {
-        let is_lower_bound = self.at_least.contains(&statistic);
-        let figure = ms.map(|ms| LatencyFigure { ms, is_uncertain: self.too_few_for.contains(&statistic), is_lower_bound });
-        figure.map_or_else(|| "-".to_owned(), LatencyFigure::in_table)
+        let reading = |ms| Reading { is_uncertain: self.too_few_for.contains(&statistic), ..Reading::milliseconds(ms) };
+        ms.map_or_else(|| "-".to_owned(), |ms| reading(ms).at_least_if(self.at_least.contains(&statistic)).in_table())
     }
 
     /// The highest rate that the run held, if it searched for that.
@@ -339,8 +347,8 @@ const COLUMNS: [Column; 15] = [
     ("!verdict", |row| verdict_word(row.verdict).to_owned()),
     ("#sold", |row| count(row.sold)),
     ("#sold/s", |row| whole(row.purchases_per_second)),
-    ("#conflict", |row| count(row.conflict)),
-    ("#unknown", |row| count(row.unknown)),
+    ("#gave up", |row| count(row.conflict)),
+    ("#failed", |row| count(row.failed.unwrap_or(row.unknown))),
     ("#served", |row| format!("{}/{}", count(row.buyers_served), count(row.buyers_tried))),
     ("#top share", |row| row.largest_share.map_or_else(|| "-".to_owned(), |share| format!("{:.1}%", share * 100.0))),
     ("#p50 ms", |row| row.latency(Statistic::P50, row.p50_ms)),
@@ -379,6 +387,9 @@ pub(crate) fn link(row: &MatrixRow) -> String {
 pub fn render(matrix: &MatrixResult, screen: Screen) -> String {
     let is_by_variant = variants::is_shown(matrix);
     let mut text = if is_by_variant { variants::render(matrix, screen) } else { runs(matrix, false).on(screen, 0) };
+    if !is_by_variant {
+        text.extend(notes_on_runs(matrix).iter().map(|note| screen.wrapped("", note)));
+    }
     if matrix.repetitions > 1 && !is_by_variant {
         text.push_str(&format!("\n{}{}", medians(matrix).on(screen, 0), screen.wrapped("", INTERVAL_LEGEND)));
     }
@@ -388,11 +399,24 @@ pub fn render(matrix: &MatrixResult, screen: Screen) -> String {
     text
 }
 
+/// What a reader must know before relying on the table of runs.
+pub(crate) fn notes_on_runs(matrix: &MatrixResult) -> Vec<String> {
+    let late = matrix.rows.iter().filter(|row| row.sold_late > 0).map(|row| format!("{} in {}", count(row.sold_late), row.directory));
+    let late = late.reduce(|first, next| format!("{first}, {next}"));
+    let late = late.map(|late| format!("The column sold/s leaves out the orders that were sold after the load had ended: {late}."));
+    late.into_iter().chain(variants::disturbed(matrix)).collect()
+}
+
 /// The metrics that a terminal has room for: those of `matrix.json` without the rarer percentiles, and without shares of nothing.
 fn is_shown(spread: &MetricSpread) -> bool {
-    let is_latency = |statistic: &str| spread.metric.ends_with(&format!(".response.{statistic}"));
+    const COMMON: [Statistic; 3] = [Statistic::P50, Statistic::P95, Statistic::P99];
     match spread.unit {
-        Unit::Milliseconds => ["p50", "p95", "p99"].iter().any(|statistic| is_latency(statistic)),
+        Unit::Milliseconds => match spread.metric.parse() {
+            Ok(Metric::Latency { clock, statistic, .. } | Metric::SlowestMember { clock, statistic, .. }) => {
+                clock == Clock::Response && COMMON.contains(&statistic)
+            }
+            _ => false,
+        },
         Unit::PerSecond => true,
         Unit::Share => spread.high > 0.0,
         Unit::Bytes | Unit::Processors | Unit::Count => false,
@@ -413,10 +437,11 @@ pub(crate) fn medians(matrix: &MatrixResult) -> Table {
     };
     let cells = |metric: &str, variant: &VariantResult| {
         let spread = variant.metrics.iter().find(|spread| spread.metric == metric)?;
-        let mark = if spread.is_lower_bound { "≥" } else { "" };
-        let [median, low, high] = [spread.median, spread.low, spread.high].map(|value| format!("{mark}{}", with_unit(value, spread.unit)));
+        let [median, low, high] = [spread.median, spread.low, spread.high].map(|value| spread.reading(value).in_cell());
         let interval = if low == high { "no spread".to_owned() } else { format!("{low} to {high}") };
-        Some([metric.to_owned(), variant.variant.clone(), count(spread.runs), median, interval, percent(spread.confidence)])
+        // The bottleneck line counts conflicts too, but as a share of transactions.
+        let meaning = if metric.parse() == Ok(Metric::ConflictShare) { " (orders that gave up)" } else { "" };
+        Some([format!("{metric}{meaning}"), variant.variant.clone(), count(spread.runs), median, interval, percent(spread.confidence)])
     };
     let rows = shown.iter().flat_map(|metric| matrix.variants.iter().filter_map(move |variant| cells(metric, variant)));
     Table::new(&["metric", "variant", "#runs", "#median", "#interval", "#confidence"]).with(rows)
@@ -459,6 +484,8 @@ mod tests {
             operations: 1,
             faults: BTreeSet::new(),
             sold: 1,
+            sold_late: 0,
+            failed: None,
             purchases_per_second: 1.0,
             conflict: 0,
             unknown: 0,

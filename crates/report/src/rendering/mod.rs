@@ -2,7 +2,6 @@
 
 pub(crate) mod anomaly_table;
 pub mod canary;
-pub(crate) mod claims;
 pub mod comparison;
 pub mod conclusion;
 pub(crate) mod document;

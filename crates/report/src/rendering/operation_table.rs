@@ -3,7 +3,9 @@
 use ticketcd_history::annotation::Purpose;
 
 use crate::deciding::result::RunResult;
-use crate::measuring::latency::{Clock, LatencyFigure, LatencyLine, Statistic, Timed, is_load};
+use crate::measuring::latency::{Clock, LatencyLine, Statistic, Timed, is_load};
+use crate::measuring::reading::Reading;
+use crate::measuring::statistics::LoadResult;
 use crate::numbers::{count, rate};
 use crate::table::Table;
 
@@ -19,14 +21,17 @@ pub(crate) fn operation_table(result: &RunResult) -> Table {
     let (load, others): (Vec<_>, Vec<_>) = measured_lines(result).partition(|line| is_load(line.operation));
     let latencies = |line: &LatencyLine| STATISTICS.map(|statistic| line.figure(statistic).in_cell());
     let row = |line: &LatencyLine| {
-        let (ended, errors) = ended_and_failed(line);
-        let counts = [count(ended.saturating_sub(errors)), count(errors), rate(line.per_second)];
+        let (ended, errors) = ended_and_failed(line, &result.load);
+        // A few compactions have no meaningful rate.
+        let is_maintenance = matches!(line.operation, Timed::All(Purpose::Housekeeping | Purpose::Defragment));
+        let counts =
+            [count(ended.saturating_sub(errors)), count(errors), if is_maintenance { String::new() } else { rate(line.per_second) }];
         // A watch receives each write once for each member, so a count of deliveries would only confuse.
         let counts = if matches!(line.operation, Timed::Delivery(_)) { Default::default() } else { counts };
         [operation_title(line.operation)].into_iter().chain(counts).chain(latencies(line))
     };
     for line in load {
-        let (ended, errors) = ended_and_failed(line);
+        let (ended, errors) = ended_and_failed(line, &result.load);
         (completed, failed) = (completed + ended, failed + errors);
         table.row("", String::new(), row(line));
     }
@@ -40,10 +45,16 @@ pub(crate) fn operation_table(result: &RunResult) -> Table {
     table.with(others.into_iter().map(row))
 }
 
-fn ended_and_failed(line: &LatencyLine) -> (u64, u64) {
+fn ended_and_failed(line: &LatencyLine, load: &LoadResult) -> (u64, u64) {
     let unmeasured = &line.unmeasured;
     let ended = (line.count + unmeasured.rejected).saturating_sub(unmeasured.shed + unmeasured.unfinished);
-    (ended, unmeasured.rejected + unmeasured.timed_out)
+    // What the shop declined has no latency either, but has not failed.
+    let failed = match (line.operation, load.order_outcomes, load.failed_operations) {
+        (Timed::All(Purpose::Purchase), Some(orders), _) => orders.failed,
+        (Timed::All(Purpose::Cancel), Some(orders), Some(all)) => all.saturating_sub(load.failed + orders.failed),
+        _ => unmeasured.rejected + unmeasured.timed_out,
+    };
+    (ended, failed)
 }
 
 /// What the marks in the table mean, for those that it has.
@@ -62,9 +73,9 @@ pub(crate) fn legend(result: &RunResult) -> Vec<String> {
 }
 
 /// A line for each mark that any of these figures has.
-pub(crate) fn explain_marks(figures: &[LatencyFigure]) -> Vec<String> {
-    let uncertain = figures.iter().any(|figure| figure.is_uncertain).then(LatencyFigure::legend);
-    let lower_bound = figures.iter().any(|figure| figure.is_lower_bound).then(|| LatencyFigure::LOWER_BOUND_LEGEND.to_owned());
+pub(crate) fn explain_marks(figures: &[Reading]) -> Vec<String> {
+    let uncertain = figures.iter().any(|figure| figure.is_uncertain).then(Reading::legend);
+    let lower_bound = figures.iter().any(|figure| figure.is_lower_bound).then(|| Reading::LOWER_BOUND_LEGEND.to_owned());
     uncertain.into_iter().chain(lower_bound).collect()
 }
 

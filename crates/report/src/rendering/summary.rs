@@ -12,8 +12,8 @@ use ticketcd_judge::known_bugs::KnownBug;
 use crate::deciding::result::{RunKind, RunResult, RunVerdict};
 use crate::deciding::waivers;
 use crate::measuring::availability::AvailabilityResult;
-use crate::measuring::bottleneck::LimitKind;
-use crate::measuring::latency::{Clock, LatencyFigure, LatencyLine, Statistic, Timed};
+use crate::measuring::latency::{Clock, LatencyLine, Statistic, Timed};
+use crate::measuring::reading::Reading;
 use crate::measuring::upgrade;
 use crate::measuring::windows::FaultResult;
 use crate::numbers::{count, counted, money, whole};
@@ -382,11 +382,11 @@ impl<'run> Summary<'run> {
     /// How much the cluster holds, with the steps of the search for it. Only HTML has a `chart`.
     fn capacity(&mut self, chart: Option<String>) {
         let Some(capacity) = &self.result.capacity else { return };
-        let (sentence, bottleneck) = (capacity.sentence(), format!("Bottleneck at that rate: {}", capacity.limited_by.sentence));
+        let sentence = capacity.sentence();
         self.title("Capacity", &if self.format == Format::Html { capitalized(&sentence) } else { sentence });
-        match self.format {
-            Format::Terminal if capacity.limited_by.by != LimitKind::NotKnown => self.blocks.push(Block::Labelled("", bottleneck)),
-            Format::Html => self.blocks.push(Block::Paragraph(bottleneck + ".")),
+        match (self.format, capacity.limited_by.shown().map(|limit| format!("Bottleneck at that rate: {limit}"))) {
+            (Format::Terminal, Some(bottleneck)) => self.blocks.push(Block::Labelled("", bottleneck)),
+            (Format::Html, Some(bottleneck)) => self.blocks.push(Block::Paragraph(bottleneck + ".")),
             _ => {}
         }
         self.blocks.extend(chart.map(Block::Verbatim));
@@ -442,7 +442,7 @@ impl<'run> Summary<'run> {
             let in_flight = fault.in_flight.map(|in_flight| format!("in flight when it began: {}", in_flight.in_words()));
             let cost = fault.availability.as_ref().map(AvailabilityResult::sentence);
             let effects = in_flight.iter().chain(&fault.effects).chain(&cost).map(String::as_str);
-            for effect in effects.chain(fault_remarks(fault)) {
+            for effect in effects.chain(fault_remarks(fault)).unique() {
                 self.line("                        → ", effect);
             }
         }
@@ -483,7 +483,7 @@ impl<'run> Summary<'run> {
             let is_delivery = matches!(line.operation, Timed::Delivery(_));
             let per_second = if is_delivery { String::new() } else { whole(per_second) };
             let names = [operation_title(line.operation), line.phase.clone(), count(line.count)];
-            table.row("", String::new(), names.into_iter().chain(figures.map(LatencyFigure::in_table)).chain([per_second]));
+            table.row("", String::new(), names.into_iter().chain(figures.map(Reading::in_table)).chain([per_second]));
         }
         self.table(table);
         for line in operation_table::explain_marks(&shown_figures) {
@@ -559,7 +559,7 @@ mod tests {
     use super::*;
     use crate::deciding::build::describe;
     use crate::deciding::waivers::{WaiverResult, WaiverState};
-    use crate::measuring::bottleneck::LimitResult;
+    use crate::measuring::bottleneck::{LimitKind, LimitResult};
     use crate::measuring::statistics::{LoadResult, RejectedOrders, WarmUpResult};
 
     fn verbose(result: &RunResult, screen: Screen) -> String {
@@ -681,7 +681,7 @@ mod tests {
         let text = verbose(&RunResult { load, checks, ..describe(RunInfo::default()) }, Screen::plain(200));
         for part in [
             "  Orders       209 = 100 sold + 58 sold out + 51 failed\n",
-            "  Rejected     40 member unavailable · 6 reserved but not paid\n",
+            "  Causes       of failed or declined orders: 40 member unavailable, 6 reserved but not paid\n",
             "measured from 2.5 s to 12.5 s: 209 operations offered, 604 completed: 209 orders and 395 queries and cancellations",
             "  Warm-up      7 orders sold and 1 cancelled before the measurement window",
             "(of the whole run: 111 orders acknowledged = 100 sold + 3 cancelled + 7 sold in the warm-up + 1 cancelled in the warm-up)",

@@ -36,7 +36,11 @@ pub(in crate::shop) fn conflict_table(conflict: &Conflict) -> AnomalyTable {
             "A buyer wrote a stock that does not match what was left in etcd."
         }
     };
-    rows.push(AnomalyRow { remark: format!("should be {}", really.saturating_sub(by.taken())), ..writes(by) });
+    let remark = match really.saturating_sub(by.taken()) {
+        left @ 0.. => format!("should be {left}"),
+        _ => "should have been refused".to_owned(),
+    };
+    rows.push(AnomalyRow { remark, ..writes(by) });
     let state_heading = by.shard.map_or_else(|| "stock in etcd".to_owned(), |number| format!("stock in shard {number}"));
     table(caption, state_heading, rows)
 }

@@ -155,7 +155,7 @@ fn neither_a_retried_attempt_nor_an_error_of_the_api_is_a_failed_request() {
     load.call(get(), (200, 201), refused("etcdserver: mvcc: required revision has been compacted"), false);
     let statistics = load.statistics();
     let availability = statistics.outages.of_load(&statistics.timeline).unwrap();
-    assert_eq!(availability.sentence(), "longest: linearizable reads 10 ms; no request failed, 1 retried");
+    assert_eq!(availability.sentence(), "longest: linearizable reads 10 ms; no request failed because of an outage, 1 retried");
 }
 
 fn load_of_program() -> Load {

@@ -14,7 +14,7 @@ use ticketcd_history::annotation::Purpose;
 
 use super::side::{Latencies, Run, Side, quantile};
 use super::{ChangeOutcome, MetricChange};
-use crate::deciding::spread::lower_bounds;
+use crate::deciding::spread::reading;
 use crate::measuring::availability::{AvailabilityResult, Outage};
 use crate::measuring::latency::{line_of, tag};
 use crate::measuring::series::SecondResult;
@@ -88,10 +88,12 @@ pub(super) fn measures(baseline: &Side, candidate: &Side) -> Vec<Measure> {
     // What the members needed, or how much they hold: one figure of each run, and the mean over runs.
     let once =
         |metric: Metric, of: &dyn Fn(&Run) -> Option<f64>| measure(metric, 0.0, &|run| Some(vec![Interval::quotient(of(run)?, 1.0)]));
-    let most = |resource: Resource| once(Metric::Members(resource), &|run| run.result.resources.most(resource));
-    let members = Resource::ALL.into_iter().filter_map(most);
+    // Times are compared in microseconds.
+    let scale = |metric: Metric| if metric.unit() == Unit::Milliseconds { 1e3 } else { 1.0 };
+    let of_result = |metric: Metric| once(metric, &|run| Some(reading(metric, &run.result)?.value * scale(metric)));
+    let members = Resource::ALL.map(Metric::Members).into_iter().filter_map(of_result);
     // Runs that searched for it kept one rate after the other: figures of their whole load say nothing.
-    if let Some(capacity) = once(Metric::Capacity, &|run| run.result.capacity.as_ref()?.per_second) {
+    if let Some(capacity) = of_result(Metric::Capacity) {
         return std::iter::once(capacity).chain(members).collect();
     }
     let mut parts: Vec<(Metric, Part)> = vec![
@@ -122,9 +124,7 @@ pub(super) fn measures(baseline: &Side, candidate: &Side) -> Vec<Measure> {
         }
     }
     for statistic in [Statistic::P50, Statistic::P99] {
-        let (operation, clock) = (Timed::Delivery(None), Clock::Service);
-        let watch_latency = |run: &Run| Some(line_of(&run.result.latency, operation, "steady", clock)?.figure(statistic).ms * 1e3);
-        measures.extend(once(Metric::Latency { operation, clock, statistic }, &watch_latency));
+        measures.extend(of_result(Metric::Latency { operation: Timed::Delivery(None), clock: Clock::Service, statistic }));
     }
     for fault in disturbed_parts(&runs().collect::<Vec<_>>()) {
         for metric in [Metric::Outage(Access::Write), Metric::Outage(Access::Read), Metric::LeaderOutage, Metric::FailedRequests] {
@@ -144,7 +144,7 @@ fn shortest_bound(run: &Run, metric: Metric) -> Option<f64> {
     let (operation, clock) = match metric {
         Metric::Latency { operation, clock: Clock::Response, .. } => (operation, Clock::Response),
         // Each run has one figure of these.
-        _ => return lower_bounds(&run.result).contains(&metric.to_string()).then_some(0.0),
+        _ => return reading(metric, &run.result)?.is_lower_bound.then_some(0.0),
     };
     let load = &run.result.load;
     // Earlier versions left shed operations out of their files and took timeouts for measurements.

@@ -120,6 +120,11 @@ impl ChangeOutcome {
 }
 
 impl MetricChange {
+    /// Its metric, without the fault that it is of.
+    fn of(&self) -> Option<Metric> {
+        self.metric.split(' ').next()?.parse().ok()
+    }
+
     /// Whether the figure certainly became worse by more than this share.
     pub fn regressed_by(&self, threshold: f64) -> bool {
         self.outcome == ChangeOutcome::Regressed && self.least_change().abs() > threshold

@@ -1,13 +1,14 @@
 //! A comparison for people: what changed comes first, and what is inconclusive is folded away.
 
 use itertools::Itertools as _;
-use ticketcd_base::settings::metric::Unit;
+use ticketcd_base::settings::metric::{Clock, Metric, Unit};
 use ticketcd_base::terminal::Screen;
 use ticketcd_history::run_info::Profile;
 
 use super::{ChangeOutcome, ComparedRun, Comparison, MetricChange, REPETITIONS_MIN, SPREAD_OF_RUNS};
 use crate::deciding::result::{DEVELOPMENT_BUILD, RunVerdict};
-use crate::numbers::{count, counted, counted_were, milliseconds, percent, tenths, with_unit};
+use crate::measuring::reading::Reading;
+use crate::numbers::{count, counted, counted_were, milliseconds, percent, tenths};
 use crate::rendering::document::{self, Block, Format, spaced_table};
 use crate::rendering::summary::verdict_word;
 use crate::table::{BAD, DOUBTFUL, GOOD, Outcome, Table, capitalized};
@@ -91,9 +92,10 @@ fn with_outcome(comparison: &Comparison, outcome: ChangeOutcome) -> impl Iterato
     comparison.metrics.iter().filter(move |metric| metric.outcome == outcome)
 }
 
-/// What changed, regressions first.
+/// What changed, regressions first. The members' resources come last, because a faster run also fills more memory and disk.
 fn conclusive(comparison: &Comparison) -> impl Iterator<Item = &MetricChange> {
-    with_outcome(comparison, ChangeOutcome::Regressed).chain(with_outcome(comparison, ChangeOutcome::Improved))
+    let changed = with_outcome(comparison, ChangeOutcome::Regressed).chain(with_outcome(comparison, ChangeOutcome::Improved));
+    changed.sorted_by_key(|change| matches!(change.of(), Some(Metric::Members(_))))
 }
 
 fn inconclusive(comparison: &Comparison) -> impl Iterator<Item = &MetricChange> {
@@ -112,8 +114,7 @@ fn table<'a>(comparison: &Comparison, metrics: impl Iterator<Item = &'a MetricCh
     let mut table = Table::new(&["metric", "#baseline", "#candidate", "#change", "#interval", "!outcome"]);
     for metric in metrics {
         let Outcome(outcome, tone) = metric.outcome.shown();
-        let figure =
-            |value: f64, is_lower_bound: bool| format!("{}{}", if is_lower_bound { "≥" } else { "" }, with_unit(value, metric.unit));
+        let figure = |value: f64, is_lower_bound| Reading::exact(value, metric.unit).at_least_if(is_lower_bound).in_cell();
         let baseline = figure(metric.baseline, metric.baseline_is_lower_bound);
         let candidate = figure(metric.candidate, metric.candidate_is_lower_bound);
         let difference = change_of(metric, metric.change, false);
@@ -195,7 +196,7 @@ fn notes(comparison: &Comparison, shows_all: bool) -> Vec<String> {
     for needed in comparison.metrics.iter().filter_map(|metric| metric.runs_needed).sorted().dedup() {
         let metrics = comparison.metrics.iter().filter(|metric| metric.runs_needed == Some(needed));
         // The metrics of single faults go without saying.
-        let names = metrics.filter_map(|metric| metric.metric.split(' ').next()).unique().join(", ");
+        let names = metrics.filter_map(MetricChange::of).map(|metric| metric.to_string()).unique().join(", ");
         notes.push(format!("You need {needed} runs on each side to compare {names}."));
     }
     let bounds =
@@ -214,13 +215,13 @@ fn notes(comparison: &Comparison, shows_all: bool) -> Vec<String> {
 
 /// Why a figure is only a lower bound, and how to measure it exactly.
 fn explain_lower_bound(metric: &MetricChange) -> &'static str {
-    match metric.unit {
-        _ if metric.metric.starts_with("outage.") => {
+    match metric.of() {
+        Some(Metric::Outage(_) | Metric::LeaderOutage) => {
             "Some outages are only lower bounds (≥), because they had not ended when the load did. To compare them exactly, raise \
              load.duration."
         }
-        Unit::PerSecond => "A capacity is only a lower bound (≥), because the search did not reach the cluster's limit.",
-        _ if metric.metric.contains(".response.") => {
+        Some(Metric::Capacity) => "A capacity is only a lower bound (≥), because the search did not reach the cluster's limit.",
+        Some(Metric::Latency { clock: Clock::Response, .. }) => {
             "Some latencies are only lower bounds (≥), because operations timed out or were shed. To compare them exactly, raise \
              load.timeout or add clients (load.buyers)."
         }
@@ -231,8 +232,9 @@ fn explain_lower_bound(metric: &MetricChange) -> &'static str {
 /// How the intervals were computed.
 fn method(comparison: &Comparison) -> String {
     format!(
-        "The intervals come from a bootstrap over runs and over blocks of seconds. With {} confidence, all of them contain the true change. \
-         Shares change by percentage points (pp).",
+        "Each figure is computed from all runs of its side together, so it can differ from the median that a matrix shows. \
+         The intervals come from a bootstrap over runs and over blocks of seconds. With {} confidence, all of them contain the true \
+         change. Shares change by percentage points (pp).",
         percent(comparison.confidence)
     )
 }

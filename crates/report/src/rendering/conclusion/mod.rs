@@ -11,17 +11,14 @@ use ticketcd_judge::core::cause::Standing;
 use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
 
 pub use self::shop::{Oversold, oversold};
+use crate::deciding::decide::inconclusive;
 use crate::deciding::objectives::ObjectiveOutcome;
 use crate::deciding::result::{RunResult, RunVerdict, groups, meaning_of_kind};
-use crate::deciding::statement::Statement;
+use crate::deciding::statement::claims;
 use crate::deciding::waivers::{self, WaiverState};
 use crate::measuring::bottleneck::disturbance;
 use crate::numbers::seconds;
-use crate::rendering::{claims, program};
-use crate::table::capitalized;
-
-/// Checks whose lack of evidence is explained one by one. A truncated record leaves twenty of them without evidence.
-const UNKNOWN_CHECKS_MAX: usize = 3;
+use crate::rendering::program;
 
 /// What a reader needs to know about the verdict of a run.
 #[derive(Debug, Default)]
@@ -147,22 +144,10 @@ fn fails_the_run(result: &RunResult, finding: &Finding) -> bool {
 }
 
 fn unknown(result: &RunResult) -> Conclusion<'_> {
-    let mut conclusion = with_reasons("No violation was found, but there is not enough evidence for a pass.", &[]);
-    let mut checks = Vec::new();
-    let of_checks = result.checks.iter().map(|finding| (Statement::Inconclusive(finding).to_string(), finding.name.as_str())).collect_vec();
-    for reason in &result.reasons {
-        let check = of_checks.iter().find(|(statement, _)| statement == reason).map(|(_, check)| *check);
-        checks.extend(check);
-        if check.is_none() || checks.len() <= UNKNOWN_CHECKS_MAX {
-            conclusion.details.push(as_sentence(reason));
-        }
-    }
-    if let Some(more @ [_, ..]) = checks.get(UNKNOWN_CHECKS_MAX..) {
-        conclusion.details.push(format!("These checks are inconclusive too: {}.", more.join(", ")));
-    }
+    let mut conclusion = with_reasons("No violation was found, but there is not enough evidence for a pass.", &result.reasons);
     if result.interrupted {
         conclusion.advice.push("Run it again and let it finish.".to_owned());
-    } else if !checks.is_empty() {
+    } else if inconclusive(result).next().is_some() {
         conclusion.advice.push("Remove the first cause above and run again. --verbose shows the evidence of every check.".to_owned());
     }
     conclusion
@@ -179,10 +164,8 @@ fn objective_missed(result: &RunResult) -> Conclusion<'_> {
         Some(_) => "Other programs slowed this run down, so repeat it on a quiet machine before you draw conclusions.",
         None => "The timeline in the report shows when the cluster fell behind, and --verbose shows the latency around each fault.",
     };
-    // An objective's sentence begins with the name of a metric, which keeps its case.
-    let details = result.reasons.iter().map(|reason| format!("{}.", reason.trim_end_matches('.'))).collect();
     let headline = format!("No violation was found, but {objectives} missed.");
-    Conclusion { headline, details, advice: vec![advice.to_owned()], ..Conclusion::default() }
+    Conclusion { advice: vec![advice.to_owned()], ..with_reasons(&headline, &result.reasons) }
 }
 
 fn invalid(result: &RunResult) -> Conclusion<'_> {
@@ -194,11 +177,7 @@ fn invalid(result: &RunResult) -> Conclusion<'_> {
 }
 
 fn with_reasons(headline: &str, reasons: &[String]) -> Conclusion<'static> {
-    Conclusion {
-        headline: headline.to_owned(),
-        details: reasons.iter().map(|reason| as_sentence(reason)).collect(),
-        ..Conclusion::default()
-    }
+    Conclusion { headline: headline.to_owned(), details: reasons.to_vec(), ..Conclusion::default() }
 }
 
 fn interruption(result: &RunResult) -> Option<String> {
@@ -207,14 +186,6 @@ fn interruption(result: &RunResult) -> Option<String> {
         _ => "before the measurement window".to_owned(),
     };
     result.interrupted.then(|| format!("The run was interrupted {when}; the verdict covers what was recorded."))
-}
-
-/// A reason as a sentence. A name at its beginning (`m2`, `run.json`, `etcd`) keeps its case, and a command at its end gets no full stop.
-fn as_sentence(reason: &str) -> String {
-    const OPENERS: [&str; 12] = ["the", "a", "an", "no", "outside", "when", "at", "fault", "objectives", "process", "writing", "starting"];
-    let is_plain = reason.split(' ').next().is_some_and(|word| OPENERS.contains(&word));
-    let text = if is_plain { capitalized(reason) } else { reason.to_owned() };
-    if text.ends_with(['.', '`']) { text } else { format!("{text}.") }
 }
 
 /// The names of the checks of some causes, each once.

@@ -1,7 +1,6 @@
 //! What the conclusion says, and whom it blames.
 
 use ticketcd_history::run_info::{MemberInfo, RunInfo};
-use ticketcd_judge::checks::check_infos;
 use ticketcd_judge::core::verdict::{LogLine, RevenueRow};
 
 use super::*;
@@ -95,17 +94,4 @@ fn a_crash_is_explained_by_the_members_log() {
     assert_eq!(conclusion.sentences(), ["etcd crashed: m2 panicked 10.3 s into the run.", "This matches no known bug of etcd."]);
     assert_eq!(kinds(&conclusion), ["panic"]);
     assert_eq!(conclusion.causes[0].log_location(&result).as_deref(), Some("members/m2.log:412"));
-}
-
-#[test]
-fn many_checks_without_evidence_do_not_hide_the_reason_that_says_what_to_change() {
-    let checks: Vec<Finding> = check_infos().iter().take(6).map(|check| found(check.name, &[], &[])).collect();
-    let reasons = checks
-        .iter()
-        .map(|finding| format!("The check `{}` is inconclusive.", finding.name))
-        .chain(["no order was sold".to_owned()])
-        .collect();
-    let result = RunResult { verdict: RunVerdict::Unknown, checks, reasons, ..describe(RunInfo::default()) };
-    let details = conclusion(&result).details;
-    assert_eq!(details[3..], ["No order was sold.", "These checks are inconclusive too: conservation, revenue, ledger."]);
 }

@@ -8,6 +8,7 @@ use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
 use crate::deciding::result::{RunKind, RunResult};
 use crate::deciding::statement::most_often;
 use crate::measuring::latency::{Clock, Statistic, Timed};
+use crate::measuring::reading::Reading;
 use crate::numbers::{count, counted, money, precise_percent, rate, seconds};
 use crate::rendering::conclusion::oversold;
 use crate::rendering::load_lines::{has_load, revenue_by_source, sold_out};
@@ -105,7 +106,7 @@ fn throughput(result: &RunResult) -> Option<Tile> {
     let in_window = |amount: String| format!("{amount} in {}", seconds(load.seconds));
     Some(match &result.capacity {
         Some(capacity) => {
-            let value = capacity.per_second.map_or_else(|| "–".to_owned(), rate);
+            let value = capacity.reading().map_or_else(|| "–".to_owned(), Reading::in_cell);
             Tile::new("Capacity", value, "operations of all kinds".to_owned()).showing(Metric::Capacity)
         }
         None if result.kind() != RunKind::Sale => {
@@ -139,7 +140,11 @@ fn latency(result: &RunResult) -> Option<Tile> {
 }
 
 fn write_outage(result: &RunResult) -> Option<Tile> {
-    let outage = result.availability.as_ref()?.whole.write_outage?;
+    let whole = &result.availability.as_ref()?.whole;
+    // Buyers also stop writing while they think or hold a lock, so a gap in a sale needs a sign that the cluster was in trouble.
+    let is_calm_sale =
+        result.kind() == RunKind::Sale && result.faults.is_empty() && whole.failed_requests == 0 && whole.without_leader().is_none();
+    let outage = whole.write_outage.filter(|_| !is_calm_sale && !result.was_slowed())?;
     let remark = format!("began at {}", seconds(result.load.began_seconds + outage.start_seconds));
     Some(Tile::new("Longest write outage", outage.length(), remark).showing(Metric::Outage(Access::Write)))
 }

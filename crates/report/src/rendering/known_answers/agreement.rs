@@ -120,5 +120,9 @@ fn the_counts_add_up_and_all_outputs_agree() {
         assert_metrics_agree(&run, &stored);
         let text = summary::render_with(&stored, Verbosity::Verbose, Screen::plain(400));
         assert!(text.contains(&rate(stored.load.purchases_per_second)), "{text}");
+        let orders = stored.load.order_counts();
+        assert_eq!(orders.sold + orders.sold_out + orders.declined + orders.failed, stored.load.orders());
+        let row = text.lines().find(|line| line.starts_with("  purchase ")).unwrap();
+        assert_eq!(row.split_whitespace().nth(2), Some(orders.failed.to_string().as_str()), "a declined order has not failed: {text}");
     }
 }

@@ -4,6 +4,7 @@ use ticketcd_base::settings::types::Pinning;
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome, OrderPlaced, Purpose, QueryClosed};
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Ended, Event, FaultEvent, FaultStage, LoadSample, Phase, PhaseBegan, ShedOperation};
+use ticketcd_history::program::ProgramInfo;
 use ticketcd_history::request::{Put, Request};
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::run_info::{FORMAT_VERSION, MemberInfo, RunInfo};
@@ -29,6 +30,8 @@ pub(super) struct History {
     pub(super) members: Vec<MemberInfo>,
     /// The arrivals of its scenario, in TOML. Without them, the run has no readable scenario.
     pub(super) arrivals: Option<&'static str>,
+    /// Whether the load is a user's program.
+    pub(super) is_program: bool,
 }
 
 pub(super) fn failure(code: &str, message: &str) -> CallOutcome {
@@ -52,6 +55,7 @@ impl History {
             workers: 0,
             members: Vec::new(),
             arrivals: None,
+            is_program: false,
         }
     }
 
@@ -111,7 +115,8 @@ impl History {
     pub(super) fn into_run(mut self) -> Run {
         let directory = tempfile::tempdir().unwrap();
         let run = RunDir::new(directory.path());
-        run.write_info(&RunInfo { format_version: FORMAT_VERSION, members: self.members, ..RunInfo::default() }).unwrap();
+        let program = self.is_program.then(|| ProgramInfo { name: "program".to_owned(), hashes_values: false });
+        run.write_info(&RunInfo { format_version: FORMAT_VERSION, members: self.members, program, ..RunInfo::default() }).unwrap();
         std::fs::write(run.scenario(), self.arrivals.unwrap_or_default()).unwrap();
         self.events.push(Event::Ended(Ended { at: self.length + 1_000 * MS, interrupted: false, stopped: None }));
         let mut history = HistoryWriter::create(&run.history()).unwrap();

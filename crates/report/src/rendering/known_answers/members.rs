@@ -102,7 +102,7 @@ fn a_bound_inside_the_measured_bucket_decides_nothing() {
     assert_eq!(outcomes.each_ref().map(|objective| objective.outcome), [Met, Unknown, Missed, Met, Missed]);
     let sentence = &outcomes[1].sentence;
     assert!(sentence.contains("was between 8 ms and 16 ms on m2") && sentence.contains("use 8ms or 16ms"), "{sentence}");
-    assert_eq!(remarks(&run), [(RemarkKind::DiskNearAdvice, "m2".to_owned())]);
+    assert_eq!(remarks(&run), [], "the p99 may be below the recommendation");
 }
 
 #[test]

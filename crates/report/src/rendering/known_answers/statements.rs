@@ -4,32 +4,60 @@ use itertools::iproduct;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use ticketcd_base::terminal::Screen;
-use ticketcd_history::annotation::{Purpose, QueryClosed};
+use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose, QueryClosed};
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};
+use ticketcd_history::impact::{HeldBack, Impact};
 use ticketcd_history::metrics::{Bucket, MemberMetrics, MetricsSample};
-use ticketcd_history::request::{Compare, CompareTarget, Put, Range, RangeResponse, Relation, Request, Response, ResponseBody, Txn};
-use ticketcd_history::{Blob, MemberIndex, Nanos};
+use ticketcd_history::request::{
+    Compare, CompareTarget, Put, Range, RangeResponse, Relation, Request, Response, ResponseBody, ResponseOp, Txn, TxnOp, TxnResponse,
+};
+use ticketcd_history::{Blob, MemberIndex, Nanos, OrderKey};
 
 use super::history::{History, MS, OPEN_LOOP, Run, timeout};
 use crate::deciding::objectives::ObjectiveOutcome::{Met, Missed, Unknown};
+use crate::deciding::spread::figures;
+use crate::deciding::statement::claims;
 use crate::measuring::attempts::AttemptsResult;
 use crate::measuring::bottleneck::LimitKind;
 use crate::measuring::coverage::Guarantee;
+use crate::measuring::orders::OrderCounts;
 use crate::rendering::facts::Verbosity;
+use crate::rendering::matrix::MatrixRow;
 use crate::rendering::summary;
 
 const LENGTH_MS: u64 = 4_000;
-const MIXES: [&[Purpose]; 4] = [&[Purpose::Put], &[Purpose::Range], &[Purpose::Put, Purpose::Range], &[Purpose::Update, Purpose::Get]];
-const LOOPS: [&str; 2] = [OPEN_LOOP, "closed = {}"];
+/// The operations of `kv` (three mixes), `kubernetes`, `api` and the shop (two mixes).
+const MIXES: [&[Purpose]; 7] = [
+    &[Purpose::Put],
+    &[Purpose::Range],
+    &[Purpose::Put, Purpose::Range],
+    &[Purpose::Update, Purpose::Get],
+    &[Purpose::Lease, Purpose::Lock, Purpose::Put],
+    &[Purpose::Purchase],
+    &[Purpose::Purchase, Purpose::Search],
+];
+/// The scenario of a program has arrivals too, but they are not used.
+const PROGRAM: &str = "constant = { rate = 1 }";
+const LOOPS: [&str; 3] = [OPEN_LOOP, "closed = {}", PROGRAM];
+/// What each operation relies on, in the words of the line `Untested`.
+const RELIED_ON: [(&[Purpose], &str); 4] = [
+    (&[Purpose::Put, Purpose::Update, Purpose::Purchase], "writes"),
+    (&[Purpose::Range, Purpose::Get, Purpose::Search], "linearizable reads"),
+    (&[Purpose::Lease], "leases"),
+    (&[Purpose::Lock], "locks"),
+];
 /// When a fault stops the cluster, and when it is healed: never, at the start, in the middle, and beyond the end.
 const FAULTS_MS: [Option<(u64, u64)>; 4] = [None, Some((0, 900)), Some((1_500, 2_400)), Some((3_600, 4_800))];
-const OBJECTIVES: [&str; 7] = [
+const OBJECTIVES: [&str; 10] = [
     "outage.write.max below 500ms",
     "outage.read.max below 500ms",
     "put.response.max below 500ms",
     "range.response.p90 below 20ms",
+    "purchase.response.p90 below 500ms",
     "operations_per_second above 24",
+    "purchases_per_second above 17",
+    "lock.response.max below 500ms",
     "members.fsync.max below 512ms",
     "members.fsync.max below 512ms during fault 1",
 ];
@@ -47,36 +75,47 @@ enum Loss {
 }
 
 impl History {
-    /// An operation of one request. `compares_hold` is none if it times out.
-    fn operation(&mut self, purpose: Purpose, sent: Nanos, done: Nanos, compares_hold: Option<bool>) -> QueryClosed {
-        self.workers += 1;
+    /// One request. `compares_hold` is none if it times out.
+    fn request(&mut self, purpose: Purpose, orders: Vec<OrderKey>, [sent, done]: [Nanos; 2], compares_hold: Option<bool>) {
         let id = CallId { worker: self.workers, sequence: 1 };
         let (request, body) = match purpose {
             Purpose::Put => (Request::Put(Put::default()), ResponseBody::Put { prev_kv: None }),
-            Purpose::Update => (
-                Request::Txn(Txn {
-                    compares: vec![Compare {
-                        key: Blob::default(),
-                        range_end: Blob::default(),
-                        target: CompareTarget::Version(0),
-                        relation: Relation::Equal,
-                    }],
-                    ..Txn::default()
-                }),
-                ResponseBody::Txn { succeeded: compares_hold == Some(true), responses: Vec::new() },
-            ),
+            Purpose::Update | Purpose::Purchase => {
+                let (key, range_end) = Default::default();
+                let compares = vec![Compare { key, range_end, target: CompareTarget::Version(0), relation: Relation::Equal }];
+                let succeeded = compares_hold == Some(true);
+                let put = succeeded.then_some(TxnResponse { revision: 1, body: ResponseOp::Put { prev_kv: None } });
+                let txn = Txn { compares, success: vec![TxnOp::Put(Put::default())], ..Txn::default() };
+                (Request::Txn(txn), ResponseBody::Txn { succeeded, responses: Vec::from_iter(put) })
+            }
+            Purpose::Lease => (Request::LeaseGrant { id: 0, ttl: 60 }, ResponseBody::Lease { id: self.workers.into(), ttl: 60 }),
+            Purpose::Lock => (Request::Lock { name: Blob::default(), lease: 1 }, ResponseBody::Lock { key: Blob::default() }),
             _ => (Request::Range(Range::default()), ResponseBody::Range(RangeResponse::default())),
         };
         let outcome = compares_hold.map_or_else(timeout, |_| CallOutcome::Ok(Response { member_id: 1, revision: 1, raft_term: 1, body }));
-        self.events.push(Event::Invoke(Invoke { id, member: MemberIndex(0), sent, purpose, orders: Vec::new(), request }));
+        self.events.push(Event::Invoke(Invoke { id, member: MemberIndex(0), sent, purpose, orders, request }));
         self.events.push(Event::Return(Return { id, done, outcome, retried: false }));
-        QueryClosed { worker: self.workers, purpose, due: sent, sent, done, responded: compares_hold.is_some() }
+    }
+
+    /// An operation that consists of one request.
+    fn operation(&mut self, purpose: Purpose, [sent, done]: [Nanos; 2], compares_hold: Option<bool>) {
+        let order = (purpose == Purpose::Purchase).then(|| self.place_order(sent));
+        self.workers += 1;
+        self.request(purpose, Vec::from_iter(order), [sent, done], compares_hold);
+        let outcome = match compares_hold {
+            Some(true) => OrderOutcome::Sold { revision: 1 },
+            Some(false) => OrderOutcome::Conflict,
+            None => OrderOutcome::Unknown,
+        };
+        let query = QueryClosed { worker: self.workers, purpose, due: sent, sent, done, responded: compares_hold.is_some() };
+        let closed = order.map(|order| Event::OrderClosed(OrderClosed { order, done, outcome, paid_cents: 0, attempts: 1 }));
+        self.events.push(closed.unwrap_or(Event::QueryClosed(query)));
     }
 }
 
 fn random_run(seed: u64, mix: &[Purpose], arrivals: &'static str, fault: Option<(u64, u64)>, loss: Loss) -> Run {
     let (mut random, mut history) = (ChaCha8Rng::seed_from_u64(seed), History::lasting(LENGTH_MS * MS));
-    history.arrivals = Some(arrivals);
+    (history.arrivals, history.is_program) = (Some(arrivals), arrivals == PROGRAM);
     if let Some((from, until)) = fault.filter(|_| loss != Loss::Fault) {
         history.fault(from * MS, until * MS);
     }
@@ -84,11 +123,11 @@ fn random_run(seed: u64, mix: &[Purpose], arrivals: &'static str, fault: Option<
         let (purpose, took, holds) = (mix[random.random_range(0..mix.len())], random.random_range(1..30), random.random_bool(0.7));
         let done = fault.filter(|(from, until)| (*from..*until).contains(&(sent + took))).map_or(sent, |(_, until)| until) + took;
         let gives_up = loss == Loss::SlowResponses && done > sent + 300;
-        let closed = history.operation(purpose, sent * MS, if gives_up { sent + 300 } else { done } * MS, (!gives_up).then_some(holds));
-        history.events.push(Event::QueryClosed(closed));
+        history.operation(purpose, [sent * MS, if gives_up { sent + 300 } else { done } * MS], (!gives_up).then_some(holds));
     }
     // The key that a client reads back when it closes.
-    history.operation(Purpose::Range, (LENGTH_MS + 900) * MS, (LENGTH_MS + 901) * MS, Some(true));
+    history.workers += 1;
+    history.request(Purpose::Range, Vec::new(), [(LENGTH_MS + 900) * MS, (LENGTH_MS + 901) * MS], Some(true));
     for (at, member) in iproduct!((50..LENGTH_MS + 1_000).step_by(300), 0..2) {
         let stall = fault.filter(|_| member == 1);
         let fast = stall.filter(|(from, until)| (*from..*until).contains(&at)).map_or(at, |(from, _)| from);
@@ -103,6 +142,8 @@ fn random_run(seed: u64, mix: &[Purpose], arrivals: &'static str, fault: Option<
         Event::Invoke(invoke) => invoke.sent,
         Event::Return(returned) => returned.done,
         Event::QueryClosed(closed) => closed.done,
+        Event::OrderPlaced(placed) => placed.sent,
+        Event::OrderClosed(closed) => closed.done,
         Event::Metrics(sample) => sample.at,
         Event::Fault(fault) => fault.at,
         Event::Phase(began) => began.at,
@@ -115,12 +156,23 @@ fn assert_statements_agree(run: &Run, mix: &[Purpose]) {
     let result = &run.report.result;
     let (load, text) = (&result.load, summary::render_with(result, Verbosity::Verbose, Screen::plain(400)));
     let availability = &result.availability.as_ref().unwrap().whole;
-    let has_reads = mix.iter().any(|purpose| matches!(purpose, Purpose::Range | Purpose::Get));
+    let has_reads = mix.iter().any(|purpose| matches!(purpose, Purpose::Range | Purpose::Get | Purpose::Search));
     assert_eq!(run.report.statistics.reliance.has(Guarantee::LinearizableReads), has_reads, "{text}");
     assert!(availability.read_outage.is_some() || !has_reads, "{text}");
     assert_eq!(text.contains("no request failed"), load.failed_operations == Some(0), "{text}");
     assert_eq!(text.contains("most often with"), load.failed_operations != Some(0), "{text}");
-    assert_eq!(load.attempts.is_some(), mix.contains(&Purpose::Update), "{text}");
+    assert_eq!(load.attempts.is_some(), mix.contains(&Purpose::Update) || mix.contains(&Purpose::Purchase), "{text}");
+    let untested = result.coverage.summary().unwrap_or_default();
+    let unused = untested.split('.').find(|sentence| sentence.contains("did not exercise")).unwrap_or_default();
+    for (purposes, name) in RELIED_ON {
+        assert_eq!(unused.contains(name), !purposes.iter().any(|purpose| mix.contains(purpose)), "{name}: {untested}\n{text}");
+    }
+    assert!(has_reads || !claims::sentences(result).concat().contains("linearizable"), "{text}");
+    let OrderCounts { sold, gave_up, failed, .. } = load.order_counts();
+    assert_eq!((sold + gave_up + failed, sold > 0), (load.orders(), mix.contains(&Purpose::Purchase)), "{text}");
+    let row = MatrixRow::new(result, String::new());
+    assert_eq!((row.sold, row.conflict, row.failed), (sold, gave_up, Some(failed)));
+    assert!(failed == 0 || text.contains(&format!("{gave_up} gave up + {failed} failed")), "{text}");
     assert!(load.operations_per_second <= load.offered as f64 / load.seconds, "{text}");
     assert!(result.limited_by.by != LimitKind::Nothing || load.succeeded_in_time() * 10 >= load.offered * 9, "{text}");
 }
@@ -128,10 +180,14 @@ fn assert_statements_agree(run: &Run, mix: &[Purpose]) {
 #[test]
 fn statements_agree_and_less_evidence_never_meets_an_objective() {
     for (seed, (mix, arrivals, fault)) in (0..).zip(iproduct!(MIXES, LOOPS, FAULTS_MS)) {
+        // A program's orders are not recorded.
+        if arrivals == PROGRAM && mix.contains(&Purpose::Purchase) {
+            continue;
+        }
         let whole = random_run(seed, mix, arrivals, fault, Loss::Nothing);
         assert_statements_agree(&whole, mix);
-        // How a load arrives makes no difference to these objectives.
-        if fault.is_none() || arrivals != OPEN_LOOP {
+        // Each run takes a while, so only open-loop loads lose evidence under every fault.
+        if fault.is_none() || seed % 2 == 0 && arrivals != OPEN_LOOP {
             continue;
         }
         let not_met: Vec<_> = OBJECTIVES.into_iter().filter(|objective| whole.decide(objective).outcome != Met).collect();
@@ -146,12 +202,23 @@ fn statements_agree_and_less_evidence_never_meets_an_objective() {
 }
 
 #[test]
+fn the_pauses_of_a_load_that_ticketcd_slowed_down_are_no_outage() {
+    let mut result = random_run(0, &[Purpose::Put], OPEN_LOOP, None, Loss::Nothing).report.result;
+    let shown = |result: &_| {
+        let text = summary::render_with(result, Verbosity::Verbose, Screen::plain(400));
+        [text.contains("longest: writes"), figures(result).contains_key("outage.write.max")]
+    };
+    assert_eq!(shown(&result), [true; 2]);
+    result.impact = Some(Impact { held_back: HeldBack { for_leases: 1, for_space: 0 }, ..Impact::default() });
+    assert_eq!(shown(&result), [false; 2]);
+}
+
+#[test]
 fn attempts_are_counted_for_each_success() {
     let mut history = History::lasting(1_000 * MS);
     for (number, holds) in (0..).zip([Some(false), Some(false), Some(true), None, Some(false), Some(true)]) {
         // One client sends them all.
-        history.workers = 0;
-        history.operation(Purpose::Update, number * 10 * MS, (number * 10 + 1) * MS, holds);
+        history.request(Purpose::Update, Vec::new(), [number * 10 * MS, (number * 10 + 1) * MS], holds);
     }
     let run = history.into_run();
     assert_eq!(run.report.result.load.attempts, Some(AttemptsResult { succeeded: 2, failed_compares: 3, failed_in_a_row_max: 2 }));

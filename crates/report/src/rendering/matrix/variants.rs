@@ -10,8 +10,9 @@ use ticketcd_base::terminal::Screen;
 use super::{MatrixResult, MatrixRow, VariantResult, link, worst_code};
 use crate::deciding::result::RunVerdict;
 use crate::deciding::spread::MetricSpread;
-use crate::measuring::latency::{LatencyFigure, is_load};
-use crate::numbers::{count, counted, percent, with_unit};
+use crate::measuring::latency::is_load;
+use crate::measuring::reading::Reading;
+use crate::numbers::{count, counted, percent};
 use crate::rendering::operation_table::operation_title;
 use crate::rendering::summary::verdict_word;
 use crate::table::{Table, capitalized};
@@ -50,7 +51,7 @@ pub(crate) fn figures(matrix: &MatrixResult) -> Vec<Figure> {
     if values(Metric::Capacity).next().is_none() {
         figures.push(figure("throughput", Metric::OperationsPerSecond));
         figures.extend([figure("sold", Metric::PurchasesPerSecond), figure("errors", Metric::FailedShare)]);
-        let rare = [figure("shed", Metric::ShedShare), figure("conflicts", Metric::ConflictShare)];
+        let rare = [figure("shed", Metric::ShedShare), figure("gave up", Metric::ConflictShare)];
         figures.extend(rare.into_iter().filter(|figure| values(figure.metric).any(|share| share > 0.0)));
         let has_retries = values(Metric::AttemptsPerSuccess).any(|attempts| attempts > 1.0);
         figures.extend(has_retries.then(|| figure("attempts", Metric::AttemptsPerSuccess)));
@@ -100,20 +101,15 @@ fn worst_run<'a>(matrix: &'a MatrixResult, variant: &'a VariantResult) -> Option
     runs_of(matrix, variant).min_by_key(|row| row.exit_code != worst)
 }
 
-fn cell(matrix: &MatrixResult, variant: &VariantResult, figure: &Figure) -> String {
-    let Some(spread) = figure.of(variant) else { return "-".to_owned() };
+fn median(matrix: &MatrixResult, variant: &VariantResult, figure: &Figure) -> Option<Reading> {
+    let spread = figure.of(variant)?;
     let is_approximate = |row: &MatrixRow| match figure.metric {
         Metric::Latency { operation, statistic, .. } => {
             row.timed.get(&operation.name()).is_some_and(|timed| *timed < statistic.operations_min())
         }
         _ => false,
     };
-    let mark = match (spread.is_lower_bound, runs_of(matrix, variant).any(is_approximate)) {
-        (true, _) => "≥",
-        (false, true) => "~",
-        (false, false) => "",
-    };
-    format!("{mark}{}", with_unit(spread.median, spread.unit))
+    Some(Reading { is_uncertain: runs_of(matrix, variant).any(is_approximate), ..spread.reading(spread.median) })
 }
 
 /// The shortest ending of a key that no other varied key has: `election_timeout` for `cluster.election_timeout`.
@@ -149,7 +145,8 @@ pub(crate) fn table(matrix: &MatrixResult, figures: &[Figure], has_verdicts: boo
         let verdict = has_verdicts.then(|| worst.map_or("not run", |row| verdict_word(row.verdict)).to_owned());
         let runs = has_runs.then(|| count(runs_of(matrix, variant).filter(|row| !row.figures.is_empty()).count() as u64));
         let values = variant.settings.iter().map(|setting| setting.value.clone());
-        let cells = values.chain(verdict).chain(runs).chain(figures.iter().map(|figure| cell(matrix, variant, figure)));
+        let medians = figures.iter().map(|figure| median(matrix, variant, figure).map_or_else(|| "-".to_owned(), Reading::in_cell));
+        let cells = values.chain(verdict).chain(runs).chain(medians);
         table.row(worst.map_or("", |row| row.verdict.tone().class), worst.map(link).unwrap_or_default(), cells);
     }
     table
@@ -182,11 +179,9 @@ pub(crate) fn notes(matrix: &MatrixResult) -> Vec<String> {
         notes.extend(row.reason.as_ref().map(|reason| format!("{} ({}): {reason}", row.directory, verdict_word(row.verdict))));
     }
     let figures = figures(matrix);
-    let cells: Vec<String> =
-        matrix.variants.iter().cartesian_product(&figures).map(|(variant, figure)| cell(matrix, variant, figure)).collect();
-    let has_mark = |mark: char| cells.iter().any(|cell| cell.starts_with(mark));
-    notes.extend(has_mark('~').then(LatencyFigure::legend));
-    notes.extend(has_mark('≥').then(|| LOWER_BOUND.to_owned()));
+    let medians = matrix.variants.iter().cartesian_product(&figures).filter_map(|(variant, figure)| median(matrix, variant, figure));
+    notes.extend(medians.clone().any(|median| median.is_uncertain && !median.is_lower_bound).then(Reading::legend));
+    notes.extend(medians.clone().any(|median| median.is_lower_bound).then(|| LOWER_BOUND.to_owned()));
     let has_fsync = figures.iter().any(|figure| figure.heading == FSYNC);
     notes.extend(has_fsync.then(|| format!("The {FSYNC} is the upper end of a bucket in the slowest member's histogram.")));
     let rejected = matrix.rows.iter().map(|row| row.rejected_operations).fold(0, u64::saturating_add);
@@ -196,11 +191,7 @@ pub(crate) fn notes(matrix: &MatrixResult) -> Vec<String> {
     notes.extend(
         matrix.rows.iter().filter_map(|row| row.stall_caveat.as_deref()).unique().map(|caveat| format!("{}.", capitalized(caveat))),
     );
-    let disturbed: Vec<f64> = matrix.rows.iter().filter_map(|row| row.disturbed_share).collect();
-    if let Some(most) = disturbed.iter().copied().reduce(f64::max) {
-        let (runs, most) = (counted(disturbed.len() as u64, "run"), percent(most));
-        notes.push(format!("Other programs disturbed {runs} and took up to {most} of the CPU time. Repeat the matrix on an idle machine."));
-    }
+    notes.extend(disturbed(matrix));
     notes.push(match (matrix.repetitions, has_faults(matrix)) {
         (1, false) => "Each variant ran once, so a difference may be noise. Add --runs 3 to find out.".to_owned(),
         (1, true) => {
@@ -211,4 +202,12 @@ pub(crate) fn notes(matrix: &MatrixResult) -> Vec<String> {
     notes
 }
 
-const LOWER_BOUND: &str = "≥ at least: operations timed out or were shed, an outage had not ended, or a search found no limit";
+/// The warning that other programs disturbed some of the runs.
+pub(super) fn disturbed(matrix: &MatrixResult) -> Option<String> {
+    let shares = matrix.rows.iter().filter_map(|row| row.disturbed_share);
+    let (runs, most) = (counted(shares.clone().count() as u64, "run"), percent(shares.reduce(f64::max)?));
+    Some(format!("Other programs disturbed {runs} and took up to {most} of the CPU time. Repeat the matrix on an idle machine."))
+}
+
+const LOWER_BOUND: &str =
+    "≥ at least: operations timed out or were shed, an outage had not ended, a search found no limit, or a member was not measured";

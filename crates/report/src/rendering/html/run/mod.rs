@@ -12,7 +12,6 @@ use super::findings::{self, FindingDetails};
 use super::timeline::Timeline;
 use super::{faults, latency, tiles, trends};
 use crate::deciding::result::{RunKind, RunResult};
-use crate::measuring::bottleneck::LimitKind;
 use crate::numbers::{count, counted, money};
 use crate::rendering::conclusion::{Conclusion, conclusion};
 use crate::rendering::load_lines::{self, receipts_cents};
@@ -47,8 +46,7 @@ impl<'run> Page<'run> {
     }
 
     fn bottleneck(&self) -> Option<&str> {
-        let limit = &self.result.limited_by;
-        (limit.by != LimitKind::NotKnown).then_some(&limit.sentence)
+        self.result.limited_by.shown()
     }
 
     /// What was run, on what, and when.

@@ -6,57 +6,72 @@ use crate::deciding::result::{RunKind, RunResult};
 use crate::measuring::coverage::Guarantee;
 use crate::table::capitalized;
 
-/// A clause of the verdict, and the evidence for it: pairs of a check that must have passed and a count of it that must not be 0.
-type Claim = (&'static str, &'static [(&'static str, &'static str)]);
+#[derive(Clone, Copy)]
+enum Claim {
+    NoOversell,
+    NoLostOrder,
+    Revenue,
+    NoLostWrite,
+    Reads,
+    SameData,
+    KeptData,
+}
 
-const NO_OVERSELL: Claim = ("no ticket was oversold", &[("oversell", "sales")]);
-const NO_LOST_ORDER: Claim = ("no order was lost or duplicated", &[("ledger", "acknowledged")]);
-const REVENUE: Claim = ("revenue adds up", &[("revenue", "receipts")]);
-const NO_LOST_WRITE: Claim = ("no acknowledged write was lost", &[("authorship", "acknowledged")]);
-const READS: Claim = ("reads were linearizable", &[("real_time", "operations_compared"), ("reads", "ranges")]);
-const SAME_DATA: Claim = ("all members hold the same data", &[("divergence", "deliveries_compared"), ("replicas", "comparisons")]);
-const RESTARTED: Claim = ("the only member kept its data across a restart", &[("replicas", "members_restarted")]);
+impl Claim {
+    /// Whether the run has the evidence: each check passed and counted something, and the load itself relied on the guarantee.
+    fn holds(self, result: &RunResult) -> bool {
+        let counted = |check: &str, evidence: &str| {
+            let passed = result.finding(check).filter(|finding| finding.verdict == Verdict::Pass);
+            passed.and_then(|finding| finding.evidence.get(evidence)).is_some_and(|count| *count > 0)
+        };
+        let (coverage, is_alone) = (&result.coverage, result.members.len() == 1);
+        match self {
+            Self::NoOversell => counted("oversell", "sales"),
+            Self::NoLostOrder => counted("ledger", "acknowledged"),
+            Self::Revenue => counted("revenue", "receipts"),
+            // The claim about orders includes this one.
+            Self::NoLostWrite => {
+                counted("authorship", "acknowledged") && coverage.has(Guarantee::Writes) && !Self::NoLostOrder.holds(result)
+            }
+            // `real_time` also compares writes, and `reads` also checks serializable reads.
+            Self::Reads => {
+                counted("real_time", "operations_compared") && counted("reads", "ranges") && coverage.has(Guarantee::LinearizableReads)
+            }
+            Self::SameData => !is_alone && counted("divergence", "deliveries_compared") && counted("replicas", "comparisons"),
+            Self::KeptData => is_alone && counted("replicas", "members_restarted"),
+        }
+    }
+
+    /// Its clause, if it holds.
+    fn clause(self, result: &RunResult) -> Option<String> {
+        let has_planned_loss = result.restores.iter().any(|restore| restore.lost_writes + restore.lost_orders > 0);
+        let exception = if has_planned_loss { " except in the planned recovery" } else { "" };
+        self.holds(result).then(|| match self {
+            Self::NoOversell => "no ticket was oversold".to_owned(),
+            Self::NoLostOrder => format!("no order was lost or duplicated{exception}"),
+            Self::Revenue => "revenue adds up".to_owned(),
+            Self::NoLostWrite => format!("no acknowledged write was lost{exception}"),
+            Self::Reads if result.coverage.has(Guarantee::SerializableReads) => "no linearizable read was stale".to_owned(),
+            Self::Reads => "reads were linearizable".to_owned(),
+            Self::SameData if result.coverage.key_prefix.is_some() => {
+                format!("the {} members hold the same values for this run's keys", result.members.len())
+            }
+            Self::SameData => "all members hold the same data".to_owned(),
+            Self::KeptData => "the only member kept its data across a restart".to_owned(),
+        })
+    }
+}
 
 /// The sentences of a passing verdict: one about the sale if there was one, one about etcd, and one for each limit of their scope.
 pub(crate) fn sentences(result: &RunResult) -> Vec<String> {
-    let sale = [NO_OVERSELL, NO_LOST_ORDER, REVENUE].map(|claim| shown(claim, result));
-    // The claim about orders says this already.
-    let writes = shown(NO_LOST_WRITE, result).filter(|_| result.coverage.has(Guarantee::Writes) && shown(NO_LOST_ORDER, result).is_none());
-    let mut sentences: Vec<String> = [sale, [writes, reads(result), members(result)]].into_iter().filter_map(sentence).collect();
+    use Claim::{KeptData, NoLostOrder, NoLostWrite, NoOversell, Reads, Revenue, SameData};
+    let groups: [&[Claim]; 2] = [&[NoOversell, NoLostOrder, Revenue], &[NoLostWrite, Reads, SameData, KeptData]];
+    let mut sentences: Vec<String> = groups.into_iter().filter_map(|claims| sentence(claims, result)).collect();
     if sentences.is_empty() {
         sentences.push("No violation was found, but the run made no write or read that could be checked.".to_owned());
     }
     sentences.extend(limits(result));
     sentences
-}
-
-/// The clause of a claim, if the run has the evidence for it.
-fn shown((clause, needs): Claim, result: &RunResult) -> Option<String> {
-    let has_evidence = |(check, evidence): &(&str, &str)| {
-        let mut passed = result.checks.iter().filter(|finding| finding.name == *check && finding.verdict == Verdict::Pass);
-        passed.any(|finding| finding.evidence.get(*evidence).is_some_and(|count| *count > 0))
-    };
-    let is_about_loss = [NO_LOST_ORDER.0, NO_LOST_WRITE.0].contains(&clause);
-    let has_planned_loss = result.restores.iter().any(|restore| restore.lost_writes + restore.lost_orders > 0);
-    let exception = if is_about_loss && has_planned_loss { " except in the planned recovery" } else { "" };
-    needs.iter().all(has_evidence).then(|| format!("{clause}{exception}"))
-}
-
-fn reads(result: &RunResult) -> Option<String> {
-    // `real_time` also compares writes, and `reads` also checks serializable reads.
-    let clause = shown(READS, result).filter(|_| result.coverage.has(Guarantee::LinearizableReads))?;
-    Some(if result.coverage.has(Guarantee::SerializableReads) { "no linearizable read was stale".to_owned() } else { clause })
-}
-
-fn members(result: &RunResult) -> Option<String> {
-    if result.members.len() == 1 {
-        return shown(RESTARTED, result);
-    }
-    let clause = shown(SAME_DATA, result)?;
-    Some(match result.coverage.key_prefix {
-        Some(_) => format!("the {} members hold the same values for this run's keys", result.members.len()),
-        None => clause,
-    })
 }
 
 /// What a reader could take the claims to include, although it was not checked.
@@ -71,8 +86,8 @@ fn limits(result: &RunResult) -> impl Iterator<Item = String> {
     [prefix, replicas, store, program].into_iter().flatten()
 }
 
-fn sentence(clauses: [Option<String>; 3]) -> Option<String> {
-    let clauses: Vec<String> = clauses.into_iter().flatten().collect();
+fn sentence(claims: &[Claim], result: &RunResult) -> Option<String> {
+    let clauses: Vec<String> = claims.iter().filter_map(|claim| claim.clause(result)).collect();
     let text = match clauses.split_last()? {
         (only, []) => only.clone(),
         (last, others) => format!("{}, and {last}", others.join(", ")),

@@ -1,10 +1,18 @@
-//! The reasons for a verdict. Each holds the evidence that it rests on, and this module alone puts it into English.
+//! What a result states. Each statement is a value that holds its evidence, and this module alone puts it into English.
+//!
+//! This file has the reasons for a verdict. The other files have the claims of a pass, the notes, and the diagnoses.
+
+pub(crate) mod claims;
+mod diagnoses;
+pub(crate) mod notes;
 
 use std::fmt;
 
 use ticketcd_history::annotation::RejectionCause;
 use ticketcd_history::event::LoadStopped;
+use ticketcd_history::invalid::InvalidReason;
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding};
+use ticketcd_judge::explain::Explain as _;
 
 use crate::deciding::objectives::ObjectiveResult;
 use crate::deciding::result::meaning_of_kind;
@@ -14,6 +22,7 @@ use crate::measuring::rollback::Rollback;
 use crate::measuring::statistics::LoadResult;
 use crate::measuring::windows::FaultResult;
 use crate::numbers::{count, counted, nonzero_counts, rate, times};
+use crate::table::capitalized;
 
 /// A reason for a verdict. Faults are numbered from 1.
 pub(crate) enum Statement<'run> {
@@ -30,6 +39,8 @@ pub(crate) enum Statement<'run> {
     },
     Rollback(&'run Rollback),
     Inconclusive(&'run Finding),
+    /// The names of further inconclusive checks, which are not explained one by one.
+    MoreInconclusive(Vec<&'run str>),
     NoCheckRan,
     Objective(&'run ObjectiveResult),
     ScenarioUnreadable(&'run str),
@@ -50,8 +61,24 @@ pub(crate) enum Statement<'run> {
         all: u64,
         error: Option<&'run RequestError>,
     },
-    /// What the run, a user's program or the record itself reported, in its own words.
+    /// `fault` began with the fewest in flight. Without faults, the peak counts.
+    TooFewInFlight {
+        fault: Option<usize>,
+        in_flight: u64,
+        minimum: u32,
+        is_sale: bool,
+    },
+    Invalid(&'run InvalidReason),
+    /// A clause about a user's program, the record or the environment. It may begin with a name, so its case is kept.
     Reported(String),
+}
+
+impl Statement<'_> {
+    /// Some statements end with another program's words, which may lack a full stop. A command gets none, so that it can be copied.
+    pub(crate) fn sentence(&self) -> String {
+        let text = self.to_string();
+        if text.ends_with(['.', '`']) { text } else { text + "." }
+    }
 }
 
 impl fmt::Display for Statement<'_> {
@@ -84,6 +111,7 @@ impl fmt::Display for Statement<'_> {
                     (None, None) => Ok(()),
                 }
             }
+            Self::MoreInconclusive(checks) => write!(out, "These checks are inconclusive too: {}.", checks.join(", ")),
             Self::NoCheckRan => out.write_str("No check ran."),
             Self::Objective(objective) => out.write_str(&objective.sentence),
             Self::ScenarioUnreadable(reason) => {
@@ -105,7 +133,9 @@ impl fmt::Display for Statement<'_> {
             ),
             Self::NothingCompleted(stopped) => {
                 let advice = match stopped {
-                    Some(_) => "The load was stopped before the database could reach its quota, so write less or use a shorter load.warm_up.",
+                    Some(_) => {
+                        "The load was stopped before the database could reach its quota, so write less or use a shorter load.warm_up."
+                    }
                     None => "Check the members' logs, or use a longer load.duration.",
                 };
                 write!(out, "No operation was completed in the measurement window. {advice}")
@@ -124,13 +154,12 @@ impl fmt::Display for Statement<'_> {
                 counted(load.orders(), "order")
             ),
             Self::NothingSold(load) => {
-                let [sold_out, conflict, rejected, unknown] = [load.sold_out, load.conflict, load.rejected, load.unknown].map(count);
-                let late = if load.sold > 0 { format!(", {} sold later", count(load.sold)) } else { String::new() };
+                let orders = [load.order_counts().unsold(), nonzero_counts(&[(load.sold, "sold later")])].concat();
                 write!(
                     out,
-                    "Nothing was sold in the measurement window ({sold_out} sold out, {conflict} gave up, {rejected} rejected, {unknown} \
-                     without a response{late}), so the run did not test selling. Use a longer load.duration, more stock (dataset.stock) or \
-                     fewer buyers (load.buyers)."
+                    "Nothing was sold in the measurement window ({}), so the run did not test selling. Use a longer load.duration, more \
+                     stock (dataset.stock) or fewer buyers (load.buyers).",
+                    if orders.is_empty() { "no order was placed".to_owned() } else { orders.join(", ") }
                 )
             }
             Self::MostShed { shed, offered, per_second } => write!(
@@ -143,12 +172,20 @@ impl fmt::Display for Statement<'_> {
             ),
             Self::MostFailed { failed, all, error } => write!(
                 out,
-                "While no fault was active, {} of {} operations failed{}, so the checks cover only the few that succeeded. Fix the cause of \
-                 these errors, or lower the load.",
+                "While no fault was active, {} of {} operations failed{}, so the checks cover only the few that succeeded. Fix the cause \
+                 of these errors, or lower the load.",
                 count(*failed),
                 count(*all),
                 most_often(*error)
             ),
+            Self::TooFewInFlight { fault, in_flight, minimum, is_sale } => write!(
+                out,
+                "{}, the load had {} in flight, but load.in_flight_min demands {}. Add clients (load.buyers) or lower the minimum.",
+                fault.map_or_else(|| "At the peak".to_owned(), |fault| format!("When fault {fault} began")),
+                counted(*in_flight, if *is_sale { "purchase transaction" } else { "request" }),
+                count((*minimum).into())
+            ),
+            Self::Invalid(reason) => out.write_str(&capitalized(&reason.in_words())),
             Self::Reported(text) => out.write_str(text),
         }
     }
@@ -156,5 +193,5 @@ impl fmt::Display for Statement<'_> {
 
 /// What follows a count of failures.
 pub(crate) fn most_often(error: Option<&RequestError>) -> String {
-    error.map(|error| format!(" (most often with \"{}\")", error.in_words())).unwrap_or_default()
+    error.map(|error| format!(", most often with \"{}\"", error.in_words())).unwrap_or_default()
 }

@@ -1,0 +1,130 @@
+//! What a reader should know about a run, although it changes no verdict.
+
+use std::fmt;
+
+use ticketcd_history::event::LoadStopped;
+use ticketcd_history::run_info::{Gateway, Restored, WorkloadKind};
+use ticketcd_judge::core::check::CheckInfo;
+
+use crate::deciding::result::{DEVELOPMENT_BUILD, RunResult};
+use crate::measuring::list_sizes::Lists;
+use crate::measuring::upgrade::UpgradeChange;
+use crate::numbers::{MIB, count, counted, mebibytes, size};
+use crate::table::capitalized;
+
+pub(crate) enum Note<'run> {
+    /// A check that is not possible, because others used the cluster too.
+    LeftOut(&'run CheckInfo),
+    /// The members were not compared, because they were behind this gateway.
+    NotCompared(Gateway),
+    Lists(Lists),
+    StoppedEarly(&'run LoadStopped),
+    TokensRenewed(u64),
+    ScenarioModified,
+    DevelopmentBuild,
+    /// A user's data was upgraded from 3.5 to 3.6. Only a data directory with its WAL can show the known blockers.
+    UpgradeBlockers {
+        has_wal: bool,
+    },
+    SpaceAlarmDisarmed,
+    CorruptionAlarmDisarmed,
+    UserAdded,
+}
+
+impl Note<'_> {
+    /// The notes of a run whose members began with a snapshot or a data directory.
+    pub(crate) fn of_restored(restored: Restored, result: &RunResult) -> impl Iterator<Item = Note<'static>> + use<> {
+        let reaches_3_6 = |change: &UpgradeChange| matches!(change, UpgradeChange::Member { to: Some(to), .. } if to.starts_with("3.6."));
+        let began_before = ["3.4.", "3.5."].iter().any(|line| result.etcd.version.starts_with(line));
+        let leaves_3_5 = began_before && result.upgrade.iter().any(|step| reaches_3_6(&step.change));
+        let notes = [
+            leaves_3_5.then_some(Note::UpgradeBlockers { has_wal: restored.has_wal }),
+            restored.had_space_alarm.then_some(Note::SpaceAlarmDisarmed),
+            restored.had_corruption_alarm.then_some(Note::CorruptionAlarmDisarmed),
+            restored.has_authentication.then_some(Note::UserAdded),
+        ];
+        notes.into_iter().flatten()
+    }
+}
+
+impl fmt::Display for Note<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::LeftOut(check) => {
+                write!(
+                    out,
+                    "The check `{}` is not possible on an existing cluster: {}.",
+                    check.name.replace('_', " "),
+                    check.if_shared.why()
+                )
+            }
+            Self::NotCompared(Gateway::Balancer) => out.write_str(
+                "Several members responded at one address, so they were not compared (check: replicas), and their metrics were not read.",
+            ),
+            Self::NotCompared(Gateway::Proxy) => out.write_str(
+                "A grpc-proxy responded for the cluster, so the members were not compared (check: replicas), and their metrics were not \
+                 read. Serializable reads may come from the proxy's cache, so they were not compared with earlier reads (check: \
+                 serializable).",
+            ),
+            Self::Lists(lists) => write_lists(lists, out),
+            Self::StoppedEarly(LoadStopped::NearQuota { member, database_bytes, quota_bytes }) => {
+                let ([database, quota], name) = ([*database_bytes, *quota_bytes].map(|bytes| mebibytes(bytes as f64 / MIB)), member.name());
+                write!(
+                    out,
+                    "The load was stopped early to leave room for the clean-up, when {name}'s database had reached {database} of its \
+                     {quota} quota."
+                )
+            }
+            Self::TokensRenewed(tokens) => write!(
+                out,
+                "{} had to be renewed during the run, because members rejected tokens that had expired or been revoked.",
+                counted(*tokens, "auth token")
+            ),
+            Self::ScenarioModified => {
+                out.write_str("scenario.toml was modified after the run (its hash differs); its current objectives and waivers are used.")
+            }
+            Self::DevelopmentBuild => write!(out, "{}.", capitalized(DEVELOPMENT_BUILD)),
+            Self::UpgradeBlockers { has_wal: false } => out.write_str(
+                "A snapshot cannot show the known blockers of an upgrade from 3.5 to 3.6 (v2 content, stale members, lost promotions), \
+                 because it contains no v2 store or WAL, and restoring it replaces the membership. To test for them, pass a copy of each \
+                 member's data directory, including member/wal, to --snapshot. You can also find v2 content with `etcdutl check v2store` \
+                 (3.5.32 or later).",
+            ),
+            Self::UpgradeBlockers { has_wal: true } => out.write_str(
+                "None of the known blockers (v2 content, stale members, lost promotions) prevents upgrading this data directory from 3.5 \
+                 to 3.6. The other members' data directories may differ, so test them too.",
+            ),
+            Self::SpaceAlarmDisarmed => out.write_str(
+                "The alarm NOSPACE was active in the snapshot, and was disarmed for this run. The source cluster rejects writes until you \
+                 free up space and run `etcdctl alarm disarm`.",
+            ),
+            Self::CorruptionAlarmDisarmed => out.write_str(
+                "The alarm CORRUPT was active in the snapshot, and was disarmed for this run. The source cluster's members hold different \
+                 data, and this run cannot tell which member is right.",
+            ),
+            Self::UserAdded => out.write_str(
+                "The snapshot has authentication enabled. The run added its own user with the root role to its copy of the data. The \
+                 snapshot's users were kept, but not tested.",
+            ),
+        }
+    }
+}
+
+fn write_lists(lists: &Lists, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+    let is_kv = lists.workload == WorkloadKind::Kv;
+    let (noun, (keys, bytes)) = (if is_kv { "key" } else { "object" }, lists.largest_response);
+    let (scope, advice) = match (is_kv, lists.is_of_all_namespaces) {
+        (true, _) => ("the whole key range", ""),
+        (false, true) => ("all namespaces", ""),
+        (false, false) => (
+            "one namespace",
+            " There is a namespace for every four clients, so more clients make each list smaller. To list all objects, set \
+             load.workload.kubernetes.list_all_namespaces.",
+        ),
+    };
+    write!(out, "Each list read {scope}: {}", counted(lists.mean, noun))?;
+    if lists.largest != lists.mean {
+        write!(out, " on average, and at most {}", count(lists.largest))?;
+    }
+    write!(out, ". The largest response had {} ({}).{advice}", counted(keys, noun), size(bytes as f64 / MIB))
+}
