@@ -1,13 +1,17 @@
 //! Which successes count in the rate of a window.
 //!
 //! The load begins with nothing in flight, so for one response time nothing can succeed. A cluster that keeps up makes good that loss just
-//! after the window. An operation that ends there counts if it was no slower than the first operations, which met no queue. Behind a
-//! cluster that does not keep up, the last operations are slower than the first ones, and so they don't count.
+//! after the window. An operation that ends there counts if it was about as fast as the first operations, which met no queue. Behind a
+//! cluster that does not keep up, the last operations are much slower than the first ones, and so they don't count.
 
 use ticketcd_history::Nanos;
 
 use crate::measuring::operations::{Outcome, Sample};
 use crate::measuring::windows::{RampUp, Window};
+
+/// An operation may be slower than the first ones by one part in this many. Otherwise a little jitter at the end of the window would
+/// exclude everything that is in flight.
+const JITTER_ONE_IN: u32 = 4;
 
 /// None if nothing succeeded, or if the clients could not start all operations at the end: then their number limited the queue.
 pub(crate) fn measure(samples: &[Sample], window: &Window) -> Option<RampUp> {
@@ -15,6 +19,7 @@ pub(crate) fn measure(samples: &[Sample], window: &Window) -> Option<RampUp> {
     let served = || load().filter(|sample| sample.outcome == Outcome::Succeeded);
     let first_success = served().map(Sample::done).min().filter(|done| window.contains(*done))?;
     let response_us = served().filter(|sample| sample.due < first_success).map(|sample| sample.response_us).max()?;
+    let response_us = response_us.saturating_add(response_us / JITTER_ONE_IN);
     let end = window.until.saturating_sub(u64::from(response_us) * 1_000);
     (!load().any(|sample| sample.outcome == Outcome::Shed && sample.due >= end)).then_some(RampUp { first_success, response_us })
 }

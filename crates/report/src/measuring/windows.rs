@@ -159,7 +159,7 @@ pub struct Window {
 #[derive(Clone, Copy, Debug)]
 pub struct RampUp {
     pub(crate) first_success: Nanos,
-    /// The longest response time among the operations that were due before the first success.
+    /// The longest response time among the operations that were due before the first success, plus an allowance for jitter.
     pub(crate) response_us: u32,
 }
 

@@ -227,6 +227,12 @@ fn a_cluster_that_keeps_up_reports_the_offered_rate_whatever_its_latency() {
 }
 
 #[test]
+fn a_little_jitter_at_the_end_does_not_lower_the_rate() {
+    let run = open_loop(|_, due| due + if due < 2_500 * MS { 500 } else { 560 } * MS);
+    assert_eq!(run.report.result.load.operations_per_second, 100.0);
+}
+
+#[test]
 fn a_queue_that_is_served_after_the_load_does_not_raise_the_rate() {
     let half_as_fast = open_loop(|number, _| (number * 20 + 10) * MS);
     assert_eq!((half_as_fast.report.result.load.operations_per_second, half_as_fast.report.result.load.succeeded_late), (50.0, 150));

@@ -187,7 +187,7 @@ fn statements_agree_and_less_evidence_never_meets_an_objective() {
         let whole = random_run(seed, mix, arrivals, fault, Loss::Nothing);
         assert_statements_agree(&whole, mix);
         // Each run takes a while, so only open-loop loads lose evidence under every fault.
-        if fault.is_none() || seed % 2 == 0 && arrivals != OPEN_LOOP {
+        if fault.is_none() || (u64::is_multiple_of(seed, 2) && arrivals != OPEN_LOOP) {
             continue;
         }
         let not_met: Vec<_> = OBJECTIVES.into_iter().filter(|objective| whole.decide(objective).outcome != Met).collect();
