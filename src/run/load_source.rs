@@ -12,9 +12,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::drain_and_audit::OpenShop;
 
-/// How much longer than planned a load may run to reach `load.operations_min`.
-pub(super) const EXTENSION_MAX: Duration = Duration::from_secs(30);
-
 /// A source of load that has written its keys and is warmed up.
 #[async_trait]
 pub(super) trait LoadSource: Send {

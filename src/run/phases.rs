@@ -18,7 +18,7 @@ use super::capacity::Outcomes;
 use super::context::{RunContext, failed};
 use super::drain_and_audit::{OpenShop, drain_and_audit};
 use super::exec::ProgramLoad;
-use super::load_source::{EXTENSION_MAX, LoadSource};
+use super::load_source::LoadSource;
 use super::setup::LoadOrigin;
 use super::workload_load::WorkloadLoad;
 
@@ -86,7 +86,7 @@ async fn end_load(
     let ended = async {
         time_up.run_until_cancelled(sleep_until((context.sink.instant(began) + settings.duration.0).into())).await;
         let extended = Instant::now();
-        while lacking().is_some() && extended.elapsed() < EXTENSION_MAX && !load_over.is_cancelled() {
+        while lacking().is_some() && extended.elapsed() < context.setup.extension_max && !load_over.is_cancelled() {
             sleep(COUNT_INTERVAL).await;
         }
         if let Some(reason) = lacking() {

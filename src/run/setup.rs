@@ -2,9 +2,11 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 use std::{fs, io};
 
 use ticketcd_base::platform;
+use ticketcd_base::settings::units::Span;
 use ticketcd_client::record::clock::wall_time;
 use ticketcd_history::driver::DriverInfo;
 use ticketcd_history::io_reason;
@@ -24,6 +26,9 @@ use super::planned::PlannedRun;
 use super::{RunOptions, host};
 use crate::drivers::Placement;
 use crate::scenario::{RunKind, fingerprint};
+
+/// For a scenario that runs as it is written.
+const EXTENSION_MAX: Span = Span::seconds(30);
 
 /// A run that could not be made.
 #[derive(Debug, thiserror::Error)]
@@ -88,6 +93,8 @@ pub(super) struct Setup {
     pub(super) options: RunOptions,
     /// The scenario for the drivers, in TOML. Its times are as written, whereas those in `options` are scaled.
     pub(super) recorded: String,
+    /// How much longer than planned the load may run to reach `load.operations_min`.
+    pub(super) extension_max: Duration,
     /// What breaks, and when.
     pub(super) plan: Plan,
     /// The run directory, absolute.
@@ -118,6 +125,7 @@ impl Setup {
         let supervisor = platform::current().this_program();
         // The record keeps the times as they were written, along with their factor. The run itself sees only the product.
         let recorded = options.scenario.to_toml();
+        let Span(extension_max) = options.scenario.time_factor().times(EXTENSION_MAX);
         options.scenario = options.scenario.scaled();
         let scenario = &options.scenario;
         let capabilities = prepared.capabilities();
@@ -170,7 +178,7 @@ impl Setup {
         if let LoadOrigin::Program(exec) = &load {
             exec.describe(scenario, &mut info);
         }
-        let setup = Self { options, recorded, plan, directory, prepared, supervisor, keys, info, load, in_pod, guard: None };
+        let setup = Self { options, extension_max, recorded, plan, directory, prepared, supervisor, keys, info, load, in_pod, guard: None };
         // Written again once the members are known. Written now so that a failure before that leaves a readable record.
         setup.write_info(&setup.info)?;
         Ok(setup)

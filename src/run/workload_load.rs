@@ -21,13 +21,14 @@ use tokio_util::task::AbortOnDropHandle;
 use super::capacity::{self, Outcomes};
 use super::context::{RunContext, failed, unless_stopped};
 use super::drain_and_audit::OpenShop;
-use super::load_source::{EXTENSION_MAX, LoadSource};
+use super::load_source::LoadSource;
 use super::setup::purchase_date;
 use crate::tasks::spawn;
 
 pub(super) struct WorkloadLoad<'run> {
     settings: &'run LoadSettings,
     load: Load,
+    extension_max: Duration,
     /// The calibrated rate that shares of a rate refer to, in operations per second.
     base_rate: f64,
     /// How the steps of a search for the highest rate went.
@@ -63,7 +64,8 @@ impl<'run> WorkloadLoad<'run> {
         context.enter(Phase::WarmUp).await;
         load.drive(Phase::WarmUp, settings.warm_up.0, base_rate, &context.stop).await;
         context.enter(Phase::Measurement).await;
-        Ok(Some(Self { settings, load, base_rate, outcomes, measurement_began: context.sink.now(), sale }))
+        let extension_max = settings.minimum_operations().map_or(Duration::ZERO, |_| context.setup.extension_max);
+        Ok(Some(Self { settings, load, extension_max, base_rate, outcomes, measurement_began: context.sink.now(), sale }))
     }
 }
 
@@ -82,8 +84,7 @@ impl LoadSource for WorkloadLoad<'_> {
             capacity::search(&mut self.load, self.base_rate, search.step.0, &mut self.outcomes, over).await;
         } else {
             // `over` ends the load as soon as it has done enough.
-            let extension = self.settings.minimum_operations().map_or(Duration::ZERO, |_| EXTENSION_MAX);
-            self.load.drive(Phase::Measurement, self.settings.duration.0 + extension, self.base_rate, over).await;
+            self.load.drive(Phase::Measurement, self.settings.duration.0 + self.extension_max, self.base_rate, over).await;
         }
     }
 
