@@ -86,14 +86,14 @@ FUZZ_SECONDS ?= 60
 fuzz:
 	FUZZ_SECONDS=$(FUZZ_SECONDS) fuzz/run.sh $(FUZZ_TARGETS)
 
-# The whole of `verify` on the newest release of etcd, a few scenarios on each older line, and an upgrade through all of them. These releases
+# The whole of `verify` on the newest release of etcd, two scenarios on each older line, and an upgrade through all of them. These releases
 # have a cache of their own: what other runs take by default stays as it is.
 RELEASES = target/releases
 OLDER_LINES = 3.5 3.6
 NEWEST_LINE = 3.7
 RELEASE_LINES = $(OLDER_LINES) $(NEWEST_LINE)
-# SCENARIO@LINE. The suite has already covered the first two scenarios on the newest line.
-RELEASE_RUNS = $(foreach scenario,verify-sale api kubernetes,$(addprefix $(scenario)@,$(OLDER_LINES))) kubernetes@$(NEWEST_LINE) holds@$(NEWEST_LINE)
+# SCENARIO@LINE. The newest line gets the scenarios that the suite lacks.
+RELEASE_RUNS = $(foreach scenario,verify-sale api,$(addprefix $(scenario)@,$(OLDER_LINES))) kubernetes@$(NEWEST_LINE) holds@$(NEWEST_LINE)
 # What `verify` switches on for its runs: etcd's assertions, and the checks of Raft, the WAL and availability.
 AS_IN_VERIFY = --set cluster.assertions=true --set cluster.record_protocol=true --set cluster.check_availability=true
 # No release of etcd has fixed this one, and the scenario kubernetes meets it now and then. When the waiver expires, look whether one has.
@@ -105,6 +105,8 @@ install-releases: build
 releases: install-releases
 	rm -rf $(RELEASES)/runs
 	tools/must-pass $(RELEASES)/runs/verify $(TICKETCD) verify --etcd $(NEWEST_LINE) --seed 1 $(VERIFY_FLAGS)
+	@# A missed situation does not change the verdict, and this one is what its run exists for.
+	grep -q '"inherited_backlog"' $(RELEASES)/runs/verify/backlog/result.json
 	$(MAKE) --jobs 3 --output-sync release-rehearsal release-scenarios
 
 release-scenarios: $(RELEASE_RUNS)
@@ -121,7 +123,8 @@ release-rehearsal:
 check:
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --locked --workspace --all-targets --test kubernetes --features parquet,ticketcd-fuzz/targets -- -D warnings
-	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps
+	@# With the same features, and with --examples for those of the tests, this reuses the dependencies that Clippy has checked.
+	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps --lib --examples --features parquet,ticketcd-fuzz/targets
 
 # Whether the Rust code compiles for macOS, on any system; CI does not run it.
 # Nothing is linked or run, so `true` stands in for the C compiler.

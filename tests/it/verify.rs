@@ -208,23 +208,13 @@ fn a_stretched_run_records_its_factor_and_is_repeated_with_it() {
 }
 
 /// A missed situation does not change the verdict of `verify`, so `make releases` would not notice it.
-fn assert_passes_and_reaches(scenario: &str, situation: &str, time_scale: &str) {
-    let directory = tempfile::tempdir().unwrap();
-    let command = ticketcd(&["run", scenario, "--json", "--out", "out"]).set(&["cluster.record_protocol=true"]);
-    let output = command.current_dir(directory.path()).env("TICKETCD_TIME_SCALE", time_scale).run();
-    let reached = &output.expect_code(0).json()["coverage"]["situations"];
-    assert!(reached.as_array().unwrap().contains(&situation.into()), "{scenario} reached only {reached}");
-}
-
-/// It runs alone and measures the machine, as it does in the suite.
-#[test]
-fn a_backlog_is_reached_and_passes() {
-    assert_passes_and_reaches("verify-backlog", "inherited_backlog", "");
-}
-
 #[test]
 fn a_missed_change_of_membership_is_reached_and_passes() {
-    assert_passes_and_reaches("verify-missed-membership", "snapshot_with_members", "1");
+    let directory = tempfile::tempdir().unwrap();
+    let command = ticketcd(&["run", "verify-missed-membership", "--json", "--out", "out"]).set(&["cluster.record_protocol=true"]);
+    let output = command.current_dir(directory.path()).run();
+    let reached = &output.expect_code(0).json()["coverage"]["situations"];
+    assert!(reached.as_array().unwrap().contains(&"snapshot_with_members".into()), "it reached only {reached}");
 }
 
 #[test]
