@@ -173,6 +173,16 @@ fn an_old_release_is_not_accused_of_being_unavailable() {
     assert_eq!(find_check(&result, "availability")["evidence"]["probes_succeeded"], 10);
 }
 
+/// A member of 3.4 panics on an entry that it doesn't know.
+#[test]
+fn the_audit_sends_nothing_that_an_old_member_cannot_apply() {
+    let Some((old, new)) = newest_of_line(4).zip(newest_of_line(5)) else { return };
+    let directory = tempfile::tempdir().unwrap();
+    let etcd = format!("cluster.etcd=['{}','{1}','{1}']", old.path.display(), new.path.display());
+    let result = run(directory.path(), &[&etcd, "load.duration=1s"]).expect_code(0).json();
+    assert_eq!(find_check(&result, "replicas")["evidence"]["auth_comparisons"], 2 * 2);
+}
+
 #[test]
 fn a_slow_database_delays_commits_and_not_the_wal() {
     if !require(Prerequisite::Fuse) {

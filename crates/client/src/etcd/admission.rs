@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use etcd_client::{AlarmAction, AlarmType, PermissionType};
 use itertools::Itertools as _;
+use ticketcd_base::settings::units::ReleaseLine;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::audit::{Admission, Admissions, Occasion};
 use ticketcd_history::auth::{Access, Permission};
@@ -14,7 +15,7 @@ use ticketcd_history::event::Event;
 use ticketcd_history::maintenance::Alarm;
 
 use super::services::recorded_alarm;
-use super::{Client, ClientError, ask_all, errors};
+use super::{Client, ClientError, ask_all, cluster_version};
 use crate::record::Sink;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -59,11 +60,14 @@ async fn read(client: &Client) -> Result<Option<Admission>, ClientError> {
     if client.status(TIMEOUT).await?.leader_id == 0 {
         return Ok(None);
     }
-    let auth_revision = match client.auth_revision(TIMEOUT).await {
-        Err(ClientError::Call { code, message, .. }) if errors::is_unsupported(&code, &message) => None,
-        revision => Some(revision?),
-    };
+    let auth_revision = if knows_auth_status(client).await { Some(client.auth_revision(TIMEOUT).await?) } else { None };
     Ok(Some(Admission { auth_revision, users: users(client).await?, roles: roles(client).await?, alarms: alarms(client).await? }))
+}
+
+/// A member of 3.4 panics when it applies an `AuthStatus` that a newer member has proposed. The cluster version is that of the oldest member.
+async fn knows_auth_status(client: &Client) -> bool {
+    let versions = cluster_version::read(client.endpoint(), client.security(), TIMEOUT).await;
+    versions.and_then(|versions| ReleaseLine::of_version(&versions.cluster)).is_some_and(|line| line >= ReleaseLine { major: 3, minor: 5 })
 }
 
 async fn users(client: &Client) -> Result<Vec<(String, Vec<String>)>, ClientError> {
@@ -79,7 +83,8 @@ async fn users(client: &Client) -> Result<Vec<(String, Vec<String>)>, ClientErro
 async fn roles(client: &Client) -> Result<Vec<(String, Vec<Permission>)>, ClientError> {
     let listed = client.ask(TIMEOUT, |etcd| async { etcd.auth_client().role_list().await }).await?;
     let mut roles = listed.roles().iter().sorted().map(|role| (role.clone(), Vec::new())).collect_vec();
-    for (role, permissions) in roles.iter_mut().take(DETAILED_MAX) {
+    // The role `root` may do everything. Since 3.6 etcd lists a permission for that, and before then it listed none.
+    for (role, permissions) in roles.iter_mut().filter(|(role, _)| role != "root").take(DETAILED_MAX) {
         let found = client.ask(TIMEOUT, |etcd| async { etcd.auth_client().role_get(role.as_str()).await }).await?;
         let mut granted = found.permissions();
         granted.sort_by(|one, other| (one.key(), one.range_end()).cmp(&(other.key(), other.range_end())));

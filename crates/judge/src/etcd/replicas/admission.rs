@@ -1,4 +1,4 @@
-//! Compares the members' users, roles and alarms with each other, and with what each member had before all were restarted.
+//! Compares the members' users, roles and alarms with each other, and each member's users and roles before and after all were restarted.
 //!
 //! They were read through Raft, so it does not matter how far behind a member was.
 

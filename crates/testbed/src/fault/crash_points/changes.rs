@@ -133,8 +133,8 @@ impl Series {
     /// Returns the revision that `last` left the key space at.
     async fn make_up_to(&mut self, last: Change) -> Option<Revision> {
         while let Some((&change, later)) = self.remaining.split_first() {
-            self.remaining = later;
             let revision = self.make(change).await?;
+            self.remaining = later;
             if change == last {
                 return Some(revision);
             }

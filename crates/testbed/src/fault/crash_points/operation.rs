@@ -290,6 +290,10 @@ impl Execution {
     }
 
     pub(super) async fn record_admissions(&self) {
+        // The users and roles of a cluster that began from a snapshot are the user's own, and don't belong in the history.
+        if !self.executor.testbed.capabilities().owns_key_space {
+            return;
+        }
         let Maintainer { clients, sink, .. } = &self.maintainer;
         record_admissions(Occasion::Crash(self.member), clients, |member| [self.member, self.other].contains(&member), sink).await;
     }
