@@ -62,6 +62,8 @@ pub(super) struct ClientWatch {
     pub(super) range: Option<usize>,
     /// The highest revision of an event that it received, judged or not.
     pub(super) last_received: Revision,
+    /// When it last received events.
+    pub(super) last_events: Nanos,
     /// Whether it has received a previous value.
     has_previous: bool,
     /// Whether `received` is only the revision of the `created` header: a watch from "now" that has received nothing yet.
@@ -157,6 +159,7 @@ impl ClientWatch {
             received: start.max(1) - 1,
             range: None,
             last_received: 0,
+            last_events: 0,
             has_previous: false,
             is_start_unknown: start <= 0,
             lowest: if start > 0 { start } else { had + 1 },

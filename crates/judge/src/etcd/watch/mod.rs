@@ -19,6 +19,9 @@
 //! after the same time. If such a watch shared its member with more unsynced watches than etcd processes, and compactions ran,
 //! it is *starved*: that is a known bug of etcd.
 //!
+//! On an overloaded machine, a stream can carry less than is written. A watch is behind rather than stalled if it received events during
+//! those ten seconds, or if its stream was still delivering to another watch what the collector had received ten seconds earlier.
+//!
 //! The workload `kv` can have more watchers than a member is able to serve, and closes them only after the last write. Such a watch is
 //! behind rather than stalled if its member was still sending events to other watches during those ten seconds.
 //!
@@ -153,6 +156,8 @@ pub struct Watch {
     streams: FxHashMap<u32, BTreeSet<u32>>,
     /// Progress requests of each stream without a response yet. etcd ignores some of them.
     outstanding: FxHashMap<u32, VecDeque<Nanos>>,
+    /// When each stream last showed that it had a backlog.
+    backlogged: FxHashMap<u32, Nanos>,
     ranges: WatchedRanges,
     members: Members,
     unsynced: Unsynced,
@@ -358,6 +363,11 @@ impl Watch {
                 let member = self.members.get_or_insert(watch.opened.member);
                 member.note_delivery(batch.at, last);
                 member.last_events = member.last_events.max(batch.at);
+                watch.last_events = batch.at;
+                // A watch from an earlier revision receives old events without any backlog.
+                if watch.opened.start_revision == 0 && last <= member.collected.revision_by(batch.at.saturating_sub(PATIENCE)) {
+                    self.backlogged.insert(watch.opened.stream, batch.at);
+                }
                 self.unsynced.received(batch.subscription, last, batch.at);
                 if let Some(compacted) = watch.compacted.take() {
                     let (opened, start) = (watch.opened.clone(), watch.opened.start_revision);
@@ -405,7 +415,7 @@ impl Watch {
         // A message that waits unread at the client is not late: the time limit ends with the last read.
         let until = closed.read_until.min(closed.at);
         let had_time = watch.created.is_some_and(|created| until.saturating_sub(created) > PATIENCE);
-        let (compacted, is_cancelled) = (watch.compacted, watch.cancelled);
+        let (compacted, is_cancelled, last_events) = (watch.compacted, watch.cancelled, watch.last_events);
         self.leave_stream(closed.subscription, opened.stream, closed.at);
         if !closed.is_intended() {
             self.unsynced.stream_ended(opened.stream, closed.at);
@@ -425,7 +435,8 @@ impl Watch {
             _ if !closed.is_intended() => Message::Broken,
             _ => {
                 let (member, since) = (self.members.get_or_insert(opened.member), until.saturating_sub(PATIENCE));
-                let is_busy = self.may_overload && member.last_events > since;
+                let is_behind = last_events > since || self.backlogged.get(&opened.stream).is_some_and(|at| *at > since);
+                let is_busy = is_behind || (self.may_overload && member.last_events > since);
                 let owed = if had_time && !is_busy { member.collected.revision_by(since) } else { 0 };
                 Message::Closed { at: closed.at, read_until: until, owed }
             }

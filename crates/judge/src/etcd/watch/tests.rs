@@ -578,6 +578,33 @@ fn a_watcher_of_kv_is_only_behind_while_its_member_still_sends_events_to_others(
     assert_eq!(verdict(WorkloadKind::Api, 3 * PATIENCE / 2), Verdict::Violation);
 }
 
+#[test]
+fn a_watch_that_still_receives_old_events_is_only_behind() {
+    let verdict = |last_received_after: Nanos| {
+        let mut shop = Shop::new();
+        let lagging = shop.open(2);
+        shop.etcd.wait(last_received_after);
+        shop.deliver(lagging, [2]);
+        shop.close(lagging, 2 * PATIENCE - last_received_after, true);
+        shop.judge().verdict
+    };
+    assert_eq!([PATIENCE / 2, 3 * PATIENCE / 2].map(verdict), [Verdict::Violation, Verdict::Pass]);
+}
+
+#[test]
+fn a_watch_behind_the_backlog_of_its_stream_is_not_stalled() {
+    let verdict = |delivered_after: Nanos| {
+        let mut shop = Shop::new();
+        let [waiting, other] = [shop.open(2), shop.open(0)];
+        shop.put(&["b"]);
+        shop.etcd.wait(delivered_after);
+        shop.deliver(other, [7]);
+        shop.close(waiting, 3 * PATIENCE / 4, true);
+        shop.judge().verdict
+    };
+    assert_eq!([PATIENCE / 2, 3 * PATIENCE / 2].map(verdict), [Verdict::Violation, Verdict::Pass]);
+}
+
 /// A watch at an old revision that its owner closes 0.2 s later may not have caught up.
 #[test]
 fn a_watch_has_the_patience_from_its_own_beginning() {
