@@ -9,6 +9,10 @@ pub struct AnomalyKind {
     pub name: &'static str,
     /// What is wrong, in a sentence.
     pub meaning: &'static str,
+    /// Further sentences, if any. For a warning about a user's program, they say how to fix it.
+    pub details: &'static str,
+    /// Whether the details say which known bug causes it.
+    pub names_its_bug: bool,
     /// If set, later findings of checks with this basis are treated as consequences of an anomaly of this kind.
     pub explains: Option<Basis>,
     /// What an anomaly of this kind means on a shared cluster.
@@ -20,7 +24,23 @@ pub struct AnomalyKind {
 impl AnomalyKind {
     /// A kind that is always a violation and explains no other findings.
     pub const fn new(name: &'static str, meaning: &'static str) -> Self {
-        Self { name, meaning, explains: None, if_shared: SharedMeaning::Violation, needs_every_request: false }
+        let if_shared = SharedMeaning::Violation;
+        Self { name, meaning, details: "", names_its_bug: false, explains: None, if_shared, needs_every_request: false }
+    }
+
+    /// Adds the sentences that follow the meaning wherever there is room for them.
+    pub const fn with_details(self, details: &'static str) -> Self {
+        Self { details, ..self }
+    }
+
+    /// Adds details that name the known bug behind this kind, so that a report need not name it again.
+    pub const fn describing_its_bug(self, details: &'static str) -> Self {
+        Self { details, names_its_bug: true, ..self }
+    }
+
+    /// The meaning, followed by the details.
+    pub fn in_full(&self) -> String {
+        if self.details.is_empty() { self.meaning.to_owned() } else { format!("{} {}", self.meaning, self.details) }
     }
 
     /// Declares that later findings of checks with this basis are consequences of this kind. If the kind is ambiguous, that applies only on

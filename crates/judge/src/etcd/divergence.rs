@@ -29,7 +29,11 @@ static MEMBERS_DISAGREE: AnomalyKind =
     AnomalyKind::new("members_disagree", "Two members delivered different content for the same revision.");
 static REVISION_REWRITTEN: AnomalyKind = AnomalyKind::new(
     "revision_rewritten",
-    "A member delivered the same revision twice with different content, before any other member had delivered it. If another member delivered it first, this is reported as `members_disagree` instead. The exception is a cluster that rolled back to an earlier revision in between and whose members agree in the end.",
+    "A member delivered the same revision twice with different content, before any other member had delivered it.",
+)
+.with_details(
+    "If another member delivered it first, this is reported as `members_disagree` instead. The exception is a cluster that rolled \
+     back to an earlier revision in between and whose members agree in the end.",
 );
 
 /// Disagreements that other members may still join.

@@ -21,8 +21,9 @@ use ticketcd_history::{Blob, Revision, seconds};
 
 pub(super) static KIND: AnomalyKind = AnomalyKind::new(
     "lost_update",
-    "A process read a key and wrote it back without a compare, overwriting a write that it had never seen. Write in a transaction that compares the key's mod_revision with the one you read, and start over if the compare fails.",
-);
+    "A process read a key and wrote it back without a compare, overwriting a write that it had never seen.",
+)
+.with_details("Write in a transaction that compares the key's mod_revision with the one you read, and start over if the compare fails.");
 
 #[derive(Default)]
 pub(super) struct LostUpdates {

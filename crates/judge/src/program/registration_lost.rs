@@ -20,8 +20,9 @@ use ticketcd_history::{Blob, Nanos, Revision, seconds};
 
 pub(super) static KIND: AnomalyKind = AnomalyKind::new(
     "registration_lost",
-    "A lease expired while its process was keeping it alive, and the process never put the lease's key again. When the keep-alive fails or reports a TTL of 0, grant a new lease and put the key again.",
-);
+    "A lease expired while its process was keeping it alive, and the process never put the lease's key again.",
+)
+.with_details("When the keep-alive fails or reports a TTL of 0, grant a new lease and put the key again.");
 
 /// A periodic renewal counts as overdue after twice its longest interval so far, plus this much.
 const RENEWAL_SLACK: Nanos = SECOND / 2;

@@ -25,10 +25,9 @@ use ticketcd_history::request::{CompareTarget, Put, Request, TxnOp};
 use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{Blob, Nanos, Revision, seconds};
 
-pub(super) static KIND: AnomalyKind = AnomalyKind::new(
-    "applied_twice",
-    "A process retried a write whose response was lost, and etcd applied both attempts. Add a compare that fails once the first attempt has been applied, or read the key before you retry.",
-);
+pub(super) static KIND: AnomalyKind =
+    AnomalyKind::new("applied_twice", "A process retried a write whose response was lost, and etcd applied both attempts.")
+        .with_details("Add a compare that fails once the first attempt has been applied, or read the key before you retry.");
 
 /// A process that times out retries at once. If the retry uses another connection, it may be recorded up to this long before the end of the
 /// first attempt.

@@ -22,7 +22,10 @@ use ticketcd_history::{Blob, Revision, seconds};
 
 pub(super) static KIND: AnomalyKind = AnomalyKind::new(
     "stale_holder",
-    "A process went on writing as the lock holder or leader after its lease had expired and another process had taken over. Fence each write: in the same transaction, check that the lock key still has the create_revision it had when you acquired it.",
+    "A process went on writing as the lock holder or leader after its lease had expired and another process had taken over.",
+)
+.with_details(
+    "Fence each write: in the same transaction, check that the lock key still has the create_revision it had when you acquired it.",
 );
 
 /// The most writes of a process that are examined after one expiry.

@@ -17,10 +17,9 @@ use ticketcd_history::event::{FaultEvent, FaultStage};
 use ticketcd_history::request::Request;
 use ticketcd_history::{Nanos, seconds};
 
-pub(super) static KIND: AnomalyKind = AnomalyKind::new(
-    "stalled",
-    "A process stopped reading and writing during a fault and never resumed, although it kept running. Give every request a deadline, and retry or exit after an error.",
-);
+pub(super) static KIND: AnomalyKind =
+    AnomalyKind::new("stalled", "A process stopped reading and writing during a fault and never resumed, although it kept running.")
+        .with_details("Give every request a deadline, and retry or exit after an error.");
 
 /// A process works steadily if it has completed at least this many requests, over at least [`SPAN_MIN`].
 const REQUESTS_MIN: u64 = 5;

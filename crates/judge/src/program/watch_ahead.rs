@@ -21,8 +21,10 @@ use crate::core::verdict::Anomaly;
 
 pub(super) static KIND: AnomalyKind = AnomalyKind::new(
     "watch_ahead",
-    "After a restore, a process resumed its watch from a revision that the restore had lost, and etcd sent nothing until it reached that revision again. Restore with a revision bump, which cancels such watches, or restart the clients after a restore.",
-);
+    "After a restore, a process resumed its watch from a revision that the restore had lost, and etcd sent nothing until it reached \
+     that revision again.",
+)
+.with_details("Restore with a revision bump, which cancels such watches, or restart the clients after a restore.");
 
 #[derive(Default)]
 pub(super) struct WatchesAhead {

@@ -20,15 +20,15 @@ use crate::core::key_space::Versions;
 use crate::core::verdict::Anomaly;
 use ticketcd_history::{Nanos, Revision, seconds};
 
-pub(super) static KIND: AnomalyKind = AnomalyKind::new(
-    "watch_gap",
-    "A process reopened a broken watch at too late a revision, and missed a change. Resume from the revision of the last event plus one; if that revision is compacted, list the keys again first.",
-);
+pub(super) static KIND: AnomalyKind =
+    AnomalyKind::new("watch_gap", "A process reopened a broken watch at too late a revision, and missed a change.")
+        .with_details("Resume from the revision of the last event plus one; if that revision is compacted, list the keys again first.");
 
 pub(super) static AFTER_LIST: AnomalyKind = AnomalyKind::new(
     "list_watch_gap",
-    "A process listed keys and then watched them without a start revision, so it missed a change in between. Start the watch at the revision in the list's response header plus one.",
-);
+    "A process listed keys and then watched them without a start revision, so it missed a change in between.",
+)
+.with_details("Start the watch at the revision in the list's response header plus one.");
 
 /// A list that is older than this is assumed to be unrelated to a new watch.
 const LIST_AGE_MAX: Nanos = 5 * SECOND;

@@ -9,6 +9,7 @@ use ticketcd_base::printable;
 use ticketcd_history::impact::Impact;
 use ticketcd_history::run_info::{EtcdInfo, HostInfo, PodInfo, Profile, StockLayout};
 use ticketcd_judge::checks::check_infos;
+use ticketcd_judge::core::anomaly_kind::AnomalyKind;
 use ticketcd_judge::core::verdict::{AnomalyGroup, EventStock, Finding, RevenueRow, Verdict};
 use ticketcd_judge::etcd::leases::lateness::LeaseExpiry;
 use ticketcd_judge::etcd::protocol::walkthrough::Walkthrough;
@@ -241,10 +242,10 @@ pub fn causes(finding: &Finding) -> impl Iterator<Item = &AnomalyGroup> {
     finding.anomalies.iter().filter(|group| group.consequence_of.is_none())
 }
 
-/// The sentences that say what a kind of anomaly means, or `None` if this version has no such check or kind.
-pub(crate) fn meaning_of_kind(check: &str, kind: &str) -> Option<&'static str> {
-    let info = check_infos().into_iter().find(|info| info.name == check)?;
-    info.kinds.iter().find(|known| known.name == kind).map(|known| known.meaning)
+/// What a check declares about a kind of anomaly, or `None` if this version has no such check or kind.
+pub(crate) fn kind_of(finding: &Finding, group: &AnomalyGroup) -> Option<&'static AnomalyKind> {
+    let info = check_infos().into_iter().find(|info| info.name == finding.name)?;
+    info.kinds.iter().copied().find(|kind| kind.name == group.kind)
 }
 
 /// Every kind of anomaly that was found, with the finding that it belongs to.

@@ -2,6 +2,7 @@
 
 use itertools::Itertools as _;
 use ticketcd_base::terminal::Screen;
+use ticketcd_judge::core::anomaly_kind::AnomalyKind;
 use ticketcd_judge::core::verdict::{AnomalyGroup, Verdict};
 use ticketcd_judge::program::{NotChecked, NotCheckedCause, WARNINGS};
 
@@ -91,14 +92,13 @@ pub(crate) fn warnings(result: &RunResult) -> &[AnomalyGroup] {
     result.program.as_ref().map_or(&[], |program| &program.warnings)
 }
 
-/// What a kind of warning means, and what to do about it.
-pub(crate) fn meaning(group: &AnomalyGroup) -> &'static str {
-    WARNINGS.iter().find(|kind| kind.name == group.kind).map_or("", |kind| kind.meaning)
+pub(crate) fn kind_of(warning: &AnomalyGroup) -> Option<&'static AnomalyKind> {
+    WARNINGS.into_iter().find(|kind| kind.name == warning.kind)
 }
 
-/// What to do about a kind of warning: its meaning without the first sentence.
-pub(crate) fn fix(group: &AnomalyGroup) -> &'static str {
-    meaning(group).split_once(". ").map_or("", |(_, fix)| fix)
+/// What to do about a kind of warning.
+pub(crate) fn fix(warning: &AnomalyGroup) -> &'static str {
+    kind_of(warning).map_or("", |kind| kind.details)
 }
 
 /// The word that heads a run in place of "pass" if its program has warnings. The verdict and the last line still say "pass".

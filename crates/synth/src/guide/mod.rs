@@ -112,7 +112,7 @@ pub fn page(scratch: &Path) -> Result<String, GuideError> {
     for check in check_infos() {
         page += &format!("\n## {}\n\n{} Source: {}.\n", check.name, check.promise, check.source);
         for kind in check.kinds {
-            page += &format!("\n### {}\n\n{}\n", kind.name, kind.meaning);
+            page += &format!("\n### {}\n\n{}\n", kind.name, kind.in_full());
             for example in examples.get(&(check.name, kind.name)).into_iter().flatten() {
                 show(&mut page, scratch, example)?;
             }

@@ -60,19 +60,19 @@ pub static CHECK: CheckInfo = CheckInfo {
 
 static UNAUTHORIZED: AnomalyKind = AnomalyKind::new("unauthorized", "A request succeeded although its user lacked a required permission.");
 static NESTED_TXN_UNCHECKED: AnomalyKind =
-    AnomalyKind::new("nested_txn_unchecked", "A nested transaction succeeded without a required permission. This is CVE-2026-33343.");
+    AnomalyKind::new("nested_txn_unchecked", "A nested transaction succeeded without a required permission.")
+        .describing_its_bug("This is CVE-2026-33343.");
 static TXN_PUT_UNCHECKED: AnomalyKind = AnomalyKind::new(
     "txn_put_unchecked",
-    "A put inside a transaction succeeded without the permission required for its `prev_kv` or its lease. This is CVE-2026-44283.",
-);
-static OPEN_WATCH_UNCHECKED: AnomalyKind = AnomalyKind::new(
-    "open_watch_unchecked",
-    "A user with permission to read one key was able to watch every key from that key onwards. This is GHSA-xg4h-6gfc-h4m8.",
-);
-static RPC_UNCHECKED: AnomalyKind = AnomalyKind::new(
-    "rpc_unchecked",
-    "A user renewed or listed leases, changed an alarm, or compacted without permission. This is CVE-2026-33413.",
-);
+    "A put inside a transaction succeeded without the permission required for its `prev_kv` or its lease.",
+)
+.describing_its_bug("This is CVE-2026-44283.");
+static OPEN_WATCH_UNCHECKED: AnomalyKind =
+    AnomalyKind::new("open_watch_unchecked", "A user with permission to read one key was able to watch every key from that key onwards.")
+        .describing_its_bug("This is GHSA-xg4h-6gfc-h4m8.");
+static RPC_UNCHECKED: AnomalyKind =
+    AnomalyKind::new("rpc_unchecked", "A user renewed or listed leases, changed an alarm, or compacted without permission.")
+        .describing_its_bug("This is CVE-2026-33413.");
 static WRONGLY_DENIED: AnomalyKind =
     AnomalyKind::new("wrongly_denied", "A request was denied although its user had every required permission.");
 

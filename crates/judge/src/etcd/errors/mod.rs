@@ -42,8 +42,9 @@ pub static CHECK: CheckInfo = CheckInfo {
 static UNJUSTIFIED_ERROR: AnomalyKind = AnomalyKind::new("unjustified_error", "A request failed with an error that did not apply to it.");
 static NEGATIVE_REVISION_REJECTED: AnomalyKind = AnomalyKind::new(
     "negative_revision_rejected",
-    "A transaction that read a negative revision failed with \"compacted\", although a negative revision means the latest one. This is etcd#13871, which affects every release. You can waive it in a scenario under that name.",
-);
+    "A transaction that read a negative revision failed with \"compacted\", although a negative revision means the latest one.",
+)
+.describing_its_bug("This is etcd#13871, which affects every release. You can waive it in a scenario under that name.");
 static MISSING_ERROR: AnomalyKind =
     AnomalyKind::new("missing_error", "A request succeeded although it was invalid or asked for a revision that did not exist yet.");
 

@@ -54,13 +54,22 @@ static LOST_LEASE: AnomalyKind =
         .needing_every_request();
 static REVOKED_AFTER_PAUSE: AnomalyKind = AnomalyKind::new(
     "revoked_after_pause",
-    "A lease was revoked early by a leader that resumed after a pause and had missed the lease's keep-alives. Every etcd release does this occasionally. You can waive it in a scenario as `etcd/resumed-leader`.",
+    "A lease was revoked early by a leader that resumed after a pause and had missed the lease's keep-alives.",
 )
-.ambiguous_if_shared(BY_ANOTHER_CLIENT).needing_every_request();
-static LATE_EXPIRY: AnomalyKind =
-    AnomalyKind::new("late_expiry", "A lease expired much too late, although a single leader was committing writes and no fault was active. The limit is the TTL plus 5 s, plus an allowance for the leases queued ahead of it: each lease that was due in the previous 30 s adds 2 ms, or an eighth of the slowest write if that is longer. After a fault or an election, the clock starts two TTLs later. Shorter delays are reported as lease lateness.")
-        .ambiguous_if_shared("a keep-alive, or the expiry of many leases, of another client")
-        .needing_every_request();
+.describing_its_bug("Every etcd release does this occasionally. You can waive it in a scenario as `etcd/resumed-leader`.")
+.ambiguous_if_shared(BY_ANOTHER_CLIENT)
+.needing_every_request();
+static LATE_EXPIRY: AnomalyKind = AnomalyKind::new(
+    "late_expiry",
+    "A lease expired much too late, although a single leader was committing writes and no fault was active.",
+)
+.with_details(
+    "The limit is the TTL plus 5 s, plus an allowance for the leases queued ahead of it: each lease that was due in the previous 30 s \
+     adds 2 ms, or an eighth of the slowest write if that is longer. After a fault or an election, the clock starts two TTLs later. \
+     Shorter delays are reported as lease lateness.",
+)
+.ambiguous_if_shared("a keep-alive, or the expiry of many leases, of another client")
+.needing_every_request();
 static PARTIAL_END: AnomalyKind = AnomalyKind::new(
     "partial_end",
     "A key is still attached to a lease that was revoked, or to an expired lease whose other keys were deleted.",

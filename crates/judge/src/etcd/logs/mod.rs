@@ -59,29 +59,36 @@ const NO_LOGS: &str = "the log files of the members are not available";
 static PANIC: AnomalyKind = AnomalyKind::new("panic", "A member's log contains a panic.").undetectable_if_shared(NO_LOGS);
 static PANIC_WHILE_REMOVED: AnomalyKind = AnomalyKind::new(
     "panic_while_removed",
-    "A member panicked because it received a status request while it was being removed from the cluster. This is etcd#21966, which affects every release. You can waive it in a scenario under that name.",
+    "A member panicked because it received a status request while it was being removed from the cluster.",
 )
+.describing_its_bug("This is etcd#21966, which affects every release. You can waive it in a scenario under that name.")
 .undetectable_if_shared(NO_LOGS);
 static PANIC_WHILE_STOPPING: AnomalyKind = AnomalyKind::new(
     "panic_while_stopping",
-    "A member dereferenced a nil pointer while shutting down, which happens when a read reaches its closed backend. This is etcd#17223. You can waive it in a scenario under that name.",
+    "A member dereferenced a nil pointer while shutting down, which happens when a read reaches its closed backend.",
 )
+.describing_its_bug("This is etcd#17223. You can waive it in a scenario under that name.")
 .undetectable_if_shared(NO_LOGS);
 static SNAPSHOT_INDEX_BEHIND: AnomalyKind = AnomalyKind::new(
     "snapshot_index_behind",
-    "After a member was killed, an etcd assertion (`ETCD_VERIFY`) failed because a snapshot's index was below the database's consistent index. This is etcd#20426. You can waive it in a scenario under that name.",
+    "After a member was killed, an etcd assertion (`ETCD_VERIFY`) failed because a snapshot's index was below the database's \
+     consistent index.",
 )
+.describing_its_bug("This is etcd#20426. You can waive it in a scenario under that name.")
 .undetectable_if_shared(NO_LOGS);
 static FATAL: AnomalyKind = AnomalyKind::new("fatal", "A member's log contains a fatal error.").undetectable_if_shared(NO_LOGS);
 static COMMIT_INDEX_BEHIND: AnomalyKind = AnomalyKind::new(
     "commit_index_behind",
-    "After a member was killed, its files failed verification (`ETCD_VERIFY`) because its database was ahead of the commit index in its WAL. This is etcd#22028. You can waive it in a scenario under that name.",
+    "After a member was killed, its files failed verification (`ETCD_VERIFY`) because its database was ahead of the commit index in \
+     its WAL.",
 )
+.describing_its_bug("This is etcd#22028. You can waive it in a scenario under that name.")
 .undetectable_if_shared(NO_LOGS);
 static RECREATED_KEY_COMPACTED: AnomalyKind = AnomalyKind::new(
     "recreated_key_compacted",
-    "A member exited because it had lost the value of a key that a single transaction deleted and then put again. A compaction at that revision drops the value. This is etcd#22376.",
+    "A member exited because it had lost the value of a key that a single transaction deleted and then put again.",
 )
+.describing_its_bug("A compaction at that revision drops the value. This is etcd#22376.")
 .undetectable_if_shared(NO_LOGS);
 static CORRUPTION: AnomalyKind =
     AnomalyKind::new("corruption", "A member reported corrupt data in its log or through an alarm.").undetectable_if_shared(NO_LOGS);

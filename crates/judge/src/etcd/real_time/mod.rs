@@ -56,11 +56,10 @@ static WRITE_WENT_BACK: AnomalyKind = AnomalyKind::new(
     "A write was acknowledged with a revision that had already been observed before the write was sent.",
 );
 /// A response with a revision that never existed: later responses look old in comparison.
-pub(super) static BEYOND_WHAT_EXISTS: AnomalyKind = AnomalyKind::new(
-    "beyond_what_exists",
-    "A response reported a revision that no member had reached by the end of the run. Later responses look stale by comparison, so they are reported as consequences of this anomaly.",
-)
-.explaining(Basis::EarlierResponses);
+pub(super) static BEYOND_WHAT_EXISTS: AnomalyKind =
+    AnomalyKind::new("beyond_what_exists", "A response reported a revision that no member had reached by the end of the run.")
+        .with_details("Later responses look stale by comparison, so they are reported as consequences of this anomaly.")
+        .explaining(Basis::EarlierResponses);
 
 #[derive(Default)]
 pub struct RealTime {

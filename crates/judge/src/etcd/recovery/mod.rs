@@ -55,18 +55,14 @@ static NOT_RESTARTED: AnomalyKind = AnomalyKind::new(
     "A member was started again after a fault, and did not respond within 60 s, although the other members had a leader and responded within 1 s.",
 )
 .undetectable_if_shared("the processes of the members are not observed");
-static VOTE_WITHOUT_PROMOTION: AnomalyKind = AnomalyKind::new(
-    "vote_without_promotion",
-    "The cluster lists a learner as a voting member although nobody promoted it. etcd then refuses to promote the learner, so it never votes, and the cluster tolerates fewer failures than it appears to.",
-);
-static PROMOTED_UNSTARTED: AnomalyKind = AnomalyKind::new(
-    "promoted_unstarted",
-    "A learner was promoted before it had started. etcd must reject the promotion until the learner has caught up.",
-);
-static NOT_RECOVERED: AnomalyKind = AnomalyKind::new(
-    "not_recovered",
-    "The cluster made no progress within 60 s after a fault was healed. The verdict is unknown in this case, because etcd does not promise how quickly it recovers.",
-);
+static VOTE_WITHOUT_PROMOTION: AnomalyKind =
+    AnomalyKind::new("vote_without_promotion", "The cluster lists a learner as a voting member although nobody promoted it.").with_details(
+        "etcd then refuses to promote the learner, so it never votes, and the cluster tolerates fewer failures than it appears to.",
+    );
+static PROMOTED_UNSTARTED: AnomalyKind = AnomalyKind::new("promoted_unstarted", "A learner was promoted before it had started.")
+    .with_details("etcd must reject the promotion until the learner has caught up.");
+static NOT_RECOVERED: AnomalyKind = AnomalyKind::new("not_recovered", "The cluster made no progress within 60 s after a fault was healed.")
+    .with_details("The verdict is unknown in this case, because etcd does not promise how quickly it recovers.");
 
 /// How long after healing an operation may take before the cluster counts as not recovered: 60 s.
 pub const RECOVERY_MAX: Nanos = 60_000_000_000;

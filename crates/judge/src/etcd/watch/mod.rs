@@ -101,15 +101,23 @@ static WRONG_PREVIOUS: AnomalyKind =
     AnomalyKind::new("wrong_previous", "A watch event's previous value differs from the value that was actually replaced.");
 static PREVIOUS_MISSING_AT_CREATION: AnomalyKind = AnomalyKind::new(
     "previous_missing_at_creation",
-    "A watch requested previous values, but its first events arrived without them. Every etcd release has this bug, because it looks up those events before it registers the request for previous values. You can waive it in a scenario as `etcd/prev-kv-at-creation`.",
-).undetectable_if_shared("another client may have compacted the previous values");
+    "A watch requested previous values, but its first events arrived without them.",
+)
+.describing_its_bug(
+    "Every etcd release has this bug, because it looks up those events before it registers the request for previous values. You can \
+     waive it in a scenario as `etcd/prev-kv-at-creation`.",
+)
+.undetectable_if_shared("another client may have compacted the previous values");
 static ALTERED_EVENT: AnomalyKind = AnomalyKind::new("altered_event", "A watch received an event that differs from what was committed.");
 static STALLED: AnomalyKind = AnomalyKind::new("stalled", "An open watch received nothing although events in its range were committed.")
     .ambiguous_if_shared("a disturbance of the network");
 static STARVED: AnomalyKind = AnomalyKind::new(
     "starved",
-    "A watch from an old revision received nothing in time, or was not cancelled, while its member had more than 512 unsynced watches and compactions were running. This is etcd#22294, which affects every release. You can waive it in a scenario under that name.",
-).ambiguous_if_shared("a disturbance of the network");
+    "A watch from an old revision received nothing in time, or was not cancelled, while its member had more than 512 unsynced watches \
+     and compactions were running.",
+)
+.describing_its_bug("This is etcd#22294, which affects every release. You can waive it in a scenario under that name.")
+.ambiguous_if_shared("a disturbance of the network");
 static RESUMED_ELSEWHERE: AnomalyKind =
     AnomalyKind::new("resumed_elsewhere", "A watch was resumed after a revision that it had not received.");
 static COMPACTION_IGNORED: AnomalyKind =

@@ -11,11 +11,12 @@ use std::fmt;
 use ticketcd_history::annotation::RejectionCause;
 use ticketcd_history::event::LoadStopped;
 use ticketcd_history::invalid::InvalidReason;
+use ticketcd_judge::core::anomaly_kind::AnomalyKind;
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding};
 use ticketcd_judge::explain::Explain as _;
 
 use crate::deciding::objectives::ObjectiveResult;
-use crate::deciding::result::meaning_of_kind;
+use crate::deciding::result::kind_of;
 use crate::deciding::waivers::{WaiverResult, WaiverState};
 use crate::measuring::failures::RequestError;
 use crate::measuring::rollback::Rollback;
@@ -86,7 +87,8 @@ impl fmt::Display for Statement<'_> {
         let trouble = |fault: &FaultResult| fault.trouble.clone().unwrap_or_else(|| "no reason recorded".to_owned());
         match self {
             Self::Violation { finding, group, known } => {
-                let meaning = meaning_of_kind(&finding.name, &group.kind).unwrap_or("A guarantee was violated.");
+                let kind = kind_of(finding, group);
+                let meaning = kind.map_or_else(|| "A guarantee was violated.".to_owned(), AnomalyKind::in_full);
                 write!(out, "{meaning} This happened {} ({}: {}).", times(group.count), finding.name, group.kind)?;
                 let expired = known.iter().find(|waiver| waiver.state == WaiverState::Expired && waiver.covers(finding, group));
                 match (expired, &group.known_bug) {
@@ -96,7 +98,9 @@ impl fmt::Display for Statement<'_> {
                             " It is known as {issue}, but its waiver expired after {until}: upgrade etcd, or extend the date in [[known]]."
                         )
                     }
-                    (None, Some(bug)) if !meaning.contains(bug.as_str()) => write!(out, " It has the signature of the known bug {bug}."),
+                    (None, Some(bug)) if kind.is_none_or(|kind| !kind.names_its_bug) => {
+                        write!(out, " It has the signature of the known bug {bug}.")
+                    }
                     _ => Ok(()),
                 }
             }

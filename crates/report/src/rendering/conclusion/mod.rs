@@ -13,7 +13,7 @@ use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
 pub use self::shop::{Oversold, oversold};
 use crate::deciding::decide::inconclusive;
 use crate::deciding::objectives::ObjectiveOutcome;
-use crate::deciding::result::{RunResult, RunVerdict, groups, meaning_of_kind};
+use crate::deciding::result::{RunResult, RunVerdict, groups, kind_of};
 use crate::deciding::statement::claims;
 use crate::deciding::waivers::{self, WaiverState};
 use crate::measuring::bottleneck::disturbance;
@@ -64,8 +64,8 @@ impl<'run> Cause<'run> {
 
     /// What its kind means, in one sentence.
     fn meaning(&self) -> String {
-        match meaning_of_kind(&self.finding.name, &self.group.kind) {
-            Some(meaning) => meaning.split_inclusive(". ").next().unwrap_or_default().trim_end().to_owned(),
+        match kind_of(self.finding, self.group) {
+            Some(kind) => kind.meaning.to_owned(),
             None => format!("The check {} found: {}.", self.finding.name, self.group.kind.replace('_', " ")),
         }
     }

@@ -1,11 +1,12 @@
 //! What the checks found, and the warnings about a program: each cause once and in short, and then every kind of anomaly in full.
 
 use askama::Template;
+use ticketcd_judge::core::anomaly_kind::AnomalyKind;
 use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup};
 use ticketcd_judge::known_bugs::KnownBug;
 
 use super::evidence::{self, Requests};
-use crate::deciding::result::{RunResult, groups, meaning_of_kind};
+use crate::deciding::result::{RunResult, groups, kind_of};
 use crate::rendering::conclusion::Cause;
 use crate::rendering::facts::{group_title, sentences, short_sentences, worst_case};
 use crate::rendering::surroundings::Surroundings;
@@ -71,7 +72,7 @@ pub(super) struct FindingDetails<'run> {
     /// The name of the check that found it, or `warning`.
     source: &'run str,
     class: &'static str,
-    meaning: &'static str,
+    meaning: String,
     group: &'run AnomalyGroup,
     around: Option<&'run Surroundings>,
 }
@@ -81,7 +82,7 @@ pub(super) fn all<'run>(result: &'run RunResult, surroundings: &'run [Surroundin
         result,
         source: &finding.name,
         class: if group.consequence_of.is_some() { "soft" } else { "violation" },
-        meaning: meaning_of_kind(&finding.name, &group.kind).unwrap_or_default(),
+        meaning: kind_of(finding, group).map(AnomalyKind::in_full).unwrap_or_default(),
         group,
         around: surroundings.iter().find(|around| around.check == finding.name && around.kind == group.kind),
     });
@@ -89,7 +90,7 @@ pub(super) fn all<'run>(result: &'run RunResult, surroundings: &'run [Surroundin
         result,
         source: "warning",
         class: "unknown",
-        meaning: program::meaning(group),
+        meaning: program::kind_of(group).map(AnomalyKind::in_full).unwrap_or_default(),
         group,
         around: None,
     });
