@@ -169,7 +169,7 @@ fn nothing_succeeded(load: &LoadResult) -> Option<Statement<'_>> {
 /// Where most operations fail and no fault explains it, the checks cover only the few that succeeded.
 fn most_failed<'run>(statistics: &Statistics, load: &'run LoadResult) -> Option<Statement<'run>> {
     let statistics::Ended { all, failed } = statistics.undisturbed();
-    (failed as f64 > FAILED_SHARE_MAX * all as f64).then(|| Statement::MostFailed { failed, all, error: load.main_error() })
+    (failed as f64 > FAILED_SHARE_MAX * all as f64).then_some(Statement::MostFailed { failed, all, load })
 }
 
 /// The difference between the expected and the actual verdict, if there is one.

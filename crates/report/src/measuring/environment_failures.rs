@@ -8,12 +8,9 @@ use std::collections::BTreeMap;
 use ticketcd_base::settings::metric::Timed;
 use ticketcd_history::Nanos;
 use ticketcd_history::annotation::Purpose;
-use ticketcd_history::call::Invoke;
 use ticketcd_history::error_table::{self, Cause};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, Phase};
 use ticketcd_history::fault::{DiskChange, FaultAction};
-use ticketcd_history::maintenance::{AlarmAction, MaintenanceRequest};
-use ticketcd_history::request::Request;
 
 use crate::measuring::failures::FailedRequest;
 use crate::measuring::steps::RECOVER_NOSPACE;
@@ -122,9 +119,7 @@ pub struct EnvironmentFailures {
 impl EnvironmentFailures {
     /// Notes a request that failed. `timeline` has observed every event up to this one.
     pub fn observe(&mut self, event: &Event, timeline: &Timeline) {
-        if let Event::Invoke(Invoke { request: Request::Maintenance(MaintenanceRequest::Alarm(alarm)), .. }) = event {
-            self.expects_alarm |= alarm.action == AlarmAction::Raise;
-        }
+        self.expects_alarm |= timeline.space_alarm.requested.is_some();
         if matches!(event, Event::Fault(FaultEvent { stage: FaultStage::Planned { kind, .. }, .. }) if kind == RECOVER_NOSPACE) {
             self.expects_alarm = true;
             // The plan is recorded after the warm-up, which may have reached the quota already.

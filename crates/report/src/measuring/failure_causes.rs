@@ -19,6 +19,8 @@ const ERRORS_MAX: usize = 100;
 /// Causes that are reported: the most frequent ones.
 const REPORTED_MAX: usize = 20;
 
+pub(crate) const REQUESTED_ALARM: &str = "a client had raised the NOSPACE alarm on purpose";
+
 /// Operations of the counted load that failed at one member for one cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FailureGroup {
@@ -55,6 +57,8 @@ pub enum FailureCause {
     NoSpace,
     /// Another error.
     Other,
+    /// A client had raised the NOSPACE alarm on purpose, so etcd rejected writes although the database had room.
+    RequestedAlarm,
 }
 
 impl FailureCause {
@@ -100,6 +104,7 @@ impl FailureGroup {
             FailureCause::Timeout => format!("{member} did not respond in time"),
             FailureCause::Election => format!("{member} lost its leader"),
             FailureCause::NoSpace => format!("{member} rejected the write: database space exceeded"),
+            FailureCause::RequestedAlarm => format!("{member} rejected the write because {REQUESTED_ALARM}"),
             FailureCause::NoMember if self.fault.is_some() => "no member was reachable".to_owned(),
             FailureCause::NoMember => example.clone(),
             FailureCause::Other if self.member.is_some() => format!("{member}: {example}"),
@@ -121,12 +126,21 @@ pub struct FailedAttempt {
 }
 
 impl FailedAttempt {
+    /// Its cause, given what else happened in the run. The error alone does not tell a full database from a client's alarm.
+    fn cause_in(&self, timeline: &Timeline) -> FailureCause {
+        match self.cause {
+            FailureCause::NoSpace if timeline.space_alarm.was_on_purpose(self.done) => FailureCause::RequestedAlarm,
+            cause => cause,
+        }
+    }
+
     /// The positions of the faults that can explain this failure, the likeliest first. A recently healed fault counts only if no
     /// active fault can explain it.
     pub(crate) fn faults(&self, timeline: &Timeline) -> Vec<usize> {
         // The write that crosses the quota fails just before the alarm is raised, and a recovery step counts from the alarm.
         let done = if self.cause == FailureCause::NoSpace { self.done.saturating_add(SECOND) } else { self.done };
-        let near = timeline.faults.iter().enumerate().filter(|(_, fault)| fault.is_near(self.sent, done) && self.can_be_due_to(fault));
+        let attempt = Self { cause: self.cause_in(timeline), ..*self };
+        let near = timeline.faults.iter().enumerate().filter(|(_, fault)| fault.is_near(self.sent, done) && attempt.can_be_due_to(fault));
         let (active, healed): (Vec<_>, Vec<_>) = near.partition(|(_, fault)| fault.is_active(self.sent, self.done));
         let likelihood = |fault: &FaultHistory| {
             let has_ended_member = self.member.is_some_and(|member| has_ended_process(fault, member));
@@ -151,6 +165,8 @@ impl FailedAttempt {
         let fills_disk = |action: &FaultAction| matches!(action, FaultAction::Disk { change: DiskChange::Full, .. });
         match self.cause {
             FailureCause::NoSpace => fault.maintenance() == Some(MaintenanceStep::RecoverNospace) || fault.actions.iter().any(fills_disk),
+            // No other fault sends requests that change alarms.
+            FailureCause::RequestedAlarm => matches!(fault.actions.first(), Some(FaultAction::CrashPoint { .. })),
             FailureCause::Timeout => is_hit || fault.can_stop_quorum,
             FailureCause::Election => (is_hit && !fault.only_hits_clients()) || fault.can_stop_quorum,
             FailureCause::Down | FailureCause::Connection => is_hit && !keeps_connections,
@@ -197,7 +213,7 @@ impl FailedOperations {
             let faults = attempt.faults(timeline);
             let was_down =
                 faults.first().zip(attempt.member).is_some_and(|(fault, member)| has_ended_process(&timeline.faults[*fault], member));
-            let cause = if was_down && attempt.cause == FailureCause::Connection { FailureCause::Down } else { attempt.cause };
+            let cause = if was_down && attempt.cause == FailureCause::Connection { FailureCause::Down } else { attempt.cause_in(timeline) };
             let own_error = (cause == FailureCause::Other).then_some(*error);
             ((faults, attempt.member, cause, own_error), *error)
         });

@@ -48,6 +48,7 @@ pub mod resources;
 pub mod restores;
 pub mod rollback;
 pub mod series;
+pub(crate) mod space_alarm;
 pub mod statistics;
 pub mod steps;
 pub(crate) mod traffic;

@@ -11,11 +11,9 @@ use ticketcd_history::{MemberIndex, Nanos};
 use crate::measuring::disk_latency::{DiskHistogram, DiskLatency, slowest_between};
 use crate::measuring::drivers::Drivers;
 use crate::measuring::growth::{self, Growth};
+use crate::measuring::space_alarm::has_reached_quota;
 use crate::measuring::windows::{SECOND, Window};
 use crate::numbers::MIB;
-
-/// The alarm of a member that has reached its quota.
-const NO_SPACE_ALARM: &str = "NOSPACE";
 
 /// A member whose last sample is older than this at the end of the load has no trend.
 const SAMPLE_AGE_MAX: Nanos = 3 * SECOND;
@@ -125,7 +123,7 @@ pub struct MemberResources {
     pub proposals_failed: u64,
     /// Entries that took it unusually long to apply.
     pub slow_applies: u64,
-    /// Whether it complained that its quota was used up.
+    /// Whether it raised the NOSPACE alarm. An alarm that another member or a client raised does not count.
     pub no_space: bool,
 }
 
@@ -164,7 +162,7 @@ struct StatusSample {
     leads: bool,
     /// The last entry that it had applied.
     applied: u64,
-    /// Whether it complained about its quota.
+    /// Whether it had raised the NOSPACE alarm.
     no_space: bool,
 }
 
@@ -177,7 +175,7 @@ impl Samples {
             Event::Host(sample) => self.host.push(sample.clone()),
             Event::Sample(sample) => {
                 let Some(status) = &sample.status else { return };
-                let no_space = status.errors.iter().any(|error| error.contains(NO_SPACE_ALARM));
+                let no_space = has_reached_quota(status);
                 let (leads, applied) = (status.leader_id == status.member_id && !status.lacks_raft(), status.applied_index);
                 self.statuses.push(StatusSample { member: sample.member, at: sample.at, took: sample.took, leads, applied, no_space });
             }

@@ -14,6 +14,7 @@ use ticketcd_judge::explain::{self, Explain};
 use crate::measuring::availability::{AvailabilityResult, Outage};
 use crate::measuring::in_flight::InFlight;
 use crate::measuring::leadership::LeadershipLog;
+use crate::measuring::space_alarm::SpaceAlarm;
 use crate::measuring::steps::StepResult;
 
 pub(crate) const SECOND: Nanos = 1_000_000_000;
@@ -133,6 +134,7 @@ pub struct Timeline {
     pub leadership: LeadershipLog,
     /// When the process of a leader ended.
     pub leader_exits: Vec<Nanos>,
+    pub(crate) space_alarm: SpaceAlarm,
     /// By the moments at which an open-loop load began with nothing in flight.
     pub(crate) ramp_ups: BTreeMap<Nanos, RampUp>,
     /// When the last event was.
@@ -176,6 +178,7 @@ impl Window {
 impl Timeline {
     pub fn observe(&mut self, event: &Event) {
         self.leadership.observe(event);
+        self.space_alarm.observe(event);
         match event {
             Event::Phase(began) => self.phases.push((began.phase, began.at)),
             Event::Fault(fault) => {

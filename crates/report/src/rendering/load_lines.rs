@@ -28,7 +28,7 @@ pub(crate) fn overview(result: &RunResult) -> Vec<Line> {
     let mut lines = vec![("Tickets", Vec::from_iter(tickets(result))), ("Revenue", revenue(result))];
     if has_load(load) {
         lines.extend(outcomes(load));
-        lines.push(("Failed", Vec::from_iter(failed_share(load).map(|share| share + &most_often(load.main_error())))));
+        lines.push(("Failed", Vec::from_iter(failed_share(load).map(|share| share + &most_often(load)))));
         lines.push(("Throughput", vec![throughput(load)]));
         lines.push(("Latency", if result.kind() == RunKind::Benchmark { Vec::new() } else { latency(result) }));
         lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| result.faults.is_empty()))));

@@ -8,6 +8,7 @@ pub(crate) mod notes;
 
 use std::fmt;
 
+use itertools::Itertools as _;
 use ticketcd_history::annotation::RejectionCause;
 use ticketcd_history::event::LoadStopped;
 use ticketcd_history::invalid::InvalidReason;
@@ -18,6 +19,7 @@ use ticketcd_judge::explain::Explain as _;
 use crate::deciding::objectives::ObjectiveResult;
 use crate::deciding::result::kind_of;
 use crate::deciding::waivers::{WaiverResult, WaiverState};
+use crate::measuring::failure_causes::{FailureCause, REQUESTED_ALARM};
 use crate::measuring::failures::RequestError;
 use crate::measuring::rollback::Rollback;
 use crate::measuring::statistics::LoadResult;
@@ -60,7 +62,7 @@ pub(crate) enum Statement<'run> {
     MostFailed {
         failed: u64,
         all: u64,
-        error: Option<&'run RequestError>,
+        load: &'run LoadResult,
     },
     /// `fault` began with the fewest in flight. Without faults, the peak counts.
     TooFewInFlight {
@@ -174,13 +176,13 @@ impl fmt::Display for Statement<'_> {
                 count(*offered),
                 rate(*per_second)
             ),
-            Self::MostFailed { failed, all, error } => write!(
+            Self::MostFailed { failed, all, load } => write!(
                 out,
                 "While no fault was active, {} of {} operations failed{}, so the checks cover only the few that succeeded. Fix the cause \
                  of these errors, or lower the load.",
                 count(*failed),
                 count(*all),
-                most_often(*error)
+                most_often(load)
             ),
             Self::TooFewInFlight { fault, in_flight, minimum, is_sale } => write!(
                 out,
@@ -195,7 +197,11 @@ impl fmt::Display for Statement<'_> {
     }
 }
 
-/// What follows a count of failures.
-pub(crate) fn most_often(error: Option<&RequestError>) -> String {
-    error.map(|error| format!(", most often with \"{}\"", error.in_words())).unwrap_or_default()
+/// What follows a count of failures: the most common error, and its cause where its text would mislead.
+pub(crate) fn most_often(load: &LoadResult) -> String {
+    let Some(error) = load.main_error().map(RequestError::in_words) else { return String::new() };
+    let causes = load.failures.iter().filter(|group| group.example == error).map(|group| group.cause);
+    let is_on_purpose = causes.dedup().eq([FailureCause::RequestedAlarm]);
+    let cause = if is_on_purpose { format!(" ({REQUESTED_ALARM})") } else { String::new() };
+    format!(", most often with \"{error}\"{cause}")
 }

@@ -125,7 +125,7 @@ fn errors(result: &RunResult) -> Option<Tile> {
     let load = &result.load;
     let failed = load.failed_operations?;
     let shed = if load.shed > 0 { format!("; {} more were shed", count(load.shed)) } else { String::new() };
-    let remark = format!("{} of {} failed{}{shed}", count(failed), counted(load.achieved, "operation"), most_often(load.main_error()));
+    let remark = format!("{} of {} failed{}{shed}", count(failed), counted(load.achieved, "operation"), most_often(load));
     let tile =
         Tile::new("Error rate", load.failed_share.map_or_else(|| "–".to_owned(), precise_percent), remark).showing(Metric::FailedShare);
     // Errors violate no guarantee, but a green verdict must not hide them.

@@ -4,15 +4,18 @@ use ticketcd_base::terminal::Screen;
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose, QueryClosed};
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, MemberSample, MemberStatus, ShedOperation};
+use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceRequest};
 use ticketcd_history::member::{MemberChange, MemberEvent, ProcessExit};
 use ticketcd_history::metrics::{Bucket, MemberMetrics, MetricsSample};
 use ticketcd_history::request::{Put, Request};
 use ticketcd_history::run_info::MemberInfo;
 use ticketcd_history::{MemberIndex, Nanos, OrderKey};
 
-use super::history::{History, MS, Run, refusal, timeout};
+use super::history::{History, MS, Run, failure, refusal, timeout};
 use crate::deciding::objectives::ObjectiveOutcome::{Met, Missed, Unknown};
+use crate::measuring::bottleneck::LimitKind;
 use crate::measuring::disk_latency::BucketBounds;
+use crate::measuring::failure_causes::FailureCause;
 use crate::measuring::latency::Clock;
 use crate::measuring::member_remarks::RemarkKind;
 use crate::rendering::{export, summary};
@@ -282,4 +285,27 @@ fn leader_changes_are_elections_and_a_restart_is_none() {
     let run = history.into_run();
     assert_eq!((run.report.result.leader_changes, run.report.result.resources.members[0].leader_changes), (Some(1), 1));
     assert_eq!(["1", "2"].map(|bound| run.decide(&format!("leader_changes below {bound}")).outcome), [Missed, Met]);
+}
+
+#[test]
+fn an_alarm_that_a_client_raised_is_not_a_full_database() {
+    // A client raises the alarm for an id that no member has. Then m2, whose id is 12, may reach its quota too.
+    let run = |alarms: &[u64]| {
+        let mut history = cluster([FAST; 3], 30, [4; 3]);
+        let alarm = AlarmRequest { action: AlarmAction::Raise, alarm: Alarm { member_id: 1, kind: AlarmKind::NoSpace } };
+        let (id, request) = (CallId { worker: 1_000, sequence: 1 }, Request::Maintenance(MaintenanceRequest::Alarm(alarm)));
+        let raise = Invoke { id, member: MemberIndex(0), sent: SECOND, purpose: Purpose::Settle, orders: Vec::new(), request };
+        history.events.push(Event::Invoke(raise));
+        for member in 0..3 {
+            let errors = alarms.iter().map(|id| format!("memberID:{id} alarm:NOSPACE ")).collect();
+            let status = Some(MemberStatus { member_id: u64::from(member) + 11, errors, ..MemberStatus::default() });
+            history.events.push(Event::Sample(MemberSample { member: MemberIndex(member), at: 2 * SECOND, status, took: 0 }));
+        }
+        history.query(Purpose::Put, 3 * SECOND, 4 * SECOND, &[failure("ResourceExhausted", "etcdserver: mvcc: database space exceeded")]);
+        let result = history.into_run().report.result;
+        let quota = (result.limited_by.by == LimitKind::Quota).then(|| result.limited_by.sentence[..20].to_owned());
+        (quota, result.load.failures[0].cause, summary::render(&result, Screen::plain(400)).contains("alarm on purpose"))
+    };
+    assert_eq!(run(&[1]), (None, FailureCause::RequestedAlarm, true));
+    assert_eq!(run(&[1, 12]), (Some("the quota: m2 raised".to_owned()), FailureCause::NoSpace, false));
 }
