@@ -221,7 +221,7 @@ fn add_measurements(result: &mut RunResult, statistics: &Statistics, kind: RunKi
 fn add_member_figures(result: &mut RunResult, statistics: &Statistics) {
     let timeline = &statistics.timeline;
     result.leader_changes = timeline.load().and_then(|load| timeline.leadership.changes(load.from, load.until));
-    result.member_figures = member_figures::measure(statistics, result.members.len());
+    result.member_figures = member_figures::measure(statistics, result.members.len(), &result.member_outages);
     let evidence = Evidence {
         statistics,
         resources: &result.resources,

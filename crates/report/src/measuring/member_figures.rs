@@ -12,11 +12,12 @@ use ticketcd_history::metrics::{MemberMetrics, MetricsSample};
 use crate::measuring::disk_latency::{BucketBounds, DiskHistogram};
 use crate::measuring::distribution::Distribution;
 use crate::measuring::latency::{self, Clock, LatencyLine, Seconds, Statistic, Timed, line_of};
+use crate::measuring::member_outages::{MemberOutage, without_quorum};
 use crate::measuring::operations::{OutcomeCounts, Sample};
 use crate::measuring::reading::Reading;
 use crate::measuring::resources::new_leaders;
 use crate::measuring::statistics::Statistics;
-use crate::measuring::windows::{SECOND, Window};
+use crate::measuring::windows::{FOLLOW_ON_TIME, SECOND, Window};
 use crate::numbers::MIB;
 
 /// The most intervals that `result.json` has for each member, so that its size doesn't grow with the length of the run.
@@ -32,6 +33,10 @@ pub struct MemberFigures {
     pub outcomes: OutcomeCounts,
     /// The latency of each kind of its operations.
     pub latency: Vec<LatencyLine>,
+    /// The same without the operations that ran while the cluster had no quorum, or just after. Clients with failover send all of those
+    /// to the first member that returns, which makes that member look slow. None if there were no such operations.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub latency_with_quorum: Option<Vec<LatencyLine>>,
     /// Its figures second by second. A window of more than 600 s is divided into longer intervals.
     pub series: Vec<MemberInterval>,
 }
@@ -107,15 +112,26 @@ impl MemberInterval {
 }
 
 /// The figures of the first `members` members, and of any others that served an operation or were sampled.
-pub(crate) fn measure(statistics: &Statistics, members: usize) -> Vec<MemberFigures> {
+pub(crate) fn measure(statistics: &Statistics, members: usize, outages: &[MemberOutage]) -> Vec<MemberFigures> {
     let Some(load) = statistics.timeline.load() else { return Vec::new() };
     let each = Seconds::new(&load).count.div_ceil(INTERVALS_MAX).max(1);
+    // A single member has no others to be compared with.
+    let periods = if members > 1 { without_quorum(outages, members) } else { Vec::new() };
+    let lacked_quorum = |sample: &Sample| {
+        // Members need a moment to catch up afterwards.
+        let [from, until] = [sample.due.saturating_sub(FOLLOW_ON_TIME), sample.done()].map(|at| statistics.timeline.seconds(at));
+        periods.get(periods.partition_point(|(_, ended)| *ended < from)).is_some_and(|(began, _)| *began <= until)
+    };
+    let is_skewed = statistics.samples.iter().any(|sample| sample.member.is_some() && lacked_quorum(sample));
+    let lines = |samples: &[Sample]| latency::measure(samples, std::slice::from_ref(&load)).0;
     let figures = |member: MemberIndex| {
-        let samples: Vec<Sample> = statistics.samples.iter().filter(|sample| sample.member == Some(member)).copied().collect();
+        let mut samples: Vec<Sample> = statistics.samples.iter().filter(|sample| sample.member == Some(member)).copied().collect();
         let mut outcomes = OutcomeCounts::default();
         samples.iter().filter(|sample| sample.is_load()).for_each(|sample| outcomes.add(sample.outcome));
-        let (latency, _) = latency::measure(&samples, std::slice::from_ref(&load));
-        MemberFigures { name: member.name(), outcomes, latency, series: series(statistics, member, &load, each) }
+        let latency = lines(&samples);
+        samples.retain(|sample| !lacked_quorum(sample));
+        let latency_with_quorum = is_skewed.then(|| lines(&samples));
+        MemberFigures { name: member.name(), outcomes, latency, latency_with_quorum, series: series(statistics, member, &load, each) }
     };
     known_members(statistics, members).into_iter().map(figures).collect()
 }

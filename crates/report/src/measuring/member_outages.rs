@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberChange};
@@ -118,6 +119,19 @@ impl MemberOutages {
         });
         outages.filter(|outage| outage.from_seconds < outage.until_seconds).collect()
     }
+}
+
+/// The periods in which faults had left too few members in service for a quorum, in seconds and in order. Each lasts until enough members
+/// responded again. Members that merely don't respond begin no such period, because that also happens under overload.
+pub(crate) fn without_quorum(outages: &[MemberOutage], members: usize) -> Vec<(f64, f64)> {
+    let lacks_quorum = |at: f64, counts: fn(&MemberOutage) -> bool| {
+        let out = outages.iter().filter(|outage| counts(outage) && (outage.from_seconds..outage.until_seconds).contains(&at));
+        2 * out.count() >= members
+    };
+    let starts = outages.iter().map(|outage| outage.from_seconds).sorted_by(f64::total_cmp);
+    let starts = starts.filter(|from| lacks_quorum(*from, |outage| outage.state != OutageState::Unresponsive));
+    let ends = outages.iter().map(|outage| outage.until_seconds).filter(|until| !lacks_quorum(*until, |_| true)).collect::<Vec<_>>();
+    starts.filter_map(|from| Some((from, ends.iter().copied().filter(|until| *until > from).reduce(f64::min)?))).collect()
 }
 
 fn does(action: &FaultAction, member: MemberIndex, operation: ProcessOperation) -> bool {

@@ -41,7 +41,9 @@ pub(crate) fn legend(result: &RunResult) -> Vec<String> {
     let figures: Vec<Reading> = result.member_figures.iter().flat_map(|member| latencies(result, member)).flatten().collect();
     let has_buckets = result.resources.members.iter().any(|member| member.fsync.is_some() || member.backend_commit.is_some());
     let buckets = has_buckets.then(|| "≤ at most: etcd reports these times in buckets (1 ms, 2 ms, 4 ms and so on)".to_owned());
-    explain_marks(&figures).into_iter().chain(buckets).collect()
+    let is_partial = result.member_figures.iter().any(|member| member.latency_with_quorum.is_some());
+    let left_out = is_partial.then(|| "The members' latencies leave out the time without a quorum, and the seconds after it.".to_owned());
+    explain_marks(&figures).into_iter().chain(buckets).chain(left_out).collect()
 }
 
 /// The remarks, each with a label for its subject.
@@ -60,7 +62,8 @@ fn resources<'run>(result: &'run RunResult, member: &MemberFigures) -> Option<&'
 }
 
 fn latencies(result: &RunResult, member: &MemberFigures) -> [Option<Reading>; 2] {
-    let line = result.measured_main(Clock::Response).and_then(|main| line_of(&member.latency, main.operation, "steady", Clock::Response));
+    let lines = member.latency_with_quorum.as_ref().unwrap_or(&member.latency);
+    let line = result.measured_main(Clock::Response).and_then(|main| line_of(lines, main.operation, "steady", Clock::Response));
     [Statistic::P50, Statistic::P99].map(|statistic| line.map(|line| line.figure(statistic)))
 }
 

@@ -309,3 +309,20 @@ fn an_alarm_that_a_client_raised_is_not_a_full_database() {
     assert_eq!(run(&[1]), (None, FailureCause::RequestedAlarm, true));
     assert_eq!(run(&[1, 12]), (Some("the quota: m2 raised".to_owned()), FailureCause::NoSpace, false));
 }
+
+#[test]
+fn the_first_member_that_returns_is_not_shown_as_slow_for_the_outage_of_all() {
+    let text = |killed: &[u8]| {
+        let mut history = cluster([FAST; 3], 30, [4; 3]);
+        let change = MemberChange::Exited { exit: ProcessExit::Code(0), expected: true };
+        let exit = |member: &u8| Event::Member(MemberEvent { member: MemberIndex(*member), at: 7 * SECOND, change: change.clone() });
+        history.events.extend(killed.iter().map(exit));
+        (0..64).for_each(|number| history.put(7 * SECOND + number * MS, &[(1, 2_000)], true));
+        let run = history.into_run();
+        assert_eq!(run.decide("members.put.response.p50 below 1s").outcome, Missed, "an objective leaves out nothing");
+        summary::render(&run.report.result, Screen::plain(200)).split_whitespace().collect::<Vec<_>>().join(" ")
+    };
+    let (all, one) = (text(&[0, 1, 2]), text(&[1]));
+    assert!(all.contains("m2 4.0 ms") && all.contains("without a quorum"), "{all}");
+    assert!(one.contains("m2 2.0 s") && !one.contains("without a quorum"), "{one}");
+}
