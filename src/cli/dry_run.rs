@@ -19,7 +19,7 @@ pub(super) async fn execute(
     let (mut first, mut advice) = (None, Vec::new());
     for options in variants {
         let dry_run = run::dry_run(options).await?;
-        advice.extend(dry_run.scenario.advice());
+        advice.extend(dry_run.scenario.advice_for(&dry_run.kind));
         first.get_or_insert(dry_run);
     }
     let Some(DryRun { scenario, kind, plan, seed, details }) = first else { return Ok(Exit::PASS) };
