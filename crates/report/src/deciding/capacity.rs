@@ -13,12 +13,11 @@ use crate::deciding::objectives::{self, ObjectiveOutcome};
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::deciding::terms::Terms;
 use crate::measuring::bottleneck::{self, Demand, LimitKind, Pressure, Slowdown};
-use crate::measuring::figure::Figure;
+use crate::measuring::figure::{Figure, Measured, NotMeasured};
 use crate::measuring::latency::{self, Clock, LatencyLine, Statistic, due_in, main_line, per_second, succeeded_in};
 use crate::measuring::metrics;
 use crate::measuring::operations::OutcomeCounts;
 use crate::measuring::rate_search::{CapacityResult, CapacityStep, Search, StepOutcome};
-use crate::measuring::reading::Reading;
 use crate::measuring::statistics::Statistics;
 use crate::measuring::windows::Window;
 use crate::numbers::{percent, rate, whole};
@@ -103,9 +102,9 @@ fn judge_step(window: Window, step: &RateStep, objectives: &[Objective], statist
         let Ok(metric) = objective.metric.parse::<Metric>() else { continue };
         // These are counted for each step; elsewhere they exist for the whole load only.
         let measured = match metric {
-            Metric::FailedShare => Ok(Figure::exact(failed_share, outcomes.ended())),
-            Metric::ShedShare => Ok(Figure::exact(shed_share, outcomes.due())),
-            Metric::OperationsPerSecond => Ok(Figure::exact(succeeded_per_second, succeeded)),
+            Metric::FailedShare => Ok(Figure::exact(failed_share, Unit::Share).based_on(outcomes.ended())),
+            Metric::ShedShare => Ok(Figure::exact(shed_share, Unit::Share).based_on(outcomes.due())),
+            Metric::OperationsPerSecond => Ok(Figure::exact(succeeded_per_second, Unit::PerSecond).based_on(succeeded)),
             _ => metrics::measure(metric, &window.name, statistics, lines),
         };
         let judged = objectives::judge_one(&Objective { operations_min: None, ..objective.clone() }, measured);
@@ -190,13 +189,13 @@ fn interval(search: &Search, steps: &[CapacityStep], capacity: f64) -> Option<(f
 }
 
 impl CapacityResult {
-    pub(crate) fn reading(&self) -> Option<Reading> {
-        Some(Reading::exact(self.per_second?, Unit::PerSecond).at_least_if(self.is_lower_bound))
+    pub(crate) fn figure(&self) -> Measured {
+        Ok(Figure::exact(self.per_second.ok_or(NotMeasured::NoRateHeld)?, Unit::PerSecond).at_least_if(self.is_lower_bound))
     }
 
     /// The result in words: `812/s; at 870/s purchase.response.p99 was 61 ms`.
     pub(crate) fn sentence(&self) -> String {
-        let capacity = self.reading().map_or_else(|| "no rate was held".to_owned(), Reading::with_unit);
+        let capacity = self.figure().map_or_else(|reason| reason.to_string(), |figure| figure.with_unit());
         let interval = self
             .interval_per_second
             .map(|(low, high)| format!(" ({} to {} in this search; repeat it to see how much searches differ)", whole(low), rate(high)))
@@ -212,7 +211,7 @@ impl CapacityResult {
         let rows = steps.map(|step| {
             let [offered, succeeded] = [step.offered_per_second, step.succeeded_per_second].map(whole);
             let time = |(statistic, ms): (Statistic, Option<f64>)| {
-                ms.map(|ms| Reading::milliseconds(ms).at_least_if(step.at_least.contains(&statistic)).in_cell()).unwrap_or_default()
+                ms.map(|ms| Figure::milliseconds(ms).at_least_if(step.at_least.contains(&statistic)).in_cell()).unwrap_or_default()
             };
             let [p50, p99] = [(Statistic::P50, step.p50_ms), (Statistic::P99, step.p99_ms)].map(time);
             let [failed, shed] = [step.failed_share, step.shed_share].map(percent);

@@ -123,9 +123,9 @@ pub(crate) fn judge_one(objective: &Objective, measured: Result<Figure, NotMeasu
             let place = figure.member.as_ref().map(|member| format!(" on {member}")).unwrap_or_default();
             let mut sentence = format!("{name} was {value}{place}; required: {wanted}");
             let mut outcome = compare(figure, limit, objective.below.is_some());
-            let samples = counted(figure.samples, if figure.bucket().is_some() { "disk write" } else { "operation" });
+            let samples = counted(figure.samples.unwrap_or(0), if figure.bucket().is_some() { "disk write" } else { "operation" });
             let mut remarks = Vec::new();
-            if let Some(least) = objective.operations_min.map(u64::from).filter(|least| figure.samples < *least) {
+            if let Some(least) = objective.operations_min.map(u64::from).filter(|least| figure.samples < Some(*least)) {
                 outcome = ObjectiveOutcome::Unknown;
                 remarks.push(format!("based on only {samples}, but operations_min is {}", count(least)));
             } else if outcome == ObjectiveOutcome::Unknown {
@@ -154,7 +154,7 @@ pub(crate) fn judge_one(objective: &Objective, measured: Result<Figure, NotMeasu
         measured: measured.as_ref().ok().map(|figure| figure.value),
         bucket: measured.as_ref().ok().and_then(Figure::bucket),
         is_lower_bound: measured.as_ref().is_ok_and(Figure::is_lower_bound),
-        operations: measured.as_ref().ok().map(|figure| figure.samples),
+        operations: measured.as_ref().ok().and_then(|figure| figure.samples),
         unit,
         outcome,
         sentence,
@@ -173,7 +173,7 @@ fn compare(figure: &Figure, limit: f64, must_be_below: bool) -> ObjectiveOutcome
 /// Why a figure is not exact, and which settings would decide an objective that it leaves open. `None` for an exact figure.
 fn explain_unknown(precision: &Precision) -> Option<String> {
     let (why, remedy) = match precision {
-        Precision::Exact => return None,
+        Precision::Exact | Precision::AtLeast(Unfinished::NotStored) => return None,
         Precision::Bucket(BucketBounds { above_ms, at_most_ms }) => {
             let bounds =
                 [Some(*above_ms).filter(|ms| *ms > 0.0), *at_most_ms].into_iter().flatten().map(|ms| format!("{ms}ms")).join(" or ");

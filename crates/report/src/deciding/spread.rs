@@ -8,9 +8,10 @@ use ticketcd_base::settings::metric::{Metric, Unit};
 
 use crate::deciding::result::RunResult;
 use crate::measuring::availability::Outage;
+use crate::measuring::figure::{Figure, Measured, NotMeasured};
 use crate::measuring::latency::line_of;
 use crate::measuring::member_figures::slowest;
-use crate::measuring::reading::Reading;
+use crate::measuring::metrics::lease_lateness;
 use crate::measuring::windows::longest_recovery;
 
 /// How sure an interval is, where there are enough runs.
@@ -40,44 +41,48 @@ pub struct MetricSpread {
 
 impl MetricSpread {
     /// One of its values, with its unit and its mark.
-    pub(crate) fn reading(&self, value: f64) -> Reading {
-        Reading::exact(value, self.unit).at_least_if(self.is_lower_bound)
+    pub(crate) fn figure(&self, value: f64) -> Figure {
+        Figure::exact(value, self.unit).at_least_if(self.is_lower_bound)
     }
 }
 
 /// Every metric of a run's whole counted load that has a value, by name: milliseconds, rates per second and shares from 0 to 1.
 pub fn figures(result: &RunResult) -> BTreeMap<String, f64> {
-    Metric::all().filter_map(|(metric, name)| Some((name, reading(metric, result)?.value))).collect()
+    Metric::all().filter_map(|(metric, name)| Some((name, figure(metric, result).ok()?.value))).collect()
 }
 
 /// The names of those [`figures`] that are only lower bounds.
 pub fn lower_bounds(result: &RunResult) -> BTreeSet<String> {
-    Metric::all().filter_map(|(metric, name)| reading(metric, result)?.is_lower_bound.then_some(name)).collect()
+    Metric::all().filter_map(|(metric, name)| figure(metric, result).ok()?.is_lower_bound().then_some(name)).collect()
 }
 
-/// A metric of the whole counted load, as matrices, comparisons and tiles show it. None if it was not measured.
-pub(crate) fn reading(metric: Metric, result: &RunResult) -> Option<Reading> {
+/// A metric of the whole counted load, from a result as it is stored. Matrices and comparisons have no history to measure it from.
+pub(crate) fn figure(metric: Metric, result: &RunResult) -> Measured {
     let RunResult { load, resources, .. } = result;
-    let exact = |value: f64| Reading::exact(value, metric.unit());
-    let bounded = |(value, is_lower_bound)| exact(value).at_least_if(is_lower_bound);
-    let availability = result.availability.as_ref().map(|availability| &availability.whole);
+    let exact = |value: f64| Figure::exact(value, metric.unit());
+    let availability = || result.availability.as_ref().map(|availability| &availability.whole).ok_or(NotMeasured::NoRequest);
     match metric {
-        Metric::Latency { operation, clock, statistic } => Some(line_of(&result.latency, operation, "steady", clock)?.figure(statistic)),
+        Metric::Latency { operation, clock, statistic } => {
+            Ok(line_of(&result.latency, operation, "steady", clock).ok_or(NotMeasured::NoLatency)?.figure(statistic))
+        }
         Metric::SlowestMember { operation, clock, statistic } => slowest(&result.member_figures, operation, clock, statistic),
-        Metric::PurchasesPerSecond => (load.orders() > 0 && load.seconds > 0.0).then_some(load.purchases_per_second).map(exact),
-        Metric::OperationsPerSecond => (load.seconds > 0.0).then_some(load.operations_per_second).map(exact),
-        Metric::Capacity => result.capacity.as_ref()?.reading(),
-        Metric::LeaderOutage => availability?.leader_outage.map(Outage::reading),
-        Metric::Outage(access) => availability?.outage(access).filter(|_| !result.was_slowed()).map(Outage::reading),
-        Metric::FailedRequests => Some(exact(availability?.failed_requests as f64)),
+        Metric::PurchasesPerSecond if load.orders() == 0 => Err(NotMeasured::NoOrder),
+        Metric::PurchasesPerSecond | Metric::OperationsPerSecond if load.seconds <= 0.0 => Err(NotMeasured::NoDuration),
+        Metric::PurchasesPerSecond => Ok(exact(load.purchases_per_second)),
+        Metric::OperationsPerSecond => Ok(exact(load.operations_per_second)),
+        Metric::Capacity => result.capacity.as_ref().ok_or(NotMeasured::NoSearch)?.figure(),
+        Metric::LeaderOutage => availability()?.leader_outage.map(Outage::figure).ok_or(NotMeasured::NoLeaderReported),
+        Metric::Outage(_) if result.was_slowed() => Err(NotMeasured::Slowed),
+        Metric::Outage(access) => availability()?.outage(access).map(Outage::figure).ok_or(NotMeasured::NoRequestOf(access)),
+        Metric::FailedRequests => Ok(exact(availability()?.failed_requests as f64)),
         // A member without metrics may have needed more.
-        Metric::Members(resource) => Some(bounded((resources.most(resource)?, resources.members.len() < result.members.len()))),
-        Metric::AttemptsPerSuccess => load.attempts?.per_success().map(exact),
-        Metric::Recovery => longest_recovery(result.faults.iter().filter(|fault| fault.start_seconds.is_some())).map(bounded),
-        Metric::LeaseLateness => result.lease_expiry?.worst().map(bounded),
-        Metric::LeaderChanges => result.leader_changes.map(|changes| exact(changes as f64)),
-        Metric::ShedShare | Metric::FailedShare | Metric::UnknownShare | Metric::ConflictShare => {
-            load.share(metric).filter(|(_, all)| *all > 0).map(|(part, all)| exact(part as f64 / all as f64))
+        Metric::Members(resource) => Ok(exact(resources.most(resource).ok_or(NotMeasured::NoMemberMetrics)?)
+            .at_least_if(resources.members.len() < result.members.len())),
+        Metric::Recovery => longest_recovery(result.faults.iter().filter(|fault| fault.start_seconds.is_some())),
+        Metric::LeaseLateness => lease_lateness(result.lease_expiry),
+        Metric::LeaderChanges => Ok(exact(result.leader_changes.ok_or(NotMeasured::NoLeaderReported)? as f64)),
+        Metric::AttemptsPerSuccess | Metric::ShedShare | Metric::FailedShare | Metric::UnknownShare | Metric::ConflictShare => {
+            load.quotient(metric)
         }
     }
 }

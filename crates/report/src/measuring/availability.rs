@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::Access;
 
-use crate::measuring::reading::Reading;
+use crate::measuring::figure::{Figure, Unfinished};
 use crate::numbers::{count, counted};
 
 /// What a part of a run cost its clients.
@@ -105,10 +105,10 @@ impl LoadAvailability {
 
 impl Outage {
     pub(crate) fn length(self) -> String {
-        self.reading().in_cell()
+        self.figure().in_cell()
     }
 
-    pub(crate) fn reading(self) -> Reading {
-        Reading::milliseconds(self.seconds * 1e3).at_least_if(self.is_lower_bound)
+    pub(crate) fn figure(self) -> Figure {
+        Figure::milliseconds(self.seconds * 1e3).at_least_for(self.is_lower_bound.then_some(Unfinished::Outage))
     }
 }

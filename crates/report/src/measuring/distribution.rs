@@ -1,63 +1,14 @@
 //! The distribution of latencies of which some are only lower bounds, and the range in which each of its statistics must lie.
 
 use hdrhistogram::Histogram;
-use itertools::Itertools as _;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::{Clock, Statistic};
 
 use crate::measuring::operations::{Outcome, Sample};
-use crate::numbers::{count, counted};
+
+pub use crate::measuring::figure::Unmeasured;
 
 /// The largest latency that a histogram tells apart: an hour, in microseconds.
 const MICROSECONDS_MAX: u64 = 3_600_000_000;
-
-/// The operations of a latency line whose latency was not measured.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
-pub struct Unmeasured {
-    /// Operations that timed out. Each counts with the time that its client waited, as a lower bound.
-    pub timed_out: u64,
-    /// Orders whose buyers stopped waiting for a lock. Each counts with that wait, as a lower bound.
-    pub gave_up: u64,
-    /// Operations that were shed. Each counts with the time until a client was free again, as a lower bound of its response time.
-    /// They were never sent, so they have no service time.
-    pub shed: u64,
-    /// Operations that were in flight when the record ended. Each counts with the time until then, as a lower bound.
-    pub unfinished: u64,
-    /// Operations that were rejected or ended with an error. They have no latency and are left out.
-    pub rejected: u64,
-    /// The shortest of the lower bounds, milliseconds. Percentiles below it are exact.
-    pub shortest_bound_ms: Option<f64>,
-}
-
-impl Unmeasured {
-    /// `8 operations timed out and 600 were shed`; none if no latency is a lower bound.
-    pub fn lower_bounds(&self) -> Option<String> {
-        let causes = [
-            (self.timed_out, "timed out", "timed out"),
-            (self.gave_up, "gave up waiting for a lock", "gave up waiting for a lock"),
-            (self.shed, "was shed", "were shed"),
-            (self.unfinished, "did not finish", "did not finish"),
-        ];
-        let phrases = causes.into_iter().filter(|(number, ..)| *number > 0).enumerate().map(|(index, (number, one, many))| {
-            let subject = if index == 0 { counted(number, "operation") } else { count(number) };
-            format!("{subject} {}", if number == 1 { one } else { many })
-        });
-        Some(phrases.collect_vec().join(" and ")).filter(|text| !text.is_empty())
-    }
-
-    /// `12 rejected operations are left out`; none if there are none.
-    pub fn left_out(&self) -> Option<String> {
-        let verb = if self.rejected == 1 { "is" } else { "are" };
-        (self.rejected > 0).then(|| format!("{} {verb} left out", counted(self.rejected, "rejected operation")))
-    }
-
-    /// Both of the above, for a note below a table.
-    pub fn note(&self) -> Option<String> {
-        self.lower_bounds().into_iter().chain(self.left_out()).reduce(|first, second| format!("{first}; {second}"))
-    }
-}
 
 /// The latencies of some operations on one clock.
 #[derive(Clone)]

@@ -1,15 +1,23 @@
-//! What is known about a metric: a [`Figure`] with its samples and its precision, or the reason why it was [`NotMeasured`].
+//! What is known about a metric: a [`Figure`] with its samples and its precision, or the reason why it was [`NotMeasured`]. Objectives,
+//! screens, matrices and comparisons all use this one type, so that no figure loses its mark on the way.
 
-use ticketcd_base::settings::metric::{Access, DiskWrite, UnknownMetric};
+use itertools::Itertools as _;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::metric::{Access, DiskWrite, Statistic, Unit, UnknownMetric};
 
 use crate::measuring::disk_latency::BucketBounds;
-use crate::measuring::distribution::Unmeasured;
+use crate::numbers::{count, counted, tenths, with_unit};
+
+pub(crate) type Measured = Result<Figure, NotMeasured>;
 
 /// The value of a metric, and what it was computed from.
-#[derive(Debug)]
-pub(crate) struct Figure {
-    pub(crate) value: f64,
-    pub(crate) samples: u64,
+#[derive(Clone, Debug)]
+pub struct Figure {
+    pub value: f64,
+    pub unit: Unit,
+    /// None where a result file does not keep their number.
+    pub(crate) samples: Option<u64>,
     pub(crate) precision: Precision,
     /// Whether the samples are too few for such a statistic.
     pub(crate) is_uncertain: bool,
@@ -19,7 +27,7 @@ pub(crate) struct Figure {
 }
 
 /// How far the true value can be from the measured one, and why.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum Precision {
     Exact,
     /// It lies in a bucket of one of etcd's histograms.
@@ -38,13 +46,15 @@ pub(crate) enum Precision {
 }
 
 /// What had not been seen to its end when measuring stopped.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum Unfinished {
     Outage,
     Lease,
     Recovery,
     /// Members that were running, but could not be measured.
     Members(Vec<String>),
+    /// A result file keeps the mark of a lower bound, but not its cause.
+    NotStored,
 }
 
 /// Whose timeout cuts an operation short.
@@ -55,13 +65,77 @@ pub(crate) enum Timeout {
     Maintenance,
 }
 
+/// The operations of a latency line whose latency was not measured.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Unmeasured {
+    /// Operations that timed out. Each counts with the time that its client waited, as a lower bound.
+    pub timed_out: u64,
+    /// Orders whose buyers stopped waiting for a lock. Each counts with that wait, as a lower bound.
+    pub gave_up: u64,
+    /// Operations that were shed. Each counts with the time until a client was free again, as a lower bound of its response time.
+    /// They were never sent, so they have no service time.
+    pub shed: u64,
+    /// Operations that were in flight when the record ended. Each counts with the time until then, as a lower bound.
+    pub unfinished: u64,
+    /// Operations that were rejected or ended with an error. They have no latency and are left out.
+    pub rejected: u64,
+    /// The shortest of the lower bounds, milliseconds. Percentiles below it are exact.
+    pub shortest_bound_ms: Option<f64>,
+}
+
+impl Unmeasured {
+    /// `8 operations timed out and 600 were shed`; none if no latency is a lower bound.
+    pub fn lower_bounds(&self) -> Option<String> {
+        let causes = [
+            (self.timed_out, "timed out", "timed out"),
+            (self.gave_up, "gave up waiting for a lock", "gave up waiting for a lock"),
+            (self.shed, "was shed", "were shed"),
+            (self.unfinished, "did not finish", "did not finish"),
+        ];
+        let phrases = causes.into_iter().filter(|(number, ..)| *number > 0).enumerate().map(|(index, (number, one, many))| {
+            let subject = if index == 0 { counted(number, "operation") } else { count(number) };
+            format!("{subject} {}", if number == 1 { one } else { many })
+        });
+        Some(phrases.collect_vec().join(" and ")).filter(|text| !text.is_empty())
+    }
+
+    /// `12 rejected operations are left out`; none if there are none.
+    pub fn left_out(&self) -> Option<String> {
+        let verb = if self.rejected == 1 { "is" } else { "are" };
+        (self.rejected > 0).then(|| format!("{} {verb} left out", counted(self.rejected, "rejected operation")))
+    }
+
+    /// Both of the above, for a note below a table.
+    pub fn note(&self) -> Option<String> {
+        self.lower_bounds().into_iter().chain(self.left_out()).reduce(|first, second| format!("{first}; {second}"))
+    }
+}
+
 impl Figure {
-    pub(crate) fn exact(value: f64, samples: u64) -> Self {
-        Self { value, samples, precision: Precision::Exact, is_uncertain: false, member: None, stall_caveat: None }
+    /// What the mark of a lower bound means, for below a table of latencies.
+    pub(crate) const LOWER_BOUND_LEGEND: &str =
+        "≥ at least: operations that timed out or were shed count with the time that they had waited";
+
+    pub(crate) fn exact(value: f64, unit: Unit) -> Self {
+        Self { value, unit, samples: None, precision: Precision::Exact, is_uncertain: false, member: None, stall_caveat: None }
+    }
+
+    pub(crate) fn milliseconds(value: f64) -> Self {
+        Self::exact(value, Unit::Milliseconds)
+    }
+
+    pub(crate) fn based_on(self, samples: u64) -> Self {
+        Self { samples: Some(samples), ..self }
+    }
+
+    /// The same figure with the mark that a result file has for it.
+    pub(crate) fn at_least_if(self, is_lower_bound: bool) -> Self {
+        self.at_least_for(is_lower_bound.then_some(Unfinished::NotStored))
     }
 
     /// The same figure as a lower bound, if there is a reason for that.
-    pub(crate) fn at_least_if(self, unfinished: Option<Unfinished>) -> Self {
+    pub(crate) fn at_least_for(self, unfinished: Option<Unfinished>) -> Self {
         let Some(unfinished) = unfinished else { return self };
         let value = self.bucket().map_or(self.value, |bucket| bucket.above_ms);
         Self { value, precision: Precision::AtLeast(unfinished), ..self }
@@ -78,7 +152,7 @@ impl Figure {
         }
     }
 
-    pub(crate) fn is_lower_bound(&self) -> bool {
+    pub fn is_lower_bound(&self) -> bool {
         match self.precision {
             Precision::Exact => false,
             Precision::Bucket(bucket) => bucket.at_most_ms.is_none(),
@@ -93,6 +167,36 @@ impl Figure {
 
     pub(crate) fn unmeasured(&self) -> Unmeasured {
         if let Precision::Operations { unmeasured, .. } = self.precision { unmeasured } else { Unmeasured::default() }
+    }
+
+    /// For a sentence: `12 ms`, `~12 ms`, `at least 2.0 s`.
+    pub fn with_unit(&self) -> String {
+        format!("{}{}", self.mark("at least "), with_unit(self.value, self.unit))
+    }
+
+    /// For a table: `12 ms`, `~12 ms`, `≥2.0 s`.
+    pub(crate) fn in_cell(&self) -> String {
+        format!("{}{}", self.mark("≥"), with_unit(self.value, self.unit))
+    }
+
+    /// For a table whose heading has the unit: `12.3`, `~12.3`, `≥2,004.0`.
+    pub(crate) fn in_table(&self) -> String {
+        format!("{}{}", self.mark("≥"), tenths(self.value))
+    }
+
+    /// Both marks say that the figure may be too low, so the stronger one is enough.
+    fn mark(&self, at_least: &'static str) -> &'static str {
+        match (self.is_lower_bound(), self.is_uncertain) {
+            (true, _) => at_least,
+            (false, true) => "~",
+            (false, false) => "",
+        }
+    }
+
+    /// What the mark of an approximate figure means, for below a table.
+    pub(crate) fn legend() -> String {
+        let [p95, p99, p999] = [Statistic::P95, Statistic::P99, Statistic::P999].map(|statistic| count(statistic.operations_min()));
+        format!("~ approximate: too few operations ({p95} are needed for p95, {p99} for p99, {p999} for p99.9)")
     }
 }
 
@@ -137,4 +241,10 @@ pub(crate) enum NotMeasured {
     NoOrder,
     #[error("no operation ended")]
     NothingEnded,
+    #[error("no rate was held")]
+    NoRateHeld,
+    #[error("ticketcd slowed the load down, and its pauses look like outages")]
+    Slowed,
+    #[error("the result files do not contain it")]
+    NotStored,
 }

@@ -14,8 +14,8 @@ use ticketcd_base::settings::metric::Metric;
 use ticketcd_history::Nanos;
 
 use crate::measuring::distribution::{Distribution, Unmeasured, percentile_ms};
+use crate::measuring::figure::Figure;
 use crate::measuring::ramp_up::counted_at;
-use crate::measuring::reading::Reading;
 use crate::measuring::windows::{SECOND, Window};
 
 pub use ticketcd_base::settings::metric::{Clock, Statistic, Timed};
@@ -71,7 +71,7 @@ pub struct LatencyLine {
 }
 
 impl LatencyLine {
-    pub fn figure(&self, statistic: Statistic) -> Reading {
+    pub fn figure(&self, statistic: Statistic) -> Figure {
         let ms = match statistic {
             Statistic::P50 => self.p50_ms,
             Statistic::P90 => self.p90_ms,
@@ -82,7 +82,7 @@ impl LatencyLine {
             Statistic::Mean => self.mean_ms,
             Statistic::Stddev => self.stddev_ms,
         };
-        Reading { is_uncertain: self.too_few_for.contains(&statistic), ..Reading::milliseconds(ms) }
+        Figure { is_uncertain: self.too_few_for.contains(&statistic), ..Figure::milliseconds(ms).based_on(self.count) }
             .at_least_if(self.at_least.contains(&statistic))
     }
 }

@@ -11,10 +11,10 @@ use ticketcd_history::metrics::{MemberMetrics, MetricsSample};
 
 use crate::measuring::disk_latency::{BucketBounds, DiskHistogram};
 use crate::measuring::distribution::Distribution;
+use crate::measuring::figure::{Measured, NotMeasured};
 use crate::measuring::latency::{self, Clock, LatencyLine, Seconds, Statistic, Timed, line_of};
 use crate::measuring::member_outages::{MemberOutage, without_quorum};
 use crate::measuring::operations::{OutcomeCounts, Sample};
-use crate::measuring::reading::Reading;
 use crate::measuring::resources::new_leaders;
 use crate::measuring::statistics::Statistics;
 use crate::measuring::windows::{FOLLOW_ON_TIME, SECOND, Window};
@@ -179,8 +179,8 @@ pub(crate) fn by_member<'run>(samples: impl Iterator<Item = &'run Sample>, clock
 }
 
 /// A statistic at the member where it is highest. It is a lower bound if that is true of any member's figure.
-pub fn slowest(members: &[MemberFigures], operation: Timed, clock: Clock, statistic: Statistic) -> Option<Reading> {
+pub(crate) fn slowest(members: &[MemberFigures], operation: Timed, clock: Clock, statistic: Statistic) -> Measured {
     let figures = || members.iter().filter_map(|member| Some(line_of(&member.latency, operation, "steady", clock)?.figure(statistic)));
-    let highest = figures().max_by(|one, other| one.value.total_cmp(&other.value))?;
-    Some(highest.at_least_if(figures().any(|figure| figure.is_lower_bound)))
+    let highest = figures().max_by(|one, other| one.value.total_cmp(&other.value)).ok_or(NotMeasured::NoMemberLatency)?;
+    Ok(highest.at_least_if(figures().any(|figure| figure.is_lower_bound())))
 }

@@ -9,11 +9,11 @@ use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::{Clock, DiskWrite, Statistic, Timed};
 
 use crate::measuring::disk_latency::{BucketBounds, DiskLatency};
+use crate::measuring::figure::Figure;
 use crate::measuring::growth::Growth;
 use crate::measuring::member_figures::by_member;
 use crate::measuring::member_outages::MemberOutage;
 use crate::measuring::operations::Sample;
-use crate::measuring::reading::Reading;
 use crate::measuring::resources::{MemberResources, ResourcesResult};
 use crate::measuring::statistics::Statistics;
 use crate::measuring::windows::{FOLLOW_ON_TIME, Window};
@@ -68,7 +68,7 @@ pub enum RemarkKind {
 /// A remark, with the figures that it rests on.
 pub(crate) enum Remark {
     SlowDisk(Outlier, BucketBounds),
-    SlowResponses(Outlier, Timed, Reading),
+    SlowResponses(Outlier, Timed, Figure),
     DiskAboveAdvice { write: DiskWrite, limit_ms: f64, p99: Vec<(String, BucketBounds)> },
     DiskStall { members: Vec<String>, longest: BucketBounds },
     DatabaseGrowth { member: String, growth: Growth, quota_mib: f64, seconds_left: f64 },
@@ -131,13 +131,14 @@ impl Test {
         Self { statistic, name, samples_min, factor, difference_ms }
     }
 
-    fn outliers<F: Copy>(&self, all: &[Standing<F>], window: &Window) -> Vec<(Outlier, F)> {
+    fn outliers<F: Clone>(&self, all: &[Standing<F>], window: &Window) -> Vec<(Outlier, F)> {
         let outlier = |one: &Standing<F>| {
             let is_faster = |other: &&Standing<F>| one.low_ms >= (self.factor * other.high_ms).max(other.high_ms + self.difference_ms);
             let others_ms = all.iter().filter(is_faster).map(|other| other.high_ms).reduce(f64::max)?;
             let others = all.iter().filter(is_faster).map(|other| other.member.clone()).collect_vec();
-            (2 * others.len() + 1 >= all.len())
-                .then(|| (Outlier { member: one.member.clone(), fault: window.fault, statistic: self.name, others, others_ms }, one.figure))
+            (2 * others.len() + 1 >= all.len()).then(|| {
+                (Outlier { member: one.member.clone(), fault: window.fault, statistic: self.name, others, others_ms }, one.figure.clone())
+            })
         };
         all.iter().filter_map(outlier).collect()
     }
@@ -192,7 +193,7 @@ impl Evidence<'_> {
             let measured = distributions.iter().filter(|(_, latencies)| latencies.count() >= test.samples_min);
             let standings = measured.map(|(member, latencies)| {
                 let (low_ms, high_ms) = (latencies.at_least(test.statistic), latencies.at_most(test.statistic));
-                Standing { member: member.name(), low_ms, high_ms, figure: Reading::milliseconds(low_ms).at_least_if(high_ms > low_ms) }
+                Standing { member: member.name(), low_ms, high_ms, figure: Figure::milliseconds(low_ms).at_least_if(high_ms > low_ms) }
             });
             test.outliers(&standings.collect_vec(), window)
         });

@@ -1,10 +1,10 @@
 //! The figure of each metric in a part of the run. Without samples there is no figure, rather than a good one.
 
 use ticketcd_base::settings::metric::{Clock, Metric, Resource, Statistic, Timed};
+use ticketcd_judge::etcd::leases::lateness::LeaseExpiry;
 
-use crate::measuring::availability::Outage;
 use crate::measuring::distribution::Distribution;
-use crate::measuring::figure::{Figure, NotMeasured, Precision, Timeout, Unfinished};
+use crate::measuring::figure::{Figure, Measured, NotMeasured, Precision, Timeout, Unfinished};
 use crate::measuring::latency::{LatencyLine, due_in, line_of, per_second, succeeded_in};
 use crate::measuring::member_figures::by_member;
 use crate::measuring::operations::Sample;
@@ -12,74 +12,65 @@ use crate::measuring::statistics::{LoadModel, Statistics};
 use crate::measuring::traffic::Origin;
 use crate::measuring::windows::{Window, longest_recovery};
 
-pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, latency: &[LatencyLine]) -> Result<Figure, NotMeasured> {
+pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, latency: &[LatencyLine]) -> Measured {
     let Statistics { timeline, outages, .. } = statistics;
     let window = &timeline.windows().into_iter().find(|window| window.name == phase).ok_or_else(|| match phase {
         "steady" => NotMeasured::NoLoad,
         _ => NotMeasured::NoPhase(phase.to_owned()),
     })?;
     let load = statistics.load();
-    let of_outage = |outage: Outage, access| {
-        Figure::exact(outage.seconds * 1e3, outages.requests(access, window))
-            .at_least_if(outage.is_lower_bound.then_some(Unfinished::Outage))
-    };
+    let exact = |value: f64, samples: u64| Ok(Figure::exact(value, metric.unit()).based_on(samples));
+    let availability = || outages.in_window(window, timeline);
     match metric {
         Metric::Latency { operation, clock, statistic } => {
             Latencies { statistics, window, operation, clock }.of_cluster(statistic, latency)
         }
         Metric::SlowestMember { operation, clock, statistic } => Latencies { statistics, window, operation, clock }.of_slowest(statistic),
-        Metric::LeaseLateness => {
-            let (worst, is_overdue) = statistics.lease_expiry.and_then(|expiry| expiry.worst()).ok_or(NotMeasured::NoExpiry)?;
-            Ok(Figure::exact(worst, load.achieved).at_least_if(is_overdue.then_some(Unfinished::Lease)))
-        }
+        Metric::LeaseLateness => Ok(lease_lateness(statistics.lease_expiry)?.based_on(load.achieved)),
         Metric::LeaderChanges => {
-            let changes = timeline.leadership.changes(window.from, window.until).ok_or(NotMeasured::NoLeaderReported)?;
-            Ok(Figure::exact(changes as f64, load.achieved))
+            exact(timeline.leadership.changes(window.from, window.until).ok_or(NotMeasured::NoLeaderReported)? as f64, load.achieved)
         }
         Metric::PurchasesPerSecond | Metric::OperationsPerSecond if window.until <= window.from => Err(NotMeasured::NoDuration),
         Metric::PurchasesPerSecond => {
             let (_, sold) = succeeded_in(statistics.samples.iter(), window);
-            Ok(Figure::exact(per_second(sold, window), sold))
+            exact(per_second(sold, window), sold)
         }
-        Metric::OperationsPerSecond => Ok(Figure::exact(load.operations_per_second, load.succeeded_in_time())),
-        Metric::Capacity => {
-            let capacity = statistics.capacity.as_ref().ok_or(NotMeasured::NoSearch)?;
-            Ok(Figure::exact(capacity.per_second.unwrap_or(0.0), load.achieved))
-        }
-        Metric::Outage(access) => {
-            Ok(of_outage(outages.in_window(window, timeline).outage(access).ok_or(NotMeasured::NoRequestOf(access))?, Some(access)))
-        }
+        Metric::OperationsPerSecond => exact(load.operations_per_second, load.succeeded_in_time()),
+        Metric::Capacity => exact(statistics.capacity.as_ref().ok_or(NotMeasured::NoSearch)?.per_second.unwrap_or(0.0), load.achieved),
+        Metric::Outage(access) => Ok(availability()
+            .outage(access)
+            .ok_or(NotMeasured::NoRequestOf(access))?
+            .figure()
+            .based_on(outages.requests(Some(access), window))),
         Metric::LeaderOutage => {
-            Ok(of_outage(outages.in_window(window, timeline).leader_outage.ok_or(NotMeasured::NoLeaderReported)?, None))
+            Ok(availability().leader_outage.ok_or(NotMeasured::NoLeaderReported)?.figure().based_on(outages.requests(None, window)))
         }
         Metric::FailedRequests => {
-            let failed = outages.in_window(window, timeline).failed_requests;
+            let failed = availability().failed_requests;
             match outages.requests(None, window).max(failed) {
                 0 => Err(NotMeasured::NoRequest),
-                requests => Ok(Figure::exact(failed as f64, requests)),
+                requests => exact(failed as f64, requests),
             }
-        }
-        Metric::AttemptsPerSuccess => {
-            load.attempts.and_then(|attempts| Some(Figure::exact(attempts.per_success()?, attempts.all()))).ok_or(NotMeasured::NoSwap)
         }
         Metric::Recovery => {
             let is_meant = |index: usize| window.fault == Some(index) || phase == "steady";
             let faults = timeline.faults.iter().enumerate().filter(|(index, fault)| is_meant(*index) && fault.from.is_some());
-            let (ms, is_open) = longest_recovery(faults.map(|(_, fault)| &fault.described)).ok_or(NotMeasured::NoRecovery)?;
-            Ok(Figure::exact(ms, load.achieved).at_least_if(is_open.then_some(Unfinished::Recovery)))
+            Ok(longest_recovery(faults.map(|(_, fault)| &fault.described))?.based_on(load.achieved))
         }
         Metric::Members(resource) => of_members(resource, statistics, window, load.achieved),
-        Metric::ShedShare | Metric::FailedShare | Metric::UnknownShare | Metric::ConflictShare => match load.share(metric) {
-            Some((part, all)) if all > 0 => Ok(Figure::exact(part as f64 / all as f64, all)),
-            _ if metric == Metric::ShedShare => Err(NotMeasured::NothingDue),
-            _ if metric == Metric::ConflictShare => Err(NotMeasured::NoOrder),
-            _ => Err(NotMeasured::NothingEnded),
-        },
+        Metric::AttemptsPerSuccess | Metric::ShedShare | Metric::FailedShare | Metric::UnknownShare | Metric::ConflictShare => {
+            load.quotient(metric)
+        }
     }
 }
 
+pub(crate) fn lease_lateness(expiry: Option<LeaseExpiry>) -> Measured {
+    let (worst, is_overdue) = expiry.and_then(|expiry| expiry.worst()).ok_or(NotMeasured::NoExpiry)?;
+    Ok(Figure::milliseconds(worst).at_least_for(is_overdue.then_some(Unfinished::Lease)))
+}
+
 /// A resource, on the member that needed most of it. A member that could not be measured may have needed more.
-fn of_members(resource: Resource, statistics: &Statistics, window: &Window, operations: u64) -> Result<Figure, NotMeasured> {
+fn of_members(resource: Resource, statistics: &Statistics, window: &Window, operations: u64) -> Measured {
     let resources = statistics.resources.during(window);
     let figure = match resource {
         Resource::Disk(write, statistic) if statistic != Statistic::Mean => {
@@ -92,17 +83,17 @@ fn of_members(resource: Resource, statistics: &Statistics, window: &Window, oper
                 precision: Precision::Bucket(bucket),
                 is_uncertain: writes < statistic.operations_min(),
                 member: Some(member.name.clone()),
-                ..Figure::exact(bucket.figure_ms(), writes)
+                ..Figure::milliseconds(bucket.figure_ms()).based_on(writes)
             })
         }
-        _ => resources.most(resource).map(|most| Figure::exact(most, operations)),
+        _ => resources.most(resource).map(|most| Figure::exact(most, Metric::Members(resource).unit()).based_on(operations)),
     };
     let figure = figure.ok_or(match resource {
         Resource::Disk(write, _) if !resources.members.is_empty() => NotMeasured::NoDiskWrites(write),
         _ => NotMeasured::NoMemberMetrics,
     })?;
     let unmeasured = statistics.resources.unmeasured(resource, window, &resources);
-    Ok(figure.at_least_if((!unmeasured.is_empty()).then_some(Unfinished::Members(unmeasured))))
+    Ok(figure.at_least_for((!unmeasured.is_empty()).then_some(Unfinished::Members(unmeasured))))
 }
 
 /// The latencies of one kind of operation in one window, on one clock.
@@ -118,18 +109,18 @@ impl Latencies<'_> {
         due_in(&self.statistics.samples, self.window).filter(|sample| sample.is_of(self.operation))
     }
 
-    fn of_cluster(&self, statistic: Statistic, lines: &[LatencyLine]) -> Result<Figure, NotMeasured> {
+    fn of_cluster(&self, statistic: Statistic, lines: &[LatencyLine]) -> Measured {
         let has_none = || self.operation == Timed::SoldPurchase || self.samples().next().is_none();
         let missing = || if has_none() { NotMeasured::NoLatency } else { NotMeasured::NothingTimed };
         let line = line_of(lines, self.operation, &self.window.name, self.clock).ok_or_else(missing)?;
         let (figure, unmeasured) = (line.figure(statistic), line.unmeasured);
         let is_exact = unmeasured.lower_bounds().is_none();
         let at_most = if is_exact { figure.value } else { Distribution::collect(self.samples(), self.clock).at_most(statistic) };
-        let precision = Precision::Operations { unmeasured, at_most, is_lower_bound: figure.is_lower_bound, timeout: self.timeout() };
+        let precision = Precision::Operations { unmeasured, at_most, is_lower_bound: figure.is_lower_bound(), timeout: self.timeout() };
         Ok(self.figure(figure.value, line.count, statistic, precision))
     }
 
-    fn of_slowest(&self, statistic: Statistic) -> Result<Figure, NotMeasured> {
+    fn of_slowest(&self, statistic: Statistic) -> Measured {
         let members = by_member(self.samples(), self.clock);
         let timed = || members.iter().filter(|(_, latencies)| latencies.count() > 0);
         let slowest = timed().max_by(|(_, one), (_, other)| one.at_least(statistic).total_cmp(&other.at_least(statistic)));
@@ -156,7 +147,12 @@ impl Latencies<'_> {
         let Self { statistics, window, operation, .. } = self;
         let is_disturbed = !matches!(operation, Timed::Delivery(_)) && statistics.timeline.disturbed(window.from, window.until, 0);
         let stall_caveat = statistics.model.and_then(LoadModel::stall_caveat).filter(|_| is_disturbed);
-        Figure { precision, is_uncertain: samples < statistic.operations_min(), stall_caveat, ..Figure::exact(value, samples) }
+        Figure {
+            precision,
+            is_uncertain: samples < statistic.operations_min(),
+            stall_caveat,
+            ..Figure::milliseconds(value).based_on(samples)
+        }
     }
 
     fn timeout(&self) -> Timeout {

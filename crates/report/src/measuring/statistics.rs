@@ -24,6 +24,7 @@ use crate::measuring::downtime::Downtime;
 use crate::measuring::environment_failures::EnvironmentFailures;
 use crate::measuring::failure_causes::{FailedAttempt, FailedOperations, FailureCause, FailureGroup};
 use crate::measuring::failures::{FailedOperation, FailedRequest, RequestError, RequestErrors};
+use crate::measuring::figure::{Figure, Measured, NotMeasured};
 use crate::measuring::in_flight::InFlight;
 use crate::measuring::latency::{per_second, succeeded_in};
 use crate::measuring::operations::{EndedOperation, Operations, Outcome, OutcomeCounts, Sample};
@@ -212,17 +213,23 @@ impl LoadResult {
         self.achieved.saturating_sub(self.failed_operations.unwrap_or(self.failed))
     }
 
-    /// What a share of the load is computed from: a part, and what it is a part of. None for other metrics, and where a result of an
-    /// earlier version does not have it.
-    pub(crate) fn share(&self, metric: Metric) -> Option<(u64, u64)> {
-        match metric {
-            Metric::ShedShare => Some((self.shed, self.offered)),
-            Metric::FailedShare => Some((self.failed_operations?, self.achieved)),
-            Metric::UnknownShare if self.orders() == 0 => Some((self.unknown_operations?, self.achieved)),
-            Metric::UnknownShare => Some((self.unknown, self.orders())),
-            Metric::ConflictShare => Some((self.conflict, self.orders())),
-            _ => None,
-        }
+    /// The quotient that a share or the attempts per success are. Other metrics are not stored here.
+    pub(crate) fn quotient(&self, metric: Metric) -> Measured {
+        let (part, all, if_none) = match metric {
+            Metric::AttemptsPerSuccess => {
+                let figure =
+                    |attempts: AttemptsResult| Some(Figure::exact(attempts.per_success()?, metric.unit()).based_on(attempts.all()));
+                return self.attempts.and_then(figure).ok_or(NotMeasured::NoSwap);
+            }
+            Metric::ShedShare => (Some(self.shed), self.offered, NotMeasured::NothingDue),
+            Metric::FailedShare => (self.failed_operations, self.achieved, NotMeasured::NothingEnded),
+            Metric::UnknownShare if self.orders() == 0 => (self.unknown_operations, self.achieved, NotMeasured::NothingEnded),
+            Metric::UnknownShare => (Some(self.unknown), self.orders(), NotMeasured::NoOrder),
+            Metric::ConflictShare => (Some(self.conflict), self.orders(), NotMeasured::NoOrder),
+            _ => return Err(NotMeasured::NotStored),
+        };
+        let part = part.ok_or(NotMeasured::NotStored)?;
+        if all == 0 { Err(if_none) } else { Ok(Figure::exact(part as f64 / all as f64, metric.unit()).based_on(all)) }
     }
 }
 

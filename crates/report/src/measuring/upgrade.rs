@@ -10,8 +10,8 @@ use ticketcd_history::{MemberIndex, Nanos};
 
 use crate::measuring::availability::AvailabilityResult;
 use crate::measuring::downtime::{CLUSTER_VERSION, REPLACE};
+use crate::measuring::figure::Figure;
 use crate::measuring::latency::{Clock, LatencyLine, Statistic, line_of};
-use crate::measuring::reading::Reading;
 use crate::measuring::statistics::Statistics;
 use crate::measuring::windows::FaultResult;
 use crate::numbers::{count, counted, seconds};
@@ -153,7 +153,7 @@ impl UpgradeStepResult {
         let time = |value: Option<f64>| value.map(seconds).unwrap_or_default();
         let latency = |(when, value): (&str, Option<f64>)| {
             let is_lower_bound = self.p99_at_least.iter().any(|bounded| bounded == when);
-            value.map(|ms| Reading::milliseconds(ms).at_least_if(is_lower_bound).in_cell()).unwrap_or_default()
+            value.map(|ms| Figure::milliseconds(ms).at_least_if(is_lower_bound).in_cell()).unwrap_or_default()
         };
         let title = match (self.state, self.leader_changes) {
             (StepState::NotBegun, _) => format!("{} (not begun)", self.title()),

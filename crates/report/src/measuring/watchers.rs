@@ -318,6 +318,6 @@ mod tests {
             "3 on single keys received 1 event (0.5/s); they fell behind, and 1 event had not arrived when the run ended"
         );
         assert_eq!((lines[0].count, lines[0].max_ms.round()), (2, 100.0));
-        assert!(lines[0].figure(Statistic::Max).is_lower_bound);
+        assert!(lines[0].figure(Statistic::Max).is_lower_bound());
     }
 }

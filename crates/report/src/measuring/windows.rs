@@ -12,6 +12,7 @@ use ticketcd_history::{MemberIndex, Nanos};
 use ticketcd_judge::explain::{self, Explain};
 
 use crate::measuring::availability::{AvailabilityResult, Outage};
+use crate::measuring::figure::{Figure, Measured, NotMeasured, Unfinished};
 use crate::measuring::in_flight::InFlight;
 use crate::measuring::leadership::LeadershipLog;
 use crate::measuring::space_alarm::SpaceAlarm;
@@ -80,10 +81,11 @@ impl FaultResult {
     }
 }
 
-/// The longest recovery from these injected faults in milliseconds, and whether any of them was never recovered from.
-pub(crate) fn longest_recovery<'run>(faults: impl Iterator<Item = &'run FaultResult> + Clone) -> Option<(f64, bool)> {
-    let recoveries = faults.map(|fault| fault.recovered_after_seconds);
-    Some((recoveries.clone().flatten().reduce(f64::max)? * 1e3, recoveries.into_iter().any(|seconds| seconds.is_none())))
+/// The longest recovery from these injected faults. It is a lower bound if any of them was never recovered from.
+pub(crate) fn longest_recovery<'run>(faults: impl Iterator<Item = &'run FaultResult> + Clone) -> Measured {
+    let mut recoveries = faults.map(|fault| fault.recovered_after_seconds);
+    let longest = recoveries.clone().flatten().reduce(f64::max).ok_or(NotMeasured::NoRecovery)?;
+    Ok(Figure::milliseconds(longest * 1e3).at_least_for(recoveries.any(|seconds| seconds.is_none()).then_some(Unfinished::Recovery)))
 }
 
 /// Something that was done for a fault, or that it visibly caused.

@@ -19,8 +19,8 @@ use crate::deciding::result::{RunResult, RunVerdict, causes};
 use crate::deciding::spread::{MetricSpread, figures, lower_bounds, spreads};
 use crate::deciding::verification::Verification;
 use crate::measuring::bottleneck::disturbance;
+use crate::measuring::figure::Figure;
 use crate::measuring::latency::{Clock, Statistic};
-use crate::measuring::reading::Reading;
 use crate::numbers::{count, percent, whole};
 use crate::rendering::files::{PAGE, escaped, is_plain_name};
 use crate::rendering::summary::verdict_word;
@@ -311,8 +311,8 @@ impl MatrixRow {
 
     /// A percentile of the response time of purchases.
     fn latency(&self, statistic: Statistic, ms: Option<f64>) -> String {
-        let reading = |ms| Reading { is_uncertain: self.too_few_for.contains(&statistic), ..Reading::milliseconds(ms) };
-        ms.map_or_else(|| "-".to_owned(), |ms| reading(ms).at_least_if(self.at_least.contains(&statistic)).in_table())
+        let figure = |ms| Figure { is_uncertain: self.too_few_for.contains(&statistic), ..Figure::milliseconds(ms) };
+        ms.map_or_else(|| "-".to_owned(), |ms| figure(ms).at_least_if(self.at_least.contains(&statistic)).in_table())
     }
 
     /// The highest rate that the run held, if it searched for that.
@@ -437,7 +437,7 @@ pub(crate) fn medians(matrix: &MatrixResult) -> Table {
     };
     let cells = |metric: &str, variant: &VariantResult| {
         let spread = variant.metrics.iter().find(|spread| spread.metric == metric)?;
-        let [median, low, high] = [spread.median, spread.low, spread.high].map(|value| spread.reading(value).in_cell());
+        let [median, low, high] = [spread.median, spread.low, spread.high].map(|value| spread.figure(value).in_cell());
         let interval = if low == high { "no spread".to_owned() } else { format!("{low} to {high}") };
         // The bottleneck line counts conflicts too, but as a share of transactions.
         let meaning = if metric.parse() == Ok(Metric::ConflictShare) { " (orders that gave up)" } else { "" };

@@ -3,10 +3,10 @@
 use ticketcd_base::settings::metric::DiskWrite;
 
 use crate::deciding::result::RunResult;
+use crate::measuring::figure::{Figure, Measured, NotMeasured};
 use crate::measuring::latency::{Clock, Statistic, line_of};
 use crate::measuring::member_figures::MemberFigures;
 use crate::measuring::member_remarks::RemarkKind;
-use crate::measuring::reading::Reading;
 use crate::measuring::resources::MemberResources;
 use crate::numbers::{count, size};
 use crate::rendering::operation_table::{explain_marks, operation_title};
@@ -27,7 +27,7 @@ pub(crate) fn member_table(result: &RunResult) -> Table {
     }
     Table::new(&headings).with(result.member_figures.iter().map(|member| {
         let own = resources(result, member);
-        let latency = latencies(result, member).map(|figure| figure.map(Reading::in_cell));
+        let latency = latencies(result, member).map(|figure| figure.as_ref().ok().map(Figure::in_cell));
         let disk = DiskWrite::ALL.map(|write| Some(own?.disk(write)?.p99.in_table()));
         let sizes = [own.map(|own| own.resident_mib), own.map(|own| own.database_mib)].map(|mib| mib.filter(|mib| *mib > 0.0).map(size));
         let figures = latency.into_iter().chain(disk).chain([own.map(|own| count(own.leader_changes))]).chain(sizes);
@@ -38,7 +38,7 @@ pub(crate) fn member_table(result: &RunResult) -> Table {
 
 /// What the marks in the table mean, for those that it has.
 pub(crate) fn legend(result: &RunResult) -> Vec<String> {
-    let figures: Vec<Reading> = result.member_figures.iter().flat_map(|member| latencies(result, member)).flatten().collect();
+    let figures: Vec<Figure> = result.member_figures.iter().flat_map(|member| latencies(result, member)).flatten().collect();
     let has_buckets = result.resources.members.iter().any(|member| member.fsync.is_some() || member.backend_commit.is_some());
     let buckets = has_buckets.then(|| "≤ at most: etcd reports these times in buckets (1 ms, 2 ms, 4 ms and so on)".to_owned());
     let is_partial = result.member_figures.iter().any(|member| member.latency_with_quorum.is_some());
@@ -61,10 +61,10 @@ fn resources<'run>(result: &'run RunResult, member: &MemberFigures) -> Option<&'
     result.resources.members.iter().find(|resources| resources.name == member.name)
 }
 
-fn latencies(result: &RunResult, member: &MemberFigures) -> [Option<Reading>; 2] {
+fn latencies(result: &RunResult, member: &MemberFigures) -> [Measured; 2] {
     let lines = member.latency_with_quorum.as_ref().unwrap_or(&member.latency);
     let line = result.measured_main(Clock::Response).and_then(|main| line_of(lines, main.operation, "steady", Clock::Response));
-    [Statistic::P50, Statistic::P99].map(|statistic| line.map(|line| line.figure(statistic)))
+    [Statistic::P50, Statistic::P99].map(|statistic| Ok(line.ok_or(NotMeasured::NoMemberLatency)?.figure(statistic)))
 }
 
 /// `m1 (leader)` if it led for more than half of the measurement window.

@@ -3,8 +3,8 @@
 use ticketcd_history::annotation::Purpose;
 
 use crate::deciding::result::RunResult;
+use crate::measuring::figure::Figure;
 use crate::measuring::latency::{Clock, LatencyLine, Statistic, Timed, is_load};
-use crate::measuring::reading::Reading;
 use crate::measuring::statistics::LoadResult;
 use crate::numbers::{count, rate};
 use crate::table::Table;
@@ -73,9 +73,9 @@ pub(crate) fn legend(result: &RunResult) -> Vec<String> {
 }
 
 /// A line for each mark that any of these figures has.
-pub(crate) fn explain_marks(figures: &[Reading]) -> Vec<String> {
-    let uncertain = figures.iter().any(|figure| figure.is_uncertain).then(Reading::legend);
-    let lower_bound = figures.iter().any(|figure| figure.is_lower_bound).then(|| Reading::LOWER_BOUND_LEGEND.to_owned());
+pub(crate) fn explain_marks(figures: &[Figure]) -> Vec<String> {
+    let uncertain = figures.iter().any(|figure| figure.is_uncertain).then(Figure::legend);
+    let lower_bound = figures.iter().any(|figure| figure.is_lower_bound()).then(|| Figure::LOWER_BOUND_LEGEND.to_owned());
     uncertain.into_iter().chain(lower_bound).collect()
 }
 

@@ -12,8 +12,8 @@ use ticketcd_judge::known_bugs::KnownBug;
 use crate::deciding::result::{RunKind, RunResult, RunVerdict};
 use crate::deciding::waivers;
 use crate::measuring::availability::AvailabilityResult;
+use crate::measuring::figure::Figure;
 use crate::measuring::latency::{Clock, LatencyLine, Statistic, Timed};
-use crate::measuring::reading::Reading;
 use crate::measuring::upgrade;
 use crate::measuring::windows::FaultResult;
 use crate::numbers::{count, counted, money, whole};
@@ -477,13 +477,13 @@ impl<'run> Summary<'run> {
         for line in lines.into_iter().filter(shown).dedup_by(is_repeated) {
             let figures = [Statistic::P50, Statistic::P95, Statistic::P99, Statistic::P999, Statistic::Max];
             let figures = figures.map(|statistic| line.figure(statistic));
-            shown_figures.extend(figures);
             let per_second = if is_sale { line.sold_per_second } else { line.per_second };
             // Each write is delivered once by each member: a rate says nothing new.
             let is_delivery = matches!(line.operation, Timed::Delivery(_));
             let per_second = if is_delivery { String::new() } else { whole(per_second) };
             let names = [operation_title(line.operation), line.phase.clone(), count(line.count)];
-            table.row("", String::new(), names.into_iter().chain(figures.map(Reading::in_table)).chain([per_second]));
+            table.row("", String::new(), names.into_iter().chain(figures.iter().map(Figure::in_table)).chain([per_second]));
+            shown_figures.extend(figures);
         }
         self.table(table);
         for line in operation_table::explain_marks(&shown_figures) {

@@ -14,7 +14,7 @@ use ticketcd_history::annotation::Purpose;
 
 use super::side::{Latencies, Run, Side, quantile};
 use super::{ChangeOutcome, MetricChange};
-use crate::deciding::spread::reading;
+use crate::deciding::spread::figure;
 use crate::measuring::availability::{AvailabilityResult, Outage};
 use crate::measuring::latency::{line_of, tag};
 use crate::measuring::series::SecondResult;
@@ -90,7 +90,7 @@ pub(super) fn measures(baseline: &Side, candidate: &Side) -> Vec<Measure> {
         |metric: Metric, of: &dyn Fn(&Run) -> Option<f64>| measure(metric, 0.0, &|run| Some(vec![Interval::quotient(of(run)?, 1.0)]));
     // Times are compared in microseconds.
     let scale = |metric: Metric| if metric.unit() == Unit::Milliseconds { 1e3 } else { 1.0 };
-    let of_result = |metric: Metric| once(metric, &|run| Some(reading(metric, &run.result)?.value * scale(metric)));
+    let of_result = |metric: Metric| once(metric, &|run| Some(figure(metric, &run.result).ok()?.value * scale(metric)));
     let members = Resource::ALL.map(Metric::Members).into_iter().filter_map(of_result);
     // Runs that searched for it kept one rate after the other: figures of their whole load say nothing.
     if let Some(capacity) = of_result(Metric::Capacity) {
@@ -144,7 +144,7 @@ fn shortest_bound(run: &Run, metric: Metric) -> Option<f64> {
     let (operation, clock) = match metric {
         Metric::Latency { operation, clock: Clock::Response, .. } => (operation, Clock::Response),
         // Each run has one figure of these.
-        _ => return reading(metric, &run.result)?.is_lower_bound.then_some(0.0),
+        _ => return figure(metric, &run.result).ok()?.is_lower_bound().then_some(0.0),
     };
     let load = &run.result.load;
     // Earlier versions left shed operations out of their files and took timeouts for measurements.

@@ -7,7 +7,7 @@ use ticketcd_history::run_info::Profile;
 
 use super::{ChangeOutcome, ComparedRun, Comparison, MetricChange, REPETITIONS_MIN, SPREAD_OF_RUNS};
 use crate::deciding::result::{DEVELOPMENT_BUILD, RunVerdict};
-use crate::measuring::reading::Reading;
+use crate::measuring::figure::Figure;
 use crate::numbers::{count, counted, counted_were, milliseconds, percent, tenths};
 use crate::rendering::document::{self, Block, Format, spaced_table};
 use crate::rendering::summary::verdict_word;
@@ -114,7 +114,7 @@ fn table<'a>(comparison: &Comparison, metrics: impl Iterator<Item = &'a MetricCh
     let mut table = Table::new(&["metric", "#baseline", "#candidate", "#change", "#interval", "!outcome"]);
     for metric in metrics {
         let Outcome(outcome, tone) = metric.outcome.shown();
-        let figure = |value: f64, is_lower_bound| Reading::exact(value, metric.unit).at_least_if(is_lower_bound).in_cell();
+        let figure = |value: f64, is_lower_bound| Figure::exact(value, metric.unit).at_least_if(is_lower_bound).in_cell();
         let baseline = figure(metric.baseline, metric.baseline_is_lower_bound);
         let candidate = figure(metric.candidate, metric.candidate_is_lower_bound);
         let difference = change_of(metric, metric.change, false);

@@ -8,7 +8,6 @@ use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
 use crate::deciding::result::{RunKind, RunResult};
 use crate::deciding::statement::most_often;
 use crate::measuring::latency::{Clock, Statistic, Timed};
-use crate::measuring::reading::Reading;
 use crate::numbers::{count, counted, money, precise_percent, rate, seconds};
 use crate::rendering::conclusion::oversold;
 use crate::rendering::load_lines::{has_load, revenue_by_source, sold_out};
@@ -106,7 +105,7 @@ fn throughput(result: &RunResult) -> Option<Tile> {
     let in_window = |amount: String| format!("{amount} in {}", seconds(load.seconds));
     Some(match &result.capacity {
         Some(capacity) => {
-            let value = capacity.reading().map_or_else(|| "–".to_owned(), Reading::in_cell);
+            let value = capacity.figure().map_or_else(|_| "–".to_owned(), |figure| figure.in_cell());
             Tile::new("Capacity", value, "operations of all kinds".to_owned()).showing(Metric::Capacity)
         }
         None if result.kind() != RunKind::Sale => {

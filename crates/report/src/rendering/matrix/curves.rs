@@ -4,7 +4,7 @@ use itertools::Itertools as _;
 use ticketcd_base::settings::metric::Unit;
 use ticketcd_base::settings::units::Bound;
 
-use super::variants::{Figure, figures, short_key};
+use super::variants::{Column, figures, short_key};
 use super::{MatrixResult, VariantResult};
 use crate::numbers::{MIB, list};
 use crate::rendering::html::{CLASSES, Chart, Line};
@@ -42,7 +42,7 @@ pub(crate) fn curves(matrix: &MatrixResult) -> Option<Curves> {
         settings.map(|setting| format!("{}={}", short_key(&setting.key, variant), setting.value)).join(", ")
     };
     let names: Vec<String> = variants.iter().map(line_name).unique().collect();
-    let chart = |(number, figure): (usize, &Figure)| {
+    let chart = |(number, figure): (usize, &Column)| {
         let (unit, factor) = unit_of(figure.metric.unit());
         let line = |(name, class): (&String, &'static str)| {
             let at = |text: &str| variants.iter().find(|variant| value(variant, axis) == text && line_name(variant) == *name);

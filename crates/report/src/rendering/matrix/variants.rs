@@ -10,8 +10,8 @@ use ticketcd_base::terminal::Screen;
 use super::{MatrixResult, MatrixRow, VariantResult, link, worst_code};
 use crate::deciding::result::RunVerdict;
 use crate::deciding::spread::MetricSpread;
+use crate::measuring::figure::{Figure, Measured, NotMeasured};
 use crate::measuring::latency::is_load;
-use crate::measuring::reading::Reading;
 use crate::numbers::{count, counted, percent};
 use crate::rendering::operation_table::operation_title;
 use crate::rendering::summary::verdict_word;
@@ -22,13 +22,13 @@ const OPERATIONS_MAX: usize = 4;
 
 const FSYNC: &str = "fsync p99";
 
-/// A figure that the table shows.
-pub(crate) struct Figure {
+/// A metric that the table shows.
+pub(crate) struct Column {
     pub(crate) heading: String,
     pub(crate) metric: Metric,
 }
 
-impl Figure {
+impl Column {
     pub(crate) fn of<'a>(&self, variant: &'a VariantResult) -> Option<&'a MetricSpread> {
         let name = self.metric.to_string();
         variant.metrics.iter().find(|spread| spread.metric == name)
@@ -43,8 +43,8 @@ pub(crate) fn is_shown(matrix: &MatrixResult) -> bool {
 }
 
 /// The figures that matter for this kind of run.
-pub(crate) fn figures(matrix: &MatrixResult) -> Vec<Figure> {
-    let figure = |heading: &str, metric| Figure { heading: heading.to_owned(), metric };
+pub(crate) fn figures(matrix: &MatrixResult) -> Vec<Column> {
+    let figure = |heading: &str, metric| Column { heading: heading.to_owned(), metric };
     let values = |metric: Metric| matrix.rows.iter().filter_map(move |row| row.figures.get(&metric.to_string()).copied());
     let mut figures = vec![figure("capacity", Metric::Capacity)];
     // A search goes through one rate after the other, so the figures of its whole load say nothing.
@@ -75,7 +75,7 @@ fn has_faults(matrix: &MatrixResult) -> bool {
 }
 
 /// The median and the p99 of the most frequent operations, the longest compaction and defragmentation, and the watch latency.
-fn latencies(matrix: &MatrixResult) -> Vec<Figure> {
+fn latencies(matrix: &MatrixResult) -> Vec<Column> {
     let timed = |operation: &Timed| matrix.rows.iter().filter_map(|row| row.timed.get(&operation.name())).max().copied();
     let load = Metric::OPERATIONS.into_iter().filter(|operation| is_load(*operation));
     let frequent: Vec<Timed> = load.clone().sorted_by_key(|operation| Reverse(timed(operation))).take(OPERATIONS_MAX).collect();
@@ -86,7 +86,7 @@ fn latencies(matrix: &MatrixResult) -> Vec<Figure> {
     let figure = |(operation, clock, statistic)| {
         let metric = Metric::Latency { operation, clock, statistic };
         let name = metric.to_string();
-        Figure { heading: format!("{} {}", operation_title(operation), name.rsplit('.').next().unwrap_or_default()), metric }
+        Column { heading: format!("{} {}", operation_title(operation), name.rsplit('.').next().unwrap_or_default()), metric }
     };
     all.chain([(Timed::Delivery(None), Clock::Service, Statistic::P99)]).map(figure).collect()
 }
@@ -101,15 +101,15 @@ fn worst_run<'a>(matrix: &'a MatrixResult, variant: &'a VariantResult) -> Option
     runs_of(matrix, variant).min_by_key(|row| row.exit_code != worst)
 }
 
-fn median(matrix: &MatrixResult, variant: &VariantResult, figure: &Figure) -> Option<Reading> {
-    let spread = figure.of(variant)?;
+fn median(matrix: &MatrixResult, variant: &VariantResult, figure: &Column) -> Measured {
+    let spread = figure.of(variant).ok_or(NotMeasured::NotStored)?;
     let is_approximate = |row: &MatrixRow| match figure.metric {
         Metric::Latency { operation, statistic, .. } => {
             row.timed.get(&operation.name()).is_some_and(|timed| *timed < statistic.operations_min())
         }
         _ => false,
     };
-    Some(Reading { is_uncertain: runs_of(matrix, variant).any(is_approximate), ..spread.reading(spread.median) })
+    Ok(Figure { is_uncertain: runs_of(matrix, variant).any(is_approximate), ..spread.figure(spread.median) })
 }
 
 /// The shortest ending of a key that no other varied key has: `election_timeout` for `cluster.election_timeout`.
@@ -133,7 +133,7 @@ pub(crate) fn title(variant: &VariantResult) -> String {
 }
 
 /// The table with these figures. Only the first part of a table that a terminal has to split has the verdicts.
-pub(crate) fn table(matrix: &MatrixResult, figures: &[Figure], has_verdicts: bool) -> Table {
+pub(crate) fn table(matrix: &MatrixResult, figures: &[Column], has_verdicts: bool) -> Table {
     let first = matrix.variants.iter().take(1);
     let keys = first.flat_map(|variant| variant.settings.iter().map(|setting| short_key(&setting.key, variant).to_owned()));
     let has_runs = has_verdicts && matrix.repetitions > 1;
@@ -145,7 +145,8 @@ pub(crate) fn table(matrix: &MatrixResult, figures: &[Figure], has_verdicts: boo
         let verdict = has_verdicts.then(|| worst.map_or("not run", |row| verdict_word(row.verdict)).to_owned());
         let runs = has_runs.then(|| count(runs_of(matrix, variant).filter(|row| !row.figures.is_empty()).count() as u64));
         let values = variant.settings.iter().map(|setting| setting.value.clone());
-        let medians = figures.iter().map(|figure| median(matrix, variant, figure).map_or_else(|| "-".to_owned(), Reading::in_cell));
+        let medians =
+            figures.iter().map(|figure| median(matrix, variant, figure).map_or_else(|_| "-".to_owned(), |median| median.in_cell()));
         let cells = values.chain(verdict).chain(runs).chain(medians);
         table.row(worst.map_or("", |row| row.verdict.tone().class), worst.map(link).unwrap_or_default(), cells);
     }
@@ -179,9 +180,9 @@ pub(crate) fn notes(matrix: &MatrixResult) -> Vec<String> {
         notes.extend(row.reason.as_ref().map(|reason| format!("{} ({}): {reason}", row.directory, verdict_word(row.verdict))));
     }
     let figures = figures(matrix);
-    let medians = matrix.variants.iter().cartesian_product(&figures).filter_map(|(variant, figure)| median(matrix, variant, figure));
-    notes.extend(medians.clone().any(|median| median.is_uncertain && !median.is_lower_bound).then(Reading::legend));
-    notes.extend(medians.clone().any(|median| median.is_lower_bound).then(|| LOWER_BOUND.to_owned()));
+    let medians = matrix.variants.iter().cartesian_product(&figures).filter_map(|(variant, figure)| median(matrix, variant, figure).ok());
+    notes.extend(medians.clone().any(|median| median.is_uncertain && !median.is_lower_bound()).then(Figure::legend));
+    notes.extend(medians.clone().any(|median| median.is_lower_bound()).then(|| LOWER_BOUND.to_owned()));
     let has_fsync = figures.iter().any(|figure| figure.heading == FSYNC);
     notes.extend(has_fsync.then(|| format!("The {FSYNC} is the upper end of a bucket in the slowest member's histogram.")));
     let rejected = matrix.rows.iter().map(|row| row.rejected_operations).fold(0, u64::saturating_add);
