@@ -81,7 +81,7 @@ fn judge_step(window: Window, step: &RateStep, objectives: &[Objective], statist
     let mut outcomes = OutcomeCounts::default();
     due_in(&statistics.samples, &window).filter(|sample| sample.is_load()).for_each(|sample| outcomes.add(sample.outcome));
     // The step's own count includes the operations that were held back.
-    let is_slowed = step.shed > outcomes.shed && statistics.impact.as_ref().is_some_and(|impact| impact.held_back.total() > 0);
+    let is_slowed = step.shed > outcomes.shed && statistics.was_slowed();
     // An older record has the shed operations of a step only in the step's own count.
     outcomes.shed = outcomes.shed.max(step.shed);
     let failed_share = share(outcomes.failed(), outcomes.ended());
@@ -107,7 +107,7 @@ fn judge_step(window: Window, step: &RateStep, objectives: &[Objective], statist
             Metric::OperationsPerSecond => Ok(Figure::exact(succeeded_per_second, Unit::PerSecond).based_on(succeeded)),
             _ => metrics::measure(metric, &window.name, statistics, lines),
         };
-        let judged = objectives::judge_one(&Objective { operations_min: None, ..objective.clone() }, measured);
+        let judged = objectives::judge_one(&Objective { operations_min: None, ..objective.clone() }, &measured, false);
         if judged.outcome != ObjectiveOutcome::Met {
             let value = judged.value().unwrap_or_else(|| "not measured".to_owned());
             missed.push(format!("{metric} {}{value}", if judged.is_lower_bound && judged.bucket.is_none() { "at least " } else { "" }));

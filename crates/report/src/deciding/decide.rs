@@ -126,7 +126,7 @@ fn is_inconclusive(finding: &Finding, known: &[WaiverResult], waived_bug: Option
 fn reasons_invalid<'run>(result: &RunResult, statistics: &'run Statistics, is_sale: bool) -> Vec<Statement<'run>> {
     let load = statistics.load();
     // An environment failure comes first: it may be why a step failed or a fault was not injected.
-    let environment = statistics.environment_failures.reasons().into_iter().map(Statement::Reported);
+    let environment = statistics.environment_failures.reasons().into_iter().map(Statement::Environment);
     let mut reasons = environment.chain(statistics.invalid.iter().map(Statement::Invalid)).collect_vec();
     if !statistics.ended || statistics.interrupted {
         return reasons;

@@ -15,7 +15,7 @@ use ticketcd_judge::etcd::leases::lateness::LeaseExpiry;
 use ticketcd_judge::etcd::protocol::walkthrough::Walkthrough;
 use ticketcd_judge::program::WARNINGS;
 
-use crate::deciding::objectives::ObjectiveResult;
+use crate::deciding::objective_result::ObjectiveResult;
 use crate::deciding::program::ProgramResult;
 use crate::deciding::waivers::{WaiverResult, standing};
 use crate::measuring::availability::LoadAvailability;

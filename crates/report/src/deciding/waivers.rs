@@ -102,7 +102,7 @@ impl WaiverResult {
         known.iter().map(judge).collect()
     }
 
-    fn is_for_designed_oversell(&self) -> bool {
+    pub(crate) fn is_for_designed_oversell(&self) -> bool {
         self.issue == BY_DESIGN && self.check == "oversell"
     }
 
@@ -142,38 +142,6 @@ impl WaiverResult {
             None => !INDEPENDENT_OF_DATA.contains(&finding.name.as_str()),
         };
         can_cause && !is_never_excused(finding, group)
-    }
-
-    pub fn sentence(&self) -> String {
-        let Self { issue, check, until, state } = self;
-        if check == Known::ANY_CHECK {
-            return match state {
-                WaiverState::Waived if cut_short_by(std::slice::from_ref(self)).is_some() => format!(
-                    "The known bug {issue} occurred and is waived until {until}. Checks that it left without evidence do not count."
-                ),
-                WaiverState::Waived => format!("The known bug {issue} occurred and is waived until {until}."),
-                WaiverState::Expired => format!("The known bug {issue} occurred, and its waiver expired after {until}."),
-                WaiverState::Unused => format!("This run showed no sign of {issue}, which is waived until {until}."),
-            };
-        }
-        match state {
-            WaiverState::Waived => format!("The violation that {check} reports is known as {issue} and waived until {until}."),
-            WaiverState::Expired => {
-                format!("The violation that {check} reports is known as {issue}, but its waiver expired after {until}.")
-            }
-            WaiverState::Unused if self.is_for_designed_oversell() => format!(
-                "The waiver \"{issue}\" had no effect. It covers an oversell only in a scenario that `hunt` generated for an \
-                 unsafe strategy."
-            ),
-            WaiverState::Unused if check == "oversell" => {
-                format!(
-                    "The waiver of {issue} has no effect, because an oversell cannot be waived. To expect one, use --expect violation:oversell."
-                )
-            }
-            WaiverState::Unused => format!(
-                "The waiver of {issue} (until {until}) matched no finding of {check}. If the bug is fixed, remove it from [[known]]."
-            ),
-        }
     }
 }
 

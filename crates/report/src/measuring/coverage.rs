@@ -6,7 +6,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -25,8 +24,6 @@ use ticketcd_judge::not_checked::{self, NotChecked};
 use crate::measuring::coverage_points::CoveragePoint;
 use crate::measuring::traffic::Class;
 use crate::measuring::windows::{FaultHistory, SECOND};
-use crate::numbers::list;
-use crate::table::{DOUBTFUL, GOOD, Table};
 
 /// The resolution in which responses are related to faults.
 const SLOT: Nanos = SECOND / 10;
@@ -78,10 +75,6 @@ pub enum Guarantee {
     Wal,
 }
 
-/// Those that a short summary mentions when they were not exercised.
-const MAIN_GUARANTEES: [Guarantee; 6] =
-    [Guarantee::Writes, Guarantee::LinearizableReads, Guarantee::Watches, Guarantee::Leases, Guarantee::Locks, Guarantee::Permissions];
-
 /// A set of guarantees, a bit for each.
 type Guarantees = u32;
 
@@ -112,7 +105,7 @@ impl Guarantee {
         1 << self as u32
     }
 
-    fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         self.name_and_check().0
     }
 }
@@ -203,131 +196,8 @@ impl Coverage {
         Self { coverage_points, crash_points, ..Self::new(exercised, &self.faults | &other.faults) }
     }
 
-    /// How many crash points were covered, in total and perhaps for each operation. `None` if no member was crashed in that way.
-    pub(crate) fn crash_point_line(&self, by_operation: bool) -> Option<String> {
-        let counts = |points: &CrashPoints| (points.covered.len(), points.found.len());
-        let (covered, found) = self.crash_points.values().map(counts).reduce(|all, one| (all.0 + one.0, all.1 + one.1))?;
-        let of_operation =
-            |(operation, points): (&String, &CrashPoints)| format!("{} of {} in {operation}", points.covered.len(), points.found.len());
-        let details = if by_operation { format!(": {}", self.crash_points.iter().map(of_operation).join(", ")) } else { String::new() };
-        Some(format!("{covered} of {found} crash points were covered{details}."))
-    }
-
-    /// Lines with their labels: what was exercised, what was not, and any crash points. None for a result that does not state its coverage.
-    pub(crate) fn lines(&self) -> Vec<(&'static str, String)> {
-        if self.exercised.is_empty() && self.not_exercised.is_empty() {
-            return Vec::new();
-        }
-        // Expiries are not related to faults: see `Reliance::coverage`.
-        let related = || self.exercised.iter().filter(|one| one.guarantee != Guarantee::LeaseExpiry);
-        let expiry = self.has(Guarantee::LeaseExpiry).then(|| "Lease expiry was exercised too.".to_owned());
-        let group = |faults: &BTreeSet<String>| {
-            let names = list(related().filter(|one| one.faults == *faults).map(|one| one.guarantee.name()), "and");
-            match faults.len() {
-                0 => format!("Without faults, the load exercised {names}."),
-                _ => format!("Under {}, the load exercised {names}.", list(faults.iter().map(|kind| fault_plural(kind)), "and")),
-            }
-        };
-        let by_faults = related().map(|one| &one.faults).unique().sorted_by_key(|faults| std::cmp::Reverse(faults.len()));
-        let guarantees = list(self.not_exercised.iter().map(|guarantee| guarantee.name()), "or");
-        let faults = list(self.faults_not_injected.iter().map(|kind| fault_plural(kind)), "or");
-        let untested = [
-            (!guarantees.is_empty()).then(|| format!("The verdict does not cover {guarantees}.")),
-            (!faults.is_empty()).then(|| format!("No {faults} were injected.")),
-        ];
-        let or = |text: String, instead: &str| if text.is_empty() { instead.to_owned() } else { text };
-        [
-            ("Tested", or(by_faults.map(group).chain(expiry).join(" "), "The load exercised nothing that a check could decide.")),
-            (
-                "Untested",
-                or(untested.into_iter().flatten().join(" "), "The verdict does not cover what no check looks at, such as performance."),
-            ),
-        ]
-        .into_iter()
-        .chain(self.crash_point_line(true).map(|line| ("Crashes", line)))
-        .collect()
-    }
-
-    /// The main parts of etcd that were left out, for a short summary.
-    pub fn summary(&self) -> Option<String> {
-        let missing = MAIN_GUARANTEES.into_iter().filter(|guarantee| self.not_exercised.contains(guarantee));
-        let (used, unused): (Vec<_>, Vec<_>) = missing.partition(|guarantee| self.used_but_unchecked.contains(guarantee));
-        let [used, unused] =
-            [(used, "and"), (unused, "or")].map(|(some, conjunction)| list(some.into_iter().map(Guarantee::name), conjunction));
-        let unused = (!unused.is_empty()).then(|| format!("This run did not exercise {unused}."));
-        let used = (!used.is_empty()).then(|| format!("The load used {used}, but they could not be checked."));
-        unused.into_iter().chain(used).reduce(|first, second| format!("{first} {second}"))
-    }
-
     pub(crate) fn has(&self, guarantee: Guarantee) -> bool {
         self.exercised.iter().any(|exercised| exercised.guarantee == guarantee)
-    }
-
-    /// The coverage points that were reached and those that were not, a line each with its label.
-    pub(crate) fn coverage_point_lines(&self) -> Vec<(&'static str, String)> {
-        let names = |is_reached: bool| {
-            CoveragePoint::all().filter(|one| self.coverage_points.contains(one) == is_reached).map(CoveragePoint::name).join(", ")
-        };
-        [("Reached", names(true)), ("Unreached", names(false))].into_iter().filter(|(_, names)| !names.is_empty()).collect()
-    }
-
-    /// A row for each guarantee, and one for the faults that were not injected.
-    pub(crate) fn table(&self) -> Table {
-        let mut table = Table::new(&["guarantee", "!tested", "under faults"]);
-        for Exercised { guarantee, faults } in &self.exercised {
-            let faults = if faults.is_empty() { "none".to_owned() } else { fault_names(faults) };
-            table.row(GOOD.class, String::new(), [guarantee.name().to_owned(), "yes".to_owned(), faults]);
-        }
-        for guarantee in &self.not_exercised {
-            table.row(DOUBTFUL.class, String::new(), [guarantee.name().to_owned(), "no".to_owned(), String::new()]);
-        }
-        if !self.faults_not_injected.is_empty() {
-            table.row(DOUBTFUL.class, String::new(), ["any".to_owned(), "no".to_owned(), fault_names(&self.faults_not_injected)]);
-        }
-        for (operation, CrashPoints { found, covered }) in &self.crash_points {
-            let tone = if covered == found { GOOD } else { DOUBTFUL };
-            let share = format!("{} of {}", covered.len(), found.len());
-            table.row(tone.class, String::new(), [format!("crash points in {operation}"), share, String::new()]);
-        }
-        for coverage_point in &self.coverage_points {
-            table.row(GOOD.class, String::new(), [format!("situation: {}", coverage_point.name()), "yes".to_owned(), String::new()]);
-        }
-        table
-    }
-}
-
-pub(crate) fn fault_names<'kind>(kinds: impl IntoIterator<Item = &'kind String>) -> String {
-    let name = |kind: &String| if kind == "disk" { "disk fault".to_owned() } else { kind.replace('_', " ") };
-    kinds.into_iter().map(name).join(", ")
-}
-
-/// A kind of fault as a noun in the plural. Scenarios name most kinds by a verb.
-fn fault_plural(kind: &str) -> String {
-    match kind {
-        "kill" | "pause" | "partition" | "restart" | "black_hole" | "crash_loop" => format!("{}s", kind.replace('_', " ")),
-        "crash_points" => "crashes at crash points".to_owned(),
-        "save_snapshot" => "backups".to_owned(),
-        "restore" => "restores".to_owned(),
-        "force_new_cluster" => "forced new clusters".to_owned(),
-        "defragment" => "defragmentations".to_owned(),
-        "terminate" => "graceful shutdowns".to_owned(),
-        "latency" => "network delays".to_owned(),
-        "reset" => "connection resets".to_owned(),
-        "slow_cpu" => "slow CPUs".to_owned(),
-        "disconnect" => "disconnections".to_owned(),
-        "replace" => "binary replacements".to_owned(),
-        "cluster_version" => "cluster version changes".to_owned(),
-        "congestion" => "congested links".to_owned(),
-        "hold_messages" => "held messages".to_owned(),
-        "new_disk" => "disk replacements".to_owned(),
-        "power_loss" => "power losses".to_owned(),
-        "move_leader" => "leader transfers".to_owned(),
-        "pause_instance" => "paused instances".to_owned(),
-        "kill_instance" => "killed instances".to_owned(),
-        "cut_instance" => "disconnected instances".to_owned(),
-        "lose_responses" => "lost responses".to_owned(),
-        "break_watches" => "broken watches".to_owned(),
-        other => format!("{} faults", other.replace('_', " ")),
     }
 }
 

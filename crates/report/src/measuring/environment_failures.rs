@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use ticketcd_base::settings::metric::Timed;
+use itertools::Itertools as _;
 use ticketcd_history::Nanos;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::error_table::{self, Cause};
@@ -15,12 +15,11 @@ use ticketcd_history::fault::{DiskChange, FaultAction};
 use crate::measuring::failures::FailedRequest;
 use crate::measuring::steps::RECOVER_NOSPACE;
 use crate::measuring::windows::{FOLLOW_ON_TIME, Timeline};
-use crate::numbers::{count, counted};
 
 /// The share of the operations of one kind that a transient environment failure may stop. A few do not change what a run shows.
 const STOPPED_SHARE_MAX: f64 = 0.05;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum EnvironmentFailure {
     /// etcd raised its NOSPACE alarm.
     Quota,
@@ -59,28 +58,6 @@ impl EnvironmentFailure {
             Self::Sockets | Self::Auth => timeline.disturbed(from, until, FOLLOW_ON_TIME),
         }
     }
-
-    fn cause(self) -> &'static str {
-        match self {
-            Self::Quota => "The database reached its quota",
-            Self::OpenFiles => "ticketcd reached the limit of open files",
-            Self::Sockets => "This machine ran out of local ports or socket buffers",
-            Self::Auth => "etcd rejected the user",
-        }
-    }
-
-    fn remedy(self) -> &'static str {
-        match self {
-            Self::Quota => {
-                "raise --quota-backend-bytes or write less. To rehearse the recovery instead, add a fault with \
-                 `inject.recover_nospace = {}`. If this is your own cluster, it rejects writes until you compact, \
-                 defragment and run `etcdctl alarm disarm`. Next time, pass its quota with --quota so that the load stops in time"
-            }
-            Self::OpenFiles => "raise the hard limit (ulimit -Hn), or use fewer connections (load.channels)",
-            Self::Sockets => "use fewer connections (load.channels), or widen net.ipv4.ip_local_port_range",
-            Self::Auth => "check the user's password and permissions, and whether auth tokens expire too soon",
-        }
-    }
 }
 
 fn fills_a_disk(action: &FaultAction) -> bool {
@@ -89,9 +66,9 @@ fn fills_a_disk(action: &FaultAction) -> bool {
 
 /// How often an environment failure was met, and its first message.
 #[derive(Debug, Default)]
-struct Occurrences {
-    count: u64,
-    message: String,
+pub(crate) struct Occurrences {
+    pub(crate) count: u64,
+    pub(crate) message: String,
 }
 
 impl Occurrences {
@@ -156,29 +133,24 @@ impl EnvironmentFailures {
         self.requests.contains_key(&EnvironmentFailure::Quota)
     }
 
-    /// Why the run is invalid: one sentence for each environment failure.
-    pub(crate) fn reasons(&self) -> Vec<String> {
-        let mut reasons = BTreeMap::new();
-        for (environment_failure, requests) in &self.requests {
-            reasons.insert(*environment_failure, reason(*environment_failure, &counted(requests.count, "request"), &requests.message));
-        }
-        for ((environment_failure, purpose), stopped) in &self.stopped {
+    /// Why the run is invalid: each environment failure once, with what it stopped.
+    pub(crate) fn reasons(&self) -> Vec<Stopped<'_>> {
+        let fatal = self.requests.iter().map(|(failure, failed)| Stopped { failure: *failure, failed, of_operations: None });
+        let transient = self.stopped.iter().filter_map(|((failure, purpose), failed)| {
             let all = self.operations.get(purpose).copied().unwrap_or_default();
-            if stopped.count as f64 > STOPPED_SHARE_MAX * all as f64 {
-                let failed = format!("{} of {} {} operations", count(stopped.count), count(all), Timed::All(*purpose).name());
-                reasons.entry(*environment_failure).or_insert_with(|| reason(*environment_failure, &failed, &stopped.message));
-            }
-        }
-        reasons.into_values().collect()
+            let stopped = Stopped { failure: *failure, failed, of_operations: Some((*purpose, all)) };
+            (failed.count as f64 > STOPPED_SHARE_MAX * all as f64).then_some(stopped)
+        });
+        fatal.chain(transient).unique_by(|stopped| stopped.failure).collect()
     }
 }
 
-fn reason(environment_failure: EnvironmentFailure, failed: &str, message: &str) -> String {
-    format!(
-        "{}: {failed} failed with \"{message}\", which no fault explains; {}",
-        environment_failure.cause(),
-        environment_failure.remedy()
-    )
+/// What an environment failure stopped.
+pub(crate) struct Stopped<'run> {
+    pub(crate) failure: EnvironmentFailure,
+    pub(crate) failed: &'run Occurrences,
+    /// Their kind and the number of all such operations, if operations were counted and not requests.
+    pub(crate) of_operations: Option<(Purpose, u64)>,
 }
 
 #[deprecated(note = "renamed to `EnvironmentFailure`")]
@@ -247,7 +219,7 @@ mod tests {
         }
 
         fn reasons(&self) -> Vec<String> {
-            self.statistics.environment_failures.reasons()
+            self.statistics.environment_failures.reasons().iter().map(ToString::to_string).collect()
         }
     }
 

@@ -201,50 +201,28 @@ impl Figure {
 }
 
 /// Why a metric has no value.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug)]
 pub(crate) enum NotMeasured {
-    #[error(transparent)]
-    UnknownMetric(#[from] UnknownMetric),
-    #[error("the load did not begin")]
+    UnknownMetric(UnknownMetric),
     NoLoad,
-    #[error("the run has no phase `{0}`")]
     NoPhase(String),
-    #[error("no such operation completed in that phase")]
     NoLatency,
-    #[error("every such operation in that phase was rejected or shed")]
     NothingTimed,
-    #[error("the load has no duration")]
     NoDuration,
-    #[error("the load has not searched for it (load.arrivals.search)")]
     NoSearch,
-    #[error("the load sent no {} in that phase", .0.request())]
     NoRequestOf(Access),
-    #[error("the load sent no write and no linearizable read in that phase")]
     NoRequest,
-    #[error("none of the members that were sampled reported itself as the leader")]
     NoLeaderReported,
-    #[error("no lease was seen to expire under one leader, on a cluster that ticketcd started")]
     NoExpiry,
-    #[error("the metrics of no member could be read twice in that phase")]
     NoMemberMetrics,
-    #[error("no member's metrics show a {} in that phase", .0.title())]
     NoDiskWrites(DiskWrite),
-    #[error("no such operation in that phase is known to have been served by a member")]
     NoMemberLatency,
-    #[error("no compare-and-swap transaction of the load succeeded")]
     NoSwap,
-    #[error("no fault was healed in that phase")]
     NoRecovery,
-    #[error("no operation was due")]
     NothingDue,
-    #[error("no order was placed")]
     NoOrder,
-    #[error("no operation ended")]
     NothingEnded,
-    #[error("no rate was held")]
     NoRateHeld,
-    #[error("ticketcd slowed the load down, and its pauses look like outages")]
     Slowed,
-    #[error("the result files do not contain it")]
     NotStored,
 }

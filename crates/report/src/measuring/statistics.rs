@@ -591,6 +591,11 @@ impl Statistics {
         }
     }
 
+    /// Whether ticketcd held operations back to spare an existing cluster.
+    pub(crate) fn was_slowed(&self) -> bool {
+        self.impact.as_ref().is_some_and(|impact| impact.held_back.total() > 0)
+    }
+
     /// How late operations began.
     pub fn start_lateness(&self) -> Option<StartLateness> {
         StartLateness::of(&self.samples, self.load.iter().map(|sample| sample.waited_for_buyer).sum())

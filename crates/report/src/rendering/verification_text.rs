@@ -8,8 +8,8 @@ use ticketcd_base::terminal::Screen;
 use ticketcd_judge::known_bugs::KnownBug;
 
 use crate::deciding::result::RunVerdict;
+use crate::deciding::statement::coverage::fault_names;
 use crate::deciding::verification::{FailedRun, MatchedBug, OpenBug, Verification};
-use crate::measuring::coverage::fault_names;
 use crate::numbers::{count, counted, counted_were};
 use crate::rendering::document::{self, Block, Format, labelled};
 use crate::rendering::facts::Verbosity;
@@ -193,7 +193,7 @@ pub(crate) fn title(matrix: &MatrixResult) -> String {
 fn runs(matrix: &MatrixResult) -> Table {
     let mut table = Table::new(&["run", "!verdict", "#seed", "#operations", "faults"]);
     for row in &matrix.rows {
-        let faults = if row.faults.is_empty() { "none".to_owned() } else { fault_names(&row.faults) };
+        let faults = fault_names(&row.faults);
         let cells = [row.directory.clone(), verdict_word(row.verdict).to_owned(), row.seed.to_string(), count(row.operations), faults];
         table.row(row.verdict.tone().class, link(row), cells);
     }

@@ -1,14 +1,18 @@
 //! What a result states. Each statement is a value that holds its evidence, and this module alone puts it into English.
 //!
-//! This file has the reasons for a verdict. The other files have the claims of a pass, the notes, and the diagnoses.
+//! This file has the reasons for a verdict. The other files are named after what they word.
 
 pub(crate) mod claims;
+pub(crate) mod coverage;
 mod diagnoses;
 pub(crate) mod notes;
+pub(crate) mod objectives;
+mod waivers;
 
 use std::fmt;
 
 use itertools::Itertools as _;
+use ticketcd_base::settings::metric::Timed;
 use ticketcd_history::annotation::RejectionCause;
 use ticketcd_history::event::LoadStopped;
 use ticketcd_history::invalid::InvalidReason;
@@ -16,9 +20,10 @@ use ticketcd_judge::core::anomaly_kind::AnomalyKind;
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding};
 use ticketcd_judge::explain::Explain as _;
 
-use crate::deciding::objectives::ObjectiveResult;
+use crate::deciding::objective_result::ObjectiveResult;
 use crate::deciding::result::kind_of;
 use crate::deciding::waivers::{WaiverResult, WaiverState};
+use crate::measuring::environment_failures::{EnvironmentFailure, Stopped};
 use crate::measuring::failure_causes::{FailureCause, REQUESTED_ALARM};
 use crate::measuring::failures::RequestError;
 use crate::measuring::rollback::Rollback;
@@ -71,8 +76,9 @@ pub(crate) enum Statement<'run> {
         minimum: u32,
         is_sale: bool,
     },
+    Environment(Stopped<'run>),
     Invalid(&'run InvalidReason),
-    /// A clause about a user's program, the record or the environment. It may begin with a name, so its case is kept.
+    /// A clause about a user's program or the record. It may begin with a name, so its case is kept.
     Reported(String),
 }
 
@@ -191,9 +197,38 @@ impl fmt::Display for Statement<'_> {
                 counted(*in_flight, if *is_sale { "purchase transaction" } else { "request" }),
                 count((*minimum).into())
             ),
+            Self::Environment(stopped) => write!(out, "{stopped}"),
             Self::Invalid(reason) => out.write_str(&capitalized(&reason.in_words())),
             Self::Reported(text) => out.write_str(text),
         }
+    }
+}
+
+impl fmt::Display for Stopped<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (cause, remedy) = match self.failure {
+            EnvironmentFailure::Quota => (
+                "The database reached its quota",
+                "raise --quota-backend-bytes or write less. To rehearse the recovery instead, add a fault with \
+                 `inject.recover_nospace = {}`. If this is your own cluster, it rejects writes until you compact, \
+                 defragment and run `etcdctl alarm disarm`. Next time, pass its quota with --quota so that the load stops in time",
+            ),
+            EnvironmentFailure::OpenFiles => {
+                ("ticketcd reached the limit of open files", "raise the hard limit (ulimit -Hn), or use fewer connections (load.channels)")
+            }
+            EnvironmentFailure::Sockets => (
+                "This machine ran out of local ports or socket buffers",
+                "use fewer connections (load.channels), or widen net.ipv4.ip_local_port_range",
+            ),
+            EnvironmentFailure::Auth => {
+                ("etcd rejected the user", "check the user's password and permissions, and whether auth tokens expire too soon")
+            }
+        };
+        let failed = match self.of_operations {
+            Some((purpose, all)) => format!("{} of {} {} operations", count(self.failed.count), count(all), Timed::All(purpose).name()),
+            None => counted(self.failed.count, "request"),
+        };
+        write!(out, "{cause}: {failed} failed with \"{}\", which no fault explains; {remedy}", self.failed.message)
     }
 }
 

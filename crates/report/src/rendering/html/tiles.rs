@@ -6,7 +6,7 @@ use ticketcd_judge::core::verdict::Verdict;
 
 use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
 use crate::deciding::result::{RunKind, RunResult};
-use crate::deciding::statement::most_often;
+use crate::deciding::statement::{most_often, objectives};
 use crate::measuring::latency::{Clock, Statistic, Timed};
 use crate::numbers::{count, counted, money, precise_percent, rate, seconds};
 use crate::rendering::conclusion::oversold;
@@ -45,11 +45,7 @@ pub(super) fn tiles(result: &RunResult) -> Vec<Tile> {
         match tiles.iter_mut().find(|tile| metric.is_some() && tile.metric == metric) {
             Some(tile) => (tile.class, tile.remark) = (BAD.class, requirement(objective)),
             None => {
-                let name = if objective.phase == "steady" {
-                    objective.metric.clone()
-                } else {
-                    format!("{} {}", objective.metric, objective.phase)
-                };
+                let name = objectives::name(&objective.metric, &objective.phase);
                 let value = objective.value().unwrap_or_else(|| "–".to_owned());
                 tiles.push(Tile { class: BAD.class, ..Tile::new(&name, value, requirement(objective)) });
             }

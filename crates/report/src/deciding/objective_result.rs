@@ -1,0 +1,72 @@
+//! The outcome of an objective, as `result.json` has it.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::metric::Unit;
+
+use crate::measuring::disk_latency::BucketBounds;
+use crate::numbers::with_unit;
+use crate::table::{BAD, DOUBTFUL, GOOD, Outcome};
+
+/// An objective, with what was measured.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct ObjectiveResult {
+    /// Which figure.
+    pub metric: String,
+    /// Of which part of the run.
+    pub phase: String,
+    /// It had to be less than this, as in the scenario.
+    pub below: Option<String>,
+    /// It had to be more than this, as in the scenario.
+    pub above: Option<String>,
+    /// The operations that it had to be computed from, at least.
+    #[serde(default)]
+    pub operations_min: Option<u32>,
+    /// What it was; none when it could not be measured. For a percentile of disk writes, this is the upper bound of its bucket.
+    pub measured: Option<f64>,
+    /// Both bounds of that bucket.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bucket: Option<BucketBounds>,
+    /// Whether the true value may be any amount higher, because operations timed out, were shed or did not finish,
+    /// because something was still going on when measuring ended, or because a member could not be measured.
+    #[serde(default)]
+    pub is_lower_bound: bool,
+    /// How many operations it was computed from; none when it could not be measured.
+    #[serde(default)]
+    pub operations: Option<u64>,
+    /// What that is counted in.
+    pub unit: Unit,
+    /// What follows.
+    pub outcome: ObjectiveOutcome,
+    /// The objective, and what was measured or why nothing was, in a sentence.
+    pub sentence: String,
+}
+
+impl ObjectiveResult {
+    /// The measured value with its unit, or its bucket.
+    pub(crate) fn value(&self) -> Option<String> {
+        self.bucket.map(BucketBounds::in_table).or_else(|| self.measured.map(|value| with_unit(value, self.unit)))
+    }
+}
+
+/// The outcome of an objective.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ObjectiveOutcome {
+    /// It holds, however long the operations that timed out or were shed would have taken.
+    Met,
+    /// It fails, whatever those operations would have taken.
+    Missed,
+    /// It could not be measured, it depends on those operations, or its bound lies inside a bucket of etcd's histogram.
+    Unknown,
+}
+
+impl ObjectiveOutcome {
+    pub(crate) fn shown(self) -> Outcome {
+        match self {
+            Self::Met => Outcome("met", GOOD),
+            Self::Missed => Outcome("missed", BAD),
+            Self::Unknown => Outcome("unknown", DOUBTFUL),
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! An objective with what was measured, or with the reason why nothing was.
+
+use std::fmt;
+
+use itertools::Itertools as _;
+use ticketcd_base::settings::metric::Unit;
+use ticketcd_base::settings::types::Objective;
+use ticketcd_base::settings::units::Bound;
+
+use crate::deciding::objective_result::ObjectiveOutcome;
+use crate::measuring::disk_latency::BucketBounds;
+use crate::measuring::figure::{Figure, Measured, NotMeasured, Precision, Timeout, Unfinished};
+use crate::numbers::{MIB, count, counted, list, with_unit};
+
+pub(crate) struct Judged<'run> {
+    pub(crate) objective: &'run Objective,
+    pub(crate) measured: &'run Measured,
+    pub(crate) unit: Unit,
+    pub(crate) limit: Option<f64>,
+    /// The samples that the objective demands, if the figure has fewer.
+    pub(crate) samples_lacking: Option<u64>,
+    /// The outcome by the figure alone.
+    pub(crate) outcome: ObjectiveOutcome,
+    /// Whether that outcome does not count, because ticketcd slowed the load down.
+    pub(crate) is_void: bool,
+}
+
+/// `put.response.p99 during fault 1`.
+pub(crate) fn name(metric: &str, phase: &str) -> String {
+    if phase == "steady" { metric.to_owned() } else { format!("{metric} {phase}") }
+}
+
+impl fmt::Display for Judged<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Objective { metric, phase, below, above, .. } = self.objective;
+        let (name, side) = (name(metric, phase), if below.is_some() { "below" } else { "above" });
+        let wanted = below.or(*above).map(|bound| format!("{side} {}", describe_bound(bound, self.unit))).unwrap_or_default();
+        let (figure, limit) = match (self.measured, self.limit) {
+            (Ok(figure), Some(limit)) => (figure, limit),
+            (Err(reason), _) => return write!(out, "{name} (required: {wanted}) was not measured: {reason}"),
+            (_, None) => return write!(out, "{name} was not measured: the objective has no bound"),
+        };
+        let at_least = if figure.is_lower_bound() { "at least " } else { "" };
+        let exact = || format!("{at_least}{}", describe_value(figure.value, limit, self.unit));
+        let value = figure.bucket().map_or_else(exact, BucketBounds::in_words);
+        let place = figure.member.as_ref().map(|member| format!(" on {member}")).unwrap_or_default();
+        let remarks =
+            self.doubt(figure).into_iter().chain(figure.unmeasured().left_out()).chain(figure.stall_caveat.map(str::to_owned)).join("; ");
+        let remarks = if remarks.is_empty() { remarks } else { format!(" ({remarks})") };
+        let slowed = if self.is_void { ", but ticketcd slowed the load down to protect the cluster's other clients" } else { "" };
+        write!(out, "{name} was {value}{place}; required: {wanted}{remarks}{slowed}")
+    }
+}
+
+impl Judged<'_> {
+    /// The strongest reason not to take the figure at face value.
+    fn doubt(&self, figure: &Figure) -> Option<String> {
+        let samples = figure.samples.map(|samples| counted(samples, if figure.bucket().is_some() { "disk write" } else { "operation" }));
+        match self.samples_lacking {
+            Some(least) => Some(format!("based on only {}, but operations_min is {}", samples?, count(least))),
+            None if self.outcome == ObjectiveOutcome::Unknown => explain_unknown(&figure.precision),
+            None if figure.is_lower_bound() => figure.unmeasured().lower_bounds(),
+            None => samples.filter(|_| figure.is_uncertain).map(|samples| format!("based on only {samples}")),
+        }
+    }
+}
+
+impl fmt::Display for NotMeasured {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(match self {
+            Self::UnknownMetric(error) => return write!(out, "{error}"),
+            Self::NoPhase(phase) => return write!(out, "the run has no phase `{phase}`"),
+            Self::NoRequestOf(access) => return write!(out, "the load sent no {} in that phase", access.request()),
+            Self::NoDiskWrites(write) => return write!(out, "no member's metrics show a {} in that phase", write.title()),
+            Self::NoLoad => "the load did not begin",
+            Self::NoLatency => "no such operation completed in that phase",
+            Self::NothingTimed => "every such operation in that phase was rejected or shed",
+            Self::NoDuration => "the load has no duration",
+            Self::NoSearch => "the load has not searched for it (load.arrivals.search)",
+            Self::NoRequest => "the load sent no write and no linearizable read in that phase",
+            Self::NoLeaderReported => "none of the members that were sampled reported itself as the leader",
+            Self::NoExpiry => "no lease was seen to expire under one leader, on a cluster that ticketcd started",
+            Self::NoMemberMetrics => "the metrics of no member could be read twice in that phase",
+            Self::NoMemberLatency => "no such operation in that phase is known to have been served by a member",
+            Self::NoSwap => "no compare-and-swap transaction of the load succeeded",
+            Self::NoRecovery => "no fault was healed in that phase",
+            Self::NothingDue => "no operation was due",
+            Self::NoOrder => "no order was placed",
+            Self::NothingEnded => "no operation ended",
+            Self::NoRateHeld => "no rate was held",
+            Self::Slowed => "ticketcd slowed the load down, and its pauses look like outages",
+            Self::NotStored => "the result files do not contain it",
+        })
+    }
+}
+
+/// Why a figure is not exact, and which settings would decide an objective that it leaves open. `None` for an exact figure.
+fn explain_unknown(precision: &Precision) -> Option<String> {
+    let (why, remedy) = match precision {
+        Precision::Exact | Precision::AtLeast(Unfinished::NotStored) => return None,
+        Precision::Bucket(BucketBounds { above_ms, at_most_ms }) => {
+            let bounds =
+                [Some(*above_ms).filter(|ms| *ms > 0.0), *at_most_ms].into_iter().flatten().map(|ms| format!("{ms}ms")).join(" or ");
+            ("etcd's histogram is no more precise than that".to_owned(), format!("use {bounds} as the bound"))
+        }
+        Precision::AtLeast(Unfinished::Outage) => {
+            ("the load ended in the middle of an outage".to_owned(), "raise load.duration".to_owned())
+        }
+        Precision::AtLeast(Unfinished::Lease) => ("the run ended while a lease was overdue".to_owned(), "raise load.duration".to_owned()),
+        Precision::AtLeast(Unfinished::Recovery) => return Some("the members did not recover from a fault".to_owned()),
+        Precision::AtLeast(Unfinished::Members(names)) => (
+            format!("{} could not be measured throughout that phase", list(names.iter(), "and")),
+            "use a phase in which every running member responds for a few seconds".to_owned(),
+        ),
+        Precision::Operations { unmeasured, timeout, .. } => {
+            let timeout = match timeout {
+                Timeout::Load => "raise load.timeout above the bound",
+                Timeout::Program => "raise the program's timeout above the bound",
+                Timeout::Maintenance => "use a bound below the fixed timeout of housekeeping",
+            };
+            let remedies = [
+                (unmeasured.timed_out, timeout),
+                (unmeasured.gave_up, "let buyers wait longer (load.strategy)"),
+                (unmeasured.shed, "add clients (load.buyers)"),
+                (unmeasured.unfinished, "let the run finish"),
+            ];
+            let remedies = remedies.into_iter().filter(|(operations, _)| *operations > 0).map(|(_, remedy)| remedy).join(" and ");
+            (format!("the true value is unknown because {}", unmeasured.lower_bounds()?), remedies)
+        }
+    };
+    Some(format!("{why}; to decide it, {remedy}"))
+}
+
+/// A measured value in the usual format, or with more digits if it would look like the limit that it is compared with.
+fn describe_value(value: f64, limit: f64, unit: Unit) -> String {
+    let usual = with_unit(value, unit);
+    match unit {
+        _ if value == limit || usual != with_unit(limit, unit) => usual,
+        Unit::Milliseconds => format!("{} ms", decimal(value, if value < 10.0 { 3 } else { 1 })),
+        Unit::PerSecond => format!("{}/s", decimal(value, 2)),
+        Unit::Share | Unit::Processors => format!("{}%", decimal(value * 100.0, 3)),
+        Unit::Count => decimal(value, 3),
+        Unit::Bytes => usual,
+    }
+}
+
+/// A bound in the format of measured values, but never rounded: `250 ms`, `1.5 s`, `1,250 ms`, `500/s`.
+fn describe_bound(bound: Bound, unit: Unit) -> String {
+    match (unit, unit.of(bound)) {
+        (Unit::Milliseconds, Some(ms)) if ms >= 1e3 && ms % 100.0 == 0.0 => format!("{} s", decimal(ms / 1e3, 1)),
+        (Unit::Milliseconds, Some(ms)) => format!("{} ms", decimal(ms, 6)),
+        (Unit::PerSecond, Some(rate)) => format!("{}/s", decimal(rate, 6)),
+        (Unit::Share | Unit::Processors, Some(share)) => format!("{}%", decimal(share * 100.0, 6)),
+        (Unit::Count, Some(number)) => decimal(number, 6),
+        // Sizes are measured in MiB, whatever the unit of the bound.
+        (Unit::Bytes, Some(bytes)) => format!("{} MiB", decimal(bytes / MIB, 2)),
+        (_, None) => bound.to_string(),
+    }
+}
+
+/// A number with separators, rounded to at most the given number of decimals: `1,250`, `0.75`.
+fn decimal(value: f64, decimals: usize) -> String {
+    let text = format!("{value:.decimals$}");
+    let parts = text.split_once('.').and_then(|(whole, fraction)| Some((count(whole.parse().ok()?), fraction.trim_end_matches('0'))));
+    match parts {
+        Some((whole, "")) => whole,
+        Some((whole, fraction)) => format!("{whole}.{fraction}"),
+        None => text.clone(),
+    }
+}
