@@ -153,6 +153,7 @@ fn whole_run() -> RunResult {
         without_sales_seconds: None,
         kind: "kill".to_owned(),
         target: "leader".to_owned(),
+        aim: Some("leader m2".to_owned()),
         members: vec!["m2".to_owned()],
         start_seconds: Some(3.0),
         end_seconds: Some(5.4),

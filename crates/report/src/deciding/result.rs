@@ -340,7 +340,10 @@ pub struct ReleaseResult {
 /// for people read this one, and `result.json` is written from the exact one.
 pub fn with_escaped_text(result: &RunResult) -> RunResult {
     // Only numbers that JSON does not have, such as infinity, do not come back; no figure of a result is one.
-    printable::facts(result).unwrap_or_else(|| result.clone())
+    let mut escaped = printable::facts(result).unwrap_or_else(|| result.clone());
+    // An aim is not serialised, and has only ticketcd's own words.
+    escaped.faults.iter_mut().zip(&result.faults).for_each(|(escaped, exact)| escaped.aim.clone_from(&exact.aim));
+    escaped
 }
 
 /// The JSON Schema of `result.json`. The names of checks and of kinds of anomalies are those that the checks declare.

@@ -6,7 +6,9 @@ use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::event::{Event, FaultStage, MemberChange, MemberEvent, Phase, RateStep};
-use ticketcd_history::fault::{DiskChange, FaultAction, FaultEffect, Leadership, Link, LinkChange, MaintenanceStep, NotInjected};
+use ticketcd_history::fault::{
+    DiskChange, FaultAction, FaultEffect, FaultTarget, Leadership, Link, LinkChange, MaintenanceStep, NotInjected, TargetRole,
+};
 use ticketcd_history::program::Instance;
 use ticketcd_history::{MemberIndex, Nanos};
 use ticketcd_judge::explain::{self, Explain};
@@ -30,6 +32,9 @@ pub struct FaultResult {
     pub kind: String,
     /// Its target as the scenario names it.
     pub target: String,
+    /// Its target together with the members that it turned out to be: `leader m2`. A stored result has only the two parts.
+    #[serde(skip)]
+    pub aim: Option<String>,
     /// The members it hit.
     pub members: Vec<String>,
     /// The instances of a program that it hit.
@@ -88,6 +93,31 @@ pub(crate) fn longest_recovery<'run>(faults: impl Iterator<Item = &'run FaultRes
     Ok(Figure::milliseconds(longest * 1e3).at_least_for(recoveries.any(|seconds| seconds.is_none()).then_some(Unfinished::Recovery)))
 }
 
+/// A target with the members that it turned out to be, unless that is obvious: `leader m2`, `m1`, `majority (m1, m3)`, `all`.
+fn aim(target: &FaultTarget, members: &[MemberIndex]) -> String {
+    use FaultTarget::{Between, ClientsOf, Instances, Isolate, Members, OneWay, PeersOf, Split, Survivor};
+    // A partition of one target can only isolate it.
+    let mut target = if let Isolate(role) = target { Members(*role) } else { target.clone() };
+    if let (Members(role @ TargetRole::Any) | PeersOf(role @ TargetRole::Any) | ClientsOf(role @ TargetRole::Any), [only]) =
+        (&mut target, members)
+    {
+        *role = TargetRole::Member(*only);
+    }
+    let roles = match &target {
+        // A forced new cluster affects every member, and its target is the one that survives.
+        Survivor(_) | Instances(_) => return target.in_words(),
+        Members(role) | Isolate(role) | PeersOf(role) | ClientsOf(role) => vec![*role],
+        OneWay { from: one, to: other } | Between { one, other } => vec![*one, *other],
+        Split(groups) => groups.concat(),
+    };
+    let is_obvious = roles.last() == Some(&TargetRole::All) || members.iter().all(|member| roles.contains(&TargetRole::Member(*member)));
+    match members {
+        _ if is_obvious => target.in_words(),
+        [only] => format!("{} {}", target.in_words(), only.name()),
+        _ => format!("{} ({})", target.in_words(), members.iter().map(|member| member.name()).join(", ")),
+    }
+}
+
 /// Something that was done for a fault, or that it visibly caused.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct FaultEventResult {
@@ -101,6 +131,8 @@ pub struct FaultEventResult {
 pub struct FaultHistory {
     /// What is reported of it, times apart.
     pub described: FaultResult,
+    /// Its target in the scenario.
+    pub target: Option<FaultTarget>,
     /// When it was injected.
     pub from: Option<Nanos>,
     /// When it was healed and the members it hit responded again.
@@ -340,7 +372,8 @@ impl FaultHistory {
         match stage {
             FaultStage::Planned { kind, target, .. } => {
                 described.kind.clone_from(kind);
-                described.target = target.in_words().to_string();
+                (described.target, described.aim) = (target.in_words(), Some(aim(target, &[])));
+                self.target = Some(target.clone());
             }
             FaultStage::NotInjected(reason) => {
                 self.not_reached = matches!(reason, NotInjected::PreviousFailed | NotInjected::LoadOver);
@@ -352,6 +385,7 @@ impl FaultHistory {
                 self.members.clone_from(members);
                 self.actions.extend_from_slice(actions);
                 described.members = members.iter().map(|member| member.name()).collect();
+                described.aim = self.target.as_ref().map(|target| aim(target, members));
                 described.instances = actions.iter().filter_map(FaultAction::instance).map(Instance::name).collect();
                 described.what_happened = explain::applied(actions, members, *leader);
                 add_event(&described.what_happened);
@@ -447,5 +481,17 @@ mod tests {
         let names: Vec<_> = timeline.windows().into_iter().map(|window| window.name).collect();
         assert!(names.contains(&"after fault 2".to_owned()));
         assert_eq!(timeline.windows().iter().find(|window| window.name == "after fault 1").map(|window| window.until), Some(100));
+    }
+
+    #[test]
+    fn a_target_is_followed_by_its_members_unless_they_are_obvious() {
+        use TargetRole::{All, Any, Leader, Majority, Member};
+        let [m1, m3] = [0, 2].map(MemberIndex);
+        assert_eq!(aim(&FaultTarget::Isolate(Leader), &[m3]), "leader m3");
+        assert_eq!(aim(&FaultTarget::PeersOf(Any), &[m3]), "peers of m3");
+        assert_eq!(aim(&FaultTarget::Members(Majority), &[m1, m3]), "majority (m1, m3)");
+        assert_eq!(aim(&FaultTarget::Members(All), &[m1, m3]), "all");
+        assert_eq!(aim(&FaultTarget::OneWay { from: Member(m1), to: Member(m3) }, &[m1, m3]), "m1→m3");
+        assert_eq!(aim(&FaultTarget::Survivor(Leader), &[m1, m3]), "from leader");
     }
 }

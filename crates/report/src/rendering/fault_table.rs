@@ -92,20 +92,11 @@ pub(crate) fn in_flight_cell(fault: &FaultResult, result: &RunResult) -> Option<
 
 /// `kill leader m2`, `partition m1`, `kill majority (m1, m3)`.
 pub(crate) fn fault_name(fault: &FaultResult) -> String {
-    // These steps have no target to choose.
     match fault.kind.as_str() {
-        "compact" => return fault.kind.clone(),
-        RECOVER_NOSPACE => return "recover from NOSPACE".to_owned(),
-        _ => {}
-    }
-    // A partition of one target can only isolate it.
-    let name = format!("{} {}", fault.kind.replace('_', " "), fault.target.trim_end_matches(" isolated"));
-    match fault.members.as_slice() {
-        members if members.iter().all(|member| fault.target.contains(member.as_str())) || fault.target.ends_with("all") => name,
-        // A forced new cluster affects every member, and its target is the one that survives.
-        _ if fault.target.starts_with("from ") => name,
-        [member] => format!("{} {member}", name.trim_end_matches(" any")),
-        members => format!("{name} ({})", members.join(", ")),
+        // These steps have no target to choose.
+        "compact" => fault.kind.clone(),
+        RECOVER_NOSPACE => "recover from NOSPACE".to_owned(),
+        kind => format!("{} {}", kind.replace('_', " "), fault.aim.as_ref().unwrap_or(&fault.target)),
     }
 }
 

@@ -43,6 +43,7 @@ fn result() -> RunResult {
     let fault = FaultResult {
         kind: "kill".to_owned(),
         target: "leader".to_owned(),
+        aim: Some("leader m1".to_owned()),
         members: vec!["m1".to_owned()],
         start_seconds: Some(4.6),
         end_seconds: Some(6.4),
