@@ -279,7 +279,7 @@ impl Explain for FaultEffect {
             }
             Self::StoppedResponding { member } => format!("{} stopped responding", member.name()),
             Self::RespondsAgain { member } => format!("{} responds again", member.name()),
-            Self::LeaderLost => "the cluster has no leader".to_owned(),
+            Self::LeaderLost => "no majority reports a leader".to_owned(),
             Self::LeaderElected(leader) => format!("{} became the leader in term {}", leader.member.name(), leader.term),
             Self::LeaderReturned(leader) => format!("{} leads again in term {}", leader.member.name(), leader.term),
             Self::ConnectionsCut { connections } => format!("{} cut", counted(*connections, "connection")),

@@ -37,6 +37,8 @@ pub struct Reign {
 pub struct LeadershipLog {
     tracker: LeaderTracker,
     reigns: Vec<Reign>,
+    /// Whether anything but the silence of followers has put the last leader in doubt since a majority last reported it.
+    is_contested: bool,
     /// The leaders that the live output has named.
     named_by_faults: Vec<(Nanos, Leadership)>,
     /// The highest term of any response, and when the first response in that term arrived. Responses date an election more
@@ -51,11 +53,17 @@ impl LeadershipLog {
         match event {
             Event::Sample(sample) => {
                 self.tracker.observe(sample.member, sample.status.as_ref());
+                let has_led = self.reigns.last().is_some_and(|reign| reign.leader.member == sample.member);
+                self.is_contested |= sample
+                    .status
+                    .as_ref()
+                    .map_or(has_led, |status| status.leader_id == 0 || has_led && status.leader_id != status.member_id);
                 // A member that lets the request time out has been silent since it was asked.
                 self.update(if sample.status.is_some() { sample.at } else { sample.at.saturating_sub(sample.took) });
             }
             Event::Member(MemberEvent { member, at, change: MemberChange::Exited { .. } }) => {
                 self.tracker.observe(*member, None);
+                self.is_contested = true;
                 self.update(*at);
             }
             Event::Return(Return { outcome: CallOutcome::Ok(response), done, .. }) if response.raft_term > self.newest_term.0 => {
@@ -79,6 +87,12 @@ impl LeadershipLog {
 
     fn update(&mut self, at: Nanos) {
         let current = self.tracker.current();
+        let was_contested = self.is_contested;
+        self.is_contested &= current.is_none();
+        // Followers with a slow disk are late with their status, but still follow a leader that keeps claiming its role.
+        if let Some(last) = self.reigns.last_mut().filter(|last| Some(last.leader) == current && !was_contested) {
+            last.until = None;
+        }
         if current == self.current() {
             return;
         }

@@ -204,8 +204,10 @@ impl Outages {
         };
         let usual = gaps.iter().rev().skip(1).map(Gap::length).sorted_unstable().nth(gaps.len().saturating_sub(1) / 2).unwrap_or(0);
         let Some(last) = gaps.last_mut().filter(|_| until == load.until) else { return Some((gaps, false)) };
-        // An ordinary pause between two requests is no outage, even if the last request then hangs at one member.
-        let has_begun = last.length() >= TICK.max(usual.saturating_mul(UNUSUAL_FACTOR));
+        // An ordinary pause between two requests is no outage, even if the last request then hangs at one member. Without a leader, a
+        // gap is one however short it still is.
+        let lacks_leader = self.leaderless_times(load, timeline, disruptions).into_iter().flatten().any(|gap| gap.ended >= until);
+        let has_begun = lacks_leader || last.length() >= TICK.max(usual.saturating_mul(UNUSUAL_FACTOR));
         // The last requests of the load show how an outage went on, whoever caused it.
         if let Some(served) = service.served_after(until, disruptions).filter(|_| has_begun) {
             last.ended = served;
@@ -215,7 +217,7 @@ impl Outages {
         let is_unserved = has_begun && self.services.iter().any(Service::ends_unserved);
         let is_under_fault = last.length() >= UNFINISHED_MIN
             && timeline.faults.iter().any(|fault| fault.can_stop_quorum && !fault.only_slows() && fault.is_active(until, until));
-        Some((gaps, is_unserved || is_under_fault))
+        Some((gaps, lacks_leader || is_unserved || is_under_fault))
     }
 
     /// Of the whole counted load; none without a request.

@@ -300,3 +300,34 @@ fn reads_after_the_load_do_not_give_a_load_of_writes_a_read_outage() {
     load.call(get(), (10_001, 10_002), ok(), false);
     assert_eq!(figures(&load.statistics(), "steady"), (Some(10), None, 0));
 }
+
+#[test]
+fn an_outage_in_the_last_moments_is_a_lower_bound_if_the_leader_is_gone() {
+    let mut load = Load::default();
+    load.serve(put, 10, 9_940);
+    load.fault(9_945, 12_000);
+    load.call(put(), (9_950, 9_960), timeout(), false);
+    load.report(0, 9_800, Some((1, 2)));
+    load.report(9_950, 10_950, None);
+    load.report(11_100, 12_000, Some((2, 3)));
+    let statistics = load.statistics();
+    let outage = statistics.outages.of_load(&statistics.timeline).unwrap().whole.write_outage.unwrap();
+    assert_eq!((outage.seconds, outage.is_lower_bound), (0.06, true));
+}
+
+#[test]
+fn a_leader_that_keeps_its_role_is_not_lost_because_its_followers_are_silent() {
+    for (leader_id, expected) in [(1, 0), (0, 2_000)] {
+        let mut load = Load::default();
+        load.report(0, 2_800, Some((1, 2)));
+        load.report(3_000, 4_800, None);
+        for (_, event) in &mut load.events {
+            if let Event::Sample(MemberSample { member: MemberIndex(0), status: status @ None, .. }) = event {
+                *status = Some(MemberStatus { member_id: 1, leader_id, raft_term: 2, ..MemberStatus::default() });
+            }
+        }
+        load.report(5_000, 10_000, Some((1, 2)));
+        load.serve(put, 10, 2_990);
+        assert_eq!(without_leader(&load.statistics(), "steady"), Some(expected));
+    }
+}
