@@ -36,6 +36,7 @@ use crate::measuring::latency::{self, Clock};
 use crate::measuring::list_sizes::ListSizes;
 use crate::measuring::member_outages::MemberOutages;
 use crate::measuring::member_remarks::Evidence;
+use crate::measuring::resources::ResourcesResult;
 use crate::measuring::restores::RestoreResult;
 use crate::measuring::statistics::{LoadModel, Statistics};
 use crate::measuring::windows::{FaultHistory, FaultResult, Timeline};
@@ -222,13 +223,18 @@ fn add_member_figures(result: &mut RunResult, statistics: &Statistics) {
     let timeline = &statistics.timeline;
     result.leader_changes = timeline.load().and_then(|load| timeline.leadership.changes(load.from, load.until));
     result.member_figures = member_figures::measure(statistics, result.members.len(), &result.member_outages);
-    let evidence = Evidence {
+    let members = Evidence {
         statistics,
-        resources: &result.resources,
+        resources: &evidence(statistics),
         outages: &result.member_outages,
         operation: result.measured_main(Clock::Service).map(|line| line.operation),
     };
-    result.member_remarks = evidence.remarks();
+    result.member_remarks = members.remarks();
+}
+
+/// What the diagnoses of the whole load may rest on.
+fn evidence(Statistics { timeline, resources, .. }: &Statistics) -> ResourcesResult {
+    timeline.load().map(|load| resources.as_evidence(&load, timeline)).unwrap_or_default()
 }
 
 /// Adds the figures that are known only if ticketcd generated the load itself.
@@ -241,7 +247,7 @@ fn add_own_load(result: &mut RunResult, statistics: &mut Statistics, terms: Opti
         result.load.start_lateness = statistics.start_lateness();
     }
     result.load.members = terms.map(|terms| terms.members);
-    result.limited_by = bottleneck::decide(&result.resources, &pressure(result, statistics, terms, members_on_this_host));
+    result.limited_by = bottleneck::decide(&evidence(statistics), &pressure(result, statistics, terms, members_on_this_host));
 }
 
 /// Compares the run with what its scenario demands: the objectives, the waivers and the minimum concurrency.

@@ -166,7 +166,7 @@ pub(crate) fn result(
             slowdown: statistics.impact.as_ref().filter(|_| step.shed > 0).and_then(Slowdown::of),
             ..Pressure::default()
         };
-        Some(bottleneck::decide(&statistics.resources.during(&window), &pressure))
+        Some(bottleneck::decide(&statistics.resources.as_evidence(&window, &statistics.timeline), &pressure))
     });
     let limited_by = limited_by.unwrap_or_default();
     Some(CapacityResult {

@@ -35,12 +35,12 @@ pub fn decide(result: &mut RunResult, statistics: &Statistics, is_to_sell: bool,
     let (RunResult { checks: findings, objectives, known, program, .. }, load) = (&*result, &statistics.load());
     // A waived bug that ended a member or made members differ explains some lack of evidence, and no other reason for doubt.
     let waived_bug = cut_short_by(known);
-    let objectives = |outcome| objectives.iter().filter(move |objective| objective.outcome == outcome).map(Statement::Objective);
+    let objectives = |outcome| objectives.iter().filter(move |objective| objective.outcome == outcome);
     // The cause before what follows from it.
     let mut open = Vec::from_iter(record_lacks.map(|lack| Statement::Reported(lack.to_owned())));
     open.extend(inconclusive(result).take(INCONCLUSIVE_MAX).map(Statement::Inconclusive));
     open.extend(program.as_ref().and_then(ProgramResult::missing_evidence).map(Statement::Reported));
-    open.extend(objectives(ObjectiveOutcome::Unknown));
+    open.extend(objectives(ObjectiveOutcome::Unknown).map(Statement::Objective));
     open.extend(no_scenario.map(Statement::ScenarioUnreadable));
     open.extend(findings.is_empty().then_some(Statement::NoCheckRan));
     open.extend(not_reached(statistics).filter(|_| waived_bug.is_none()));
@@ -52,12 +52,15 @@ pub fn decide(result: &mut RunResult, statistics: &Statistics, is_to_sell: bool,
     }
     let more = inconclusive(result).skip(INCONCLUSIVE_MAX).map(|finding| finding.name.as_str()).collect_vec();
     open.extend((!more.is_empty()).then_some(Statement::MoreInconclusive(more)));
+    if !open.is_empty() {
+        open.extend(objectives(ObjectiveOutcome::Missed).map(Statement::MissedAnyway));
+    }
     let by_precedence = [
         (RunVerdict::Violation, violations(result)),
         (RunVerdict::ProgramFailed, program.iter().flat_map(ProgramResult::failures).map(Statement::Reported).collect()),
         (RunVerdict::Invalid, reasons_invalid(result, statistics, is_to_sell)),
         (RunVerdict::Unknown, open),
-        (RunVerdict::ObjectiveMissed, objectives(ObjectiveOutcome::Missed).collect()),
+        (RunVerdict::ObjectiveMissed, objectives(ObjectiveOutcome::Missed).map(Statement::Objective).collect()),
     ];
     let (verdict, reasons) = by_precedence.into_iter().find(|(_, why)| !why.is_empty()).unwrap_or((RunVerdict::Pass, Vec::new()));
     (result.verdict, result.reasons) = (verdict, reasons.iter().map(Statement::sentence).collect());
@@ -291,6 +294,7 @@ mod tests {
         assert_eq!((missed.verdict, missed.exit_code, missed.reasons.len()), (RunVerdict::ObjectiveMissed, 3, 1));
         let unknown = decided(&[Missed, Unknown], None);
         assert_eq!((unknown.verdict, unknown.exit_code), (RunVerdict::Unknown, 2));
+        assert!(unknown.reasons[1].starts_with("In any case, an objective was missed: shed_share"), "{:?}", unknown.reasons);
         assert_eq!(decided(&[], Some("it is gone")).exit_code, 2, "the objectives are unknown");
     }
 

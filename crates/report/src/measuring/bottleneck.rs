@@ -317,7 +317,8 @@ fn quota(members: &[MemberResources]) -> Option<Limit<'_>> {
 type Figure = fn(&MemberResources) -> Option<f64>;
 
 fn one_member(members: &[MemberResources]) -> Option<Limit<'_>> {
-    let figures: [(&str, Figure); 2] = [("WAL fsync", |member| member.fsync_ms), ("a status request", |member| member.status_ms)];
+    let figures: [(&str, Figure); 2] =
+        [("the mean WAL fsync time", |member| member.fsync_ms), ("the p90 status response time", |member| member.status_ms)];
     figures.into_iter().find_map(|(what, figure)| {
         let times = members.iter().filter_map(|member| Some((figure(member)?, member)));
         let ((ms, member), (others_ms, _)) = times.sorted_by(|(one, _), (other, _)| other.total_cmp(one)).next_tuple()?;
@@ -477,13 +478,8 @@ mod tests {
             resources.members[1] = MemberResources { fsync_ms: Some(fsync_ms), status_ms: Some(status_ms), leads, ..member("m2") };
             resources
         };
-        assert_limit(&slow(30.0, 0.5, false), &pressed(), LimitKind::OneMember, &["m2, a follower", "fsync takes 30 ms on this member"]);
-        assert_limit(
-            &slow(1.0, 40.0, true),
-            &pressed(),
-            LimitKind::OneMember,
-            &["m2, the leader", "a status request takes 40 ms on this member"],
-        );
+        assert_limit(&slow(30.0, 0.5, false), &pressed(), LimitKind::OneMember, &["m2, a follower", "mean WAL fsync time is 30 ms"]);
+        assert_limit(&slow(1.0, 40.0, true), &pressed(), LimitKind::OneMember, &["m2, the leader", "p90 status response time is 40 ms"]);
         assert_limit(&slow(3.0, 1.5, true), &pressed(), LimitKind::ResponseTime, &[]);
     }
 

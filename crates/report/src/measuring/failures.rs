@@ -266,6 +266,11 @@ impl RequestError {
     pub fn in_words(&self) -> &str {
         if self.message.is_empty() { &self.code } else { &self.message }
     }
+
+    /// The last link of a chain of errors: `Connection refused`.
+    pub(crate) fn root_cause(&self) -> &str {
+        self.in_words().rsplit(": ").next().unwrap_or_default()
+    }
 }
 
 #[derive(Debug, Default)]

@@ -68,7 +68,7 @@ pub enum RemarkKind {
 /// A remark, with the figures that it rests on.
 pub(crate) enum Remark {
     SlowDisk(Outlier, BucketBounds),
-    SlowResponses(Outlier, Timed, Figure),
+    SlowResponses { outlier: Outlier, operation: Timed, latency: Figure, excludes_outages: bool },
     DiskAboveAdvice { write: DiskWrite, limit_ms: f64, p99: Vec<(String, BucketBounds)> },
     DiskStall { members: Vec<String>, longest: BucketBounds },
     DatabaseGrowth { member: String, growth: Growth, quota_mib: f64, seconds_left: f64 },
@@ -79,7 +79,7 @@ impl Remark {
     pub(crate) fn members(&self) -> Vec<String> {
         match self {
             Self::SlowDisk(Outlier { member, .. }, _)
-            | Self::SlowResponses(Outlier { member, .. }, ..)
+            | Self::SlowResponses { outlier: Outlier { member, .. }, .. }
             | Self::DatabaseGrowth { member, .. } => vec![member.clone()],
             Self::DiskAboveAdvice { p99, .. } => p99.iter().map(|(member, _)| member.clone()).collect(),
             Self::DiskStall { members, .. } | Self::MemoryGrowth { members, .. } => members.clone(),
@@ -89,7 +89,7 @@ impl Remark {
     fn result(&self) -> MemberRemark {
         let kind = match self {
             Self::SlowDisk(..) => RemarkKind::SlowDisk,
-            Self::SlowResponses(..) => RemarkKind::SlowResponses,
+            Self::SlowResponses { .. } => RemarkKind::SlowResponses,
             Self::DiskAboveAdvice { .. } => RemarkKind::DiskAboveAdvice,
             Self::DiskStall { .. } => RemarkKind::DiskStall,
             Self::DatabaseGrowth { .. } => RemarkKind::DatabaseGrowth,
@@ -159,7 +159,7 @@ impl Evidence<'_> {
         // A slow disk makes few fsyncs, so a short fault can vanish in the percentiles of the whole load.
         let faults = (0..timeline.faults.len()).filter_map(|index| timeline.during(index)).take(FAULTS_MAX);
         let windows: Vec<Window> = timeline.load().into_iter().chain(faults).collect();
-        let disks = windows.iter().flat_map(|window| slow_disks(&self.statistics.resources.during(window).members, window));
+        let disks = windows.iter().flat_map(|window| slow_disks(&self.statistics.resources.as_evidence(window, timeline).members, window));
         let responses = windows.iter().flat_map(|window| self.slow_responses(window));
         let mut remarks = disks.chain(responses).unique_by(Remark::members).collect_vec();
         remarks.extend(RECOMMENDED_MS.into_iter().filter_map(|(write, limit)| above_advice(members, write, limit)));
@@ -188,6 +188,7 @@ impl Evidence<'_> {
             next_election.is_some_and(|at| *at <= sample.done()) || begun.last().is_some_and(|(_, ended)| from <= *ended)
         };
         let samples = self.statistics.samples.iter().filter(|sample| sample.is_of(operation) && window.contains(sample.due));
+        let excludes_outages = samples.clone().any(met_outage);
         let distributions = by_member(samples.filter(|sample| !met_outage(sample)), Clock::Service);
         let outliers = LATENCY_TESTS.iter().flat_map(|test| {
             let measured = distributions.iter().filter(|(_, latencies)| latencies.count() >= test.samples_min);
@@ -197,7 +198,7 @@ impl Evidence<'_> {
             });
             test.outliers(&standings.collect_vec(), window)
         });
-        outliers.map(|(outlier, latency)| Remark::SlowResponses(outlier, operation, latency)).collect()
+        outliers.map(|(outlier, latency)| Remark::SlowResponses { outlier, operation, latency, excludes_outages }).collect()
     }
 }
 

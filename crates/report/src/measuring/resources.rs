@@ -5,6 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::{DiskWrite, Resource, Statistic};
 use ticketcd_history::event::{Event, MemberChange, MemberEvent};
+use ticketcd_history::fault::{FaultAction, ProcessAction, ProcessOperation};
 use ticketcd_history::metrics::{Bucket, HostSample, MemberMetrics, MetricsSample, Timer};
 use ticketcd_history::{MemberIndex, Nanos};
 
@@ -12,7 +13,7 @@ use crate::measuring::disk_latency::{DiskHistogram, DiskLatency, slowest_between
 use crate::measuring::drivers::Drivers;
 use crate::measuring::growth::{self, Growth};
 use crate::measuring::space_alarm::has_reached_quota;
-use crate::measuring::windows::{SECOND, Window};
+use crate::measuring::windows::{SECOND, Timeline, Window};
 use crate::numbers::MIB;
 
 /// A member whose last sample is older than this at the end of the load has no trend.
@@ -256,6 +257,22 @@ impl Samples {
             ..host
         };
         ResourcesResult { members, proposal_ms, host: host_resources(&host).map(with_drivers) }
+    }
+
+    /// The figures of a part of the run as evidence for a diagnosis. A member that is paused in the middle of a disk write reports the
+    /// pause as that write's duration, so its figures say nothing about its disk.
+    pub(crate) fn as_evidence(&self, window: &Window, timeline: &Timeline) -> ResourcesResult {
+        let faults = timeline.faults.iter().filter(|fault| fault.is_active(window.from, window.until));
+        let paused = faults.flat_map(|fault| &fault.actions).filter_map(|action| match action {
+            FaultAction::Process(ProcessAction { member, operation: ProcessOperation::Pause, .. }) => Some(*member),
+            _ => None,
+        });
+        let (paused, mut resources) = (paused.unique().map(MemberIndex::name).collect_vec(), self.during(window));
+        for member in resources.members.iter_mut().filter(|member| paused.contains(&member.name)) {
+            (member.fsync, member.fsync_ms, member.fsync_share) = (None, None, 0.0);
+            (member.backend_commit, member.backend_commit_ms, member.backend_commit_share) = (None, None, 0.0);
+        }
+        resources
     }
 
     /// Entries that the cluster applied a second. Nothing while it applied none.

@@ -198,9 +198,19 @@ impl LoadResult {
         self.succeeded().saturating_sub(self.succeeded_late)
     }
 
-    /// The error with which most operations failed.
-    pub(crate) fn main_error(&self) -> Option<&RequestError> {
-        self.errors.first().filter(|error| error.operations != Some(0))
+    /// The error with which most operations failed. Errors that differ only in what precedes their cause, such as the address of a
+    /// member, count as one, and only that cause is quoted.
+    pub(crate) fn main_error(&self) -> Option<&str> {
+        let errors = || self.errors.iter().filter(|error| error.operations != Some(0));
+        let alike = |one: &RequestError| errors().filter(|other| other.root_cause() == one.root_cause()).collect_vec();
+        match errors()
+            .map(alike)
+            .min_by_key(|alike| Reverse(alike.iter().filter_map(|error| error.operations).fold(0, u64::saturating_add)))?[..]
+        {
+            [only] => Some(only.in_words()),
+            [first, ..] => Some(first.root_cause()),
+            [] => None,
+        }
     }
 
     /// What to say wherever the latency of this load under faults is shown.

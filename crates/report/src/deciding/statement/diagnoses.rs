@@ -44,7 +44,7 @@ impl fmt::Display for Limit<'_> {
             }
             Self::OneMember { member, what, ms, others_ms } => {
                 let (role, [own, others]) = (if member.leads { "the leader" } else { "a follower" }, [ms, others_ms].map(milliseconds));
-                format!("{}, {role}: {what} takes {own} on this member, but at most {others} on the others", member.name)
+                format!("{}, {role}: {what} is {own} on this member, but at most {others} on the others", member.name)
             }
             Self::HostCpu(shares) => host_cpu(shares),
             Self::OwnCpu(share) => {
@@ -117,13 +117,14 @@ impl fmt::Display for Remark {
                 let ((when, statistic, others), took, most) = (context(outlier), bucket.in_words(), bound(outlier.others_ms));
                 write!(out, "{names} had a slow disk{when}: its {statistic} WAL fsync took {took}, but at most {most} on {others}.")
             }
-            Self::SlowResponses(outlier, operation, latency) => {
+            Self::SlowResponses { outlier, operation, latency, excludes_outages } => {
                 let ((when, statistic, others), operation) = (context(outlier), operation.name().replace('_', " "));
                 let (own, most) = (latency.with_unit(), milliseconds(outlier.others_ms));
+                let scope = if *excludes_outages { "apart from outages and elections, " } else { "" };
                 write!(
                     out,
-                    "{names} responded slowly{when}: its {statistic} service time for {operation} was {own}, but at most {most} \
-                     on {others}."
+                    "{names} responded slowly{when}: {scope}its {statistic} service time for {operation} was {own}, but at most \
+                     {most} on {others}."
                 )
             }
             Self::DiskAboveAdvice { write, limit_ms, p99 } => {

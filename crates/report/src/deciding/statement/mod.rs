@@ -25,7 +25,6 @@ use crate::deciding::result::kind_of;
 use crate::deciding::waivers::{WaiverResult, WaiverState};
 use crate::measuring::environment_failures::{EnvironmentFailure, Stopped};
 use crate::measuring::failure_causes::{FailureCause, REQUESTED_ALARM};
-use crate::measuring::failures::RequestError;
 use crate::measuring::rollback::Rollback;
 use crate::measuring::statistics::LoadResult;
 use crate::measuring::windows::FaultResult;
@@ -51,6 +50,8 @@ pub(crate) enum Statement<'run> {
     MoreInconclusive(Vec<&'run str>),
     NoCheckRan,
     Objective(&'run ObjectiveResult),
+    /// A missed objective of a run whose verdict is unknown: more evidence would not make it pass.
+    MissedAnyway(&'run ObjectiveResult),
     ScenarioUnreadable(&'run str),
     FaultNotInjected(usize, &'run FaultResult),
     /// The first fault whose turn did not come.
@@ -126,6 +127,7 @@ impl fmt::Display for Statement<'_> {
             Self::MoreInconclusive(checks) => write!(out, "These checks are inconclusive too: {}.", checks.join(", ")),
             Self::NoCheckRan => out.write_str("No check ran."),
             Self::Objective(objective) => out.write_str(&objective.sentence),
+            Self::MissedAnyway(objective) => write!(out, "In any case, an objective was missed: {}", objective.sentence),
             Self::ScenarioUnreadable(reason) => {
                 write!(out, "The objectives were not checked, because the scenario cannot be read: {reason}")
             }
@@ -234,8 +236,8 @@ impl fmt::Display for Stopped<'_> {
 
 /// What follows a count of failures: the most common error, and its cause where its text would mislead.
 pub(crate) fn most_often(load: &LoadResult) -> String {
-    let Some(error) = load.main_error().map(RequestError::in_words) else { return String::new() };
-    let causes = load.failures.iter().filter(|group| group.example == error).map(|group| group.cause);
+    let Some(error) = load.main_error() else { return String::new() };
+    let causes = load.failures.iter().filter(|group| group.example.ends_with(error)).map(|group| group.cause);
     let is_on_purpose = causes.dedup().eq([FailureCause::RequestedAlarm]);
     let cause = if is_on_purpose { format!(" ({REQUESTED_ALARM})") } else { String::new() };
     format!(", most often with \"{error}\"{cause}")

@@ -3,7 +3,8 @@
 use ticketcd_base::terminal::Screen;
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose, QueryClosed};
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
-use ticketcd_history::event::{Event, MemberSample, MemberStatus, ShedOperation};
+use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberSample, MemberStatus, ShedOperation};
+use ticketcd_history::fault::{ActionOutcome, ActionResult, FaultAction, ProcessAction, ProcessOperation};
 use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceRequest};
 use ticketcd_history::member::{MemberChange, MemberEvent, ProcessExit};
 use ticketcd_history::metrics::{Bucket, MemberMetrics, MetricsSample};
@@ -112,6 +113,25 @@ fn a_bound_inside_the_measured_bucket_decides_nothing() {
 fn a_stall_is_pointed_out_although_the_p99_hides_it() {
     let run = cluster([FAST, &[(2, 900), (8_192, 1)], FAST], 0, [0; 3]).into_run();
     assert_eq!(remarks(&run), [(RemarkKind::DiskStall, "m2".to_owned())]);
+}
+
+#[test]
+fn an_fsync_that_a_pause_interrupted_is_no_disk_stall() {
+    let mut history = cluster([FAST, &[(2, 900), (8_192, 1)], FAST], 0, [0; 3]);
+    let (member, result) = (MemberIndex(1), ActionResult::Succeeded(ActionOutcome::Done));
+    let pause = FaultAction::Process(ProcessAction { member, pid: None, operation: ProcessOperation::Pause, result, etcd: None });
+    let stage = FaultStage::Injected { members: vec![member], actions: vec![pause], leader: None };
+    history.events.push(Event::Fault(FaultEvent { fault: 0, at: SECOND, stage }));
+    let run = history.into_run();
+    assert_eq!((remarks(&run), run.decide("members.fsync.max below 1024ms").outcome), (Vec::new(), Missed));
+}
+
+#[test]
+fn a_slow_members_figure_says_what_it_leaves_out() {
+    let mut history = cluster([FAST; 3], 90, [4, 200, 5]);
+    history.status(1, 8 * SECOND, None);
+    let sentence = &history.into_run().report.result.member_remarks[0].sentence;
+    assert!(sentence.starts_with("m2 responded slowly: apart from outages and elections, its median"), "{sentence}");
 }
 
 #[test]

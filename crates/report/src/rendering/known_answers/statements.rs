@@ -14,7 +14,7 @@ use ticketcd_history::request::{
 };
 use ticketcd_history::{Blob, MemberIndex, Nanos, OrderKey};
 
-use super::history::{History, MS, OPEN_LOOP, Run, timeout};
+use super::history::{History, MS, OPEN_LOOP, Run, failure, timeout};
 use crate::deciding::objectives::ObjectiveOutcome::{Met, Missed, Unknown};
 use crate::deciding::spread::figures;
 use crate::deciding::statement::claims;
@@ -235,4 +235,14 @@ fn a_recovery_is_timed_from_the_healing_and_is_open_if_it_never_ends() {
     let run = history.into_run();
     let outcomes = ["8s", "9s during fault 1", "9s"].map(|bound| run.decide(&format!("recovery.max below {bound}")).outcome);
     assert_eq!(outcomes, [Missed, Met, Unknown]);
+}
+
+#[test]
+fn the_same_error_at_two_members_counts_as_one() {
+    let mut history = History::lasting(1_000 * MS);
+    let refused = |member: &str| failure("Unavailable", &format!("unix connect error: /tmp/{member}/client:1: Connection refused"));
+    for (outcome, times) in [(timeout(), 3), (refused("m2"), 2), (refused("m3"), 2)] {
+        (0..times).for_each(|_| history.query(Purpose::Put, MS, 2 * MS, std::slice::from_ref(&outcome)));
+    }
+    assert_eq!(history.into_run().report.result.load.main_error(), Some("Connection refused"));
 }
