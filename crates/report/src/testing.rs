@@ -1,6 +1,4 @@
-//! A finding for the tests of reporters.
-
-use std::collections::BTreeMap;
+//! Findings for the tests of reporters.
 
 use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
 
@@ -15,12 +13,18 @@ pub(super) fn found_by_ledger(kind: &str, sentence: &str) -> Finding {
         last: anomaly,
         ..AnomalyGroup::default()
     };
+    Finding { anomalies: vec![group], ..finding("ledger", Verdict::Violation, &[("acknowledged", 4_718)]) }
+}
+
+/// A finding without anomalies.
+pub(super) fn finding(name: &str, verdict: Verdict, evidence: &[(&str, u64)]) -> Finding {
+    let evidence = evidence.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect();
     Finding {
-        name: "ledger".to_owned(),
-        verdict: Verdict::Violation,
+        name: name.to_owned(),
+        verdict,
         reason: None,
-        evidence: BTreeMap::from([("acknowledged".to_owned(), 4_718)]),
-        anomalies: vec![group],
+        evidence,
+        anomalies: Vec::new(),
         revenue: Vec::new(),
         stock: Vec::new(),
         sales: None,

@@ -193,8 +193,6 @@ pub fn unmet(expectation: &Expectation, verdict: RunVerdict, findings: &[Finding
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
     use ticketcd_base::settings::types::Objective;
     use ticketcd_history::OrderKey;
     use ticketcd_history::annotation::{OrderClosed, OrderOutcome, OrderPlaced, Purpose, QueryClosed};
@@ -206,16 +204,7 @@ mod tests {
     use crate::measuring::windows::{FaultHistory, FaultResult};
 
     fn finding(name: &str, verdict: Verdict) -> Finding {
-        Finding {
-            name: name.to_owned(),
-            verdict,
-            reason: None,
-            evidence: BTreeMap::new(),
-            anomalies: Vec::new(),
-            revenue: Vec::new(),
-            stock: Vec::new(),
-            sales: None,
-        }
+        crate::testing::finding(name, verdict, &[])
     }
 
     fn ended(interrupted: bool) -> Statistics {

@@ -192,6 +192,17 @@ impl RunResult {
         self.impact.as_ref().is_some_and(|impact| impact.held_back.total() > 0)
     }
 
+    /// The operations of the measurement window that were rejected, and so are in no latency.
+    pub(crate) fn rejected_operations(&self) -> u64 {
+        let lines = self.latency.iter().filter(|line| line.phase == "steady" && line.clock == Clock::Response);
+        lines.map(|line| line.unmeasured.rejected).fold(0, u64::saturating_add)
+    }
+
+    /// The failed operations that no fault explains.
+    pub(crate) fn unexplained_failures(&self) -> u64 {
+        self.load.failed_operations.unwrap_or(0).saturating_sub(self.faults.iter().filter_map(|fault| fault.failed_operations).sum())
+    }
+
     pub(crate) fn kind(&self) -> RunKind {
         RunKind::new(self.program.is_some(), self.load.orders() > 0)
     }
@@ -235,6 +246,23 @@ impl RunKind {
             (false, false) => Self::Benchmark,
         }
     }
+}
+
+/// The revenue of all events in cents, by each of its sources. The buyers of a user's program are not recorded, so it has no receipts.
+pub(crate) fn revenue_by_source(result: &RunResult) -> Vec<(&'static str, i128)> {
+    if result.revenue.is_empty() {
+        return Vec::new();
+    }
+    let sum = |cents: fn(&RevenueRow) -> i128| result.revenue.iter().map(cents).sum::<i128>();
+    let mut sources =
+        vec![("stock counters", sum(|row| row.counters_cents.into())), ("purchase records", sum(|row| row.records_cents.into()))];
+    sources.extend((result.kind() != RunKind::Program).then(|| ("receipts", sum(receipts_cents))));
+    sources
+}
+
+/// The receipts, with the purchases that no buyer of the run has a receipt for.
+pub(crate) fn receipts_cents(row: &RevenueRow) -> i128 {
+    [row.receipts_cents, row.unknown_cents, row.other_cents].map(i128::from).iter().sum()
 }
 
 /// What a check found that is no consequence of something else.

@@ -61,7 +61,7 @@ pub(crate) fn fault_table(result: &RunResult) -> Table {
     let failed_in = |faults: &[(usize, &FaultResult)]| faults.iter().filter_map(|(_, fault)| fault.failed_operations).sum::<u64>();
     let in_any: u64 = result.faults.iter().filter_map(|fault| fault.failed_operations).sum();
     let in_steps = in_any - failed_in(&faults);
-    let unexplained = result.load.failed_operations.unwrap_or(0).saturating_sub(in_any);
+    let unexplained = result.unexplained_failures();
     let rest = [
         (!unlisted.is_empty()).then(|| (format!("{} more (faults.jsonl)", count(unlisted.len() as u64)), failed_in(unlisted))),
         (in_steps > 0).then(|| ("upgrade steps".to_owned(), in_steps)),

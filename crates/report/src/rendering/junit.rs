@@ -186,8 +186,6 @@ impl Escaper for Xml {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
     use ticketcd_history::run_info::RunInfo;
     use ticketcd_judge::core::verdict::Verdict;
 
@@ -197,16 +195,7 @@ mod tests {
 
     fn finding(name: &str, verdict: Verdict) -> Finding {
         let reason = (verdict == Verdict::Unknown).then(|| "Nothing was \u{1b}[31mseen\u{1b}[0m.".to_owned());
-        Finding {
-            name: name.to_owned(),
-            verdict,
-            reason,
-            evidence: BTreeMap::new(),
-            anomalies: Vec::new(),
-            revenue: Vec::new(),
-            stock: Vec::new(),
-            sales: None,
-        }
+        Finding { reason, ..crate::testing::finding(name, verdict, &[]) }
     }
 
     #[test]

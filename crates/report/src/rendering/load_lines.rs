@@ -2,10 +2,10 @@
 
 use itertools::Itertools as _;
 use ticketcd_base::settings::types::Pinning;
-use ticketcd_judge::core::verdict::{Finding, RevenueRow};
+use ticketcd_judge::core::verdict::Finding;
 use ticketcd_judge::explain::Explain;
 
-use crate::deciding::result::{RunKind, RunResult, TicketsResult};
+use crate::deciding::result::{RunKind, RunResult, TicketsResult, revenue_by_source};
 use crate::deciding::statement::most_often;
 use crate::measuring::bottleneck::disturbance;
 use crate::measuring::latency::{Clock, Statistic};
@@ -137,23 +137,6 @@ pub(crate) fn sold_out(tickets: &TicketsResult) -> Option<String> {
     };
     (tickets.types_sold_out > 0)
         .then(|| format!("{} of {} sold out{in_faults}", count(tickets.types_sold_out), counted(tickets.types, "ticket type")))
-}
-
-/// The revenue of all events in cents, by each of its sources. The buyers of a user's program are not recorded, so it has no receipts.
-pub(crate) fn revenue_by_source(result: &RunResult) -> Vec<(&'static str, i128)> {
-    if result.revenue.is_empty() {
-        return Vec::new();
-    }
-    let sum = |cents: fn(&RevenueRow) -> i128| result.revenue.iter().map(cents).sum::<i128>();
-    let mut sources =
-        vec![("stock counters", sum(|row| row.counters_cents.into())), ("purchase records", sum(|row| row.records_cents.into()))];
-    sources.extend((result.kind() != RunKind::Program).then(|| ("receipts", sum(receipts_cents))));
-    sources
-}
-
-/// The receipts, with the purchases that no buyer of the run has a receipt for.
-pub(crate) fn receipts_cents(row: &RevenueRow) -> i128 {
-    [row.receipts_cents, row.unknown_cents, row.other_cents].map(i128::from).iter().sum()
 }
 
 /// One amount if its sources agree, and otherwise that of each source.
@@ -339,13 +322,10 @@ pub(crate) fn whole_run(result: &RunResult) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::testing::found_by_ledger;
+    use ticketcd_judge::core::verdict::{RevenueRow, Verdict};
 
-    fn ledger(evidence: &[(&str, u64)]) -> Finding {
-        let evidence = evidence.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect();
-        Finding { evidence, ..found_by_ledger("lost_order", "") }
-    }
+    use super::*;
+    use crate::testing::finding;
 
     #[test]
     fn the_revenue_is_summed_by_source_and_resolved_orders_count_as_receipts() {
@@ -368,7 +348,8 @@ mod tests {
     #[test]
     fn orders_without_a_response_are_resolved_for_the_counted_load_or_the_whole_run() {
         let shown = |counted, all, applied, absent| {
-            without_response(counted, &[ledger(&[("unknown", all), ("unknown_applied", applied), ("unknown_absent", absent)])])
+            let evidence = [("unknown", all), ("unknown_applied", applied), ("unknown_absent", absent)];
+            without_response(counted, &[finding("ledger", Verdict::Pass, &evidence)])
         };
         assert_eq!(shown(1, 1, 0, 1), "1 order got no response; found by order id: 1 not applied");
         assert_eq!(shown(3, 3, 1, 1), "3 orders got no response; found by order id: 1 applied, 1 not applied, 1 cannot be resolved");

@@ -271,12 +271,11 @@ impl MatrixRow {
         let measured = result.measured_main(Clock::Response);
         let shows_something = result.verdict != RunVerdict::Invalid && !result.interrupted;
         let lines = result.latency.iter().filter(|line| line.phase == "steady");
-        let responses = lines.clone().filter(|line| line.clock == Clock::Response);
         Self {
             variant: String::new(),
             settings: Vec::new(),
             timed: lines.map(|line| (line.operation.name(), line.count)).into_grouping_map().max().into_iter().collect(),
-            rejected_operations: responses.map(|line| line.unmeasured.rejected).fold(0, u64::saturating_add),
+            rejected_operations: result.rejected_operations(),
             stall_caveat: result.load.stall_caveat().filter(|_| !result.faults.is_empty()).map(str::to_owned),
             disturbed_share: disturbance(&result.resources, result.members.len()),
             figures: if shows_something { figures(result) } else { BTreeMap::new() },
@@ -468,38 +467,16 @@ mod tests {
     fn row(exit_code: u8) -> MatrixRow {
         MatrixRow {
             variant: "optimistic".to_owned(),
-            settings: Vec::new(),
-            timed: BTreeMap::new(),
-            rejected_operations: 0,
-            stall_caveat: None,
-            disturbed_share: None,
-            figures: BTreeMap::new(),
-            lower_bounds: BTreeSet::new(),
-            at_least: Vec::new(),
             strategy: "optimistic".to_owned(),
             etcd_version: "3.5.30".to_owned(),
-            seed: 1,
-            verdict: RunVerdict::Pass,
             exit_code,
-            operations: 1,
-            faults: BTreeSet::new(),
-            sold: 1,
-            sold_late: 0,
+            figures: BTreeMap::new(),
             failed: None,
-            purchases_per_second: 1.0,
-            conflict: 0,
-            unknown: 0,
             buyers_tried: 100_000,
             buyers_served: 99_999,
             largest_share: Some(0.123),
-            p50_ms: None,
-            p95_ms: None,
             p99_ms: Some(2.0),
-            too_few_for: Vec::new(),
-            oversold: 0,
-            lost_or_duplicated: 0,
-            reason: None,
-            directory: String::new(),
+            ..MatrixRow::new(&RunResult { verdict: RunVerdict::Pass, ..RunResult::default() }, String::new())
         }
     }
 

@@ -569,16 +569,7 @@ mod tests {
     fn finding(name: &str, verdict: Verdict) -> Finding {
         let evidence: BTreeMap<String, u64> = (1..9).map(|number| (format!("things_of_kind_{number}"), 1_000 * number)).collect();
         let reason = Some("a reason that is long enough to need a second line ".repeat(3).trim_end().to_owned());
-        Finding {
-            name: name.to_owned(),
-            verdict,
-            reason,
-            evidence,
-            anomalies: Vec::new(),
-            revenue: Vec::new(),
-            stock: Vec::new(),
-            sales: None,
-        }
+        Finding { reason, evidence, ..crate::testing::finding(name, verdict, &[]) }
     }
 
     #[test]
@@ -595,8 +586,7 @@ mod tests {
     }
 
     fn ledger(evidence: &[(&str, u64)]) -> Vec<Finding> {
-        let evidence = evidence.iter().map(|(name, number)| ((*name).to_owned(), *number)).collect();
-        vec![Finding { evidence, reason: None, ..finding("ledger", Verdict::Violation) }]
+        vec![crate::testing::finding("ledger", Verdict::Violation, evidence)]
     }
 
     #[test]
@@ -718,18 +708,6 @@ mod tests {
         for text in [render(&result, Screen::none()), verbose(&result, Screen::none()), brief(&result, Screen::none())] {
             assert_eq!(text.matches("met no request").count(), 1, "{text}");
         }
-    }
-
-    #[test]
-    fn an_interrupted_run_is_reported_as_interrupted() {
-        let load = LoadResult { achieved: 1, seconds: 4.2, ..LoadResult::default() };
-        let result = RunResult { verdict: RunVerdict::Pass, interrupted: true, load, ..describe(RunInfo::default()) };
-        let text = render(&result, Screen::plain(140));
-        assert!(
-            text.contains("The run was interrupted 4.2 s into the measurement window; the verdict covers what was recorded."),
-            "{text}"
-        );
-        assert!(last_line(&result, std::path::Path::new("g"), Screen::none()).starts_with("pass, interrupted · seed 0 · g"));
     }
 
     #[test]

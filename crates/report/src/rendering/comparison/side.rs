@@ -9,7 +9,6 @@ use hdrhistogram::serialization::Deserializer;
 use hdrhistogram::serialization::interval_log::{IntervalLogIterator, LogEntry};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_base::settings::metric::Clock;
 use ticketcd_history::io_reason;
 use ticketcd_history::run_file::{self, RunFileError};
 use ticketcd_history::run_info::Profile;
@@ -141,7 +140,6 @@ impl Run {
         let scenario: toml::Table = scenario.parse().map_err(|_| shape("scenario.toml"))?;
         let settings = settings(scenario);
         let latency = latency(&bytes("latency.hlog")?).ok_or_else(|| shape("latency.hlog"))?;
-        let lines = result.latency.iter().filter(|line| line.phase == "steady" && line.clock == Clock::Response);
         let described = ComparedRun {
             directory: directory.display().to_string(),
             scenario: result.scenario.clone(),
@@ -150,7 +148,7 @@ impl Run {
             seed: result.seed,
             verdict: result.verdict,
             tool_profile: result.tool_profile,
-            rejected_operations: lines.map(|line| line.unmeasured.rejected).fold(0, u64::saturating_add),
+            rejected_operations: result.rejected_operations(),
             stall_caveat: result.load.stall_caveat().filter(|_| !result.faults.is_empty()).map(str::to_owned),
         };
         Ok(Self { described, result, directory: directory.to_owned(), settings, latency })

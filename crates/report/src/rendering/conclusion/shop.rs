@@ -2,11 +2,11 @@
 
 use itertools::Itertools as _;
 use ticketcd_judge::checks::is_of_shop;
-use ticketcd_judge::core::verdict::{RevenueRow, Verdict};
+use ticketcd_judge::core::verdict::Verdict;
 use ticketcd_judge::shop::oversell::{TICKETS_OF_OVERSOLD_TYPES, TICKETS_OVERSOLD, TYPES_OVERSOLD};
 
 use super::{Cause, Conclusion};
-use crate::deciding::result::{RunKind, RunResult};
+use crate::deciding::result::{RunKind, RunResult, revenue_by_source};
 use crate::numbers::{count, counted, counted_were, money, times};
 use crate::table::capitalized;
 
@@ -128,14 +128,9 @@ fn damage(cause: &Cause<'_>) -> String {
 /// By how much the purchase records differ from the stock counters or from the receipts, whichever is more.
 fn revenue_error(result: &RunResult) -> Option<String> {
     result.finding("revenue").filter(|finding| finding.verdict == Verdict::Violation)?;
-    let sum = |cents: fn(&RevenueRow) -> i128| result.revenue.iter().map(cents).sum::<i128>();
-    let records = sum(|row| row.records_cents.into());
-    let receipts = if result.kind() == RunKind::Program {
-        records
-    } else {
-        sum(|row| [row.receipts_cents, row.unknown_cents, row.other_cents].map(i128::from).iter().sum())
-    };
-    let error = (records - sum(|row| row.counters_cents.into())).abs().max((records - receipts).abs());
+    let sources = revenue_by_source(result);
+    // The purchase records are the middle one of the sources.
+    let error = sources.iter().tuple_windows().map(|((_, one), (_, next))| (one - next).abs()).max()?;
     (error > 0).then(|| format!("Revenue is off by {}.", money(error)))
 }
 

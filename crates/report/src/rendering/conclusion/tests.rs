@@ -6,14 +6,13 @@ use ticketcd_judge::core::verdict::{LogLine, RevenueRow};
 use super::*;
 use crate::deciding::build::describe;
 use crate::deciding::result::TicketsResult;
-use crate::testing::found_by_ledger;
+use crate::testing::{finding, found_by_ledger};
 
 /// A finding with one anomaly of each of these kinds; a pass if there are none.
 fn found(name: &str, kinds: &[&str], evidence: &[(&str, u64)]) -> Finding {
     let anomalies: Vec<_> = kinds.iter().flat_map(|kind| found_by_ledger(kind, "It happened.").anomalies).collect();
     let verdict = if kinds.is_empty() { Verdict::Pass } else { Verdict::Violation };
-    let evidence = evidence.iter().map(|(name, number)| ((*name).to_owned(), *number)).collect();
-    Finding { name: name.to_owned(), verdict, evidence, anomalies, ..found_by_ledger("", "") }
+    Finding { anomalies, ..finding(name, verdict, evidence) }
 }
 
 /// A run with these findings, in which the checks that clear etcd have passed.

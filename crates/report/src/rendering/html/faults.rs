@@ -79,8 +79,7 @@ fn row(number: usize, fault: &FaultResult, result: &RunResult) -> [String; 8] {
 
 /// The failed operations that the table does not account for.
 pub(super) fn unexplained_failures(result: &RunResult) -> Option<String> {
-    let explained: u64 = result.faults.iter().filter_map(|fault| fault.failed_operations).sum();
-    let others = result.load.failed_operations?.saturating_sub(explained);
+    let others = result.unexplained_failures();
     (others > 0).then(|| format!("No fault explains {}.", counted(others, "other failed operation")))
 }
 

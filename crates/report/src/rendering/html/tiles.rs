@@ -5,12 +5,12 @@ use ticketcd_base::settings::metric::{Access, Metric};
 use ticketcd_judge::core::verdict::Verdict;
 
 use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
-use crate::deciding::result::{RunKind, RunResult};
+use crate::deciding::result::{RunKind, RunResult, revenue_by_source};
 use crate::deciding::statement::{most_often, objectives};
 use crate::measuring::latency::{Clock, Statistic, Timed};
 use crate::numbers::{count, counted, money, precise_percent, rate, seconds};
 use crate::rendering::conclusion::oversold;
-use crate::rendering::load_lines::{has_load, revenue_by_source, sold_out};
+use crate::rendering::load_lines::{has_load, sold_out};
 use crate::rendering::operation_table::{OWN_WATCHES, operation_title};
 use crate::table::{BAD, DOUBTFUL};
 

@@ -11,15 +11,14 @@ use super::checks::CheckRows;
 use super::findings::{self, FindingDetails};
 use super::timeline::Timeline;
 use super::{faults, latency, tiles, trends};
-use crate::deciding::result::{RunKind, RunResult};
+use crate::deciding::result::{RunKind, RunResult, receipts_cents};
 use crate::numbers::{count, counted, money};
 use crate::rendering::conclusion::{Conclusion, conclusion};
-use crate::rendering::load_lines::{self, receipts_cents};
 use crate::rendering::member_table::{self, member_table};
 use crate::rendering::operation_table::operation_table;
 use crate::rendering::summary::{capacity_and_upgrade_as_html, verdict_word};
 use crate::rendering::surroundings::Surroundings;
-use crate::rendering::{document, program, sequence};
+use crate::rendering::{document, load_lines, program, sequence};
 use crate::table::Table;
 
 #[derive(Template)]
