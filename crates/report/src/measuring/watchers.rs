@@ -1,7 +1,7 @@
 //! The watchers of the workload `kv`: how many there were, how many events they received, and how long those took.
 //!
 //! Each event that a watcher receives is one sample, timed from when its write was sent. Only writes that were sent in the measurement
-//! window and acknowledged are timed. The expiry of a lease has no request, so its event is counted but not timed.
+//! window are timed. The expiry of a lease has no request, so its event is counted but not timed.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::limits;
 use ticketcd_history::call::{CallId, CallOutcome};
 use ticketcd_history::event::{Event, Phase};
-use ticketcd_history::request::{Request, TxnOp};
+use ticketcd_history::request::{Put, Request, TxnOp};
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchRole};
 use ticketcd_history::{Blob, MemberIndex, Nanos, Revision};
 
@@ -59,6 +59,8 @@ pub(crate) struct Watchers {
     sent: FxHashMap<CallId, Write>,
     /// Acknowledged writes that some watcher has not received yet.
     written: FxHashMap<Revision, Write>,
+    /// When the puts were sent that got no acknowledgement, by key and value. They may be applied later, and are then the slowest of all.
+    unacknowledged: FxHashMap<(Blob, Blob), Nanos>,
     /// The events that arrived before the response to their write.
     early: FxHashMap<Revision, Vec<(MemberIndex, Nanos)>>,
     members: BTreeMap<MemberIndex, Received>,
@@ -76,6 +78,8 @@ struct Write {
     sent: Nanos,
     /// How many events the watchers are still to receive for it.
     owed: u64,
+    /// Its keys and values. No value is written twice, so they identify its events if it gets no revision.
+    puts: Vec<(Blob, Blob)>,
 }
 
 /// What the watchers received from one member.
@@ -99,21 +103,28 @@ impl Watchers {
                 }
             }
             Event::Invoke(invoke) if self.is_counted && self.exist() => {
-                let owed = self.events_for(&invoke.request);
+                let puts = puts(&invoke.request);
+                let owed = puts.iter().map(|(key, _)| self.of_prefix + self.of_key.get(key).copied().unwrap_or(0)).sum();
                 if owed > 0 {
-                    self.sent.insert(invoke.id, Write { sent: invoke.sent, owed });
+                    self.sent.insert(invoke.id, Write { sent: invoke.sent, owed, puts });
                 }
             }
-            Event::Return(returned) => {
-                if let Some(write) = self.sent.remove(&returned.id)
-                    && let CallOutcome::Ok(response) = &returned.outcome
-                {
-                    self.written.insert(response.revision, write);
+            Event::Return(returned) => match (self.sent.remove(&returned.id), &returned.outcome) {
+                (Some(write), CallOutcome::Ok(response)) => {
+                    // It may be the second attempt of a write.
+                    for put in &write.puts {
+                        self.unacknowledged.remove(put);
+                    }
+                    self.written.insert(response.revision, Write { puts: Vec::new(), ..write });
                     for (member, at) in self.early.remove(&response.revision).unwrap_or_default() {
                         self.time_event(response.revision, member, at);
                     }
                 }
-            }
+                (Some(Write { sent, puts, .. }), CallOutcome::Unknown { .. }) => {
+                    self.unacknowledged.extend(puts.into_iter().map(|put| (put, sent)));
+                }
+                _ => {}
+            },
             Event::WatchOpened(opened) if opened.role == WatchRole::Client => {
                 let key = opened.range_end.is_empty().then(|| opened.key.clone());
                 self.open.insert(opened.subscription, Watch { member: opened.member, key });
@@ -139,18 +150,6 @@ impl Watchers {
         }
     }
 
-    /// How many events the watchers receive if the request succeeds.
-    fn events_for(&self, request: &Request) -> u64 {
-        let watchers_of = |key: &Blob| self.of_prefix + self.of_key.get(key).copied().unwrap_or(0);
-        match request {
-            Request::Put(put) => watchers_of(&put.key),
-            Request::Txn(txn) => {
-                txn.success.iter().map(|operation| if let TxnOp::Put(put) = operation { watchers_of(&put.key) } else { 0 }).sum()
-            }
-            _ => 0,
-        }
-    }
-
     fn receive(&mut self, batch: &WatchBatch) {
         let Some(member) = self.open.get(&batch.subscription).map(|watch| watch.member) else { return };
         self.last_seen = self.last_seen.max(batch.at);
@@ -160,7 +159,11 @@ impl Watchers {
                     received.events += events.len() as u64;
                 }
                 for event in events.iter().filter(|event| !event.deleted) {
-                    self.time_event(event.kv.mod_revision, member, batch.at);
+                    let sent = self.unacknowledged.get(&(event.kv.key.clone(), event.kv.value.clone())).copied();
+                    match sent.zip(self.members.get_mut(&member)) {
+                        Some((sent, received)) => received.latencies.saturating_record(batch.at.saturating_sub(sent) / 1_000),
+                        None => self.time_event(event.kv.mod_revision, member, batch.at),
+                    }
                 }
             }
             WatchBody::Cancelled { .. } => drop(self.open.remove(&batch.subscription)),
@@ -219,6 +222,16 @@ impl Watchers {
             ..line(Timed::Delivery(member), "steady", Clock::Service, &received.latencies)
         };
         groups.filter(|(_, received)| !received.latencies.is_empty()).map(to_line).collect()
+    }
+}
+
+/// The keys and values that a request writes if it succeeds.
+fn puts(request: &Request) -> Vec<(Blob, Blob)> {
+    let pair = |put: &Put| (put.key.clone(), put.value.clone());
+    match request {
+        Request::Put(put) => vec![pair(put)],
+        Request::Txn(txn) => txn.success.iter().filter_map(|one| if let TxnOp::Put(put) = one { Some(pair(put)) } else { None }).collect(),
+        _ => Vec::new(),
     }
 }
 
@@ -297,6 +310,16 @@ mod tests {
         let expected = [("delivery", 2, 40.0), ("delivery.m1", 1, 2.0), ("delivery.m2", 1, 40.0)];
         assert_eq!(shown, expected.map(|(name, count, ms)| (name.to_owned(), count, ms)));
         assert!(lines[0].at_least.is_empty());
+    }
+
+    #[test]
+    fn a_write_that_timed_out_is_timed_if_its_event_arrives() {
+        let outcome = CallOutcome::Unknown { code: CallOutcome::TIMEOUT.to_owned(), message: String::new() };
+        let timed_out = Event::Return(Return { id: CallId { worker: 1, sequence: 2 }, done: 0, outcome, retried: false });
+        let event = WatchEvent::new(false, KeyValue { key: "a".into(), value: "value".into(), mod_revision: 2, ..KeyValue::default() });
+        let late = Event::WatchBatch(WatchBatch { subscription: 1, at: 100 * MS, revision: 2, body: WatchBody::Events(vec![event]) });
+        let (result, lines) = measure(&[opened(1, 0, "a", "z"), began(Phase::Measurement), sent(2, "a", 0), timed_out, late]);
+        assert_eq!((result.undelivered, lines[0].count, lines[0].max_ms.round()), (0, 1, 100.0));
     }
 
     #[test]

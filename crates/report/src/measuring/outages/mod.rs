@@ -164,7 +164,9 @@ impl Outages {
         let outage =
             |access| self.unserved_times(access, window, load, timeline, disruptions).map(|(gaps, is_open)| longest(gaps, is_open));
         let bounds = if window.fault.is_some() { load } else { window };
-        let cut = |gap: Gap| Gap { began: gap.began.max(bounds.from), ended: gap.ended.min(bounds.until) };
+        // The members are still polled after the load, so a time without a leader that outlasts it is followed to its end.
+        let until = if bounds.until < load.until { bounds.until } else { Nanos::MAX };
+        let cut = |gap: Gap| Gap { began: gap.began.max(bounds.from), ended: gap.ended.min(until) };
         let belongs = |failed: &&FailedAttempt| match window.fault {
             Some(fault) => timeline.faults[fault].is_near(failed.sent, failed.done) && failed.faults(timeline).first() == Some(&fault),
             // The last operations of the load send their requests after its end.
@@ -175,7 +177,7 @@ impl Outages {
             read_outage: outage(Access::Read),
             leader_outage: self.leaderless_times(window, timeline, disruptions).map(|gaps| {
                 let gaps: Vec<Gap> = gaps.into_iter().map(cut).collect();
-                let is_open = gaps.last().is_some_and(|last| last.ended >= load.until);
+                let is_open = gaps.last().is_some_and(|last| last.ended >= timeline.last.max(load.until));
                 longest(gaps, is_open)
             }),
             failed_requests: self.failed.iter().filter(belongs).count() as u64,

@@ -310,9 +310,11 @@ fn an_outage_in_the_last_moments_is_a_lower_bound_if_the_leader_is_gone() {
     load.report(0, 9_800, Some((1, 2)));
     load.report(9_950, 10_950, None);
     load.report(11_100, 12_000, Some((2, 3)));
-    let statistics = load.statistics();
-    let outage = statistics.outages.of_load(&statistics.timeline).unwrap().whole.write_outage.unwrap();
-    assert_eq!((outage.seconds, outage.is_lower_bound), (0.06, true));
+    let mut statistics = load.statistics();
+    statistics.timeline.last = 12_000 * MILLISECOND;
+    let whole = statistics.outages.of_load(&statistics.timeline).unwrap().whole;
+    let outages = [whole.write_outage, whole.leader_outage].map(|outage| outage.map(|outage| (outage.seconds, outage.is_lower_bound)));
+    assert_eq!(outages, [Some((0.06, true)), Some((1.155, false))], "the next leader was seen after the load");
 }
 
 #[test]
