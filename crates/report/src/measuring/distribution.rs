@@ -46,6 +46,7 @@ impl Distribution {
             Outcome::Shed => self.unmeasured.shed += 1,
             Outcome::Unfinished => self.unmeasured.unfinished += 1,
         }
+        self.unmeasured.declined += u64::from(sample.outcome == Outcome::Declined);
         let Some(microseconds) = sample.microseconds(self.clock) else { return };
         if sample.outcome.is_lower_bound() {
             self.measured.get_or_insert_with(|| self.histogram.clone());

@@ -80,6 +80,8 @@ pub struct Unmeasured {
     pub unfinished: u64,
     /// Operations that were rejected or ended with an error. They have no latency and are left out.
     pub rejected: u64,
+    /// Of these, the orders that the cluster served and the shop declined.
+    pub declined: u64,
     /// The shortest of the lower bounds, milliseconds. Percentiles below it are exact.
     pub shortest_bound_ms: Option<f64>,
 }
@@ -103,7 +105,8 @@ impl Unmeasured {
     /// `12 rejected operations are left out`; none if there are none.
     pub fn left_out(&self) -> Option<String> {
         let verb = if self.rejected == 1 { "is" } else { "are" };
-        (self.rejected > 0).then(|| format!("{} {verb} left out", counted(self.rejected, "rejected operation")))
+        let noun = if self.declined > 0 { "rejected or declined operation" } else { "rejected operation" };
+        (self.rejected > 0).then(|| format!("{} {verb} left out", counted(self.rejected, noun)))
     }
 
     /// Both of the above, for a note below a table.

@@ -8,7 +8,7 @@ use crate::measuring::latency::{Clock, Statistic, line_of};
 use crate::measuring::member_figures::MemberFigures;
 use crate::measuring::member_remarks::RemarkKind;
 use crate::measuring::resources::MemberResources;
-use crate::numbers::{count, size};
+use crate::numbers::{count, counted, size};
 use crate::rendering::operation_table::{explain_marks, operation_title};
 use crate::table::Table;
 
@@ -43,7 +43,12 @@ pub(crate) fn legend(result: &RunResult) -> Vec<String> {
     let buckets = has_buckets.then(|| "≤ at most: etcd reports these times in buckets (1 ms, 2 ms, 4 ms and so on)".to_owned());
     let is_partial = result.member_figures.iter().any(|member| member.latency_with_quorum.is_some());
     let left_out = is_partial.then(|| "The members' latencies leave out the time without a quorum, and the seconds after it.".to_owned());
-    explain_marks(&figures).into_iter().chain(buckets).chain(left_out).collect()
+    let seen = result.resources.members.iter().map(|member| member.leader_changes).max();
+    let unseen =
+        result.leader_changes.zip(seen).filter(|(all, seen)| all > seen && !result.member_outages.is_empty()).map(|(all, _)| {
+            format!("The cluster had {}. A member can miss some while it is out of service.", counted(all, "leader change"))
+        });
+    explain_marks(&figures).into_iter().chain(buckets).chain(left_out).chain(unseen).collect()
 }
 
 /// The remarks, each with a label for its subject.

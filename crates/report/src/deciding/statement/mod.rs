@@ -178,8 +178,9 @@ impl fmt::Display for Statement<'_> {
             }
             Self::MostShed { shed, offered, per_second } => write!(
                 out,
-                "While no fault was active, {} of {} operations were shed because every client was busy, and a run needs to send at least \
-                 half of its load. This run managed {}, so try a lower --rate. More --clients help only if the cluster has room to spare.",
+                "In the whole seconds that no fault disturbed, {} of {} operations were shed because every client was busy, and a run \
+                 needs to send at least half of its load. This run managed {}, so try a lower --rate. More --clients help only if the \
+                 cluster has room to spare.",
                 count(*shed),
                 count(*offered),
                 rate(*per_second)

@@ -183,7 +183,7 @@ impl Mistake {
             Self::LostUpdate => "lost updates",
             Self::UnfencedLock => "kept writing after it had lost its lock",
             Self::BlindRetry => "repeated orders that had already been carried out",
-            Self::SplitTransaction => "took tickets from the stock without recording their sale",
+            Self::SplitTransaction => "took tickets from the stock without recording their sale in the same transaction",
         }
     }
 

@@ -346,3 +346,13 @@ fn the_first_member_that_returns_is_not_shown_as_slow_for_the_outage_of_all() {
     assert!(all.contains("m2 4.0 ms") && all.contains("without a quorum"), "{all}");
     assert!(one.contains("m2 2.0 s") && !one.contains("without a quorum"), "{one}");
 }
+
+#[test]
+fn a_leader_change_that_no_member_counted_is_explained() {
+    let mut history = cluster([FAST; 3], 30, [4; 3]);
+    for (second, leader) in [(0, Some((1, 2))), (2, None), (4, Some((1, 3)))] {
+        (0..3).for_each(|member| history.status(member, second * SECOND, leader));
+    }
+    let text = summary::render(&history.into_run().report.result, Screen::plain(200));
+    assert!(text.contains("The cluster had 1 leader change."), "{text}");
+}
