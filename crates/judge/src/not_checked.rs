@@ -76,7 +76,7 @@ fn missing_activity(check: &str) -> Option<&'static str> {
         "leases" => "no lease had a key, or was renewed or revoked",
         "exclusion" => "no call of the lock or election API succeeded",
         "authorization" => "no client acted as a user with limited permissions",
-        "alarms" => "no alarm was raised",
+        "alarms" => "no client raised an alarm",
         "availability" => "no probes were sent (cluster.check_availability)",
         "compaction" => "nothing was compacted",
         "errors" => "no request was rejected with an error of the API",
