@@ -73,6 +73,10 @@ fn judge_ticket(case: &Case<'_>, ticket: &TicketStock) -> Option<(&'static Anoma
         format!("{name} has {unsold} and {sold} sold: {accounted} instead of {total}{was}")
     };
     let conflict = ticket.conflict.as_ref().filter(|conflict| conflict.by.revision == ticket.revision);
+    // Some of the missing tickets are accounted for again, as when a sale is recorded late. Their loss has been reported already.
+    if before < now && now < 0 && conflict.is_none_or(|conflict| conflict.erased.is_none()) {
+        return None;
+    }
     let mut anomaly = case.anomaly(ticket, now.abs_diff(before), &what, conflict);
     if conflict.is_none() {
         anomaly.explanation.extend(sales_in_words(ticket));

@@ -60,7 +60,12 @@ impl Review<'_> {
         let audited = self.audits.first().map_or(Nanos::MAX, |audit| audit.at);
         let deleted = self.book.deleted_with(lease).map(|(_, at)| at).min();
         let Some(expired) = deleted.filter(|at| *at < lease.revoke_sent().min(audited)) else {
-            let overdue = abandoned.map(|lease| lease.alive_at.min(audited).saturating_sub(lease.due));
+            let overdue = abandoned.and_then(|lease| {
+                let alive_at = lease.alive_at.min(audited);
+                // A new leader restarts the TTL, and it is not known exactly when.
+                let is_extended = self.conditions.has_election_within(lease.due.saturating_sub(ttl_nanos(ttl)), alive_at);
+                (!is_extended).then(|| alive_at.saturating_sub(lease.due))
+            });
             return self.lateness.overdue.extend(overdue.filter(|late| *late > OVERDUE));
         };
         let renewals = lease.uses.iter().filter(|used| used.may_renew() && used.sent < expired);

@@ -267,6 +267,17 @@ fn a_lease_that_never_expires_is_a_violation_unless_the_run_is_too_short_to_tell
 }
 
 #[test]
+fn a_lease_is_not_overdue_once_a_new_leader_has_restarted_its_ttl() {
+    let is_overdue = |new_terms| {
+        let (mut etcd, _) = leased();
+        keep_writing(&mut etcd, 4);
+        etcd.edit_response(|response| response.raft_term += new_terms);
+        LeaseExpiry::extract(&mut [judge(&etcd.finish()).unwrap()]).is_some_and(|expiry| expiry.overdue.is_some())
+    };
+    assert_eq!([0, 1].map(is_overdue), [true, false]);
+}
+
+#[test]
 fn a_client_that_deletes_an_overdue_key_shows_no_expiry() {
     let (mut etcd, _) = leased();
     keep_writing(&mut etcd, 6);

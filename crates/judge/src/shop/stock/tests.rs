@@ -175,6 +175,16 @@ fn a_purchase_that_disappears_leaves_tickets_unaccounted_for() {
 }
 
 #[test]
+fn missing_tickets_that_come_back_are_no_surplus() {
+    let mut shop = shop(5);
+    shop.buy(1, "ann", "e1", &[("pink", 1)], RequestOutcome::Responded);
+    for left in [1, 3] {
+        shop.force_ticket("e1", "pink", |ticket| ticket.current_quantity = left);
+    }
+    assert_eq!(kinds(finding(&judge(&shop.finish()), "conservation")), ["vanished_tickets", "event_counter"]);
+}
+
+#[test]
 fn nothing_sold_is_no_evidence() {
     let mut wanted = shop(5);
     let order = wanted.place(1, "ann", "e1", &[("pink", 9)]);
