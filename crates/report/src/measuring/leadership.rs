@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberChange, MemberEvent};
-use ticketcd_history::fault::{FaultEffect, Leadership};
+use ticketcd_history::fault::{FaultAction, FaultEffect, Leadership, ProcessOperation};
 use ticketcd_history::leadership::LeaderTracker;
 use ticketcd_history::{MemberIndex, Nanos};
 
@@ -39,6 +39,8 @@ pub struct LeadershipLog {
     reigns: Vec<Reign>,
     /// Whether anything but the silence of followers has put the last leader in doubt since a majority last reported it.
     is_contested: bool,
+    /// The faults in force that have paused a member. A follower that is silent for that reason follows nobody.
+    pauses: Vec<u32>,
     /// The leaders that the live output has named.
     named_by_faults: Vec<(Nanos, Leadership)>,
     /// The highest term of any response, and when the first response in that term arrived. Responses date an election more
@@ -50,14 +52,16 @@ pub struct LeadershipLog {
 
 impl LeadershipLog {
     pub(crate) fn observe(&mut self, event: &Event) {
+        if let Event::Fault(fault) = event {
+            self.note_pause(fault);
+        }
         match event {
             Event::Sample(sample) => {
                 self.tracker.observe(sample.member, sample.status.as_ref());
                 let has_led = self.reigns.last().is_some_and(|reign| reign.leader.member == sample.member);
-                self.is_contested |= sample
-                    .status
-                    .as_ref()
-                    .map_or(has_led, |status| status.leader_id == 0 || has_led && status.leader_id != status.member_id);
+                self.is_contested |= sample.status.as_ref().map_or(has_led || !self.pauses.is_empty(), |status| {
+                    status.leader_id == 0 || has_led && status.leader_id != status.member_id
+                });
                 // A member that lets the request time out has been silent since it was asked.
                 self.update(if sample.status.is_some() { sample.at } else { sample.at.saturating_sub(sample.took) });
             }
@@ -81,6 +85,15 @@ impl LeadershipLog {
                 self.restores.push(fault.at);
                 self.newest_term = (0, 0);
             }
+            _ => {}
+        }
+    }
+
+    fn note_pause(&mut self, FaultEvent { fault, stage, .. }: &FaultEvent) {
+        let pauses = |action: &FaultAction| matches!(action, FaultAction::Process(process) if process.operation == ProcessOperation::Pause);
+        match stage {
+            FaultStage::Injected { actions, .. } if actions.iter().any(pauses) => self.pauses.push(*fault),
+            FaultStage::Healed { .. } | FaultStage::NotRecovered { .. } => self.pauses.retain(|paused| paused != fault),
             _ => {}
         }
     }

@@ -208,7 +208,9 @@ impl Samples {
     fn was_down(&self, member: MemberIndex, window: &Window) -> bool {
         let changes = || self.lives.iter().filter(|event| event.member == member);
         let has_exited = |event: &MemberEvent| matches!(event.change, MemberChange::Exited { .. });
-        changes().rfind(|event| event.at < window.from).is_some_and(has_exited) || changes().any(|event| window.contains(event.at))
+        // A member that has just started may not have been read yet.
+        let is_recent = |event: &MemberEvent| event.at >= window.from.max(window.until.saturating_sub(SAMPLE_AGE_MAX));
+        changes().rfind(|event| event.at < window.until).is_some_and(|event| has_exited(event) || is_recent(event))
     }
 
     /// Whether a member could still be read at the end of a window, and was not stuck in an fsync that never returned.
@@ -239,7 +241,11 @@ impl Samples {
         // What precedes other windows may be slow for a reason of its own, such as the previous fault.
         let first_inside = self.readable(member, window).first().map(|sample| sample.at);
         let at_start = window.fault.and_then(|_| across(window.from)).filter(|(at, _)| Some(*at) == first_inside);
-        let at_end = window.owns_its_end.then(|| across(window.until)).flatten();
+        // A write ends at most one sampling period before its sample, so a short one that shows late began after the window.
+        let may_span_end = |(at, bucket): &(Nanos, &Bucket)| {
+            bucket.at_most_us.is_none_or(|us| at.saturating_sub(window.until) <= SAMPLE_AGE_MAX.saturating_add(us.saturating_mul(1_000)))
+        };
+        let at_end = window.owns_its_end.then(|| across(window.until)).flatten().filter(may_span_end);
         at_start.into_iter().chain(at_end).map(|(_, bucket)| bucket).filter(|bucket| bucket.above_us >= STALL_US).collect()
     }
 

@@ -474,7 +474,11 @@ impl Statistics {
 
     /// For a window of an open-loop load whose operations have all ended.
     fn note_ramp_up(&mut self, window: Option<Window>) {
-        self.timeline.ramp_ups.extend(window.and_then(|window| Some((window.from, ramp_up::measure(&self.samples, &window)?))));
+        let Some(window) = window else { return };
+        // After a stall, the first operations show how long that lasted, and not how long an operation takes.
+        let was_stalled = |until| self.timeline.faults.iter().any(|fault| !fault.only_slows() && fault.is_active(window.from, until));
+        let ramp_up = ramp_up::measure(&self.samples, &window).filter(|ramp_up| !was_stalled(ramp_up.first_success));
+        self.timeline.ramp_ups.extend(ramp_up.map(|ramp_up| (window.from, ramp_up)));
     }
 
     /// How many ticket types sold out between two moments.

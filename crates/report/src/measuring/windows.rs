@@ -88,7 +88,10 @@ impl FaultResult {
 
 /// The longest recovery from these injected faults. It is a lower bound if any of them was never recovered from.
 pub(crate) fn longest_recovery<'run>(faults: impl Iterator<Item = &'run FaultResult> + Clone) -> Measured {
-    let mut recoveries = faults.map(|fault| fault.recovered_after_seconds);
+    // These wait for their members as a part of healing, so the time after that says nothing about catching up.
+    let heals_by_waiting =
+        |fault: &&FaultResult| ["new_disk", "force_new_cluster", "restore", "crash_points"].contains(&fault.kind.as_str());
+    let mut recoveries = faults.filter(move |fault| !heals_by_waiting(fault)).map(|fault| fault.recovered_after_seconds);
     let longest = recoveries.clone().flatten().reduce(f64::max).ok_or(NotMeasured::NoRecovery)?;
     Ok(Figure::milliseconds(longest * 1e3).at_least_for(recoveries.any(|seconds| seconds.is_none()).then_some(Unfinished::Recovery)))
 }

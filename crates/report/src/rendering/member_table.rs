@@ -4,7 +4,7 @@ use ticketcd_base::settings::metric::DiskWrite;
 
 use crate::deciding::result::RunResult;
 use crate::measuring::figure::{Figure, Measured, NotMeasured};
-use crate::measuring::latency::{Clock, Statistic, line_of};
+use crate::measuring::latency::{Clock, LatencyLine, Statistic, line_of};
 use crate::measuring::member_figures::MemberFigures;
 use crate::measuring::member_remarks::RemarkKind;
 use crate::measuring::resources::MemberResources;
@@ -41,14 +41,25 @@ pub(crate) fn legend(result: &RunResult) -> Vec<String> {
     let figures: Vec<Figure> = result.member_figures.iter().flat_map(|member| latencies(result, member)).flatten().collect();
     let has_buckets = result.resources.members.iter().any(|member| member.fsync.is_some() || member.backend_commit.is_some());
     let buckets = has_buckets.then(|| "≤ at most: etcd reports these times in buckets (1 ms, 2 ms, 4 ms and so on)".to_owned());
-    let is_partial = result.member_figures.iter().any(|member| member.latency_with_quorum.is_some());
-    let left_out = is_partial.then(|| "The members' latencies leave out the time without a quorum, and the seconds after it.".to_owned());
+    let left_out = left_out(result);
     let seen = result.resources.members.iter().map(|member| member.leader_changes).max();
     let unseen =
         result.leader_changes.zip(seen).filter(|(all, seen)| all > seen && !result.member_outages.is_empty()).map(|(all, _)| {
             format!("The cluster had {}. A member can miss some while it is out of service.", counted(all, "leader change"))
         });
     explain_marks(&figures).into_iter().chain(buckets).chain(left_out).chain(unseen).collect()
+}
+
+fn left_out(result: &RunResult) -> Option<String> {
+    let operation = result.measured_main(Clock::Response)?.operation;
+    let counted_in = |lines: &[LatencyLine]| line_of(lines, operation, "steady", Clock::Response).map_or(0, |line| line.count);
+    let members = || result.member_figures.iter();
+    let all: u64 = members().map(|member| counted_in(&member.latency)).sum();
+    let kept: u64 = members().map(|member| counted_in(member.latency_with_quorum.as_ref().unwrap_or(&member.latency))).sum();
+    (kept < all).then(|| {
+        let (some, all) = (count(all - kept), count(all));
+        format!("The members' latencies leave out {some} of {all} operations, which ran without a quorum or just afterwards.")
+    })
 }
 
 /// The remarks, each with a label for its subject.

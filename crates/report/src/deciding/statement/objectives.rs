@@ -83,7 +83,7 @@ impl fmt::Display for NotMeasured {
             Self::NoMemberMetrics => "the metrics of no member could be read twice in that phase",
             Self::NoMemberLatency => "no such operation in that phase is known to have been served by a member",
             Self::NoSwap => "no compare-and-swap transaction of the load succeeded",
-            Self::NoRecovery => "no fault was healed in that phase",
+            Self::NoRecovery => "no fault in that phase has a recovery time",
             Self::NothingDue => "no operation was due",
             Self::NoOrder => "no order was placed",
             Self::NothingEnded => "no operation ended",

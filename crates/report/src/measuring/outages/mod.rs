@@ -18,6 +18,7 @@ use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use ticketcd_base::settings::metric::Access;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
+use ticketcd_history::error_table::Cause;
 use ticketcd_history::event::{Event, Phase};
 use ticketcd_history::request::Request;
 use ticketcd_history::{MemberIndex, Nanos};
@@ -102,7 +103,8 @@ impl Outages {
     }
 
     fn returned(&mut self, request: &OpenRequest, returned: &Return, origin: Nanos, load_over: Option<Nanos>) {
-        if returned.outcome.api_error().is_some() {
+        // These errors are about the request, and say nothing about the cluster.
+        if returned.outcome.api_error().is_some() || returned.outcome.cause() == Some(Cause::NotElected) {
             return;
         }
         let done = returned.done;
