@@ -207,7 +207,11 @@ impl Series {
             Change::RoleDelete => auth(AuthRequest::RoleDelete { role: name() }),
             Change::UserDelete => auth(AuthRequest::UserDelete { user: name() }),
             Change::AlarmRaise => alarm(AlarmAction::Raise),
-            Change::AlarmDisarm => alarm(AlarmAction::Disarm),
+            Change::AlarmDisarm => {
+                // The check of alarms needs evidence that this one was raised, and the load may have sent no put meanwhile.
+                execution.call(execution.other, alarm(AlarmAction::List)).await?;
+                alarm(AlarmAction::Disarm)
+            }
             Change::Compact => {
                 let before = self.read(client).await?;
                 return execution.maintainer.compact_at(before).await.failures.is_empty().then_some(before);
