@@ -1,4 +1,4 @@
-//! What is known about a metric: a [`Figure`] with its samples and its precision, or the reason why it was [`NotMeasured`]. Objectives,
+//! What is known about a metric: a [`Figure`] with its samples and its precision, or the reason why it was not measured. Objectives,
 //! screens, matrices and comparisons all use this one type, so that no figure loses its mark on the way.
 
 use itertools::Itertools as _;

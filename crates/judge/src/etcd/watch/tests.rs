@@ -596,9 +596,9 @@ fn a_watch_behind_the_backlog_of_its_stream_is_not_stalled() {
     let verdict = |delivered_after: Nanos| {
         let mut shop = Shop::new();
         let [waiting, other] = [shop.open(2), shop.open(0)];
-        shop.put(&["b"]);
+        let revision = shop.put(&["b"]);
         shop.etcd.wait(delivered_after);
-        shop.deliver(other, [7]);
+        shop.deliver(other, [revision]);
         shop.close(waiting, 3 * PATIENCE / 4, true);
         shop.judge().verdict
     };

@@ -238,8 +238,12 @@ impl fmt::Display for Stopped<'_> {
 /// What follows a count of failures: the most common error, and its cause where its text would mislead.
 pub(crate) fn most_often(load: &LoadResult) -> String {
     let Some(error) = load.main_error() else { return String::new() };
-    let causes = load.failures.iter().filter(|group| group.example.ends_with(error)).map(|group| group.cause);
-    let is_on_purpose = causes.dedup().eq([FailureCause::RequestedAlarm]);
+    let groups = || load.failures.iter().filter(|group| group.example.ends_with(error));
+    // The text would only name a socket or a port.
+    if groups().max_by_key(|group| group.operations).is_some_and(|group| group.cause == FailureCause::Down) {
+        return ", most often with a member that was down".to_owned();
+    }
+    let is_on_purpose = groups().map(|group| group.cause).dedup().eq([FailureCause::RequestedAlarm]);
     let cause = if is_on_purpose { format!(" ({REQUESTED_ALARM})") } else { String::new() };
     format!(", most often with \"{error}\"{cause}")
 }
