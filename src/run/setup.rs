@@ -27,7 +27,7 @@ use super::{RunOptions, host};
 use crate::drivers::Placement;
 use crate::scenario::{RunKind, fingerprint};
 
-/// For a scenario that runs as it is written.
+/// How long a load may be extended, before the time scale is applied.
 const EXTENSION_MAX: Span = Span::seconds(30);
 
 /// A run that could not be made.

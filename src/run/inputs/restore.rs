@@ -70,7 +70,7 @@ impl Restorer {
         let mut scenario = scenario::parse(&path.display().to_string(), &String::from_utf8_lossy(&decoded))?;
         let is_own = inputs.is_own(&bytes) || earlier_run::is_own(directory, info, &scenario);
         let run = Recording { directory, inputs, is_own };
-        // A saved snapshot needs no consent, so its path must never replace that of a script with the same name.
+        // Snapshots are kept apart because they need no consent. Otherwise a saved snapshot could be run as a script with the same name.
         let key = |role, named: &str| (role == Role::Snapshot, named.to_owned());
         let mut moved = BTreeMap::new();
         let actions_before = self.actions.len();

@@ -20,7 +20,8 @@ use crate::record::Sink;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A difference counts if it is the same in this many readings in a row. Two might fall into the same phases of an alarm that comes and goes.
+/// A difference counts only if this many readings in a row show it. With just two, an alarm that is switched on and off could cause the
+/// same difference twice.
 const READINGS: usize = 3;
 
 /// Each user's roles and each role's permissions cost an fsync, so only this many of each are read. The auth revision covers the rest.
@@ -64,7 +65,8 @@ async fn read(client: &Client) -> Result<Option<Admission>, ClientError> {
     Ok(Some(Admission { auth_revision, users: users(client).await?, roles: roles(client).await?, alarms: alarms(client).await? }))
 }
 
-/// A member of 3.4 panics when it applies an `AuthStatus` that a newer member has proposed. The cluster version is that of the oldest member.
+/// Whether every member runs etcd 3.5 or later, according to the cluster version. `AuthStatus` goes through Raft, and a member that runs
+/// 3.4 panics when it applies the request.
 async fn knows_auth_status(client: &Client) -> bool {
     let versions = cluster_version::read(client.endpoint(), client.security(), TIMEOUT).await;
     versions.and_then(|versions| ReleaseLine::of_version(&versions.cluster)).is_some_and(|line| line >= ReleaseLine { major: 3, minor: 5 })

@@ -187,7 +187,7 @@ impl RunResult {
         self.checks.iter().find(|finding| finding.name == check)
     }
 
-    /// Whether ticketcd held operations back. Its pauses then cannot be told from outages.
+    /// Whether ticketcd held operations back. If it did, its own pauses look like outages.
     pub(crate) fn was_slowed(&self) -> bool {
         self.impact.as_ref().is_some_and(|impact| impact.held_back.total() > 0)
     }

@@ -231,7 +231,8 @@ impl Samples {
     }
 
     /// The stalls at the edges of a window, which the samples within it do not show. etcd counts a write only when it returns, and a
-    /// member makes one at a time, so a write that was under way at the end is in the first later sample that has any new one.
+    /// member makes one write at a time. So a write that was still running when the window ended shows up in the first later sample
+    /// with a higher count of writes.
     fn stalls_at_edges(&self, member: MemberIndex, write: DiskWrite, window: &Window) -> Vec<&Bucket> {
         let across = |at: Nanos| {
             let (before, after) = self.readable_around(member, at);

@@ -188,7 +188,7 @@ pub struct Window {
     pub until: Nanos,
     /// The position of the fault that is active throughout, for `during fault 1` and the like.
     pub fault: Option<usize>,
-    /// Whether a disk write that was under way at its end belongs to it. It does not if a fault or another rate begins there.
+    /// Whether the window includes a disk write that was still running when it ended. False if a fault or a new rate starts right then.
     pub owns_its_end: bool,
     /// Set if an open-loop load began here with nothing in flight.
     pub ramp_up: Option<RampUp>,

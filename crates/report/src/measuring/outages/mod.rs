@@ -208,8 +208,8 @@ impl Outages {
         };
         let usual = gaps.iter().rev().skip(1).map(Gap::length).sorted_unstable().nth(gaps.len().saturating_sub(1) / 2).unwrap_or(0);
         let Some(last) = gaps.last_mut().filter(|_| until == load.until) else { return Some((gaps, false)) };
-        // An ordinary pause between two requests is no outage, even if the last request then hangs at one member. Without a leader, a
-        // gap is one however short it still is.
+        // A normal pause between two requests doesn't count as an outage, even if the last request then hangs at one member. If the
+        // cluster has no leader, even a short gap counts.
         let lacks_leader = self.leaderless_times(load, timeline, disruptions).into_iter().flatten().any(|gap| gap.ended >= until);
         let has_begun = lacks_leader || last.length() >= TICK.max(usual.saturating_mul(UNUSUAL_FACTOR));
         // The last requests of the load show how an outage went on, whoever caused it.

@@ -87,7 +87,7 @@ fn disk_percentiles_count_the_writes_of_the_window_across_a_restart() {
     history.metrics(0, 2, 7, fsyncs(&[(2, 390), (128, 10)]));
     // Counts that go back without a known restart give no difference.
     history.metrics(0, 2, 8, fsyncs(&[(2, 5), (1_024, 900)]));
-    // The first sample after the window shows that no stall was under way, so later ones are not the window's.
+    // The first sample after the window shows no stall, so any later stall began after the window had ended.
     history.metrics(0, 2, 10, fsyncs(&[(2, 6), (1_024, 900)]));
     history.metrics(0, 2, 11, fsyncs(&[(2, 6), (1_024, 9_000)]));
     let run = history.into_run();

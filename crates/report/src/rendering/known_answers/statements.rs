@@ -70,7 +70,7 @@ enum Loss {
     SlowResponses,
     /// The member whose disk stalls cannot be read.
     MemberMetrics,
-    /// Nobody told ticketcd about the fault.
+    /// The fault is missing from the history.
     Fault,
 }
 

@@ -22,7 +22,7 @@ const ATTEMPTS: u32 = 8;
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// Long enough that a lease which wrongly survives its revocation is still there in the audit.
 const LEASE_TTL_SECONDS: i64 = 3_600;
-/// No member has this id, which distinguishes the alarm from a real one and from that of the workload `auth`.
+/// No member has this id, so the alarm can't be mistaken for a real one. The `auth` workload uses id 1 for its own alarm.
 const ALARM_MEMBER_ID: u64 = 2;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
