@@ -85,9 +85,8 @@ const REPEATED: &str = "it takes several runs; tests/it/workloads.rs makes, comp
 /// Scenarios whose point is their faults or the size of their load, which a shorter run would remove.
 const OPERATOR_EXAMPLES: &str = "docs/examples/operators/";
 
-/// What shortens a run: the load as such, and the faults. The scenarios with their faults are run in full by
-/// other tests.
-const SHORTER: &str = "--set load.duration=2s --set load.warm_up=0s --set fault=[]";
+/// What a shorter run leaves out. The scenarios with their faults are run in full by other tests.
+const SHORTER: &str = "--set load.warm_up=0s --set fault=[]";
 
 /// Removes the scenario's objectives. A command with `--objective` replaces them already, and keeps its own.
 const NO_OBJECTIVES: &str = "--set objective=[]";
@@ -194,9 +193,13 @@ fn start(directory: &Path, command: &str, beginning: &str) -> (Running, String) 
     }
 }
 
+fn runs_script(command: &str) -> bool {
+    command.contains("strategy.command")
+}
+
 /// Whether a run sells with the strategy `naive`, and not with a script or a safe strategy in its place.
 fn is_unsafe(command: &str) -> bool {
-    command.contains("naive") && !command.contains("strategy.command") && !command.contains("--strategy optimistic")
+    command.contains("naive") && !runs_script(command) && !command.contains("--strategy optimistic")
 }
 
 /// Whether a command is only validated with `--dry-run`: it makes a run for each value of a setting, uses an example for operators, or
@@ -204,7 +207,7 @@ fn is_unsafe(command: &str) -> bool {
 fn is_only_validated(command: &str) -> bool {
     let has_dry_run = ["ticketcd run ", "ticketcd exec ", "ticketcd capacity "].iter().any(|beginning| command.starts_with(*beginning));
     let stands_alone =
-        command.starts_with("ticketcd run ") && ![" --out ", " --endpoints ", "strategy.command"].iter().any(|part| command.contains(part));
+        command.starts_with("ticketcd run ") && !command.contains(" --out ") && !command.contains(" --endpoints ") && !runs_script(command);
     stands_alone || (has_dry_run && (command.contains(" --vary") || command.contains(OPERATOR_EXAMPLES)))
 }
 
@@ -272,7 +275,9 @@ fn shortened(command: &str) -> String {
     let more = if scenario == Some("flash-sale") { EARLY_SPIKE } else { "" };
     let scarce = if is_unsafe(command) { SCARCE } else { "" };
     let objectives = if value(&words, "--objective").is_some() { "" } else { NO_OBJECTIVES };
-    format!("{command} {SHORTER} {objectives} {more} {scarce}")
+    // On a busy machine, the interpreters of a script need several seconds to start.
+    let seconds = if runs_script(command) { 8 } else { 2 };
+    format!("{command} --set load.duration={seconds}s {SHORTER} {objectives} {more} {scarce}")
 }
 
 /// Six run directories with the names of `docs/guides/ci.md`: what a pipeline has kept. They are copies of one run that began at different
@@ -321,10 +326,11 @@ fn every_documented_command_works() {
     for command in commands.iter().filter(makes_files) {
         assert_works(at, command, command, "");
     }
-    // What makes runs comes next, some at once; what reads them, or needs a cluster, comes afterwards, in the order of the pages.
+    // What makes runs comes next, some at once. What reads them, needs a cluster or starts the many processes of a script comes
+    // afterwards, in the order of the pages.
     let makes_runs = |line: &&&String| {
         let is_run = line.starts_with("ticketcd run ") || line.starts_with("ticketcd hunt ");
-        is_run && !line.contains("--endpoints")
+        is_run && !line.contains("--endpoints") && !runs_script(line)
     };
     let runs: Mutex<Vec<&&String>> = Mutex::new(commands.iter().filter(makes_runs).rev().collect());
     std::thread::scope(|scope| {
