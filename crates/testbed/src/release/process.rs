@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 
+use ticketcd_base::platform;
 use ticketcd_history::io_reason;
 
 #[derive(Debug)]
@@ -66,6 +67,7 @@ pub(super) fn run(command: &mut Command, limit: Duration, may_go_on: &mut dyn Fn
     let (mut stdout, mut stderr) = (tempfile::tempfile().map_err(failed)?, tempfile::tempfile().map_err(failed)?);
     command.stdin(Stdio::null()).process_group(0).env("LC_ALL", "C");
     command.stdout(stdout.try_clone().map_err(failed)?).stderr(stderr.try_clone().map_err(failed)?);
+    end_with_this_thread(command);
     let mut child = spawn(command).map_err(failed)?;
     let started = Instant::now();
     let status = loop {
@@ -87,6 +89,13 @@ pub(super) fn run(command: &mut Command, limit: Duration, may_go_on: &mut dyn Fn
         std::thread::sleep(POLL_INTERVAL);
     };
     Ok(Output { status, stdout: text(&mut stdout).map_err(failed)?, stderr: text(&mut stderr).map_err(failed)? })
+}
+
+/// Ctrl-C does not reach the program's own process group, so a build would otherwise go on for minutes after ticketcd has exited.
+fn end_with_this_thread(command: &mut Command) {
+    let platform = platform::current();
+    // SAFETY: between fork and exec, the closure makes at most one system call. It neither allocates nor takes a lock.
+    unsafe { command.pre_exec(|| platform.die_with_parent()) };
 }
 
 /// A file that was just written is busy for as long as another thread's child, between fork and exec, holds it open.
@@ -155,6 +164,18 @@ mod tests {
         assert!(
             run(&mut command, Duration::from_millis(50), &mut |_| true).is_err_and(|error| matches!(error, ProcessError::TimedOut { .. }))
         );
+    }
+
+    #[test]
+    fn a_program_does_not_outlive_the_thread_that_waits_for_it() {
+        let start = || {
+            let mut command = Command::new("sleep");
+            super::end_with_this_thread(command.arg("30"));
+            command.spawn()
+        };
+        let mut orphan = std::thread::spawn(start).join().unwrap().unwrap();
+        let was_killed = orphan.wait().unwrap().code().is_none();
+        assert_eq!(was_killed, ticketcd_base::platform::current().is_linux());
     }
 
     #[test]
