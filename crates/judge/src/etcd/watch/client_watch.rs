@@ -55,6 +55,10 @@ pub(super) struct ClientWatch {
     /// Progress responses of its stream that may precede it: the number of outstanding progress requests when it was opened.
     /// etcd sends the confirmation of a watch and progress responses on different paths, and either may come first.
     pub(super) overtaken: usize,
+    /// Whether older progress requests were outstanding too. etcd has probably ignored them, unless the stream has a long backlog.
+    pub(super) follows_old_requests: bool,
+    /// The revision in the header of `created`.
+    created_revision: Revision,
     /// Messages that wait for the log, in order.
     pub(super) waiting: VecDeque<Message>,
     /// The revision up to which it received everything, as its owner counts: it resumes after this.
@@ -155,6 +159,8 @@ impl ClientWatch {
             is_closed: false,
             created: None,
             overtaken,
+            follows_old_requests: false,
+            created_revision: 0,
             waiting: VecDeque::new(),
             received: start.max(1) - 1,
             range: None,
@@ -175,6 +181,7 @@ impl ClientWatch {
     /// The member confirmed it, with its header's revision: a watch from "now" must deliver everything above that.
     pub(super) fn create(&mut self, at: Nanos, revision: Revision) {
         self.created.get_or_insert(at);
+        self.created_revision = revision;
         if self.first.is_none() {
             self.first = Some(revision + 1);
             self.received = revision;
@@ -184,6 +191,18 @@ impl ClientWatch {
     /// Whether a message that arrives then may have been prepared before the confirmation.
     pub(super) fn is_just_created(&self, at: Nanos) -> bool {
         self.created.is_none_or(|created| at < created + RIGHT_BEHIND)
+    }
+
+    /// Whether its stream's progress response may belong to an old request. etcd handles a stream's requests in order, so such a response
+    /// has no later revision than `created`, and is queued before any of this watch's events.
+    pub(super) fn may_have_overtaken(&self, revision: Revision) -> bool {
+        self.follows_old_requests && revision <= self.created_revision && self.last_received == 0
+    }
+
+    /// Its owner takes a progress notification at its word.
+    pub(super) fn notified(&mut self, revision: Revision) {
+        self.received = revision.max(self.received);
+        self.is_start_unknown = false;
     }
 
     /// It received an event of this revision, and therefore everything from its start up to it.

@@ -136,7 +136,7 @@ static CANCELLED_WITHOUT_CAUSE: AnomalyKind = AnomalyKind::new(
 /// How long a member may take, without a fault, to send what a watch must receive: nanoseconds.
 const PATIENCE: Nanos = 10_000_000_000;
 
-/// How long a progress request may remain without a response before it is considered ignored: nanoseconds.
+/// How long a progress request may remain without a response before it was probably ignored: nanoseconds.
 const RESPONSE_MAX: Nanos = 10_000_000_000;
 
 /// A violation by something that was not received in time.
@@ -292,11 +292,13 @@ impl Watch {
                     let Some(watch) = self.watches.get_mut(&subscription) else { continue };
                     // Another store may ignore most requests, so that counting them would excuse nearly every response.
                     if self.release.is_none() && !watch.is_just_created(progress.at) {
-                        watch.overtaken = 0;
+                        (watch.overtaken, watch.follows_old_requests) = (0, false);
                     }
                     // Progress responses come in the order of the requests, also before the watch is confirmed.
                     if watch.overtaken > 0 {
                         watch.overtaken -= 1;
+                    } else if watch.created.is_some() && watch.may_have_overtaken(progress.revision) {
+                        watch.notified(progress.revision);
                     } else if watch.created.is_some() {
                         self.bookmark(subscription, progress.at, progress.revision);
                     }
@@ -332,11 +334,12 @@ impl Watch {
         let compacted = (opened.start_revision > 0 && opened.start_revision < certain).then_some(certain);
         self.compacted_starts += u64::from(compacted.is_some());
         let outstanding = self.outstanding.get(&opened.stream).into_iter().flatten();
-        let overtaken = outstanding.filter(|asked| opened.at.saturating_sub(**asked) < RESPONSE_MAX).count();
+        let overtaken = outstanding.clone().rev().take_while(|asked| opened.at.saturating_sub(**asked) < RESPONSE_MAX).count();
         if (1..=newest).contains(&opened.start_revision) {
             self.unsynced.open(opened.subscription, opened.member, opened.stream, newest, opened.at);
         }
-        let watch = ClientWatch::new(opened, compacted, overtaken, had, self.dialect);
+        let mut watch = ClientWatch::new(opened, compacted, overtaken, had, self.dialect);
+        watch.follows_old_requests = outstanding.count() > overtaken;
         if let Some(before) = opened.resumes.and_then(|resumes| self.watches.get(&resumes)) {
             self.resumed += 1;
             if opened.start_revision > before.received + 1 {
@@ -409,8 +412,7 @@ impl Watch {
     /// A progress notification: a watch received everything up to the revision.
     fn bookmark(&mut self, subscription: u32, at: Nanos, revision: Revision) {
         let Some(watch) = self.watches.get_mut(&subscription) else { return };
-        watch.received = revision.max(watch.received);
-        watch.is_start_unknown = false;
+        watch.notified(revision);
         self.unsynced.received(subscription, revision, at);
         self.push(subscription, Message::Bookmark(at, revision));
     }

@@ -414,6 +414,24 @@ fn progress_requested_before_a_watch_does_not_apply_to_it() {
     assert_eq!(broken.rejected().len(), 1);
 }
 
+#[test]
+fn progress_that_waited_in_a_long_backlog_does_not_apply_to_a_newer_watch() {
+    let verdict = |before_response: fn(&mut Shop, u32)| {
+        let mut shop = Shop::new();
+        let older = shop.open(2);
+        shop.deliver(older, 2..=8);
+        shop.etcd.record(|at| Event::ProgressRequested(ProgressRequested { stream: 1, at }));
+        shop.etcd.wait(2 * super::RESPONSE_MAX);
+        let watch = shop.open(2);
+        before_response(&mut shop, watch);
+        shop.stream_progress(shop.etcd.revision());
+        shop.judge().verdict
+    };
+    assert_eq!(verdict(|_, _| {}), Verdict::Pass);
+    assert_eq!(verdict(|shop, watch| shop.deliver(watch, 2..=3)), Verdict::Violation, "it was queued after the watch's events");
+    assert_eq!(verdict(|shop, _| _ = shop.put(&["unwatched/x"])), Verdict::Violation, "its revision is newer than the watch");
+}
+
 /// etcd issue 15220: progress that is requested immediately comes before the events.
 #[test]
 fn a_progress_notification_requires_that_everything_was_delivered() {
