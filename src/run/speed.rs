@@ -23,8 +23,12 @@ const THREADS: usize = 2;
 /// The speed at which the scenarios need no more time, in rounds per second. Two idle virtual CPUs of an AMD EPYC reach about 1,850.
 const SPEED_NEEDED: f64 = 1_400.0;
 
-/// A fast machine shows its speed at once. A low speed may be a passing disturbance, so it is measured again for longer.
-const WINDOWS: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(1)];
+/// One measurement spans several periods of a container's CPU quota.
+const WINDOW: Duration = Duration::from_millis(400);
+
+/// A fast machine shows its speed at once. But even an idle virtual machine drops to half of its speed for seconds at a time, and that
+/// should not double the length of a whole suite. So a low speed is measured up to this often, and the best result counts.
+const MEASUREMENTS_MAX: usize = 12;
 
 /// A factor is rounded up to a multiple of this.
 const STEP: f64 = 0.25;
@@ -57,12 +61,15 @@ pub async fn adapt_to_machine(scenarios: Vec<&mut Scenario>) -> Result<(), RunEr
     Ok(())
 }
 
-fn factor_for(mut speed: impl FnMut(Duration) -> f64) -> Result<Factor, RunError> {
-    let [short, long] = WINDOWS;
-    if speed(short) >= SPEED_NEEDED {
-        return Ok(Factor::ONE);
+fn factor_for(mut speed: impl FnMut() -> f64) -> Result<Factor, RunError> {
+    let mut best = 0.0;
+    for _ in 0..MEASUREMENTS_MAX {
+        best = speed().max(best);
+        if best >= SPEED_NEEDED {
+            return Ok(Factor::ONE);
+        }
     }
-    let needed = ((SPEED_NEEDED / speed(long) / STEP).ceil() * STEP).max(1.0);
+    let needed = (SPEED_NEEDED / best / STEP).ceil() * STEP;
     Factor::new(needed).ok_or_else(|| {
         RunError::NotCarriedOut(format!(
             "this machine is too slow or too busy: the scenario's times would have to be multiplied by {needed}, and the limit is {0}. \
@@ -74,10 +81,10 @@ fn factor_for(mut speed: impl FnMut(Duration) -> f64) -> Result<Factor, RunError
 }
 
 /// The rounds per second of all threads together.
-fn measure(window: Duration) -> f64 {
+fn measure() -> f64 {
     let began = Instant::now();
     let rounds: u32 = thread::scope(|scope| {
-        let threads = [(); THREADS].map(|()| thread::Builder::new().spawn_scoped(scope, || rounds_until(began + window)));
+        let threads = [(); THREADS].map(|()| thread::Builder::new().spawn_scoped(scope, || rounds_until(began + WINDOW)));
         threads.into_iter().filter_map(|thread| thread.ok()?.join().ok()).sum()
     });
     f64::from(rounds) / began.elapsed().as_secs_f64()
@@ -103,7 +110,7 @@ mod tests {
     /// The factor for these results of the measurements, as multiples of the speed that is needed.
     fn factor(speeds: &[f64]) -> Result<String, RunError> {
         let mut speeds = speeds.iter();
-        factor_for(|_| speeds.next().unwrap() * SPEED_NEEDED).map(|factor| factor.to_string())
+        factor_for(|| speeds.next().unwrap() * SPEED_NEEDED).map(|factor| factor.to_string())
     }
 
     #[test]
@@ -113,12 +120,17 @@ mod tests {
 
     #[test]
     fn a_slow_machine_gets_at_least_the_time_that_it_lacks() {
-        assert_eq!([0.99, 0.5, 0.3, 0.101].map(|speed| factor(&[speed, speed]).unwrap()), ["1.25", "2", "3.5", "10"]);
-        assert_eq!(factor(&[0.01, 2.0]).unwrap(), "1", "a passing disturbance");
+        assert_eq!([0.99, 0.5, 0.3, 0.101].map(|speed| factor(&[speed; MEASUREMENTS_MAX]).unwrap()), ["1.25", "2", "3.5", "10"]);
+    }
+
+    #[test]
+    fn a_passing_disturbance_does_not_count() {
+        assert_eq!(factor(&[0.01, 0.5, 0.5, 2.0]).unwrap(), "1");
+        assert_eq!(factor(&[0.25, 0.5, 0.25].repeat(MEASUREMENTS_MAX)).unwrap(), "2");
     }
 
     #[test]
     fn a_machine_that_is_too_slow_is_a_failure_of_the_environment() {
-        assert!(matches!(factor(&[0.05, 0.05]), Err(RunError::NotCarriedOut(text)) if text.contains("multiplied by 20")));
+        assert!(matches!(factor(&[0.05; MEASUREMENTS_MAX]), Err(RunError::NotCarriedOut(text)) if text.contains("multiplied by 20")));
     }
 }
