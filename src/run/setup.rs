@@ -95,6 +95,8 @@ pub(super) struct Setup {
     pub(super) recorded: String,
     /// How much longer than planned the load may run to reach `load.operations_min`.
     pub(super) extension_max: Duration,
+    /// What the scenario's times were multiplied by.
+    pub(super) time_factor: f64,
     /// What breaks, and when.
     pub(super) plan: Plan,
     /// The run directory, absolute.
@@ -126,6 +128,7 @@ impl Setup {
         // The record keeps the times as they were written, along with their factor. The run itself sees only the product.
         let recorded = options.scenario.to_toml();
         let Span(extension_max) = options.scenario.time_factor().times(EXTENSION_MAX);
+        let time_factor = options.scenario.time_factor().into();
         options.scenario = options.scenario.scaled();
         let scenario = &options.scenario;
         let capabilities = prepared.capabilities();
@@ -178,7 +181,21 @@ impl Setup {
         if let LoadOrigin::Program(exec) = &load {
             exec.describe(scenario, &mut info);
         }
-        let setup = Self { options, extension_max, recorded, plan, directory, prepared, supervisor, keys, info, load, in_pod, guard: None };
+        let setup = Self {
+            options,
+            extension_max,
+            time_factor,
+            recorded,
+            plan,
+            directory,
+            prepared,
+            supervisor,
+            keys,
+            info,
+            load,
+            in_pod,
+            guard: None,
+        };
         // Written again once the members are known. Written now so that a failure before that leaves a readable record.
         setup.write_info(&setup.info)?;
         Ok(setup)

@@ -194,7 +194,7 @@ fn a_stretched_run_records_its_factor_and_is_repeated_with_it() {
     fs::write(at.join("etcd"), script).unwrap();
     fs::set_permissions(at.join("etcd"), fs::Permissions::from_mode(0o755)).unwrap();
     let scenario = "name = 'mine'\ntime_scale = 'auto'\ncluster = { members = 1, election_timeout = '200ms', heartbeat_interval = '20ms' }\n\
-                    load = { buyers = 2, workload.kv = {}, warm_up = '0s', duration = '1s', arrivals.closed = { think = '5ms' } }";
+                    load = { buyers = 2, workload.kv = {}, warm_up = '0s', duration = '2s', arrivals.closed = { think = '5ms' } }";
     fs::write(at.join("mine.toml"), scenario).unwrap();
     for (arguments, out, time_scale) in
         [(&["run", "mine.toml", "--etcd", "./etcd"][..], "first", "1.5"), (&["rerun", "first"], "again", "1")]
@@ -204,6 +204,11 @@ fn a_stretched_run_records_its_factor_and_is_repeated_with_it() {
         assert!(notes.contains("multiplied by 1.5") && !notes.contains("modified"), "{notes}");
         let log = fs::read_to_string(at.join(out).join("members/m1.log")).unwrap();
         assert!(log.replace('=', " ").contains("--election-timeout 300"), "{log}");
+        // The members' metrics are usually read once a second.
+        let samples = ticketcd(&["history", "cat", out, "--kind", "metrics"]).current_dir(at).run().stdout.clone();
+        let at_of = |line| serde_json::from_str::<Value>(line).unwrap()["metrics"]["at"].as_u64().unwrap();
+        let (last, intervals) = samples.lines().map(at_of).zip(0..).last().unwrap();
+        assert!(last >= intervals * 1_500_000_000, "{samples}");
     }
 }
 

@@ -257,12 +257,13 @@ impl Worker {
     /// Reads one subscription until it ends; the error is why. A message resets the pause before the next one.
     async fn read_subscription(&mut self, subscription: u32, back_off: &mut Duration) -> Result<Infallible, WatchEnd> {
         let CollectedRange { watched, previous, .. } = &self.remaining;
-        let opened = tokio::time::timeout(OPEN_TIMEOUT, Watch::open_with(&self.client, watched, *previous)).await;
+        let opened = tokio::time::timeout(self.sink.stretched(OPEN_TIMEOUT), Watch::open_with(&self.client, watched, *previous)).await;
         let mut watch = opened.map_err(|_| WatchEnd::NotOpened)?.map_err(failed)?;
         let mut ticks = tokio::time::interval_at(Instant::now() + PROGRESS_INTERVAL, PROGRESS_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let silence_max = self.sink.stretched(SILENCE_MAX);
         // Postponing a timer is much cheaper than registering one for each message.
-        let mut silence = pin!(tokio::time::sleep(SILENCE_MAX));
+        let mut silence = pin!(tokio::time::sleep(silence_max));
         loop {
             let (revision, body) = tokio::select! {
                 message = watch.message() => message?,
@@ -293,7 +294,7 @@ impl Worker {
                 return Err(WatchEnd::Cancelled);
             }
             *back_off = BACK_OFF_MIN;
-            silence.as_mut().reset(Instant::now() + SILENCE_MAX);
+            silence.as_mut().reset(Instant::now() + silence_max);
         }
     }
 }

@@ -17,6 +17,8 @@ use crate::record::Sink;
 
 /// How often a member is read. Its totals show what happened between two samples, so more would add little.
 const PERIOD: Duration = Duration::from_secs(1);
+/// With longer gaps between its samples, the report would take a member for unreachable.
+const PERIOD_MAX: Duration = Duration::from_secs(2);
 
 /// Timeout of a request. A paused member must not delay the next sample.
 const TIMEOUT: Duration = Duration::from_millis(900);
@@ -53,7 +55,7 @@ impl MetricsReader {
 
 /// Reads one member for ever.
 async fn read_on(member: MemberIndex, source: Source, sink: Sink) {
-    let mut ticks = interval(PERIOD);
+    let mut ticks = interval(sink.stretched(PERIOD).min(PERIOD_MAX));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;

@@ -82,7 +82,7 @@ async fn poll(
     mut hurried: watch::Receiver<()>,
     leaving: watch::Receiver<Option<MemberIndex>>,
 ) {
-    let mut ticks = interval(PERIOD);
+    let mut ticks = interval(sink.stretched(PERIOD));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut terms = LeaderTerms::default();
     loop {
@@ -93,7 +93,7 @@ async fn poll(
         }
         let asked = sink.now();
         let is_leaving = *leaving.borrow() == Some(member);
-        let mut status = if is_leaving { None } else { client.status(TIMEOUT).await.ok() };
+        let mut status = if is_leaving { None } else { client.status(sink.stretched(TIMEOUT)).await.ok() };
         let at = sink.now();
         if let Some(status) = &mut status {
             terms.add_leader_term(status, &client).await;

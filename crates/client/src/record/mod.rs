@@ -56,6 +56,8 @@ struct Shared {
     line: tokio::sync::Mutex<()>,
     outstanding: OutstandingCalls,
     guest: OnceLock<Guest>,
+    /// The scenario's `time_scale`.
+    time_factor: OnceLock<f64>,
     /// Whether the events are merged with those of other processes.
     is_merged: bool,
     /// How often the cluster was restored, and the last restore.
@@ -119,6 +121,17 @@ impl Sink {
 
     pub fn clock(&self) -> Clock {
         self.clock
+    }
+
+    /// Sets the factor for [`Self::stretched`]. Only the first call has an effect.
+    pub fn stretch_by(&self, factor: f64) {
+        self.shared.time_factor.get_or_init(|| factor);
+    }
+
+    /// One of ticketcd's own intervals or timeouts, at the pace of the scenario. On a slow machine, work that kept its usual pace would
+    /// take the CPU time that the scenario was slowed down to free.
+    pub fn stretched(&self, time: Duration) -> Duration {
+        self.shared.time_factor.get().map_or(time, |factor| time.mul_f64(*factor))
     }
 
     /// Now, on the run's clock.

@@ -62,7 +62,8 @@ struct ApiWorkload {
     watches: Option<Watches>,
     /// Cleared as soon as a member turns out not to implement `RangeStream`.
     has_range_stream: AtomicBool,
-    large_values_due: Mutex<Instant>,
+    /// `None` during a round. Rounds that overlap would slow each other down until they occupy every client.
+    large_values_due: Mutex<Option<Instant>>,
 }
 
 struct ApiWorker {
@@ -96,7 +97,7 @@ impl ApiWorkload {
             collectors: context.progress.clone(),
             watches: context.watches.clone(),
             has_range_stream: AtomicBool::new(true),
-            large_values_due: Mutex::new(Instant::now()),
+            large_values_due: Mutex::new(Some(Instant::now())),
         }
     }
 
@@ -111,14 +112,9 @@ impl ApiWorkload {
         Ok(())
     }
 
-    /// Returns true if the large values are due to be written, and schedules the next round. Only one caller per round gets true.
+    /// Returns true if the large values are due to be written. Only one caller per round gets true.
     fn claim_large_values_round(&self) -> bool {
-        let mut due = self.large_values_due.lock();
-        let is_due = *due <= Instant::now();
-        if is_due {
-            *due = Instant::now() + LARGE_VALUES_INTERVAL;
-        }
-        is_due
+        self.large_values_due.lock().take_if(|due| *due <= Instant::now()).is_some()
     }
 }
 
@@ -136,7 +132,7 @@ impl ApiWorker {
         let purpose = self.shared.mix.sample(&mut self.rng);
         let sent = self.client.sink().now();
         let responded = match purpose {
-            Purpose::Put if self.shared.claim_large_values_round() => self.write_and_delete_large_values().await,
+            Purpose::Put if self.shared.claim_large_values_round() => self.run_large_values_round().await,
             Purpose::Put => self.generate_and_send(purpose, |requests| Request::Put(requests.random_put())).await,
             Purpose::Delete if self.shared.compacts_recreated_keys() => self.recreate_and_compact().await,
             Purpose::Delete => self.generate_and_send(purpose, |requests| Request::Delete(requests.random_delete())).await,
@@ -207,6 +203,14 @@ impl ApiWorker {
             self.shared.has_range_stream.store(false, Ordering::Relaxed);
         }
         self.generate_and_send(Purpose::Range, |requests| Request::Range(requests.random_range())).await
+    }
+
+    /// Runs the round that this worker has claimed, and schedules the next one.
+    async fn run_large_values_round(&mut self) -> bool {
+        let next = Instant::now() + self.client.sink().stretched(LARGE_VALUES_INTERVAL);
+        let responded = self.write_and_delete_large_values().await;
+        *self.shared.large_values_due.lock() = Some(next);
+        responded
     }
 
     /// Writes the large values, watches and reads them, and then deletes them all in one revision. With their previous values, the

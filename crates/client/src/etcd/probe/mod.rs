@@ -196,7 +196,7 @@ impl Prober {
     pub async fn probe(&self, member: MemberIndex, probe: &Probe) -> bool {
         let allowance = self.allowance(member, probe).await;
         for timeout in TIMEOUTS {
-            let mut session = self.session(member, timeout + allowance);
+            let mut session = self.session(member, self.sink.stretched(timeout + allowance));
             let probed = Box::pin(probe.send(&mut session)).await;
             session.recorded.close().await;
             let is_busy = probed.as_ref().is_err_and(|failure| failure.is_busy);

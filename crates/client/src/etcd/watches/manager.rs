@@ -30,7 +30,7 @@ const DOWN: Duration = Duration::from_millis(500);
 const SILENCE_MAX: Duration = Duration::from_secs(4);
 /// The longest interval between progress requests while the watches are being closed.
 const CLOSING_PROGRESS: Duration = Duration::from_millis(200);
-/// A progress request older than this will get no response: its connection would have been closed.
+/// A progress request older than this has probably been ignored.
 const RESPONSE_MAX: Duration = Duration::from_secs(10);
 /// Capacity of the queue of stream events. It is small, because a message for a watch that is behind holds up to 1,000 revisions.
 const EVENTS_MAX: usize = 256;
@@ -357,7 +357,7 @@ impl WatchManager {
             member,
             channel,
             watchers: BTreeMap::new(),
-            forwarder: Forwarder::start(number, self.clients[member.index()].clone(), is_slow, self.events.clone(), self.sink.clock()),
+            forwarder: Forwarder::start(number, self.clients[member.index()].clone(), is_slow, self.events.clone(), &self.sink),
             read_until: self.sink.now(),
             numbers: Numbers::new(self.takes_ids),
             last_message: now,
@@ -461,8 +461,9 @@ impl WatchManager {
                 stream.last_message = now;
             }
         }
+        let silence_max = self.sink.stretched(SILENCE_MAX).max(every * 3);
         // A stream whose messages wait for this task, because the recorder is slow, is not silent.
-        let is_silent = |stream: &Stream| now - stream.last_message > SILENCE_MAX.max(every * 3) && !stream.forwarder.has_unprocessed();
+        let is_silent = |stream: &Stream| now - stream.last_message > silence_max && !stream.forwarder.has_unprocessed();
         while let Some(silent) = self.streams.iter().position(is_silent) {
             self.close_stream(silent, self.sink.now(), WatchEnd::Silent).await;
         }

@@ -16,7 +16,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::etcd::client::Client;
 use crate::etcd::connection::Remote;
 use crate::etcd::watch::{contents, failed, open_stream_to, response_or_end};
-use crate::record::Clock;
+use crate::record::{Clock, Sink};
 
 /// Longest time for a stream to be set up.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -45,6 +45,7 @@ struct Reader {
     is_slow: bool,
     events: mpsc::Sender<StreamEvent>,
     clock: Clock,
+    open_timeout: Duration,
     /// Messages that the manager has not processed yet; each is counted before it is sent.
     unprocessed: AtomicU64,
     /// Whether nothing more had arrived when it last looked.
@@ -53,10 +54,18 @@ struct Reader {
 
 impl Forwarder {
     /// Starts the task. Its first request must create a watch.
-    pub(super) fn start(stream: u32, client: Client, is_slow: bool, events: mpsc::Sender<StreamEvent>, clock: Clock) -> Self {
+    pub(super) fn start(stream: u32, client: Client, is_slow: bool, events: mpsc::Sender<StreamEvent>, sink: &Sink) -> Self {
+        let (clock, open_timeout) = (sink.clock(), sink.stretched(OPEN_TIMEOUT));
         let (requests, received) = mpsc::unbounded_channel();
-        let reader =
-            Arc::new(Reader { stream, is_slow, events, clock, unprocessed: AtomicU64::new(0), is_waiting: AtomicBool::new(false) });
+        let reader = Arc::new(Reader {
+            stream,
+            is_slow,
+            events,
+            clock,
+            open_timeout,
+            unprocessed: AtomicU64::new(0),
+            is_waiting: AtomicBool::new(false),
+        });
         let of_task = Arc::clone(&reader);
         let task = tokio::spawn(async move {
             let Err(end) = of_task.forward(&client, received).await;
@@ -90,7 +99,7 @@ impl Reader {
         let Some(WatchRequest::Create(first)) = requests.recv().await else { return Err(WatchEnd::NotOpened) };
         let remote = if self.is_slow { Remote::narrow } else { Remote::new };
         let remote = remote(client.endpoint(), client.security());
-        let opened = tokio::time::timeout(OPEN_TIMEOUT, open_stream_to(&remote, first)).await;
+        let opened = tokio::time::timeout(self.open_timeout, open_stream_to(&remote, first)).await;
         let stream = opened.map_err(|_| WatchEnd::NotOpened)?.map_err(failed)?;
         // Concurrently: a slow stream sends while it does not read.
         tokio::select! {

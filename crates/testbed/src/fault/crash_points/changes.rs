@@ -15,7 +15,7 @@ use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest,
 use ticketcd_history::request::{Put, Request, Txn, TxnOp, delete, get};
 use tokio::time::sleep;
 
-use super::operation::{Execution, REQUEST_TIMEOUT, START_TIMEOUT};
+use super::operation::{Execution, START_TIMEOUT};
 
 /// How often a change is made before its crash is given up, because a write of the load came after it each time.
 const ATTEMPTS: u32 = 8;
@@ -147,7 +147,7 @@ impl Series {
         let client = self.execution.client(self.execution.member);
         self.read(client).await?;
         // `Hash` begins with a commit, and adds no entry to the log.
-        match client.call(&Request::Maintenance(MaintenanceRequest::Hash), REQUEST_TIMEOUT).await {
+        match client.call(&Request::Maintenance(MaintenanceRequest::Hash), self.execution.timeout()).await {
             CallOutcome::Ok(response) => Some(response.revision),
             _ => None,
         }
@@ -218,12 +218,12 @@ impl Series {
             }
             Change::MemberAdd => {
                 let before = self.read(client).await?;
-                return add_absent_learner(client, REQUEST_TIMEOUT).await.ok().map(|_| before);
+                return add_absent_learner(client, self.execution.timeout()).await.ok().map(|_| before);
             }
             Change::MemberRemove => {
                 let before = self.read(client).await?;
                 // It takes over the learner that is there.
-                return add_and_remove_learner(client, REQUEST_TIMEOUT).await.ok().map(|()| before);
+                return add_and_remove_learner(client, self.execution.timeout()).await.ok().map(|()| before);
             }
         };
         execution.call(execution.other, request).await
@@ -231,7 +231,7 @@ impl Series {
 
     /// Reads linearizably, and returns the revision.
     async fn read(&self, client: &Client) -> Option<Revision> {
-        Some(client.range(&get(self.execution.key("")), REQUEST_TIMEOUT).await.ok()?.revision)
+        Some(client.range(&get(self.execution.key("")), self.execution.timeout()).await.ok()?.revision)
     }
 }
 

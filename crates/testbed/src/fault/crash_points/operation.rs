@@ -27,7 +27,7 @@ use crate::release::Version;
 use crate::testbed::local::disk::steps::{Action, Beginning, Role, Step, StepFilter};
 use crate::testbed::{Cluster, Disk};
 
-pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a restarted member may take to serve again before its audit is skipped. The fault then goes on waiting for its recovery.
 pub(super) const START_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a WAL segment is filled at most, as when the cluster has lost its quorum.
@@ -251,7 +251,7 @@ impl Execution {
             DiskOperation::Compact => drop(self.maintainer.compact_at(self.compact_at.unwrap_or_default()).await),
             DiskOperation::Defragment => drop(self.maintainer.defragment(vec![self.member]).await),
             DiskOperation::ChangeMembership => {
-                crashed.run_until_cancelled(add_and_remove_learner(self.client(self.other), REQUEST_TIMEOUT)).await;
+                crashed.run_until_cancelled(add_and_remove_learner(self.client(self.other), self.timeout())).await;
             }
             DiskOperation::ChangeState => {}
         }
@@ -270,7 +270,7 @@ impl Execution {
             let request = Request::Compact(Compact { revision: compacted, physical: true });
             self.call(self.member, request).await;
             let keys = self.executor.keys.everything();
-            record_past_events(self.client(self.member), self.member, keys, compacted, REQUEST_TIMEOUT, &self.maintainer.sink).await;
+            record_past_events(self.client(self.member), self.member, keys, compacted, self.timeout(), &self.maintainer.sink).await;
         }
         // The member could not serve unless it had installed the snapshot after all.
         if self.operation != DiskOperation::InstallSnapshot {
@@ -313,8 +313,8 @@ impl Execution {
         let revision = self.put("").await?;
         let mut hashes = Vec::new();
         for client in [member, other].map(|member| self.client(member)) {
-            client.range(&get(self.key("")), REQUEST_TIMEOUT).await.ok()?;
-            hashes.push(client.hash_kv(revision, REQUEST_TIMEOUT).await.ok()?);
+            client.range(&get(self.key("")), self.timeout()).await.ok()?;
+            hashes.push(client.hash_kv(revision, self.timeout()).await.ok()?);
         }
         let is_comparable = hashes[0].compact_revision == hashes[1].compact_revision && hashes[0].compact_revision < revision;
         is_comparable.then_some(FaultEffect::HashCompared { member, other, revision, is_equal: hashes[0].hash == hashes[1].hash })
@@ -343,7 +343,7 @@ impl Execution {
 
     /// Sends a request and records it. Returns the revision of its response.
     pub(super) async fn call(&self, member: MemberIndex, request: Request) -> Option<Revision> {
-        let mut client = RecordingClient::new(self.maintainer.clients.clone(), member, REQUEST_TIMEOUT, self.maintainer.sink.clone());
+        let mut client = RecordingClient::new(self.maintainer.clients.clone(), member, self.timeout(), self.maintainer.sink.clone());
         let response = CallError::response(client.call(Purpose::Settle, &[], request).await);
         client.close().await;
         response.ok().map(|response| response.revision)
@@ -351,7 +351,8 @@ impl Execution {
 
     /// Adds enough entries to the Raft log for a snapshot. They change nothing, so they need not be in the history.
     async fn append_entries(&self) {
-        let append = |client: Client| async move { client.call(&no_op_write(1), REQUEST_TIMEOUT).await };
+        let timeout = self.timeout();
+        let append = |client: Client| async move { client.call(&no_op_write(1), timeout).await };
         // A member takes a snapshot only between two batches of entries.
         for _ in 0..BATCHES_FOR_SNAPSHOT {
             repeat_n(self.client(self.other).clone(), ENTRIES_PER_BATCH).map(append).collect::<JoinSet<_>>().join_all().await;
@@ -361,13 +362,18 @@ impl Execution {
     async fn fill_wal_segment(&self, crashed: &CancellationToken) {
         let (filler, began) = (no_op_write(FILLER_BYTES), Instant::now());
         let is_full = || crashed.is_cancelled() || !self.disk.steps().is_empty();
-        for _ in (0..FILLERS_MAX).take_while(|_| !is_full() && began.elapsed() < FILLING_TIMEOUT) {
-            self.client(self.other).call(&filler, REQUEST_TIMEOUT).await;
+        for _ in (0..FILLERS_MAX).take_while(|_| !is_full() && began.elapsed() < self.maintainer.sink.stretched(FILLING_TIMEOUT)) {
+            self.client(self.other).call(&filler, self.timeout()).await;
         }
     }
 
     async fn await_serving(&self) -> bool {
         self.executor.testbed.await_member_healthy(self.member, START_TIMEOUT).await.is_ok()
+    }
+
+    /// How long a request may take.
+    pub(super) fn timeout(&self) -> Duration {
+        self.maintainer.sink.stretched(REQUEST_TIMEOUT)
     }
 
     pub(super) fn client(&self, member: MemberIndex) -> &Client {
