@@ -34,7 +34,10 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, interrupted: Option<C
     let mut readers = readers::readers(setup, progress, &stop).map_err(unrecordable)?;
     readers.extend(steps);
     let (sink, queues, recorder) = Recorder::with_drivers(readers, setup.info.drivers.len()).map_err(unrecordable)?;
-    sink.stretch_by(setup.time_factor);
+    // The guard of an existing cluster needs frequent samples to brake in time.
+    if setup.guard.is_none() {
+        sink.stretch_by(setup.time_factor);
+    }
     let watch = || interrupt::watch(interrupted.clone(), "healing faults, stopping the load and checking what was recorded");
     let watching = watches_ctrl_c.then(watch).transpose();
     let watching = watching.map_err(|error| RunError::Internal(format!("cannot watch for Ctrl-C: {}", io_reason(&error))))?;
