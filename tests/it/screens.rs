@@ -150,6 +150,7 @@ fn whole_run() -> RunResult {
         requests_met: Some(3_410),
         types_sold_out: 2,
         recovered_after_seconds: None,
+        recovery: None,
         without_sales_seconds: None,
         kind: "kill".to_owned(),
         target: "leader".to_owned(),

@@ -1,5 +1,7 @@
-//! Findings for the tests of reporters.
+//! Findings and actions for the tests of reporters.
 
+use ticketcd_history::MemberIndex;
+use ticketcd_history::fault::{ActionOutcome, ActionResult, FaultAction, ProcessAction, ProcessOperation};
 use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
 
 /// What the ledger reports of one order: a single anomaly of this kind, explained in one sentence, and 4,718 orders as evidence.
@@ -29,4 +31,10 @@ pub(super) fn finding(name: &str, verdict: Verdict, evidence: &[(&str, u64)]) ->
         stock: Vec::new(),
         sales: None,
     }
+}
+
+/// A successful action on a member's process.
+pub(super) fn done_to(member: u8, operation: ProcessOperation) -> FaultAction {
+    let result = ActionResult::Succeeded(ActionOutcome::Done);
+    FaultAction::Process(ProcessAction { member: MemberIndex(member), pid: None, operation, result, etcd: None })
 }

@@ -12,7 +12,7 @@ use crate::measuring::figure::{Figure, Measured, NotMeasured};
 use crate::measuring::latency::line_of;
 use crate::measuring::member_figures::slowest;
 use crate::measuring::metrics::lease_lateness;
-use crate::measuring::windows::longest_recovery;
+use crate::measuring::recovery::Recovery;
 
 /// How sure an interval is, where there are enough runs.
 const CONFIDENCE: f64 = 0.95;
@@ -78,7 +78,10 @@ pub(crate) fn figure(metric: Metric, result: &RunResult) -> Measured {
         // A member without metrics may have needed more.
         Metric::Members(resource) => Ok(exact(resources.most(resource).ok_or(NotMeasured::NoMemberMetrics)?)
             .at_least_if(resources.members.len() < result.members.len())),
-        Metric::Recovery => longest_recovery(result.faults.iter().filter(|fault| fault.start_seconds.is_some())),
+        Metric::Recovery => {
+            let recoveries = result.faults.iter().filter_map(|fault| fault.recovery);
+            Recovery::longest(recoveries).map(Recovery::figure).ok_or(NotMeasured::NoRecovery)
+        }
         Metric::LeaseLateness => lease_lateness(result.lease_expiry),
         Metric::LeaderChanges => Ok(exact(result.leader_changes.ok_or(NotMeasured::NoLeaderReported)? as f64)),
         Metric::AttemptsPerSuccess | Metric::ShedShare | Metric::FailedShare | Metric::UnknownShare | Metric::ConflictShare => {

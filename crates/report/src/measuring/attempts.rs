@@ -33,9 +33,15 @@ impl AttemptsResult {
 }
 
 #[derive(Default)]
+struct Worker {
+    /// Whether its open call is such a transaction.
+    is_swapping: bool,
+    failed_in_a_row: u64,
+}
+
+#[derive(Default)]
 pub(crate) struct Attempts {
-    /// By worker: whether its open call is such a transaction, and how many in a row have failed.
-    workers: FxHashMap<u32, (bool, u64)>,
+    workers: FxHashMap<u32, Worker>,
     counts: AttemptsResult,
 }
 
@@ -44,12 +50,12 @@ impl Attempts {
         match event {
             // Other operations choose their compares at random, or expect them to fail.
             Event::Invoke(invoke) => {
-                self.workers.entry(invoke.id.worker).or_default().0 = class.is_some_and(Class::is_measured)
+                self.workers.entry(invoke.id.worker).or_default().is_swapping = class.is_some_and(Class::is_measured)
                     && matches!(invoke.purpose, Purpose::Purchase | Purpose::Update | Purpose::Delete)
                     && matches!(&invoke.request, Request::Txn(txn) if !txn.compares.is_empty());
             }
             Event::Return(Return { id, outcome: CallOutcome::Ok(Response { body: ResponseBody::Txn { succeeded, .. }, .. }), .. }) => {
-                let Some((true, in_a_row)) = self.workers.get_mut(&id.worker) else { return };
+                let Some(Worker { is_swapping: true, failed_in_a_row: in_a_row }) = self.workers.get_mut(&id.worker) else { return };
                 *in_a_row = if *succeeded { 0 } else { *in_a_row + 1 };
                 self.counts.succeeded += u64::from(*succeeded);
                 self.counts.failed_compares += u64::from(!*succeeded);

@@ -19,7 +19,8 @@ pub struct AvailabilityResult {
     #[serde(default)]
     pub leader_outage: Option<Outage>,
     /// Requests of the load that ended with an error or timed out. An attempt that a client with failover retried is not counted, nor is an
-    /// error that etcd returns for the content of a request, such as a compacted revision.
+    /// error that etcd returns for the content of a request, such as a compacted revision, or a wait that
+    /// `coordination` gives up on purpose.
     pub failed_requests: u64,
 }
 

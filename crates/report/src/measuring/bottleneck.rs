@@ -282,9 +282,12 @@ pub fn decide(resources: &ResourcesResult, pressure: &Pressure) -> LimitResult {
     }
     let Pressure { queued_and_requests: (queued, requests), recorder_wait_share, attempts_lost_share, .. } = *pressure;
     let cpu = CpuShares::of(resources, pressure.members_on_this_host.then_some(pressure.members));
+    let quota = quota(&resources.members);
+    // A full quota refuses writes, however few there are.
+    let demand = if quota.is_some() { Demand::Exceeded } else { pressure.demand };
     // Causes before their effects: a full quota refuses instead of slowing down, and conflicts keep CPUs busy.
     let near = [
-        quota(&resources.members),
+        quota,
         (recorder_wait_share >= RECORDER_WAIT_SHARE).then_some(Limit::Recorder(recorder_wait_share)),
         (queued > 1 && queued as f64 >= QUEUED_SHARE * requests as f64).then_some(Limit::LockQueue { queued, requests }),
         (attempts_lost_share >= ATTEMPTS_LOST_SHARE).then_some(Limit::Conflicts(attempts_lost_share)),
@@ -298,12 +301,11 @@ pub fn decide(resources: &ResourcesResult, pressure: &Pressure) -> LimitResult {
         network(resources),
     ];
     let mut near = near.into_iter().flatten();
-    let limit = match pressure.demand {
-        // A full quota refuses writes, however few there are.
-        demand if demand == Demand::Exceeded || quota(&resources.members).is_some() => near.next().unwrap_or(Limit::NoneNear),
+    let limit = match demand {
+        Demand::Exceeded => near.next().unwrap_or(Limit::NoneNear),
         Demand::KeptUp { offered, shed, excludes_faults } => Limit::KeptUp { offered, shed, excludes_faults },
         Demand::Thinking { waiting_share } => Limit::Thinking { waiting_share },
-        Demand::Exceeded | Demand::NotKnown => Limit::Disturbed,
+        Demand::NotKnown => Limit::Disturbed,
     };
     LimitResult::new(limit, near)
 }

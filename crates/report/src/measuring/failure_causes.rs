@@ -238,7 +238,7 @@ fn has_ended_process(fault: &FaultHistory, member: MemberIndex) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_history::fault::{ActionOutcome, ActionResult, LinkChange};
+    use ticketcd_history::fault::LinkChange;
 
     use super::*;
 
@@ -248,13 +248,7 @@ mod tests {
             members: vec![member],
             from: Some(from * SECOND),
             until: Some(until * SECOND),
-            actions: vec![FaultAction::Process(ProcessAction {
-                member,
-                pid: None,
-                operation,
-                result: ActionResult::Succeeded(ActionOutcome::Done),
-                etcd: None,
-            })],
+            actions: vec![crate::testing::done_to(member.0, operation)],
             ..FaultHistory::default()
         }
     }

@@ -160,7 +160,7 @@ pub fn is_partitioned<'fault>(member: MemberIndex, members: usize, actions: impl
 #[cfg(test)]
 mod tests {
     use ticketcd_history::event::{MemberSample, MemberStatus};
-    use ticketcd_history::fault::{ActionOutcome, ActionResult, FaultTarget, ProcessAction, TargetRole};
+    use ticketcd_history::fault::{FaultTarget, TargetRole};
     use ticketcd_history::member::{MemberEvent, ProcessExit};
 
     use super::*;
@@ -183,16 +183,7 @@ mod tests {
         let fault = |fault, second, stage| Event::Fault(FaultEvent { fault, at: second * SECOND, stage });
         let injected = |action| FaultStage::Injected { members: Vec::new(), actions: vec![action], leader: None };
         let healed = || FaultStage::Healed { actions: Vec::new(), recovered_after: SECOND };
-        let pause = || {
-            let result = ActionResult::Succeeded(ActionOutcome::Done);
-            FaultAction::Process(ProcessAction {
-                member: MemberIndex(1),
-                pid: None,
-                operation: ProcessOperation::Pause,
-                result,
-                etcd: None,
-            })
-        };
+        let pause = || crate::testing::done_to(1, ProcessOperation::Pause);
         let sample = |second, status| Event::Sample(MemberSample { member: MemberIndex(1), at: second * SECOND, status, took: 0 });
         let exited = MemberChange::Exited { exit: ProcessExit::Code(2), expected: false };
         let slow =

@@ -8,9 +8,10 @@ use crate::measuring::figure::{Figure, Measured, NotMeasured, Precision, Timeout
 use crate::measuring::latency::{LatencyLine, due_in, line_of, per_second, succeeded_in};
 use crate::measuring::member_figures::by_member;
 use crate::measuring::operations::Sample;
+use crate::measuring::recovery::Recovery;
 use crate::measuring::statistics::{LoadModel, Statistics};
 use crate::measuring::traffic::Origin;
-use crate::measuring::windows::{Window, longest_recovery};
+use crate::measuring::windows::Window;
 
 pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, latency: &[LatencyLine]) -> Measured {
     let Statistics { timeline, outages, .. } = statistics;
@@ -54,8 +55,9 @@ pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, late
         }
         Metric::Recovery => {
             let is_meant = |index: usize| window.fault == Some(index) || phase == "steady";
-            let faults = timeline.faults.iter().enumerate().filter(|(index, fault)| is_meant(*index) && fault.from.is_some());
-            Ok(longest_recovery(faults.map(|(_, fault)| &fault.described))?.based_on(load.achieved))
+            let faults = timeline.faults.iter().enumerate().filter(|(index, _)| is_meant(*index));
+            let longest = Recovery::longest(faults.filter_map(|(_, fault)| fault.described.recovery));
+            Ok(longest.ok_or(NotMeasured::NoRecovery)?.figure().based_on(load.achieved))
         }
         Metric::Members(resource) => of_members(resource, statistics, window, load.achieved),
         Metric::AttemptsPerSuccess | Metric::ShedShare | Metric::FailedShare | Metric::UnknownShare | Metric::ConflictShare => {

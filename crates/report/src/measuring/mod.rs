@@ -43,6 +43,7 @@ pub mod orders;
 pub(crate) mod outages;
 pub(crate) mod ramp_up;
 pub mod rate_search;
+pub mod recovery;
 pub mod resources;
 pub mod restores;
 pub mod rollback;

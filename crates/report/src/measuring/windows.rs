@@ -14,9 +14,9 @@ use ticketcd_history::{MemberIndex, Nanos};
 use ticketcd_judge::explain::{self, Explain};
 
 use crate::measuring::availability::{AvailabilityResult, Outage};
-use crate::measuring::figure::{Figure, Measured, NotMeasured, Unfinished};
 use crate::measuring::in_flight::InFlight;
 use crate::measuring::leadership::LeadershipLog;
+use crate::measuring::recovery::Recovery;
 use crate::measuring::space_alarm::SpaceAlarm;
 use crate::measuring::steps::StepResult;
 
@@ -47,6 +47,9 @@ pub struct FaultResult {
     /// How long the members it hit took to answer again after it was healed, seconds.
     #[serde(default)]
     pub recovered_after_seconds: Option<f64>,
+    /// What it contributes to the metric `recovery.max`. None if it was not injected, or if its healing included the wait for its members.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery: Option<Recovery>,
     /// The longest time without a sale that began while it was in force, seconds: none when nothing was sold before or after.
     #[serde(default)]
     pub without_sales_seconds: Option<f64>,
@@ -84,16 +87,6 @@ impl FaultResult {
     pub fn without_leader(&self) -> Option<Outage> {
         self.availability.as_ref()?.without_leader()
     }
-}
-
-/// The longest recovery from these injected faults. It is a lower bound if any of them was never recovered from.
-pub(crate) fn longest_recovery<'run>(faults: impl Iterator<Item = &'run FaultResult> + Clone) -> Measured {
-    // These wait for their members as a part of healing, so the time after that says nothing about catching up.
-    let heals_by_waiting =
-        |fault: &&FaultResult| ["new_disk", "force_new_cluster", "restore", "crash_points"].contains(&fault.kind.as_str());
-    let mut recoveries = faults.filter(move |fault| !heals_by_waiting(fault)).map(|fault| fault.recovered_after_seconds);
-    let longest = recoveries.clone().flatten().reduce(f64::max).ok_or(NotMeasured::NoRecovery)?;
-    Ok(Figure::milliseconds(longest * 1e3).at_least_for(recoveries.any(|seconds| seconds.is_none()).then_some(Unfinished::Recovery)))
 }
 
 /// A target with the members that it turned out to be, unless that is obvious: `leader m2`, `m1`, `majority (m1, m3)`, `all`.
@@ -425,6 +418,10 @@ impl FaultHistory {
                 self.actions.extend_from_slice(actions);
                 add_event(described.trouble.insert(explain::not_recovered(actions, reason)));
             }
+        }
+        // An effect may be recorded after the healing.
+        if !matches!(stage, FaultStage::Effect(_)) {
+            self.described.recovery = Recovery::at(stage, &self.actions);
         }
         if self.ended.is_some() {
             // `trouble` already lists what failed.

@@ -53,7 +53,7 @@ pub(crate) fn fault_table(result: &RunResult) -> Table {
             figures.insert(1, fault.step.as_ref().filter(|step| step.seconds > 0.0).map(|step| milliseconds(step.seconds * 1e3)));
         }
         if has_slow_recovery {
-            figures.insert(figures.len() - 1, fault.recovered_after_seconds.map(|took| milliseconds(took * 1e3)));
+            figures.insert(figures.len() - 1, fault.recovery.map(|recovery| recovery.figure().in_cell()));
         }
         let figures = figures.into_iter().map(|cell| cell.unwrap_or_else(|| "–".to_owned()));
         table.row("", String::new(), [format!("{number} {}", fault_name(fault))].into_iter().chain(figures));
@@ -78,7 +78,7 @@ pub(crate) fn fault_table(result: &RunResult) -> Table {
 /// its table has less room.
 fn has_recovered_slowly(fault: &FaultResult, result: &RunResult) -> bool {
     let slow_seconds = if result.kind() == RunKind::Sale { 5.0 } else { 1.0 };
-    fault.recovered_after_seconds.is_some_and(|took| took >= slow_seconds)
+    fault.recovery.is_some_and(|recovery| recovery.seconds >= slow_seconds)
 }
 
 pub(crate) fn in_flight_heading(result: &RunResult) -> &'static str {
@@ -110,7 +110,8 @@ mod tests {
     #[test]
     fn a_slow_recovery_gets_a_column() {
         let text = |took| {
-            let fault = FaultResult { start_seconds: Some(1.0), recovered_after_seconds: Some(took), ..FaultResult::default() };
+            let recovery = Some(crate::measuring::recovery::Recovery { seconds: took, is_lower_bound: false });
+            let fault = FaultResult { start_seconds: Some(1.0), recovery, ..FaultResult::default() };
             fault_table(&RunResult { faults: vec![fault], ..RunResult::default() }).on(Screen::plain(200), 0)
         };
         assert!(text(8.6).contains("recovery") && text(8.6).contains("8.6 s") && !text(0.3).contains("recovery"), "{}", text(8.6));

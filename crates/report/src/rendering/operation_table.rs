@@ -68,7 +68,7 @@ pub(crate) fn legend(result: &RunResult) -> Vec<String> {
     let uncounted = uncounted.into_iter().filter(|(purposes, _)| is_shown(purposes));
     let uncounted = uncounted.map(|(_, kinds)| format!("{kinds} are not part of the load's totals."));
     let is_of_collectors = result.watchers.is_none() && measured_lines(result).any(|line| line.operation == Timed::Delivery(None));
-    let collectors = is_of_collectors.then(|| format!("Watch latency is measured on {OWN_WATCHES}, which are not part of the load."));
+    let collectors = is_of_collectors.then(|| format!("Watch latency is measured on {OWN_WATCHES}, for acknowledged writes only."));
     explain_marks(&figures).into_iter().chain(uncounted).chain(collectors).collect()
 }
 

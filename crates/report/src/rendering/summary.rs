@@ -472,7 +472,7 @@ impl<'run> Summary<'run> {
         let mut shown_figures = Vec::new();
         // The window before a fault can be the window after the previous one.
         let is_repeated = |above: &&LatencyLine, line: &&LatencyLine| {
-            above.phase.starts_with("after") && line.phase.starts_with("before") && above.count == line.count && above.max_ms == line.max_ms
+            above.phase != "steady" && **line == LatencyLine { phase: line.phase.clone(), ..LatencyLine::clone(above) }
         };
         for line in lines.into_iter().filter(shown).dedup_by(is_repeated) {
             let figures = [Statistic::P50, Statistic::P95, Statistic::P99, Statistic::P999, Statistic::Max];

@@ -9,12 +9,11 @@ use rustc_hash::FxHashMap;
 use ticketcd_history::audit::{AuditPage, AuditStage};
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
-use ticketcd_history::read_ahead::ReadAhead;
-use ticketcd_history::reader::{HistoryError, HistoryReader};
+use ticketcd_history::reader::HistoryError;
 use ticketcd_history::request::{KeyValue, Request, TxnOp};
-use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchEvent, WatchOpened, WatchRole};
 use ticketcd_history::{Blob, KeyRange, MemberIndex, Nanos, OrderId, OrderKey, Revision};
+use ticketcd_judge::core::restores::read_again;
 use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Finding};
 
 use crate::deciding::result::groups;
@@ -175,10 +174,7 @@ pub fn gather(directory: &Path, findings: &[Finding]) -> Result<Vec<Surroundings
 }
 
 fn replay(directory: &Path, observe: &mut dyn FnMut(&Event)) -> Result<(), HistoryError> {
-    for events in ReadAhead::new(HistoryReader::open(&RunDir::new(directory).history())?) {
-        events?.iter().for_each(&mut *observe);
-    }
-    Ok(())
+    read_again(directory, &mut |events| events.iter().for_each(&mut *observe))
 }
 
 impl Surroundings {

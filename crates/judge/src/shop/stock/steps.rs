@@ -60,7 +60,7 @@ pub(in crate::shop) fn counter_table(changed: Option<&TicketStock>, at: Nanos, c
 }
 
 /// The log does not say who wrote a revision that has no order in it.
-const UNKNOWN: &str = "unknown";
+const UNKNOWN: &str = "someone";
 
 /// Who changed a ticket type in its last revision, and how. A batch has one row for all its orders.
 fn last_change(ticket: &TicketStock) -> (String, String) {

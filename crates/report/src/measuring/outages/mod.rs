@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use ticketcd_base::settings::metric::Access;
+use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::error_table::Cause;
 use ticketcd_history::event::{Event, Phase};
@@ -45,6 +46,8 @@ struct OpenRequest {
     member: MemberIndex,
     /// None for what needs no consensus, such as a serializable read.
     access: Option<Access>,
+    /// Whether it waits for a lock or an election, and its client may have planned to give up.
+    may_be_given_up: bool,
 }
 
 /// Gathers the availability of the counted load from the event stream.
@@ -59,6 +62,8 @@ pub(crate) struct Outages {
     /// By tick since the counted load began.
     counts: BTreeMap<u64, RequestCounts>,
     failed: Vec<FailedAttempt>,
+    /// By worker, the waits that ended without success. If the operation then succeeds, its client gave up on purpose.
+    ended_waits: FxHashMap<u32, FailedAttempt>,
     retried: u64,
     is_of_program: bool,
 }
@@ -69,6 +74,11 @@ impl Outages {
         match event {
             Event::Invoke(invoke) if class.is_some_and(|class| class.origin.needs_service()) => self.invoked(invoke),
             Event::Program(_) => self.is_of_program = true,
+            Event::QueryClosed(query) => {
+                if let Some(wait) = self.ended_waits.remove(&query.worker).filter(|_| !query.responded) {
+                    self.count_failure(wait, timeline.origin());
+                }
+            }
             Event::Return(returned) => {
                 let Some(request) = self.open.remove(&returned.id.worker) else { return };
                 self.leave(&request);
@@ -90,8 +100,10 @@ impl Outages {
                 service.record_waiting(invoke.sent);
             }
         }
+        let may_be_given_up = matches!(invoke.purpose, Purpose::Lock | Purpose::Election) && invoke.request.queues_at().is_some();
+        let request = OpenRequest { sent: invoke.sent, member: invoke.member, access, may_be_given_up };
         // A call that was dropped has no return.
-        if let Some(dropped) = self.open.insert(invoke.id.worker, OpenRequest { sent: invoke.sent, member: invoke.member, access }) {
+        if let Some(dropped) = self.open.insert(invoke.id.worker, request) {
             self.leave(&dropped);
         }
     }
@@ -116,9 +128,14 @@ impl Outages {
             (true, None) => {}
             (false, _) if returned.retried => self.retried += 1,
             (false, _) => {
-                counts.failed += 1;
                 let cause = FailureCause::of_outcome(&returned.outcome);
-                self.failed.push(FailedAttempt { member: Some(request.member), cause, sent: request.sent, done });
+                let attempt = FailedAttempt { member: Some(request.member), cause, sent: request.sent, done };
+                // A client gives up with a short timeout, or by revoking its lease.
+                let is_undecided = request.may_be_given_up && matches!(cause, FailureCause::Timeout | FailureCause::Other);
+                let failed = if is_undecided { self.ended_waits.insert(returned.id.worker, attempt) } else { Some(attempt) };
+                if let Some(failed) = failed {
+                    self.count_failure(failed, origin);
+                }
             }
         }
         let Some(access) = request.access else { return };
@@ -140,6 +157,11 @@ impl Outages {
                 .filter(|other| other.in_flight == 0 && !other.is_failing)
                 .for_each(|other| other.record_success(success));
         }
+    }
+
+    fn count_failure(&mut self, attempt: FailedAttempt, origin: Nanos) {
+        self.counts.entry((attempt.done - origin) / TICK).or_default().failed += 1;
+        self.failed.push(attempt);
     }
 
     /// How many requests of one kind, or of both, ended in a window.
@@ -182,7 +204,7 @@ impl Outages {
                 let is_open = gaps.last().is_some_and(|last| last.ended >= timeline.last.max(load.until));
                 longest(gaps, is_open)
             }),
-            failed_requests: self.failed.iter().filter(belongs).count() as u64,
+            failed_requests: self.failed.iter().chain(self.ended_waits.values()).filter(belongs).count() as u64,
         }
     }
 

@@ -1,13 +1,14 @@
 use ticketcd_history::MemberIndex;
-use ticketcd_history::annotation::Purpose;
+use ticketcd_history::annotation::QueryClosed;
 use ticketcd_history::call::CallId;
 use ticketcd_history::event::{Ended, FaultEvent, FaultStage, MemberSample, MemberStatus, PhaseBegan};
-use ticketcd_history::fault::Leadership;
+use ticketcd_history::fault::{Leadership, ProcessOperation};
 use ticketcd_history::program::{ProgramChange, ProgramEvent};
 use ticketcd_history::request::{Put, Range, Response, ResponseBody};
 
 use super::*;
 use crate::measuring::statistics::Statistics;
+use crate::testing::done_to;
 
 const MILLISECOND: Nanos = 1_000_000;
 
@@ -148,11 +149,12 @@ fn writes_are_down_while_their_clients_wait_for_the_reads_before_them() {
 
 #[test]
 fn neither_a_retried_attempt_nor_an_error_of_the_api_is_a_failed_request() {
-    let refused = |message: &str| CallOutcome::Refused { code: String::new(), message: message.to_owned() };
+    let refused = |message: &str| CallOutcome::Refused { code: "Unknown".to_owned(), message: message.to_owned() };
     let mut load = Load::default();
     load.serve(get, 10, 10_000);
     load.call(get(), (100, 101), refused("etcdserver: no leader"), true);
     load.call(get(), (200, 201), refused("etcdserver: mvcc: required revision has been compacted"), false);
+    load.call(put(), (10_300, 10_301), refused("election: not leader"), false);
     let statistics = load.statistics();
     let availability = statistics.outages.of_load(&statistics.timeline).unwrap();
     assert_eq!(availability.sentence(), "longest: linearizable reads 10 ms; no request failed because of an outage, 1 retried");
@@ -319,8 +321,13 @@ fn an_outage_in_the_last_moments_is_a_lower_bound_if_the_leader_is_gone() {
 
 #[test]
 fn a_leader_that_keeps_its_role_is_not_lost_because_its_followers_are_silent() {
-    for (leader_id, expected) in [(1, 0), (0, 2_000)] {
+    for (leader_id, are_paused, expected) in [(1, false, 0), (0, false, 2_000), (1, true, 2_000)] {
         let mut load = Load::default();
+        if are_paused {
+            let actions = [1, 2].map(|member| done_to(member, ProcessOperation::Pause)).to_vec();
+            let stage = FaultStage::Injected { members: Vec::new(), actions, leader: None };
+            load.events.push((3_000, Event::Fault(FaultEvent { fault: 0, at: 3_000 * MILLISECOND, stage })));
+        }
         load.report(0, 2_800, Some((1, 2)));
         load.report(3_000, 4_800, None);
         for (_, event) in &mut load.events {
@@ -331,5 +338,22 @@ fn a_leader_that_keeps_its_role_is_not_lost_because_its_followers_are_silent() {
         load.report(5_000, 10_000, Some((1, 2)));
         load.serve(put, 10, 2_990);
         assert_eq!(without_leader(&load.statistics(), "steady"), Some(expected));
+    }
+}
+
+#[test]
+fn a_wait_that_was_given_up_on_purpose_is_no_failed_request() {
+    let down = CallOutcome::Refused { code: "Unavailable".to_owned(), message: "tcp connect error: Connection refused".to_owned() };
+    for (outcome, responded, failed) in
+        [(timeout(), Some(true), 0), (timeout(), Some(false), 1), (timeout(), None, 1), (down, Some(true), 1)]
+    {
+        let (mut load, purpose) = (Load::default(), Purpose::Lock);
+        load.call(Request::Lock { name: "lock".into(), lease: 1 }, (100, 180), outcome, false);
+        if let (_, Event::Invoke(invoke)) = &mut load.events[0] {
+            invoke.purpose = purpose;
+        }
+        let closed = |responded| QueryClosed { worker: 0, purpose, due: 0, sent: 0, done: 180 * MILLISECOND, responded };
+        load.events.extend(responded.map(|responded| (181, Event::QueryClosed(closed(responded)))));
+        assert_eq!(figures(&load.statistics(), "steady").2, failed, "{responded:?}");
     }
 }

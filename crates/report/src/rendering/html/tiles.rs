@@ -154,6 +154,6 @@ fn watch_latency(result: &RunResult) -> Option<Tile> {
     let line = result.latency.iter().find(|line| line.operation == Timed::Delivery(None)).filter(|_| result.tickets.is_none())?;
     let [p50, p99] = [Statistic::P50, Statistic::P99].map(|statistic| line.figure(statistic).with_unit());
     let metric = Metric::Latency { operation: line.operation, clock: line.clock, statistic: Statistic::P99 };
-    let source = if result.watchers.is_none() { format!("; on {OWN_WATCHES}") } else { String::new() };
+    let source = if result.watchers.is_none() { format!("; acknowledged writes, on {OWN_WATCHES}") } else { String::new() };
     Some(Tile::new("p99 watch latency", p99, format!("p50 {p50}{source}")).showing(metric))
 }

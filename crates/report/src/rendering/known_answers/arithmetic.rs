@@ -250,3 +250,14 @@ fn a_steady_rate_is_steady_in_the_last_second_too() {
         series.iter().for_each(|second| assert_near(second.per_second(second.achieved), 100.0));
     }
 }
+
+#[test]
+fn a_stall_at_the_start_does_not_excuse_one_at_the_end() {
+    let mut history = History::lasting(3_000 * MS);
+    history.arrivals = Some(OPEN_LOOP);
+    history.fault(0, 1_000 * MS);
+    for due in (0..300).map(|number| number * 10 * MS) {
+        history.query(Purpose::Put, due, if due < 2_100 * MS { due.max(1_000 * MS) + MS } else { 3_001 * MS }, &[]);
+    }
+    assert_eq!(history.into_run().report.result.load.operations_per_second, 70.0);
+}

@@ -4,7 +4,7 @@ use ticketcd_base::terminal::Screen;
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose, QueryClosed};
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberSample, MemberStatus, ShedOperation};
-use ticketcd_history::fault::{ActionOutcome, ActionResult, FaultAction, ProcessAction, ProcessOperation};
+use ticketcd_history::fault::{FaultAction, NotRecovered, ProcessOperation};
 use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceRequest};
 use ticketcd_history::member::{MemberChange, MemberEvent, ProcessExit};
 use ticketcd_history::metrics::{Bucket, MemberMetrics, MetricsSample};
@@ -118,8 +118,7 @@ fn a_stall_is_pointed_out_although_the_p99_hides_it() {
 #[test]
 fn an_fsync_that_a_pause_interrupted_is_no_disk_stall() {
     let mut history = cluster([FAST, &[(2, 900), (8_192, 1)], FAST], 0, [0; 3]);
-    let (member, result) = (MemberIndex(1), ActionResult::Succeeded(ActionOutcome::Done));
-    let pause = FaultAction::Process(ProcessAction { member, pid: None, operation: ProcessOperation::Pause, result, etcd: None });
+    let (member, pause) = (MemberIndex(1), crate::testing::done_to(1, ProcessOperation::Pause));
     let stage = FaultStage::Injected { members: vec![member], actions: vec![pause], leader: None };
     history.events.push(Event::Fault(FaultEvent { fault: 0, at: SECOND, stage }));
     let run = history.into_run();
@@ -343,7 +342,7 @@ fn the_first_member_that_returns_is_not_shown_as_slow_for_the_outage_of_all() {
         summary::render(&run.report.result, Screen::plain(200)).split_whitespace().collect::<Vec<_>>().join(" ")
     };
     let (all, one) = (text(&[0, 1, 2]), text(&[1]));
-    assert!(all.contains("m2 4.0 ms") && all.contains("without a quorum"), "{all}");
+    assert!(all.contains("m2 4.0 ms") && all.contains("leave out 82 of 154 operations, which ran without a quorum"), "{all}");
     assert!(one.contains("m2 2.0 s") && !one.contains("without a quorum"), "{one}");
 }
 
@@ -355,4 +354,41 @@ fn a_leader_change_that_no_member_counted_is_explained() {
     }
     let text = summary::render(&history.into_run().report.result, Screen::plain(200));
     assert!(text.contains("The cluster had 1 leader change."), "{text}");
+}
+
+#[test]
+fn only_a_recent_restart_excuses_a_member_that_was_not_measured() {
+    for (second, outcome) in [(2, Unknown), (9, Met)] {
+        let mut history = cluster([FAST; 3], 0, [0; 3]);
+        history.events.retain(|event| !matches!(event, Event::Metrics(sample) if sample.member.0 == 1 && sample.at > 0));
+        let change = MemberChange::Started { incarnation: 2, pid: 7 };
+        history.events.push(Event::Member(MemberEvent { member: MemberIndex(1), at: second * SECOND, change }));
+        assert_eq!(history.into_run().decide("members.fsync.max below 8ms").outcome, outcome);
+    }
+}
+
+#[test]
+fn a_short_stall_long_after_a_fault_does_not_belong_to_it() {
+    let mut history = History::lasting(10 * SECOND);
+    (0..9).for_each(|second| history.metrics(0, 1, second, fsyncs(&[(2, 10 * second.min(3))])));
+    history.metrics(0, 1, 9, fsyncs(&[(2, 30), (256, 1)]));
+    history.fault(500 * MS, 3_500 * MS);
+    assert_eq!(history.into_run().decide("members.fsync.max below 8ms during fault 1").outcome, Met);
+}
+
+#[test]
+fn a_recovery_that_never_ends_is_a_lower_bound_and_one_within_the_healing_is_not_measured() {
+    let outcomes = |end: FaultStage| {
+        let mut history = History::lasting(10 * SECOND);
+        let injected = FaultStage::Injected { members: Vec::new(), actions: Vec::new(), leader: None };
+        history.events.extend([(SECOND, injected), (9 * SECOND, end)].map(|(at, stage)| Event::Fault(FaultEvent { fault: 0, at, stage })));
+        let run = history.into_run();
+        ["5s", "7s"].map(|bound| run.decide(&format!("recovery.max below {bound}")).outcome)
+    };
+    let healed = |actions| FaultStage::Healed { actions, recovered_after: 6 * SECOND };
+    assert_eq!(outcomes(healed(Vec::new())), [Missed, Met]);
+    let reason = NotRecovered::Unhealthy { missing: Vec::new(), waited: 6 * SECOND };
+    assert_eq!(outcomes(FaultStage::NotRecovered { actions: Vec::new(), reason }), [Missed, Unknown]);
+    let crash = FaultAction::CrashPoint { member: MemberIndex(0), operation: String::new(), step: String::new(), steps: Vec::new() };
+    assert_eq!(outcomes(healed(vec![crash])), [Unknown; 2]);
 }
