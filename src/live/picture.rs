@@ -25,6 +25,8 @@ const SECONDS_SHOWN: usize = 60;
 const NEWS_SHOWN: usize = 4;
 /// How many kinds of tickets are shown: the ones that are sold out first.
 const TICKETS_SHOWN: usize = 5;
+/// How many faults are shown: those in force, and then the next ones.
+const FAULTS_SHOWN: usize = 20;
 
 /// What the page shows.
 #[derive(Debug, Default, Serialize)]
@@ -176,7 +178,7 @@ impl Painter {
         self.begin_second(sample.done() / nanos(Duration::from_secs(1)));
         self.second.responded += u64::from(sample.outcome.is_success());
         self.second.failed += u64::from(sample.outcome.is_failure());
-        self.response_times.extend(sample.microseconds(Clock::Response).map(|microseconds| Nanos::from(microseconds) * 1_000));
+        self.response_times.extend(sample.microseconds(Clock::Response).map(|microseconds| microseconds * 1_000));
     }
 
     /// Completes every second before this one.
@@ -242,7 +244,7 @@ impl Painter {
             orders: self.state.orders(),
             tickets: self.tickets(on_sale),
             load: self.load.iter().copied().collect(),
-            faults: faults.collect(),
+            faults: faults.sorted_by_key(|fault| !fault.in_force).take(FAULTS_SHOWN).collect(),
             news: self.news.clone(),
         }
     }

@@ -5,10 +5,12 @@ use ticketcd_base::settings::metric::Unit;
 pub use ticketcd_judge::explain::quantity::{count, counted, duration};
 
 pub const MIB: f64 = 1_048_576.0;
+/// A run is long from this length on: an hour, and some slack for a load that is extended. Such times are shown in hours and days.
+pub(crate) const LONG_SECONDS: f64 = 3_900.0;
 
 /// A rate: `270/s`, `0.5/s`.
 pub fn rate(per_second: f64) -> String {
-    format!("{}/s", rounded(per_second))
+    if per_second > 0.0 && per_second < 0.05 { "under 0.1/s".to_owned() } else { format!("{}/s", rounded(per_second)) }
 }
 
 /// A value with its unit: `3.8 ms`, `270/s`, `60%`.
@@ -26,13 +28,24 @@ pub fn with_unit(value: f64, unit: Unit) -> String {
 
 /// A time in milliseconds: `3.8 ms`, `12 ms`, `1.4 s`.
 pub fn milliseconds(value: f64) -> String {
+    if value > LONG_SECONDS * 1e3 {
+        return seconds(value / 1e3);
+    }
     // Compared as rounded: 999.6 ms is 1.0 s.
     if value.round() >= 1_000.0 { format!("{:.1} s", value / 1_000.0) } else { format!("{} ms", rounded(value)) }
 }
 
-/// A time in seconds: `1.4 s`, `2,934.8 s`.
+/// A time from seconds: `1.4 s`, `2,934.8 s`, `2 h 5 min`, `7 d`.
 pub fn seconds(value: f64) -> String {
-    format!("{} s", tenths(value))
+    if value > LONG_SECONDS { in_minutes(value) } else { format!("{} s", tenths(value)) }
+}
+
+/// A time from seconds, to the nearest minute: `40 min`, `3 d 4 h`.
+pub(crate) fn in_minutes(seconds: f64) -> String {
+    match (seconds / 60.0).round() as u64 {
+        0 => "0 min".to_owned(),
+        minutes => nonzero_counts(&[(minutes / 1_440, "d"), (minutes / 60 % 24, "h"), (minutes % 60, "min")]).join(" "),
+    }
 }
 
 /// A figure with one decimal, for a table whose heading has the unit: `3.8`, `1,160.2`.
@@ -154,9 +167,9 @@ mod tests {
 
     #[test]
     fn figures_have_units_and_separators() {
-        assert_eq!([0.0, 0.5, 9.96, 270.4, 15_419.0].map(rate), ["0/s", "0.5/s", "10/s", "270/s", "15,419/s"]);
+        assert_eq!([0.0, 0.01, 0.5, 9.96, 270.4, 15_419.0].map(rate), ["0/s", "under 0.1/s", "0.5/s", "10/s", "270/s", "15,419/s"]);
         assert_eq!([3.84, 12.4, 999.6, 1_449.0].map(milliseconds), ["3.8 ms", "12 ms", "1.0 s", "1.4 s"]);
-        assert_eq!([1.36, 2_934.8].map(seconds), ["1.4 s", "2,934.8 s"]);
+        assert_eq!([1.36, 2_934.8, 7_500.0, 604_799.0].map(seconds), ["1.4 s", "2,934.8 s", "2 h 5 min", "7 d"]);
         assert_eq!([0.2, 119.0, 120.0, 40_000.0, 300_000.0].map(time_left), ["1 s", "119 s", "2 minutes", "11 hours", "3 days"]);
         assert_eq!([0.25, 3.12].map(size), ["256 KiB", "3.1 MiB"]);
         assert_eq!([3.84, 1_160.24].map(tenths), ["3.8", "1,160.2"]);

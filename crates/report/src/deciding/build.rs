@@ -28,11 +28,11 @@ use crate::deciding::rollback::Revisions;
 use crate::deciding::statement::notes::Note;
 use crate::deciding::terms::Terms;
 use crate::deciding::waivers::{WaiverResult, WaiverState};
-use crate::deciding::{capacity, flaws, objectives};
+use crate::deciding::{capacity, flaws, long_run, objectives};
 use crate::measuring::bottleneck::{self, Demand, Pressure, Slowdown};
 use crate::measuring::coverage_points::CoveragePoints;
 use crate::measuring::delivery::Deliveries;
-use crate::measuring::latency::{self, Clock};
+use crate::measuring::latency::{self, Clock, Order};
 use crate::measuring::list_sizes::ListSizes;
 use crate::measuring::member_outages::MemberOutages;
 use crate::measuring::member_remarks::Evidence;
@@ -40,7 +40,7 @@ use crate::measuring::resources::ResourcesResult;
 use crate::measuring::restores::RestoreResult;
 use crate::measuring::statistics::{LoadModel, Statistics};
 use crate::measuring::windows::{FaultHistory, FaultResult, Timeline};
-use crate::measuring::{member_figures, series, upgrade};
+use crate::measuring::{drift, member_figures, series, upgrade};
 
 /// A run directory cannot be judged.
 #[derive(Debug, thiserror::Error)]
@@ -100,7 +100,6 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     let (mut judgement, restores) = judge_history(directory, &info, |event| {
         statistics.observe(event);
         coverage_points.observe(event);
-        revisions.observe(event);
         list_sizes.observe(event);
         member_outages.observe(event);
         walkthroughs.observe(event);
@@ -133,11 +132,15 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     let record_lacks = flaws::sentence(&judgement.flaws, statistics.ended);
     result.program = program.map(|program| program.finish(&result.checks, &result.known, &judgement.faults, record_lacks.is_none()));
     decide(&mut result, &statistics, kind == RunKind::Sale, record_lacks.as_deref(), scenario.as_ref().err().map(String::as_str));
-    revisions.explain(&mut result);
+    if Revisions::may_explain(&result) {
+        read_again(directory, &mut |events| events.iter().for_each(|event| revisions.observe(event)))?;
+        revisions.explain(&mut result);
+    }
     // A flaw of the record is reported once: as a note, unless it is already the first reason.
     let record_lacks = record_lacks.filter(|lack| result.reasons.first() != Some(lack));
     let of_restored = restored.map(|restored| Note::of_restored(restored, &result)).into_iter().flatten();
     result.notes.splice(0..0, of_restored.map(|note| note.to_string()).chain(record_lacks));
+    long_run::condense(&mut result);
     Ok(Report { result, statistics, losses, directory: directory.to_owned() })
 }
 
@@ -204,8 +207,9 @@ fn add_measurements(result: &mut RunResult, statistics: &Statistics, kind: RunKi
     result.load.in_flight_peak = timeline.load().map(|load| statistics.in_flight.peak(&load));
     result.faults = faults(statistics);
     result.availability = statistics.outages.of_load(timeline);
-    let measure = if kind == RunKind::Program { latency::measure_by_frequency } else { latency::measure };
-    (result.latency, result.distributions) = measure(&statistics.samples, &timeline.windows());
+    let order = if kind == RunKind::Program { Order::ByFrequency } else { Order::OfMetrics };
+    let windows = timeline.windows_up_to(long_run::listed_faults(result));
+    (result.latency, result.distributions) = latency::measure(&statistics.samples, &windows, order);
     result.latency.extend(statistics.deliveries.lines(result.load.seconds));
     result.watchers = statistics.deliveries.watchers(result.load.seconds);
     result.resources = timeline.load().map(|load| statistics.resources.during(&load)).unwrap_or_default();
@@ -229,7 +233,7 @@ fn add_member_figures(result: &mut RunResult, statistics: &Statistics) {
         outages: &result.member_outages,
         operation: result.measured_main(Clock::Service).map(|line| line.operation),
     };
-    result.member_remarks = members.remarks();
+    (result.member_remarks, result.drift) = (members.remarks(), drift::measure(statistics, members.operation));
 }
 
 /// What the diagnoses of the whole load may rest on.
@@ -367,8 +371,7 @@ fn tickets(sales: &TicketSales, timeline: &Timeline) -> TicketsResult {
 
 fn faults(statistics: &Statistics) -> Vec<FaultResult> {
     let since = |at| statistics.timeline.seconds(at);
-    // They are sorted, which takes a while for millions of them.
-    let sales = if statistics.timeline.faults.is_empty() { Vec::new() } else { series::sales(statistics) };
+
     // Why a fault was not injected, where the record has no reason.
     let never_due = format!("the run {} before the fault was due", if statistics.interrupted { "was interrupted" } else { "ended" });
     let end = |history: &FaultHistory| history.until.unwrap_or(Nanos::MAX);
@@ -382,7 +385,7 @@ fn faults(statistics: &Statistics) -> Vec<FaultResult> {
         failed_operations: history.from.map(|_| failed_operations[index]),
         start_seconds: history.from.map(since),
         end_seconds: history.until.map(since),
-        without_sales_seconds: history.from.and_then(|from| series::without_sales(&sales, from, history.until)),
+        without_sales_seconds: history.from.and_then(|from| series::without_sales(&statistics.sales, from, history.until)),
         trouble: history.described.trouble.clone().or_else(|| history.from.is_none().then(|| never_due.clone())),
         ..history.described.clone()
     };

@@ -14,7 +14,7 @@ use crate::deciding::result::{RunResult, RunVerdict};
 use crate::deciding::terms::Terms;
 use crate::measuring::bottleneck::{self, Demand, LimitKind, Pressure, Slowdown};
 use crate::measuring::figure::{Figure, Measured, NotMeasured};
-use crate::measuring::latency::{self, Clock, LatencyLine, Statistic, due_in, main_line, per_second, succeeded_in};
+use crate::measuring::latency::{self, Clock, LatencyLine, Statistic, main_line, per_second, succeeded_in};
 use crate::measuring::metrics;
 use crate::measuring::operations::OutcomeCounts;
 use crate::measuring::rate_search::{CapacityResult, CapacityStep, Search, StepOutcome};
@@ -71,7 +71,7 @@ pub(crate) fn of_the_run(terms: &Terms) -> Vec<Objective> {
 /// Judges the last step, as soon as it is recorded.
 pub fn judge_last(objectives: &[Objective], statistics: &Statistics) -> Option<StepOutcome> {
     let (window, step) = statistics.timeline.step_windows().zip(&statistics.timeline.steps).last()?;
-    let (lines, _) = latency::measure(&statistics.samples, std::slice::from_ref(&window));
+    let (lines, _) = latency::measure(&statistics.samples, std::slice::from_ref(&window), latency::Order::OfMetrics);
     Some(outcome(&judge_step(window, step, objectives, statistics, &lines)))
 }
 
@@ -79,15 +79,15 @@ pub fn judge_last(objectives: &[Objective], statistics: &Statistics) -> Option<S
 fn judge_step(window: Window, step: &RateStep, objectives: &[Objective], statistics: &Statistics, lines: &[LatencyLine]) -> CapacityStep {
     let share = |part: u64, all: u64| part as f64 / all.max(1) as f64;
     let mut outcomes = OutcomeCounts::default();
-    due_in(&statistics.samples, &window).filter(|sample| sample.is_load()).for_each(|sample| outcomes.add(sample.outcome));
+    statistics.samples.due(window.due()).filter(|sample| sample.is_load()).for_each(|sample| outcomes.add(sample.outcome));
     // The step's own count includes the operations that were held back.
     let is_slowed = step.shed > outcomes.shed && statistics.was_slowed();
     // An older record has the shed operations of a step only in the step's own count.
     outcomes.shed = outcomes.shed.max(step.shed);
     let failed_share = share(outcomes.failed(), outcomes.ended());
     let shed_share = share(outcomes.shed, outcomes.due());
-    let (succeeded, _) = succeeded_in(statistics.samples.iter().filter(|sample| sample.is_load()), &window);
-    let succeeded_per_second = per_second(succeeded, &window);
+    let (succeeded, _) = succeeded_in(&statistics.samples, &window);
+    let succeeded_per_second = per_second(succeeded, window.seconds());
 
     let mut missed: Vec<String> = Vec::new();
     if shed_share > LOST_SHARE_MAX {

@@ -7,13 +7,14 @@ use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, Verdict};
 use ticketcd_judge::etcd::divergence;
 use ticketcd_judge::known_bugs::{FollowOnFailures, KnownBug};
 
+use crate::deciding::long_run::FAULTS_MAX;
 use crate::deciding::objectives::ObjectiveOutcome;
 use crate::deciding::program::ProgramResult;
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::deciding::statement::Statement;
 use crate::deciding::waivers::{WaiverResult, cut_short_by, is_waived, standing};
 use crate::measuring::in_flight::InFlight;
-use crate::measuring::statistics::{self, LoadModel, LoadResult, Statistics};
+use crate::measuring::statistics::{LoadModel, LoadResult, Statistics};
 
 /// A run that sheds more than this share of its undisturbed load did not test its scenario.
 const SHED_SHARE_MAX: f64 = 0.5;
@@ -135,7 +136,7 @@ fn reasons_invalid<'run>(result: &RunResult, statistics: &'run Statistics, is_sa
         return reasons;
     }
     reasons.extend(statistics.in_flight_min.and_then(|minimum| too_few_in_flight(result, minimum, is_sale)));
-    let not_injected = (1..).zip(&statistics.timeline.faults).filter(|(_, fault)| fault.not_injected);
+    let not_injected = (1..).zip(&statistics.timeline.faults).filter(|(_, fault)| fault.not_injected).take(FAULTS_MAX);
     reasons.extend(not_injected.map(|(number, fault)| Statement::FaultNotInjected(number, &fault.described)));
     if reasons.is_empty() && load.achieved == 0 {
         reasons.push(Statement::NothingCompleted(statistics.stopped.as_ref()));
@@ -171,7 +172,12 @@ fn nothing_succeeded(load: &LoadResult) -> Option<Statement<'_>> {
 
 /// Where most operations fail and no fault explains it, the checks cover only the few that succeeded.
 fn most_failed<'run>(statistics: &Statistics, load: &'run LoadResult) -> Option<Statement<'run>> {
-    let statistics::Ended { all, failed } = statistics.undisturbed();
+    // This spares a healthy run a pass over its operations.
+    if load.failed_operations == Some(0) {
+        return None;
+    }
+    let undisturbed = statistics.undisturbed();
+    let (all, failed) = (undisturbed.ended(), undisturbed.failed());
     (failed as f64 > FAILED_SHARE_MAX * all as f64).then_some(Statement::MostFailed { failed, all, load })
 }
 
@@ -411,7 +417,7 @@ mod tests {
         assert_eq!((most_failed.verdict, most_failed.exit_code), (RunVerdict::Unknown, 2));
         assert!(most_failed.reasons[0].starts_with("While no fault was active, 1 of 1 operations failed"), "{:?}", most_failed.reasons);
         let mut during_a_fault = load_of(OrderOutcome::Unknown);
-        during_a_fault.timeline.faults.push(FaultHistory { from: Some(5), ..FaultHistory::default() });
+        during_a_fault.timeline = during_a_fault.timeline.with_faults(vec![FaultHistory { from: Some(5), ..FaultHistory::default() }]);
         let reasons = decided(&pass, &during_a_fault).reasons;
         assert!(reasons.len() == 1 && reasons[0].starts_with("No operation succeeded in the measurement window (1 failed)"), "{reasons:?}");
         let (purpose, responded) = (Purpose::Search, true);

@@ -111,7 +111,7 @@ mod tests {
 
     fn judged_by(objective: Objective) -> ObjectiveResult {
         let statistics = statistics();
-        let (latency, _) = latency::measure(&statistics.samples, &statistics.timeline.windows());
+        let (latency, _) = latency::measure(&statistics.samples, &statistics.timeline.windows(), latency::Order::OfMetrics);
         judge(&[objective], &statistics, &latency).remove(0)
     }
 

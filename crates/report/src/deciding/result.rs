@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use chrono::{DateTime, Utc};
 use schemars::JsonSchema;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::printable;
 use ticketcd_history::impact::Impact;
@@ -21,7 +22,9 @@ use crate::deciding::waivers::{WaiverResult, standing};
 use crate::measuring::availability::LoadAvailability;
 use crate::measuring::bottleneck::LimitResult;
 use crate::measuring::coverage::Coverage;
+use crate::measuring::drift::DriftResult;
 use crate::measuring::drivers::DriverResult;
+use crate::measuring::fault_kinds::FaultKindResult;
 use crate::measuring::latency::{Clock, LatencyLine, PercentileDistribution, main_line};
 use crate::measuring::leadership::LeaderPeriod;
 use crate::measuring::member_figures::MemberFigures;
@@ -114,7 +117,7 @@ pub struct RunResult {
     #[serde(default)]
     #[serde(rename = "spectra")]
     pub distributions: Vec<PercentileDistribution>,
-    /// The counted load, second by second.
+    /// The counted load, second by second. A load of more than 65 minutes has at most 600 longer intervals.
     #[serde(default)]
     pub series: Vec<SecondResult>,
     /// The latency at each member, and each member's figures over time.
@@ -123,6 +126,9 @@ pub struct RunResult {
     /// What stands out about the members: a slow one, slow disks, or a database or memory that keeps growing.
     #[serde(default)]
     pub member_remarks: Vec<MemberRemark>,
+    /// Whether memory, database size or latency drifted; none for a load of less than 30 minutes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drift: Option<DriftResult>,
     /// Elections that produced a leader in the measurement window; none if no member ever reported a leader.
     #[serde(default)]
     pub leader_changes: Option<u64>,
@@ -137,6 +143,12 @@ pub struct RunResult {
     pub member_outages: Vec<MemberOutage>,
     /// What broke.
     pub faults: Vec<FaultResult>,
+    /// All faults by kind, if there are more than 100.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub fault_kinds: Vec<FaultKindResult>,
+    /// What the lists leave out, if the load lasted more than 65 minutes. The verdict, the totals and the objectives cover everything.
+    #[serde(default, skip_serializing_if = "Omitted::is_nothing")]
+    pub omitted: Omitted,
     /// The steps of an upgrade under load: members whose etcd was replaced, and changes of the cluster version. Each is a fault, too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub upgrade: Vec<UpgradeStepResult>,
@@ -181,7 +193,29 @@ pub struct RunResult {
     pub notes: Vec<String>,
 }
 
+/// How many of the later entries are missing from the lists of a long run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Omitted {
+    /// From `faults`. Their phases are missing from `latency` and `spectra` too.
+    pub faults: u64,
+    /// From `leadership`.
+    pub leadership: u64,
+    /// From `member_outages`.
+    pub member_outages: u64,
+}
+
+impl Omitted {
+    fn is_nothing(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
 impl RunResult {
+    /// The time that each entry of `series` covers.
+    pub(crate) fn interval_seconds(&self) -> u64 {
+        self.series.get(1).map_or(1, |interval| interval.second.max(1))
+    }
+
     /// The finding of the check with this name, if that check ran.
     pub(crate) fn finding(&self, check: &str) -> Option<&Finding> {
         self.checks.iter().find(|finding| finding.name == check)
@@ -200,7 +234,11 @@ impl RunResult {
 
     /// The failed operations that no fault explains.
     pub(crate) fn unexplained_failures(&self) -> u64 {
-        self.load.failed_operations.unwrap_or(0).saturating_sub(self.faults.iter().filter_map(|fault| fault.failed_operations).sum())
+        let explained = match self.fault_kinds.as_slice() {
+            [] => self.faults.iter().filter_map(|fault| fault.failed_operations).sum(),
+            kinds => kinds.iter().map(|kind| kind.failed_operations).sum(),
+        };
+        self.load.failed_operations.unwrap_or(0).saturating_sub(explained)
     }
 
     pub(crate) fn kind(&self) -> RunKind {
@@ -367,8 +405,23 @@ pub struct ReleaseResult {
 /// The result as people read it: no text in it holds a character that a terminal or a browser obeys instead of showing it. Reporters
 /// for people read this one, and `result.json` is written from the exact one.
 pub fn with_escaped_text(result: &RunResult) -> RunResult {
-    // Only numbers that JSON does not have, such as infinity, do not come back; no figure of a result is one.
-    let mut escaped = printable::facts(result).unwrap_or_else(|| result.clone());
+    fn escape<T: Serialize + DeserializeOwned>(part: T) -> T {
+        // Only numbers that JSON does not have, such as infinity, do not come back; no figure of a result is one.
+        printable::facts(&part).unwrap_or(part)
+    }
+    fn take_escaped<T: Serialize + DeserializeOwned>(list: &mut Vec<T>) -> Vec<T> {
+        std::mem::take(list).into_iter().map(escape).collect()
+    }
+    // Escaping needs many times the memory of what it escapes, so the long lists go entry by entry.
+    let mut rest = result.clone();
+    let mut escaped = RunResult {
+        series: take_escaped(&mut rest.series),
+        latency: take_escaped(&mut rest.latency),
+        distributions: take_escaped(&mut rest.distributions),
+        member_figures: take_escaped(&mut rest.member_figures),
+        faults: take_escaped(&mut rest.faults),
+        ..escape(rest)
+    };
     // An aim is not serialised, and has only ticketcd's own words.
     escaped.faults.iter_mut().zip(&result.faults).for_each(|(escaped, exact)| escaped.aim.clone_from(&exact.aim));
     escaped

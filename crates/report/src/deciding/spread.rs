@@ -80,7 +80,8 @@ pub(crate) fn figure(metric: Metric, result: &RunResult) -> Measured {
             .at_least_if(resources.members.len() < result.members.len())),
         Metric::Recovery => {
             let recoveries = result.faults.iter().filter_map(|fault| fault.recovery);
-            Recovery::longest(recoveries).map(Recovery::figure).ok_or(NotMeasured::NoRecovery)
+            let of_kinds = result.fault_kinds.iter().filter_map(|kind| kind.recovery);
+            Recovery::longest(recoveries.chain(of_kinds)).map(Recovery::figure).ok_or(NotMeasured::NoRecovery)
         }
         Metric::LeaseLateness => lease_lateness(result.lease_expiry),
         Metric::LeaderChanges => Ok(exact(result.leader_changes.ok_or(NotMeasured::NoLeaderReported)? as f64)),

@@ -61,6 +61,7 @@ impl Attempts {
                 self.counts.failed_compares += u64::from(!*succeeded);
                 self.counts.failed_in_a_row_max = self.counts.failed_in_a_row_max.max(*in_a_row);
             }
+            Event::WorkerClosed(closed) => drop(self.workers.remove(&closed.worker)),
             _ => {}
         }
     }

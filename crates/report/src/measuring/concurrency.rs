@@ -5,25 +5,39 @@
 
 use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
+use serde::{Deserialize, Serialize};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::Invoke;
 use ticketcd_history::event::Event;
 use ticketcd_history::{Nanos, OrderKey};
 
 use crate::measuring::in_flight::InFlight;
+use crate::measuring::spool::Spool;
 use crate::measuring::traffic::Class;
 use crate::measuring::windows::{SECOND, Window};
 
 const RESOLUTION: Nanos = SECOND / 1_000;
 
 /// How the counts changed within a millisecond.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 struct Change {
     orders: i32,
     transactions: i32,
     requests: i32,
     requests_sent: u32,
     queued: i32,
+}
+
+impl Change {
+    fn plus(self, other: Self) -> Self {
+        Self {
+            orders: self.orders + other.orders,
+            transactions: self.transactions + other.transactions,
+            requests: self.requests + other.requests,
+            requests_sent: self.requests_sent + other.requests_sent,
+            queued: self.queued + other.queued,
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -34,14 +48,14 @@ struct OpenRequest {
 }
 
 /// Gathers the beginnings and ends of orders and requests from the event stream.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Concurrency {
     /// When each open order began.
     orders: FxHashMap<OrderKey, Nanos>,
     /// By worker: its calls follow each other.
     requests: FxHashMap<u32, OpenRequest>,
     /// By the full millisecond at which they first count.
-    changes: FxHashMap<u64, Change>,
+    changes: Spool<(Nanos, Change)>,
 }
 
 impl Concurrency {
@@ -88,12 +102,12 @@ impl Concurrency {
     }
 
     fn change(&mut self, at: Nanos) -> &mut Change {
-        self.changes.entry(at.div_ceil(RESOLUTION)).or_default()
+        self.changes.slot(at.div_ceil(RESOLUTION).saturating_mul(RESOLUTION))
     }
 
     pub(crate) fn curve(&self) -> ConcurrencyCurve {
         let mut last = Point::default();
-        let advance = |(millisecond, change): (&u64, &Change)| {
+        let advance = |(at, change): (Nanos, Change)| {
             let InFlight { orders, transactions, requests } = last.in_flight;
             let in_flight = InFlight {
                 orders: orders.saturating_add_signed(change.orders.into()),
@@ -101,21 +115,17 @@ impl Concurrency {
                 requests: requests.saturating_add_signed(change.requests.into()),
             };
             let requests_sent = last.requests_sent + u64::from(change.requests_sent);
-            last = Point {
-                at: millisecond.saturating_mul(RESOLUTION),
-                in_flight,
-                requests_sent,
-                queued: last.queued.saturating_add_signed(change.queued.into()),
-            };
-            last
+            last = Point { in_flight, requests_sent, queued: last.queued.saturating_add_signed(change.queued.into()) };
+            (at, last)
         };
-        ConcurrencyCurve(self.changes.iter().sorted_unstable_by_key(|(millisecond, _)| **millisecond).map(advance).collect())
+        let changes =
+            self.changes.sorted().coalesce(|one, next| if one.0 == next.0 { Ok((one.0, one.1.plus(next.1))) } else { Err((one, next)) });
+        ConcurrencyCurve(changes.map(advance).collect())
     }
 }
 
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 struct Point {
-    at: Nanos,
     in_flight: InFlight,
     /// Since the run began.
     requests_sent: u64,
@@ -124,12 +134,12 @@ struct Point {
 }
 
 /// What was in flight over time. A point holds until the next one.
-#[derive(Debug, Default)]
-pub(crate) struct ConcurrencyCurve(Vec<Point>);
+#[derive(Default)]
+pub(crate) struct ConcurrencyCurve(Spool<(Nanos, Point)>);
 
 impl ConcurrencyCurve {
     fn point(&self, at: Nanos) -> Point {
-        self.0[..self.0.partition_point(|point| point.at <= at)].last().copied().unwrap_or_default()
+        self.0.range(..=at).next_back().map(|(_, point)| point).unwrap_or_default()
     }
 
     pub(crate) fn at(&self, at: Nanos) -> InFlight {
@@ -138,8 +148,7 @@ impl ConcurrencyCurve {
 
     /// The highest of each count. They may be of different moments.
     pub(crate) fn peak(&self, window: &Window) -> InFlight {
-        let within = self.0.iter().filter(|point| window.contains(point.at));
-        within.map(|point| point.in_flight).fold(self.at(window.from), InFlight::max)
+        self.0.range(window.from..window.until).map(|(_, point)| point.in_flight).fold(self.at(window.from), InFlight::max)
     }
 
     /// At a typical moment of a window, how many requests were waiting for a lock, and how many were in flight in all.

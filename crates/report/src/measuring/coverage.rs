@@ -22,6 +22,7 @@ use ticketcd_judge::core::verdict::{Finding, Verdict};
 use ticketcd_judge::not_checked::{self, NotChecked};
 
 use crate::measuring::coverage_points::CoveragePoint;
+use crate::measuring::spool::Spool;
 use crate::measuring::traffic::Class;
 use crate::measuring::windows::{FaultHistory, SECOND};
 
@@ -207,7 +208,7 @@ pub(crate) struct Reliance {
     /// What the requests without a response yet rely on.
     open: FxHashMap<CallId, Guarantees>,
     is_of_program: bool,
-    slots: BTreeMap<Nanos, Guarantees>,
+    slots: Spool<(Nanos, Guarantees)>,
 }
 
 impl Reliance {
@@ -242,7 +243,7 @@ impl Reliance {
     }
 
     fn note(&mut self, at: Nanos, guarantees: Guarantees) {
-        *self.slots.entry(at / SLOT).or_default() |= guarantees;
+        *self.slots.slot(at / SLOT) |= guarantees;
     }
 
     fn between(&self, from: Nanos, until: Nanos) -> Guarantees {

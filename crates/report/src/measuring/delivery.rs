@@ -2,37 +2,33 @@
 //!
 //! If the workload `kv` has watchers, they are measured instead of the collectors, because they are the subject of that load.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
-use hdrhistogram::Histogram;
 use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
-use ticketcd_base::settings::limits;
-use ticketcd_history::call::{CallId, CallOutcome};
+use ticketcd_history::MemberIndex;
+use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
 use ticketcd_history::request::Request;
 use ticketcd_history::run_info::{RunInfo, WorkloadKind};
 use ticketcd_history::watch::{WatchBody, WatchRole};
-use ticketcd_history::{MemberIndex, Nanos, Revision};
 
-use crate::measuring::latency::{Clock, LatencyLine, Timed, empty_histogram, line};
+use crate::measuring::latency::{LatencyLine, per_second};
+use crate::measuring::ranked::empty_histogram;
 use crate::measuring::traffic::Class;
 use crate::measuring::watchers::{Watchers, WatchersResult};
+use crate::measuring::write_matcher::{Write, WriteMatcher};
 
-/// Matches the writes of the counted load with their deliveries. Only what has not met its counterpart yet is kept.
+/// Matches the acknowledged writes of the counted load with their deliveries.
 #[derive(Default)]
 pub(crate) struct Deliveries {
     /// Present in a run of the workload `kv`.
     watchers: Option<Watchers>,
-    /// Writes that were sent and have no response yet.
-    sent: FxHashMap<CallId, Nanos>,
+
     /// The member of each collector's subscription.
     collectors: FxHashMap<u32, MemberIndex>,
-    /// Writes that not every member has delivered, with how many have.
-    written: FxHashMap<Revision, (Nanos, usize)>,
-    /// What was delivered before the response to its write.
-    early: FxHashMap<Revision, Vec<(MemberIndex, Nanos)>>,
-    latencies: BTreeMap<MemberIndex, Histogram<u64>>,
+    members: BTreeSet<MemberIndex>,
+    matcher: WriteMatcher,
 }
 
 impl Deliveries {
@@ -49,54 +45,29 @@ impl Deliveries {
                 if class.is_some_and(Class::is_measured)
                     && matches!(invoke.request, Request::Put(_) | Request::Txn(_) | Request::Delete(_)) =>
             {
-                self.sent.insert(invoke.id, invoke.sent);
+                self.matcher.send(invoke.id.worker, Write { sent: invoke.sent, owed: self.members.len() as u64 });
             }
+            // A call that was dropped has no return.
+            Event::Invoke(invoke) => drop(self.matcher.end_call(invoke.id.worker, None)),
+            Event::WorkerClosed(closed) => drop(self.matcher.end_call(closed.worker, None)),
             Event::Return(returned) => {
-                if let Some(sent) = self.sent.remove(&returned.id)
-                    && let CallOutcome::Ok(response) = &returned.outcome
-                    && response.wrote()
-                {
-                    self.write(response.revision, sent);
-                }
+                let written =
+                    if let CallOutcome::Ok(response) = &returned.outcome { response.wrote().then_some(response.revision) } else { None };
+                self.matcher.end_call(returned.id.worker, written);
             }
-            // The revisions that have not met their counterpart will be used again.
-            Event::Fault(_) if event.restore().is_some() => (self.written, self.early) = Default::default(),
+            Event::Fault(_) if event.restore().is_some() => self.matcher.forget_revisions(),
             Event::WatchOpened(opened) if opened.role == WatchRole::Collector => {
                 self.collectors.insert(opened.subscription, opened.member);
-                self.latencies.entry(opened.member).or_insert_with(empty_histogram);
+                self.members.insert(opened.member);
             }
             Event::WatchBatch(batch) => {
                 if let (WatchBody::Events(events), Some(member)) = (&batch.body, self.collectors.get(&batch.subscription).copied()) {
                     for revision in events.iter().map(|event| event.kv.mod_revision).dedup() {
-                        self.deliver(revision, member, batch.at);
+                        self.matcher.deliver(revision, member, batch.at);
                     }
                 }
             }
             _ => {}
-        }
-    }
-
-    fn write(&mut self, revision: Revision, sent: Nanos) {
-        self.written.insert(revision, (sent, 0));
-        for (member, at) in self.early.remove(&revision).unwrap_or_default() {
-            self.deliver(revision, member, at);
-        }
-    }
-
-    fn deliver(&mut self, revision: Revision, member: MemberIndex, at: Nanos) {
-        let Some((sent, delivered)) = self.written.get_mut(&revision) else {
-            // Without an open write nobody waits for it: it belongs to the dataset, or to what ends the run.
-            if !self.sent.is_empty() {
-                self.early.entry(revision).or_default().push((member, at));
-            }
-            return;
-        };
-        if let Some(latencies) = self.latencies.get_mut(&member) {
-            latencies.saturating_record(at.saturating_sub(*sent) / 1_000);
-        }
-        *delivered += 1;
-        if *delivered >= self.latencies.len() {
-            self.written.remove(&revision);
         }
     }
 
@@ -110,31 +81,18 @@ impl Deliveries {
         if let Some(watchers) = self.watchers.as_ref().filter(|watchers| watchers.exist()) {
             return watchers.lines(seconds);
         }
-        let mut all = empty_histogram();
-        for latencies in self.latencies.values() {
-            // Both have the same bounds.
-            let _ = all.add(latencies);
-        }
-        // Members beyond those that metrics are named for are in the first line only.
-        let is_named = |(member, _): &(&MemberIndex, _)| member.0 < *limits::MEMBERS.end();
-        let members = self.latencies.iter().filter(is_named).map(|(member, latencies)| (Some(*member), latencies));
-        let lines = std::iter::once((None, &all)).chain(members).filter(|(_, latencies)| !latencies.is_empty());
-        let line = |(member, latencies): (Option<MemberIndex>, &Histogram<u64>)| LatencyLine {
-            // A run that was cut short can have an empty window, and JSON cannot hold an infinite rate.
-            per_second: if seconds > 0.0 { latencies.len() as f64 / seconds } else { 0.0 },
-            ..line(Timed::Delivery(member), "steady", Clock::Service, latencies)
-        };
-        lines.map(line).collect()
+        let lines = self.matcher.lines(empty_histogram()).into_iter();
+        lines.map(|line| LatencyLine { per_second: per_second(line.count, seconds), ..line }).collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_history::Blob;
-    use ticketcd_history::call::{Invoke, Return};
+    use ticketcd_history::call::{CallId, Invoke, Return};
     use ticketcd_history::event::{Phase, PhaseBegan};
     use ticketcd_history::request::{KeyValue, Put, Response, ResponseBody};
     use ticketcd_history::watch::{WatchBatch, WatchEvent, WatchOpened, WatchOptions};
+    use ticketcd_history::{Blob, Nanos, Revision};
 
     use super::*;
     use crate::measuring::latency::Statistic;
@@ -207,7 +165,7 @@ mod tests {
             lines.iter().map(|line| (line.operation.name(), line.count, line.figure(Statistic::Max).value.round())).collect();
         let expected = [("delivery", 2, 40.0), ("delivery.m1", 1, 2.0), ("delivery.m2", 1, 40.0)];
         assert_eq!(shown, expected.map(|(name, count, ms)| (name.to_owned(), count, ms)));
-        assert!(deliveries.written.is_empty() && deliveries.early.is_empty(), "nothing waits for ever");
+        assert!(deliveries.matcher.undelivered().next().is_none(), "nothing waits for ever");
         assert!(deliveries.lines(0.0).iter().all(|line| line.per_second == 0.0), "an empty window has no rate");
     }
 }

@@ -4,11 +4,9 @@ use hdrhistogram::Histogram;
 use ticketcd_base::settings::metric::{Clock, Statistic};
 
 use crate::measuring::operations::{Outcome, Sample};
+use crate::measuring::ranked::{empty_histogram, record};
 
 pub use crate::measuring::figure::Unmeasured;
-
-/// The largest latency that a histogram tells apart: an hour, in microseconds.
-const MICROSECONDS_MAX: u64 = 3_600_000_000;
 
 /// The latencies of some operations on one clock.
 #[derive(Clone)]
@@ -31,10 +29,17 @@ impl Distribution {
         Self { clock, histogram, measured: None, unmeasured: Unmeasured::default() }
     }
 
-    pub(crate) fn collect<'a>(samples: impl IntoIterator<Item = &'a Sample>, clock: Clock) -> Self {
+    pub(crate) fn collect(samples: impl Iterator<Item = Sample>, clock: Clock) -> Self {
         let mut distribution = Self::new(clock);
-        samples.into_iter().for_each(|sample| distribution.add(sample));
+        samples.for_each(|sample| distribution.add(&sample));
         distribution
+    }
+
+    /// The median and the p99 for a series, and which of the two are lower bounds.
+    pub(crate) fn median_and_tail(&self) -> ([Option<f64>; 2], Vec<Statistic>) {
+        let shown = [Statistic::P50, Statistic::P99];
+        let percentiles = shown.map(|statistic| (self.count() > 0).then(|| self.at_least(statistic)));
+        (percentiles, shown.into_iter().filter(|statistic| self.is_lower_bound(*statistic)).collect())
     }
 
     pub fn add(&mut self, sample: &Sample) {
@@ -50,12 +55,12 @@ impl Distribution {
         let Some(microseconds) = sample.microseconds(self.clock) else { return };
         if sample.outcome.is_lower_bound() {
             self.measured.get_or_insert_with(|| self.histogram.clone());
-            let (ms, shortest) = (f64::from(microseconds) / 1e3, &mut self.unmeasured.shortest_bound_ms);
+            let (ms, shortest) = (microseconds as f64 / 1e3, &mut self.unmeasured.shortest_bound_ms);
             *shortest = Some(shortest.map_or(ms, |shortest| shortest.min(ms)));
         } else if let Some(measured) = &mut self.measured {
-            measured.saturating_record(microseconds.into());
+            record(measured, microseconds, 1);
         }
-        self.histogram.saturating_record(microseconds.into());
+        record(&mut self.histogram, microseconds, 1);
     }
 
     /// How many latencies it has, lower bounds included.
@@ -84,7 +89,9 @@ impl Distribution {
         for recorded in self.histogram.iter_recorded() {
             let value = self.histogram.median_equivalent(recorded.value_iterated_to()) as f64;
             let mut operations = recorded.count_at_value() as f64;
-            let bounds = operations - measured.count_at(recorded.value_iterated_to()) as f64;
+            // For a value beyond its size, a histogram returns its last count.
+            let exact = if recorded.value_iterated_to() > measured.max() { 0 } else { measured.count_at(recorded.value_iterated_to()) };
+            let bounds = operations - exact as f64;
             if bounds < kept && value < sum / kept {
                 (sum, kept, operations) = (sum - bounds * value, kept - bounds, operations - bounds);
             }
@@ -121,9 +128,4 @@ impl Distribution {
 /// A percentile of a histogram of microseconds, in milliseconds.
 pub(crate) fn percentile_ms(histogram: &Histogram<u64>, share: f64) -> f64 {
     histogram.value_at_quantile(share) as f64 / 1e3
-}
-
-/// A histogram of microseconds.
-pub(crate) fn empty_histogram() -> Histogram<u64> {
-    Histogram::new_with_bounds(1, MICROSECONDS_MAX, 3).unwrap_or_else(|_| unreachable!("constant bounds are valid"))
 }

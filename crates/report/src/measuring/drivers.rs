@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use ticketcd_history::driver::{DriverIndex, DriverInfo, DriverLoss, DriverSample};
 use ticketcd_history::event::Event;
 
+use crate::measuring::spool::Spool;
 use crate::measuring::windows::Window;
 
 /// A process that ran a part of the load.
@@ -32,7 +33,7 @@ pub struct DriverResult {
 
 #[derive(Default)]
 pub(crate) struct Drivers {
-    samples: BTreeMap<DriverIndex, Vec<DriverSample>>,
+    samples: BTreeMap<DriverIndex, Spool<DriverSample>>,
     lost: BTreeMap<DriverIndex, DriverLoss>,
 }
 
@@ -49,13 +50,13 @@ impl Drivers {
 
     /// The CPU time of all drivers on the coordinator's machine, in percent of one CPU.
     pub(crate) fn local_cpu_percent(&self, window: &Window) -> f64 {
-        let local = self.samples.values().filter(|samples| samples.first().is_some_and(|sample| sample.is_local));
+        let local = self.samples.values().filter(|samples| samples.iter().next().is_some_and(|sample| sample.is_local));
         local.filter_map(|samples| cpu_percent(samples, window)).sum()
     }
 
     /// The largest share of the time that a driver waited for a CPU.
     pub(crate) fn late_share_max(&self, window: &Window) -> f64 {
-        let late = |samples: &Vec<DriverSample>| slope(during(samples, window), |sample| sample.late_us as f64 * 1e3);
+        let late = |samples: &Spool<DriverSample>| slope(samples.range(window.from..window.until), |sample| sample.late_us as f64 * 1e3);
         self.samples.values().filter_map(late).fold(0.0, f64::max)
     }
 
@@ -64,12 +65,13 @@ impl Drivers {
     }
 
     fn result(&self, driver: DriverIndex, info: &DriverInfo, load: Option<&Window>) -> DriverResult {
-        let samples = self.samples.get(&driver).map_or(&[][..], Vec::as_slice);
+        let none = Spool::default();
+        let samples = self.samples.get(&driver).unwrap_or(&none);
         DriverResult {
             name: driver.name(),
             first_buyer: info.buyers.start,
             buyers: info.buyers.end.saturating_sub(info.buyers.start),
-            clock_offset_ms: samples.last().map(|sample| sample.offset as f64 / 1e6),
+            clock_offset_ms: samples.iter().next_back().map(|sample| sample.offset as f64 / 1e6),
             clock_drift_ppm: slope(samples.iter(), |sample| sample.offset as f64).map(|slope| slope * 1e6),
             clock_error_ms: samples.iter().map(|sample| sample.error).max().map(|error| error as f64 / 1e6),
             cpu_percent: load.and_then(|load| cpu_percent(samples, load)),
@@ -78,17 +80,13 @@ impl Drivers {
     }
 }
 
-fn during<'a>(samples: &'a [DriverSample], window: &'a Window) -> impl DoubleEndedIterator<Item = &'a DriverSample> {
-    samples.iter().filter(|sample| window.contains(sample.at))
-}
-
-fn cpu_percent(samples: &[DriverSample], window: &Window) -> Option<f64> {
-    slope(during(samples, window), |sample| sample.cpu_us as f64 * 1e3).map(|slope| slope * 100.0)
+fn cpu_percent(samples: &Spool<DriverSample>, window: &Window) -> Option<f64> {
+    slope(samples.range(window.from..window.until), |sample| sample.cpu_us as f64 * 1e3).map(|slope| slope * 100.0)
 }
 
 /// By how much a number of nanoseconds grew per nanosecond, from the first sample to the last.
-fn slope<'a>(mut samples: impl DoubleEndedIterator<Item = &'a DriverSample>, nanos: fn(&DriverSample) -> f64) -> Option<f64> {
+fn slope(mut samples: impl DoubleEndedIterator<Item = DriverSample>, nanos: fn(&DriverSample) -> f64) -> Option<f64> {
     let first = samples.next()?;
     let last = samples.next_back().filter(|last| last.at > first.at)?;
-    Some((nanos(last) - nanos(first)) / (last.at - first.at) as f64)
+    Some((nanos(&last) - nanos(&first)) / (last.at - first.at) as f64)
 }

@@ -214,7 +214,8 @@ mod tests {
 
         /// With a fault that is in force from now on.
         fn with_fault(mut self, actions: Vec<FaultAction>) -> Self {
-            self.statistics.timeline.faults.push(FaultHistory { from: Some(self.now - 1), actions, ..FaultHistory::default() });
+            let fault = FaultHistory { from: Some(self.now - 1), actions, ..FaultHistory::default() };
+            self.statistics.timeline = self.statistics.timeline.with_faults(vec![fault]);
             self
         }
 

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 
 use itertools::Itertools as _;
+use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::call::CallOutcome;
@@ -11,7 +12,8 @@ use ticketcd_history::error_table::{self, Cause};
 use ticketcd_history::fault::{DiskChange, FaultAction, Link, MaintenanceStep, ProcessAction, ProcessOperation};
 use ticketcd_history::{MemberIndex, Nanos};
 
-use crate::measuring::windows::{FaultHistory, FaultResult, SECOND, Timeline};
+use crate::measuring::spool::{Record, Spool};
+use crate::measuring::windows::{FOLLOW_ON_TIME, FaultHistory, FaultResult, SECOND, Timeline};
 use crate::numbers::count;
 
 /// Distinct error texts that are kept, at most: the text of an error may hold anything.
@@ -110,14 +112,17 @@ impl FailureGroup {
             FailureCause::Other if self.member.is_some() => format!("{member}: {example}"),
             FailureCause::Other => example.clone(),
         };
-        let named = |number: &usize| Some(format!("fault {number}: {}", faults.get(number.checked_sub(1)?)?.kind.replace('_', " ")));
-        let causes = self.fault.iter().chain(&self.faults).unique().filter_map(named).join(", or ");
+        let named = |number: &usize| match number.checked_sub(1).and_then(|index| faults.get(index)) {
+            Some(fault) => format!("fault {number}: {}", fault.kind.replace('_', " ")),
+            None => format!("fault {number}"),
+        };
+        let causes = self.fault.iter().chain(&self.faults).unique().map(named).join(", or ");
         format!("{} × {what}{}", count(self.operations), if causes.is_empty() { causes } else { format!(" ({causes})") })
     }
 }
 
 /// The request that made an operation fail.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailedAttempt {
     pub member: Option<MemberIndex>,
     pub cause: FailureCause,
@@ -140,7 +145,7 @@ impl FailedAttempt {
         // The write that crosses the quota fails just before the alarm is raised, and a recovery step counts from the alarm.
         let done = if self.cause == FailureCause::NoSpace { self.done.saturating_add(SECOND) } else { self.done };
         let attempt = Self { cause: self.cause_in(timeline), ..*self };
-        let near = timeline.faults.iter().enumerate().filter(|(_, fault)| fault.is_near(self.sent, done) && attempt.can_be_due_to(fault));
+        let near = timeline.active(self.sent.saturating_sub(FOLLOW_ON_TIME - 1), done).filter(|(_, fault)| attempt.can_be_due_to(fault));
         let (active, healed): (Vec<_>, Vec<_>) = near.partition(|(_, fault)| fault.is_active(self.sent, self.done));
         let likelihood = |fault: &FaultHistory| {
             let has_ended_member = self.member.is_some_and(|member| has_ended_process(fault, member));
@@ -177,11 +182,17 @@ impl FailedAttempt {
     }
 }
 
+impl Record for FailedAttempt {
+    fn span(&self) -> (Nanos, Nanos) {
+        (self.sent.min(self.done), self.done.max(self.sent))
+    }
+}
+
 /// The operations that failed. They are grouped at the end, because a fault is recorded only once it is injected.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct FailedOperations {
     /// Each with the position of its error.
-    attempts: Vec<(FailedAttempt, usize)>,
+    attempts: Spool<(Nanos, (FailedAttempt, usize))>,
     errors: Vec<String>,
 }
 
@@ -193,13 +204,13 @@ impl FailedOperations {
         } else if known.is_none() && self.errors.len() == ERRORS_MAX {
             self.errors.push("another error".to_owned());
         }
-        self.attempts.push((attempt, known.unwrap_or(self.errors.len() - 1)));
+        self.attempts.push((attempt.done, (attempt, known.unwrap_or(self.errors.len() - 1))));
     }
 
     /// For each fault, the operations of which it is the likeliest cause.
     pub(crate) fn by_fault(&self, timeline: &Timeline) -> Vec<u64> {
         let mut operations = vec![0; timeline.faults.len()];
-        for (attempt, _) in &self.attempts {
+        for (_, (attempt, _)) in self.attempts.iter() {
             if let Some(fault) = attempt.faults(timeline).first() {
                 operations[*fault] += 1;
             }
@@ -209,22 +220,24 @@ impl FailedOperations {
 
     /// The most frequent first.
     pub(crate) fn groups(&self, timeline: &Timeline) -> Vec<FailureGroup> {
-        let keyed = self.attempts.iter().map(|(attempt, error)| {
+        let mut groups = FxHashMap::default();
+        for (_, (attempt, error)) in self.attempts.iter() {
             let faults = attempt.faults(timeline);
             let was_down =
                 faults.first().zip(attempt.member).is_some_and(|(fault, member)| has_ended_process(&timeline.faults[*fault], member));
             let cause = if was_down && attempt.cause == FailureCause::Connection { FailureCause::Down } else { attempt.cause_in(timeline) };
-            let own_error = (cause == FailureCause::Other).then_some(*error);
-            ((faults, attempt.member, cause, own_error), *error)
-        });
-        let groups = keyed.into_group_map().into_iter().sorted_by_key(|(key, errors)| (Reverse(errors.len()), key.clone()));
-        let groups = groups.take(REPORTED_MAX).map(|((faults, member, cause, _), errors)| FailureGroup {
+            let own_error = (cause == FailureCause::Other).then_some(error);
+            let (_first_error, operations) = groups.entry((faults, attempt.member, cause, own_error)).or_insert((error, 0_u64));
+            *operations += 1;
+        }
+        let groups = groups.into_iter().sorted_by_cached_key(|(key, (_, operations))| (Reverse(*operations), key.clone()));
+        let groups = groups.take(REPORTED_MAX).map(|((faults, member, cause, _), (first_error, operations))| FailureGroup {
             member: member.map(MemberIndex::name),
             cause,
-            example: self.errors[errors[0]].clone(),
+            example: self.errors[first_error].clone(),
             fault: faults.first().map(|index| index + 1),
             faults: faults.iter().map(|index| index + 1).collect(),
-            operations: errors.len() as u64,
+            operations,
         });
         groups.collect()
     }
@@ -259,7 +272,7 @@ mod tests {
             fault("pause", ProcessOperation::Pause, MemberIndex(0), 1, 9),
             fault("kill", ProcessOperation::Kill, MemberIndex(1), 2, 4),
         ];
-        let timeline = Timeline { faults, ..Timeline::default() };
+        let timeline = Timeline::default().with_faults(faults);
         let mut failed = FailedOperations::default();
         for (member, at, code, message) in [
             (1, 2, "Unknown", "transport error"),
@@ -291,7 +304,7 @@ mod tests {
             ..fault("step", ProcessOperation::Pause, MemberIndex(0), from, until)
         };
         let faults = vec![step(MaintenanceStep::Defragment, 1, 5), step(MaintenanceStep::RecoverNospace, 20, 25)];
-        let timeline = Timeline { faults, ..Timeline::default() };
+        let timeline = Timeline::default().with_faults(faults);
         let faults = |member, cause, at| FailedAttempt { member: Some(MemberIndex(member)), cause, sent: at, done: at }.faults(&timeline);
         assert_eq!(faults(0, FailureCause::Timeout, 2 * SECOND), [0]);
         assert_eq!(faults(1, FailureCause::Timeout, 2 * SECOND), [0; 0]);
@@ -311,7 +324,7 @@ mod tests {
         };
         let leader_killed = FaultHistory { can_stop_quorum: true, ..fault("kill", ProcessOperation::Kill, MemberIndex(0), 2, 5) };
         let follower_paused = fault("pause", ProcessOperation::Pause, MemberIndex(1), 20, 25);
-        let timeline = Timeline { faults: vec![latency, leader_killed, follower_paused], ..Timeline::default() };
+        let timeline = Timeline::default().with_faults(vec![latency, leader_killed, follower_paused]);
         let faults = |member, cause, sent: u64| {
             FailedAttempt { member: Some(MemberIndex(member)), cause, sent: sent * SECOND, done: (sent + 2) * SECOND }.faults(&timeline)
         };

@@ -160,6 +160,7 @@ impl Failures {
                     self.remember_failure(worker, &request);
                 }
             }
+            (Event::WorkerClosed(closed), _) => self.forget(closed.worker),
             (Event::WatchOpened(opened), _) => drop(self.watched.insert(opened.subscription, opened.member)),
             (Event::WatchClosed(WatchClosed { subscription, .. }), failed)
             | (Event::WatchBatch(WatchBatch { subscription, .. }), failed @ Some(_)) => {
@@ -170,6 +171,16 @@ impl Failures {
             }
             _ => {}
         }
+    }
+
+    /// Some loads keep replacing their workers. A call without a response is kept, because it shows an unfinished operation.
+    fn forget(&mut self, worker: u32) {
+        if self.calls.get(&worker).is_some_and(|call| call.has_returned) {
+            self.calls.remove(&worker);
+        }
+        self.workers.remove(&worker);
+        self.timeouts.remove(&worker);
+        self.may_go_on.remove(&worker);
     }
 
     fn remember_failure(&mut self, worker: u32, request: &FailedRequest<'_>) {
@@ -378,7 +389,7 @@ mod tests {
             assert_eq!((load.succeeded(), load.operations_per_second, load.failed_share), (2, 2.0, Some(0.75)));
             let full = RequestError { code: "ResourceExhausted".to_owned(), message: FULL.to_owned(), requests: 4, operations: Some(4) };
             assert_eq!(load.errors[0], full);
-            let (lines, _) = latency::measure(&statistics.samples, &statistics.timeline.windows());
+            let (lines, _) = latency::measure(&statistics.samples, &statistics.timeline.windows(), latency::Order::OfMetrics);
             let line = lines.first().unwrap();
             assert_eq!((line.count, line.per_second), (3, 2.0), "what got no response was waited for, but is no throughput");
             assert!(line.max_ms > 499.0);

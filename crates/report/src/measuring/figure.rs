@@ -51,6 +51,7 @@ pub(crate) enum Unfinished {
     Outage,
     Lease,
     Recovery,
+    Delivery,
     /// Members that were running, but could not be measured.
     Members(Vec<String>),
     /// A result file keeps the mark of a lower bound, but not its cause.

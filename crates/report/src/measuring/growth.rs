@@ -3,6 +3,7 @@
 //! A database grows in steps and shrinks when it is defragmented, and memory rises and falls with garbage collection. The trend is
 //! therefore taken from the peak so far, which stays flat for anything that only oscillates.
 
+use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::Nanos;
@@ -27,8 +28,8 @@ impl Growth {
 
     /// Whether the bytes in use confirm this growth of a database file. Once compactions free space, the file creeps up with every busy
     /// moment, and only the size that is left after each of them shows whether the data grows.
-    pub(crate) fn survives_compaction(self, in_use: &[(Nanos, u64)]) -> bool {
-        let falls = in_use.windows(2).filter(|pair| pair[1].1 < pair[0].1 - pair[0].1 / 10).map(|pair| pair[1]);
+    pub(crate) fn survives_compaction(self, in_use: impl Iterator<Item = (Nanos, u64)>) -> bool {
+        let falls = in_use.tuple_windows().filter(|((_, before), (_, after))| *after < before - before / 10).map(|(_, fallen)| fallen);
         match falls.collect::<Vec<_>>().as_slice() {
             [] => true,
             [_] => false,
@@ -61,16 +62,19 @@ pub(crate) const MEMORY: Threshold = Threshold { seconds: 25.0, mib: 32.0, share
 
 /// The growth in the second half of these sizes, which are in bytes and in order of time. There is none unless both quarters of that
 /// half grew at a similar rate: a size that is levelling off has no trend, and neither has a single step.
-pub(crate) fn at_end(sizes: &[(Nanos, u64)], threshold: &Threshold) -> Option<Growth> {
+pub(crate) fn at_end(sizes: impl Iterator<Item = (Nanos, u64)> + Clone, threshold: &Threshold) -> Option<Growth> {
     const SLOWING_MAX: f64 = 2.0;
     const QUICKENING_MAX: f64 = 10.0;
-    let last = sizes.len().checked_sub(1)?;
+    let last = sizes.clone().count().checked_sub(1)?;
     let quarter = last.div_ceil(4);
-    let (half, three_quarters) = (last.checked_sub(2 * quarter)?, last - quarter);
-    let peak_mib = |until: usize| sizes[..=until].iter().map(|(_, bytes)| *bytes).max().unwrap_or(0) as f64 / MIB;
-    let between = |from: usize, to: usize| {
-        let seconds = sizes[to].0.saturating_sub(sizes[from].0) as f64 / 1e9;
-        (seconds > 0.0).then(|| Growth { from_mib: peak_mib(from), to_mib: peak_mib(to), seconds })
+    let mut peaks = sizes.scan(0, |peak, (at, bytes)| {
+        *peak = bytes.max(*peak);
+        Some((at, *peak as f64 / MIB))
+    });
+    let skipped = quarter.checked_sub(1)?;
+    let (half, three_quarters, last) = (peaks.nth(last.checked_sub(2 * quarter)?)?, peaks.nth(skipped)?, peaks.nth(skipped)?);
+    let between = |(from, from_mib): (Nanos, f64), (until, to_mib): (Nanos, f64)| {
+        (until > from).then(|| Growth { from_mib, to_mib, seconds: (until - from) as f64 / 1e9 })
     };
     let (earlier, later) = (between(half, three_quarters)?.mib_per_second(), between(three_quarters, last)?.mib_per_second());
     let growth = between(half, last)?;
@@ -84,7 +88,7 @@ mod tests {
     use super::*;
 
     fn growth(mib: impl IntoIterator<Item = u64>, threshold: &Threshold) -> Option<Growth> {
-        at_end(&(0..).zip(mib).map(|(second, mib)| (second * 1_000_000_000, mib << 20)).collect::<Vec<_>>(), threshold)
+        at_end((0..).zip(mib).map(|(second, mib)| (second * 1_000_000_000, mib << 20)).collect_vec().into_iter(), threshold)
     }
 
     #[test]
@@ -114,8 +118,8 @@ mod tests {
     fn a_database_that_each_compaction_brings_back_to_its_level_does_not_grow() {
         let survives = |left: &[u64]| {
             let sizes = left.iter().flat_map(|mib| [(mib + 10) << 20, mib << 20]);
-            let in_use: Vec<_> = (0..).map(|step| step * 10_000_000_000).zip(sizes).collect();
-            Growth { from_mib: 18.0, to_mib: 21.0, seconds: 55.0 }.survives_compaction(&in_use)
+            let in_use = (0..).map(|step| step * 10_000_000_000).zip(sizes);
+            Growth { from_mib: 18.0, to_mib: 21.0, seconds: 55.0 }.survives_compaction(in_use)
         };
         assert_eq!([&[7, 9, 8, 7, 9][..], &[7, 7, 7], &[7], &[7, 9, 11], &[]].map(survives), [false, false, false, true, true]);
     }

@@ -1,6 +1,8 @@
 //! Latency on both clocks: service time from when a request was sent, response time from when it was meant to be sent, so
 //! that a stall delays, and is seen to delay, everything that was due meanwhile (no coordinated omission).
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::time::{Duration, SystemTime};
 
@@ -11,16 +13,17 @@ use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::Metric;
-use ticketcd_history::Nanos;
+use ticketcd_history::annotation::Purpose;
 
 use crate::measuring::distribution::{Distribution, Unmeasured, percentile_ms};
 use crate::measuring::figure::Figure;
+use crate::measuring::intervals::Intervals;
 use crate::measuring::ramp_up::counted_at;
-use crate::measuring::windows::{SECOND, Window};
+use crate::measuring::spool::Spool;
+use crate::measuring::windows::Window;
 
 pub use ticketcd_base::settings::metric::{Clock, Statistic, Timed};
 
-pub(crate) use crate::measuring::distribution::empty_histogram;
 pub use crate::measuring::operations::Sample;
 
 /// Percentiles of one kind of operation in one window on one clock, in milliseconds. Rejected operations are left out, because a quick
@@ -87,49 +90,133 @@ impl LatencyLine {
     }
 }
 
-/// All latency of a run: a line for every operation, window and clock that saw any. Beside them the spectra: of the first window every
-/// kind of operation on both clocks, and of the other windows the first kind of operation as its buyers saw it.
-pub fn measure(samples: &[Sample], windows: &[Window]) -> (Vec<LatencyLine>, Vec<PercentileDistribution>) {
-    measure_in_order(samples, windows, &operations(samples))
+const CLOCKS: [Clock; 2] = [Clock::Response, Clock::Service];
+
+/// The histograms of one window, for each kind of operation.
+pub(crate) struct Histograms<'window> {
+    window: &'window Window,
+    by_purpose: BTreeMap<Purpose, Tally>,
+    sold_purchases: Tally,
 }
 
-/// The same for a user's program: its most important operation is the one that it sent most often.
-pub(crate) fn measure_by_frequency(samples: &[Sample], windows: &[Window]) -> (Vec<LatencyLine>, Vec<PercentileDistribution>) {
-    let mut operations = operations(samples);
-    operations.sort_by_cached_key(|operation| {
-        (operation.is_housekeeping(), std::cmp::Reverse(samples.iter().filter(|sample| sample.is_of(*operation)).count()))
-    });
-    measure_in_order(samples, windows, &operations)
+struct Tally {
+    /// In the order of [`CLOCKS`].
+    latencies: [Distribution; 2],
+    due: u64,
+    has_sales: bool,
+    /// What counts in the rates.
+    succeeded: u64,
+    sold: u64,
 }
 
-fn measure_in_order(samples: &[Sample], windows: &[Window], operations: &[Timed]) -> (Vec<LatencyLine>, Vec<PercentileDistribution>) {
-    let (mut lines, mut distributions) = (Vec::new(), Vec::new());
-    for (index, window) in windows.iter().enumerate() {
-        for operation in operations.iter().copied() {
-            let within: Vec<&Sample> = due_in(samples, window).filter(|sample| sample.is_of(operation)).collect();
-            if within.is_empty() {
-                continue;
-            }
-            let (succeeded, sold) = succeeded_in(samples.iter().filter(|sample| sample.is_of(operation)), window);
-            // The other orders of this line were cut short, and are no sales.
-            let succeeded = if operation == Timed::SoldPurchase { sold } else { succeeded };
-            let [per_second, sold_per_second] = [succeeded, sold].map(|operations| per_second(operations, window));
-            for clock in [Clock::Response, Clock::Service] {
-                let distribution = Distribution::collect(within.iter().copied(), clock);
-                let histogram = &distribution.histogram;
-                if histogram.is_empty() {
-                    continue;
-                }
-                lines.push(LatencyLine { per_second, sold_per_second, ..summarize(operation, &window.name, clock, &distribution) });
-                let is_drawn = matches!(operation, Timed::All(_)) && (index == 0 || operations.first() == Some(&operation));
-                if is_drawn && (index == 0 || clock == Clock::Response) {
-                    let (phase, count) = (window.name.clone(), histogram.len());
-                    distributions.push(PercentileDistribution { operation, phase, clock, count, points: points(histogram) });
-                }
-            }
+impl Default for Tally {
+    fn default() -> Self {
+        Self { latencies: CLOCKS.map(Distribution::new), due: 0, has_sales: false, succeeded: 0, sold: 0 }
+    }
+}
+
+impl Tally {
+    fn add(&mut self, sample: &Sample, window: &Window) {
+        if window.due().contains(&sample.due) {
+            self.due += 1;
+            self.has_sales |= sample.sold;
+            self.latencies.iter_mut().for_each(|latencies| latencies.add(sample));
+        }
+        if counted_at(sample, window).is_some() {
+            self.succeeded += 1;
+            self.sold += u64::from(sample.sold);
         }
     }
-    (lines, distributions)
+}
+
+impl<'window> Histograms<'window> {
+    pub(crate) fn new(window: &'window Window) -> Self {
+        Self { window, by_purpose: BTreeMap::new(), sold_purchases: Tally::default() }
+    }
+
+    fn of(samples: &Spool<Sample>, window: &'window Window) -> Self {
+        let mut histograms = Self::new(window);
+        samples.range(window.due()).for_each(|sample| histograms.add(&sample));
+        histograms
+    }
+
+    pub(crate) fn add(&mut self, sample: &Sample) {
+        self.by_purpose.entry(sample.purpose).or_default().add(sample, self.window);
+        if sample.is_of(Timed::SoldPurchase) {
+            self.sold_purchases.add(sample, self.window);
+        }
+    }
+
+    fn tally(&self, operation: Timed) -> Option<&Tally> {
+        match operation {
+            Timed::All(purpose) => self.by_purpose.get(&purpose),
+            Timed::SoldPurchase => Some(&self.sold_purchases),
+            Timed::Delivery(_) => None,
+        }
+    }
+
+    /// The operations that have any latency, on each clock.
+    fn timed(&self, operations: &[Timed]) -> impl Iterator<Item = (Timed, Clock, &Tally, &Distribution)> {
+        let tallies = operations.iter().filter_map(|operation| Some((*operation, self.tally(*operation)?)));
+        let all = tallies.flat_map(|(operation, tally)| {
+            CLOCKS.into_iter().zip(&tally.latencies).map(move |(clock, latencies)| (operation, clock, tally, latencies))
+        });
+        all.filter(|(.., latencies)| latencies.count() > 0)
+    }
+
+    /// The kinds of operation that were due, in the order of the metrics.
+    pub(crate) fn operations(&self) -> Vec<Timed> {
+        let was_due = |operation: &Timed| self.tally(*operation).is_some_and(|tally| tally.due > 0);
+        possible_operations(self.sold_purchases.has_sales).filter(was_due).collect()
+    }
+
+    pub(crate) fn lines(&self, operations: &[Timed]) -> Vec<LatencyLine> {
+        let lines = self.timed(operations).map(|(operation, clock, tally, latencies)| {
+            // The other orders of this line were cut short, and are no sales.
+            let succeeded = if operation == Timed::SoldPurchase { tally.sold } else { tally.succeeded };
+            let [per_second, sold_per_second] = [succeeded, tally.sold].map(|operations| per_second(operations, self.window.seconds()));
+            LatencyLine { per_second, sold_per_second, ..summarize(operation, &self.window.name, clock, latencies) }
+        });
+        lines.collect()
+    }
+
+    fn spectra(&self, operations: &[Timed]) -> impl Iterator<Item = PercentileDistribution> {
+        self.timed(operations).filter(|(operation, ..)| matches!(operation, Timed::All(_))).map(|(operation, clock, _, latencies)| {
+            let (phase, count) = (self.window.name.clone(), latencies.count());
+            PercentileDistribution { operation, phase, clock, count, points: points(&latencies.histogram) }
+        })
+    }
+}
+
+/// Orders that were cut short are listed as sold purchases only if there were sales at all.
+fn possible_operations(has_sales: bool) -> impl Iterator<Item = Timed> {
+    Metric::OPERATIONS.into_iter().filter(move |operation| has_sales || *operation != Timed::SoldPurchase)
+}
+
+/// Which operation is the most important one, and comes first.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Order {
+    OfMetrics,
+    /// For a user's program: the one that it sent most often.
+    ByFrequency,
+}
+
+/// All latency of a run: a line for every operation, window and clock that saw any. Beside them the spectra: of the first window every
+/// kind of operation on both clocks, and of the other windows the first kind of operation as its buyers saw it. The first window must
+/// include the others.
+pub(crate) fn measure(samples: &Spool<Sample>, windows: &[Window], order: Order) -> (Vec<LatencyLine>, Vec<PercentileDistribution>) {
+    let mut windows = windows.iter().map(|window| Histograms::of(samples, window));
+    let Some(whole) = windows.next() else { return Default::default() };
+    let mut operations = whole.operations();
+    if order == Order::ByFrequency {
+        operations.sort_by_key(|operation| (operation.is_housekeeping(), Reverse(whole.tally(*operation).map(|tally| tally.due))));
+    }
+    let (mut lines, mut spectra) = (whole.lines(&operations), whole.spectra(&operations).collect_vec());
+    for part in windows {
+        lines.extend(part.lines(&operations));
+        spectra.extend(part.spectra(operations.get(..1).unwrap_or_default()).filter(|spectrum| spectrum.clock == Clock::Response));
+    }
+    (lines, spectra)
 }
 
 pub(crate) fn line_of<'lines>(lines: &'lines [LatencyLine], operation: Timed, phase: &str, clock: Clock) -> Option<&'lines LatencyLine> {
@@ -146,45 +233,15 @@ pub(crate) fn is_load(operation: Timed) -> bool {
     matches!(operation, Timed::All(_)) && !operation.is_housekeeping()
 }
 
-/// The operations that were due in a window. The whole load has all of them, even those that began while it was being stopped.
-pub(crate) fn due_in<'a>(samples: &'a [Sample], window: &'a Window) -> impl Iterator<Item = &'a Sample> {
-    let is_whole_load = window.name == "steady";
-    samples.iter().filter(move |sample| is_whole_load || window.contains(sample.due))
-}
-
-/// How many successes count in a window, and how many of them were sales. Every rate counts these.
-pub(crate) fn succeeded_in<'a>(samples: impl Iterator<Item = &'a Sample>, window: &Window) -> (u64, u64) {
-    let succeeded = samples.filter(|sample| counted_at(sample, window).is_some());
+/// How many successes of the load count in a window, and how many of them were sales. Every rate counts these.
+pub(crate) fn succeeded_in(samples: &Spool<Sample>, window: &Window) -> (u64, u64) {
+    let succeeded = samples.range(window.due()).filter(|sample| sample.is_load() && counted_at(sample, window).is_some());
     succeeded.fold((0, 0), |(all, sold), sample| (all + 1, sold + u64::from(sample.sold)))
 }
 
-pub(crate) fn per_second(operations: u64, window: &Window) -> f64 {
-    if window.until > window.from { operations as f64 / window.seconds() } else { 0.0 }
-}
-
-/// The measurement window divided into seconds. A remainder of less than half a second joins the second before it: the few operations
-/// of such a sliver would look like a collapse.
-#[derive(Clone, Copy)]
-pub(crate) struct Seconds {
-    from: Nanos,
-    until: Nanos,
-    pub(crate) count: u64,
-}
-
-impl Seconds {
-    pub(crate) fn new(load: &Window) -> Self {
-        let length = load.until - load.from;
-        Self { from: load.from, until: load.until, count: (length.saturating_add(SECOND / 2) / SECOND).max(u64::from(length > 0)) }
-    }
-
-    /// The second of a moment. Whatever is later than the window belongs to its last second.
-    pub(crate) fn index(self, at: Nanos) -> u64 {
-        (at.saturating_sub(self.from) / SECOND).min(self.count.saturating_sub(1))
-    }
-
-    pub(crate) fn length(self, index: u64) -> Nanos {
-        if index + 1 < self.count { SECOND } else { self.until - self.from - index * SECOND }
-    }
+/// A run that was cut short can have an empty window, and JSON cannot hold an infinite rate.
+pub(crate) fn per_second(count: u64, seconds: f64) -> f64 {
+    if seconds > 0.0 { count as f64 / seconds } else { 0.0 }
 }
 
 /// The latencies of one kind of operation in one window on one clock, as far into the tail as there are operations.
@@ -237,37 +294,26 @@ pub(crate) fn tag(operation: Timed, clock: Clock) -> String {
     format!("{}.{}", operation.name(), clock_name(clock))
 }
 
-/// Writes the histograms of each second of the counted load as an HDR interval log, tagged `operation.clock`, in microseconds. An
-/// operation belongs to the second in which it was due, and lower bounds are included as in the latency lines.
+/// Writes the histograms of each interval of the counted load as an HDR interval log, tagged `operation.clock`, in microseconds. An
+/// operation belongs to the interval in which it was due, and lower bounds are included as in the latency lines.
 /// Histograms are compressed, because HdrHistogram's own tools read no others.
-pub fn write_log(mut output: impl Write, samples: &[Sample], load: Option<&Window>) -> std::io::Result<()> {
+pub(crate) fn write_log(mut output: impl Write, samples: &Spool<Sample>, load: Option<&Window>, has_sales: bool) -> std::io::Result<()> {
     let mut serializer = V2DeflateSerializer::new();
     let mut log = IntervalLogWriterBuilder::new()
         .add_comment("microseconds; a tag is operation.clock; times count from the start of the steady phase")
         .with_base_time(SystemTime::UNIX_EPOCH)
         .begin_log_with(&mut output, &mut serializer)?;
     let Some(load) = load else { return Ok(()) };
-    let operations = operations(samples);
-    let mut samples: Vec<&Sample> = samples.iter().collect();
-    samples.sort_by_key(|sample| sample.due);
-    let seconds = Seconds::new(load);
-    for interval in samples.chunk_by(|one, next| seconds.index(one.due) == seconds.index(next.due)) {
-        let index = interval.first().map_or(0, |sample| seconds.index(sample.due));
-        let (from, length) = (index * SECOND, Duration::from_nanos(seconds.length(index)));
-        for (operation, clock) in operations.iter().copied().cartesian_product([Clock::Response, Clock::Service]) {
-            let histogram = Distribution::collect(interval.iter().copied().filter(|sample| sample.is_of(operation)), clock).histogram;
-            if !histogram.is_empty() {
-                log.write_histogram(&histogram, Duration::from_nanos(from), length, Tag::new(&tag(operation, clock)))
-                    .map_err(|error| std::io::Error::other(format!("{error:?}")))?;
-            }
+    let operations = possible_operations(has_sales).collect_vec();
+    for interval in Intervals::of(load).all() {
+        let window = Window { from: interval.moments.start, until: interval.moments.end, ..Window::default() };
+        let (start, length) = (Duration::from_secs(interval.second), Duration::from_nanos(interval.length));
+        for (operation, clock, _, latencies) in Histograms::of(samples, &window).timed(&operations) {
+            log.write_histogram(&latencies.histogram, start, length, Tag::new(&tag(operation, clock)))
+                .map_err(|error| std::io::Error::other(format!("{error:?}")))?;
         }
     }
     Ok(())
-}
-
-fn operations(samples: &[Sample]) -> Vec<Timed> {
-    let shows = |sample: &Sample, operation: Timed| sample.is_of(operation) && (operation != Timed::SoldPurchase || sample.sold);
-    Metric::OPERATIONS.into_iter().filter(|operation| samples.iter().any(|sample| shows(sample, *operation))).collect()
 }
 
 /// The line of latencies that were all measured, without its rates.
@@ -308,9 +354,19 @@ pub type SpectrumPoint = PercentilePoint;
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_history::annotation::Purpose;
+    use ticketcd_history::Nanos;
 
     use super::*;
+
+    fn measure(samples: &[Sample], windows: &[Window]) -> (Vec<LatencyLine>, Vec<PercentileDistribution>) {
+        super::measure(&samples.iter().copied().collect(), windows, Order::OfMetrics)
+    }
+
+    #[test]
+    fn an_operation_that_takes_days_is_not_cut_off() {
+        let (lines, _) = measure(&[Sample::new(Purpose::Lock, 0, 0, 200_000 * 1_000_000_000, false)], &[measured()]);
+        assert!((2e8..2.002e8).contains(&lines[0].max_ms), "{lines:?}");
+    }
 
     fn measured() -> Window {
         Window { name: "steady".to_owned(), from: 0, until: 1_000_000_000, ..Window::default() }
@@ -355,7 +411,7 @@ mod tests {
         let samples = [purchase(2_100_000_000), purchase(0), purchase(1), Sample::new(Purpose::Search, 3, 3, 4, false)];
         let mut log = Vec::new();
         let load = Window { until: 2_500_000_000, ..measured() };
-        write_log(&mut log, &samples, Some(&load)).unwrap();
+        write_log(&mut log, &Spool::from_iter(samples), Some(&load), true).unwrap();
         let intervals: Vec<_> = IntervalLogIterator::new(&log)
             .filter_map(|entry| match entry {
                 Ok(LogEntry::Interval(interval)) => Some((

@@ -12,16 +12,14 @@ use ticketcd_history::metrics::{MemberMetrics, MetricsSample};
 use crate::measuring::disk_latency::{BucketBounds, DiskHistogram};
 use crate::measuring::distribution::Distribution;
 use crate::measuring::figure::{Measured, NotMeasured};
-use crate::measuring::latency::{self, Clock, LatencyLine, Seconds, Statistic, Timed, line_of};
+use crate::measuring::intervals::{Interval, Intervals};
+use crate::measuring::latency::{Clock, Histograms, LatencyLine, Statistic, Timed, line_of};
 use crate::measuring::member_outages::{MemberOutage, without_quorum};
 use crate::measuring::operations::{OutcomeCounts, Sample};
 use crate::measuring::resources::new_leaders;
 use crate::measuring::statistics::Statistics;
 use crate::measuring::windows::{FOLLOW_ON_TIME, SECOND, Window};
 use crate::numbers::MIB;
-
-/// The most intervals that `result.json` has for each member, so that its size doesn't grow with the length of the run.
-const INTERVALS_MAX: u64 = 600;
 
 /// The operations that one member served in the measurement window, and its figures over time. `resources.members` has the totals of
 /// its own metrics.
@@ -76,13 +74,14 @@ pub struct MemberInterval {
 }
 
 impl MemberInterval {
-    fn add_operations(&mut self, due: &[&Sample]) {
-        let distribution = Distribution::collect(due.iter().copied(), Clock::Response);
-        let shown = [Statistic::P50, Statistic::P99];
-        [self.response_p50_ms, self.response_p99_ms] = shown.map(|of| (distribution.count() > 0).then(|| distribution.at_least(of)));
-        self.response_at_least = shown.into_iter().filter(|statistic| distribution.is_lower_bound(*statistic)).collect();
-        self.operations = due.len() as u64;
-        self.failed = due.iter().filter(|sample| sample.outcome.is_failure()).count() as u64;
+    fn add_operations(&mut self, due: impl Iterator<Item = Sample>) {
+        let mut latencies = Distribution::new(Clock::Response);
+        for sample in due {
+            latencies.add(&sample);
+            self.operations += 1;
+            self.failed += u64::from(sample.outcome.is_failure());
+        }
+        ([self.response_p50_ms, self.response_p99_ms], self.response_at_least) = latencies.median_and_tail();
     }
 
     fn add_sizes(&mut self, last: &MemberMetrics) {
@@ -93,8 +92,8 @@ impl MemberInterval {
     }
 
     /// Adds what happened between pairs of consecutive samples.
-    fn add_differences(&mut self, samples: &[(&MetricsSample, &MetricsSample)]) {
-        let pairs = || samples.iter().copied();
+    fn add_differences(&mut self, samples: &[(MetricsSample, MetricsSample)]) {
+        let pairs = || samples.iter();
         [self.fsync_p99, self.backend_commit_p99] = DiskWrite::ALL.map(|write| {
             let mut histogram = DiskHistogram::default();
             pairs().for_each(|(earlier, later)| histogram.add(write, earlier, later));
@@ -114,7 +113,7 @@ impl MemberInterval {
 /// The figures of the first `members` members, and of any others that served an operation or were sampled.
 pub(crate) fn measure(statistics: &Statistics, members: usize, outages: &[MemberOutage]) -> Vec<MemberFigures> {
     let Some(load) = statistics.timeline.load() else { return Vec::new() };
-    let each = Seconds::new(&load).count.div_ceil(INTERVALS_MAX).max(1);
+
     // A single member has no others to be compared with.
     let periods = if members > 1 { without_quorum(outages, members) } else { Vec::new() };
     let lacked_quorum = |sample: &Sample| {
@@ -122,58 +121,61 @@ pub(crate) fn measure(statistics: &Statistics, members: usize, outages: &[Member
         let [from, until] = [sample.due.saturating_sub(FOLLOW_ON_TIME), sample.done()].map(|at| statistics.timeline.seconds(at));
         periods.get(periods.partition_point(|(_, ended)| *ended < from)).is_some_and(|(began, _)| *began <= until)
     };
-    let is_skewed = statistics.samples.iter().any(|sample| sample.member.is_some() && lacked_quorum(sample));
-    let lines = |samples: &[Sample]| latency::measure(samples, std::slice::from_ref(&load)).0;
-    let figures = |member: MemberIndex| {
-        let mut samples: Vec<Sample> = statistics.samples.iter().filter(|sample| sample.member == Some(member)).copied().collect();
-        let mut outcomes = OutcomeCounts::default();
-        samples.iter().filter(|sample| sample.is_load()).for_each(|sample| outcomes.add(sample.outcome));
-        let latency = lines(&samples);
-        samples.retain(|sample| !lacked_quorum(sample));
-        let latency_with_quorum = is_skewed.then(|| lines(&samples));
-        MemberFigures { name: member.name(), outcomes, latency, latency_with_quorum, series: series(statistics, member, &load, each) }
-    };
-    known_members(statistics, members).into_iter().map(figures).collect()
+    let (mut is_skewed, mut figures) = (false, Vec::new());
+    for member in known_members(statistics, members) {
+        let (mut outcomes, mut all, mut with_quorum) = (OutcomeCounts::default(), Histograms::new(&load), Histograms::new(&load));
+        for sample in statistics.samples.iter().filter(|sample| sample.member == Some(member)) {
+            if sample.is_load() {
+                outcomes.add(sample.outcome);
+            }
+            all.add(&sample);
+            match periods.as_slice() {
+                [] => {}
+                _ if lacked_quorum(&sample) => is_skewed = true,
+                _ => with_quorum.add(&sample),
+            }
+        }
+        let [latency, with_quorum] = [all, with_quorum].map(|histograms| histograms.lines(&histograms.operations()));
+        let series = series(statistics, member, &load, Intervals::limited(&load)).collect();
+        figures.push(MemberFigures { name: member.name(), outcomes, latency, latency_with_quorum: Some(with_quorum), series });
+    }
+    if !is_skewed {
+        figures.iter_mut().for_each(|member| member.latency_with_quorum = None);
+    }
+    figures
 }
 
 pub(crate) fn known_members(statistics: &Statistics, members: usize) -> Vec<MemberIndex> {
-    let served = statistics.samples.iter().filter_map(|sample| sample.member);
+    let served = statistics.serving_members.iter().copied();
     let listed = (0..=u8::MAX).take(members).map(MemberIndex);
     listed.chain(statistics.resources.members()).chain(served).unique().sorted_unstable().collect()
 }
 
-/// A member's figures in intervals of `each` seconds.
-pub(crate) fn series(statistics: &Statistics, member: MemberIndex, load: &Window, each: u64) -> Vec<MemberInterval> {
-    let seconds = Seconds::new(load);
-    let served = statistics.samples.iter().filter(|sample| sample.member == Some(member) && sample.is_load());
-    let due = served.into_group_map_by(|sample| seconds.index(sample.due) / each);
-    let read = statistics.resources.readable(member, load);
-    let last: BTreeMap<u64, &MemberMetrics> =
-        read.iter().filter_map(|sample| Some((seconds.index(sample.at) / each, sample.metrics.as_deref()?))).collect();
-    // A sample describes the second that ends with it. Placed any later, a slow fsync would seem to follow the slow responses it caused.
-    let pairs = read.iter().copied().tuple_windows::<(_, _)>();
-    let pairs = pairs.into_group_map_by(|(_, later)| seconds.index(later.at.saturating_sub(SECOND / 2)) / each);
-    let interval = |index: u64| {
-        let mut interval = MemberInterval { second: index * each, ..MemberInterval::default() };
-        if let Some(due) = due.get(&index) {
-            interval.add_operations(due);
+/// A member's figures in each interval.
+pub(crate) fn series(
+    statistics: &Statistics,
+    member: MemberIndex,
+    load: &Window,
+    intervals: Intervals,
+) -> impl Iterator<Item = MemberInterval> {
+    let mut pairs = statistics.resources.readable(member, load.from..load.until).tuple_windows::<(_, _)>().peekable();
+    intervals.all().map(move |Interval { second, moments, end, length }| {
+        let mut interval = MemberInterval { second, ..MemberInterval::default() };
+        if let Some(last) = statistics.resources.readable(member, end - length..end).next_back().and_then(|sample| sample.metrics) {
+            interval.add_sizes(&last);
         }
-        if let Some(last) = last.get(&index) {
-            interval.add_sizes(last);
-        }
-        if let Some(pairs) = pairs.get(&index) {
-            interval.add_differences(pairs);
-        }
+        // A sample describes the second that ends with it. Any later, a slow fsync would seem to follow the slow responses it caused.
+        interval.add_differences(&pairs.peeking_take_while(|(_, later)| later.at.saturating_sub(SECOND / 2) < moments.end).collect_vec());
+        interval.add_operations(statistics.samples.due(moments).filter(|sample| sample.member == Some(member) && sample.is_load()));
         interval
-    };
-    (0..seconds.count.div_ceil(each)).map(interval).collect()
+    })
 }
 
 /// The latencies of these operations at each member.
-pub(crate) fn by_member<'run>(samples: impl Iterator<Item = &'run Sample>, clock: Clock) -> BTreeMap<MemberIndex, Distribution> {
+pub(crate) fn by_member(samples: impl Iterator<Item = Sample>, clock: Clock) -> BTreeMap<MemberIndex, Distribution> {
     let mut distributions = BTreeMap::new();
     for (member, sample) in samples.filter_map(|sample| Some((sample.member?, sample))) {
-        distributions.entry(member).or_insert_with(|| Distribution::new(clock)).add(sample);
+        distributions.entry(member).or_insert_with(|| Distribution::new(clock)).add(&sample);
     }
     distributions
 }

@@ -124,14 +124,23 @@ impl MemberOutages {
 /// The periods in which faults had left too few members in service for a quorum, in seconds and in order. Each lasts until enough members
 /// responded again. Members that merely don't respond begin no such period, because that also happens under overload.
 pub(crate) fn without_quorum(outages: &[MemberOutage], members: usize) -> Vec<(f64, f64)> {
-    let lacks_quorum = |at: f64, counts: fn(&MemberOutage) -> bool| {
-        let out = outages.iter().filter(|outage| counts(outage) && (outage.from_seconds..outage.until_seconds).contains(&at));
-        2 * out.count() >= members
-    };
-    let starts = outages.iter().map(|outage| outage.from_seconds).sorted_by(f64::total_cmp);
-    let starts = starts.filter(|from| lacks_quorum(*from, |outage| outage.state != OutageState::Unresponsive));
-    let ends = outages.iter().map(|outage| outage.until_seconds).filter(|until| !lacks_quorum(*until, |_| true)).collect::<Vec<_>>();
-    starts.filter_map(|from| Some((from, ends.iter().copied().filter(|until| *until > from).reduce(f64::min)?))).collect()
+    let changes = outages.iter().flat_map(|outage| [(outage.from_seconds, 1, outage.state), (outage.until_seconds, -1, outage.state)]);
+    let changes = changes.sorted_by(|one, other| one.0.total_cmp(&other.0)).collect_vec();
+    let lacks_quorum = |out: isize| 2 * out.unsigned_abs() >= members;
+    let (mut out, mut out_by_fault, mut began, mut periods) = (0, 0, None, Vec::new());
+    for simultaneous in changes.chunk_by(|one, next| one.0 == next.0) {
+        for (_, change, state) in simultaneous {
+            out += change;
+            out_by_fault += if *state == OutageState::Unresponsive { 0 } else { *change };
+        }
+        let at = simultaneous[0].0;
+        if lacks_quorum(out_by_fault) {
+            began.get_or_insert(at);
+        } else if !lacks_quorum(out) {
+            periods.extend(began.take().map(|began| (began, at)));
+        }
+    }
+    periods
 }
 
 fn does(action: &FaultAction, member: MemberIndex, operation: ProcessOperation) -> bool {

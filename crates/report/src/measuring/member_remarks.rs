@@ -187,9 +187,14 @@ impl Evidence<'_> {
             let begun = &outages[..outages.partition_point(|(began, _)| *began <= until)];
             next_election.is_some_and(|at| *at <= sample.done()) || begun.last().is_some_and(|(_, ended)| from <= *ended)
         };
-        let samples = self.statistics.samples.iter().filter(|sample| sample.is_of(operation) && window.contains(sample.due));
-        let excludes_outages = samples.clone().any(met_outage);
-        let distributions = by_member(samples.filter(|sample| !met_outage(sample)), Clock::Service);
+        let samples = self.statistics.samples.due(window.from..window.until).filter(|sample| sample.is_of(operation));
+        let mut excludes_outages = false;
+        let calm = samples.filter(|sample| {
+            let is_excluded = met_outage(sample);
+            excludes_outages |= is_excluded;
+            !is_excluded
+        });
+        let distributions = by_member(calm, Clock::Service);
         let outliers = LATENCY_TESTS.iter().flat_map(|test| {
             let measured = distributions.iter().filter(|(_, latencies)| latencies.count() >= test.samples_min);
             let standings = measured.map(|(member, latencies)| {

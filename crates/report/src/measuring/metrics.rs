@@ -5,7 +5,7 @@ use ticketcd_judge::etcd::leases::lateness::LeaseExpiry;
 
 use crate::measuring::distribution::Distribution;
 use crate::measuring::figure::{Figure, Measured, NotMeasured, Precision, Timeout, Unfinished};
-use crate::measuring::latency::{LatencyLine, due_in, line_of, per_second, succeeded_in};
+use crate::measuring::latency::{LatencyLine, line_of, per_second, succeeded_in};
 use crate::measuring::member_figures::by_member;
 use crate::measuring::operations::Sample;
 use crate::measuring::recovery::Recovery;
@@ -33,8 +33,8 @@ pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, late
         }
         Metric::PurchasesPerSecond | Metric::OperationsPerSecond if window.until <= window.from => Err(NotMeasured::NoDuration),
         Metric::PurchasesPerSecond => {
-            let (_, sold) = succeeded_in(statistics.samples.iter(), window);
-            exact(per_second(sold, window), sold)
+            let (_, sold) = succeeded_in(&statistics.samples, window);
+            exact(per_second(sold, window.seconds()), sold)
         }
         Metric::OperationsPerSecond => exact(load.operations_per_second, load.succeeded_in_time()),
         Metric::Capacity => exact(statistics.capacity.as_ref().ok_or(NotMeasured::NoSearch)?.per_second.unwrap_or(0.0), load.achieved),
@@ -54,7 +54,7 @@ pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, late
             }
         }
         Metric::Recovery => {
-            let is_meant = |index: usize| window.fault == Some(index) || phase == "steady";
+            let is_meant = |index: usize| window.fault == Some(index) || window.is_whole_load;
             let faults = timeline.faults.iter().enumerate().filter(|(index, _)| is_meant(*index));
             let longest = Recovery::longest(faults.filter_map(|(_, fault)| fault.described.recovery));
             Ok(longest.ok_or(NotMeasured::NoRecovery)?.figure().based_on(load.achieved))
@@ -107,19 +107,28 @@ struct Latencies<'run> {
 }
 
 impl Latencies<'_> {
-    fn samples(&self) -> impl Iterator<Item = &Sample> {
-        due_in(&self.statistics.samples, self.window).filter(|sample| sample.is_of(self.operation))
+    fn samples(&self) -> impl Iterator<Item = Sample> {
+        self.statistics.samples.due(self.window.due()).filter(|sample| sample.is_of(self.operation))
     }
 
     fn of_cluster(&self, statistic: Statistic, lines: &[LatencyLine]) -> Measured {
-        let has_none = || self.operation == Timed::SoldPurchase || self.samples().next().is_none();
-        let missing = || if has_none() { NotMeasured::NoLatency } else { NotMeasured::NothingTimed };
-        let line = line_of(lines, self.operation, &self.window.name, self.clock).ok_or_else(missing)?;
-        let (figure, unmeasured) = (line.figure(statistic), line.unmeasured);
-        let is_exact = unmeasured.lower_bounds().is_none();
-        let at_most = if is_exact { figure.value } else { Distribution::collect(self.samples(), self.clock).at_most(statistic) };
-        let precision = Precision::Operations { unmeasured, at_most, is_lower_bound: figure.is_lower_bound(), timeout: self.timeout() };
-        Ok(self.figure(figure.value, line.count, statistic, precision))
+        if matches!(self.operation, Timed::Delivery(_)) {
+            let line = line_of(lines, self.operation, &self.window.name, self.clock).ok_or(NotMeasured::NoLatency)?;
+            let figure = line.figure(statistic);
+            let precision = if figure.is_lower_bound() { Precision::AtLeast(Unfinished::Delivery) } else { Precision::Exact };
+            return Ok(self.figure(figure.value, line.count, statistic, precision));
+        }
+        let (latencies, is_of_sales) = (Distribution::collect(self.samples(), self.clock), self.operation == Timed::SoldPurchase);
+        if latencies.count() == 0 || is_of_sales && self.statistics.sales.is_empty() {
+            return Err(if is_of_sales || self.samples().next().is_none() { NotMeasured::NoLatency } else { NotMeasured::NothingTimed });
+        }
+        let precision = Precision::Operations {
+            unmeasured: latencies.unmeasured,
+            at_most: latencies.at_most(statistic),
+            is_lower_bound: latencies.is_lower_bound(statistic),
+            timeout: self.timeout(),
+        };
+        Ok(self.figure(latencies.at_least(statistic), latencies.count(), statistic, precision))
     }
 
     fn of_slowest(&self, statistic: Statistic) -> Measured {
@@ -132,7 +141,7 @@ impl Latencies<'_> {
             let mut latencies = latencies.clone();
             self.samples()
                 .filter(|sample| sample.member.is_none() && sample.outcome.is_lower_bound())
-                .for_each(|sample| latencies.add(sample));
+                .for_each(|sample| latencies.add(&sample));
             latencies.at_most(statistic)
         };
         let value = latencies.at_least(statistic);

@@ -7,21 +7,21 @@
 use ticketcd_history::Nanos;
 
 use crate::measuring::operations::{Outcome, Sample};
+use crate::measuring::spool::Spool;
 use crate::measuring::windows::{RampUp, Window};
 
 /// An operation may be slower than the first ones by one part in this many. Otherwise a little jitter at the end of the window would
 /// exclude everything that is in flight.
-const JITTER_ONE_IN: u32 = 4;
+const JITTER_ONE_IN: u64 = 4;
 
 /// None if nothing succeeded, or if the clients could not start all operations at the end: then their number limited the queue.
-pub(crate) fn measure(samples: &[Sample], window: &Window) -> Option<RampUp> {
-    let load = || samples.iter().filter(|sample| sample.is_load() && window.contains(sample.due));
-    let served = || load().filter(|sample| sample.outcome == Outcome::Succeeded);
-    let first_success = served().map(Sample::done).min().filter(|done| window.contains(*done))?;
-    let response_us = served().filter(|sample| sample.due < first_success).map(|sample| sample.response_us).max()?;
-    let response_us = response_us.saturating_add(response_us / JITTER_ONE_IN);
-    let end = window.until.saturating_sub(u64::from(response_us) * 1_000);
-    (!load().any(|sample| sample.outcome == Outcome::Shed && sample.due >= end)).then_some(RampUp { first_success, response_us })
+pub(crate) fn measure(samples: &Spool<Sample>, window: &Window) -> Option<RampUp> {
+    let is_served = |sample: &Sample| sample.is_load() && window.contains(sample.due) && sample.outcome == Outcome::Succeeded;
+    let first_success = samples.first_end(window.from, is_served).filter(|done| window.contains(*done))?;
+    let response_us = samples.due(window.from..first_success).filter(is_served).map(|sample| sample.response_us).max()?;
+    let response_us = response_us + response_us / JITTER_ONE_IN;
+    let end = window.until.saturating_sub(response_us.saturating_mul(1_000)).max(window.from);
+    samples.due(end..window.until).all(|sample| sample.outcome != Outcome::Shed).then_some(RampUp { first_success, response_us })
 }
 
 /// The moment of a window at which an operation counts as a success, if it does. One that ended after the window counts at its start,

@@ -1,5 +1,8 @@
 //! What the members and this machine were busy with during the counted load, from the samples of the record.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
+
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -12,7 +15,9 @@ use ticketcd_history::{MemberIndex, Nanos};
 use crate::measuring::disk_latency::{DiskHistogram, DiskLatency, slowest_between};
 use crate::measuring::drivers::Drivers;
 use crate::measuring::growth::{self, Growth};
+use crate::measuring::ranked::Ranked;
 use crate::measuring::space_alarm::has_reached_quota;
+use crate::measuring::spool::{Record, Spool};
 use crate::measuring::windows::{SECOND, Timeline, Window};
 use crate::numbers::MIB;
 
@@ -146,16 +151,17 @@ pub struct HostResources {
 
 #[derive(Default)]
 pub struct Samples {
-    members: Vec<MetricsSample>,
-    host: Vec<HostSample>,
+    members: BTreeMap<MemberIndex, Spool<MetricsSample>>,
+    host: Spool<HostSample>,
     pub(crate) drivers: Drivers,
     /// What members said of themselves.
-    statuses: Vec<StatusSample>,
+    statuses: Spool<StatusSample>,
     /// When the processes of members started and ended.
     lives: Vec<MemberEvent>,
 }
 
 /// A status response of a member.
+#[derive(Clone, Serialize, Deserialize)]
 struct StatusSample {
     member: MemberIndex,
     at: Nanos,
@@ -167,10 +173,74 @@ struct StatusSample {
     no_space: bool,
 }
 
+impl Record for StatusSample {
+    fn span(&self) -> (Nanos, Nanos) {
+        (self.at, self.at)
+    }
+}
+
+/// The metrics that are levels rather than totals.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+struct Gauges {
+    incarnation: u32,
+    resident_bytes: u64,
+    database_bytes: u64,
+    database_in_use_bytes: u64,
+    proposals_pending: u64,
+    apply_backlog: Option<u64>,
+}
+
+/// What one pass over a member's samples yields: by how much its totals grew, and its gauges.
+#[derive(Default)]
+struct Usage {
+    nanos: Nanos,
+    growth: MemberMetrics,
+    fsyncs: DiskHistogram,
+    commits: DiskHistogram,
+    gauges: Spool<(Nanos, Gauges)>,
+    last: Option<MetricsSample>,
+}
+
+impl Usage {
+    fn add(&mut self, sample: MetricsSample) {
+        let Some(now) = sample.metrics.as_deref() else { return };
+        let MemberMetrics { resident_bytes, database_bytes, database_in_use_bytes, proposals_pending, apply_backlog, .. } = *now;
+        let incarnation = sample.incarnation;
+        let gauges = Gauges { incarnation, resident_bytes, database_bytes, database_in_use_bytes, proposals_pending, apply_backlog };
+        self.gauges.push((sample.at, gauges));
+        if let Some(earlier) = self.last.take() {
+            self.fsyncs.add(DiskWrite::Fsync, &earlier, &sample);
+            self.commits.add(DiskWrite::Commit, &earlier, &sample);
+            // Totals begin anew with each start.
+            if let Some(then) = earlier.metrics.filter(|_| earlier.incarnation == incarnation) {
+                self.nanos += sample.at.saturating_sub(earlier.at);
+                self.add_growth(&then, now);
+            }
+        }
+        self.last = Some(sample);
+    }
+
+    fn add_growth(&mut self, then: &MemberMetrics, now: &MemberMetrics) {
+        let add = |sum: &mut u64, then: u64, now: u64| *sum = sum.saturating_add(now.saturating_sub(then));
+        let add_timer = |sum: &mut Timer, then: Timer, now: Timer| {
+            add(&mut sum.count, then.count, now.count);
+            add(&mut sum.sum_us, then.sum_us, now.sum_us);
+        };
+        let growth = &mut self.growth;
+        add_timer(&mut growth.fsync, then.fsync, now.fsync);
+        add_timer(&mut growth.backend_commit, then.backend_commit, now.backend_commit);
+        add_timer(&mut growth.peer_round_trip, then.peer_round_trip, now.peer_round_trip);
+        add(&mut growth.cpu_us, then.cpu_us, now.cpu_us);
+        add(&mut growth.leader_changes, new_leaders(then), new_leaders(now));
+        add(&mut growth.proposals_failed, then.proposals_failed, now.proposals_failed);
+        add(&mut growth.slow_applies, then.slow_applies, now.slow_applies);
+    }
+}
+
 impl Samples {
     pub fn observe(&mut self, event: &Event) {
         match event {
-            Event::Metrics(sample) => self.members.push(sample.clone()),
+            Event::Metrics(sample) => self.members.entry(sample.member).or_default().push(sample.clone()),
             Event::DriverSample(_) | Event::DriverLost(_) => self.drivers.observe(event),
             Event::Member(change) => self.lives.push(change.clone()),
             Event::Host(sample) => self.host.push(sample.clone()),
@@ -186,18 +256,24 @@ impl Samples {
 
     /// The members whose metrics were requested, in their order.
     pub(crate) fn members(&self) -> impl Iterator<Item = MemberIndex> {
-        self.members.iter().map(|sample| sample.member).sorted_unstable().dedup()
+        self.members.keys().copied()
     }
 
     /// The samples of a member that have its metrics.
-    pub(crate) fn readable(&self, member: MemberIndex, window: &Window) -> Vec<&MetricsSample> {
-        self.members.iter().filter(|sample| sample.member == member && sample.metrics.is_some() && window.contains(sample.at)).collect()
+    pub(crate) fn readable(&self, member: MemberIndex, moments: Range<Nanos>) -> impl DoubleEndedIterator<Item = MetricsSample> {
+        self.members.get(&member).map(|samples| samples.range(moments)).into_iter().flatten().filter(|sample| sample.metrics.is_some())
+    }
+
+    /// How often ticketcd started a member's process in a window.
+    pub(crate) fn starts(&self, member: MemberIndex, window: &Window) -> u64 {
+        let changes = self.lives.iter().filter(|event| event.member == member && window.contains(event.at));
+        changes.filter(|event| matches!(event.change, MemberChange::Started { .. })).count() as u64
     }
 
     /// The members whose use of a resource in a window is not known, although they were running. `measured` are the window's figures.
     pub(crate) fn unmeasured(&self, resource: Resource, window: &Window, measured: &ResourcesResult) -> Vec<String> {
         let is_unmeasured = |member: &MemberIndex| {
-            let was_sampled = self.members.iter().any(|sample| sample.member == *member && window.contains(sample.at));
+            let was_sampled = self.members[member].range(window.from..window.until).next().is_some();
             let has_figures = measured.members.iter().any(|figures| figures.name == member.name());
             let is_complete = has_figures && self.is_seen_to_end(*member, resource, window);
             was_sampled && !is_complete && !self.was_down(*member, window)
@@ -215,35 +291,30 @@ impl Samples {
 
     /// Whether a member could still be read at the end of a window, and was not stuck in an fsync that never returned.
     fn is_seen_to_end(&self, member: MemberIndex, resource: Resource, window: &Window) -> bool {
-        let (before, after) = self.readable_around(member, window.until);
-        let Some(last_inside) = before.last() else { return false };
-        let last = after.last().unwrap_or(last_inside);
+        let Some(last_inside) = self.readable(member, 0..window.until).next_back() else { return false };
+        let after = self.readable(member, window.until..Nanos::MAX).next_back();
+        let last = after.as_ref().unwrap_or(&last_inside);
         let is_stuck = |(then, now): (&MemberMetrics, &MemberMetrics)| then.fsync.count == now.fsync.count && now.proposals_pending > 0;
         let never_returned = matches!(resource, Resource::Disk(DiskWrite::Fsync, _))
-            && !after.is_empty()
+            && after.is_some()
             && last_inside.metrics.as_deref().zip(last.metrics.as_deref()).is_some_and(is_stuck);
         window.until.saturating_sub(last.at) <= SAMPLE_AGE_MAX && !never_returned
-    }
-
-    /// The readable samples of a member before a moment, and from that moment on.
-    fn readable_around(&self, member: MemberIndex, at: Nanos) -> (Vec<&MetricsSample>, Vec<&MetricsSample>) {
-        self.members.iter().filter(|sample| sample.member == member && sample.metrics.is_some()).partition(|sample| sample.at < at)
     }
 
     /// The stalls at the edges of a window, which the samples within it do not show. etcd counts a write only when it returns, and a
     /// member makes one write at a time. So a write that was still running when the window ended shows up in the first later sample
     /// with a higher count of writes.
-    fn stalls_at_edges(&self, member: MemberIndex, write: DiskWrite, window: &Window) -> Vec<&Bucket> {
+    fn stalls_at_edges(&self, member: MemberIndex, write: DiskWrite, window: &Window) -> Vec<Bucket> {
         let across = |at: Nanos| {
-            let (before, after) = self.readable_around(member, at);
-            let last = before.last()?;
-            after.into_iter().find_map(|later| Some((later.at, slowest_between(write, last, later)?)))
+            let last = self.readable(member, 0..at).next_back()?;
+            let mut after = self.readable(member, at..Nanos::MAX).take_while(|later| later.incarnation == last.incarnation);
+            after.find_map(|later| Some((later.at, *slowest_between(write, &last, &later)?)))
         };
         // What precedes other windows may be slow for a reason of its own, such as the previous fault.
-        let first_inside = self.readable(member, window).first().map(|sample| sample.at);
+        let first_inside = self.readable(member, window.from..window.until).next().map(|sample| sample.at);
         let at_start = window.fault.and_then(|_| across(window.from)).filter(|(at, _)| Some(*at) == first_inside);
         // A write ends at most one sampling period before its sample, so a short one that shows late began after the window.
-        let may_span_end = |(at, bucket): &(Nanos, &Bucket)| {
+        let may_span_end = |(at, bucket): &(Nanos, Bucket)| {
             bucket.at_most_us.is_none_or(|us| at.saturating_sub(window.until) <= SAMPLE_AGE_MAX.saturating_add(us.saturating_mul(1_000)))
         };
         let at_end = window.owns_its_end.then(|| across(window.until)).flatten().filter(may_span_end);
@@ -255,7 +326,7 @@ impl Samples {
         let applied_per_second = self.applied_per_second(window);
         let members: Vec<MemberResources> =
             self.members().filter_map(|member| self.of_member(member, window, applied_per_second)).collect();
-        let host: Vec<&HostSample> = self.host.iter().filter(|sample| window.contains(sample.at)).collect();
+        let host = host_resources(self.host.range(window.from..window.until));
         let pending: u64 = members.iter().map(|member| member.proposals_pending).sum();
         let proposal_ms = applied_per_second.map(|rate| pending as f64 / rate * 1e3);
         let with_drivers = |host: HostResources| HostResources {
@@ -263,14 +334,13 @@ impl Samples {
             own_late_share: host.own_late_share.max(self.drivers.late_share_max(window)),
             ..host
         };
-        ResourcesResult { members, proposal_ms, host: host_resources(&host).map(with_drivers) }
+        ResourcesResult { members, proposal_ms, host: host.map(with_drivers) }
     }
 
     /// The figures of a part of the run as evidence for a diagnosis. A member that is paused in the middle of a disk write reports the
     /// pause as that write's duration, so its figures say nothing about its disk.
     pub(crate) fn as_evidence(&self, window: &Window, timeline: &Timeline) -> ResourcesResult {
-        let faults = timeline.faults.iter().filter(|fault| fault.is_active(window.from, window.until));
-        let paused = faults.flat_map(|fault| &fault.actions).filter_map(|action| match action {
+        let paused = timeline.active(window.from, window.until).flat_map(|(_, fault)| &fault.actions).filter_map(|action| match action {
             FaultAction::Process(ProcessAction { member, operation: ProcessOperation::Pause, .. }) => Some(*member),
             _ => None,
         });
@@ -284,7 +354,7 @@ impl Samples {
 
     /// Entries that the cluster applied a second. Nothing while it applied none.
     fn applied_per_second(&self, window: &Window) -> Option<f64> {
-        let mut statuses = self.statuses.iter().filter(|status| window.contains(status.at));
+        let mut statuses = self.statuses.range(window.from..window.until);
         let first = statuses.next()?;
         let last = statuses.max_by_key(|status| status.applied)?;
         let seconds = last.at.saturating_sub(first.at) as f64 / 1e9;
@@ -294,8 +364,7 @@ impl Samples {
 
     /// The last round trip to its peers that a member measured before a moment.
     fn round_trip_before(&self, member: MemberIndex, until: Nanos) -> Option<f64> {
-        let samples = self.members.iter().rev().filter(|sample| sample.member == member && sample.at < until);
-        let totals = samples.filter_map(|sample| Some(sample.metrics.as_ref()?.peer_round_trip));
+        let totals = self.readable(member, 0..until).rev().filter_map(|sample| Some(sample.metrics.as_ref()?.peer_round_trip));
         // Totals begin at zero.
         let (later, earlier) = totals.chain([Timer::default()]).tuple_windows().find(|(later, earlier)| later.count > earlier.count)?;
         mean_ms(Timer { count: later.count - earlier.count, sum_us: later.sum_us.saturating_sub(earlier.sum_us) })
@@ -303,76 +372,60 @@ impl Samples {
 
     /// A member's figures; nothing when it could not be read twice in one life, for only then is there a difference.
     fn of_member(&self, member: MemberIndex, window: &Window, applied_per_second: Option<f64>) -> Option<MemberResources> {
-        let statuses: Vec<_> = self.statuses.iter().filter(|status| status.member == member && window.contains(status.at)).collect();
-        let read: Vec<_> =
-            self.readable(member, window).into_iter().filter_map(|sample| Some((sample, sample.metrics.as_deref()?))).collect();
-        let (mut nanos, mut pairs) = (0, Vec::new());
-        for (&(earlier, then), &(later, now)) in read.iter().tuple_windows() {
-            // Totals begin anew with each start.
-            if earlier.incarnation == later.incarnation {
-                nanos += later.at - earlier.at;
-                pairs.push((then, now));
+        let mut usage = Usage::default();
+        self.readable(member, window.from..window.until).for_each(|sample| usage.add(sample));
+        let Usage { nanos, growth, fsyncs, commits, gauges, last } = usage;
+        let (last, seconds, count) = (last.filter(|_| nanos > 0)?, nanos as f64 / 1e9, gauges.iter().count());
+        let MemberMetrics { quota_bytes, processors, .. } = *last.metrics?;
+        let quota_mib = quota_bytes as f64 / MIB;
+        let with_stalls = |write, mut histogram: DiskHistogram, mut timer: Timer| {
+            for stall in self.stalls_at_edges(member, write, window) {
+                histogram.add_one(&stall);
+                timer = Timer { count: timer.count.saturating_add(1), sum_us: timer.sum_us.saturating_add(stall.above_us) };
             }
-        }
-        let seconds = nanos as f64 / 1e9;
-        if seconds == 0.0 {
-            return None;
-        }
-        let growth = |total: Figure<'_, u64>| -> u64 { pairs.iter().map(|(then, now)| total(now).saturating_sub(total(then))).sum() };
-        let timer = |of: Figure<'_, Timer>| Timer { count: growth(&|all| of(all).count), sum_us: growth(&|all| of(all).sum_us) };
-        let most_mib = |bytes: Figure<'_, u64>| read.iter().map(|(_, metrics)| bytes(metrics)).max().unwrap_or(0) as f64 / MIB;
-        let (fsync, backend_commit) = (timer(&|metrics| metrics.fsync), timer(&|metrics| metrics.backend_commit));
-        let backlog = read.iter().filter_map(|(_, metrics)| metrics.apply_backlog).sorted_unstable().nth(read.len() / 2);
-        let percentiles = |write| {
-            let mut histogram = DiskHistogram::default();
-            read.iter().tuple_windows().for_each(|((earlier, _), (later, _))| histogram.add(write, earlier, later));
-            self.stalls_at_edges(member, write, window).into_iter().for_each(|stall| histogram.add_one(stall));
-            histogram.latency()
+            (histogram.latency(), mean_ms(timer))
         };
-        let mean_with_stalls = |write, timer: Timer| {
-            let add = |all: Timer, stall: &Bucket| Timer {
-                count: all.count.saturating_add(1),
-                sum_us: all.sum_us.saturating_add(stall.above_us),
-            };
-            mean_ms(self.stalls_at_edges(member, write, window).into_iter().fold(timer, add))
-        };
-        let (last, quota_mib) = read.last().map(|(sample, metrics)| (sample, metrics.quota_bytes as f64 / MIB))?;
+        let (fsync, fsync_ms) = with_stalls(DiskWrite::Fsync, fsyncs, growth.fsync);
+        let (backend_commit, backend_commit_ms) = with_stalls(DiskWrite::Commit, commits, growth.backend_commit);
+        let over_time = |gauge: fn(Gauges) -> u64| gauges.iter().map(move |(at, gauges)| (at, gauge(gauges)));
+        let most_mib = |gauge| over_time(gauge).map(|(_, bytes)| bytes).max().unwrap_or(0) as f64 / MIB;
+        let backlog = gauges.iter().filter_map(|(_, gauges)| gauges.apply_backlog).collect::<Ranked>().nth(count as u64 / 2);
         // A restarted member grows quickly while it catches up, which says nothing about the load.
-        let has_trend = read[read.len() / 2 - 1].0.incarnation == last.incarnation && window.until - last.at <= SAMPLE_AGE_MAX;
-        let trend = |bytes: Figure<'_, u64>, threshold| {
-            growth::at_end(&read.iter().map(|(sample, metrics)| (sample.at, bytes(metrics))).collect_vec(), threshold).filter(|_| has_trend)
-        };
-        let in_use = read.iter().map(|(sample, metrics)| (sample.at, metrics.database_in_use_bytes)).collect_vec();
-        let database_growth =
-            trend(&|metrics| metrics.database_bytes, &growth::DATABASE).filter(|growth| growth.survives_compaction(&in_use));
+        let has_trend = gauges.iter().nth(count / 2 - 1)?.1.incarnation == last.incarnation && window.until - last.at <= SAMPLE_AGE_MAX;
+        let trend = |gauge, threshold| growth::at_end(over_time(gauge), threshold).filter(|_| has_trend);
+        let database_growth = trend(|gauges| gauges.database_bytes, &growth::DATABASE)
+            .filter(|growth| growth.survives_compaction(over_time(|gauges| gauges.database_in_use_bytes)));
+        let statuses = || self.statuses.range(window.from..window.until).filter(|status| status.member == member);
+        // Records of earlier builds do not say how long a status took.
+        let status_nanos: Ranked = statuses().map(|status| status.took).filter(|took| *took > 0).collect();
         Some(MemberResources {
             name: member.name(),
             seconds,
-            fsync_ms: mean_with_stalls(DiskWrite::Fsync, fsync),
-            fsync_share: fsync.sum_us as f64 / 1e6 / seconds,
-            fsync: percentiles(DiskWrite::Fsync),
-            backend_commit: percentiles(DiskWrite::Commit),
-            backend_commit_ms: mean_with_stalls(DiskWrite::Commit, backend_commit),
-            backend_commit_share: backend_commit.sum_us as f64 / 1e6 / seconds,
-            peer_round_trip_ms: mean_ms(timer(&|metrics| metrics.peer_round_trip)).or_else(|| self.round_trip_before(member, window.until)),
-            status_ms: nine_of_ten(&statuses),
-            leads: 2 * statuses.iter().filter(|status| status.leads).count() > statuses.len(),
-            cpu_percent: growth(&|metrics| metrics.cpu_us) as f64 / 1e4 / seconds,
-            processors: read.last()?.1.processors,
+            fsync_ms,
+            fsync_share: growth.fsync.sum_us as f64 / 1e6 / seconds,
+            fsync,
+            backend_commit,
+            backend_commit_ms,
+            backend_commit_share: growth.backend_commit.sum_us as f64 / 1e6 / seconds,
+            peer_round_trip_ms: mean_ms(growth.peer_round_trip).or_else(|| self.round_trip_before(member, window.until)),
+            status_ms: status_nanos.p90().map(|nanos| nanos as f64 / 1e6),
+            leads: 2 * statuses().filter(|status| status.leads).count() > statuses().count(),
+            cpu_percent: growth.cpu_us as f64 / 1e4 / seconds,
+            processors,
             apply_wait_ms: backlog.zip(applied_per_second).map(|(backlog, rate)| backlog as f64 / rate * 1e3),
-            resident_mib: most_mib(&|metrics| metrics.resident_bytes),
-            database_mib: most_mib(&|metrics| metrics.database_bytes),
-            database_in_use_mib: most_mib(&|metrics| metrics.database_in_use_bytes),
+            resident_mib: most_mib(|gauges| gauges.resident_bytes),
+            database_mib: most_mib(|gauges| gauges.database_bytes),
+            database_in_use_mib: most_mib(|gauges| gauges.database_in_use_bytes),
             quota_mib,
             database_growth,
             seconds_until_quota: database_growth.and_then(|growth| growth.seconds_until(quota_mib)),
-            memory_growth: trend(&|metrics| metrics.resident_bytes, &growth::MEMORY),
-            leader_changes: growth(&new_leaders),
+            memory_growth: trend(|gauges| gauges.resident_bytes, &growth::MEMORY),
+            leader_changes: growth.leader_changes,
             // The median: while a fault is in force, proposals pile up.
-            proposals_pending: read.iter().map(|(_, metrics)| metrics.proposals_pending).sorted_unstable().nth(read.len() / 2)?,
-            proposals_failed: growth(&|metrics| metrics.proposals_failed),
-            slow_applies: growth(&|metrics| metrics.slow_applies),
-            no_space: statuses.iter().any(|status| status.no_space),
+            proposals_pending: gauges.iter().map(|(_, gauges)| gauges.proposals_pending).collect::<Ranked>().median()?,
+            proposals_failed: growth.proposals_failed,
+            slow_applies: growth.slow_applies,
+            no_space: statuses().any(|status| status.no_space),
         })
     }
 }
@@ -382,20 +435,12 @@ pub(crate) fn new_leaders(metrics: &MemberMetrics) -> u64 {
     metrics.leader_changes.saturating_sub(1)
 }
 
-type Figure<'closure, Value> = &'closure dyn Fn(&MemberMetrics) -> Value;
-
-/// The 90th percentile of the status response time, in milliseconds. Records of earlier builds do not say.
-fn nine_of_ten(statuses: &[&StatusSample]) -> Option<f64> {
-    let took: Vec<Nanos> = statuses.iter().map(|status| status.took).filter(|took| *took > 0).sorted_unstable().collect();
-    took.get(took.len() * 9 / 10).map(|nanos| *nanos as f64 / 1e6)
-}
-
 fn mean_ms(timer: Timer) -> Option<f64> {
     (timer.count > 0).then(|| timer.sum_us as f64 / 1e3 / timer.count as f64)
 }
 
-fn host_resources(samples: &[&HostSample]) -> Option<HostResources> {
-    let (first, last) = (samples.first()?, samples.last()?);
+fn host_resources(samples: impl DoubleEndedIterator<Item = HostSample> + Clone) -> Option<HostResources> {
+    let (first, last) = (samples.clone().next()?, samples.clone().next_back()?);
     let micros = last.at.saturating_sub(first.at) as f64 / 1e3;
     let busy = last.busy_us.saturating_sub(first.busy_us) as f64;
     let all = busy + last.idle_us.saturating_sub(first.idle_us) as f64;
@@ -408,7 +453,7 @@ fn host_resources(samples: &[&HostSample]) -> Option<HostResources> {
         busy_percent: busy / all * 100.0,
         own_cpu_percent: last.own_cpu_us.saturating_sub(first.own_cpu_us) as f64 / micros * 100.0,
         own_late_share: last.own_late_us.saturating_sub(first.own_late_us) as f64 / micros,
-        own_resident_mib: samples.iter().fold(first.own_resident_bytes, |most, sample| most.max(sample.own_resident_bytes)) as f64 / MIB,
+        own_resident_mib: samples.fold(first.own_resident_bytes, |most, sample| most.max(sample.own_resident_bytes)) as f64 / MIB,
     })
 }
 

@@ -6,18 +6,20 @@ use serde::{Deserialize, Serialize};
 use ticketcd_history::Nanos;
 
 use crate::measuring::distribution::Distribution;
-use crate::measuring::latency::{Clock, Seconds, Statistic};
+use crate::measuring::intervals::Intervals;
+use crate::measuring::latency::{Clock, Statistic};
 use crate::measuring::operations::{Outcome, OutcomeCounts, Sample};
 use crate::measuring::ramp_up::counted_at;
+use crate::measuring::spool::Spool;
 use crate::measuring::statistics::Statistics;
 use crate::measuring::windows::SECOND;
 
-/// One second of the counted load.
+/// One second of the counted load. If the load lasted more than 65 minutes, each entry covers a longer interval instead.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct SecondResult {
     /// Which second, from 0, counted from the start of the steady phase.
     pub second: u64,
-    /// Its length. Only the last one differs from 1: it is between half a second and one and a half.
+    /// Its length. Only the last one differs from the others, by up to a half.
     #[serde(default)]
     pub length_seconds: Option<f64>,
     /// Operations that were due.
@@ -76,25 +78,27 @@ impl SecondResult {
         count as f64 / self.length_seconds.filter(|length| *length > 0.0).unwrap_or(1.0)
     }
 
-    fn measure_latency(&mut self, due: &[&Sample]) {
-        let shown = [Statistic::P50, Statistic::P99];
-        let figures = |clock| {
-            let distribution = Distribution::collect(due.iter().copied(), clock);
-            let percentiles = shown.map(|statistic| (distribution.count() > 0).then(|| distribution.at_least(statistic)));
-            (percentiles, shown.into_iter().filter(|statistic| distribution.is_lower_bound(*statistic)).collect())
-        };
-        ([self.response_p50_ms, self.response_p99_ms], self.response_at_least) = figures(Clock::Response);
-        ([self.service_p50_ms, self.service_p99_ms], self.service_at_least) = figures(Clock::Service);
+    fn add_due(&mut self, due: impl Iterator<Item = Sample>) {
+        let mut outcomes = OutcomeCounts::default();
+        let [mut response, mut service] = [Clock::Response, Clock::Service].map(Distribution::new);
+        for sample in due {
+            outcomes.add(sample.outcome);
+            response.add(&sample);
+            service.add(&sample);
+        }
+        (self.offered, self.shed, self.outcomes) = (outcomes.due(), outcomes.shed, Some(outcomes));
+        ([self.response_p50_ms, self.response_p99_ms], self.response_at_least) = response.median_and_tail();
+        ([self.service_p50_ms, self.service_p99_ms], self.service_at_least) = service.median_and_tail();
     }
 }
 
 /// The counted load in seconds.
 pub fn seconds(statistics: &Statistics) -> Vec<SecondResult> {
     let Some(load) = statistics.timeline.load() else { return Vec::new() };
-    let division = Seconds::new(&load);
-    let mut seconds: Vec<SecondResult> =
-        (0..division.count).map(|second| SecondResult { second, failed: Some(0), ..SecondResult::default() }).collect();
-    let place = |at: Nanos| division.index(at) as usize;
+    let intervals = Intervals::of(&load);
+    let empty = intervals.all().map(|interval| SecondResult { second: interval.second, failed: Some(0), ..SecondResult::default() });
+    let mut seconds = empty.collect_vec();
+    let place = |at: Nanos| intervals.index(at);
     // Samples from after the load show how it drains, and the last one is taken when everything has come to rest.
     for sample in statistics.load.iter().dropping_back(1).filter(|sample| sample.at < load.until.saturating_add(SECOND / 2)) {
         // A sample is of the second that ends with it.
@@ -102,12 +106,9 @@ pub fn seconds(statistics: &Statistics) -> Vec<SecondResult> {
             second.in_flight = sample.in_flight;
         }
     }
-    let mut due: Vec<Vec<&Sample>> = vec![Vec::new(); seconds.len()];
+
     for sample in statistics.samples.iter().filter(|sample| sample.is_load()) {
-        if let Some(second) = due.get_mut(place(sample.due)) {
-            second.push(sample);
-        }
-        if let Some(second) = counted_at(sample, &load).and_then(|at| seconds.get_mut(place(at))) {
+        if let Some(second) = counted_at(&sample, &load).and_then(|at| seconds.get_mut(place(at))) {
             second.achieved += 1;
             second.sold += u64::from(sample.sold);
         }
@@ -116,14 +117,10 @@ pub fn seconds(statistics: &Statistics) -> Vec<SecondResult> {
             *second.failed.get_or_insert_default() += u64::from(sample.outcome.is_failure());
         }
     }
-    for (second, due) in seconds.iter_mut().zip(due) {
-        let mut outcomes = OutcomeCounts::default();
-        due.iter().for_each(|sample| outcomes.add(sample.outcome));
-        (second.offered, second.shed, second.outcomes) = (outcomes.due(), outcomes.shed, Some(outcomes));
-        second.measure_latency(&due);
-        let length = division.length(second.second);
-        second.length_seconds = Some(length as f64 / 1e9);
-        let end = load.from + second.second * SECOND + length;
+    for (second, interval) in seconds.iter_mut().zip(intervals.all()) {
+        second.add_due(statistics.samples.due(interval.moments).filter(Sample::is_load));
+        second.length_seconds = Some(interval.length as f64 / 1e9);
+        let end = interval.end;
         let in_flight = statistics.in_flight.at(end);
         second.requests_in_flight = in_flight.requests;
         second.orders_in_flight = in_flight.orders;
@@ -134,17 +131,12 @@ pub fn seconds(statistics: &Statistics) -> Vec<SecondResult> {
     seconds
 }
 
-/// When orders were sold, in order.
-pub(crate) fn sales(statistics: &Statistics) -> Vec<Nanos> {
-    statistics.samples.iter().filter(|sample| sample.sold).map(Sample::done).sorted_unstable().collect()
-}
-
 /// The longest time from one sale to the next that began or lasted between two moments, seconds. None when nothing was sold
 /// before or afterwards.
-pub(crate) fn without_sales(sales: &[Nanos], from: Nanos, until: Option<Nanos>) -> Option<f64> {
-    let first = sales.partition_point(|at| *at < from).checked_sub(1)?;
-    let beginning = sales[first..].windows(2).take_while(|pair| until.is_none_or(|until| pair[0] <= until));
-    beginning.map(|pair| pair[1] - pair[0]).max().map(|longest| longest as f64 / 1e9)
+pub(crate) fn without_sales(sales: &Spool<(Nanos, ())>, from: Nanos, until: Option<Nanos>) -> Option<f64> {
+    let moments = std::iter::once(sales.range(..from).next_back()?).chain(sales.range(from..)).map(|(at, ())| at);
+    let beginning = moments.tuple_windows().take_while(|(sale, _)| until.is_none_or(|until| *sale <= until));
+    beginning.map(|(sale, next)| next - sale).max().map(|longest| longest as f64 / 1e9)
 }
 
 #[cfg(test)]
@@ -160,7 +152,7 @@ mod tests {
         let mut statistics = Statistics::default();
         statistics.timeline.phases = vec![(Phase::Measurement, 10 * SECOND), (Phase::Drain, 12 * SECOND + SECOND / 2)];
         let purchase = |due: Nanos, milliseconds: Nanos| Sample::new(Purpose::Purchase, due, due, due + milliseconds * 1_000_000, true);
-        statistics.samples = vec![purchase(10 * SECOND, 4), purchase(10 * SECOND + 1, 1_500), purchase(12 * SECOND, 8)];
+        statistics.samples.extend([purchase(10 * SECOND, 4), purchase(10 * SECOND + 1, 1_500), purchase(12 * SECOND, 8)]);
         for (at, leader_id, raft_term) in [(0, 1, 2), (11 * SECOND + 5, 2, 3)] {
             for member in 0..3 {
                 let status = Some(MemberStatus { member_id: u64::from(member) + 1, leader_id, raft_term, ..MemberStatus::default() });
@@ -180,7 +172,7 @@ mod tests {
 
     #[test]
     fn the_time_without_sales_that_a_fault_caused_begins_while_it_is_in_force() {
-        let sales = [1, 2, 3, 9, 10, 30].map(|second| second * SECOND);
+        let sales = Spool::from_iter([1, 2, 3, 9, 10, 30].map(|second| (second * SECOND, ())));
         let during = |from: Nanos, until: Option<Nanos>| without_sales(&sales, from * SECOND + 1, until.map(|until| until * SECOND));
         assert_eq!(during(3, Some(4)), Some(6.0), "it began with the last sale before the fault");
         assert_eq!(during(2, Some(3)), Some(6.0));

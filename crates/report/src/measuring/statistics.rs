@@ -1,7 +1,7 @@
 //! Counts of what happened, gathered from the event stream.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
@@ -9,12 +9,12 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::Metric;
 use ticketcd_base::settings::types::Pinning;
-use ticketcd_history::Nanos;
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose, RejectionCause};
 use ticketcd_history::event::{Event, LoadSample, LoadStopped, Phase};
 use ticketcd_history::impact::Impact;
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::releases::MemberReleases;
+use ticketcd_history::{MemberIndex, Nanos};
 
 use crate::measuring::attempts::{Attempts, AttemptsResult};
 use crate::measuring::concurrency::{Concurrency, ConcurrencyCurve};
@@ -31,8 +31,10 @@ use crate::measuring::operations::{EndedOperation, Operations, Outcome, OutcomeC
 use crate::measuring::orders::OrderCounts;
 use crate::measuring::outages::Outages;
 use crate::measuring::ramp_up;
+use crate::measuring::ranked::Ranked;
 use crate::measuring::rate_search::CapacityResult;
 use crate::measuring::resources::Samples;
+use crate::measuring::spool::Spool;
 use crate::measuring::traffic::Traffic;
 use crate::measuring::windows::{FOLLOW_ON_TIME, SECOND, Timeline, Window};
 use crate::numbers::{counted, milliseconds};
@@ -314,13 +316,12 @@ pub enum LatenessCause {
 
 impl StartLateness {
     /// Of the operations that began; `waited_for_buyer` of them were due while every buyer was busy. `None` when none began.
-    pub fn of(samples: &[Sample], waited_for_buyer: u64) -> Option<Self> {
+    fn of(samples: &Spool<Sample>, waited_for_buyer: u64) -> Option<Self> {
         let began = samples.iter().filter(|sample| sample.is_load() && sample.outcome != Outcome::Shed);
-        let mut late_us: Vec<u32> = began.map(|sample| sample.response_us - sample.service_us.min(sample.response_us)).collect();
-        late_us.sort_unstable();
-        let last = late_us.len().checked_sub(1)?;
-        let at = |share: f64| late_us.get((share * last as f64).ceil() as usize).map_or(0.0, |microseconds| f64::from(*microseconds) / 1e3);
-        let is_in_p99 = waited_for_buyer as f64 >= IN_P99_SHARE * late_us.len() as f64;
+        let late_us: Ranked = began.map(|sample| sample.response_us.saturating_sub(sample.service_us)).collect();
+        let last = late_us.count().checked_sub(1)?;
+        let at = |share: f64| late_us.nth((share * last as f64).ceil() as u64).map_or(0.0, |microseconds| microseconds as f64 / 1e3);
+        let is_in_p99 = waited_for_buyer as f64 >= IN_P99_SHARE * late_us.count() as f64;
         let cause = if is_in_p99 { LatenessCause::BuyersBusy } else { LatenessCause::OwnClient };
         Some(Self { p50_ms: at(0.5), p99_ms: at(0.99), max_ms: at(1.0), waited_for_buyer, cause })
     }
@@ -335,21 +336,19 @@ impl StartLateness {
     }
 }
 
-/// How many operations ended, and how many of them failed.
-#[derive(Default)]
-pub struct Ended {
-    /// With any outcome.
-    pub all: u64,
-    pub failed: u64,
-}
-
 /// Gathers counts from the event stream.
 #[derive(Default)]
 pub struct Statistics {
     /// When things happened.
     pub timeline: Timeline,
     /// Every operation that was due in the measurement window, housekeeping included.
-    pub samples: Vec<Sample>,
+    pub(crate) samples: Spool<Sample>,
+    /// The members that those operations belong to.
+    pub(crate) serving_members: BTreeSet<MemberIndex>,
+    /// When orders were sold. Ascending once all events are observed.
+    pub(crate) sales: Spool<(Nanos, ())>,
+    /// The totals, once all events are observed. They take a pass over the operations.
+    totals: Option<LoadResult>,
     /// What decides when operations start, if the scenario says.
     pub model: Option<LoadModel>,
     traffic: Traffic,
@@ -368,8 +367,7 @@ pub struct Statistics {
     sold_out_at: Vec<Nanos>,
     /// What kept the load from happening.
     pub(crate) environment_failures: EnvironmentFailures,
-    /// Operations by the seconds in which they were due and ended: a fault may hit one that was due long before it.
-    ended_between: FxHashMap<(u64, u64), Ended>,
+
     /// Of the failed operations, those that may have been executed.
     unknown_operations: u64,
     rejected_by: BTreeMap<RejectionCause, u64>,
@@ -379,7 +377,7 @@ pub struct Statistics {
     pub(crate) deliveries: Deliveries,
     attempts: Attempts,
     /// How the load went, as it was recorded about once a second.
-    pub(crate) load: Vec<LoadSample>,
+    pub(crate) load: Spool<LoadSample>,
     pub releases: MemberReleases,
     /// What members and machine were busy with.
     pub resources: Samples,
@@ -470,13 +468,15 @@ impl Statistics {
             self.add_sample(sample);
         }
         self.note_ramp_up(self.timeline.load().filter(|_| self.model == Some(LoadModel::OpenLoop)));
+        self.sales = self.sales.sorted().collect();
+        self.totals = Some(self.load());
     }
 
     /// For a window of an open-loop load whose operations have all ended.
     fn note_ramp_up(&mut self, window: Option<Window>) {
         let Some(window) = window else { return };
         // After a stall, the first operations show how long that lasted, and not how long an operation takes.
-        let was_stalled = |until| self.timeline.faults.iter().any(|fault| !fault.only_slows() && fault.is_active(window.from, until));
+        let was_stalled = |until| self.timeline.active(window.from, until).any(|(_, fault)| !fault.only_slows());
         let ramp_up = ramp_up::measure(&self.samples, &window).filter(|ramp_up| !was_stalled(ramp_up.first_success));
         self.timeline.ramp_ups.extend(ramp_up.map(|ramp_up| (window.from, ramp_up)));
     }
@@ -527,14 +527,7 @@ impl Statistics {
             failed.as_ref().and_then(|failed| failed.error.as_deref()),
             &self.timeline,
         );
-        if !sample.is_load() {
-            return;
-        }
-        let [due_in, ended_in] = [due, done].map(|at| at.saturating_sub(self.timeline.origin()) / SECOND);
-        let ended = self.ended_between.entry((due_in, ended_in)).or_default();
-        ended.all += 1;
-        ended.failed += u64::from(failed.is_some());
-        if let Some(failed) = failed {
+        if let Some(failed) = failed.filter(|_| sample.is_load()) {
             self.count_failure(&sample, &failed);
         }
     }
@@ -555,27 +548,40 @@ impl Statistics {
         if sample.is_load() {
             self.counts.add(sample.outcome);
         }
+        self.serving_members.extend(sample.member);
+        self.sales.extend(sample.sold.then(|| (sample.done(), ())));
         self.samples.push(sample);
     }
 
-    /// Operations during which no fault was in force or had just been healed.
-    pub fn undisturbed(&self) -> Ended {
-        let began = |second: u64| self.timeline.origin().saturating_add(second.saturating_mul(SECOND));
-        let mut undisturbed = Ended::default();
-        for ((due_in, ended_in), ended) in &self.ended_between {
-            if !self.timeline.disturbed(began(*due_in), began(ended_in + 1), FOLLOW_ON_TIME) {
-                undisturbed.all += ended.all;
-                undisturbed.failed += ended.failed;
+    /// Those of the operations in whose whole seconds no fault was in force or had just been healed.
+    pub(crate) fn away_from_faults(&self, samples: impl Iterator<Item = Sample>) -> impl Iterator<Item = Sample> {
+        let origin = self.timeline.origin();
+        let second_of = move |at: Nanos| origin + at.saturating_sub(origin) / SECOND * SECOND;
+        // Most operations have the same seconds as the one before.
+        let (mut last_seconds, mut is_disturbed) = (None, false);
+        samples.filter(move |sample| {
+            let (from, until) = (second_of(sample.due), second_of(sample.done()).saturating_add(SECOND));
+            if last_seconds.replace((from, until)) != Some((from, until)) {
+                is_disturbed = self.timeline.disturbed(from, until, FOLLOW_ON_TIME);
             }
-        }
-        undisturbed
+            !is_disturbed
+        })
+    }
+
+    /// What became of the operations that no fault disturbed.
+    pub fn undisturbed(&self) -> OutcomeCounts {
+        let mut outcomes = OutcomeCounts::default();
+        self.away_from_faults(self.samples.iter().filter(Sample::is_load)).for_each(|sample| outcomes.add(sample.outcome));
+        outcomes
     }
 
     pub fn load(&self) -> LoadResult {
+        if let Some(totals) = &self.totals {
+            return totals.clone();
+        }
         let window = self.timeline.load();
-        let load = self.samples.iter().filter(|sample| sample.is_load());
-        let (succeeded, sold) = window.as_ref().map_or((0, 0), |window| succeeded_in(load, window));
-        let rate = |operations: u64| window.as_ref().map_or(0.0, |window| per_second(operations, window));
+        let (succeeded, sold) = window.as_ref().map_or((0, 0), |window| succeeded_in(&self.samples, window));
+        let rate = |operations: u64| window.as_ref().map_or(0.0, |window| per_second(operations, window.seconds()));
         // An older record yields a limited number of timed shed operations, but all of them are counted.
         let shed = self.load.iter().fold(0_u64, |shed, sample| shed.saturating_add(sample.shed)).max(self.counts.shed);
         let counts = OutcomeCounts { shed, ..self.counts };
@@ -624,8 +630,8 @@ impl Statistics {
     /// everything up for a while hardly moves it.
     pub fn in_flight_median(&self) -> Option<u32> {
         // The last sample is from when everything has come to rest.
-        let (_, samples) = self.load.split_last()?;
-        samples.iter().map(|sample| sample.in_flight).sorted_unstable().nth(samples.len() / 2)
+        let in_flight: Ranked = self.load.iter().dropping_back(1).map(|sample| sample.in_flight.into()).collect();
+        in_flight.median()?.try_into().ok()
     }
 
     /// Operations offered and shed while no fault was in force or had just been healed.
@@ -641,7 +647,7 @@ mod tests {
     use super::*;
 
     /// Operations that began these numbers of microseconds after they were due.
-    fn begun(late_us: impl Iterator<Item = u64>) -> Vec<Sample> {
+    fn begun(late_us: impl Iterator<Item = u64>) -> Spool<Sample> {
         late_us.map(|late| Sample::new(Purpose::Purchase, 1_000_000, 1_000_000 + late * 1_000, 50_000_000, true)).collect()
     }
 
@@ -649,7 +655,7 @@ mod tests {
     fn percentiles_are_from_due_to_sent() {
         let lateness = StartLateness::of(&begun(0..=1_000), 0).unwrap();
         assert_eq!((lateness.p50_ms, lateness.p99_ms, lateness.max_ms), (0.5, 0.99, 1.0));
-        assert_eq!(StartLateness::of(&[], 0), None);
+        assert_eq!(StartLateness::of(&Spool::default(), 0), None);
     }
 
     #[test]

@@ -4,19 +4,20 @@
 //! window are timed. The expiry of a lease has no request, so its event is counted but not timed.
 
 use std::collections::BTreeMap;
+use std::hash::BuildHasher as _;
 
-use hdrhistogram::Histogram;
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxBuildHasher, FxHashMap};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_base::settings::limits;
-use ticketcd_history::call::{CallId, CallOutcome};
+use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, Phase};
 use ticketcd_history::request::{Put, Request, TxnOp};
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchRole};
-use ticketcd_history::{Blob, MemberIndex, Nanos, Revision};
+use ticketcd_history::{Blob, MemberIndex, Nanos};
 
-use crate::measuring::latency::{Clock, LatencyLine, Statistic, Timed, empty_histogram, line};
+use crate::measuring::latency::{LatencyLine, Statistic, Timed, per_second};
+use crate::measuring::ranked::{empty_histogram, record};
+use crate::measuring::write_matcher::{Write, WriteMatcher};
 use crate::numbers::{count, counted, rate};
 
 /// What the watchers of the workload `kv` received. Their latency is in the latency lines of `delivery`.
@@ -55,15 +56,13 @@ pub(crate) struct Watchers {
     /// How many watchers had a range, and how many had each single key, when the measurement window began.
     of_prefix: u64,
     of_key: FxHashMap<Blob, u64>,
-    /// Writes that have no response yet.
-    sent: FxHashMap<CallId, Write>,
-    /// Acknowledged writes that some watcher has not received yet.
-    written: FxHashMap<Revision, Write>,
-    /// When the puts were sent that got no acknowledgement, by key and value. They may be applied later, and are then the slowest of all.
-    unacknowledged: FxHashMap<(Blob, Blob), Nanos>,
-    /// The events that arrived before the response to their write.
-    early: FxHashMap<Revision, Vec<(MemberIndex, Nanos)>>,
-    members: BTreeMap<MemberIndex, Received>,
+    matcher: WriteMatcher,
+    /// The keys and values of each write in flight. No value is written twice, so they identify its events if it gets no revision.
+    puts: FxHashMap<CallId, Vec<(Blob, Blob)>>,
+    /// When the puts were sent that got no acknowledgement, by fingerprint. They may be applied later, and are then the slowest of all.
+    unacknowledged: FxHashMap<u64, Nanos>,
+    /// The events that arrived from each member during the measurement window.
+    events: BTreeMap<MemberIndex, u64>,
     /// The last time at which a watcher received something or was closed.
     last_seen: Nanos,
 }
@@ -72,21 +71,6 @@ struct Watch {
     member: MemberIndex,
     /// `None` for a range.
     key: Option<Blob>,
-}
-
-struct Write {
-    sent: Nanos,
-    /// How many events the watchers are still to receive for it.
-    owed: u64,
-    /// Its keys and values. No value is written twice, so they identify its events if it gets no revision.
-    puts: Vec<(Blob, Blob)>,
-}
-
-/// What the watchers received from one member.
-struct Received {
-    /// The events that arrived during the measurement window.
-    events: u64,
-    latencies: Histogram<u64>,
 }
 
 impl Watchers {
@@ -102,42 +86,42 @@ impl Watchers {
                     self.count_open_watches();
                 }
             }
-            Event::Invoke(invoke) if self.is_counted && self.exist() => {
-                let puts = puts(&invoke.request);
-                let owed = puts.iter().map(|(key, _)| self.of_prefix + self.of_key.get(key).copied().unwrap_or(0)).sum();
-                if owed > 0 {
-                    self.sent.insert(invoke.id, Write { sent: invoke.sent, owed, puts });
-                }
-            }
-            Event::Return(returned) => match (self.sent.remove(&returned.id), &returned.outcome) {
-                (Some(write), CallOutcome::Ok(response)) => {
-                    // It may be the second attempt of a write.
-                    for put in &write.puts {
-                        self.unacknowledged.remove(put);
-                    }
-                    self.written.insert(response.revision, Write { puts: Vec::new(), ..write });
-                    for (member, at) in self.early.remove(&response.revision).unwrap_or_default() {
-                        self.time_event(response.revision, member, at);
-                    }
-                }
-                (Some(Write { sent, puts, .. }), CallOutcome::Unknown { .. }) => {
-                    self.unacknowledged.extend(puts.into_iter().map(|put| (put, sent)));
-                }
-                _ => {}
-            },
+            Event::Invoke(invoke) if self.is_counted && self.exist() => self.send(invoke),
+            Event::Return(returned) => self.end_call(returned),
             Event::WatchOpened(opened) if opened.role == WatchRole::Client => {
                 let key = opened.range_end.is_empty().then(|| opened.key.clone());
                 self.open.insert(opened.subscription, Watch { member: opened.member, key });
-                self.members.entry(opened.member).or_insert_with(|| Received { events: 0, latencies: empty_histogram() });
             }
             Event::WatchBatch(batch) => self.receive(batch),
-            // The events of lost writes are not owed any more, and their revisions will be used again.
-            Event::Fault(_) if event.restore().is_some() => (self.written, self.early) = Default::default(),
+            Event::Fault(_) if event.restore().is_some() => self.matcher.forget_revisions(),
             Event::WatchClosed(closed) if self.open.contains_key(&closed.subscription) => {
                 self.open.remove(&closed.subscription);
                 self.last_seen = self.last_seen.max(closed.at);
             }
             _ => {}
+        }
+    }
+
+    fn send(&mut self, invoke: &Invoke) {
+        let puts = puts(&invoke.request);
+        let owed = puts.iter().map(|(key, _)| self.of_prefix + self.of_key.get(key).copied().unwrap_or(0)).sum();
+        if owed > 0 {
+            self.matcher.send(invoke.id.worker, Write { sent: invoke.sent, owed });
+            self.puts.insert(invoke.id, puts);
+        }
+    }
+
+    fn end_call(&mut self, Return { id, outcome, .. }: &Return) {
+        let Some(puts) = self.puts.remove(id) else { return };
+        let written = if let CallOutcome::Ok(response) = outcome { Some(response.revision) } else { None };
+        let Some(Write { sent, .. }) = self.matcher.end_call(id.worker, written) else { return };
+        for (key, value) in &puts {
+            match outcome {
+                // It may be the second attempt of a write.
+                CallOutcome::Ok(_) if !self.unacknowledged.is_empty() => drop(self.unacknowledged.remove(&fingerprint(key, value))),
+                CallOutcome::Unknown { .. } => drop(self.unacknowledged.insert(fingerprint(key, value), sent)),
+                _ => {}
+            }
         }
     }
 
@@ -155,14 +139,14 @@ impl Watchers {
         self.last_seen = self.last_seen.max(batch.at);
         match &batch.body {
             WatchBody::Events(events) => {
-                if let Some(received) = self.members.get_mut(&member).filter(|_| self.is_counted) {
-                    received.events += events.len() as u64;
+                if self.is_counted {
+                    *self.events.entry(member).or_default() += events.len() as u64;
                 }
                 for event in events.iter().filter(|event| !event.deleted) {
-                    let sent = self.unacknowledged.get(&(event.kv.key.clone(), event.kv.value.clone())).copied();
-                    match sent.zip(self.members.get_mut(&member)) {
-                        Some((sent, received)) => received.latencies.saturating_record(batch.at.saturating_sub(sent) / 1_000),
-                        None => self.time_event(event.kv.mod_revision, member, batch.at),
+                    let put = (!self.unacknowledged.is_empty()).then(|| fingerprint(&event.kv.key, &event.kv.value));
+                    match put.and_then(|put| self.unacknowledged.get(&put)) {
+                        Some(sent) => self.matcher.time(member, *sent, batch.at),
+                        None => self.matcher.deliver(event.kv.mod_revision, member, batch.at),
                     }
                 }
             }
@@ -171,57 +155,34 @@ impl Watchers {
         }
     }
 
-    fn time_event(&mut self, revision: Revision, member: MemberIndex, at: Nanos) {
-        let Some(write) = self.written.get_mut(&revision) else {
-            // Without a write in flight, the event belongs to the warm-up or to the end of the run.
-            if !self.sent.is_empty() {
-                self.early.entry(revision).or_default().push((member, at));
-            }
-            return;
-        };
-        if let Some(received) = self.members.get_mut(&member) {
-            received.latencies.saturating_record(at.saturating_sub(write.sent) / 1_000);
-        }
-        write.owed -= 1;
-        if write.owed == 0 {
-            self.written.remove(&revision);
-        }
-    }
-
     pub(crate) fn result(&self, seconds: f64) -> Option<WatchersResult> {
-        let events = self.members.values().map(|received| received.events).sum();
+        let events = self.events.values().sum();
         self.exist().then(|| WatchersResult {
             count: self.of_prefix + self.of_key.values().sum::<u64>(),
             single_keys: self.of_prefix == 0,
             events,
             events_per_second: per_second(events, seconds),
-            undelivered: self.written.values().map(|write| write.owed).sum(),
+            undelivered: self.matcher.undelivered().map(|write| write.owed).sum(),
         })
     }
 
     /// A latency line for all watchers together, and one for the watchers of each member.
     pub(crate) fn lines(&self, seconds: f64) -> Vec<LatencyLine> {
-        let mut all = Received { events: 0, latencies: empty_histogram() };
-        for received in self.members.values() {
-            all.events += received.events;
-            // Both have the same bounds.
-            let _ = all.latencies.add(&received.latencies);
-        }
         // Leaving out the events that never arrived would make an overloaded cluster look faster.
-        for write in self.written.values() {
-            all.latencies.saturating_record_n(self.last_seen.saturating_sub(write.sent) / 1_000, write.owed);
+        let mut undelivered = empty_histogram();
+        for write in self.matcher.undelivered() {
+            record(&mut undelivered, self.last_seen.saturating_sub(write.sent) / 1_000, write.owed);
         }
         let statistics = Statistic::PERCENTILES.into_iter().chain([Statistic::Max, Statistic::Mean]);
-        let at_least: Vec<Statistic> = statistics.filter(|_| !self.written.is_empty()).collect();
-        // Members beyond those that metrics are named for are in the first line only.
-        let members = self.members.iter().filter(|(member, _)| member.0 < *limits::MEMBERS.end());
-        let groups = std::iter::once((None, &all)).chain(members.map(|(member, received)| (Some(*member), received)));
-        let to_line = |(member, received): (Option<MemberIndex>, &Received)| LatencyLine {
-            per_second: per_second(received.events, seconds),
-            at_least: at_least.clone(),
-            ..line(Timed::Delivery(member), "steady", Clock::Service, &received.latencies)
+        let at_least: Vec<Statistic> = statistics.filter(|_| !undelivered.is_empty()).collect();
+        let complete = |line: LatencyLine| {
+            let events = match line.operation {
+                Timed::Delivery(Some(member)) => self.events.get(&member).copied().unwrap_or(0),
+                _ => self.events.values().sum(),
+            };
+            LatencyLine { per_second: per_second(events, seconds), at_least: at_least.clone(), ..line }
         };
-        groups.filter(|(_, received)| !received.latencies.is_empty()).map(to_line).collect()
+        self.matcher.lines(undelivered).into_iter().map(complete).collect()
     }
 }
 
@@ -235,20 +196,22 @@ fn puts(request: &Request) -> Vec<(Blob, Blob)> {
     }
 }
 
-/// A run that was cut short can have an empty window, and JSON cannot hold an infinite rate.
-fn per_second(events: u64, seconds: f64) -> f64 {
-    if seconds > 0.0 { events as f64 / seconds } else { 0.0 }
+/// Stands for a put. Keeping its value would keep a whole frame of the history in memory.
+fn fingerprint(key: &Blob, value: &Blob) -> u64 {
+    FxBuildHasher.hash_one((key, value))
 }
 
 #[cfg(test)]
 mod tests {
+    use ticketcd_history::Revision;
     use ticketcd_history::annotation::Purpose;
-    use ticketcd_history::call::{Invoke, Return};
     use ticketcd_history::event::PhaseBegan;
     use ticketcd_history::request::{KeyValue, Response, ResponseBody, put};
     use ticketcd_history::watch::{WatchClosed, WatchEnd, WatchEvent, WatchOpened};
 
     use super::*;
+    use crate::measuring::metrics;
+    use crate::measuring::statistics::Statistics;
 
     const MS: Nanos = 1_000_000;
 
@@ -342,5 +305,9 @@ mod tests {
         );
         assert_eq!((lines[0].count, lines[0].max_ms.round()), (2, 100.0));
         assert!(lines[0].figure(Statistic::Max).is_lower_bound());
+        let mut statistics = Statistics::default();
+        statistics.observe(&began(Phase::Measurement));
+        let figure = metrics::measure("delivery.service.max".parse().unwrap(), "steady", &statistics, &lines).unwrap();
+        assert_eq!(figure.range()[1], f64::INFINITY, "no objective can be met by it");
     }
 }

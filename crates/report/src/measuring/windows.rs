@@ -1,6 +1,7 @@
 //! The parts of a run that statistics are split by: the whole load, and before, during and after each fault.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use itertools::Itertools as _;
 use schemars::JsonSchema;
@@ -18,7 +19,9 @@ use crate::measuring::in_flight::InFlight;
 use crate::measuring::leadership::LeadershipLog;
 use crate::measuring::recovery::Recovery;
 use crate::measuring::space_alarm::SpaceAlarm;
+use crate::measuring::spans::Spans;
 use crate::measuring::steps::StepResult;
+use crate::numbers::LONG_SECONDS;
 
 pub(crate) const SECOND: Nanos = 1_000_000_000;
 
@@ -158,6 +161,8 @@ pub struct Timeline {
     pub phases: Vec<(Phase, Nanos)>,
     /// The faults of the plan, in its order.
     pub faults: Vec<FaultHistory>,
+    /// When those that were injected were in force.
+    pub(crate) fault_spans: Spans,
     /// The steps of the search for the highest rate.
     pub steps: Vec<RateStep>,
     /// Who led the cluster.
@@ -181,6 +186,8 @@ pub struct Window {
     pub until: Nanos,
     /// The position of the fault that is active throughout, for `during fault 1` and the like.
     pub fault: Option<usize>,
+    /// Whether it is the whole measurement window.
+    pub is_whole_load: bool,
     /// Whether the window includes a disk write that was still running when it ended. False if a fault or a new rate starts right then.
     pub owns_its_end: bool,
     /// Set if an open-loop load began here with nothing in flight.
@@ -192,10 +199,19 @@ pub struct Window {
 pub struct RampUp {
     pub(crate) first_success: Nanos,
     /// The longest response time among the operations that were due before the first success, plus an allowance for jitter.
-    pub(crate) response_us: u32,
+    pub(crate) response_us: u64,
 }
 
 impl Window {
+    /// When its operations were due. The whole load has all of them, even those that began while it was being stopped.
+    pub(crate) fn due(&self) -> Range<Nanos> {
+        if self.is_whole_load { 0..Nanos::MAX } else { self.from..self.until }
+    }
+
+    pub(crate) fn is_long(&self) -> bool {
+        self.seconds() > LONG_SECONDS
+    }
+
     pub(crate) fn contains(&self, at: Nanos) -> bool {
         (self.from..self.until).contains(&at)
     }
@@ -213,11 +229,9 @@ impl Timeline {
             Event::Phase(began) => self.phases.push((began.phase, began.at)),
             Event::Fault(fault) => {
                 let index = fault.fault as usize;
-                if self.faults.len() <= index {
-                    self.faults.resize_with(index + 1, FaultHistory::default);
-                }
+
                 let at_seconds = self.seconds(fault.at);
-                self.faults[index].observe(fault.at, at_seconds, &fault.stage);
+                self.change_fault(index, |history| history.observe(fault.at, at_seconds, &fault.stage));
                 if matches!(fault.stage, FaultStage::Injected { .. } | FaultStage::Effect(FaultEffect::LeaderElected(_))) {
                     self.mark_faults_that_can_stop_quorum();
                 }
@@ -234,13 +248,39 @@ impl Timeline {
         }
     }
 
+    /// Changes the fault at a position, which may be a new one, and keeps `fault_spans` up to date.
+    fn change_fault(&mut self, index: usize, change: impl FnOnce(&mut FaultHistory)) {
+        if self.faults.len() <= index {
+            self.faults.resize_with(index + 1, FaultHistory::default);
+        }
+        let fault = &mut self.faults[index];
+        if let Some(span) = fault.span() {
+            self.fault_spans.remove(index, span);
+        }
+        change(fault);
+        if let Some(span) = fault.span() {
+            self.fault_spans.insert(index, span);
+        }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn with_faults(mut self, faults: Vec<FaultHistory>) -> Self {
+        faults.into_iter().for_each(|fault| self.change_fault(self.faults.len(), |new| *new = fault));
+        self
+    }
+
+    /// The faults that were in force at any time between two moments, with their positions.
+    pub(crate) fn active(&self, from: Nanos, until: Nanos) -> impl Iterator<Item = (usize, &FaultHistory)> {
+        self.fault_spans.near(from, until).map(|index| (index, &self.faults[index])).filter(move |(_, fault)| fault.is_active(from, until))
+    }
+
     /// Looks at the active faults together, after one was injected or the leader has changed.
     fn mark_faults_that_can_stop_quorum(&mut self) {
-        let is_on_cluster = |fault: &FaultHistory| fault.from.is_some() && fault.ended.is_none() && !fault.only_hits_clients();
-        let hit = self.faults.iter().filter(|fault| is_on_cluster(fault) && !fault.only_slows()).flat_map(|fault| &fault.members);
-        let hit: Vec<MemberIndex> = hit.copied().collect();
-        let members = self.leadership.members();
-        for fault in self.faults.iter_mut().filter(|fault| is_on_cluster(fault)) {
+        let on_cluster = || self.active(Nanos::MAX, Nanos::MAX).filter(|(_, fault)| fault.ended.is_none() && !fault.only_hits_clients());
+        let hit = on_cluster().filter(|(_, fault)| !fault.only_slows()).flat_map(|(_, fault)| fault.members.clone()).collect_vec();
+        let (positions, members) = (on_cluster().map(|(index, _)| index).collect_vec(), self.leadership.members());
+        for index in positions {
+            let fault = &mut self.faults[index];
             let hits_leader = fault.leader.is_none_or(|leader| fault.members.contains(&leader.member));
             fault.can_stop_quorum |= hits_leader || 2 * hit.iter().chain(&fault.members).unique().count() >= members;
         }
@@ -248,7 +288,7 @@ impl Timeline {
 
     /// When the fault began that best explains why the members stopped reporting this leader at that moment.
     pub(crate) fn fault_that_cost(&self, leader: MemberIndex, noticed: Nanos) -> Option<Nanos> {
-        let candidates = self.faults.iter().filter(|fault| fault.can_stop_quorum && fault.is_active(noticed, noticed));
+        let candidates = self.active(noticed, noticed).map(|(_, fault)| fault).filter(|fault| fault.can_stop_quorum);
         candidates.max_by_key(|fault| (!fault.only_slows(), fault.members.contains(&leader), fault.from))?.from
     }
 
@@ -270,7 +310,7 @@ impl Timeline {
     pub fn load(&self) -> Option<Window> {
         let from = self.began(Phase::Measurement)?;
         let until = self.began(Phase::LoadOver).or(self.began(Phase::Drain)).unwrap_or(self.last).max(from);
-        Some(Window { owns_its_end: true, ..self.window("steady".to_owned(), from, until) })
+        Some(Window { is_whole_load: true, owns_its_end: true, ..self.window("steady".to_owned(), from, until) })
     }
 
     fn window(&self, name: String, from: Nanos, until: Nanos) -> Window {
@@ -284,7 +324,7 @@ impl Timeline {
 
     /// Whether any fault was in force between two moments, or ended at most `follow_on` before them.
     pub fn disturbed(&self, from: Nanos, until: Nanos, follow_on: Nanos) -> bool {
-        self.faults.iter().any(|fault| {
+        self.active(from.saturating_sub(follow_on), until).any(|(_, fault)| {
             fault.from.is_some_and(|began| began < until && fault.until.is_none_or(|healed| from < healed.saturating_add(follow_on)))
         })
     }
@@ -301,14 +341,23 @@ impl Timeline {
     /// The load as a whole, the steps of a search, then before, during and after each fault that was injected. "Before" reaches back to where the
     /// fault before it was healed, "after" forward to where the next was injected.
     pub fn windows(&self) -> Vec<Window> {
+        self.windows_up_to(self.faults.len())
+    }
+
+    /// The same for only so many of the first faults.
+    pub(crate) fn windows_up_to(&self, faults: usize) -> Vec<Window> {
         let Some(load) = self.load() else { return Vec::new() };
         let mut windows = vec![load.clone()];
         windows.extend(self.step_windows());
-        for (index, during) in (0..self.faults.len()).filter_map(|index| Some((index, self.during(index)?))) {
+        let sorted = |moment: fn(&FaultHistory) -> Option<Nanos>| {
+            self.faults.iter().enumerate().filter_map(|(index, fault)| Some((moment(fault)?, index))).sorted_unstable().collect_vec()
+        };
+        let (injected, healed) = (sorted(|fault| fault.from), sorted(|fault| fault.until));
+        for (index, during) in (0..faults).filter_map(|index| Some((index, self.during(index)?))) {
             let Window { from, until, .. } = during;
-            let others = || self.faults.iter().enumerate().filter(move |(other, _)| *other != index).map(|(_, fault)| fault);
-            let calm_since = others().filter_map(|other| other.until).filter(|healed| *healed <= from).max().unwrap_or(load.from);
-            let calm_until = others().filter_map(|other| other.from).filter(|began| *began >= until).min().unwrap_or(load.until);
+            let of_another = |(at, other): &(Nanos, usize)| (*other != index).then_some(*at);
+            let calm_since = healed[..healed.partition_point(|(at, _)| *at <= from)].iter().rev().find_map(of_another).unwrap_or(load.from);
+            let calm_until = injected[injected.partition_point(|(at, _)| *at < until)..].iter().find_map(of_another).unwrap_or(load.until);
             let calm = |when: &str, from, until| Window {
                 owns_its_end: until == load.until,
                 ..self.window(format!("{when} fault {}", index + 1), from, until)
@@ -321,9 +370,9 @@ impl Timeline {
 }
 
 impl FaultHistory {
-    /// Whether it or the recovery from it overlaps a request. This is quicker to ask than which of all faults the request belongs to.
-    pub(crate) fn is_near(&self, sent: Nanos, done: Nanos) -> bool {
-        self.from.is_some_and(|from| from <= done) && self.until.is_none_or(|until| sent < until.saturating_add(FOLLOW_ON_TIME))
+    /// From its injection to its healing, which may never come.
+    pub(crate) fn span(&self) -> Option<(Nanos, Nanos)> {
+        Some((self.from?, self.until.unwrap_or(Nanos::MAX)))
     }
 
     /// Whether it was in force at any time between two moments.
@@ -451,12 +500,9 @@ mod tests {
 
     #[test]
     fn windows_reach_from_fault_to_fault() {
-        let timeline = Timeline {
-            phases: vec![(Phase::WarmUp, 0), (Phase::Measurement, 10), (Phase::Drain, 100)],
-            faults: vec![fault(30, 40), fault(60, 70)],
-            last: 120,
-            ..Timeline::default()
-        };
+        let timeline =
+            Timeline { phases: vec![(Phase::WarmUp, 0), (Phase::Measurement, 10), (Phase::Drain, 100)], last: 120, ..Timeline::default() }
+                .with_faults(vec![fault(30, 40), fault(60, 70)]);
         let spans: Vec<_> = timeline.windows().into_iter().map(|window| (window.name, window.from, window.until)).collect();
         let expected = [
             ("steady", 10, 100),
@@ -473,11 +519,8 @@ mod tests {
 
     #[test]
     fn overlapping_faults_have_no_calm_between_them() {
-        let timeline = Timeline {
-            phases: vec![(Phase::Measurement, 0), (Phase::Drain, 100)],
-            faults: vec![fault(20, 60), fault(40, 80)],
-            ..Timeline::default()
-        };
+        let timeline = Timeline { phases: vec![(Phase::Measurement, 0), (Phase::Drain, 100)], ..Timeline::default() }
+            .with_faults(vec![fault(20, 60), fault(40, 80)]);
         let names: Vec<_> = timeline.windows().into_iter().map(|window| window.name).collect();
         assert!(names.contains(&"after fault 2".to_owned()));
         assert_eq!(timeline.windows().iter().find(|window| window.name == "after fault 1").map(|window| window.until), Some(100));

@@ -2,9 +2,10 @@
 
 use crate::deciding::result::{RunKind, RunResult};
 use crate::measuring::availability::Outage;
+use crate::measuring::fault_kinds::FaultKindResult;
 use crate::measuring::steps::RECOVER_NOSPACE;
 use crate::measuring::windows::FaultResult;
-use crate::numbers::{count, milliseconds, seconds};
+use crate::numbers::{count, counted, counted_were, milliseconds, seconds};
 use crate::table::Table;
 
 /// Faults that get a row: the summary is to fit on one screen, and a crash loop has dozens.
@@ -18,11 +19,14 @@ pub(crate) fn numbered_faults(result: &RunResult) -> Vec<(usize, &FaultResult)> 
 
 /// The faults that have a row of their own.
 pub(crate) fn listed_faults(result: &RunResult) -> Vec<(usize, &FaultResult)> {
-    numbered_faults(result).into_iter().take(ROWS_MAX).collect()
+    numbered_faults(result).into_iter().take(if result.fault_kinds.is_empty() { ROWS_MAX } else { 0 }).collect()
 }
 
 /// A row for each fault. Further rows hold the remaining failed operations, so that the column adds up to the run's total.
 pub(crate) fn fault_table(result: &RunResult) -> Table {
+    if !result.fault_kinds.is_empty() {
+        return kind_table(result);
+    }
     let faults = numbered_faults(result);
     // The scenario says how long other faults last, but the duration of a maintenance step is a result.
     let has_maintenance = faults.iter().any(|(_, fault)| fault.step.is_some());
@@ -72,6 +76,35 @@ pub(crate) fn fault_table(result: &RunResult) -> Table {
         table.row("", String::new(), [format!("+ {name}")].into_iter().chain(blanks).chain([count(failed)]));
     }
     table
+}
+
+/// A row for each kind of fault.
+pub(crate) fn kind_table(result: &RunResult) -> Table {
+    let headings = ["Fault", "#injected", "#without leader", "#write outage", "#in fault", "#recovery", "#failed operations"];
+    let rows = result.fault_kinds.iter().map(|kind| {
+        let cells = [
+            Some(kind.kind.replace('_', " ")),
+            Some(count(kind.injected)),
+            kind.leader_outage.map(Outage::length),
+            kind.write_outage.map(Outage::length),
+            kind.worst_fault.map(|number| number.to_string()),
+            kind.recovery.map(|recovery| recovery.figure().in_cell()),
+            Some(count(kind.failed_operations)),
+        ];
+        cells.map(|cell| cell.unwrap_or_else(|| "–".to_owned()))
+    });
+    let unexplained = Some(result.unexplained_failures()).filter(|failed| *failed > 0);
+    Table::new(&headings).with(rows.chain(unexplained.map(|failed| ["+ no fault", "", "", "", "", "", &count(failed)].map(str::to_owned))))
+}
+
+/// What to say below the table of kinds, if there is one.
+pub(crate) fn kind_legend(result: &RunResult) -> Option<String> {
+    let total = |of: fn(&FaultKindResult) -> u64| result.fault_kinds.iter().map(of).fold(0, u64::saturating_add);
+    let (not_recovered, not_injected) = (total(|kind| kind.not_recovered), total(|kind| kind.not_injected));
+    let mut text = "Each time is the longest for its kind of fault. faults.jsonl lists every fault.".to_owned();
+    text.extend((not_recovered > 0).then(|| format!(" The members were not seen to recover from {}.", counted(not_recovered, "fault"))));
+    text.extend((not_injected > 0).then(|| format!(" {} not injected.", counted_were(not_injected, "planned fault"))));
+    (!result.fault_kinds.is_empty()).then_some(text)
 }
 
 /// Every member needs a moment to start and to find the leader. One that takes longer had to catch up. A sale saturates its members, and

@@ -33,7 +33,7 @@ pub fn write(report: &Report, directory: &Path) -> Result<(), ReportError> {
     if !report.losses.is_empty() {
         file(LOST_WRITES, &|output| write_lost(&report.losses, output))?;
     }
-    file("latency.hlog", &|output| write_log(output, &statistics.samples, statistics.timeline.load().as_ref()))?;
+    file("latency.hlog", &|output| write_log(output, &statistics.samples, statistics.timeline.load().as_ref(), exact.load.sold > 0))?;
     file("junit.xml", &|output| write!(output, "{}", JUnit::of(result)))?;
     let unreadable = |error| ReportError::File { path: directory.join(PAGE), error: io::Error::other(error) };
     let surroundings = &surroundings::gather(&report.directory, &exact.checks).map_err(unreadable)?;
@@ -46,8 +46,21 @@ pub fn write(report: &Report, directory: &Path) -> Result<(), ReportError> {
 type Content<'closure> = &'closure dyn Fn(&mut dyn Write) -> io::Result<()>;
 
 fn write_json(content: &impl Serialize, output: &mut dyn Write) -> io::Result<()> {
-    let text = serde_json::to_string_pretty(content).map_err(io::Error::other)?;
-    output.write_all(printable::json(&text).as_bytes())
+    Ok(serde_json::to_writer_pretty(PrintableJson(output), content)?)
+}
+
+/// Escapes hidden characters on the way, so that the text is never in memory as a whole. `serde_json` writes whole characters.
+struct PrintableJson<'output>(&'output mut dyn Write);
+
+impl Write for PrintableJson<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let text = std::str::from_utf8(bytes).map_err(io::Error::other)?;
+        self.0.write_all(printable::json(text).as_bytes()).map(|()| bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.0.flush()
+    }
 }
 
 /// Writes a line of JSON for each write that a restore lost.

@@ -23,7 +23,7 @@ use crate::rendering::evidence_phrases::evidence;
 use crate::rendering::facts::{
     checks, diagram, explanations, fault_remarks, frequency, group_title, known_bug, short_sentences, stale_reads,
 };
-use crate::rendering::fault_table::{fault_table, listed_faults, numbered_faults};
+use crate::rendering::fault_table::{fault_table, kind_legend, listed_faults, numbered_faults};
 use crate::rendering::member_table::{self, member_table};
 use crate::rendering::operation_table::{self, operation_table, operation_title};
 use crate::rendering::{anomaly_table, impact, load_lines, program, synthetic};
@@ -211,6 +211,7 @@ impl<'run> Summary<'run> {
         if shows_members || result.faults.is_empty() {
             self.member_remarks();
         }
+        self.drift();
         // The short summary on a terminal shows the faults later, together with the remarks about them.
         if !is_terminal || verbosity == Verbosity::Verbose {
             self.fault_table();
@@ -371,6 +372,12 @@ impl<'run> Summary<'run> {
         self.blocks.extend(legend.into_iter().map(Block::Paragraph));
     }
 
+    fn drift(&mut self) {
+        let Some(drift) = &self.result.drift else { return };
+        self.blocks.push(Block::Gap);
+        self.label_all("Drift", &drift.sentences());
+    }
+
     fn member_remarks(&mut self) {
         let remarks = member_table::remarks(self.result);
         self.blocks.extend((!remarks.is_empty()).then_some(Block::Gap));
@@ -409,6 +416,7 @@ impl<'run> Summary<'run> {
 
     fn fault_table(&mut self) {
         self.blocks.extend(spaced_table(fault_table(self.result)));
+        self.blocks.extend(kind_legend(self.result).into_iter().flat_map(|legend| [Block::Gap, Block::Paragraph(legend)]));
     }
 
     /// What kept faults from showing what they were meant to.
@@ -446,7 +454,7 @@ impl<'run> Summary<'run> {
                 self.line("                        → ", effect);
             }
         }
-        let more = faults.len().saturating_sub(FAULTS_MAX);
+        let more = (faults.len().saturating_sub(FAULTS_MAX) as u64).saturating_add(self.result.omitted.faults);
         self.blocks.extend((more > 0).then(|| Block::Verbatim(format!("    … and {more} more: faults.jsonl\n"))));
     }
 

@@ -20,7 +20,7 @@ use ticketcd_judge::core::verdict::{Anomaly, Finding};
 use ticketcd_judge::etcd::divergence;
 
 use crate::deciding::decide::violations;
-use crate::deciding::result::{RunResult, RunVerdict};
+use crate::deciding::result::{RunResult, RunVerdict, groups};
 use crate::measuring::rollback::Rollback;
 use crate::measuring::windows::SECOND;
 
@@ -96,15 +96,18 @@ impl Revisions {
         *highest = revision.max(*highest);
     }
 
-    /// Adds the rollback to a result whose verdict is decided, if there was one, and makes it the first reason of a violation.
-    pub(crate) fn explain(mut self, result: &mut RunResult) {
-        let has = |kind: &str| result.checks.iter().flat_map(|finding| &finding.anomalies).any(|group| group.kind == kind);
+    /// Whether the checks found the symptoms of a rollback. Only then is it worth keeping every write in memory to look for one.
+    pub(crate) fn may_explain(result: &RunResult) -> bool {
+        let went_back = groups(&result.checks).any(|(_, group)| group.kind == "write_went_back");
         let replicas = result.finding("replicas");
         let members_differ = replicas.is_some_and(|finding| finding.anomalies.iter().any(|group| group.kind != "lost_after_restart"));
         // The restores of a scenario are recorded, and need not be inferred.
-        if !has("write_went_back") || members_differ || !result.restores.is_empty() {
-            return;
-        }
+        went_back && !members_differ && result.restores.is_empty()
+    }
+
+    /// Adds the rollback to a result whose verdict is decided, if there was one, and makes it the first reason of a violation.
+    pub(crate) fn explain(mut self, result: &mut RunResult) {
+        let replicas = result.finding("replicas");
         let is_audited = replicas.is_none_or(|finding| finding.evidence.get("members_healed") == Some(&(result.members.len() as u64)));
         let episodes = self.episodes();
         let Some(first) = episodes.first() else { return };

@@ -77,7 +77,9 @@ impl Cluster {
         let checks: Vec<Finding> = anomalies.iter().chain(&[("real_time", "write_went_back", 1)]).map(finding).collect();
         let mut result = RunResult { checks, ..RunResult::default() };
         decide(&mut result, &Statistics::default(), false, None, None);
-        self.revisions.explain(&mut result);
+        if Revisions::may_explain(&result) {
+            self.revisions.explain(&mut result);
+        }
         result
     }
 }

@@ -5,6 +5,7 @@
 pub(crate) mod claims;
 pub(crate) mod coverage;
 mod diagnoses;
+mod drift;
 pub(crate) mod notes;
 pub(crate) mod objectives;
 mod waivers;

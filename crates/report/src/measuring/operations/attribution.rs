@@ -25,6 +25,7 @@ impl Request {
 
 struct Worker {
     last: Request,
+    has_returned: bool,
     purpose: Purpose,
     orders: Vec<OrderKey>,
     /// The slowest request with this purpose since the worker's last operation ended.
@@ -45,18 +46,23 @@ impl Attribution {
             Event::CancelPlaced(placed) => drop(self.orders.insert(placed.order, None)),
             Event::Invoke(Invoke { id, member, sent, purpose, orders, .. }) => {
                 let last = Request { member: *member, sent: *sent, took: 0 };
-                let worker = self.workers.entry(id.worker).or_insert(Worker { last, purpose: *purpose, orders: Vec::new(), slowest: None });
+                let new = Worker { last, has_returned: false, purpose: *purpose, orders: Vec::new(), slowest: None };
+                let worker = self.workers.entry(id.worker).or_insert(new);
                 worker.slowest = worker.slowest.filter(|_| worker.purpose == *purpose);
-                (worker.last, worker.purpose) = (last, *purpose);
+                (worker.last, worker.has_returned, worker.purpose) = (last, false, *purpose);
                 worker.orders.clone_from(orders);
             }
             Event::Return(returned) => {
                 let Some(worker) = self.workers.get_mut(&returned.id.worker) else { return };
                 let request = Request { took: returned.done.saturating_sub(worker.last.sent), ..worker.last };
                 worker.slowest = Some(request.slower(worker.slowest));
+                worker.has_returned = true;
                 for order in &worker.orders {
                     self.orders.entry(*order).and_modify(|slowest| *slowest = Some(request.slower(*slowest)));
                 }
+            }
+            Event::WorkerClosed(closed) if self.workers.get(&closed.worker).is_some_and(|worker| worker.has_returned) => {
+                self.workers.remove(&closed.worker);
             }
             _ => {}
         }

@@ -3,6 +3,8 @@
 mod attribution;
 mod shedding;
 
+use std::ops::Range;
+
 use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -14,11 +16,12 @@ use ticketcd_history::{MemberIndex, Nanos, OrderKey};
 use self::attribution::Attribution;
 use self::shedding::ShedOperations;
 use crate::measuring::failures::{FailedOperation, Failures};
+use crate::measuring::spool::{Record, Spool};
 use crate::measuring::traffic::Origin;
 use crate::numbers::nonzero_counts;
 
 /// What became of an operation that was due.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
     /// The cluster served it. That includes an order that found too few tickets or lost them to another buyer.
     Succeeded,
@@ -113,15 +116,15 @@ impl OutcomeCounts {
     }
 }
 
-/// One operation that was due. It is kept small, because there are millions.
-#[derive(Clone, Copy, Debug)]
+/// One operation that was due.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Sample {
     /// When it was meant to start.
     pub due: Nanos,
     /// From sent to done, microseconds.
-    pub service_us: u32,
+    pub service_us: u64,
     /// From due to done, microseconds.
-    pub response_us: u32,
+    pub response_us: u64,
     pub purpose: Purpose,
     /// Whether it was an order that was sold.
     pub sold: bool,
@@ -133,8 +136,7 @@ pub struct Sample {
 impl Sample {
     /// An operation that succeeded, from its three moments.
     pub fn new(purpose: Purpose, due: Nanos, sent: Nanos, done: Nanos, sold: bool) -> Self {
-        // This saturates at 71 minutes, which is longer than any run.
-        let microseconds = |from: Nanos| u32::try_from(done.saturating_sub(from) / 1000).unwrap_or(u32::MAX);
+        let microseconds = |from: Nanos| done.saturating_sub(from) / 1000;
         let (service_us, response_us) = (microseconds(sent), microseconds(due.min(sent)));
         Self { due, service_us, response_us, purpose, sold, outcome: Outcome::Succeeded, member: None }
     }
@@ -151,7 +153,7 @@ impl Sample {
 
     /// When it ended. For a shed operation, this is when a client was free again.
     pub fn done(&self) -> Nanos {
-        self.due.saturating_add(u64::from(self.response_us) * 1000)
+        self.due.saturating_add(self.response_us * 1000)
     }
 
     /// Whether it is part of the load. Compactions and defragmentations are timed like the load, but are in none of its counts or rates.
@@ -170,12 +172,33 @@ impl Sample {
     }
 
     /// Its latency, or the lower bound of it. A rejected operation has none, and a shed one has no service time because it was never sent.
-    pub fn microseconds(&self, clock: Clock) -> Option<u32> {
+    pub fn microseconds(&self, clock: Clock) -> Option<u64> {
         match (self.outcome, clock) {
             (Outcome::Declined | Outcome::Error, _) | (Outcome::Shed, Clock::Service) => None,
             (_, Clock::Service) => Some(self.service_us),
             (_, Clock::Response) => Some(self.response_us),
         }
+    }
+}
+
+impl Record for Sample {
+    /// Operations are read back more often than anything else.
+    const RESIDENT_CHUNKS: usize = 16;
+
+    fn span(&self) -> (Nanos, Nanos) {
+        (self.due, self.done())
+    }
+}
+
+impl Spool<Sample> {
+    pub(crate) fn due(&self, moments: Range<Nanos>) -> impl Iterator<Item = Sample> + Clone {
+        self.range(moments.clone()).filter(move |sample| sample.due >= moments.start)
+    }
+
+    /// The first moment from `from` on at which such an operation ended.
+    pub(crate) fn first_end(&self, from: Nanos, is_meant: impl Fn(&Sample) -> bool) -> Option<Nanos> {
+        let any = self.range(from..).find(&is_meant)?.done();
+        self.range(from..=any).filter(is_meant).map(|sample| sample.done()).min()
     }
 }
 
@@ -232,7 +255,7 @@ impl Operations {
 
     /// The operations of the measurement window that are left when the record ends at `last`: unfinished ones, and shed ones whose
     /// waits were not recorded. `samples` are all others.
-    pub(crate) fn take_remaining(&mut self, samples: &[Sample], last: Nanos) -> Vec<Sample> {
+    pub(crate) fn take_remaining(&mut self, samples: &Spool<Sample>, last: Nanos) -> Vec<Sample> {
         let (of_orders, of_requests) = self.attribution.waiting();
         let orders = std::mem::take(&mut self.open).into_iter().map(|(order, open)| (open, of_orders.get(&order).copied()));
         // Other operations are recorded only when they end, so a request without a response is all that shows them.

@@ -1,13 +1,13 @@
 //! Shed operations: they were due while every client was busy, and would have waited at least until a client was free again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
-use itertools::Itertools as _;
 use ticketcd_history::Nanos;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::event::{LoadSample, ShedOperation};
 
 use super::{Outcome, Sample};
+use crate::measuring::spool::Spool;
 
 /// The most shed operations that are reconstructed from bare counts, so that a count in a damaged record cannot exhaust the memory.
 const RECONSTRUCTED_MAX: usize = 4_000_000;
@@ -25,11 +25,13 @@ struct Counted {
 #[derive(Default)]
 pub(super) struct ShedOperations {
     mix: Mix,
-    counted: Vec<Counted>,
+    /// Those whose waits have not been recorded yet.
+    counted: VecDeque<Counted>,
     last_sample: Option<Nanos>,
     /// Those whose waits were recorded, until they are taken.
     recorded: Vec<ShedOperation>,
-    recorded_ever: u64,
+    /// Waits that were recorded before their operations were counted.
+    uncounted: u64,
 }
 
 impl ShedOperations {
@@ -43,10 +45,19 @@ impl ShedOperations {
     pub(super) fn observe(&mut self, sample: &LoadSample, measured: Nanos) {
         let from = self.last_sample.replace(sample.at).unwrap_or(measured);
         if sample.shed > 0 {
-            self.counted.push(Counted { from, until: sample.at, operations: sample.shed });
+            self.counted.push_back(Counted { from, until: sample.at, operations: sample.shed });
         }
         self.recorded.extend(sample.shed_operations.iter().map(|shed| ShedOperation { due: shed.due.max(measured), ..*shed }));
-        self.recorded_ever += sample.shed_operations.len() as u64;
+        self.uncounted += sample.shed_operations.len() as u64;
+        // Waits are recorded in the order in which operations were shed.
+        while let Some(second) = self.counted.front_mut().filter(|_| self.uncounted > 0) {
+            let recorded = second.operations.min(self.uncounted);
+            second.operations -= recorded;
+            self.uncounted -= recorded;
+            if second.operations == 0 {
+                self.counted.pop_front();
+            }
+        }
     }
 
     /// They are kept until an operation has ended, because until then nothing is known about the mix.
@@ -59,21 +70,10 @@ impl ShedOperations {
 
     /// All that were not taken yet. Older and truncated records only count them for each second. Those are spread evenly over their
     /// second, each with the wait that the record proves: until the first end of an operation in `samples` since that second began.
-    pub(super) fn take_remaining(&mut self, samples: &[Sample]) -> Vec<Sample> {
-        let mut counted = std::mem::take(&mut self.counted);
-        // Waits are recorded in the order in which operations were shed.
-        for second in &mut counted {
-            let recorded = second.operations.min(self.recorded_ever);
-            second.operations -= recorded;
-            self.recorded_ever -= recorded;
-        }
-        counted.retain(|second| second.operations > 0);
-        let has_ended = |sample: &&Sample| sample.is_load() && sample.outcome != Outcome::Shed;
-        let ends =
-            if counted.is_empty() { Vec::new() } else { samples.iter().filter(has_ended).map(Sample::done).sorted_unstable().collect() };
+    pub(super) fn take_remaining(&mut self, samples: &Spool<Sample>) -> Vec<Sample> {
         let last_sample = self.last_sample;
-        let reconstructed = counted.into_iter().flat_map(|Counted { from, until, operations }| {
-            let free_again = ends.get(ends.partition_point(|end| *end < from));
+        let reconstructed = self.counted.drain(..).flat_map(|Counted { from, until, operations }| {
+            let free_again = samples.first_end(from, |sample| sample.is_load() && sample.outcome != Outcome::Shed);
             // What still waits when the load ends is shed at once.
             let queued = if Some(until) == last_sample { 0 } else { QUEUE_WAIT };
             let waited = free_again.map_or(0, |end| end.saturating_sub(until)).saturating_add(queued);

@@ -12,9 +12,6 @@
 mod leaderless;
 mod service;
 
-use std::collections::BTreeMap;
-
-use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use ticketcd_base::settings::metric::Access;
 use ticketcd_history::annotation::Purpose;
@@ -27,8 +24,11 @@ use ticketcd_history::{MemberIndex, Nanos};
 use self::service::{Disruptions, Gap, Service, Success};
 use crate::measuring::availability::{AvailabilityResult, LoadAvailability, Outage, RequestCounts};
 use crate::measuring::failure_causes::{FailedAttempt, FailureCause};
+use crate::measuring::intervals::INTERVALS_MAX;
+use crate::measuring::ranked::Ranked;
+use crate::measuring::spool::Spool;
 use crate::measuring::traffic::Class;
-use crate::measuring::windows::{SECOND, Timeline, Window};
+use crate::measuring::windows::{FOLLOW_ON_TIME, SECOND, Timeline, Window};
 
 /// Requests are counted in steps of this length: short enough for an election to show.
 const TICK: Nanos = SECOND / 10;
@@ -36,8 +36,6 @@ const TICK: Nanos = SECOND / 10;
 const UNFINISHED_MIN: Nanos = SECOND / 2;
 /// A gap that is this many times as long as the median one is more than a pause between two requests.
 const UNUSUAL_FACTOR: u64 = 3;
-/// Intervals of a result, at most: those of a long run have several ticks.
-const INTERVALS_MAX: u64 = 600;
 
 /// A request in flight.
 #[derive(Debug)]
@@ -51,7 +49,7 @@ struct OpenRequest {
 }
 
 /// Gathers the availability of the counted load from the event stream.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Outages {
     /// By worker: its calls follow each other.
     open: FxHashMap<u32, OpenRequest>,
@@ -60,12 +58,21 @@ pub(crate) struct Outages {
     /// Writes and linearizable reads together: either needs a leader.
     with_quorum: Service,
     /// By tick since the counted load began.
-    counts: BTreeMap<u64, RequestCounts>,
-    failed: Vec<FailedAttempt>,
+    counts: Spool<(u64, RequestCounts)>,
+    failed: Spool<FailedAttempt>,
     /// By worker, the waits that ended without success. If the operation then succeeds, its client gave up on purpose.
     ended_waits: FxHashMap<u32, FailedAttempt>,
     retried: u64,
     is_of_program: bool,
+}
+
+/// What is worked out once for all windows.
+struct Context<'run> {
+    timeline: &'run Timeline,
+    load: Window,
+    disruptions: Disruptions,
+    /// A program's longest pause between successes, by [`Access`].
+    longest_pauses: [Option<Nanos>; 2],
 }
 
 impl Outages {
@@ -121,7 +128,7 @@ impl Outages {
         }
         let done = returned.done;
         let is_ok = matches!(returned.outcome, CallOutcome::Ok(_));
-        let counts = self.counts.entry((done - origin) / TICK).or_default();
+        let counts = self.counts.slot((done - origin) / TICK);
         match (is_ok, request.access) {
             (true, Some(Access::Write)) => counts.writes += 1,
             (true, Some(Access::Read)) => counts.reads += 1,
@@ -160,7 +167,7 @@ impl Outages {
     }
 
     fn count_failure(&mut self, attempt: FailedAttempt, origin: Nanos) {
-        self.counts.entry((attempt.done - origin) / TICK).or_default().failed += 1;
+        self.counts.slot((attempt.done - origin) / TICK).failed += 1;
         self.failed.push(attempt);
     }
 
@@ -173,77 +180,91 @@ impl Outages {
     /// The availability in a part of the load. What a fault caused belongs to the window during it, even if it ends later: an outage counts
     /// in full there, and so does a request that times out afterwards. In other windows, outages are cut at their ends.
     pub(crate) fn in_window(&self, window: &Window, timeline: &Timeline) -> AvailabilityResult {
-        self.measure(window, timeline, &Disruptions::new(timeline))
+        self.measure(window, &self.context(timeline))
     }
 
     /// The availability during each fault of the plan; none for a fault that was not injected.
     pub(crate) fn by_fault(&self, timeline: &Timeline) -> Vec<Option<AvailabilityResult>> {
-        let disruptions = Disruptions::new(timeline);
-        (0..timeline.faults.len()).map(|fault| timeline.during(fault).map(|window| self.measure(&window, timeline, &disruptions))).collect()
+        let context = self.context(timeline);
+        (0..timeline.faults.len()).map(|fault| timeline.during(fault).map(|window| self.measure(&window, &context))).collect()
     }
 
-    fn measure(&self, window: &Window, timeline: &Timeline, disruptions: &Disruptions) -> AvailabilityResult {
-        let load = &timeline.load().unwrap_or_else(|| window.clone());
-        let longest = |gaps, is_open| longest_outage(gaps, is_open, window, timeline);
-        let outage =
-            |access| self.unserved_times(access, window, load, timeline, disruptions).map(|(gaps, is_open)| longest(gaps, is_open));
+    fn context<'run>(&self, timeline: &'run Timeline) -> Context<'run> {
+        let (load, disruptions) = (timeline.load().unwrap_or_default(), Disruptions::new(timeline));
+        let longest_pause =
+            |service: &Service| if self.is_of_program { service.longest_pause(&load, timeline, &disruptions) } else { None };
+        Context { longest_pauses: self.services.each_ref().map(longest_pause), timeline, load, disruptions }
+    }
+
+    fn measure(&self, window: &Window, context: &Context<'_>) -> AvailabilityResult {
+        let Context { timeline, load, disruptions, .. } = context;
         let bounds = if window.fault.is_some() { load } else { window };
         // The members are still polled after the load, so a time without a leader that outlasts it is followed to its end.
         let until = if bounds.until < load.until { bounds.until } else { Nanos::MAX };
         let cut = |gap: Gap| Gap { began: gap.began.max(bounds.from), ended: gap.ended.min(until) };
-        let belongs = |failed: &&FailedAttempt| match window.fault {
-            Some(fault) => timeline.faults[fault].is_near(failed.sent, failed.done) && failed.faults(timeline).first() == Some(&fault),
-            // The last operations of the load send their requests after its end.
-            None => failed.sent >= window.from && (failed.sent < window.until || window.until == load.until),
-        };
         AvailabilityResult {
-            write_outage: outage(Access::Write),
-            read_outage: outage(Access::Read),
+            write_outage: self.outage(Access::Write, window, context),
+            read_outage: self.outage(Access::Read, window, context),
             leader_outage: self.leaderless_times(window, timeline, disruptions).map(|gaps| {
-                let gaps: Vec<Gap> = gaps.into_iter().map(cut).collect();
-                let is_open = gaps.last().is_some_and(|last| last.ended >= timeline.last.max(load.until));
-                longest(gaps, is_open)
+                let is_open = gaps.last().is_some_and(|last| cut(*last).ended >= timeline.last.max(load.until));
+                longest_outage(gaps.into_iter().map(cut), is_open, window, timeline)
             }),
-            failed_requests: self.failed.iter().chain(self.ended_waits.values()).filter(belongs).count() as u64,
+            failed_requests: self.failed_requests(window, context),
         }
     }
 
-    /// The gaps between the successful requests of one kind, and whether the end of the last one is unknown. None if the load sent no such
-    /// request in the window.
-    fn unserved_times(
-        &self,
-        access: Access,
-        window: &Window,
-        load: &Window,
-        timeline: &Timeline,
-        disruptions: &Disruptions,
-    ) -> Option<(Vec<Gap>, bool)> {
+    fn failed_requests(&self, window: &Window, Context { timeline, load, .. }: &Context<'_>) -> u64 {
+        let until = match window.fault {
+            Some(fault) => timeline.faults[fault].until.map_or(Nanos::MAX, |healed| healed.saturating_add(FOLLOW_ON_TIME)),
+            // The last operations of the load send their requests after its end.
+            None if window.until == load.until => Nanos::MAX,
+            None => window.until,
+        };
+        let belongs = |failed: &FailedAttempt| match window.fault {
+            Some(fault) => failed.faults(timeline).first() == Some(&fault),
+            None => (window.from..until).contains(&failed.sent),
+        };
+        self.failed.range(window.from..until).chain(self.ended_waits.values().copied()).filter(belongs).count() as u64
+    }
+
+    /// The longest gap between the successful requests of one kind. None if the load sent no such request in the window.
+    fn outage(&self, access: Access, window: &Window, context: &Context<'_>) -> Option<Outage> {
+        let Context { timeline, load, disruptions, longest_pauses } = context;
         let service = &self.services[access as usize];
         let (from, until) = if window.fault.is_some() { service.widen(window, load, disruptions) } else { (window.from, window.until) };
         let until = until.min(load.until);
         if service.requests(from, until) == 0 {
             return None;
         }
-        let mut gaps = match self.is_of_program {
-            true => service.gaps_of_program(from, until, load, timeline, disruptions),
-            false => service.gaps(from, until, disruptions).collect(),
-        };
-        let usual = gaps.iter().rev().skip(1).map(Gap::length).sorted_unstable().nth(gaps.len().saturating_sub(1) / 2).unwrap_or(0);
-        let Some(last) = gaps.last_mut().filter(|_| until == load.until) else { return Some((gaps, false)) };
+        let waited = |gap| if self.is_of_program { service.waited(gap, longest_pauses[access as usize], load, timeline) } else { gap };
+        let gaps = || service.gaps(from, until, disruptions).map(waited);
+        if until < load.until {
+            return Some(longest_outage(gaps(), false, window, timeline));
+        }
+        let mut last = None;
+        let earlier: Ranked = gaps().filter_map(|gap| last.replace(gap)).map(|gap| gap.length()).collect();
+        let (last, is_open) = self.follow_last_gap(service, last?, earlier.median().unwrap_or(0), context);
+        Some(longest_outage(gaps().take(earlier.count() as usize).chain([last]), is_open, window, timeline))
+    }
+
+    /// The gap in which the load ended, as far as it is known to have lasted, and whether it is an outage whose end was not seen.
+    fn follow_last_gap(&self, service: &Service, last: Gap, usual: Nanos, context: &Context<'_>) -> (Gap, bool) {
+        let Context { timeline, load, disruptions, .. } = context;
+        let until = load.until;
+        let end = &Window { from: until.saturating_sub(1).max(load.from), until, ..Window::default() };
         // A normal pause between two requests doesn't count as an outage, even if the last request then hangs at one member. If the
         // cluster has no leader, even a short gap counts.
-        let lacks_leader = self.leaderless_times(load, timeline, disruptions).into_iter().flatten().any(|gap| gap.ended >= until);
+        let lacks_leader = self.leaderless_times(end, timeline, disruptions).into_iter().flatten().any(|gap| gap.ended >= until);
         let has_begun = lacks_leader || last.length() >= TICK.max(usual.saturating_mul(UNUSUAL_FACTOR));
         // The last requests of the load show how an outage went on, whoever caused it.
         if let Some(served) = service.served_after(until, disruptions).filter(|_| has_begun) {
-            last.ended = served;
-            return Some((gaps, false));
+            return (Gap { ended: served, ..last }, false);
         }
         // Clients whose reads fail never get to their writes.
         let is_unserved = has_begun && self.services.iter().any(Service::ends_unserved);
-        let is_under_fault = last.length() >= UNFINISHED_MIN
-            && timeline.faults.iter().any(|fault| fault.can_stop_quorum && !fault.only_slows() && fault.is_active(until, until));
-        Some((gaps, lacks_leader || is_unserved || is_under_fault))
+        let is_under_fault =
+            last.length() >= UNFINISHED_MIN && timeline.active(until, until).any(|(_, fault)| fault.can_stop_quorum && !fault.only_slows());
+        (last, lacks_leader || is_unserved || is_under_fault)
     }
 
     /// Of the whole counted load; none without a request.
@@ -271,13 +292,14 @@ impl Outages {
 
 /// The longest of the gaps in a window. The window of a fault counts only that fault's share of each gap. If the last
 /// gap `is_open`, its end was not seen.
-fn longest_outage(gaps: Vec<Gap>, is_open: bool, window: &Window, timeline: &Timeline) -> Outage {
-    let end = gaps.last().map(|last| last.ended);
-    let charged: Vec<Gap> =
-        gaps.into_iter().filter_map(|gap| window.fault.map_or(Some(gap), |fault| share_of_fault(gap, fault, timeline))).collect();
-    let longest = charged.iter().copied().max_by_key(Gap::length).unwrap_or(Gap { began: window.from, ended: window.from });
-    // Another fault may have taken the last gap over.
-    let is_lower_bound = is_open && charged.last().is_some_and(|last| Some(last.ended) == end);
+fn longest_outage(gaps: impl Iterator<Item = Gap>, is_open: bool, window: &Window, timeline: &Timeline) -> Outage {
+    let (mut longest, mut is_lower_bound) = (Gap { began: window.from, ended: window.from }, false);
+    for gap in gaps {
+        let charged = window.fault.map_or(Some(gap), |fault| share_of_fault(gap, fault, timeline));
+        longest = charged.filter(|charged| charged.length() >= longest.length()).unwrap_or(longest);
+        // Another fault may have taken the last gap over.
+        is_lower_bound = is_open && charged.is_some_and(|charged| charged.ended == gap.ended);
+    }
     Outage { start_seconds: timeline.seconds(longest.began), seconds: longest.length() as f64 / 1e9, is_lower_bound }
 }
 
@@ -289,8 +311,8 @@ fn share_of_fault(gap: Gap, fault: usize, timeline: &Timeline) -> Option<Gap> {
         return Some(gap);
     }
     let own = &timeline.faults[fault];
-    let others = timeline.faults.iter().enumerate().filter(|(other, _)| *other != fault).map(|(_, other)| other);
-    let mut rivals = others.filter(|other| other.can_stop_quorum && other.is_active(gap.began, gap.ended));
+    let others = timeline.active(gap.began, gap.ended).filter(|(other, _)| *other != fault).map(|(_, other)| other);
+    let mut rivals = others.filter(|other| other.can_stop_quorum);
     if !own.can_stop_quorum {
         return rivals.all(|rival| rival.only_slows() && rival.from < Some(gap.began)).then_some(gap);
     }

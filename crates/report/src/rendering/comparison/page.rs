@@ -1,6 +1,7 @@
 //! A comparison as a page: the changes, and the curves of both sides over each other.
 
 use askama::Template;
+use itertools::Itertools as _;
 use ticketcd_base::settings::metric::{Clock, Timed};
 use ticketcd_history::annotation::Purpose;
 
@@ -44,18 +45,16 @@ type Curve = (&'static str, &'static str, &'static str, fn(&RunResult, &SecondLa
 
 const OF_PURCHASES: [Curve; 3] = [
     ("throughput", "Orders sold per second", "", |run, _| series(run, |second| Some(second.per_second(second.sold)))),
-    ("purchase-median", "Response time of purchases, median of each second", " ms", |run, latency| purchases(run, latency, 0.5)),
-    ("purchase-tail", "Response time of purchases, 99th percentile of each second", " ms", |run, latency| purchases(run, latency, 0.99)),
+    ("purchase-median", "Response time of purchases, median over time", " ms", |run, latency| purchases(run, latency, 0.5)),
+    ("purchase-tail", "Response time of purchases, 99th percentile over time", " ms", |run, latency| purchases(run, latency, 0.99)),
 ];
 
 const OF_BENCHMARKS: [Curve; 1] =
     [("throughput", "Operations completed per second", "", |run, _| series(run, |second| Some(second.per_second(second.achieved))))];
 
 const OF_ALL: [Curve; 2] = [
-    ("median", "Response time of all operations, median of each second", " ms", |run, _| series(run, |second| second.response_p50_ms)),
-    ("tail", "Response time of all operations, 99th percentile of each second", " ms", |run, _| {
-        series(run, |second| second.response_p99_ms)
-    }),
+    ("median", "Response time of all operations, median over time", " ms", |run, _| series(run, |second| second.response_p50_ms)),
+    ("tail", "Response time of all operations, 99th percentile over time", " ms", |run, _| series(run, |second| second.response_p99_ms)),
 ];
 
 /// The name of a line, and the runs that it is the mean of.
@@ -65,19 +64,27 @@ type Mean<'run> = (String, Vec<(&'run RunResult, &'run SecondLatencies)>);
 pub(crate) fn charts(lines: &[Mean<'_>]) -> Vec<Chart> {
     let mut tags = lines.iter().flat_map(|(_, runs)| runs).flat_map(|(_, latency)| latency.keys());
     let of_others = if tags.any(|tag| !tag.starts_with("purchase.")) { &OF_ALL[..] } else { &[] };
+    // Long runs have longer intervals, and all runs are drawn in the longest.
+    let each = lines.iter().flat_map(|(_, runs)| runs).map(|(run, _)| run.interval_seconds()).max().unwrap_or(1);
     let chart = |(id, title, unit, values): &Curve| {
         let line = |((name, runs), class): (&Mean<'_>, &'static str)| {
-            let runs: Vec<Vec<Option<f64>>> = runs.iter().map(|(run, latency)| values(run, latency)).collect();
+            let runs: Vec<Vec<Option<f64>>> = runs.iter().map(|(run, latency)| in_intervals(each, run, &values(run, latency))).collect();
             let seconds = runs.iter().map(Vec::len).max().unwrap_or(0);
             Line::new(name, class, (0..seconds).map(|second| mean(runs.iter().filter_map(|run| run.get(second)))))
         };
         let lines: Vec<Line> = lines.iter().zip(CLASSES).map(line).collect();
         let has_values = lines.iter().flat_map(|line| &line.values).any(Option::is_some);
-        has_values.then(|| Chart::over_time(id, title, unit, Intervals::seconds_from(0.0), lines, Vec::new()))
+        has_values.then(|| Chart::over_time(id, title, unit, Intervals::lasting(each as f64, 0.0), lines, Vec::new()))
     };
     let is_sale = lines.iter().flat_map(|(_, runs)| runs).any(|(run, _)| run.series.iter().any(|second| second.sold > 0));
     let of_load = if is_sale { &OF_PURCHASES[..] } else { &OF_BENCHMARKS[..] };
     of_load.iter().chain(of_others).filter_map(chart).collect()
+}
+
+/// The means of a run's values, one for each entry of its series, in intervals of `each` seconds.
+fn in_intervals(each: u64, run: &RunResult, values: &[Option<f64>]) -> Vec<Option<f64>> {
+    let intervals = run.series.iter().zip(values).chunk_by(|(second, _)| second.second / each);
+    intervals.into_iter().map(|(_, values)| mean(values.map(|(_, value)| value))).collect()
 }
 
 fn series(run: &RunResult, value: fn(&SecondResult) -> Option<f64>) -> Vec<Option<f64>> {

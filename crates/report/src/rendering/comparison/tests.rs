@@ -10,10 +10,11 @@ use crate::deciding::build::describe;
 use crate::deciding::result::{MemberResult, RunResult, RunVerdict};
 use crate::measuring::availability::{AvailabilityResult, LoadAvailability, Outage};
 use crate::measuring::bottleneck::LimitResult;
-use crate::measuring::latency::{Sample, measure, write_log};
+use crate::measuring::latency::{Order, Sample, measure, write_log};
 use crate::measuring::operations::Outcome;
 use crate::measuring::resources::{HostResources, MemberResources, ResourcesResult};
 use crate::measuring::series::SecondResult;
+use crate::measuring::spool::Spool;
 use crate::measuring::windows::{FaultResult, Window};
 use crate::rendering::matrix::{MatrixResult, MatrixRow, VariedSetting};
 
@@ -61,7 +62,7 @@ impl Made {
         };
         let samples: Vec<Sample> = (0..SECONDS * 100).map(sample).collect();
         let load = Window { name: "steady".to_owned(), from: 0, until: SECONDS * SECOND, ..Window::default() };
-        write_log(File::create(path.join("latency.hlog")).unwrap(), &samples, Some(&load)).unwrap();
+        write_log(File::create(path.join("latency.hlog")).unwrap(), &Spool::from_iter(samples), Some(&load), true).unwrap();
         path
     }
 }
@@ -271,7 +272,7 @@ fn a_lower_bound_is_never_the_better_figure() {
         let mut made = Made { milliseconds, ..Made::new(number) };
         let sample = Sample::new(Purpose::Purchase, 0, 0, milliseconds * 1_000_000, false).with_outcome(Outcome::TimedOut);
         let load = Window { name: "steady".to_owned(), from: 0, until: SECOND, ..Window::default() };
-        made.result.latency = measure(&[sample], &[load]).0;
+        made.result.latency = measure(&Spool::from_iter([sample]), &[load], Order::OfMetrics).0;
         made
     };
     let median = |baseline: Made, candidate: Made| {
@@ -290,7 +291,12 @@ fn the_notes_say_what_the_latencies_leave_out() {
     let mut candidate = Made::new(2);
     let succeeded = Sample::new(Purpose::Purchase, 0, 0, 1_000, true);
     let load = Window { name: "steady".to_owned(), from: 0, until: SECOND, ..Window::default() };
-    candidate.result.latency = measure(&[succeeded, Sample { sold: false, ..succeeded }.with_outcome(Outcome::Error)], &[load]).0;
+    candidate.result.latency = measure(
+        &Spool::from_iter([succeeded, Sample { sold: false, ..succeeded }.with_outcome(Outcome::Error)]),
+        &[load],
+        Order::OfMetrics,
+    )
+    .0;
     candidate.result.load.model = Some(crate::measuring::statistics::LoadModel::ClosedLoop);
     candidate.result.faults = vec![FaultResult::default()];
     let text = render(&compared(&[Made::new(1)], &[candidate], false).unwrap().0, false, Screen::plain(200));

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use itertools::Itertools as _;
 
 use crate::deciding::build::Report;
+use crate::measuring::intervals::Intervals;
 use crate::measuring::latency::Statistic;
 use crate::measuring::member_figures::{known_members, series};
 
@@ -20,7 +21,7 @@ pub fn write_members(report: &Report, output: &mut dyn Write) -> io::Result<()> 
     let decimals =
         |figures: &[Option<f64>]| figures.iter().map(|figure| figure.map(|value| format!("{value:.3}")).unwrap_or_default()).join(",");
     for member in known_members(statistics, result.members.len()) {
-        for row in series(statistics, member, &load, 1) {
+        for row in series(statistics, member, &load, Intervals::lasting(1, &load)) {
             let disks = [row.fsync_p99, row.backend_commit_p99];
             let disks = disks.map(|bucket| [bucket.map(|bucket| bucket.above_ms), bucket.and_then(|bucket| bucket.at_most_ms)]);
             let cells = [

@@ -31,7 +31,7 @@ struct Row {
 /// so percentiles of the latency columns agree with that file.
 fn rows(report: &Report) -> impl Iterator<Item = Row> {
     let seconds = |at| report.statistics.timeline.seconds(at);
-    let milliseconds = |microseconds: u32| f64::from(microseconds) / 1e3;
+    let milliseconds = |microseconds: u64| microseconds as f64 / 1e3;
     report.statistics.samples.iter().map(move |sample| Row {
         operation: operation_name(sample.purpose),
         due_seconds: seconds(sample.due),
@@ -74,8 +74,9 @@ pub(crate) mod tests {
     pub(crate) fn report() -> Report {
         let mut statistics = Statistics::default();
         statistics.timeline.phases = vec![(Phase::Measurement, 2_000_000_000), (Phase::Drain, 9_000_000_000)];
-        statistics.samples =
-            vec![Sample::new(Purpose::Purchase, 2_500_000_000, 2_501_000_000, 2_505_000_000, true).at_member(Some(MemberIndex(1)))];
+        statistics
+            .samples
+            .push(Sample::new(Purpose::Purchase, 2_500_000_000, 2_501_000_000, 2_505_000_000, true).at_member(Some(MemberIndex(1))));
         Report { result: describe(RunInfo::default()), statistics, losses: Vec::new(), directory: PathBuf::new() }
     }
 

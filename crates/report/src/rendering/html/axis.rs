@@ -3,7 +3,7 @@
 
 use askama::Template;
 
-use crate::numbers::{count, milliseconds};
+use crate::numbers::{LONG_SECONDS, count, milliseconds};
 
 /// The largest number of labels on an axis.
 const TICKS_MAX: u32 = 20;
@@ -13,6 +13,9 @@ const VERTICAL_STEPS: f64 = 4.0;
 
 /// The lowest latency that a logarithmic scale shows, in milliseconds. Zero has no logarithm.
 const LATENCY_MIN: f64 = 0.01;
+
+const HOUR: f64 = 3_600.0;
+const DAY: f64 = 24.0 * HOUR;
 
 /// The position of a label in percent, and its text.
 pub(super) type Tick = (f64, String);
@@ -42,7 +45,14 @@ impl Axis {
     }
 
     pub(super) fn seconds(start: f64, end: f64) -> Self {
-        Self::stepped(start, end, nice_step((end - start) / 10.0).max(1.0), " s")
+        let (length, unit) = match end - start {
+            span if span >= 3.0 * DAY => (DAY, " d"),
+            span if span >= 4.0 * HOUR => (HOUR, " h"),
+            span if span > LONG_SECONDS => (60.0, " min"),
+            _ => (1.0, " s"),
+        };
+        let in_units = Self::stepped(start / length, end / length, nice_step((end - start) / length / 10.0).max(1.0), unit);
+        Self { start, end: in_units.end * length, ..in_units }
     }
 
     /// The distance of a value from the left edge.

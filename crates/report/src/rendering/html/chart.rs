@@ -8,6 +8,7 @@ use itertools::Itertools as _;
 use super::axis::{Axis, Scale, nice_step, number};
 use super::swimlanes::Span;
 use crate::measuring::latency::PercentileDistribution;
+use crate::numbers::in_minutes;
 
 /// The largest number of columns in a chart. In a long run, each column covers several seconds.
 const COLUMNS_MAX: usize = 600;
@@ -60,8 +61,13 @@ pub(crate) struct Intervals {
 }
 
 impl Intervals {
-    pub(crate) fn seconds_from(start: f64) -> Self {
-        Self { start, each: 1.0, end: None }
+    pub(crate) fn lasting(each: f64, start: f64) -> Self {
+        Self { start, each, end: None }
+    }
+
+    /// What a title calls one of them.
+    pub(crate) fn noun(self) -> &'static str {
+        if self.each > 1.0 { "interval" } else { "second" }
     }
 
     /// The axis and the columns for these lines. Where a column covers several intervals, `merge` computes its value.
@@ -77,7 +83,11 @@ impl Intervals {
         let rounded = |at: f64| (at * 10.0).round() / 10.0;
         let column = |first: usize| {
             let (from, to) = (moment(first), moment((first + bucket).min(intervals)));
-            let label = if bucket == 1 { format!("{} s", rounded(from)) } else { format!("{} to {} s", rounded(from), rounded(to)) };
+            let label = match bucket {
+                _ if self.each >= 60.0 => in_minutes(from),
+                1 => format!("{} s", rounded(from)),
+                _ => format!("{} to {} s", rounded(from), rounded(to)),
+            };
             let (left, right) = (axis.position(from), axis.position(to));
             Column { label, x: f64::midpoint(left, right), left, right }
         };
@@ -276,7 +286,7 @@ mod tests {
     fn a_long_run_has_a_limited_number_of_columns_and_keeps_its_latency_spike() {
         let values = (0..10_000).map(|second| Some(if second == 5_000 { 2_000.0 } else { 6.0 }));
         let line = Line::new("p99", "one", values).with_lower_bounds((0..10_000).map(|second| second == 5_000));
-        let page = Chart::latency_over_time("c", "Latency", Intervals::seconds_from(0.0), vec![line], Vec::new()).to_string();
+        let page = Chart::latency_over_time("c", "Latency", Intervals::lasting(1.0, 0.0), vec![line], Vec::new()).to_string();
         let (columns, rows) = columns_and_rows(&page);
         assert!((1..=COLUMNS_MAX).contains(&columns) && rows == columns);
         assert!(page.len() < 200_000 && !page.contains("NaN"), "{}", page.len());
@@ -286,7 +296,7 @@ mod tests {
     #[test]
     fn time_counts_from_the_start_of_the_run() {
         let lines = vec![Line::new("residual", "one", [Some(0.0), Some(-49.9)].into_iter())];
-        let page = Chart::over_time("c", "Residual", "", Intervals::seconds_from(14.6), lines, Vec::new()).to_string();
+        let page = Chart::over_time("c", "Residual", "", Intervals::lasting(1.0, 14.6), lines, Vec::new()).to_string();
         assert!(page.contains("15.6 s: residual -50") && page.contains(">15 s</span>"), "{page}");
     }
 
@@ -315,6 +325,6 @@ mod tests {
     #[test]
     fn no_second_makes_an_empty_chart() {
         let lines = vec![Line::new("sold", "one", std::iter::empty())];
-        assert!(!Chart::over_time("c", "Sales", "/s", Intervals::seconds_from(0.0), lines, Vec::new()).to_string().contains("NaN"));
+        assert!(!Chart::over_time("c", "Sales", "/s", Intervals::lasting(1.0, 0.0), lines, Vec::new()).to_string().contains("NaN"));
     }
 }

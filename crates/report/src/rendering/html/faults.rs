@@ -31,14 +31,19 @@ pub(super) fn injected(result: &RunResult) -> impl Iterator<Item = (usize, &Faul
     })
 }
 
+/// None of them if some are omitted, because the rest of the run would look calm.
+fn drawn(result: &RunResult) -> impl Iterator<Item = (usize, &FaultResult, Band)> {
+    injected(result).filter(|_| result.omitted.faults == 0)
+}
+
 pub(super) fn bands(result: &RunResult) -> Vec<Band> {
-    injected(result).map(|(.., band)| band).collect()
+    drawn(result).map(|(.., band)| band).collect()
 }
 
 /// None if no fault was injected.
 pub(super) fn swimlane(result: &RunResult, axis: &Axis) -> Option<Swimlane> {
     let mut tracks: Vec<Track> = Vec::new();
-    for (number, fault, band) in injected(result).sorted_by(|(.., one), (.., other)| one.from.total_cmp(&other.from)) {
+    for (number, fault, band) in drawn(result).sorted_by(|(.., one), (.., other)| one.from.total_cmp(&other.from)) {
         let hit = fault.members.iter().chain(&fault.instances).join(", ");
         let labels = [number.to_string(), fault.kind.replace('_', " "), hit].into_iter().filter(|_| result.faults.len() <= LABELS_MAX);
         let span = Span::new(axis, band.from, band.to, "fault", band.text).labelled(labels);

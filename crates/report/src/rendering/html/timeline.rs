@@ -38,7 +38,9 @@ impl Timeline {
         }
         let began = result.load.began_seconds;
         let axis = Axis::seconds(began, began + result.load.seconds);
-        let periods: Vec<_> = result.members.iter().map(|member| (&member.name, member_periods(result, &member.name))).collect();
+        let is_complete = result.omitted.leadership == 0 && result.omitted.member_outages == 0;
+        let periods: Vec<_> =
+            result.members.iter().filter(|_| is_complete).map(|member| (&member.name, member_periods(result, &member.name))).collect();
         let legend = periods.iter().flat_map(|(_, periods)| periods).map(|period| period.role).sorted().map(Role::class_and_name);
         let members = periods.iter().map(|(name, periods)| {
             let spans = periods.iter().map(|period| period.span(name, began, &axis)).collect();
@@ -51,16 +53,16 @@ impl Timeline {
             members: members.collect(),
             program: program_swimlanes(result, &axis),
             by_member: members::charts(result),
-            shows_by_member: result.kind() == RunKind::Benchmark || !result.member_remarks.is_empty(),
+            shows_by_member: result.kind() == RunKind::Benchmark || !result.member_remarks.is_empty() || result.drift.is_some(),
             axis,
         })
     }
 }
 
-/// The seconds of the measurement window.
+/// The intervals of the measurement window.
 pub(super) fn window(result: &RunResult) -> Intervals {
     let start = result.load.began_seconds;
-    Intervals { start, each: 1.0, end: Some(start + result.load.seconds) }
+    Intervals { start, each: result.interval_seconds() as f64, end: Some(start + result.load.seconds) }
 }
 
 /// A line of rates, which is left out if it would be zero throughout.

@@ -21,7 +21,7 @@ pub(super) fn load_charts(result: &RunResult) -> Vec<Chart> {
     ];
     let charts = [
         requests(result),
-        by_second(result, "in-flight", "In flight at the end of each second", in_flight.into_iter().flatten()),
+        by_second(result, "in-flight", &format!("In flight at the end of each {}", window(result).noun()), in_flight.into_iter().flatten()),
         by_second(result, "offered", "Operations per second", offered),
     ];
     charts.into_iter().flatten().collect()
@@ -81,7 +81,8 @@ fn requests(result: &RunResult) -> Option<Chart> {
 
 /// A figure of an event's stock at the end of each second.
 fn stock_line(result: &RunResult, stock: &EventStock, class: &'static str, value: fn(&StockSecond) -> f64) -> Line {
-    let last_change = |second: &SecondResult| stock.seconds.partition_point(|changed| changed.second <= second.second).checked_sub(1);
+    let each = result.interval_seconds();
+    let last_change = |second: &SecondResult| stock.seconds.partition_point(|changed| changed.second < second.second + each).checked_sub(1);
     let values = result.series.iter().map(|second| last_change(second).and_then(|last| stock.seconds.get(last)).map(value));
     Line::new(if stock.name.is_empty() { &stock.event } else { &stock.name }, class, values)
 }

@@ -5,3 +5,4 @@ mod arithmetic;
 mod history;
 mod members;
 mod statements;
+mod week;

@@ -18,7 +18,7 @@ use crate::rendering::member_table::{self, member_table};
 use crate::rendering::operation_table::operation_table;
 use crate::rendering::summary::{capacity_and_upgrade_as_html, verdict_word};
 use crate::rendering::surroundings::Surroundings;
-use crate::rendering::{document, load_lines, program, sequence};
+use crate::rendering::{document, fault_table, load_lines, program, sequence};
 use crate::table::Table;
 
 #[derive(Template)]
@@ -71,6 +71,7 @@ impl<'run> Page<'run> {
         let result = self.result;
         let sections = [
             ("verdict", "Verdict", true),
+            ("drift", "Drift", result.drift.is_some()),
             ("timeline", "Timeline", self.timeline.is_some()),
             ("capacity", "Capacity", result.capacity.is_some()),
             ("upgrade", "Upgrade", !result.upgrade.is_empty()),
