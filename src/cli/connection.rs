@@ -26,7 +26,7 @@ use super::{Failure, note_wrapped};
 /// Time limit for the whole command [default: 2m, or 1h for `dataset`]
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Connections to each member.
-const CHANNELS: u8 = 1;
+const CHANNELS: u16 = 1;
 /// The longest time of a command, unless `--command-timeout` sets it.
 pub(super) const COMMAND_TIMEOUT: Span = Span::seconds(120);
 /// How long a request may take: longer than etcd itself waits for an election.
@@ -91,7 +91,7 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    /// When the command ends at the latest, from now on. No limit is longer than a day.
+    /// When the command ends at the latest, from now on.
     pub(super) fn deadline(&self, default: Span) -> Deadline {
         let limit = self.limit(default);
         Deadline { at: Instant::now() + limit.0, limit }

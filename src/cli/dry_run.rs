@@ -5,7 +5,7 @@ use ticketcd_base::terminal::{Screen, Table, note};
 use ticketcd_report::matrix::VariantResult;
 
 use super::{Exit, Failure, note_wrapped, print, print_json};
-use crate::run::{self, DryRun, DryRunDetails, RunOptions};
+use crate::run::{self, DryRun, DryRunDetails, Estimate, RunOptions};
 use crate::scenario::RunKind;
 
 /// Validates every variant of a run, prints the plan of the first one, and lists the `described` variants.
@@ -16,6 +16,7 @@ pub(super) async fn execute(
     is_json: bool,
 ) -> Result<Exit, Failure> {
     let runs = variants.len() * repetitions as usize;
+    let directory = variants.first().and_then(|options| options.directory.clone());
     let (mut first, mut advice) = (None, Vec::new());
     for options in variants {
         let dry_run = run::dry_run(options).await?;
@@ -29,6 +30,9 @@ pub(super) async fn execute(
     let has_json = is_json || matches!(details, Some(DryRunDetails::Manifests(_)));
     let screen = if has_json { Screen::of_stderr() } else { Screen::of_stdout() };
     let mut text = scenario.render_plan(&kind, &plan, seed, screen);
+    if kind == RunKind::Workload {
+        text.push_str(&Estimate::of(&scenario).render(directory.as_deref(), screen));
+    }
     if runs > 1 {
         text.push_str(&screen.wrapped("Runs        ", &format!("{runs}; this is the plan of the first one")));
         text.push_str(&list(described, screen));

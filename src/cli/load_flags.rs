@@ -22,7 +22,7 @@ pub(super) struct LoadFlags {
     /// covers all operations of the mix. A percentage, such as 60%, is relative to the rate that a short calibration reaches
     #[arg(long, allow_negative_numbers = true)]
     rate: Option<String>,
-    /// How long the load lasts, such as 30s or 5m. The warm-up is not included
+    /// How long the load lasts, such as 30s or 8h, up to 7d. The warm-up is not included
     #[arg(long, value_name = "TIME")]
     duration: Option<String>,
     /// Run the scenario without its faults. Objectives about those faults are dropped too

@@ -112,7 +112,7 @@ pub(super) async fn replan(
 /// The scenario with every combination of the varied settings, the strategies and the builds of etcd. All of them are validated.
 pub(super) fn variants(name: &str, flags: &RunFlags) -> Result<Vec<Variant>, Failure> {
     let variations = flags.vary.variations()?;
-    let runs = variations.len() * flags.strategy.len().max(1) * flags.etcd.len().max(1) * flags.runs.unwrap_or(1) as usize;
+    let runs = flags.run_count();
     if runs > RUNS_MAX && !flags.vary.is_empty() {
         let [runs, limit] = [runs, RUNS_MAX].map(|runs| count(runs as u64));
         return Err(Failure::Usage(format!("these flags make {runs} runs, but the limit is {limit}; use fewer values, or lower --runs")));
@@ -121,7 +121,7 @@ pub(super) fn variants(name: &str, flags: &RunFlags) -> Result<Vec<Variant>, Fai
     let mut noted = Vec::new();
     for (variation, etcd, strategy) in iproduct!(&variations, either(&flags.etcd), either(&flags.strategy)) {
         let mut scenario = flags.load(name, strategy, etcd, variation)?;
-        let lines = flags.fit(&mut scenario, runs)?;
+        let lines = flags.fit(&mut scenario)?;
         // Nearly always every run gets the same: that is noted once.
         if noted != lines {
             lines.iter().for_each(|line| note_wrapped(line));

@@ -26,8 +26,8 @@ pub(super) struct Args {
     live: LiveFlags,
     #[command(flatten)]
     judged: Judged,
-    /// Validate the scenario and print the plan, without running it. Nothing is started or downloaded. With --endpoints, it also shows the
-    /// members and what the run would write. On Kubernetes, it prints the manifests
+    /// Validate the scenario and print the plan, without running it. The plan estimates memory and disk space. Nothing is started or
+    /// downloaded. With --endpoints, it also shows the members and what the run would write. On Kubernetes, it prints the manifests
     #[arg(long)]
     dry_run: bool,
 }
@@ -61,7 +61,7 @@ pub(super) async fn run_and_conclude(name: &str, flags: &RunFlags, live: LiveFla
     }
     let [strategy, etcd] = [&flags.strategy, &flags.etcd].map(|values| values.first().map(String::as_str));
     let mut scenario = flags.load(name, strategy, etcd, &Variation::default())?;
-    flags.fit(&mut scenario, 1)?.iter().for_each(|line| note_wrapped(line));
+    flags.fit(&mut scenario)?.iter().for_each(|line| note_wrapped(line));
     scenario.advice().iter().for_each(|sentence| note_wrapped(&format!("note: {sentence}")));
     run_once(flags.options(scenario, seed), live, judged).await
 }

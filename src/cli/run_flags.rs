@@ -8,8 +8,7 @@ use clap::builder::PossibleValuesParser;
 use ticketcd_base::settings::units::Span;
 use ticketcd_base::terminal::note;
 use ticketcd_client::etcd::{Endpoint, variables};
-use ticketcd_history::{io_reason, nanos};
-use ticketcd_report::numbers::duration;
+use ticketcd_history::io_reason;
 use ticketcd_testbed::testbed::{Backend, Cluster, Maintenance};
 use toml::Value;
 
@@ -259,18 +258,32 @@ impl RunFlags {
 
     pub(super) fn options(&self, scenario: Scenario, seed: u64) -> RunOptions {
         let (skip_unavailable_faults, fail_fast) = (self.skip_unavailable_faults, self.fail_fast);
-        RunOptions { skip_unavailable_faults, fail_fast, ..RunOptions::new(scenario, seed, self.out.clone()) }
+        RunOptions {
+            skip_unavailable_faults,
+            fail_fast,
+            budget: self.budget_per_run(),
+            ..RunOptions::new(scenario, seed, self.out.clone())
+        }
     }
 
-    /// Makes a scenario fit the budget, which `runs` runs share equally. Returns how long it will take and what was
-    /// shortened, a line each.
-    pub(super) fn fit(&self, scenario: &mut Scenario, runs: usize) -> Result<Vec<String>, Failure> {
-        let Some(budget) = self.budget else { return Ok(Vec::new()) };
-        let budget = Span(budget.0 / u32::try_from(runs).unwrap_or(u32::MAX).max(1));
+    /// How many runs these flags ask for. A mistake in `--vary` is reported when the variants are loaded.
+    pub(super) fn run_count(&self) -> usize {
+        let variations = self.vary.variations().map_or(1, |variations| variations.len());
+        variations * self.strategy.len().max(1) * self.etcd.len().max(1) * self.runs.unwrap_or(1) as usize
+    }
+
+    /// The runs share the budget equally.
+    fn budget_per_run(&self) -> Option<Span> {
+        Some(Span(self.budget?.0 / u32::try_from(self.run_count()).unwrap_or(u32::MAX).max(1)))
+    }
+
+    /// Makes a scenario fit its share of the budget. Returns how long it will take and what was shortened, a line each.
+    pub(super) fn fit(&self, scenario: &mut Scenario) -> Result<Vec<String>, Failure> {
+        let Some(budget) = self.budget_per_run() else { return Ok(Vec::new()) };
         let lost = scenario.fit(budget).map_err(|error| Failure::Usage(format!("{error}; pass a longer --budget")))?;
-        let each = if runs > 1 { " for each run" } else { "" };
-        let budget = duration(nanos(budget.0));
-        let mut lines = vec![format!("budget: {budget}{each}; predicted: {}", duration(nanos(scenario.predicted())))];
+        let each = if self.run_count() > 1 { " for each run" } else { "" };
+        let budget = scenario::time(budget.0);
+        let mut lines = vec![format!("budget: {budget}{each}; predicted: {}", scenario::time(scenario.predicted()))];
         if let Some(lost) = lost {
             lines.push(format!("budget: {lost}"));
             // The record says so, too.

@@ -222,7 +222,7 @@ async fn assign(
     Ok(AssignedLoad { workers, watches, collectors })
 }
 
-async fn connect(members: &[Access], channels: u8) -> Result<Vec<Client>, NotAssigned> {
+async fn connect(members: &[Access], channels: u16) -> Result<Vec<Client>, NotAssigned> {
     let mut clients = Vec::new();
     for member in members {
         clients.push(member.connect(channels).await?);

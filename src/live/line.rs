@@ -12,14 +12,19 @@ use ticketcd_history::{Nanos, nanos, seconds};
 use ticketcd_report::operations::{EndedOperation, Operations, OutcomeCounts};
 
 use super::state::State;
+use super::totals::{AuditProgress, Totals};
+use crate::scenario::Scenario;
 
 /// How often the line is updated.
 const UPDATE_INTERVAL: Duration = Duration::from_millis(200);
-/// How often a line is printed when standard error is not a terminal.
-const PLAIN_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The width of the spinner before the line, and of the blank behind it.
 const SPINNER_COLUMNS: usize = 2;
+
+/// How often a line is printed when standard error is not a terminal. A long run must not flood the log of its job.
+pub(super) fn plain_interval(elapsed: Duration) -> Duration {
+    Duration::from_secs(if elapsed < Duration::from_mins(10) { 5 } else { 60 })
+}
 
 /// Shows the progress of a run.
 pub struct Progress {
@@ -37,6 +42,7 @@ pub struct Progress {
     operations: Operations,
     outcomes: OutcomeCounts,
     state: State,
+    totals: Totals,
 }
 
 impl Default for Progress {
@@ -58,6 +64,7 @@ impl Default for Progress {
             operations: Operations::default(),
             outcomes: OutcomeCounts::default(),
             state: State::default(),
+            totals: Totals::default(),
         }
     }
 }
@@ -66,6 +73,7 @@ impl Reader for Progress {
     fn observe(&mut self, event: &Event) -> io::Result<()> {
         let ended = self.operations.observe(event);
         self.count(event, ended.as_ref());
+        self.totals.observe(event);
         if let Some((at, text)) = self.state.observe(event, ended.as_ref()) {
             self.print_event(at, &text);
         }
@@ -103,6 +111,12 @@ impl Progress {
         self
     }
 
+    /// Also shows how far each long phase of this scenario has got.
+    #[must_use]
+    pub fn with_totals(self, scenario: &Scenario, audit: AuditProgress) -> Self {
+        Self { totals: Totals::new(scenario, audit), ..self }
+    }
+
     fn count(&mut self, event: &Event, ended: Option<&EndedOperation>) {
         self.latest = self.latest.max(event.time().unwrap_or(0));
         if let Some(ended) = ended.filter(|ended| ended.is_counted && ended.sample.is_load()) {
@@ -136,6 +150,9 @@ impl Progress {
     fn describe(&self, now: Nanos) -> Vec<String> {
         let elapsed = seconds(now.saturating_sub(self.counting_since.unwrap_or(now)));
         let mut parts = self.state.describe(if elapsed > 0.0 { self.state.orders().sold as f64 / elapsed } else { 0.0 });
+        if let Some(total) = self.totals.describe(now) {
+            parts.insert(1, total);
+        }
         let unsuccessful = OutcomeCounts { succeeded: 0, ..self.outcomes }.parts().join(", ");
         parts.extend((!unsuccessful.is_empty()).then(|| format!("all operations: {unsuccessful}")));
         parts
@@ -155,7 +172,7 @@ impl Progress {
     }
 
     fn update(&mut self) {
-        let interval = if self.plain { PLAIN_INTERVAL } else { UPDATE_INTERVAL };
+        let interval = if self.plain { plain_interval(Duration::from_nanos(self.latest)) } else { UPDATE_INTERVAL };
         if self.shown.elapsed() < interval {
             return;
         }

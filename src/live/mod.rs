@@ -1,13 +1,17 @@
 //! A run while it happens: a line on standard error, and a page for a projector. Both read the run's events like every other reader, and
 //! what somebody breaks on the page becomes a fault of the run.
 
+mod checking;
 mod line;
 mod metrics;
 mod page;
 mod picture;
 mod server;
 mod state;
+mod totals;
 
+pub(crate) use checking::while_checking;
 pub use line::Progress;
 pub use page::{Page, Viewer};
 pub use server::{Address, open};
+pub use totals::AuditProgress;

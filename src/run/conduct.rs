@@ -3,7 +3,7 @@
 use ticketcd_base::terminal::{Screen, note};
 use ticketcd_client::etcd::Client;
 use ticketcd_client::record::{Recorder, Sink};
-use ticketcd_history::event::{Ended, Event, Invalid};
+use ticketcd_history::event::{Ended, Event, Invalid, LoadStopped};
 use ticketcd_history::impact::Obstacle;
 use ticketcd_history::invalid::{InvalidReason, RunStep};
 use ticketcd_history::io_reason;
@@ -28,6 +28,7 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, interrupted: Option<C
     let watches_ctrl_c = interrupted.is_none();
     let progress = if is_alone { Progress::default() } else { Progress::of_one_of_many() };
     let progress = progress.restoring(setup.prepared.snapshot().is_some()).beside_output(matches!(setup.load, LoadOrigin::Program(_)));
+    let progress = progress.with_totals(&setup.options.scenario, setup.audit_progress.clone());
     let interrupted = interrupted.unwrap_or_default();
     let stop = interrupted.child_token();
     let (steps, outcomes) = capacity::step_judge(&setup.options.scenario);
@@ -100,7 +101,7 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, interrupted: Option<C
     for reason in reasons {
         sink.record(Event::Invalid(Invalid { at: sink.now(), reason })).await;
     }
-    let stopped = setup.guard.as_ref().and_then(|guard| guard.stopped());
+    let stopped = setup.guard.as_ref().and_then(|guard| guard.stopped()).or_else(|| setup.shortened.reason().map(LoadStopped::Shortage));
     sink.record(Event::Ended(Ended { at: sink.now(), interrupted: interrupted.is_cancelled(), stopped })).await;
     drop(sink);
     control.stop().await;

@@ -1,8 +1,8 @@
 //! What the phases of a run share: its testbed, started, healthy, observed, and described in `run.json`.
 
 use std::fmt::Display;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use ticketcd_client::etcd::audit::read_snapshot;
@@ -10,7 +10,7 @@ use ticketcd_client::etcd::collector::Collectors;
 use ticketcd_client::etcd::maintainer::Maintainer;
 use ticketcd_client::etcd::metrics::{MetricsReader, Source};
 use ticketcd_client::etcd::probe::Prober;
-use ticketcd_client::etcd::sampler::{NotInTime, Sampler};
+use ticketcd_client::etcd::sampler::{NotInTime, Sampler, View};
 use ticketcd_client::etcd::{Client, ClientError, CollectedRange, RecordingClient, Watches};
 use ticketcd_client::record::{DriverQueue, Sink};
 use ticketcd_history::event::{Event, Phase, PhaseBegan};
@@ -25,6 +25,7 @@ use ticketcd_load::workload::{SeedError, WorkloadPlan};
 use ticketcd_shop::dataset::{Catalogue, RETRY_TIMEOUT, Target};
 use ticketcd_testbed::fault::grow;
 use ticketcd_testbed::testbed::{Route, StartOptions, Testbed, TestbedError};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -65,6 +66,7 @@ pub(super) struct RunContext<'run> {
     metrics: MetricsReader,
     /// Samples this machine.
     host: AbortOnDropHandle<()>,
+    _database_sizes: AbortOnDropHandle<()>,
     /// The clients' watches, if the mix has any and this process runs the load.
     pub(super) watches: Option<Watches>,
     /// What runs the load otherwise.
@@ -190,6 +192,7 @@ async fn observe<'run>(
     let collectors = Collectors::start(&direct, &sink, collected);
     let metrics = MetricsReader::start(metrics_sources(&testbed), &sink);
     let host = AbortOnDropHandle::new(spawn(host::watch(sink.clone())));
+    let database_sizes = AbortOnDropHandle::new(spawn(follow_database_sizes(view, Arc::downgrade(&testbed))));
     let mut watches = None;
     if let (LoadOrigin::Workers, Some(settings)) = (&setup.load, scenario.load.watches()) {
         // Watches take the load's route to a member, and are subject to the same faults.
@@ -210,9 +213,21 @@ async fn observe<'run>(
         collectors,
         metrics,
         host,
+        _database_sizes: database_sizes,
         watches,
         drivers,
     })
+}
+
+/// Lets the testbed's timeouts grow with the members' databases.
+async fn follow_database_sizes(mut view: watch::Receiver<View>, testbed: Weak<Testbed>) {
+    while view.changed().await.is_ok() {
+        let Some(testbed) = testbed.upgrade() else { return };
+        let view = view.borrow();
+        for status in testbed.members().filter_map(|member| view.member(member)?.status.as_ref()) {
+            testbed.note_database_size(status.database_bytes.unsigned_abs());
+        }
+    }
 }
 
 pub(super) fn prober(setup: &Setup, clients: Vec<Client>, sink: &Sink) -> Prober {
@@ -249,11 +264,19 @@ impl RunContext<'_> {
         self.sink.record(Event::Phase(PhaseBegan { at: self.sink.now(), phase })).await;
     }
 
+    /// Returns once the run should end as soon as it can. A run that has shortened its own load takes the time to reach a verdict.
+    pub(super) async fn hurried(&self) {
+        self.stop.cancelled().await;
+        if self.setup.shortened.token.is_cancelled() {
+            std::future::pending::<()>().await;
+        }
+    }
+
     /// Records the keys of the snapshot that the members began with, if there is one. Ctrl-C ends a long reading.
     pub(super) async fn read_snapshot(&self, stage: SnapshotStage) -> Result<(), SnapshotNotRead> {
         let Some(snapshot) = self.setup.prepared.snapshot() else { return Ok(()) };
         let given_up = async {
-            self.stop.cancelled().await;
+            self.hurried().await;
             tokio::time::sleep(STOPPED_READING_TIMEOUT).await;
         };
         tokio::select! {

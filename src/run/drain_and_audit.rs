@@ -108,7 +108,7 @@ fn warn<T>(what: &str, result: Result<T, impl std::fmt::Display>) {
 
 async fn await_all_healthy(context: &RunContext<'_>) -> Result<(), NotAtRest> {
     let timeout = if context.is_unrecovered.load(Ordering::Relaxed) { UNRECOVERED_TIMEOUT } else { HEALTH_TIMEOUT };
-    let healthy = context.sampler.await_all_healthy(timeout).await;
+    let healthy = context.sampler.await_all_healthy(timeout + context.testbed.loading_time()).await;
     healthy.map_err(|late| format!("after {:.1} s: {}", late.after.as_secs_f64(), all_missing(&late.missing)).into())
 }
 
@@ -193,7 +193,7 @@ async fn catch_up(context: &RunContext<'_>) -> Result<(), NotAtRest> {
     worth_waiting(context, await_all_healthy(context)).await?;
     let everything = Range { key: Blob::from(&[0][..]), range_end: Blob::from(&[0][..]), count_only: true, ..Range::default() };
     for client in &context.direct {
-        worth_waiting(context, client.range(&everything, HEALTH_TIMEOUT)).await?;
+        worth_waiting(context, client.range(&everything, HEALTH_TIMEOUT + context.testbed.loading_time())).await?;
     }
     Ok(())
 }
@@ -215,8 +215,8 @@ async fn worth_waiting<T, E: Into<NotAtRest>>(context: &RunContext<'_>, wait: im
 
 /// Waits until Ctrl-C was pressed, and then for as long as its user can be asked to wait.
 async fn after_interrupt(context: &RunContext<'_>) {
-    context.stop.cancelled().await;
-    tokio::time::sleep(INTERRUPTED_TIMEOUT).await;
+    context.hurried().await;
+    tokio::time::sleep(INTERRUPTED_TIMEOUT + context.testbed.loading_time()).await;
 }
 
 /// Waits until no request without a response can still be applied: etcd itself gives it up after a time.

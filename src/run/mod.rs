@@ -13,6 +13,7 @@ mod drain_and_audit;
 mod dry_run;
 mod exec;
 mod guard;
+mod headroom;
 mod host;
 pub mod inputs;
 pub mod interrupt;
@@ -34,6 +35,7 @@ mod workload_load;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use ticketcd_base::settings::units::Span;
 use ticketcd_base::terminal::{Screen, note};
 use ticketcd_history::MemberIndex;
 use ticketcd_judge::explain;
@@ -45,11 +47,12 @@ use ticketcd_testbed::testbed::kubernetes::RunPods;
 use ticketcd_testbed::testbed::{Backend, Prepared, Provided};
 use tokio_util::sync::CancellationToken;
 
-use crate::live::Page;
+use crate::live::{Page, while_checking};
 use crate::scenario::{self, RunKind, Scenario, Unavailable};
 
 pub use dry_run::{DryRun, DryRunDetails, dry_run};
 use guard::Guard;
+pub use headroom::Estimate;
 use inputs::Gathered;
 use kubernetes::InPod;
 pub use launcher::describe;
@@ -80,6 +83,8 @@ pub struct RunOptions {
     /// Where the run is shown while it happens.
     pub page: Option<Page>,
     pub kind: RunKind,
+    /// How long the run may take, from the start of its cluster to its verdict. The load is stopped in time for that.
+    pub budget: Option<Span>,
 }
 
 impl RunOptions {
@@ -184,11 +189,11 @@ struct Recorded {
 /// Runs a scenario and judges it. `interrupted` ends the run; without that token, the run watches for Ctrl-C itself.
 async fn run_until(mut options: RunOptions, interrupted: Option<CancellationToken>) -> Result<Finished, RunError> {
     adapt_to_machine(vec![&mut options.scenario]).await?;
-    let page = options.page.clone();
+    let (page, is_quiet) = (options.page.clone(), options.is_quiet);
     let run = PlannedRun::new(options);
     run.check_program()?;
     let recorded = launcher::launch(run, interrupted).await?;
-    evaluate(recorded, page).await
+    evaluate(recorded, page, is_quiet).await
 }
 
 /// Conducts a run in this process, unless it is refused.
@@ -226,7 +231,7 @@ async fn record(
 }
 
 /// Checks the history of a run and writes its reports.
-async fn evaluate(Recorded { directory: path, conducted }: Recorded, page: Option<Page>) -> Result<Finished, RunError> {
+async fn evaluate(Recorded { directory: path, conducted }: Recorded, page: Option<Page>, is_quiet: bool) -> Result<Finished, RunError> {
     let directory = path.clone();
     // The record is worth judging even when it could not be completed.
     let judge = move || {
@@ -239,7 +244,7 @@ async fn evaluate(Recorded { directory: path, conducted }: Recorded, page: Optio
         );
         ticketcd_report::write(&report, &directory).map(|()| report.result)
     };
-    let judged = blocking(judge).await?;
+    let judged = while_checking(&path, is_quiet, blocking(judge)).await?;
     if let (Some(page), Ok(result)) = (&page, &judged) {
         page.conclude(result);
     }

@@ -49,10 +49,12 @@ async fn run_load(
     mut source: Box<dyn LoadSource + '_>,
 ) -> Result<Option<OpenShop>, InvalidReason> {
     let settings = &context.scenario.load;
-    let housekeeping = Housekeeping::new(&settings.housekeeping, clients, context.collectors.collector_progress(), &context.sink);
+    let testbed = Arc::clone(&context.testbed);
+    let housekeeping = Housekeeping::new(&settings.housekeeping, clients, context.collectors.collector_progress(), &context.sink)
+        .with_extra_time(move || testbed.loading_time());
     let began = source.measurement_began();
     let load_over = CancellationToken::new();
-    let ends = Ends { cancel: context.stop.clone(), load_over: load_over.clone() };
+    let ends = Ends { cancel: context.stop.clone(), load_over: load_over.clone(), shortened: context.setup.shortened.token.clone() };
     let seed = context.setup.options.seed;
     let services = RunServices { instances: source.instances(), maintainer: Some(context.maintainer()), keys: context.setup.keys.clone() };
     let injector = Injector::with_services(seed, &context.testbed, context.sampler.view(), &context.sink, began, ends, services);

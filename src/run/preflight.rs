@@ -2,14 +2,11 @@
 
 use itertools::Itertools;
 use ticketcd_base::printable;
-use ticketcd_base::settings::types::Arrivals;
-use ticketcd_base::settings::units::Rate;
 use ticketcd_base::terminal::{Screen, Table};
 use ticketcd_client::etcd::quota::NO_QUOTA;
 use ticketcd_history::nanos;
 use ticketcd_history::run_info::Gateway;
 use ticketcd_judge::explain;
-use ticketcd_load::settings::Load;
 use ticketcd_report::numbers::duration;
 use ticketcd_testbed::testbed::Prepared;
 use ticketcd_testbed::testbed::external::{FoundMember, Notice};
@@ -26,24 +23,6 @@ pub struct Preflight {
     lines: Vec<(&'static str, String)>,
 }
 
-/// Operations a second that a load offers at most; infinite where only the cluster limits them.
-fn offered_rate(load: &Load) -> f64 {
-    let per_second = |rate: &Rate| match rate {
-        Rate::PerSecond(rate) => *rate,
-        Rate::Share(_) => f64::INFINITY,
-    };
-    match &load.arrivals {
-        Arrivals::Search(_) => f64::INFINITY,
-        Arrivals::Closed(closed) => f64::from(load.buyers) / closed.think.0.as_secs_f64(),
-        Arrivals::Constant(constant) | Arrivals::Poisson(constant) => per_second(&constant.rate),
-        Arrivals::Ramp(ramp) => f64::midpoint(per_second(&ramp.from), per_second(&ramp.to)),
-        Arrivals::Spike(spike) => {
-            let share = (spike.lasts.0.as_secs_f64() / load.duration.0.as_secs_f64()).min(1.0);
-            per_second(&spike.base) * (1.0 - share) + per_second(&spike.peak) * share
-        }
-    }
-}
-
 impl Preflight {
     /// Looks at the existing cluster of a run. Nothing is changed.
     ///
@@ -57,8 +36,10 @@ impl Preflight {
             leftovers.iter().for_each(|leftover| tracing::warn!("{leftover}"));
             return Err(error.into());
         }
-        let rate = offered_rate(load).min(prepared.write_rate(keys, load.buyers).await?);
+        let rate = load.offered_rate().min(prepared.write_rate(keys, load.buyers).await?);
         let faults: Vec<String> = run.plan.names().iter().map(|name| name.replace('_', " ")).collect();
+        // A long run has thousands of them.
+        let faults = if run.plan.late > 0 { faults.into_iter().unique().collect() } else { faults };
         let mut lines: Vec<(&str, String)> = prepared.notices().iter().map(|notice| ("address", sentence(notice))).collect();
         lines.extend(explain::store(&prepared.etcd()).into_iter().map(|sentence| ("store", sentence)));
         lines.extend(guard.describe(rate, load.warm_up.0 + load.duration.0, prepared.removes_keys()));

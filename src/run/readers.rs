@@ -16,6 +16,7 @@ use ticketcd_report::waivers::is_in_force;
 use tokio_util::sync::CancellationToken;
 
 use super::abort::Abort;
+use super::headroom::Headroom;
 use super::no_space::NoSpaceStop;
 use super::setup::{LoadOrigin, Setup};
 use super::{RunOptions, exec};
@@ -25,7 +26,7 @@ use crate::live::{Page, Progress};
 pub(super) fn readers(setup: &Setup, progress: Progress, stop: &CancellationToken) -> io::Result<Vec<Box<dyn Reader>>> {
     let run = RunDir::new(&setup.directory);
     let files = Files { history: HistoryWriter::create(&run.history())?, faults: FaultLines::create(&run.faults())?, run };
-    let mut readers = vec![boxed(files), boxed(progress)];
+    let mut readers = vec![boxed(files), boxed(progress), boxed(Headroom::new(setup, stop.clone()))];
     readers.extend((!setup.plan.recovers_nospace()).then(|| boxed(NoSpaceStop::new(stop.clone()))));
     readers.extend(Abort::new(&setup.options.scenario.objectives, stop.clone()).map(boxed));
     let is_shop = setup.info.workload == WorkloadKind::Shop;

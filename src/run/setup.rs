@@ -20,11 +20,13 @@ use tokio::task::JoinError;
 use super::directory::{self, DirectoryError};
 use super::exec::Exec;
 use super::guard::Guard;
+use super::headroom::Shortened;
 use super::inputs::Gathered;
 use super::kubernetes::InPod;
 use super::planned::PlannedRun;
 use super::{RunOptions, host};
 use crate::drivers::Placement;
+use crate::live::AuditProgress;
 use crate::scenario::{RunKind, fingerprint};
 
 /// How long a load may be extended, before the time scale is applied.
@@ -112,6 +114,8 @@ pub(super) struct Setup {
     pub(super) in_pod: Option<InPod>,
     /// Set on an existing cluster.
     pub(super) guard: Option<Arc<Guard>>,
+    pub(super) shortened: Shortened,
+    pub(super) audit_progress: AuditProgress,
 }
 
 impl Setup {
@@ -195,6 +199,8 @@ impl Setup {
             load,
             in_pod,
             guard: None,
+            shortened: Shortened::default(),
+            audit_progress: AuditProgress::default(),
         };
         // Written again once the members are known. Written now so that a failure before that leaves a readable record.
         setup.write_info(&setup.info)?;

@@ -5,8 +5,7 @@ use std::time::Duration;
 use itertools::Itertools;
 use ticketcd_base::settings::problem::Problem;
 use ticketcd_base::settings::units::Span;
-use ticketcd_history::nanos;
-use ticketcd_report::numbers::{counted, duration};
+use ticketcd_report::numbers::counted;
 use ticketcd_testbed::fault::settings::ScheduledFault;
 
 use super::Scenario;
@@ -16,14 +15,15 @@ use super::validate::validate;
 /// What a cluster takes until it is healthy, on a slow machine.
 const START: Duration = Duration::from_secs(6);
 
-/// Keys of the dataset that are written and verified in a second, on a slow machine.
-const KEYS_PER_SECOND: u64 = 3_000;
+/// How fast the initial keys are written and verified, on a slow machine.
+const KEYS_PER_SECOND: f64 = 15_000.0;
+const BYTES_PER_SECOND: f64 = 15e6;
 
 /// What a calibration takes: see `load/drive.rs`.
 const CALIBRATION: Duration = Duration::from_secs(3);
 
 /// What follows the load on a slow machine: requests in flight end (etcd gives up after 5 s and two elections), every member is
-/// audited, restarted and audited again, and the history is checked.
+/// audited, restarted and audited again, and the history is checked. A run with much data takes longer.
 const END: Duration = Duration::from_secs(22);
 
 /// A shorter load shows nothing.
@@ -47,7 +47,7 @@ pub enum BudgetError {
 impl Scenario {
     /// How long a run is expected to take, everything included.
     pub fn predicted(&self) -> Duration {
-        self.around_load() + self.time_factor().times(self.load.duration).0
+        self.predicted_with(self.load.duration.0)
     }
 
     /// Shortens the scenario to what fits the budget, and describes what it lost; none when all of it fits.
@@ -57,17 +57,15 @@ impl Scenario {
     pub fn fit(&mut self, budget: Span) -> Result<Option<String>, BudgetError> {
         // A factor that is measured later would break the budget.
         self.time_scale.take_if(|scale| *scale == TimeScale::Auto);
-        let factor = self.time_factor();
-        let available = factor.written(budget.0.saturating_sub(self.around_load()));
-        if available < LOAD_MIN {
-            return Err(BudgetError::TooShort { budget, needed: Span(self.around_load() + factor.times(Span(LOAD_MIN)).0) });
+        let needed = Span(self.predicted_with(LOAD_MIN));
+        if budget < needed {
+            return Err(BudgetError::TooShort { budget, needed });
         }
-        if self.load.duration.0 <= available {
+        if self.predicted() <= budget.0 {
             return Ok(None);
         }
-        let time = |span: Span| duration(nanos(span.0));
-        // In whole seconds: a load of 17.4 s reads like a measurement.
-        let to = Span::seconds(available.as_secs());
+        let time = |span: Span| super::time(span.0);
+        let to = self.longest_load(budget.0);
         let mut lost = format!("the load is shortened from {} to {}", time(self.load.duration), time(to));
         self.load.duration = to;
 
@@ -88,12 +86,25 @@ impl Scenario {
         Ok(Some(lost))
     }
 
-    /// What a run takes in addition to its load.
-    fn around_load(&self) -> Duration {
-        let shop = &self.dataset;
-        let keys = u64::from(shop.users) + u64::from(shop.events) * (2 + u64::from(shop.ticket_types));
+    /// How long a run takes whose load has this length, as it is written in the scenario. What a load without a fixed rate leaves to
+    /// audit and to check is not known before the run, which therefore watches its budget too.
+    fn predicted_with(&self, load: Duration) -> Duration {
+        let (initial, factor) = (self.volume(0.0, Duration::ZERO), self.time_factor());
+        let seeding = initial.keys / KEYS_PER_SECOND + initial.written_bytes / BYTES_PER_SECOND;
+        let finishing = self.volume(self.fixed_rate().unwrap_or(0.0), self.load.warm_up.0 + load).finishing_time();
+        let of_data = Duration::from_secs((seeding + finishing.as_secs_f64()).round().max(1.0) as u64);
         let calibration = if self.load.arrivals.has_share() { CALIBRATION } else { Duration::ZERO };
-        START + Duration::from_secs(keys.div_ceil(KEYS_PER_SECOND)) + calibration + self.time_factor().times(self.load.warm_up).0 + END
+        START + calibration + factor.times(self.load.warm_up).0 + factor.times(Span(load)).0 + END + of_data
+    }
+
+    /// The longest load that fits a budget for which the whole load is too long. In whole seconds: 17.4 s reads like a measurement.
+    fn longest_load(&self, budget: Duration) -> Span {
+        let (mut fits, mut too_long) = (LOAD_MIN.as_secs(), self.load.duration.0.as_secs() + 1);
+        while fits + 1 < too_long {
+            let middle = fits.midpoint(too_long);
+            if self.predicted_with(Duration::from_secs(middle)) <= budget { fits = middle } else { too_long = middle }
+        }
+        Span::seconds(fits)
     }
 }
 
@@ -150,5 +161,16 @@ mod tests {
         // The spike of its arrivals comes later than such a load ends.
         assert!(scenario.fit(needed).unwrap_err().to_string().starts_with("the load would have to be shortened"));
         assert!(Scenario::new("plain").fit(needed).is_ok());
+    }
+
+    #[test]
+    fn the_budget_covers_the_initial_keys_and_the_checks() {
+        let kv = |setting: &str| scenario::load("kv", &[setting.to_owned(), "load.duration=8h".to_owned()]).unwrap();
+        for large in ["load.workload.kv.key_space_size=3000000", "load.workload.kv.val_size=200000"] {
+            assert!(matches!(kv(large).fit(Span::seconds(120)), Err(BudgetError::TooShort { .. })), "{large}");
+        }
+        let mut busy = kv("load.arrivals={constant.rate=2000}");
+        busy.fit(Span::seconds(3_600)).unwrap();
+        assert!(busy.load.duration < Span::seconds(3_500) && (3_595..=3_600).contains(&busy.predicted().as_secs()));
     }
 }

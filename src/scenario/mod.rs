@@ -20,6 +20,7 @@ mod mistake;
 mod needs;
 mod overrides;
 mod plan;
+mod ranges;
 mod read;
 mod reference;
 mod resolved;
@@ -30,6 +31,7 @@ mod suite_role;
 mod time_scale;
 mod too_short;
 mod validate;
+mod volume;
 pub mod waivers;
 
 use std::sync::LazyLock;
@@ -44,11 +46,13 @@ pub use budget::BudgetError;
 pub use error::{ScenarioError, describe_problem};
 pub use library::{CANARIES, Embedded, LESSON_PREFIX, LESSONS, library, suite_files};
 pub use overrides::Override;
+pub(crate) use plan::time;
 pub use program::RunKind;
 pub use reference::reference;
 pub use source::{Source, lesson_names, similar_file};
 pub use suggestions::key_called;
 pub use types::Scenario;
+pub(crate) use volume::{ASSUMED_RATE, Volume};
 
 pub use ticketcd_base::settings::{metric, streams, units};
 

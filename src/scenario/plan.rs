@@ -11,7 +11,7 @@ use ticketcd_base::settings::units::{Rate, Span};
 use ticketcd_base::terminal::Screen;
 use ticketcd_history::nanos;
 use ticketcd_load::table::Workload;
-use ticketcd_report::numbers::{count, counted, duration};
+use ticketcd_report::numbers::{count, counted, duration, seconds};
 use ticketcd_testbed::fault::{Plan, PlannedFault};
 use ticketcd_testbed::testbed::Backend;
 
@@ -122,8 +122,9 @@ impl Scenario {
     }
 }
 
-fn time(span: Duration) -> String {
-    duration(nanos(span))
+/// A length of time as a plan shows it.
+pub(crate) fn time(span: Duration) -> String {
+    if span > Duration::from_hours(1) { seconds(span.as_secs_f64()) } else { duration(nanos(span)) }
 }
 
 fn start_time(fault: &PlannedFault) -> String {

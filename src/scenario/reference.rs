@@ -5,6 +5,7 @@ use toml::Value;
 
 use super::in_toml;
 use super::keys::{Key, Kind, Section, sections};
+use super::ranges::range_of;
 
 /// A value that at least this many keys share is explained once, before the tables.
 const COMMON_MIN: usize = 3;
@@ -19,7 +20,10 @@ This page lists every key that you can set in a scenario file. To learn how the 
 [Writing scenarios](../guides/writing-scenarios.md). For completion and validation in your editor, use
 [scenario.schema.json](../scenario.schema.json). You can print this page with `ticketcd schema reference`.
 
-Write times as `\"250ms\"`, `\"8s\"`, `\"1.5s\"` or `\"2m\"`. Where a key is a choice, set exactly one of its variants. Use a dotted key if the
+Write times as `\"250ms\"`, `\"1.5s\"`, `\"2m\"`, `\"8h\"` or `\"7d\"`. Each number and time is listed with its allowed range, which
+other settings can narrow. [Limits](limits.md) describes the limits that do not belong to a single key.
+
+Where a key is a choice, set exactly one of its variants. Use a dotted key if the
 variant has settings (`arrivals.poisson = { rate = \"60%\" }`), and a string if it is only a name (`popularity = \"uniform\"`).
 To see the value of every key in a scenario, including the defaults, run `ticketcd scenario show NAME --resolved`.
 ";
@@ -37,7 +41,7 @@ pub fn reference() -> String {
         } else {
             page.push_str("| key | value | default | meaning |\n|---|---|---|---|\n");
         }
-        page.extend(section.keys.iter().map(|key| row(key, section.is_choice, &common)));
+        page.extend(section.keys.iter().map(|key| row(key, range_of(key, &sections), section.is_choice, &common)));
     }
     for key in sections.iter().flat_map(|section| &section.keys).filter(|key| has_many_choices(key)) {
         page.push_str(&format!("\n## Values of `{}`\n\n| value | meaning |\n|---|---|\n", key.path));
@@ -73,7 +77,7 @@ fn common(sections: &[Section]) -> Vec<(String, String)> {
     all.unique().filter(|value| counts[value] >= COMMON_MIN).collect()
 }
 
-fn row(key: &Key, is_choice: bool, common: &[(String, String)]) -> String {
+fn row(key: &Key, range: Option<String>, is_choice: bool, common: &[(String, String)]) -> String {
     let default = match (&key.default, &key.kind) {
         _ if key.is_required => "required".to_owned(),
         (Some(default), Kind::Plain(_) | Kind::Choice | Kind::As(_)) => format!("`{}`", in_toml(Value::try_from(default))),
@@ -104,6 +108,7 @@ fn row(key: &Key, is_choice: bool, common: &[(String, String)]) -> String {
         Kind::List => format!("list of tables, see `{path}[]`"),
         Kind::As(original) => format!("as `{original}`"),
     };
+    let value = [value].into_iter().chain(range).join(", ");
     let cells = if is_choice { value } else { format!("{value} | {default}") };
     format!("| `{name}` | {cells} | {meaning} |\n")
 }

@@ -55,11 +55,6 @@ impl Factor {
         Span(Duration::from_micros((span.0.as_secs_f64() * self.0 * 1e6).round() as u64))
     }
 
-    /// The time as written that takes this long in a run.
-    pub(super) fn written(self, real: Duration) -> Duration {
-        real.div_f64(self.0)
-    }
-
     /// Slows down a time or a rate. A share of the calibrated rate follows the machine as it is.
     fn apply(self, value: &mut Value) {
         if let Some(span) = value.as_str().and_then(|text| text.parse().ok()) {
@@ -324,7 +319,7 @@ mod tests {
             let error = load("api", &[format!("time_scale={value}")]).unwrap_err().to_string();
             assert!(error.contains(part), "{error}");
         }
-        let error = load("api", &["time_scale=10".to_owned(), "load.duration=30m".to_owned()]).unwrap_err().to_string();
+        let error = load("api", &["time_scale=10".to_owned(), "load.duration=1d".to_owned()]).unwrap_err().to_string();
         assert!(error.contains("load.duration"), "{error}");
     }
 }

@@ -120,6 +120,7 @@ impl Bench {
         let plan = Plan {
             faults: faults.into_iter().map(|inject| PlannedFault { due, follows: None, when: None, is_exclusive: false, inject }).collect(),
             accompanying: 0,
+            late: 0,
         };
         assert_eq!(plan.check(&self.testbed.capabilities()), Ok(()));
         let ends = Ends { cancel: cancel.clone(), ..Ends::default() };
@@ -199,7 +200,7 @@ async fn exclusive_faults_that_are_due_together_take_turns() {
         let inject = Inject::Pause(Pause { target: Target::Member(member), lasts });
         PlannedFault { due: Duration::ZERO, follows: None, when: None, is_exclusive: true, inject }
     };
-    let plan = Plan { faults: vec![pause(0), pause(1)], accompanying: 0 };
+    let plan = Plan { faults: vec![pause(0), pause(1)], accompanying: 0, late: 0 };
     Injector::new(1, &bench.testbed, bench.sampler.view(), &bench.sink, bench.sink.now(), Ends::default()).run(&plan).await.finish().await;
     eventually("both are healed", async || bench.record.is_healed(0) && bench.record.is_healed(1)).await;
     let injected_at = |event: &Event| match event {

@@ -38,6 +38,7 @@ mod fault_members;
 mod fixtures;
 mod golden;
 mod grade;
+mod headroom;
 mod heal;
 mod hostile_endpoint;
 mod hostile_scenarios;

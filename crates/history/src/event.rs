@@ -19,6 +19,7 @@ use crate::metrics::{HostSample, MetricsSample};
 use crate::probe::ProbeAttempt;
 use crate::program::ProgramEvent;
 use crate::protocol::ProtocolEvent;
+use crate::shortage::Shortage;
 use crate::snapshot::SnapshotPage;
 use crate::watch::{ProgressRequested, StreamProgress, WatchBatch, WatchClosed, WatchOpened};
 use crate::{MemberIndex, Nanos, Revision};
@@ -339,18 +340,27 @@ pub struct Ended {
     pub at: Nanos,
     /// Whether it was interrupted by Ctrl-C.
     pub interrupted: bool,
-    /// Why the load ended before its time, if the program stopped it to protect the cluster.
+    /// Why the load ended before its time, if the program stopped it to protect the cluster or the verdict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped: Option<LoadStopped>,
 }
 
 recorded!(Ended { at, interrupted; stopped });
 
+impl Ended {
+    /// Whether the run had to hurry to its end, because of Ctrl-C or a shortage.
+    pub fn is_cut_short(&self) -> bool {
+        self.interrupted || matches!(self.stopped, Some(LoadStopped::Shortage(_)))
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LoadStopped {
     /// The database of a member came near the size at which etcd rejects writes.
     NearQuota { member: MemberIndex, database_bytes: u64, quota_bytes: u64 },
+    /// More load would have left too little for the audit and the checks.
+    Shortage(Shortage),
 }
 
-recorded!(enum LoadStopped { 0 => NearQuota { member, database_bytes, quota_bytes } });
+recorded!(enum LoadStopped { 0 => NearQuota { member, database_bytes, quota_bytes }, 1 => Shortage(value) });

@@ -16,6 +16,7 @@ use crate::frame::{
 };
 use crate::integrity::{ChainBreak, Tail};
 use crate::known;
+use crate::read_progress::ReadProgress;
 use crate::run_file::{self, RunFileError, io_reason};
 use crate::run_info::{FORMAT_VERSION, OLDEST_FORMAT_VERSION};
 use crate::spares::Spares;
@@ -64,6 +65,7 @@ pub struct HistoryReader {
     decompressor: Decompressor<'static>,
     /// Bytes that are left in the file behind what was read.
     left: u64,
+    progress: Option<Arc<ReadProgress>>,
     /// The last frame as it is in the file.
     encoded: Vec<u8>,
     frame_bytes: usize,
@@ -122,6 +124,7 @@ impl HistoryReader {
             file,
             decompressor,
             left: length.saturating_sub(FILE_HEADER_BYTES as u64),
+            progress: ReadProgress::of(path),
             encoded: Vec::new(),
             frame_bytes: 0,
             buffers: Spares::default(),
@@ -224,6 +227,9 @@ impl HistoryReader {
         self.chain = chain;
         self.frames = self.frames.saturating_add(1);
         self.left -= whole;
+        if let Some(progress) = &self.progress {
+            progress.set_left(self.left);
+        }
         Ok(Ok(frame))
     }
 }

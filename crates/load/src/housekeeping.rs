@@ -13,7 +13,7 @@ use ticketcd_history::request::Request;
 use ticketcd_history::{MemberIndex, Nanos};
 use tokio_util::sync::CancellationToken;
 
-use super::worker::{call_etcd, record_operation_end};
+use super::worker::record_operation_end;
 
 /// etcd itself gives up on a compaction after 7 s, which includes the time for an election.
 const COMPACT_TIMEOUT: Duration = Duration::from_secs(8);
@@ -27,12 +27,26 @@ pub struct Housekeeping {
     /// How far the collectors have got. A collector is a watch that records every revision of one member for the checks.
     collector_progress: CollectorProgress,
     sink: Sink,
+    /// How much longer a request may take because the database is large.
+    extra_time: Box<dyn Fn() -> Duration + Send + Sync>,
 }
 
 impl Housekeeping {
     /// `clients` has one client per member, in member order.
     pub fn new(settings: &types::Housekeeping, clients: &[Client], collector_progress: CollectorProgress, sink: &Sink) -> Self {
-        Self { settings: settings.clone(), clients: clients.to_vec(), collector_progress, sink: sink.clone() }
+        Self {
+            settings: settings.clone(),
+            clients: clients.to_vec(),
+            collector_progress,
+            sink: sink.clone(),
+            extra_time: Box::new(Duration::default),
+        }
+    }
+
+    /// The same, but each request's timeout is extended by what `extra_time` returns at that moment.
+    #[must_use]
+    pub fn with_extra_time(self, extra_time: impl Fn() -> Duration + Send + Sync + 'static) -> Self {
+        Self { extra_time: Box::new(extra_time), ..self }
     }
 
     /// Compacts and defragments periodically until `stop` is cancelled. A request that is in flight then is allowed to finish.
@@ -99,7 +113,7 @@ impl Housekeeping {
     /// Sends a request and records it as an operation, so that the report shows its latency.
     async fn send_timed(&self, client: &mut RecordingClient, purpose: Purpose, request: Request, due: Nanos) -> CallOutcome {
         let sent = self.sink.now();
-        let outcome = call_etcd(client, purpose, request).await;
+        let outcome = client.call_within(client.timeout() + (self.extra_time)(), purpose, &[], request).await;
         record_operation_end(client, purpose, due, sent, matches!(outcome, CallOutcome::Ok(_))).await;
         outcome
     }

@@ -3,7 +3,7 @@
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::types::{Arrivals, Cancellations, Closed, Dataset, Housekeeping, KeepAlive, Mix, Pinning, Queries, Watchers};
-use ticketcd_base::settings::units::Span;
+use ticketcd_base::settings::units::{Rate, Span};
 use ticketcd_model::Keyspace;
 
 use super::shop::{Alternatives, OptimisticSettings, ShopSettings, Strategy};
@@ -71,7 +71,7 @@ pub struct Load {
     /// Compaction and defragmentation during the load.
     pub housekeeping: Housekeeping,
     /// Number of connections to each member.
-    pub channels: u8,
+    pub channels: u16,
 }
 
 impl Default for Load {
@@ -115,6 +115,24 @@ impl Load {
     /// The minimum number of operations, if the load has one and can be extended to reach it.
     pub fn minimum_operations(&self) -> Option<u64> {
         self.operations_min.filter(|_| self.arrivals.is_closed()).map(u64::from)
+    }
+
+    /// Operations a second that the load offers at most; infinite where only the cluster limits them.
+    pub fn offered_rate(&self) -> f64 {
+        let per_second = |rate: &Rate| match rate {
+            Rate::PerSecond(rate) => *rate,
+            Rate::Share(_) => f64::INFINITY,
+        };
+        match &self.arrivals {
+            Arrivals::Search(_) => f64::INFINITY,
+            Arrivals::Closed(closed) => f64::from(self.buyers) / closed.think.0.as_secs_f64(),
+            Arrivals::Constant(constant) | Arrivals::Poisson(constant) => per_second(&constant.rate),
+            Arrivals::Ramp(ramp) => f64::midpoint(per_second(&ramp.from), per_second(&ramp.to)),
+            Arrivals::Spike(spike) => {
+                let share = (spike.lasts.0.as_secs_f64() / self.duration.0.as_secs_f64()).min(1.0);
+                per_second(&spike.base) * (1.0 - share) + per_second(&spike.peak) * share
+            }
+        }
     }
 
     /// The settings of whichever workload the scenario runs.

@@ -1,6 +1,7 @@
 //! The `Worker` trait, and the helpers that the workers of all workloads use.
 
 use std::pin::Pin;
+use std::sync::LazyLock;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -52,19 +53,20 @@ pub async fn record_operation_end(client: &RecordingClient, purpose: Purpose, du
 const WORKER_BITS: u32 = 17;
 /// The length of a value's id in base64.
 const ID_BYTES: usize = 8;
+/// The letters that follow the id, as often as the value's size needs. All workers share them, because a value can have megabytes.
+static PADDING: LazyLock<String> = LazyLock::new(|| "abcdefghijklmnopqrstuvwxyz".repeat(256));
 
 /// Produces the values that one worker writes. Every value is unique, so the checks can trace each revision to the request that wrote it.
 pub struct Values {
     worker: u32,
     count: u64,
-    /// The letters that follow the id, to bring the value to its size.
-    padding: String,
+    size: usize,
 }
 
 impl Values {
     /// Creates a source of values with `size` bytes, or 8 if `size` is smaller. No other source may use the same `worker` number.
     pub fn new(worker: u32, size: u32) -> Self {
-        Self { worker, count: 0, padding: ('a'..='z').cycle().take((size as usize).saturating_sub(ID_BYTES)).collect() }
+        Self { worker, count: 0, size: (size as usize).max(ID_BYTES) }
     }
 
     /// Creates the source of values for the load's worker with this number. These sources count down from the highest possible number,
@@ -80,7 +82,10 @@ impl Values {
         // The low six bytes become eight characters in base64.
         let [_, _, low_bytes @ ..] = id.to_be_bytes();
         let mut value = URL_SAFE_NO_PAD.encode(low_bytes);
-        value.push_str(&self.padding);
+        value.reserve_exact(self.size - ID_BYTES);
+        while value.len() < self.size {
+            value.push_str(&PADDING[..PADDING.len().min(self.size - value.len())]);
+        }
         value.into()
     }
 }
@@ -97,6 +102,6 @@ mod tests {
         let values: BTreeSet<Blob> = (0..1_000).flat_map(|_| workers.each_mut().map(Values::next_unique)).collect();
         assert_eq!(values.len(), 3_000);
         assert!(values.iter().all(|value| value.len() == 8));
-        assert_eq!(Values::new(1, 300).next_unique().len(), 300);
+        assert_eq!([300, 100_000].map(|size| Values::new(1, size).next_unique().len()), [300, 100_000]);
     }
 }

@@ -263,6 +263,8 @@ impl CountedWorker {
         }
         self.counters.lock().started += 1;
         let responded = self.worker.operate(due).await;
+        // Between operations, so that the wait is not measured as etcd's latency.
+        self.worker.client().sink().await_room().await;
         let mut counts = self.counters.lock();
         counts.ended += 1;
         counts.responded += u64::from(responded);

@@ -20,6 +20,7 @@ use ticketcd_history::store::Feature;
 use ticketcd_model::Keyspace;
 use tokio_util::sync::CancellationToken;
 
+pub use super::sizes::SizeScope;
 use super::throttle::Throttle;
 use super::worker::{Pending, Worker};
 
@@ -39,6 +40,11 @@ pub fn operation_bytes_max(bytes: u64, value_bytes: u64) -> u64 {
 pub trait WorkloadSettings: Send + Sync {
     /// Validates the settings. `path` is their dotted path in the scenario, and `txn_operations_max` is the cluster's `--max-txn-ops`.
     fn check(&self, path: &str, txn_operations_max: u32) -> Checked;
+
+    /// Validates the sizes of requests and responses, once [`check`](Self::check) has passed. By default they are all small.
+    fn check_sizes(&self, _scope: &SizeScope<'_>) -> Checked {
+        Ok(())
+    }
 
     /// The name and the relative weight of each kind of operation.
     fn weights(&self) -> Vec<(&'static str, u32)>;
@@ -67,6 +73,16 @@ pub trait WorkloadSettings: Send + Sync {
     /// Declares what the workload uses of the resources that it shares with other clients. On an existing cluster, the run is described,
     /// admitted and slowed down by this declaration, so err on the high side.
     fn footprint(&self, plan: &WorkloadPlan<'_>) -> Result<Footprint, SeedError>;
+
+    /// Estimates the space in the footprint, for plans and progress. Override this if the footprint takes long to compute.
+    fn estimated_space(&self, plan: &WorkloadPlan<'_>) -> Space {
+        self.footprint(plan).map_or(Space::NONE, |footprint| footprint.space)
+    }
+
+    /// How long the keys that the load creates last, if they do not pile up.
+    fn key_lifetime(&self) -> Option<Duration> {
+        None
+    }
 
     /// Writes the keys that must exist before the load, and then starts the workload.
     fn seed<'a>(&'a self, context: &'a WorkloadContext<'a>, target: &'a Target) -> Pending<'a, Started>;

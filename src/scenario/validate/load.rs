@@ -7,7 +7,8 @@ use ticketcd_base::settings::units::Rate;
 use ticketcd_history::driver::DRIVERS_MAX;
 use ticketcd_load::settings::Load;
 use ticketcd_load::table::Workload;
-use ticketcd_load::workload::check_weights;
+use ticketcd_load::workload::{SizeScope, check_weights};
+use ticketcd_report::numbers::count;
 use ticketcd_shop::shop::purchase::{Strategy, StrategyScope};
 use ticketcd_testbed::testbed::{Backend, CoordinatorSite};
 
@@ -43,7 +44,9 @@ fn in_flight_min(load: &Load) -> Checked {
     let Some(minimum) = load.in_flight_min.filter(|minimum| *minimum > load.buyers) else { return Ok(()) };
     let message =
         format!("{minimum} requests can never be in flight, because each of the {} clients sends one request at a time", load.buyers);
-    Err(Problem::new("load.in_flight_min", message).help("raise load.buyers, or drop the requirement with --set load.in_flight_min=0"))
+    Err(Problem::new("load.in_flight_min", message)
+        .range("0 to `buyers`")
+        .help("raise load.buyers, or drop the requirement with --set load.in_flight_min=0"))
 }
 
 /// Whether the load can run in other processes than this one, if it is to.
@@ -80,7 +83,10 @@ pub(super) fn workload(scenario: &Scenario) -> Checked {
     if load.workload == Workload::Shop {
         return Ok(());
     }
-    load.workload_settings().check(&format!("load.workload.{}", load.workload.name()), scenario.cluster.txn_operations_max())?;
+    let (path, cluster) = (format!("load.workload.{}", load.workload.name()), &scenario.cluster);
+    load.workload_settings().check(&path, cluster.txn_operations_max())?;
+    let request_bytes_max = (!cluster.exists()).then(|| cluster.limits().request_bytes as u64);
+    load.workload_settings().check_sizes(&SizeScope { path: &path, clients: load.buyers, request_bytes_max })?;
     if let Workload::Kv(kv) = &load.workload {
         kv.check_leases_for("load.workload.kv", load.drivers.map_or(1, u32::from))?;
     }
@@ -181,7 +187,8 @@ fn rate(path: &str, rate: Rate) -> Checked {
     if (0.0..=number(most)).contains(&number(rate)) {
         return Ok(());
     }
-    Err(Problem::new(path, format!("{rate} is not a rate from 0 to {most}")))
+    let range = format!("up to {} or {}", count(limits::RATE_MAX as u64), Rate::Share(limits::SHARE_MAX));
+    Err(Problem::new(path, format!("{rate} is not a rate from 0 to {most}")).range(range))
 }
 
 fn positive(path: &str, some: Rate) -> Checked {

@@ -99,7 +99,9 @@ fn dataset(dataset: &Dataset) -> Checked {
     between("dataset.stock.max", dataset.stock.max, 1, limits::STOCK_MAX)?;
     if dataset.stock.min > dataset.stock.max {
         let max = dataset.stock.max;
-        return Err(Problem::new("dataset.stock.min", format!("{} is more than `max`, which is {max}", dataset.stock.min)));
+        return Err(
+            Problem::new("dataset.stock.min", format!("{} is more than `max`, which is {max}", dataset.stock.min)).range("0 to `max`")
+        );
     }
     dataset.popularity.check("dataset.popularity")
 }

@@ -91,7 +91,7 @@ pub trait Platform: Sync {
     /// The resident memory of this process, or its peak where only that is known.
     fn resident_bytes(&self) -> Option<u64>;
 
-    /// How much memory this process can get.
+    /// How much more memory this process can get, or all of the machine's memory where only that is known.
     fn available_bytes(&self) -> Option<u64>;
 
     /// Whether the dialer of a loopback connection is known to be another user.
@@ -186,6 +186,15 @@ pub fn memory_bytes() -> Option<u64> {
     // SAFETY: `sysconf` takes no pointer. `nix` does not offer these names on macOS.
     let value_of = |name| u64::try_from(unsafe { libc::sysconf(name) }).ok();
     value_of(libc::_SC_PHYS_PAGES)?.checked_mul(value_of(libc::_SC_PAGESIZE)?)
+}
+
+/// The space that is left for ordinary users on the file system that holds `path`.
+pub fn free_disk_bytes(path: &Path) -> io::Result<u64> {
+    let disk = nix::sys::statvfs::statvfs(path)?;
+    #[allow(clippy::useless_conversion, reason = "it has 32 bits on macOS")]
+    let blocks = u64::from(disk.blocks_available());
+    // A file system without a size, such as ramfs, reports no blocks at all.
+    Ok(if disk.blocks() == 0 { u64::MAX } else { blocks.saturating_mul(disk.fragment_size()) })
 }
 
 /// The user and system time of this process so far, microseconds.

@@ -3,8 +3,8 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-/// Longest span of anything: a slip of the unit is likelier than a run of hours. Soaks are run again instead.
-pub const SPAN_MAX: Duration = Duration::from_secs(3600);
+/// Longest load, and longest span of anything within it.
+pub const SPAN_MAX: Duration = Duration::from_hours(7 * 24);
 /// Longest request timeout.
 pub const TIMEOUT_MAX: Duration = Duration::from_secs(60);
 /// Longest delay of a sync: a member that is killed ends only after it.
@@ -51,15 +51,17 @@ pub const WATCH_STREAMS_MAX: u8 = 64;
 /// Most revisions that compactions keep: more than any run writes.
 pub const REVISIONS_MAX: u32 = 100_000_000;
 /// Most connections to one member.
-pub const CHANNELS_MAX: u8 = 64;
+pub const CHANNELS_MAX: u16 = 10_000;
 /// Largest weight in a mix.
 pub const WEIGHT_MAX: u32 = 1_000_000;
 /// Longest key, in bytes.
 pub const KEY_BYTES_MAX: u32 = 1_024;
 /// Shortest value: it has an id, by which the request that wrote it is recognised.
 pub const VALUE_BYTES_MIN: u32 = 8;
-/// Longest value: etcd refuses requests of more than 1.5 MiB.
-pub const VALUE_BYTES_MAX: u32 = 1024 * 1024;
+/// Longest value on any cluster. etcd advises against requests of more than 10 MiB, and a recorded event must hold several values.
+pub const VALUE_BYTES_MAX: u32 = 16 << 20;
+/// Most random faults in a run: the plan and the result list every one.
+pub const RANDOM_FAULTS_MAX: u32 = 250_000;
 /// Most keys.
 pub const KEYS_MAX: u32 = 10_000_000;
 /// Most operations that an objective can ask for.

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use ticketcd_history::quantity::count;
+
 use super::units::Span;
 
 /// Something in a scenario that does not make sense.
@@ -12,19 +14,28 @@ pub struct Problem {
     /// What is wrong with it, as the rest of a sentence that begins with it.
     pub message: String,
     pub help: Option<String>,
+    /// The allowed values, if the problem is a value out of range. The scenario reference prints this.
+    pub range: Option<Box<str>>,
 }
 
 pub type Checked = Result<(), Problem>;
 
 impl Problem {
     pub fn new(path: impl Into<String>, message: impl Into<String>) -> Self {
-        Self { path: path.into(), message: message.into(), help: None }
+        Self { path: path.into(), message: message.into(), help: None, range: None }
     }
 
     /// The same, with what to do about it.
     #[must_use]
     pub fn help(mut self, help: impl Into<String>) -> Self {
         self.help = Some(help.into());
+        self
+    }
+
+    /// The same, with the allowed values: `1 to 64`.
+    #[must_use]
+    pub fn range(mut self, range: impl Into<Box<str>>) -> Self {
+        self.range = Some(range.into());
         self
     }
 
@@ -39,7 +50,8 @@ pub fn between(path: &str, number: u32, least: u32, most: u32) -> Checked {
     if (least..=most).contains(&number) {
         return Ok(());
     }
-    Err(Problem::new(path, format!("must be between {least} and {most}, but is {number}")))
+    let range = format!("{} to {}", count(least.into()), count(most.into()));
+    Err(Problem::new(path, format!("must be between {least} and {most}, but is {number}")).range(range))
 }
 
 /// A span that something lasts: more than nothing.
@@ -50,7 +62,7 @@ pub fn span(path: &str, span: Span, most: Duration) -> Checked {
     if span.0.is_zero() {
         return Err(Problem::new(path, "must be longer than 0s"));
     }
-    span_or_none(path, span, most)
+    span_or_none(path, span, most).map_err(|problem| problem.range(format!("above 0s, up to {}", Span(most))))
 }
 
 /// A span that may be nothing.
@@ -58,7 +70,7 @@ pub fn span_or_none(path: &str, span: Span, most: Duration) -> Checked {
     if span.0 <= most {
         return Ok(());
     }
-    Err(Problem::new(path, format!("{span} is longer than {}", Span(most))))
+    Err(Problem::new(path, format!("{span} is longer than {}", Span(most))).range(format!("0s to {}", Span(most))))
 }
 
 /// A moment of the load.
@@ -66,5 +78,9 @@ pub fn span_or_none(path: &str, span: Span, most: Duration) -> Checked {
 /// # Errors
 /// When the load has ended by then.
 pub fn within_load(path: impl Into<String>, at: Span, load: Span) -> Checked {
-    if at < load { Ok(()) } else { Err(Problem::new(path, format!("{at} is after the end of the load, which lasts {load}"))) }
+    if at < load {
+        Ok(())
+    } else {
+        Err(Problem::new(path, format!("{at} is after the end of the load, which lasts {load}")).range("below `load.duration`"))
+    }
 }

@@ -63,6 +63,7 @@ impl Popularity {
             Self::Zipf(exponent) if !(0.0..=limits::ZIPF_MAX).contains(&exponent) => {
                 let most = limits::ZIPF_MAX;
                 Err(Problem::new(format!("{path}.zipf"), format!("{exponent} is not from 0 to {most}"))
+                    .range(format!("0 to {most}"))
                     .help("0 makes all alike; around 1, a few are hot"))
             }
             Self::Zipf(_) | Self::Uniform => Ok(()),
@@ -215,7 +216,7 @@ impl Lesson {
             return Ok(());
         }
         let message = format!("{} is none of the {} guesses, which are numbered from 1", self.answer, self.guesses.len());
-        Err(Problem::new("lesson.answer", message))
+        Err(Problem::new("lesson.answer", message).range("1 to the number of `guesses`"))
     }
 }
 

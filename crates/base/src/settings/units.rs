@@ -23,7 +23,7 @@ pub enum UnitError {
     Comma { text: String },
     #[error("{text:?} is negative, which {quantity} cannot be")]
     Negative { text: String, quantity: &'static str },
-    #[error("{text:?} is longer than a day")]
+    #[error("{text:?} is longer than {} days", Span::MAX.0.as_secs() / DAY_SECONDS)]
     TooLong { text: String },
     #[error("{text:?} is not a target: use {}, or a member such as m1{}", Target::role_names().join(", "), did_you_mean(*nearest))]
     UnknownTarget { text: String, nearest: Option<&'static str> },
@@ -45,14 +45,18 @@ const SIZE: &str = "a size such as \"500MB\" or \"4GiB\"";
 const LINE: &str = "a release line of etcd such as \"3.6\"";
 const BOUND: &str = "a time such as \"250ms\", a share such as \"5%\", a size such as \"500MB\", or a number such as 1000";
 
+const HOUR_SECONDS: u64 = 3_600;
+const DAY_SECONDS: u64 = 24 * HOUR_SECONDS;
+
 /// The units of a span of time as people write them, with their seconds. `M` alone is none of them: it could be a month.
-const TIME_UNITS: [(&[&str], f64); 6] = [
+const TIME_UNITS: [(&[&str], f64); 7] = [
     (&["ns"], 1e-9),
     (&["us", "µs", "μs"], 1e-6),
     (&["ms", "msec", "msecs", "millisecond", "milliseconds"], 1e-3),
     (&["s", "sec", "secs", "second", "seconds"], 1.0),
     (&["m", "min", "mins", "minute", "minutes"], 60.0),
-    (&["h", "hr", "hrs", "hour", "hours"], 3600.0),
+    (&["h", "hr", "hrs", "hour", "hours"], HOUR_SECONDS as f64),
+    (&["d", "day", "days"], DAY_SECONDS as f64),
 ];
 
 /// The units of a size with their bytes, the larger first.
@@ -80,6 +84,9 @@ fn leading_number(text: &str) -> Option<(f64, &str)> {
 pub struct Span(pub Duration);
 
 impl Span {
+    /// The longest span that can be written. It is longer than any run, and keeps sums of spans from overflowing.
+    pub const MAX: Self = Self::seconds(30 * DAY_SECONDS);
+
     /// A span of this many milliseconds.
     pub const fn milliseconds(count: u64) -> Self {
         Self(Duration::from_millis(count))
@@ -119,8 +126,7 @@ impl FromStr for Span {
                 break;
             }
         }
-        // A day is longer than any run; the bound keeps sums of spans from overflowing.
-        if !(0.0..=86_400.0).contains(&seconds) {
+        if !(0.0..=Self::MAX.0.as_secs_f64()).contains(&seconds) {
             return Err(UnitError::TooLong { text: text.to_owned() });
         }
         Ok(Self(Duration::from_secs_f64(seconds)))
@@ -130,7 +136,11 @@ impl FromStr for Span {
 impl fmt::Display for Span {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let nanoseconds = self.0.as_nanos();
+        let seconds = self.0.as_secs();
+        let is_several = |unit: u64| self.0.subsec_nanos() == 0 && seconds > unit && seconds.is_multiple_of(unit);
         match (nanoseconds / 1_000_000, nanoseconds % 1_000_000) {
+            _ if is_several(DAY_SECONDS) => write!(formatter, "{}d", seconds / DAY_SECONDS),
+            _ if is_several(HOUR_SECONDS) => write!(formatter, "{}h", seconds / HOUR_SECONDS),
             (milliseconds, 0) if milliseconds.is_multiple_of(1_000) => write!(formatter, "{}s", milliseconds / 1_000),
             (milliseconds, 0) => write!(formatter, "{milliseconds}ms"),
             // Nothing is lost: the text is read back as the same span.
@@ -432,10 +442,11 @@ mod tests {
                 assert_eq!(text.parse(), Ok(Span::milliseconds(milliseconds)), "{text}");
             }
         }
-        for wrong in ["", "5", "s", "1m30", "5M", "5 parsecs", "1..5s", "1d"] {
+        for wrong in ["", "5", "s", "1m30", "5M", "5 parsecs", "1..5s", "1w"] {
             assert_eq!(wrong.parse::<Span>().unwrap_err().to_string(), format!("{wrong:?} is not {SPAN}"));
         }
-        assert_eq!("25h".parse::<Span>().unwrap_err().to_string(), "\"25h\" is longer than a day");
+        assert_eq!("31d".parse::<Span>().unwrap_err().to_string(), "\"31d\" is longer than 30 days");
+        assert_eq!(["168h", "1 day 12h", "1h"].map(|text| text.parse::<Span>().unwrap().to_string()), ["7d", "36h", "3600s"]);
     }
 
     #[test]

@@ -88,11 +88,11 @@ impl Client {
     ///
     /// # Errors
     /// When a certificate cannot be read, the endpoint is malformed, or the user is refused.
-    pub async fn connect(endpoint: &Endpoint, security: &Security, connections: u8) -> Result<Self, ClientError> {
+    pub async fn connect(endpoint: &Endpoint, security: &Security, connections: u16) -> Result<Self, ClientError> {
         Self::of_remote(Remote::new(endpoint, security), connections).await
     }
 
-    pub(super) async fn of_remote(remote: Arc<Remote>, connections: u8) -> Result<Self, ClientError> {
+    pub(super) async fn of_remote(remote: Arc<Remote>, connections: u16) -> Result<Self, ClientError> {
         let mut channels = Vec::new();
         for _ in 0..connections.max(1) {
             channels.push(Channel::open(&remote).await?);

@@ -20,7 +20,8 @@ use super::{Client, CollectorProgress, RecordingClient, ask_all};
 use crate::record::Sink;
 
 /// A physical compaction or a defragmentation works through the whole database, which may have several gigabytes.
-const WORK_TIMEOUT: Duration = Duration::from_secs(120);
+const WORK_TIMEOUT_MIN: Duration = Duration::from_secs(120);
+const WORK_TIMEOUT_PER_GIB: Duration = Duration::from_secs(60);
 /// etcd itself gives up on a proposal after 7 s, which includes the time for an election.
 const ALARM_TIMEOUT: Duration = Duration::from_secs(8);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -181,7 +182,7 @@ impl Maintainer {
         }
         let request = Request::Compact(Compact { revision, physical });
         let began = self.sink.now();
-        let (leader, outcome) = self.send_to_leader(&request, WORK_TIMEOUT).await?;
+        let (leader, outcome) = self.send_to_leader(&request, work_timeout(self.quota_bytes)).await?;
         let is_new = outcome.api_error() != Some(ApiError::Compacted);
         if is_new {
             response(leader.member, outcome)?;
@@ -191,7 +192,7 @@ impl Maintainer {
             // etcd waits only for the member that received the request. Another member rejects the same request as "compacted", but
             // not before its own compaction has finished.
             for other in self.states().await.into_iter().filter(|state| state.has_leader && state.member != leader.member) {
-                self.send(other.member, &request, WORK_TIMEOUT, false).await;
+                self.send(other.member, &request, work_timeout(other.file_bytes), false).await;
             }
         }
         if !is_new {
@@ -206,7 +207,7 @@ impl Maintainer {
         let bytes_before = self.state(member).await?.file_bytes;
         let (outcome, took) = defragment_alone(&self.clients, &self.sink, member, async {
             let began = self.sink.now();
-            let outcome = self.send(member, &Request::Maintenance(MaintenanceRequest::Defragment), WORK_TIMEOUT, true).await;
+            let outcome = self.send(member, &Request::Maintenance(MaintenanceRequest::Defragment), work_timeout(bytes_before), true).await;
             (outcome, self.sink.now() - began)
         })
         .await?;
@@ -332,6 +333,12 @@ pub async fn defragment_alone<T>(
         guest.unfinished_defragmentation.get_or_init(|| member);
     }
     Ok((outcome, rest))
+}
+
+/// How long a compaction or a defragmentation may take on a database of at most this size. A disabled quota counts as a large one.
+fn work_timeout(bytes: u64) -> Duration {
+    const GIB_MAX: u64 = 32;
+    WORK_TIMEOUT_MIN.max(WORK_TIMEOUT_PER_GIB * (bytes >> 30).min(GIB_MAX) as u32)
 }
 
 async fn read_state(member: MemberIndex, client: Client) -> Option<MemberState> {

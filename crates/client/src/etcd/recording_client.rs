@@ -79,6 +79,11 @@ impl RecordingClient {
         &self.sink
     }
 
+    /// How long a call may take, unless it has a timeout of its own.
+    pub fn timeout(&self) -> Duration {
+        self.timeout
+    }
+
     /// The member that it sends to. With a balancer: one that is ready, for its watches.
     pub fn member(&self) -> MemberIndex {
         self.balancer.as_ref().map_or(self.member, |balancer| balancer.ready_member(self.member))

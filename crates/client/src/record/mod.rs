@@ -13,6 +13,7 @@ use ticketcd_history::restore::Restore;
 use ticketcd_history::{Nanos, nanos};
 use tokio::sync::{mpsc, watch};
 
+mod backlog;
 pub mod clock;
 mod guest;
 pub mod outstanding;
@@ -29,9 +30,6 @@ const QUEUE_LENGTH: usize = 65_536;
 /// Further room in the queue for producers that cannot await. They run on the thread that carries the members' heartbeats, so if the
 /// load could fill their room, a slow recorder would cause elections.
 const QUEUE_RESERVE: usize = 65_536;
-
-/// How many bytes of large responses may wait for the recorder. The length of the queue alone would allow far more than a machine has.
-const QUEUE_BYTES_MAX: usize = 256 << 20;
 
 /// Pause between two attempts to find room in the queue.
 const RETRY_PAUSE: Duration = Duration::from_millis(1);
@@ -54,6 +52,7 @@ struct Shared {
     waiting: AtomicU32,
     /// They line up here, and only the first one looks for room.
     line: tokio::sync::Mutex<()>,
+    backlog: backlog::Backlog,
     outstanding: OutstandingCalls,
     guest: OnceLock<Guest>,
     /// The scenario's `time_scale`.
@@ -148,6 +147,9 @@ impl Sink {
     /// ends the run.
     pub async fn record(&self, event: Event) {
         let Some(queue) = &self.queue else { return };
+        if matches!(event, Event::WatchBatch(_) | Event::AuditPage(_)) {
+            self.await_room().await;
+        }
         let has_room = || queue.capacity() > QUEUE_RESERVE || queue.is_closed();
         if self.shared.waiting.load(Ordering::Relaxed) > 0 || !has_room() {
             let _waiting = Waiting::begin(&self.shared);
@@ -159,10 +161,9 @@ impl Sink {
         self.record_blocking(event);
     }
 
-    /// Slows down a producer of large events: waits until the queue would be small enough even if each of its events had this many bytes.
-    pub async fn await_room_for(&self, bytes: usize) {
-        let is_full =
-            || self.backlog().saturating_mul(bytes) > QUEUE_BYTES_MAX && self.queue.as_ref().is_some_and(|queue| !queue.is_closed());
+    /// Waits while too many bytes are queued. Whoever makes calls does this between operations, where it adds to no call's latency.
+    pub async fn await_room(&self) {
+        let is_full = || self.shared.backlog.is_full(|| self.backlog()) && !self.is_closed();
         if is_full() {
             let began = Instant::now();
             while is_full() {
@@ -175,11 +176,13 @@ impl Sink {
     /// Records an event from code that cannot await. It blocks the thread only once the reserve of the queue is full too.
     pub fn record_blocking(&self, mut event: Event) {
         let Some(queue) = &self.queue else { return };
+        let bytes = event.payload_bytes();
         while let Err(mpsc::error::TrySendError::Full(rejected)) = queue.try_send(event) {
             event = rejected;
             std::thread::sleep(RETRY_PAUSE);
             self.shared.waited.fetch_add(nanos(RETRY_PAUSE), Ordering::Relaxed);
         }
+        self.shared.backlog.add(bytes, || self.backlog());
     }
 
     /// Whether the recorder has failed, so that events are discarded.
@@ -255,7 +258,8 @@ pub type Lane = DriverQueue;
 #[cfg(test)]
 mod tests {
     use ticketcd_history::event::Ended;
-    use ticketcd_history::request::Request;
+    use ticketcd_history::request::{KeyValue, Request};
+    use ticketcd_history::watch::{WatchBatch, WatchBody, WatchEvent};
 
     use super::*;
 
@@ -292,5 +296,21 @@ mod tests {
         assert_eq!((clone.next_worker(), sink.next_worker(), clone.next_subscription()), (1, 2, 0));
         clone.outstanding().add(&Request::Unlock { key: "lock".into() }, 7);
         assert_eq!(sink.outstanding().given_up().unconditional, 7);
+    }
+
+    #[tokio::test]
+    async fn a_few_large_events_fill_the_queue() {
+        let (sink, mut events) = Sink::of_driver(DriverIndex { position: 0 }, Clock::start());
+        let kv = KeyValue { value: vec![0_u8; backlog::BYTES_MAX / 4].into(), ..KeyValue::default() };
+        let body = WatchBody::Events(vec![WatchEvent::new(false, kv)]);
+        let large = Event::WatchBatch(WatchBatch { subscription: 0, at: 0, revision: 2, body });
+        for _ in 0..4 {
+            sink.record(large.clone()).await;
+        }
+        let mut fifth = Box::pin(sink.record(large));
+        tokio::time::timeout(Duration::ZERO, &mut fifth).await.expect_err("the watch waits");
+        events.recv().await;
+        fifth.await;
+        assert_eq!(sink.backlog(), 4);
     }
 }

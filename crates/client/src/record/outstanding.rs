@@ -7,6 +7,9 @@ use parking_lot::Mutex;
 use ticketcd_history::request::{Compare, CompareTarget, Relation, Request, TxnOp};
 use ticketcd_history::{Blob, Nanos, Revision};
 
+/// No member applies a request this long after it was given up: etcd allows 5 s plus two election timeouts of at most 50 s.
+const FORGOTTEN_AFTER: Nanos = 120_000_000_000;
+
 /// The last write of a key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct LastWrite {
@@ -45,6 +48,10 @@ impl OutstandingCalls {
             _ => None,
         };
         let mut given_up = self.given_up.lock();
+        // Only when the table would have to grow, which keeps the cost per request constant.
+        if given_up.while_unchanged.len() == given_up.while_unchanged.capacity() {
+            given_up.while_unchanged.retain(|_, last| at.saturating_sub(*last) < FORGOTTEN_AFTER);
+        }
         let last = match condition {
             Some((key, revision)) => given_up.while_unchanged.entry(LastWrite { key: key.clone(), revision }).or_default(),
             None => &mut given_up.unconditional,
@@ -123,5 +130,15 @@ mod tests {
             assert_eq!(outstanding.given_up().unconditional, moment, "{request:?}");
         }
         assert_eq!(outstanding.given_up().while_unchanged.len(), 1);
+    }
+
+    #[test]
+    fn requests_that_were_given_up_long_ago_are_forgotten() {
+        let outstanding = OutstandingCalls::default();
+        for revision in 1..1_000_i64 {
+            let request = write(vec![compare("hot", CompareTarget::ModRevision(revision))], vec![]);
+            outstanding.add(&request, revision.unsigned_abs() * FORGOTTEN_AFTER / 10);
+        }
+        assert!((10..100).contains(&outstanding.given_up().while_unchanged.len()));
     }
 }

@@ -88,10 +88,13 @@ impl Default for ApiSettings {
     }
 }
 
+/// The large values only have to make a watch response that etcd fragments, and one transaction may read all of them several times.
+const LARGE_VALUE_BYTES_MAX: u32 = 512 << 10;
+
 impl WorkloadSettings for ApiSettings {
     fn check(&self, path: &str, _txn_operations_max: u32) -> Checked {
         between(&format!("{path}.keys"), self.keys, 8, 1_000)?;
-        between(&format!("{path}.large_value_size"), self.large_value_size, limits::VALUE_BYTES_MIN, limits::VALUE_BYTES_MAX / 2)?;
+        between(&format!("{path}.large_value_size"), self.large_value_size, limits::VALUE_BYTES_MIN, LARGE_VALUE_BYTES_MAX)?;
         between(&format!("{path}.slow_watch_percent"), self.slow_watch_percent, 0, 100)?;
         between(&format!("{path}.watch_back_max"), self.watch_back_max, 1, 30_000)?;
         check_weights(path, &self.weights())

@@ -6,6 +6,7 @@
 
 mod settings;
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -17,6 +18,7 @@ use ticketcd_client::etcd::audit::successor;
 use ticketcd_client::etcd::watches::{Start, WatchRequest, Watches};
 use ticketcd_client::etcd::{CallError, RecordingClient};
 use ticketcd_history::annotation::Purpose;
+use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Put, Range, Request, Response, ResponseBody, ResponseOp, Txn, TxnOp, TxnResponse, delete, get, put, scan};
 use ticketcd_history::run_info::EtcdInfo;
 use ticketcd_history::store::Feature;
@@ -25,8 +27,9 @@ use ticketcd_model::Keyspace;
 
 pub use self::settings::KubernetesSettings;
 use super::choice::{Weights, random_index};
+use super::seeder::Seeder;
 use super::worker::{ANY_LEASE_ID, NO_LEASE, Pending, Values, Worker, call_etcd, record_operation_end};
-use super::workload::ActiveWorkload;
+use super::workload::{ActiveWorkload, SeedError};
 
 /// Several clients write the objects of each namespace, so that they sometimes conflict, as controllers and the scheduler do.
 const CLIENTS_PER_NAMESPACE: u32 = 4;
@@ -43,6 +46,8 @@ const EVENT_TTL_SECONDS: i64 = 3_600;
 /// How long a lease is reused for new Event objects. Its TTL is longer by this time, so that no object expires early.
 const LEASE_REUSE_TIME: Duration = Duration::from_secs(60);
 const OBJECTS_PER_LEASE_MAX: u32 = 1_000;
+/// Older leases are revoked after the load. They could expire during the audit, and change the members while they are compared.
+const LEASE_AGE_MAX: Duration = Duration::from_mins(45);
 
 /// What the clients of the workload share.
 struct KubernetesWorkload {
@@ -54,6 +59,8 @@ struct KubernetesWorkload {
     namespaces: Vec<ObjectCache>,
     /// The lease that new Event objects are attached to. A lease for each object would cost etcd more than the objects themselves.
     event_lease: tokio::sync::Mutex<Option<SharedLease>>,
+    /// When each lease was requested, and its id. Every new leader extends all leases, so even the oldest may still exist.
+    granted_leases: Mutex<VecDeque<(Instant, i64)>>,
     watches: Option<Watches>,
 }
 
@@ -93,28 +100,36 @@ impl KubernetesWorkload {
             (Purpose::Watch, settings.watch),
         ]);
         let namespaces = (0..clients.div_ceil(CLIENTS_PER_NAMESPACE).max(1)).map(|_| ObjectCache::default()).collect();
-        Self { settings: settings.clone(), keys, seed, mix, namespaces, event_lease: None.into(), watches }
+        Self {
+            settings: settings.clone(),
+            keys,
+            seed,
+            mix,
+            namespaces,
+            event_lease: None.into(),
+            granted_leases: Mutex::default(),
+            watches,
+        }
     }
 
     /// Writes the objects that exist before the load, and caches their revisions. They are written in batches, unless the store (such as
     /// kine) accepts only the single-key transactions of an API server.
-    async fn write_initial_objects(&self, mut client: RecordingClient, store: &EtcdInfo) -> Result<(), CallError> {
-        let mut values = Values::new(client.worker(), self.settings.object_size);
+    async fn write_initial_objects(&self, seeder: &mut Seeder<'_>, store: &EtcdInfo) -> Result<(), SeedError> {
+        let mut values = Values::new(seeder.worker(), self.settings.object_size);
         let objects: Vec<InitialObject> = self.initial_objects().collect();
         let batch_size_max = SEED_BATCH_OBJECTS.min(SEED_BATCH_BYTES / self.settings.object_size as usize).max(1);
         let batch_size = if store.supports(Feature::Transactions) { batch_size_max } else { 1 };
         for batch in objects.chunks(batch_size) {
             let mut put_object = |object: &InitialObject| put(object.key.clone(), values.next_unique());
-            let request = Request::Txn(match batch {
+            let txn = || match batch {
                 [only] => Txn::create(put_object(only)),
-                several => Txn { success: several.iter().map(put_object).map(TxnOp::Put).collect(), ..Txn::default() },
-            });
-            let response = CallError::response(call_etcd(&mut client, Purpose::Seed, request).await)?;
+                several => Txn { success: several.iter().map(&mut put_object).map(TxnOp::Put).collect(), ..Txn::default() },
+            };
+            let revision = seeder.write(txn).await?;
             for object in batch {
-                self.namespaces[object.namespace].insert_or_advance(&object.key, response.revision);
+                self.namespaces[object.namespace].insert_or_advance(&object.key, revision);
             }
         }
-        client.close().await;
         Ok(())
     }
 
@@ -164,7 +179,13 @@ impl KubernetesWorkload {
         let response = CallError::response(call_etcd(client, Purpose::Event, request).await).ok()?;
         let ResponseBody::Lease { id, .. } = response.body else { return None };
         *current = Some(SharedLease { id, requested_at, attached_objects: 1 });
+        self.granted_leases.lock().push_back((requested_at, id));
         Some(id)
+    }
+
+    /// Removes and returns a lease that could expire during an audit that begins `now`.
+    fn take_old_lease(&self, now: Instant) -> Option<i64> {
+        self.granted_leases.lock().pop_front_if(|(requested_at, _)| now - *requested_at > LEASE_AGE_MAX).map(|(_, id)| id)
     }
 }
 
@@ -296,8 +317,17 @@ impl Worker for KubernetesWorker {
         Box::pin(self.run_random_operation(due))
     }
 
-    fn close(self: Box<Self>) -> Pending<'static, ()> {
-        Box::pin(self.client.close())
+    fn close(mut self: Box<Self>) -> Pending<'static, ()> {
+        Box::pin(async move {
+            let now = Instant::now();
+            while let Some(id) = self.shared.take_old_lease(now) {
+                let outcome = call_etcd(&mut self.client, Purpose::Settle, Request::LeaseRevoke { id }).await;
+                if !matches!(outcome, CallOutcome::Ok(_)) && outcome.api_error().is_none() {
+                    break;
+                }
+            }
+            self.client.close().await;
+        })
     }
 }
 

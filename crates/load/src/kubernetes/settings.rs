@@ -1,5 +1,7 @@
 //! The settings of the workload `kubernetes`.
 
+use std::time::Duration;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::generator::Generator;
@@ -10,11 +12,12 @@ use ticketcd_base::settings::units::Span;
 use ticketcd_client::etcd::seeding::Target;
 use ticketcd_history::store::Feature;
 
-use super::{KubernetesWorkload, OBJECTS_PER_LEASE_MAX};
+use super::{CLIENTS_PER_NAMESPACE, EVENT_TTL_SECONDS, KubernetesWorkload, OBJECTS_PER_LEASE_MAX};
+use crate::seeder::Seeder;
 use crate::worker::Pending;
 use crate::workload::{
-    Amount, Blocked, Footprint, Leases, OVERHEAD_BYTES, RandomWeights, SeedError, Space, Started, WorkloadContext, WorkloadPlan,
-    WorkloadSettings, check_weights, fraction_of_mix, operation_bytes_max, seeding_client,
+    Amount, Blocked, Footprint, Leases, OVERHEAD_BYTES, RandomWeights, SeedError, SizeScope, Space, Started, WorkloadContext, WorkloadPlan,
+    WorkloadSettings, check_weights, fraction_of_mix, operation_bytes_max,
 };
 
 /// The usual length of a key.
@@ -27,7 +30,7 @@ const KEY_BYTES: u32 = 48;
 pub struct KubernetesSettings {
     /// Number of objects to write before the load starts. They are spread evenly over the namespaces (one namespace per four clients).
     pub objects: u32,
-    /// Size of an object in bytes.
+    /// Size of an object in bytes. It must also fit into etcd's `--max-request-bytes`, which is 1.5 MiB by default.
     pub object_size: u32,
     /// Weight of updates, most of which are node heartbeats. An update is a put that compares the last seen `mod_revision` and is retried
     /// after a conflict.
@@ -48,7 +51,7 @@ pub struct KubernetesSettings {
     pub list_all_namespaces: bool,
     /// Weight of watches. Each one starts with a list, and then watches all namespaces from the revision of that list.
     pub watch: u32,
-    /// Maximum number of objects per page of a list.
+    /// Maximum number of objects per page of a list. A page must not exceed 60 MiB.
     pub page_size: u32,
     /// Maximum number of open watches. At the limit, opening a watch closes the oldest one.
     pub watches_max: u32,
@@ -88,11 +91,18 @@ impl WorkloadSettings for KubernetesSettings {
     fn check(&self, path: &str, _txn_operations_max: u32) -> Checked {
         let path_of = |key: &str| format!("{path}.{key}");
         between(&path_of("objects"), self.objects, 1, limits::KEYS_MAX)?;
-        between(&path_of("object_size"), self.object_size, limits::VALUE_BYTES_MIN, limits::VALUE_BYTES_MAX / 2)?;
+        between(&path_of("object_size"), self.object_size, limits::VALUE_BYTES_MIN, limits::VALUE_BYTES_MAX)?;
         check_weights(path, &self.weights())?;
         between(&path_of("page_size"), self.page_size, 1, limits::KEYS_MAX)?;
         span_or_none(&path_of("progress_every"), self.progress_every, limits::SPAN_MAX)?;
         between(&path_of("watches_max"), self.watches_max, 1, limits::WATCHERS_MAX)
+    }
+
+    fn check_sizes(&self, scope: &SizeScope<'_>) -> Checked {
+        scope.check_request("object_size", 1, KEY_BYTES + self.object_size)?;
+        let namespaces = if self.list_all_namespaces { 1 } else { scope.clients.div_ceil(CLIENTS_PER_NAMESPACE).max(1) };
+        let listed = if self.list + self.watch > 0 { self.page_size.min(self.objects / namespaces) } else { 0 };
+        scope.check_response("page_size", listed.into(), self.object_size.into())
     }
 
     fn weights(&self) -> Vec<(&'static str, u32)> {
@@ -132,6 +142,10 @@ impl WorkloadSettings for KubernetesSettings {
         })
     }
 
+    fn key_lifetime(&self) -> Option<Duration> {
+        (self.delete >= self.create).then(|| Duration::from_secs(EVENT_TTL_SECONDS.unsigned_abs()))
+    }
+
     fn start(&self, context: &WorkloadContext<'_>) -> Started {
         let workload = self.new_workload(context);
         workload.cache_initial_objects();
@@ -141,8 +155,10 @@ impl WorkloadSettings for KubernetesSettings {
     fn seed<'a>(&'a self, context: &'a WorkloadContext<'a>, target: &'a Target) -> Pending<'a, Started> {
         Box::pin(async move {
             let workload = self.new_workload(context);
-            workload.write_initial_objects(seeding_client(target), context.store).await?;
-            Ok(Box::new(workload) as _)
+            let mut seeder = Seeder::new(target, &context.progress);
+            let written = workload.write_initial_objects(&mut seeder, context.store).await;
+            seeder.close().await;
+            written.map(|()| Box::new(workload) as _)
         })
     }
 

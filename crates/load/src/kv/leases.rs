@@ -4,6 +4,7 @@
 //! deleting anything, and nobody could see when. The keys also list the leases that are left after the load. None of those may expire
 //! during the audit, because that would change the members while they are compared.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -39,11 +40,15 @@ const ATTEMPTS: u32 = 4;
 
 /// etcd expires leases in the order of their deadlines, so it is enough to wait for one in this many. That takes etcd at least half a second.
 const AWAITED_ONE_IN: usize = 500;
+/// How many such leases are remembered. They stand for more leases than etcd can expire in half an hour.
+const AWAITED_MAX: usize = 4_000;
 /// How long the wait for one such lease lasts after its TTL, before the remaining leases are revoked instead.
 const EXPIRY_PATIENCE: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A lease that has this long left after the load outlasts the drain and the audit.
 const AUDIT_TIME: Duration = Duration::from_secs(40);
+/// The audit takes a second longer for this many bytes of initial keys, on a slow machine.
+const AUDITED_BYTES_PER_SECOND: u64 = 5 << 20;
 /// How long leases are still revoked once the run has been stopped, if the cluster ends with the run.
 const STOPPED_PATIENCE: Duration = Duration::from_secs(10);
 
@@ -82,6 +87,26 @@ impl Lease {
     }
 }
 
+/// The last lease to expire in each recent group of [`AWAITED_ONE_IN`] leases.
+#[derive(Default)]
+struct AwaitedLeases {
+    leases: VecDeque<Lease>,
+    added: usize,
+}
+
+impl AwaitedLeases {
+    fn add(&mut self, lease: Lease) {
+        match self.leases.back_mut().filter(|_| !self.added.is_multiple_of(AWAITED_ONE_IN)) {
+            Some(last) => *last = std::cmp::max_by_key(*last, lease, |lease| lease.deadline()),
+            None => self.leases.push_back(lease),
+        }
+        self.added += 1;
+        if self.leases.len() > AWAITED_MAX {
+            self.leases.pop_front();
+        }
+    }
+}
+
 /// The leases of one process.
 pub(super) struct Leases {
     keys: LeaseKeys,
@@ -90,13 +115,14 @@ pub(super) struct Leases {
     /// The ids of the leases that were created before the load.
     population: Mutex<Vec<i64>>,
     /// The leases that are left to expire soon enough for the run to wait for them.
-    expiring: Mutex<Vec<Lease>>,
+    expiring: Mutex<AwaitedLeases>,
     renewals: mpsc::UnboundedSender<Renewal>,
     renewer: Mutex<Option<AbortOnDropHandle<()>>>,
     shutdown: Arc<Shutdown>,
     /// The shortest TTL of the leases that are renewed, and the first deadline of those that are neither renewed nor awaited.
     renewed_ttl_min: AtomicU64,
     first_late_deadline: AtomicU64,
+    audit_time: Duration,
     /// Present on an existing cluster.
     throttle: Option<Arc<Throttle>>,
     /// Cancelled when the run is stopped early.
@@ -109,6 +135,7 @@ impl Leases {
         let (renewals, added) = mpsc::unbounded_channel();
         let shutdown = Arc::new(Shutdown::default());
         let renewer = tokio::spawn(keep_alive(opening.client.fork(), opening.members, added, Arc::clone(&shutdown)));
+        let initial_bytes = u64::from(settings.initial_key_count()) * settings.bytes_per_key();
         Self {
             keys: LeaseKeys { keys: keys.clone(), process: opening.position, key_size: settings.key_size as usize },
             client: opening.client.fork(),
@@ -119,6 +146,7 @@ impl Leases {
             shutdown,
             renewed_ttl_min: AtomicU64::new(Nanos::MAX),
             first_late_deadline: AtomicU64::new(Nanos::MAX),
+            audit_time: AUDIT_TIME + Duration::from_secs(initial_bytes / AUDITED_BYTES_PER_SECOND),
             throttle: opening.throttle.cloned(),
             stop: opening.stop.clone(),
         }
@@ -180,7 +208,7 @@ impl Leases {
             // The task ends only after the last worker.
             let _ = self.renewals.send(Renewal::first_of(lease));
         } else if lease.ttl <= limits::LEASE_TTL_MAX {
-            self.expiring.lock().push(lease);
+            self.expiring.lock().add(lease);
         } else {
             self.first_late_deadline.fetch_min(lease.deadline(), Ordering::Relaxed);
         }
@@ -192,7 +220,7 @@ impl Leases {
     pub(super) async fn close(&self) {
         self.shutdown.is_load_over.store(true, Ordering::Relaxed);
         let mut client = self.client.fork();
-        let may_stay = |time_left: Nanos| time_left >= nanos(AUDIT_TIME);
+        let may_stay = |time_left: Nanos| time_left >= nanos(self.audit_time);
         let have_expired = self.await_expiry(&mut client).await;
         // A lease that is kept alive always has two thirds of its TTL left.
         if self.throttle.is_some() || !may_stay(self.renewed_ttl_min.load(Ordering::Relaxed) / 3 * 2) {
@@ -215,9 +243,9 @@ impl Leases {
     /// Waits until the leases that were left to expire have done so. Revoking them instead would hide exactly those that are the latest.
     /// Returns whether all of them are gone.
     async fn await_expiry(&self, client: &mut RecordingClient) -> bool {
-        let mut expiring = std::mem::take(&mut *self.expiring.lock());
+        let mut expiring = Vec::from(std::mem::take(&mut *self.expiring.lock()).leases);
         expiring.sort_unstable_by_key(|lease| lease.deadline());
-        for lease in expiring.chunks(AWAITED_ONE_IN).filter_map(<[Lease]>::last) {
+        for lease in expiring {
             let deadline = client.sink().instant(lease.deadline());
             self.stop.run_until_cancelled(sleep_until(deadline.into())).await;
             if !self.await_empty(client, get(self.keys.key(false, lease.id))).await {
@@ -343,5 +371,15 @@ mod tests {
         for id in [1, i64::MAX, -7] {
             assert_eq!([8, 100].map(|size| lease_of_key(&key(size, id))), [Some(id); 2]);
         }
+    }
+
+    #[test]
+    fn a_long_run_remembers_few_leases_and_among_them_the_last_to_expire() {
+        let mut awaited = AwaitedLeases::default();
+        let count = (AWAITED_ONE_IN * (AWAITED_MAX + 2)) as i64;
+        for id in 0..count {
+            awaited.add(Lease { id, ttl: Duration::from_secs(if id == count - 7 { 9 } else { 2 }), requested_at: id.unsigned_abs() });
+        }
+        assert_eq!((awaited.leases.len(), awaited.leases.back().unwrap().id), (AWAITED_MAX, count - 7));
     }
 }

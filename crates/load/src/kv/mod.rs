@@ -14,7 +14,7 @@ use rand_chacha::ChaCha8Rng;
 use ticketcd_base::settings::streams::stream;
 use ticketcd_base::settings::types::Popularity as PopularitySettings;
 use ticketcd_client::etcd::audit::successor;
-use ticketcd_client::etcd::{CallError, RecordingClient, Watches};
+use ticketcd_client::etcd::{RecordingClient, Watches};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Put, Range, Request, ResponseBody, Txn, TxnOp, get, put};
@@ -25,6 +25,7 @@ use self::leases::{Lease, Leases};
 pub use self::settings::KvSettings;
 use self::settings::LeaseTerms;
 use super::choice::{Popularity, Weights, random_index};
+use super::seeder::Seeder;
 use super::worker::{Pending, Values, Worker, call_etcd, record_operation_end};
 use super::workload::{ActiveWorkload, Opening, SeedError};
 
@@ -78,18 +79,16 @@ impl KvWorkload {
     }
 
     /// Writes every key once, in batches, so that range requests find something. A load without range requests needs no initial keys.
-    async fn write_initial_keys(&self, mut client: RecordingClient) -> Result<(), CallError> {
+    async fn write_initial_keys(&self, seeder: &mut Seeder<'_>) -> Result<(), SeedError> {
         let KvSettings { key_size, val_size, .. } = self.settings;
         let key_count = self.settings.initial_key_count();
-        let mut values = Values::new(client.worker(), val_size);
+        let mut values = Values::new(seeder.worker(), val_size);
         let batch_size = SEED_BATCH_KEYS.min(SEED_BATCH_BYTES / (key_size + val_size)).max(1);
         for first in (0..key_count).step_by(batch_size as usize) {
             let batch = first..first.saturating_add(batch_size).min(key_count);
-            let puts = batch.map(|number| TxnOp::Put(self.put_unique_value(u64::from(number), &mut values))).collect();
-            let request = Request::Txn(Txn { success: puts, ..Txn::default() });
-            CallError::response(call_etcd(&mut client, Purpose::Seed, request).await)?;
+            let mut puts = || batch.clone().map(|number| TxnOp::Put(self.put_unique_value(u64::from(number), &mut values))).collect();
+            seeder.write(|| Txn { success: puts(), ..Txn::default() }).await?;
         }
-        client.close().await;
         Ok(())
     }
 
@@ -225,16 +224,13 @@ impl KvWorker {
         matches!(call_etcd(client, Purpose::KeepAlive, Request::LeaseKeepAlive { id }).await, CallOutcome::Ok(_))
     }
 
-    /// Reads every key, in one response or page by page. Returns the bytes of keys and values in the largest response, or `None` if a
-    /// request failed.
-    async fn list(&mut self) -> Option<usize> {
+    /// Reads every key, in one response or page by page. Returns whether all requests succeeded.
+    async fn list(&mut self) -> bool {
         let mut range = Range { limit: self.shared.settings.page_size.into(), ..self.shared.all_keys() };
-        let mut largest = 0;
         loop {
-            let response = CallError::response(self.client.read(Purpose::List, Request::Range(range.clone())).await).ok()?;
-            let ResponseBody::Range(page) = response.body else { return None };
-            largest = largest.max(page.kvs.iter().map(|kv| size_of_val(kv) + kv.key.len() + kv.value.len()).sum());
-            let Some(last) = page.kvs.last().filter(|_| page.more) else { return Some(largest) };
+            let CallOutcome::Ok(response) = self.client.read(Purpose::List, Request::Range(range.clone())).await else { return false };
+            let ResponseBody::Range(page) = response.body else { return false };
+            let Some(last) = page.kvs.last().filter(|_| page.more) else { return true };
             range.key = successor(&last.key);
             // Only the first page asks for revision 0, which means the latest.
             if range.revision == 0 {
@@ -254,21 +250,13 @@ impl Worker for KvWorker {
         Box::pin(async move {
             let purpose = self.shared.mix.sample(&mut self.rng);
             let sent = self.client.sink().now();
-            let mut listed_bytes = None;
             let succeeded = match (purpose, self.shared.settings.put_terms()) {
                 (Purpose::Put, Some(terms)) => self.put_with_lease(terms).await,
                 (Purpose::KeepAlive, _) => self.keep_alive().await,
-                (Purpose::List, _) => {
-                    listed_bytes = self.list().await;
-                    listed_bytes.is_some()
-                }
+                (Purpose::List, _) => self.list().await,
                 _ => self.send_random_request(purpose).await,
             };
-            record_operation_end(&self.client, purpose, due, sent, succeeded).await;
-            if let Some(bytes) = listed_bytes {
-                self.client.sink().await_room_for(bytes).await;
-            }
-            succeeded
+            record_operation_end(&self.client, purpose, due, sent, succeeded).await
         })
     }
 

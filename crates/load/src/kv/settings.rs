@@ -15,10 +15,11 @@ use ticketcd_history::store::Feature;
 
 use super::KvWorkload;
 use crate::choice::Weights;
+use crate::seeder::Seeder;
 use crate::worker::Pending;
 use crate::workload::{
-    Amount, Behaviours, Blocked, Footprint, Leases, OVERHEAD_BYTES, RandomWeights, SeedError, Space, Started, WorkloadContext,
-    WorkloadPlan, WorkloadSettings, check_weights, fraction_of_mix, operation_bytes_max, seeding_client,
+    Amount, Behaviours, Blocked, Footprint, Leases, OVERHEAD_BYTES, RandomWeights, SeedError, SizeScope, Space, Started, WorkloadContext,
+    WorkloadPlan, WorkloadSettings, check_weights, fraction_of_mix, operation_bytes_max,
 };
 
 /// A transaction with more bytes of values than this counts as large.
@@ -37,9 +38,6 @@ const LEASES_MAX: u32 = 500_000;
 /// The length of a key such as `lease/0/expiring/694d77aa9e38260f`.
 const LEASE_KEY_BYTES: u32 = 33;
 const DEFAULT_LEASE_TTL: Span = Span::seconds(300);
-
-/// The largest response to a list, in bytes. The history cannot store an event of more than 64 MiB.
-const LIST_RESPONSE_BYTES_MAX: u64 = 60 << 20;
 
 /// A workload that writes and reads plain keys, optionally with watchers and leases.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -62,7 +60,7 @@ pub struct KvSettings {
     pub only: Option<KvOperation>,
     /// Size of a key in bytes, excluding the cluster's key prefix.
     pub key_size: u32,
-    /// Size of a value in bytes.
+    /// Size of a value in bytes. Each request must also fit into etcd's `--max-request-bytes`, which is 1.5 MiB by default.
     pub val_size: u32,
     /// Number of distinct keys.
     pub key_space_size: u32,
@@ -74,12 +72,12 @@ pub struct KvSettings {
     /// Number of writes per transaction. Each write goes to a different key.
     pub txn_ops: u32,
     /// Number of consecutive keys that a range request reads, starting at a sampled key. If the key space is no larger than this,
-    /// the request reads every key.
+    /// the request reads every key. The response must not exceed 60 MiB.
     pub limit: u32,
     /// Consistency of range requests and lists.
     pub read: ReadMode,
     /// Maximum number of keys in each response to a list. All pages are read at the revision of the first one. With 0, a list is a single
-    /// response.
+    /// response. A response must not exceed 60 MiB.
     #[serde(skip_serializing_if = "is_zero")]
     pub page_size: u32,
     /// Number of watchers. They are spread over the members, opened before the load starts, and held until it ends.
@@ -248,21 +246,6 @@ impl KvSettings {
         Ok(())
     }
 
-    /// Checks that etcd accepts the largest write of the load.
-    fn check_sizes(&self, path: &str) -> Checked {
-        let (key, writes) = if self.has(KvOperation::Txn) { ("txn_ops", self.txn_ops) } else { ("val_size", 1) };
-        let path = format!("{path}.{key}");
-        if writes > self.key_space_size {
-            let message = format!("each of the {writes} writes of a transaction needs a different key");
-            return Err(Problem::new(path, message).help("set key_space_size to at least as many"));
-        }
-        if u64::from(writes) * u64::from(self.key_size + self.val_size) > u64::from(limits::VALUE_BYTES_MAX) {
-            let message = format!("the keys and values of one request would exceed {} bytes", limits::VALUE_BYTES_MAX);
-            return Err(Problem::new(path, message).help(if writes > 1 { "lower txn_ops or val_size" } else { "lower val_size" }));
-        }
-        Ok(())
-    }
-
     fn check_watchers(&self, path: &str) -> Checked {
         between(&format!("{path}.watchers"), self.watcher_count(), 0, WATCHERS_MAX)?;
         let problem = |message: &str, help: &str| Err(Problem::new(format!("{path}.watch"), message).help(help));
@@ -301,25 +284,12 @@ impl KvSettings {
         Err(Problem::new(path_of(key), format!("this setting has no effect, because {reason}")).help(help))
     }
 
-    fn check_lists(&self, path: &str) -> Checked {
-        let path = format!("{path}.page_size");
-        between(&path, self.page_size, 0, limits::KEYS_MAX)?;
-        let keys_per_response = self.keys_per_list_response();
-        let keys_max = LIST_RESPONSE_BYTES_MAX / self.bytes_per_key();
-        if self.has(KvOperation::List) && keys_per_response > keys_max {
-            let limit = LIST_RESPONSE_BYTES_MAX >> 20;
-            let message = format!("a response with {keys_per_response} keys could exceed {limit} MiB, which is too large to record");
-            return Err(Problem::new(path, message).help(format!("set it to at most {keys_max}, or use fewer keys or smaller values")));
-        }
-        Ok(())
-    }
-
     fn keys_per_list_response(&self) -> u64 {
         let keys = u64::from(self.key_space_size) + u64::from(self.leases.unwrap_or(0));
         if self.page_size == 0 { keys } else { keys.min(self.page_size.into()) }
     }
 
-    fn bytes_per_key(&self) -> u64 {
+    pub(super) fn bytes_per_key(&self) -> u64 {
         u64::from(self.key_size) + u64::from(self.val_size) + OVERHEAD_BYTES
     }
 }
@@ -332,7 +302,8 @@ impl WorkloadSettings for KvSettings {
         between(&path_of("key_size"), self.key_size, 1, limits::KEY_BYTES_MAX)?;
         between(&path_of("val_size"), self.val_size, limits::VALUE_BYTES_MIN, limits::VALUE_BYTES_MAX)?;
         between(&path_of("key_space_size"), self.key_space_size, 1, limits::KEYS_MAX)?;
-        between(&path_of("txn_ops"), self.txn_ops, 1, txn_operations_max)?;
+        between(&path_of("txn_ops"), self.txn_ops, 1, txn_operations_max)
+            .map_err(|problem| problem.range(format!("1 to `--max-txn-ops` ({txn_operations_max})")))?;
         between(&path_of("limit"), self.limit, 1, limits::KEYS_MAX)?;
         self.popularity.check(&path_of("popularity"))?;
         if self.sequential_keys && !is_uniform(&self.popularity) {
@@ -345,10 +316,27 @@ impl WorkloadSettings for KvSettings {
             let message = format!("{} bytes have no room for the numbers of {} keys", self.key_size, self.key_space_size);
             return Err(Problem::new(path_of("key_size"), message).help(format!("set it to at least {digits}")));
         }
-        self.check_sizes(path)?;
+        if self.has(KvOperation::Txn) && self.txn_ops > self.key_space_size {
+            let message = format!("each of the {} writes of a transaction needs a different key", self.txn_ops);
+            return Err(Problem::new(path_of("txn_ops"), message).help("set key_space_size to at least as many"));
+        }
         self.check_watchers(path)?;
         self.check_leases(path)?;
-        self.check_lists(path)
+        between(&path_of("page_size"), self.page_size, 0, limits::KEYS_MAX)
+    }
+
+    fn check_sizes(&self, scope: &SizeScope<'_>) -> Checked {
+        scope.check_request("val_size", 1, self.key_size + self.val_size)?;
+        if self.has(KvOperation::Txn) {
+            scope.check_request("txn_ops", self.txn_ops, self.key_size + self.val_size)?;
+        }
+        if self.has(KvOperation::Range) {
+            scope.check_response("limit", self.limit.min(self.key_space_size).into(), self.val_size.into())?;
+        }
+        if self.has(KvOperation::List) {
+            scope.check_response("page_size", self.keys_per_list_response(), self.bytes_per_key())?;
+        }
+        Ok(())
     }
 
     fn weights(&self) -> Vec<(&'static str, u32)> {
@@ -411,6 +399,10 @@ impl WorkloadSettings for KvSettings {
         })
     }
 
+    fn key_lifetime(&self) -> Option<Duration> {
+        self.put_terms().filter(|terms| !terms.is_renewed).map(|terms| terms.ttl)
+    }
+
     fn start(&self, context: &WorkloadContext<'_>) -> Started {
         Ok(Box::new(self.new_workload(context)))
     }
@@ -418,8 +410,10 @@ impl WorkloadSettings for KvSettings {
     fn seed<'a>(&'a self, context: &'a WorkloadContext<'a>, target: &'a Target) -> Pending<'a, Started> {
         Box::pin(async move {
             let workload = self.new_workload(context);
-            workload.write_initial_keys(seeding_client(target)).await?;
-            Ok(Box::new(workload) as _)
+            let mut seeder = Seeder::new(target, &context.progress);
+            let written = workload.write_initial_keys(&mut seeder).await;
+            seeder.close().await;
+            written.map(|()| Box::new(workload) as _)
         })
     }
 
@@ -442,19 +436,33 @@ impl WorkloadSettings for KvSettings {
 mod tests {
     use super::*;
 
+    fn scope(request_bytes_max: Option<u64>) -> SizeScope<'static> {
+        SizeScope { path: "kv", clients: 1, request_bytes_max }
+    }
+
+    #[test]
+    fn a_value_may_be_as_large_as_the_cluster_accepts() {
+        let fits = |val_size, limit| KvSettings { val_size, ..KvSettings::default() }.check_sizes(&scope(limit)).is_ok();
+        assert!(fits(1_572_000, Some(3 << 19)) && !fits(3 << 19, Some(3 << 19)));
+        assert!(fits(10_000_000, Some(10 << 20)) && fits(10_000_000, None));
+    }
+
     #[test]
     fn settings_that_etcd_or_the_key_space_have_no_room_for_are_refused() {
         let refused = |change: fn(&mut KvSettings)| {
             let mut settings = KvSettings { key_space_size: 1_000, ..KvSettings::default() };
             change(&mut settings);
-            settings.check("kv", 128).unwrap_err().path
+            settings.check("kv", 128).and_then(|()| settings.check_sizes(&scope(Some(3 << 19)))).unwrap_err().path
         };
         assert_eq!(refused(|kv| kv.put = 0), "kv");
         assert_eq!(refused(|kv| kv.key_size = 2), "kv.key_size");
         assert_eq!(refused(|kv| (kv.txn, kv.key_space_size, kv.txn_ops) = (1, 1, 2)), "kv.txn_ops");
         assert_eq!(refused(|kv| (kv.txn, kv.val_size, kv.txn_ops) = (1, 100_000, 100)), "kv.txn_ops");
         let only_puts = KvSettings { val_size: 100_000, txn_ops: 100, ..KvSettings::default() };
-        assert!(only_puts.check("kv", 128).is_ok(), "without transactions, their size does not matter");
+        assert!(
+            only_puts.check("kv", 128).and(only_puts.check_sizes(&scope(Some(3 << 19)))).is_ok(),
+            "without transactions, their size does not matter"
+        );
         assert_eq!(refused(|kv| kv.txn_ops = 129), "kv.txn_ops");
         assert_eq!(refused(|kv| kv.watch = Some(WatchScope::Key)), "kv.watch");
         assert_eq!(refused(|kv| kv.put_ttl = Some(Span::milliseconds(1_500))), "kv.put_ttl");
@@ -462,6 +470,7 @@ mod tests {
         assert_eq!(refused(|kv| kv.lease_ttl = Some(Span::seconds(5))), "kv.lease_ttl");
         assert_eq!(refused(|kv| kv.renew = Some(true)), "kv.renew");
         assert_eq!(refused(|kv| (kv.list, kv.val_size) = (1, 100_000)), "kv.page_size");
+        assert_eq!(refused(|kv| (kv.range, kv.limit, kv.val_size) = (1, 100, 1_000_000)), "kv.limit");
         let widest = KvSettings { key_size: 3, key_space_size: 1_000, ..KvSettings::default() };
         assert_eq!(widest.check("kv", 128), Ok(()));
     }

@@ -21,6 +21,8 @@ use crate::workload::{
 const PURCHASE_BYTES: u64 = 2_000;
 /// The usual length of the key of a user's purchases.
 const KEY_BYTES: u32 = 64;
+/// The usual bytes of a key of the dataset, with its value and etcd's overhead.
+const ENTRY_BYTES: f64 = 400.0;
 /// The size that the pages of a query aim for.
 const QUERY_PAGE_BYTES: u64 = 256 << 10;
 
@@ -49,6 +51,11 @@ impl ShopSettings<'_> {
             ("cancel", self.mix.cancel),
             ("board", self.mix.watcher),
         ]
+    }
+
+    /// The share of the operations that write.
+    fn order_share(&self) -> f64 {
+        fraction_of_mix(self.mix.purchase + self.mix.range_compare + self.mix.cancel, &self.weights())
     }
 
     /// Starts the purchase strategy, and returns a shop that sells with it.
@@ -104,7 +111,7 @@ impl WorkloadSettings for ShopSettings<'_> {
 
     /// Generates the dataset to measure its size.
     fn footprint(&self, plan: &WorkloadPlan<'_>) -> Result<Footprint, SeedError> {
-        let orders = fraction_of_mix(self.mix.purchase + self.mix.range_compare + self.mix.cancel, &self.weights());
+        let orders = self.order_share();
         let dataset = generate_dataset(plan)?;
         let bytes: u64 = dataset.entries.iter().map(|entry| (entry.key.len() + entry.value.len()) as u64 + OVERHEAD_BYTES).sum();
         let tickets: u64 = dataset.catalogue.events.iter().flat_map(|event| &event.kinds).map(|kind| kind.total.unsigned_abs()).sum();
@@ -125,6 +132,21 @@ impl WorkloadSettings for ShopSettings<'_> {
             read_bytes: if self.mix.revenue > 0 { bytes.min(QUERY_PAGE_BYTES) } else { PURCHASE_BYTES },
             blocked: Blocked::None,
         })
+    }
+
+    /// Does without generating the dataset, and assumes one index key for each event.
+    fn estimated_space(&self, plan: &WorkloadPlan<'_>) -> Space {
+        let dataset = plan.dataset;
+        let [users, events, types] = [dataset.users, dataset.events, dataset.ticket_types.into()].map(f64::from);
+        let keys = users + events * (2.0 + types);
+        let tickets = events * types * f64::midpoint(dataset.stock.min.into(), dataset.stock.max.into());
+        let (orders, purchase_bytes) = (self.order_share(), PURCHASE_BYTES as f64);
+        Space {
+            bytes: Amount::growing(keys * ENTRY_BYTES, orders * purchase_bytes).adding_at_most(tickets * purchase_bytes),
+            operation_bytes_max: PURCHASE_BYTES,
+            keys: Amount::growing(keys, orders).adding_at_most(tickets.min(users * events)),
+            key_bytes: KEY_BYTES,
+        }
     }
 
     /// Writes the dataset, lets the strategy move the stock to the keys that it sells from, and starts the workload.

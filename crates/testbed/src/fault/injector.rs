@@ -14,7 +14,7 @@ use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::{MemberIndex, Nanos, nanos};
 use ticketcd_model::Keyspace;
 use tokio::sync::{Mutex, MutexGuard, mpsc, oneshot, watch};
-use tokio::task::JoinSet;
+use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -47,6 +47,8 @@ pub struct Ends {
     pub cancel: CancellationToken,
     /// The load is over: no fault that waits for the one before it is injected any more.
     pub load_over: CancellationToken,
+    /// Cancelled before `cancel` if the run itself has shortened its load. The remaining faults then count as not reached.
+    pub shortened: CancellationToken,
 }
 
 /// What faults need from a run, besides its testbed.
@@ -72,13 +74,18 @@ pub enum Intervention {
     Heal,
 }
 
-/// Waits for the ends of faults. One that panicked makes the run invalid.
+/// Waits for the ends of faults.
 async fn await_all<T: 'static>(faults: &mut JoinSet<T>, sink: &Sink) {
     while let Some(ended) = faults.join_next().await {
-        if let Err(error) = ended {
-            let reason = InvalidReason::FaultAborted { detail: error.to_string() };
-            sink.record(Event::Invalid(Invalid { at: sink.now(), reason })).await;
-        }
+        record_panic(ended.err(), sink).await;
+    }
+}
+
+/// A fault that panicked makes the run invalid.
+async fn record_panic(panic: Option<JoinError>, sink: &Sink) {
+    if let Some(error) = panic {
+        let reason = InvalidReason::FaultAborted { detail: error.to_string() };
+        sink.record(Event::Invalid(Invalid { at: sink.now(), reason })).await;
     }
 }
 
@@ -203,7 +210,7 @@ impl Injector {
         self.has_given_up.load(Ordering::Relaxed)
     }
 
-    /// Executes the plan and records each step. Begins by recording every fault as planned: call it before the load begins.
+    /// Executes the plan and records each step. Begins by recording the required faults as planned: call it before the load begins.
     ///
     /// Returns when every fault of it is healed and recovered from, or given up, apart from the repetitions that wait for a trigger.
     pub async fn run(self: &Arc<Self>, plan: &Plan) -> Repetitions {
@@ -213,20 +220,15 @@ impl Injector {
     /// The same for a load that may end before the plan: no fault is injected after `ended`, and those in force take their course.
     pub async fn run_until(self: &Arc<Self>, plan: &Plan, ended: &CancellationToken) -> Repetitions {
         let timetable_over = CancellationToken::new();
-        let timetable = plan.faults.len() - plan.accompanying.min(plan.faults.len());
+        let timetable = plan.faults.len().saturating_sub(plan.accompanying + plan.late);
         for (fault, planned) in (0..).zip(&plan.faults[..timetable]) {
             self.record_planned(fault, &planned.inject, planned.due).await;
         }
-        let outcomes: Vec<_> = plan.faults.iter().map(|_| watch::Sender::new(false)).collect();
+        let outcomes: Vec<_> = (0..timetable).map(|_| watch::Sender::new(false)).collect();
         let first_added = u32::try_from(plan.faults.len()).unwrap_or(u32::MAX);
-        let (mut faults, mut accompanying) = (JoinSet::new(), JoinSet::new());
+        let mut faults = JoinSet::new();
         for ((fault, planned), outcome) in (0..).zip(plan.faults.iter().cloned()).zip(&outcomes) {
             let injector = Arc::clone(self);
-            if fault as usize >= timetable {
-                let over = timetable_over.clone();
-                accompanying.spawn(async move { injector.accompany(fault, planned, over).await });
-                continue;
-            }
             let previous = planned.follows.map(|follows| (outcomes[follows.fault].subscribe(), follows.after));
             let outcome = outcome.clone();
             let ended = ended.clone();
@@ -245,11 +247,13 @@ impl Injector {
         }
         // A sender is dropped when its fault is over, whether or not it was recovered from, and even by a panic.
         let outcomes: Vec<_> = outcomes.into_iter().map(|outcome| outcome.subscribe()).collect();
-        for mut outcome in outcomes {
-            while outcome.changed().await.is_ok() {}
-        }
-        timetable_over.cancel();
-        await_all(&mut accompanying, &self.sink).await;
+        let await_timetable = async {
+            for mut outcome in outcomes {
+                while outcome.changed().await.is_ok() {}
+            }
+            timetable_over.cancel();
+        };
+        tokio::join!(await_timetable, self.execute_when_due(plan, timetable, if plan.accompanying > 0 { &timetable_over } else { ended }));
         Repetitions { faults, sink: self.sink.clone() }
     }
 
@@ -364,18 +368,25 @@ impl Injector {
         }
     }
 
-    /// A random fault of a load that ends with its timetable: it is part of the record only if it is due before that.
-    async fn accompany(&self, fault: u32, planned: PlannedFault, over: CancellationToken) {
-        let due = self.moment(&planned);
-        tokio::select! {
-            biased;
-            () = over.cancelled() => return,
-            () = self.ends.cancel.cancelled() => return,
-            () = self.ends.load_over.cancelled() => return,
-            () = tokio::time::sleep_until(due) => {}
+    /// Executes the faults from position `first` on. Each is part of the record only if it is due before `over` and the end of the load.
+    async fn execute_when_due(self: &Arc<Self>, plan: &Plan, first: usize, over: &CancellationToken) {
+        let mut faults = JoinSet::new();
+        for (fault, planned) in (0..).zip(&plan.faults).skip(first) {
+            tokio::select! {
+                biased;
+                () = over.cancelled() => break,
+                () = self.ends.cancel.cancelled() => break,
+                () = self.ends.load_over.cancelled() => break,
+                () = tokio::time::sleep_until(self.moment(planned)) => {}
+            }
+            self.record_planned(fault, &planned.inject, planned.due).await;
+            let (injector, planned) = (Arc::clone(self), planned.clone());
+            faults.spawn(async move { drop(injector.execute(fault, &planned, None, &CancellationToken::new()).await) });
+            while let Some(ended) = faults.try_join_next() {
+                record_panic(ended.err(), &self.sink).await;
+            }
         }
-        self.record_planned(fault, &planned.inject, planned.due).await;
-        self.execute(fault, &planned, None, &CancellationToken::new()).await;
+        await_all(&mut faults, &self.sink).await;
     }
 
     async fn record_planned(&self, fault: u32, inject: &Inject, due: Duration) {
@@ -410,17 +421,20 @@ impl Injector {
                 None => None,
             };
             // Bounded, so that the waits of many faults do not add up on a cluster that has no leader any more.
-            let turn = if planned.is_exclusive { timeout(TARGET_WAIT, self.turn.lock()).await.ok() } else { None };
+            let patience = TARGET_WAIT + self.executor.testbed.loading_time();
+            let turn = if planned.is_exclusive { timeout(patience, self.turn.lock()).await.ok() } else { None };
             let cause = fired.as_ref().map(|fired| fired.member);
             let resolve = |view: &View| self.executor.of_fault(fault).resolve(planned.inject.aim(), view, cause);
             let late = |late: NotInTime<_>| NotInjected::NoTarget { reason: late.missing, waited: nanos(late.after) };
-            let target = await_view(&mut self.view.clone(), TARGET_WAIT, resolve).await.map_err(late)?;
+            let target = await_view(&mut self.view.clone(), patience, resolve).await.map_err(late)?;
             Ok(Ready { fired, turn, arose, ..Ready::new(target) })
         };
         let resolved = tokio::select! {
             // In this order nothing is injected after an interruption, and no claim is forgotten.
             biased;
-            () = self.ends.cancel.cancelled() => Err(NotInjected::Interrupted),
+            () = self.ends.cancel.cancelled() => {
+                Err(if self.ends.shortened.is_cancelled() { NotInjected::LoadOver } else { NotInjected::Interrupted })
+            }
             () = ended.cancelled(), if !ends_with_load => Err(NotInjected::LoadOver),
             resolved = resolved => resolved,
         };
@@ -545,7 +559,7 @@ impl Injector {
         loop {
             let is_interrupted = self.ends.cancel.is_cancelled();
             let limit =
-                if is_interrupted || has_ended { SHORT_RECOVERY_TIMEOUT } else { RECOVERY_TIMEOUT + self.executor.testbed.loading_time() };
+                self.executor.testbed.loading_time() + if is_interrupted || has_ended { SHORT_RECOVERY_TIMEOUT } else { RECOVERY_TIMEOUT };
             let others = *in_force.borrow_and_update();
             tokio::select! {
                 recovered = await_view(&mut view, limit, |view| view.healthy(members, healed)) => match recovered {

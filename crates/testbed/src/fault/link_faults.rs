@@ -105,7 +105,9 @@ impl Fault for Congestion {
         self.on.check(scope)?;
         between(&scope.at("loss_percent"), self.loss_percent.into(), 0, LOSS_PERCENT_MAX)?;
         match (self.kilobytes_per_second, self.loss_percent) {
-            (Some(0), _) => Err(Problem::new(scope.at("kilobytes_per_second"), "carries nothing").help("`black_hole` stops a link")),
+            (Some(0), _) => {
+                Err(Problem::new(scope.at("kilobytes_per_second"), "carries nothing").range("at least 1").help("`black_hole` stops a link"))
+            }
             (None, 0) => Err(Problem::new(scope.at("loss_percent"), "without loss and without a limit nothing is congested")),
             _ => scope.lasts(self.lasts),
         }

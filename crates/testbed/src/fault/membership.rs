@@ -180,6 +180,15 @@ async fn ask<'a, Member, T, Refusal: Display, Asked: Future<Output = Result<T, R
     clients: &'a [(MemberIndex, Member)],
     request: impl Fn(&'a Member) -> Asked,
 ) -> Result<T, ActionFailure> {
+    ask_for(REFUSING_MAX, clients, request).await
+}
+
+/// The same with another time limit.
+async fn ask_for<'a, Member, T, Refusal: Display, Asked: Future<Output = Result<T, Refusal>>>(
+    patience: Duration,
+    clients: &'a [(MemberIndex, Member)],
+    request: impl Fn(&'a Member) -> Asked,
+) -> Result<T, ActionFailure> {
     let began = Instant::now();
     let mut refusal = "no other member responds".to_owned();
     for (_, client) in clients.iter().cycle() {
@@ -187,7 +196,7 @@ async fn ask<'a, Member, T, Refusal: Display, Asked: Future<Output = Result<T, R
             Ok(response) => return Ok(response),
             Err(error) => refusal = error.to_string(),
         }
-        if began.elapsed() > REFUSING_MAX {
+        if began.elapsed() > patience {
             break;
         }
         tokio::time::sleep(INTERVAL).await;
@@ -243,7 +252,8 @@ pub(super) async fn join(
     let started = executor.rejoin(member, initial_cluster(listed, member)).await;
     executor.testbed.links().learn(id, member);
     actions.push(FaultAction::Process(started));
-    let promoted = ask(others, |client| promote(client, id)).await;
+    // The learner first receives the database, and then loads it.
+    let promoted = ask_for(REFUSING_MAX + 2 * executor.testbed.loading_time(), others, |client| promote(client, id)).await;
     actions.push(action(member, MembershipChange::Promote, &promoted));
     promoted.map(|()| effects.push(FaultEffect::MemberReplaced { member, id }))
 }

@@ -18,7 +18,10 @@ use crate::testbed::{Capabilities, Capability, MissingCapability};
 const RECOVERY_MARGIN: Duration = Duration::from_secs(1);
 
 /// The shortest time between random faults, also when the scenario allows less. It bounds their number.
-const GAP_MIN: Duration = Duration::from_millis(100);
+pub(super) const GAP_MIN: Duration = Duration::from_millis(100);
+
+/// A run has to inject the random faults that are due within this time. Later ones only count if the load lasts until they are due.
+const REQUIRED_TIME: Duration = Duration::from_secs(60);
 
 /// What breaks in a run, in the order in which it is due.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -27,6 +30,9 @@ pub struct Plan {
     pub faults: Vec<PlannedFault>,
     /// How many of them, the last ones, come only while the timetable before them lasts: none of them is due once it is over.
     pub accompanying: usize,
+    /// How many of them, the last ones, are random faults late in a long load. Like the accompanying ones, they enter the record only
+    /// when they are due, so a run that is stopped early does not lack thousands of faults.
+    pub late: usize,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -63,8 +69,9 @@ impl Plan {
     /// at the same moment, those of the timetable come first.
     pub fn generate(timetable: &[ScheduledFault], random: Option<&RandomFaults>, load: Span, seed: u64) -> Self {
         let mut faults = in_sequence(timetable);
+        let required_until = faults.iter().map(|fault| fault.due).fold(REQUIRED_TIME, Duration::max);
         faults.extend(random.iter().flat_map(|random| generate_random(random, load, seed)));
-        Self { faults: sorted(&faults), accompanying: 0 }
+        Self { faults: sorted(&faults), accompanying: 0, late: faults.iter().filter(|fault| fault.due > required_until).count() }
     }
 
     /// The same for a load that ends with its timetable: random faults stand behind all others, for the number of those that are
@@ -72,7 +79,7 @@ impl Plan {
     pub fn generate_for_timetable(timetable: &[ScheduledFault], random: Option<&RandomFaults>, load: Span, seed: u64) -> Self {
         let mut faults = sorted(&in_sequence(timetable));
         faults.extend(random.iter().flat_map(|random| generate_random(random, load, seed)));
-        Self { accompanying: faults.len() - timetable.len(), faults }
+        Self { accompanying: faults.len() - timetable.len(), late: 0, faults }
     }
 
     /// Whether every fault can be injected on a testbed.
@@ -320,5 +327,24 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn only_random_faults_after_the_first_minute_and_after_the_timetable_are_late() {
+        let kill = kill(Span::seconds(1));
+        let (every, none) = (Span::seconds(10), Span::default());
+        let random = RandomFaults {
+            every_min: every,
+            every_max: every,
+            pool: vec![kill.clone()],
+            from: none,
+            calm_before_end: none,
+            overlap: false,
+        };
+        let required = |timetable: &[ScheduledFault]| {
+            let plan = Plan::generate(timetable, Some(&random), Span::seconds(86_400), 1);
+            plan.faults.len() - plan.late
+        };
+        assert_eq!((required(&[]), required(&[ScheduledFault::at(Span::seconds(200), kill)])), (6, 21));
     }
 }

@@ -54,7 +54,7 @@ impl Fault for SaveSnapshot {
             // A restore that is due meanwhile waits for this lock.
             let mut backup = executor.testbed.backup.lock().await;
             let began = Instant::now();
-            let saved = async { Ok(executor.testbed.member(member)?.save_snapshot().await?) }.await;
+            let saved = async { Ok(executor.testbed.member(member)?.save_snapshot(executor.testbed.loading_time()).await?) }.await;
             let actions = vec![action(member, RecoveryStep::SaveSnapshot, &saved)];
             let Ok((path, revisions, bytes)) = saved else { return Err(actions) };
             *backup = Some(Backup { path, revisions });
@@ -80,7 +80,8 @@ pub struct Restore {
 impl Fault for Restore {
     fn check(&self, scope: &Scope<'_>) -> Checked {
         if self.bump_revision > BUMP_MAX {
-            let problem = Problem::new(scope.at("bump_revision"), format!("is more than {BUMP_MAX}"));
+            let problem =
+                Problem::new(scope.at("bump_revision"), format!("is more than {BUMP_MAX}")).range(format!("0 to 2^{}", BUMP_MAX.ilog2()));
             return Err(problem.help("1_000_000_000 is enough for a week of 1,500 writes per second"));
         }
         scope.pause("after", self.after)
@@ -204,7 +205,7 @@ async fn rebuild_from(
     }
     // An operator shuts it down cleanly. A kill could lose its latest commit index, which etcd does not sync.
     healing.actions.extend(of_running(vec![executor.shut_down(survivor).await]));
-    let kept = async { Ok(executor.testbed.member(survivor)?.force_new_cluster().await?) }.await;
+    let kept = async { Ok(executor.testbed.member(survivor)?.force_new_cluster(executor.testbed.loading_time()).await?) }.await;
     healing.actions.push(action(survivor, RecoveryStep::ForceNewCluster, &kept));
     let kept = kept?;
     // A newer snapshot would bring back writes that are reported as lost now.

@@ -5,9 +5,11 @@ use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, Problem, span, span_or_none, within_load};
 use ticketcd_base::settings::units::{Span, Target};
+use ticketcd_history::quantity::count;
 use ticketcd_history::restore::RESTORES_MAX;
 
 use super::Inject;
+use super::plan::GAP_MIN;
 use crate::protocol::trigger::{Trigger, TriggerEvent};
 
 /// A scheduled fault.
@@ -51,7 +53,7 @@ impl ScheduledFault {
 pub struct RandomFaults {
     /// Shortest time from one fault to the next.
     pub every_min: Span,
-    /// Longest time from one fault to the next.
+    /// Longest time from one fault to the next. Together with `every_min`, it must not lead to more than 250,000 faults.
     pub every_max: Span,
     /// The faults to sample from, each with equal probability. A fault is injected exactly as you write it here.
     pub pool: Vec<Inject>,
@@ -132,10 +134,12 @@ fn check_trigger(trigger: &Trigger, scope: &Scope<'_>) -> Checked {
         scope.target(key, member)?;
     }
     if trigger.nth == 0 {
-        return Err(Problem::new(scope.at("nth"), "is 0, and events are counted from 1"));
+        return Err(Problem::new(scope.at("nth"), "is 0, and events are counted from 1").range("at least 1"));
     }
     if let Some(nth_max) = trigger.nth_max.filter(|nth_max| *nth_max < trigger.nth) {
-        return Err(Problem::new(scope.at("nth_max"), format!("{nth_max} is less than `nth`, which is {}", trigger.nth)));
+        return Err(
+            Problem::new(scope.at("nth_max"), format!("{nth_max} is less than `nth`, which is {}", trigger.nth)).range("at least `nth`")
+        );
     }
     match (&trigger.event, trigger.to) {
         (TriggerEvent::Send(_), Some(to @ Target::Member(_))) if to == trigger.member => {
@@ -156,10 +160,14 @@ pub fn check_random(random: &RandomFaults, load: Span, members: u8) -> Checked {
         let message = format!("{} is more than `every_max`, which is {}", random.every_min, random.every_max);
         return Err(Problem::new("random_faults.every_min", message));
     }
+    if ((random.every_min.0 + random.every_max.0) / 2).max(GAP_MIN) * limits::RANDOM_FAULTS_MAX < load.0 {
+        let message = format!("a load of {load} would have more than {} faults", count(limits::RANDOM_FAULTS_MAX.into()));
+        return Err(Problem::new("random_faults.every_max", message).help("leave more time between faults, or shorten the load"));
+    }
     within_load("random_faults.from", random.from, load)?;
     if random.from.0 + random.calm_before_end.0 >= load.0 {
         let message = format!("{} leaves no time for a fault in a load that lasts {load}", random.calm_before_end);
-        return Err(Problem::new("random_faults.calm_before_end", message));
+        return Err(Problem::new("random_faults.calm_before_end", message).range("below `load.duration` minus `from`"));
     }
     if random.pool.is_empty() {
         return Err(Problem::new("random_faults.pool", "is empty, so there is nothing to choose from"));

@@ -52,6 +52,15 @@ pub struct Destination<'cluster> {
     pub flags: &'cluster [String],
 }
 
+/// How much longer a member may take to start on a database of this size: etcd reads every revision to build its index.
+pub(crate) fn loading_time(bytes: u64) -> Duration {
+    /// More than twice what was measured on a busy machine.
+    const SECONDS_PER_GIB: u64 = 30;
+    /// A member that reports an absurd size must not make a run wait for ever.
+    const BYTES_MAX: u64 = 100 << 30;
+    Duration::from_secs((bytes.min(BYTES_MAX) * SECONDS_PER_GIB) >> 30)
+}
+
 /// A snapshot that was checked, and that members can begin with.
 #[derive(Debug)]
 pub struct Snapshot {
@@ -66,7 +75,7 @@ pub struct Snapshot {
     /// What was found, and what of it the members do not get, as lines for the user.
     pub remarks: Vec<String>,
     /// The size of the database.
-    bytes: u64,
+    pub(crate) bytes: u64,
     /// A copy of it without a name, which lasts as long as it is open.
     _database: File,
     /// Where `etcdutl` can open that copy.
@@ -114,11 +123,9 @@ impl Snapshot {
         quota_of(flags).is_none().then(|| format!("{QUOTA}{}", LEAST.max(self.bytes.saturating_mul(2))))
     }
 
-    /// How much longer than on an empty database a member may take to start: etcd reads every revision to build its index.
+    /// How much longer than on an empty database a member may take to start.
     pub fn loading_time(&self) -> Duration {
-        /// More than twice what was measured on a busy machine.
-        const SECONDS_PER_GIB: u64 = 30;
-        Duration::from_secs(self.bytes.saturating_mul(SECONDS_PER_GIB) >> 30)
+        loading_time(self.bytes)
     }
 
     /// Makes the data directory of a member.

@@ -3,6 +3,8 @@
 use std::fs::File;
 use std::io::{Read, Seek as _, Write as _};
 
+use ticketcd_base::platform;
+
 use super::Problem;
 use super::progress::Progress;
 
@@ -18,10 +20,7 @@ pub(super) struct Room {
 
 impl Room {
     pub(super) fn in_temporary_directory() -> Result<Self, Problem> {
-        let disk = nix::sys::statvfs::statvfs(&std::env::temp_dir()).map_err(|errno| Problem::Unwritable(errno.into()))?;
-        #[allow(clippy::useless_conversion, reason = "it has 32 bits on macOS")]
-        let blocks = u64::from(disk.blocks_available());
-        Ok(Self { free: blocks.saturating_mul(disk.fragment_size()), needed: SPARE_BYTES })
+        Ok(Self { free: platform::free_disk_bytes(&std::env::temp_dir()).map_err(Problem::Unwritable)?, needed: SPARE_BYTES })
     }
 
     pub(super) fn of(bytes: u64) -> Self {

@@ -26,7 +26,7 @@ mod settings;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -66,7 +66,8 @@ pub struct Testbed {
     capabilities: Capabilities,
     /// Whether members are still to demand a user of clients, once they are healthy.
     demands_user: AtomicBool,
-    loading_time: Duration,
+    /// The largest database that a member has had.
+    database_bytes: AtomicU64,
     /// The member that is removed from the cluster while it runs.
     pub(crate) leaving: watch::Sender<Option<MemberIndex>>,
     /// The newest snapshot that was saved of the cluster.
@@ -95,7 +96,7 @@ pub struct Access {
 
 impl Access {
     /// A client of the member, with this many connections; connecting itself is lazy.
-    pub async fn connect(&self, channels: u8) -> Result<Client, ClientError> {
+    pub async fn connect(&self, channels: u16) -> Result<Client, ClientError> {
         Client::connect(&self.endpoint, &self.security, channels).await
     }
 }
@@ -108,7 +109,7 @@ impl Testbed {
             links,
             capabilities,
             demands_user: AtomicBool::new(false),
-            loading_time: Duration::ZERO,
+            database_bytes: AtomicU64::new(0),
             leaving: watch::Sender::new(None),
             backup: tokio::sync::Mutex::default(),
             _proxies: Vec::new(),
@@ -123,7 +124,12 @@ impl Testbed {
 
     /// What is added to every wait for a member's health, because it has a large database to load.
     pub fn loading_time(&self) -> Duration {
-        self.loading_time
+        crate::snapshot::loading_time(self.database_bytes.load(Ordering::Relaxed))
+    }
+
+    /// Makes [`Self::loading_time`] allow for a database of this size.
+    pub fn note_database_size(&self, bytes: u64) {
+        self.database_bytes.fetch_max(bytes, Ordering::Relaxed);
     }
 
     /// The positions of all members, running or not.
@@ -164,7 +170,7 @@ impl Testbed {
     ///
     /// # Errors
     /// When a client cannot be made; connecting itself is lazy.
-    pub async fn clients(&self, route: Route, channels: u8) -> Result<Vec<Client>, ClientError> {
+    pub async fn clients(&self, route: Route, channels: u16) -> Result<Vec<Client>, ClientError> {
         let mut clients = Vec::new();
         for access in self.members().filter_map(|member| self.access(member, route).ok()) {
             clients.push(access.connect(channels).await?);
@@ -187,7 +193,7 @@ impl Testbed {
     /// # Errors
     /// When a member ends meanwhile, or the time is over.
     pub async fn await_healthy(&self, timeout: Duration) -> Result<(), TestbedError> {
-        health::await_healthy(&self.members, timeout + self.loading_time).await?;
+        health::await_healthy(&self.members, timeout + self.loading_time()).await?;
         self.demand_user().await
     }
 
@@ -212,7 +218,7 @@ impl Testbed {
     /// # Errors
     /// When it ends meanwhile, or the time is over.
     pub async fn await_member_healthy(&self, member: MemberIndex, timeout: Duration) -> Result<(), TestbedError> {
-        health::await_healthy(&[self.member(member)?], timeout + self.loading_time).await
+        health::await_healthy(&[self.member(member)?], timeout + self.loading_time()).await
     }
 
     /// Waits until a member's process is not running, and returns which. Waits for ever on a testbed that cannot know.

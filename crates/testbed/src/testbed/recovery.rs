@@ -48,11 +48,11 @@ impl Testbed {
 
 impl Member {
     /// Saves the member's snapshot beside its data. Returns the file, its revisions and its size in bytes.
-    pub(crate) async fn save_snapshot(&self) -> Result<(PathBuf, Revisions, u64), TestbedError> {
+    pub(crate) async fn save_snapshot(&self, loading_time: Duration) -> Result<(PathBuf, Revisions, u64), TestbedError> {
         let path = self.runner.recovery()?.snapshot_path();
         // The previous snapshot stays usable if this one fails.
         let partial = path.with_extension("part");
-        let saved = async { self.harness.connect(1).await?.save_snapshot(&partial, TIMEOUT).await };
+        let saved = async { self.harness.connect(1).await?.save_snapshot(&partial, TIMEOUT + 2 * loading_time).await };
         let bytes = saved.await.map_err(|error| failed("save a snapshot", &error))?;
         let read = move || {
             let revisions = read_snapshot(&partial)?;
@@ -85,7 +85,7 @@ impl Member {
 
     /// Runs the member once with `--force-new-cluster`, and returns the revision that it kept. Meanwhile it listens where no client finds
     /// it, because a single write would hide that revision.
-    pub(crate) async fn force_new_cluster(&self) -> Result<Revision, TestbedError> {
+    pub(crate) async fn force_new_cluster(&self, loading_time: Duration) -> Result<Revision, TestbedError> {
         let recovery = self.runner.recovery()?;
         let client = Client::connect_lazily(&recovery.private_endpoint(), &self.harness.security).await;
         let client = client.map_err(|error| failed("connect to the survivor", &error))?;
@@ -104,7 +104,7 @@ impl Member {
             }
         };
         let kept = tokio::select! {
-            kept = tokio::time::timeout(TIMEOUT, read) => kept.map_err(|_| failed("read its revision", &"it did not respond")),
+            kept = tokio::time::timeout(TIMEOUT + loading_time, read) => kept.map_err(|_| failed("read its revision", &"it did not respond")),
             () = self.await_exit() => return Err(failed("start it", &"it exited; see its log")),
         };
         drop(client);

@@ -1,5 +1,6 @@
 //! Linux: `prctl`, `/proc`, control groups and mounts.
 
+mod cgroup;
 mod proc;
 mod sock_diag;
 mod sockets;
@@ -100,7 +101,7 @@ impl Platform for Linux {
 
     fn available_bytes(&self) -> Option<u64> {
         let of_machine = proc::bytes_of("MemAvailable:", &fs::read_to_string("/proc/meminfo").ok()?)?;
-        let of_group = fs::read_to_string("/sys/fs/cgroup/memory.max").ok().and_then(|text| text.trim().parse().ok());
+        let of_group = cgroup::available_bytes(Path::new("/sys/fs/cgroup"), &fs::read_to_string("/proc/self/cgroup").unwrap_or_default());
         Some(of_machine.min(of_group.unwrap_or(u64::MAX)))
     }
 

@@ -378,9 +378,6 @@ impl WatchManager {
         };
         let is_token_refused = body.rejection().is_some_and(is_watch_token_refused);
         let is_compacted = matches!(body, WatchBody::Cancelled { compact_revision: 1.., .. });
-        if let WatchBody::Events(events) = &body {
-            self.sink.await_room_for(events.iter().map(|event| size_of_val(event) + event.kv.key.len() + event.kv.value.len()).sum()).await;
-        }
         let Some((event, cancelled)) = self.streams[index].receive(id, at, revision, body) else { return };
         // A rejected watch is dropped after this, so that the failure of its operation follows its cause in the record.
         self.sink.record(event).await;

@@ -30,6 +30,7 @@ use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};
 use ticketcd_history::fault::FaultEffect;
 use ticketcd_history::member::LOG_CUT;
+use ticketcd_history::member_log::{CORRUPTION_WORDS, is_routine};
 use ticketcd_history::run_file::{self, MEMBER_LOG_BYTES_MAX};
 use ticketcd_history::run_info::MemberInfo;
 use ticketcd_history::{MemberIndex, Nanos, Revision};
@@ -98,20 +99,6 @@ const LINE_BYTES_MAX: usize = 64 * 1024;
 
 /// How many lines are shown of a member that exited or did not start.
 const LAST_LINES: usize = 3;
-
-/// Messages of etcd about corrupt data, at level warning or above.
-const CORRUPTION_WORDS: [&str; 9] = [
-    // `etcdserver/corrupt.go` of 3.6 and 3.7.
-    "Detected compaction hash mismatch",
-    "same compact revision then hashes must match",
-    "\"alarm\":\"CORRUPT\"",
-    "alarm:CORRUPT",
-    "data corruption",
-    "data inconsistency",
-    "found hash mismatch",
-    "failed to find revision pair",
-    "crc mismatch",
-];
 
 /// The warning of `loadSnap` in etcd's snap/snapshotter.go. The log refers to a snapshot file only once that is synced.
 const UNREADABLE_SNAPSHOT: &str = "\"failed to read a snap file\"";
@@ -315,6 +302,7 @@ impl<'run> Scan<'run> {
                 trace &= parsed.level.is_empty();
                 continue;
             };
+            debug_assert!(!is_routine(&text) || parsed.level.is_empty(), "a long log would not keep this line: {text}");
             // A panic that etcd logs is followed by Go's own message: it counts once.
             let is_again = text.contains(LOGGED_AGAIN)
                 && last_panic.zip(at).is_some_and(|(last, now)| now.saturating_sub(last) <= LOGGED_AGAIN_WITHIN);

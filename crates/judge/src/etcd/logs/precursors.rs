@@ -7,6 +7,7 @@ use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::key_space::KeyRange;
 use ticketcd_history::event::{MemberChange, MemberEvent};
 use ticketcd_history::member::ProcessExit;
+use ticketcd_history::member_log::{STARTING, STOPPING};
 use ticketcd_history::request::{Request, Response, ResponseBody, TxnOp, executed};
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
@@ -20,10 +21,6 @@ const AHEAD_OF_COMMIT: &str = "must be <= WAL.HardState.commit";
 const SNAPSHOT_ASSERTION: &str = "isn't equal to snapshot index";
 
 const NIL_POINTER: &str = "panic: runtime error: invalid memory address or nil pointer dereference";
-
-/// A member shuts down because it was removed, or for a signal.
-const STOPPING: [&str; 2] = [r#""msg":"server error""#, r#""msg":"received signal; shutting down""#];
-const STARTING: &str = r#""msg":"starting an etcd server""#;
 
 const SIGKILL: i32 = 9;
 /// A container reports 128 and the signal.

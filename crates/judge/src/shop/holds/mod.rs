@@ -135,7 +135,7 @@ impl Check for Holds {
         match observation {
             Observation::Revision(revision) => self.revision(revision),
             Observation::Event(Event::Invalid(_)) => self.was_stopped = true,
-            Observation::Event(Event::Ended(ended)) => self.was_stopped |= ended.interrupted,
+            Observation::Event(Event::Ended(ended)) => self.was_stopped |= ended.is_cut_short(),
             Observation::Call(invoke, returned) if matches!(invoke.purpose, Purpose::Release | Purpose::Settle) => {
                 let responded = returned.is_some_and(|returned| matches!(returned.outcome, CallOutcome::Ok(_)));
                 self.release_failed = !responded;

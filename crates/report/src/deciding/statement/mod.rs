@@ -147,8 +147,9 @@ impl fmt::Display for Statement<'_> {
                 trouble(fault)
             ),
             Self::NothingCompleted(stopped) => {
-                let advice = match stopped {
-                    Some(_) => {
+                let advice: &str = match stopped {
+                    Some(LoadStopped::Shortage(shortage)) => &format!("The run was stopped, because {shortage}. {}", shortage.advice()),
+                    Some(LoadStopped::NearQuota { .. }) => {
                         "The load was stopped before the database could reach its quota, so write less or use a shorter load.warm_up."
                     }
                     None => "Check the members' logs, or use a longer load.duration.",

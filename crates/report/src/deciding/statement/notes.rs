@@ -75,6 +75,9 @@ impl fmt::Display for Note<'_> {
                      {quota} quota."
                 )
             }
+            Self::StoppedEarly(LoadStopped::Shortage(shortage)) => {
+                write!(out, "The load was stopped early, because {shortage}. The verdict covers the load until then. {}", shortage.advice())
+            }
             Self::TokensRenewed(tokens) => write!(
                 out,
                 "{} had to be renewed during the run, because members rejected tokens that had expired or been revoked.",

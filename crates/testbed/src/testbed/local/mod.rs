@@ -234,7 +234,7 @@ pub async fn start(options: LocalOptions, sink: Sink) -> Result<Testbed, Testbed
     }
     Ok(Testbed {
         demands_user: cluster.auth.into(),
-        loading_time: snapshot.map(|snapshot| snapshot.loading_time()).unwrap_or_default(),
+        database_bytes: snapshot.map_or(0, |snapshot| snapshot.bytes).into(),
         _proxies: peer_proxies.into_iter().chain(client_proxies).collect(),
         cleaners: Mutex::new(cleaners),
         ..Testbed::new(members, links, capabilities(&cluster))

@@ -1,0 +1,32 @@
+//! Which lines of a member's log matter to a result. The check `logs` looks for them, and a log that has grown large keeps little else.
+
+/// Messages of etcd about corrupt data, at level warning or above.
+pub const CORRUPTION_WORDS: [&str; 9] = [
+    // `etcdserver/corrupt.go` of 3.6 and 3.7.
+    "Detected compaction hash mismatch",
+    "same compact revision then hashes must match",
+    "\"alarm\":\"CORRUPT\"",
+    "alarm:CORRUPT",
+    "data corruption",
+    "data inconsistency",
+    "found hash mismatch",
+    "failed to find revision pair",
+    "crc mismatch",
+];
+
+/// A member shuts down because it was removed, or for a signal.
+pub const STOPPING: [&str; 2] = [r#""msg":"server error""#, r#""msg":"received signal; shutting down""#];
+pub const STARTING: &str = r#""msg":"starting an etcd server""#;
+
+/// A defragmentation whose end is missing from the log would count as interrupted.
+const DEFRAGMENTATION: &str = "defragment";
+
+/// The levels of messages after which a member carries on.
+const ROUTINE_LEVELS: [&str; 4] = ["debug", "info", "warn", "error"];
+
+/// Whether a line is certain to mean nothing to the checks. A line in any format but etcd's JSON, such as a stack trace, may matter.
+pub fn is_routine(line: &str) -> bool {
+    let level = line.strip_prefix(r#"{"level":""#).and_then(|rest| rest.split_once('"'));
+    let mut notable = CORRUPTION_WORDS.iter().chain(&STOPPING).chain(&[STARTING, DEFRAGMENTATION]);
+    level.is_some_and(|(level, _)| ROUTINE_LEVELS.contains(&level)) && line.ends_with('}') && !notable.any(|words| line.contains(words))
+}
