@@ -26,6 +26,9 @@ const CALIBRATION: Duration = Duration::from_secs(3);
 /// audited, restarted and audited again, and the history is checked. A run with much data takes longer.
 const END: Duration = Duration::from_secs(22);
 
+/// How much of that is for the data of an ordinary short run.
+const DATA_IN_END: Duration = Duration::from_secs(6);
+
 /// A shorter load shows nothing.
 const LOAD_MIN: Duration = Duration::from_secs(5);
 
@@ -92,7 +95,7 @@ impl Scenario {
         let (initial, factor) = (self.volume(0.0, Duration::ZERO), self.time_factor());
         let seeding = initial.keys / KEYS_PER_SECOND + initial.written_bytes / BYTES_PER_SECOND;
         let finishing = self.volume(self.fixed_rate().unwrap_or(0.0), self.load.warm_up.0 + load).finishing_time();
-        let of_data = Duration::from_secs((seeding + finishing.as_secs_f64()).round().max(1.0) as u64);
+        let of_data = Duration::from_secs((seeding + finishing.saturating_sub(DATA_IN_END).as_secs_f64()).round().max(1.0) as u64);
         let calibration = if self.load.arrivals.has_share() { CALIBRATION } else { Duration::ZERO };
         START + calibration + factor.times(self.load.warm_up).0 + factor.times(Span(load)).0 + END + of_data
     }
