@@ -1,14 +1,17 @@
 //! Keys and values as etcd sees them: bytes, shared rather than copied.
 
+use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::spill::Block;
 
 /// The bytes of a key or a value.
 ///
@@ -31,6 +34,20 @@ enum Bytes {
     Part { buffer: Arc<Vec<u8>>, start: u32, length: u32 },
     /// Bytes of its own, which clones share.
     Whole(Arc<[u8]>),
+    /// Bytes on disk, which clones share.
+    Spilled(Arc<Spilled>),
+}
+
+struct Spilled {
+    block: Block,
+    loaded: OnceLock<Box<[u8]>>,
+}
+
+impl Spilled {
+    #[cold]
+    fn load(&self) -> &[u8] {
+        self.loaded.get_or_init(|| self.block.read().into())
+    }
 }
 
 /// Events are moved several times before they are checked, and most of their fields are blobs.
@@ -79,6 +96,30 @@ impl Blob {
         start.and_then(|start| Self::part(buffer, start..start + part.len())).unwrap_or_else(|| part.into())
     }
 
+    /// An equal blob whose bytes are in the [temporary file](crate::spill). Comparing or hashing it reads them each time.
+    pub fn spill(&self) -> Self {
+        Self(Bytes::Spilled(Arc::new(Spilled { block: Block::new(&self.read()), loaded: OnceLock::new() })))
+    }
+
+    #[inline]
+    pub fn is_spilled(&self) -> bool {
+        matches!(self.0, Bytes::Spilled(_))
+    }
+
+    /// The bytes. Unlike [`Self::as_bytes`], this does not bring a spilled blob back into memory for good.
+    #[inline]
+    pub fn read(&self) -> Cow<'_, [u8]> {
+        match &self.0 {
+            Bytes::Spilled(spilled) => spilled.block.read().into(),
+            _ => self.as_bytes().into(),
+        }
+    }
+
+    #[cold]
+    fn cmp_spilled(&self, other: &Self) -> Ordering {
+        self.read().cmp(&other.read())
+    }
+
     #[inline]
     pub fn as_bytes(&self) -> &[u8] {
         match &self.0 {
@@ -88,6 +129,7 @@ impl Blob {
                 buffer.get(start..start + *length as usize).unwrap_or_default()
             }
             Bytes::Whole(bytes) => bytes,
+            Bytes::Spilled(spilled) => spilled.load(),
         }
     }
 
@@ -98,7 +140,7 @@ impl Blob {
 
     /// The bytes as text for a person to read.
     pub fn to_text(&self) -> String {
-        String::from_utf8_lossy(self.as_bytes()).into_owned()
+        String::from_utf8_lossy(&self.read()).into_owned()
     }
 
     /// Whether there are no bytes.
@@ -113,6 +155,7 @@ impl Blob {
             Bytes::Short { length, .. } => usize::from(*length),
             Bytes::Part { length, .. } => *length as usize,
             Bytes::Whole(bytes) => bytes.len(),
+            Bytes::Spilled(spilled) => spilled.block.len(),
         }
     }
 }
@@ -131,6 +174,7 @@ impl Clone for Blob {
             Bytes::Short { length, bytes } => Self(Bytes::Short { length: *length, bytes: *bytes }),
             Bytes::Part { .. } => Self(Bytes::Whole(self.as_bytes().into())),
             Bytes::Whole(bytes) => Self(Bytes::Whole(Arc::clone(bytes))),
+            Bytes::Spilled(spilled) => Self(Bytes::Spilled(Arc::clone(spilled))),
         }
     }
 }
@@ -142,6 +186,7 @@ impl PartialEq for Blob {
             (Bytes::Short { length, bytes }, Bytes::Short { length: other_length, bytes: other }) => {
                 length == other_length && common_prefix(bytes, other) >= usize::from(*length)
             }
+            (Bytes::Spilled(_), _) | (_, Bytes::Spilled(_)) => self.len() == other.len() && self.cmp_spilled(other).is_eq(),
             _ => self.as_bytes() == other.as_bytes(),
         }
     }
@@ -168,7 +213,7 @@ impl PartialOrd for Blob {
 
 impl Ord for Blob {
     fn cmp(&self, other: &Self) -> Ordering {
-        self.as_bytes().cmp(other.as_bytes())
+        if self.is_spilled() || other.is_spilled() { self.cmp_spilled(other) } else { self.as_bytes().cmp(other.as_bytes()) }
     }
 }
 
@@ -176,7 +221,7 @@ impl Ord for Blob {
 impl Hash for Blob {
     #[inline]
     fn hash<State: Hasher>(&self, state: &mut State) {
-        self.as_bytes().hash(state);
+        if self.is_spilled() { self.read().hash(state) } else { self.as_bytes().hash(state) }
     }
 }
 
@@ -261,6 +306,18 @@ impl<'de> Deserialize<'de> for Blob {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_spilled_blob_is_compared_and_hashed_without_staying_in_memory() {
+        use std::hash::BuildHasher as _;
+        let [low, high] = ["a", "b"].map(|last| Blob::from("x".repeat(1_000) + last));
+        let spilled = low.spill();
+        assert_eq!((&spilled, spilled.cmp(&high), high.cmp(&spilled)), (&low, Ordering::Less, Ordering::Greater));
+        assert_ne!(spilled, high.spill());
+        assert_eq!(rustc_hash::FxBuildHasher.hash_one(&spilled), rustc_hash::FxBuildHasher.hash_one(&low));
+        assert!(matches!(&spilled.0, Bytes::Spilled(spilled) if spilled.loaded.get().is_none()));
+        assert_eq!(spilled.as_bytes(), low.as_bytes());
+    }
 
     #[test]
     fn a_buffer_has_no_part_beyond_its_end() {

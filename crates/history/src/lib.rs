@@ -60,6 +60,8 @@ pub mod run_info;
 pub mod shortage;
 pub mod snapshot;
 pub mod spares;
+pub mod spill;
+pub mod spool;
 pub mod store;
 pub mod text;
 pub mod watch;
