@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use itertools::Itertools;
 use ticketcd_client::etcd::Client;
-use ticketcd_client::etcd::audit::{audit, audit_under_prefix};
+use ticketcd_client::etcd::audit::{Paging, audit, audit_under_prefix};
 use ticketcd_client::etcd::barrier::barrier;
 use ticketcd_client::etcd::maintainer::Maintainer;
 use ticketcd_client::record::outstanding::{GivenUp, LastWrite};
@@ -86,15 +86,16 @@ async fn settle_and_audit(context: &RunContext<'_>, opened: Option<&OpenShop>) -
     context.close_watches(0, Duration::ZERO).await;
     context.enter(Phase::Audit).await;
     warn("the keys of the snapshot were not read again", context.read_snapshot(SnapshotStage::After).await);
+    let paging = Paging::new(context.collectors.largest_bytes());
     if !context.testbed.capabilities().owns_key_space {
-        audit_under_prefix(context.setup.keys.prefix(), &context.direct, &context.sink).await;
+        audit_under_prefix(context.setup.keys.prefix(), &context.direct, &paging, &context.sink).await;
         return Ok(());
     }
-    audit(AuditStage::Healed, &context.direct, &context.sink).await;
+    audit(AuditStage::Healed, &context.direct, &paging, &context.sink).await;
     if context.testbed.capabilities().restarts_for_audit {
         restart_all(context).await?;
         warn("after restarting all members", catch_up(context).await);
-        audit(AuditStage::Restarted, &context.direct, &context.sink).await;
+        audit(AuditStage::Restarted, &context.direct, &paging, &context.sink).await;
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ticketcd_client::etcd::audit::audit;
+use ticketcd_client::etcd::audit::{Paging, audit};
 use ticketcd_client::etcd::barrier::barrier;
 use ticketcd_client::etcd::{Client, Collectors, Endpoint, Security};
 use ticketcd_history::annotation::Purpose;
@@ -235,7 +235,9 @@ async fn an_audit_reads_every_page_of_a_member_at_rest_and_has_equal_ones_side_b
     let keys = Keyspace::new("p/");
     let revision = barrier(&clients, &sink, &keys, "drain", TIMEOUT).await.unwrap();
     // As if there were two members.
-    audit(AuditStage::Healed, &[clients[0].clone(), clients[0].clone()], &sink).await;
+    let paging = Paging::default();
+    audit(AuditStage::Healed, &[clients[0].clone(), clients[0].clone()], &paging, &sink).await;
+    assert_eq!(paging.progress(), (2_202, 2_202));
     member.kill();
     let failed = barrier(&clients, &sink, &keys, "dead", Duration::from_millis(300)).await.unwrap_err();
     assert_eq!(failed.not_written, [MemberIndex(0)]);

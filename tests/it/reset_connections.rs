@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use etcd_client::{Client, GetOptions};
-use ticketcd_client::etcd::audit::audit_under_prefix;
+use ticketcd_client::etcd::audit::{Paging, audit_under_prefix};
 use ticketcd_client::etcd::{Endpoint, Security};
 use ticketcd_client::record::Sink;
 use ticketcd_history::MemberIndex;
@@ -93,7 +93,7 @@ async fn an_audit_whose_connection_is_reset_is_repeated() {
     let proxy = ResettingProxy::start(url, Arc::clone(&counts)).await;
     let member = ticketcd_client::etcd::Client::connect(&Endpoint::Url(proxy.url.clone()), &Security::default(), 1).await.unwrap();
     let (kept, sink, recorder) = Kept::start();
-    audit_under_prefix("run/", &[member], &sink).await;
+    audit_under_prefix("run/", &[member], &Paging::default(), &sink).await;
     drop(sink);
     recorder.finish().unwrap();
     assert_eq!(counts.resets.load(Ordering::Relaxed), 1);

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use ticketcd::scenario::types::{self, Scenario};
-use ticketcd_client::etcd::audit::audit_under_prefix;
+use ticketcd_client::etcd::audit::{Paging, audit_under_prefix};
 use ticketcd_client::etcd::barrier::barrier;
 use ticketcd_client::etcd::sampler::Sampler;
 use ticketcd_client::etcd::{Client, CollectedRange, Collectors};
@@ -124,7 +124,7 @@ impl Run {
         let last = barrier(clients, &sink, &keys, "r1", PATIENCE).await.unwrap();
         collectors.await_revision(last, PATIENCE).await.unwrap();
         enter(&sink, Phase::Audit).await;
-        audit_under_prefix(prefix, clients, &sink).await;
+        audit_under_prefix(prefix, clients, &Paging::default(), &sink).await;
         collectors.stop().await;
         sampler.stop().await;
         sink.record(Event::Ended(Ended { at: sink.now(), interrupted: false, stopped: None })).await;

@@ -7,7 +7,7 @@
 use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use ticketcd_history::event::Event;
@@ -148,6 +148,7 @@ pub struct Collectors {
     progress: CollectorProgress,
     tasks: Vec<JoinHandle<()>>,
     stop: DropGuard,
+    largest_bytes: Arc<AtomicUsize>,
 }
 
 impl Collectors {
@@ -155,27 +156,44 @@ impl Collectors {
     pub fn start(clients: &[Client], sink: &Sink, collected: impl Into<CollectedRange>) -> Self {
         let collected = collected.into();
         let stop = CancellationToken::new();
+        let largest_bytes = Arc::<AtomicUsize>::default();
         let (mut collectors, mut tasks, compacted) = (Vec::new(), Vec::new(), Arc::<AtomicI64>::default());
         for (member, client) in (0..).map(MemberIndex).zip(clients.iter().cloned()) {
             let progress = watch::Sender::new(0);
             collectors.push(progress.subscribe());
             let (remaining, compacted) = (collected.clone(), Arc::clone(&compacted));
-            let worker = Worker { client, sink: sink.clone(), remaining, responds_to_progress: false, progress, compacted };
+            let largest_bytes = Arc::clone(&largest_bytes);
+            let worker = Worker { client, sink: sink.clone(), remaining, responds_to_progress: false, progress, compacted, largest_bytes };
             tasks.push(tokio::spawn(worker.collect(member, sink.restores(), stop.clone())));
         }
-        Self { progress: CollectorProgress { collectors, compacted }, tasks, stop: stop.drop_guard() }
+        Self { progress: CollectorProgress { collectors, compacted }, tasks, stop: stop.drop_guard(), largest_bytes }
     }
 
     pub fn collector_progress(&self) -> CollectorProgress {
         self.progress.clone()
     }
 
+    /// The size of the largest key-value that was delivered.
+    pub fn largest_bytes(&self) -> usize {
+        self.largest_bytes.load(Ordering::Relaxed)
+    }
+
     /// Waits until every member has delivered the events of `revision`.
     ///
     /// # Errors
-    /// The members that have not, when the time is up.
+    /// The members that have not, once none of them has advanced for `timeout`.
     pub async fn await_revision(&self, revision: Revision, timeout: Duration) -> Result<(), Vec<MemberIndex>> {
-        let deadline = Instant::now() + timeout;
+        loop {
+            let before = self.progress.of_each();
+            let lagging = self.lagging_at(revision, Instant::now() + timeout).await;
+            let after = self.progress.of_each();
+            if lagging.iter().all(|member| after[member.index()] <= before[member.index()]) {
+                return if lagging.is_empty() { Ok(()) } else { Err(lagging) };
+            }
+        }
+    }
+
+    async fn lagging_at(&self, revision: Revision, deadline: Instant) -> Vec<MemberIndex> {
         let mut lagging = Vec::new();
         for (index, mut progress) in self.progress.collectors.iter().cloned().enumerate() {
             let reached = tokio::time::timeout_at(deadline, progress.wait_for(|&seen| seen >= revision)).await;
@@ -183,7 +201,7 @@ impl Collectors {
                 lagging.push(super::member_at(index));
             }
         }
-        if lagging.is_empty() { Ok(()) } else { Err(lagging) }
+        lagging
     }
 
     /// Closes every watch and waits until that is recorded.
@@ -207,6 +225,7 @@ struct Worker {
     progress: watch::Sender<Revision>,
     /// The revision of the last compaction, which a restore changes too.
     compacted: Arc<AtomicI64>,
+    largest_bytes: Arc<AtomicUsize>,
 }
 
 impl Worker {
@@ -281,6 +300,8 @@ impl Worker {
                 WatchBody::Created => {}
                 WatchBody::Progress => self.responds_to_progress = true,
                 WatchBody::Events(events) => {
+                    let largest = events.iter().map(|event| event.kv.key.len() + event.kv.value.len()).max();
+                    self.largest_bytes.fetch_max(largest.unwrap_or(0), Ordering::Relaxed);
                     last_event = super::last_revision(events);
                     *next_revision = (last_event + 1).max(*next_revision);
                 }

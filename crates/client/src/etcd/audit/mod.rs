@@ -1,30 +1,42 @@
 //! The audit: the state and content of each member, read from that member when everything is at rest; on a cluster that others use
 //! too, at one revision.
+//!
+//! Whether a reading counts is known only when it is over, so the pages wait on disk until then. Drop the future to cancel an audit.
 
+mod content;
+mod cursor;
+mod patience;
+
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use itertools::Itertools as _;
 use ticketcd_history::audit::{AuditClosed, AuditFacts, AuditFailure, AuditPage, AuditStage, AuditStatus, MemberList, Occasion};
 use ticketcd_history::event::Event;
-use ticketcd_history::request::{KeyValue, Range};
+use ticketcd_history::request::{Range, RangeResponse};
 use ticketcd_history::snapshot::{KeyState, SnapshotPage, SnapshotStage};
+use ticketcd_history::spool::Spool;
 use ticketcd_history::{Blob, MemberIndex, Nanos, Revision};
 use tokio::time::Instant;
 
+pub use self::content::Paging;
+use self::content::{PageReader, at_revision, read_content};
+use self::cursor::Cursor;
+use self::patience::{ReadError, WAIT_MAX, patiently};
 use super::admission::record_admissions;
+use super::ask_all;
 use super::client::Client;
 use super::client_error::ClientError;
 use super::collector::range_of;
 use super::errors::Cause;
-use super::{ask_all, fit};
 use crate::record::Sink;
 
-const PAGE_KEYS: i64 = 1000;
+const PAGE_KEYS: usize = 1000;
 
-/// A recorded page ends once its keys and values have this many bytes.
-const RECORDED_PAGE_BYTES: usize = 8 << 20;
 /// Attempts to find a member at rest.
 const ATTEMPTS: u32 = 20;
+/// A member that responds gets this many attempts, however long it takes to read.
+const ATTEMPTS_MIN: u32 = 3;
 /// Attempts to find all members at the same applied index.
 const ROUNDS: u32 = 3;
 /// No further attempt begins after this time: each may take as long as a response.
@@ -33,23 +45,23 @@ const ATTEMPTING_MAX: Duration = Duration::from_secs(20);
 const PAUSE: Duration = Duration::from_millis(250);
 /// Longest time for one response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a member may take to reach the common revision, and to be read without a lost response, on a cluster that others use too.
+/// How long a member may take to reach the common revision, or to deliver its next page, on a cluster that others use too.
 const READING_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The content of a member, in pages.
-type Pages = Vec<Vec<KeyValue>>;
-
 /// What was read from a member, and when.
-type Reading = (MemberIndex, (Nanos, Result<(AuditFacts, Pages), AuditFailure>));
+type Reading = (MemberIndex, (Nanos, Result<(AuditFacts, Spool), AuditFailure>));
 
 /// Audits every member, all at once, and records the results. `clients` are in the order of the members. A member that cannot
 /// be audited is recorded with the reason.
-pub async fn audit(stage: AuditStage, clients: &[Client], sink: &Sink) {
+pub async fn audit(stage: AuditStage, clients: &[Client], paging: &Paging, sink: &Sink) {
     let clock = sink.clock();
     let read_all = || {
-        ask_all(clients, |_, client| async move {
-            let outcome = facts(&client).await;
-            (clock.now(), outcome)
+        ask_all(clients, |member, client| {
+            let audited = Audited { stage, member, client, paging: paging.clone() };
+            async move {
+                let outcome = audited.facts().await;
+                (clock.now(), outcome)
+            }
         })
     };
     // These requests go through Raft, so they must be over before a member can be at rest.
@@ -76,12 +88,13 @@ async fn at_one_index<Readings: Future<Output = Vec<Reading>>>(read_all: impl Fn
 /// Reads what is under a prefix from every member, at one revision that all of them have reached, and records the results: on a cluster that
 /// others use too, no member is ever at rest. Nothing else is read. `clients` are in the order of the members. A member that cannot be read
 /// is recorded with the reason.
-pub async fn audit_under_prefix(prefix: &str, clients: &[Client], sink: &Sink) {
+pub async fn audit_under_prefix(prefix: &str, clients: &[Client], paging: &Paging, sink: &Sink) {
     let mut attempts = 1;
     let readings = loop {
         let statuses = ask_all(clients, |_, client| async move { client.status(RESPONSE_TIMEOUT).await });
         let newest = statuses.await.into_iter().filter_map(|(_, status)| Some(status.ok()?.revision)).max().unwrap_or(0);
-        let readings = ask_all(clients, |_, client| facts_at(client, range_of(prefix), newest)).await;
+        let audited = |member, client| Audited { stage: AuditStage::Healed, member, client, paging: paging.clone() };
+        let readings = ask_all(clients, |member, client| audited(member, client).facts_at(range_of(prefix), newest)).await;
         // When the revision was compacted meanwhile, every member must be read at a newer one.
         if attempts >= ATTEMPTS || !readings.iter().any(|(_, read)| read.as_ref().is_err_and(is_compacted)) {
             break readings;
@@ -93,81 +106,97 @@ pub async fn audit_under_prefix(prefix: &str, clients: &[Client], sink: &Sink) {
     record(AuditStage::Healed, readings.collect(), sink).await;
 }
 
-fn no_response(error: &ClientError) -> AuditFailure {
+fn no_response(error: &ReadError) -> AuditFailure {
     AuditFailure::NoResponse { detail: error.to_string() }
 }
 
-fn is_compacted(error: &ClientError) -> bool {
-    error.cause() == Some(Cause::Compacted)
+fn is_compacted(error: &ReadError) -> bool {
+    matches!(error, ReadError::Request(error) if error.cause() == Some(Cause::Compacted))
 }
 
 /// Records what was read from the members. They take turns with their pages, because equal pages next to each other take the space of
 /// one in the history.
 async fn record(stage: AuditStage, readings: Vec<Reading>, sink: &Sink) {
     let mut audits = Vec::new();
-    let mut turns = Vec::new();
+    let mut turns = VecDeque::new();
     for (member, (at, outcome)) in readings {
         let outcome = outcome.map(|(facts, pages)| {
-            let revision = facts.content_revision();
-            turns.extend(pages.into_iter().flat_map(split_large).map(|kvs| AuditPage { stage, member, revision, kvs }).enumerate());
+            turns.push_back(pages.into_events());
             Box::new(facts)
         });
         audits.push(Event::AuditClosed(AuditClosed { stage, member, at, outcome }));
     }
-    turns.sort_by_key(|(turn, _)| *turn);
-    for event in turns.into_iter().map(|(_, page)| Event::AuditPage(page)).chain(audits) {
+    while let Some(mut pages) = turns.pop_front() {
+        if let Some(page) = pages.next() {
+            sink.record(page).await;
+            turns.push_back(pages);
+            // Recording rarely waits, and this thread also carries the members' heartbeats.
+            tokio::task::yield_now().await;
+        }
+    }
+    for event in audits {
         sink.record(event).await;
     }
 }
 
-/// Divides a page of large values, because the size of a recorded event is limited.
-fn split_large(page: Vec<KeyValue>) -> Pages {
-    let mut parts = Vec::new();
-    let (mut part, mut bytes) = (Vec::new(), 0);
-    for kv in page {
-        if bytes >= RECORDED_PAGE_BYTES {
-            parts.push(std::mem::take(&mut part));
-            bytes = 0;
+/// A member that is being audited.
+struct Audited {
+    stage: AuditStage,
+    member: MemberIndex,
+    client: Client,
+    paging: Paging,
+}
+
+impl Audited {
+    /// Repeats until a member was at rest during an attempt. Pages of an attempt that failed are not kept: they would be
+    /// evidence of a state that never existed.
+    async fn facts(&self) -> Result<(AuditFacts, Spool), AuditFailure> {
+        let (began, mut attempts) = (Instant::now(), 0);
+        loop {
+            let failure = match self.attempt_facts().await {
+                Ok((facts, pages)) if facts.before == facts.after => return Ok((facts, pages)),
+                Ok((AuditFacts { before, after, .. }, _)) => AuditFailure::NotAtRest { before, after },
+                Err(error) => no_response(&error),
+            };
+            attempts += 1;
+            let is_owed_another = attempts < ATTEMPTS_MIN && matches!(failure, AuditFailure::NotAtRest { .. });
+            if attempts >= ATTEMPTS || (began.elapsed() > ATTEMPTING_MAX && !is_owed_another) {
+                return Err(failure);
+            }
+            tokio::time::sleep(PAUSE).await;
         }
-        bytes += kv.key.len() + kv.value.len();
-        part.push(kv);
     }
-    parts.push(part);
-    parts
-}
 
-/// Repeats until a member was at rest during an attempt. Pages of an attempt that failed are not kept: they would be
-/// evidence of a state that never existed.
-async fn facts(client: &Client) -> Result<(AuditFacts, Pages), AuditFailure> {
-    let (began, mut attempts) = (Instant::now(), 0);
-    loop {
-        let failure = match attempt_facts(client).await {
-            Ok((facts, pages)) if facts.before == facts.after => return Ok((facts, pages)),
-            Ok((AuditFacts { before, after, .. }, _)) => AuditFailure::NotAtRest { before, after },
-            Err(error) => no_response(&error),
-        };
-        attempts += 1;
-        if attempts >= ATTEMPTS || began.elapsed() > ATTEMPTING_MAX {
-            return Err(failure);
-        }
-        tokio::time::sleep(PAUSE).await;
+    async fn attempt_facts(&self) -> Result<(AuditFacts, Spool), ReadError> {
+        let client = &self.client;
+        let before = status(client).await?;
+        let pages = self.content(range_of(""), before.revision, Duration::ZERO).await?;
+        let leases = client.leases(RESPONSE_TIMEOUT).await?;
+        let listed = client.member_list(RESPONSE_TIMEOUT).await?;
+        let ids = |is_learner| listed.iter().filter(|member| member.is_learner == is_learner).map(|member| member.id).sorted().collect();
+        let members = Some(MemberList { voters: ids(false), learners: ids(true) });
+        let after = status(client).await?;
+        Ok((AuditFacts { before, after, leases, read_at: None, members }, pages))
+    }
+
+    /// What the member has in a range at a revision. Failed requests are repeated: what is between it and this machine may cut a
+    /// connection at any time.
+    async fn facts_at(self, range: Range, revision: Revision) -> Result<(AuditFacts, Spool), ReadError> {
+        let before = position_from(&self.client, revision).await?;
+        let pages = self.content(range, revision, READING_TIMEOUT).await?;
+        let after = position_from(&self.client, 0).await?;
+        Ok((AuditFacts { before, after, leases: Vec::new(), read_at: Some(revision), members: None }, pages))
+    }
+
+    async fn content(&self, range: Range, revision: Revision, retry_for: Duration) -> Result<Spool, ReadError> {
+        let empty = AuditPage { stage: self.stage, member: self.member, revision, kvs: Vec::new() };
+        read_content(&self.client, range, empty, &self.paging, retry_for).await
     }
 }
 
-async fn attempt_facts(client: &Client) -> Result<(AuditFacts, Pages), ClientError> {
-    let before = status(client).await?;
-    let pages = pages(client, range_of(""), before.revision).await?;
-    let leases = client.leases(RESPONSE_TIMEOUT).await?;
-    let listed = client.member_list(RESPONSE_TIMEOUT).await?;
-    let ids = |is_learner| listed.iter().filter(|member| member.is_learner == is_learner).map(|member| member.id).sorted().collect();
-    let members = Some(MemberList { voters: ids(false), learners: ids(true) });
-    let after = status(client).await?;
-    Ok((AuditFacts { before, after, leases, read_at: None, members }, pages))
-}
-
-async fn status(client: &Client) -> Result<AuditStatus, ClientError> {
+async fn status(client: &Client) -> Result<AuditStatus, ReadError> {
     let position = position(client).await?;
-    let hash = client.hash_kv(position.revision, RESPONSE_TIMEOUT).await?;
+    let hash = patiently(client, "HashKV", client.hash_kv(position.revision, WAIT_MAX)).await?;
     Ok(AuditStatus { hash: hash.hash, compact_revision: hash.compact_revision, ..position })
 }
 
@@ -177,25 +206,17 @@ async fn position(client: &Client) -> Result<AuditStatus, ClientError> {
     Ok(AuditStatus { applied_index: status.applied_index, revision: status.revision, hash: 0, compact_revision: 0 })
 }
 
-/// What a member has in a range at a revision. It is read again until nothing fails: what is between it and this machine may cut a
-/// connection at any time.
-async fn facts_at(client: Client, range: Range, revision: Revision) -> Result<(AuditFacts, Pages), ClientError> {
+/// A member's position once it has reached a revision. Failed requests are repeated.
+async fn position_from(client: &Client, revision: Revision) -> Result<AuditStatus, ClientError> {
     let deadline = Instant::now() + READING_TIMEOUT;
     loop {
-        match attempt_facts_at(&client, range.clone(), revision).await {
-            Err(error) if !is_compacted(&error) && Instant::now() < deadline => tokio::time::sleep(PAUSE).await,
-            read => return read,
+        match position(client).await {
+            Ok(position) if position.revision >= revision => return Ok(position),
+            _ if Instant::now() < deadline => tokio::time::sleep(PAUSE).await,
+            Ok(_) => return Err(ClientError::Timeout { endpoint: client.endpoint().clone(), after: READING_TIMEOUT }),
+            Err(error) => return Err(error),
         }
     }
-}
-
-async fn attempt_facts_at(client: &Client, range: Range, revision: Revision) -> Result<(AuditFacts, Pages), ClientError> {
-    let before = position(client).await?;
-    if before.revision < revision {
-        return Err(ClientError::Timeout { endpoint: client.endpoint().clone(), after: READING_TIMEOUT });
-    }
-    let pages = pages(client, range, revision).await?;
-    Ok((AuditFacts { before, after: position(client).await?, leases: Vec::new(), read_at: Some(revision), members: None }, pages))
 }
 
 /// Records every key that is not under the run's prefix, of each member in turn, at one revision: what a cluster had before the run.
@@ -219,11 +240,11 @@ pub async fn read_snapshot(
     }
     for (index, client) in clients.iter().enumerate() {
         for (part, range) in parts(boundaries).enumerate() {
-            let mut pages = PageReader::new(client, range, revision);
-            while let Some(kvs) = pages.next().await? {
+            let mut pages = PageReader::new(client, Cursor::of_small(at_revision(range, revision)));
+            while let Some(RangeResponse { kvs, .. }) = pages.next(RESPONSE_TIMEOUT).await? {
                 let others = kvs.into_iter().filter(|kv| !kv.key.as_bytes().starts_with(prefix.as_bytes()));
                 let keys = others.map(KeyState::from).collect();
-                let is_last = part == boundaries.len() && pages.next.is_none();
+                let is_last = part == boundaries.len() && pages.is_done();
                 let page = SnapshotPage { stage, member: super::member_at(index), at: sink.now(), keys, is_last };
                 sink.record(Event::SnapshotPage(page)).await;
             }
@@ -240,39 +261,6 @@ fn parts(boundaries: &[Blob]) -> impl Iterator<Item = Range> {
     starts.zip(ends).map(|(key, range_end)| Range { key, range_end, ..Range::default() })
 }
 
-/// The member's own content in a range at a revision, in pages.
-async fn pages(client: &Client, range: Range, revision: Revision) -> Result<Pages, ClientError> {
-    let mut reader = PageReader::new(client, range, revision);
-    let mut pages = Vec::new();
-    while let Some(page) = reader.next().await? {
-        pages.push(page);
-    }
-    Ok(pages)
-}
-
-/// Reads a member's own content page by page: serializable reads are served from what it has, without asking others.
-struct PageReader<'client> {
-    client: &'client Client,
-    /// The request for the next page; none behind the last.
-    next: Option<Range>,
-    count_check: fit::Pages,
-}
-
-impl<'client> PageReader<'client> {
-    fn new(client: &'client Client, range: Range, revision: Revision) -> Self {
-        let first = Range { revision, limit: PAGE_KEYS, serializable: true, ..range };
-        Self { client, next: Some(first), count_check: fit::Pages::default() }
-    }
-
-    async fn next(&mut self) -> Result<Option<Vec<KeyValue>>, ClientError> {
-        let Some(range) = self.next.take() else { return Ok(None) };
-        let (_, page) = self.client.fitting_range(&range, RESPONSE_TIMEOUT).await?;
-        self.count_check.take(&page).map_err(|invalid| self.client.invalid(invalid))?;
-        self.next = page.kvs.last().filter(|_| page.more).map(|kv| Range { key: successor(&kv.key), ..range });
-        Ok(Some(page.kvs))
-    }
-}
-
 /// The first key behind a key.
 pub fn successor(key: &Blob) -> Blob {
     [key.as_bytes(), &[0]].concat().into()
@@ -284,19 +272,10 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn a_page_of_large_values_is_recorded_in_parts() {
-        let kv = |bytes| KeyValue { value: vec![0; bytes].into(), ..KeyValue::default() };
-        let lengths = |page| split_large(page).iter().map(Vec::len).collect::<Vec<_>>();
-        assert_eq!(lengths(vec![kv(RECORDED_PAGE_BYTES / 2); 5]), [2, 2, 1]);
-        assert_eq!(lengths(vec![kv(256); 1_000]), [1_000]);
-        assert_eq!(lengths(Vec::new()), [0]);
-    }
-
     fn reading(member: u8, applied_index: u64) -> Reading {
         let status = AuditStatus { applied_index, revision: 1, hash: 0, compact_revision: 0 };
         let facts = AuditFacts { before: status.clone(), after: status, leases: Vec::new(), read_at: None, members: None };
-        (MemberIndex(member), (0, Ok((facts, Vec::new()))))
+        (MemberIndex(member), (0, Ok((facts, Spool::default()))))
     }
 
     #[tokio::test]
