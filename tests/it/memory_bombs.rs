@@ -6,18 +6,23 @@ use std::process::Stdio;
 use std::thread;
 use std::time::Duration;
 
-use ticketcd_history::MemberIndex;
+use ticketcd_history::annotation::Purpose;
 use ticketcd_history::audit::{AuditPage, AuditStage};
+use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Ended, Event};
-use ticketcd_history::request::KeyValue;
+use ticketcd_history::request::{KeyValue, Put, Request, Response, ResponseBody};
 use ticketcd_history::run_dir::RunDir;
+use ticketcd_history::watch::{WatchBatch, WatchBody, WatchEvent, WatchOpened};
 use ticketcd_history::writer::HistoryWriter;
+use ticketcd_history::{Blob, MemberIndex};
 
 use crate::support::ticketcd;
 
 const MIB: u64 = 1 << 20;
 /// What may be allocated between two looks at the memory on a busy machine. Without a limit it would be two gigabytes.
 const SLACK: u64 = 700 * MIB;
+/// The id of the first member of a synthetic run.
+const SYNTHETIC_M1: u64 = 0x1000;
 
 /// The directory of a synthetic run with another history.
 fn run_with(directory: &Path, events: impl Iterator<Item = Event>) -> String {
@@ -84,4 +89,33 @@ fn millions_of_tiny_events_take_no_more_memory_than_a_few() {
     let (code, text, peak) = check(&run, &["--memory", "1GiB"]);
     assert!([1, 2, 4].contains(&code), "{code}: {text}");
     assert!(peak < 300 * MIB, "{} MiB", peak / MIB);
+}
+
+#[test]
+fn a_database_of_large_values_is_checked_in_less_memory_than_its_size() {
+    let value = Blob::from(vec![b'x'; MIB as usize]);
+    let written_and_audited = |revision: i64| {
+        let key = format!("k{revision:03}").into();
+        let kv = KeyValue { key, value: value.clone(), create_revision: revision, mod_revision: revision, version: 1, lease: 0 };
+        let page = AuditPage { stage: AuditStage::Healed, member: MemberIndex(0), revision: 401, kvs: vec![kv.clone()] };
+        let body = WatchBody::Events(vec![WatchEvent::new(false, kv)]);
+        let (id, put) = (
+            CallId { worker: 0, sequence: revision as u32 - 1 },
+            Put { key: page.kvs[0].key.clone(), value: value.clone(), ..Put::default() },
+        );
+        let invoke = Invoke { id, member: MemberIndex(0), sent: 0, purpose: Purpose::Put, orders: Vec::new(), request: Request::Put(put) };
+        let outcome =
+            CallOutcome::Ok(Response { member_id: SYNTHETIC_M1, revision, raft_term: 2, body: ResponseBody::Put { prev_kv: None } });
+        [
+            Event::Invoke(invoke),
+            Event::WatchBatch(WatchBatch { subscription: 0, at: 0, revision, body }),
+            Event::Return(Return { id, done: 1, outcome, retried: false }),
+            Event::AuditPage(page),
+        ]
+    };
+    let opened = Event::WatchOpened(WatchOpened::collector(0, MemberIndex(0), 1, 0));
+    let directory = tempfile::tempdir().unwrap();
+    let run = run_with(directory.path(), [opened].into_iter().chain((2..=401).flat_map(written_and_audited)));
+    let (code, text, _) = check(&run, &["--memory", "400MiB"]);
+    assert!([1, 2, 4].contains(&code), "{code}: {text}");
 }

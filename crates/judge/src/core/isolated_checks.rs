@@ -25,6 +25,11 @@ impl IsolatedChecks {
         Self { checks: checks.into_iter().map(Ok).collect(), subscribers: Default::default() }
     }
 
+    pub(crate) fn append(&mut self, other: Self) {
+        self.checks.extend(other.checks);
+        self.subscribers = Default::default();
+    }
+
     /// Passes an observation to the checks that use it.
     pub(crate) fn observe(&mut self, observation: &Observation<'_>) {
         let kind = observation.kind();

@@ -1,7 +1,7 @@
 //! The content of etcd at each of the most recent revisions. Responses, compares and watches are checked against it.
 //!
 //! Every key has a chain of versions. A replaced version is kept while its replacement is within the last [`WINDOW`] revisions, so memory
-//! is bounded by the existing keys and the recent writes. Values are shared with their events and never copied.
+//! is bounded by the existing keys and the recent writes. Beyond a fixed budget, values are kept on disk.
 //!
 //! One revision may change a key several times, because etcd accepts a transaction that deletes an open-ended range and puts a key in it
 //! (see `checkIntervals` in etcd's `v3rpc/key.go`). The state at a revision is the state after its last event.
@@ -18,6 +18,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::core::excerpt::first_difference;
 use crate::core::galloping::partition_point_from_end;
+use crate::core::spill::{ValueBudget, threshold};
 pub use ticketcd_history::KeyRange;
 use ticketcd_history::request::KeyValue;
 use ticketcd_history::restore::{Bumps, Restore};
@@ -37,6 +38,8 @@ const PREFIXES_MAX: usize = 8;
 /// A sweep visits every key, so it waits for as many changes as there are keys, and for at least this many.
 const CHANGES_PER_SWEEP_MIN: usize = 1 << 16;
 
+const LARGE_KEYS_MIN: usize = threshold(100_000);
+
 /// The key space, at any of the last revisions.
 #[derive(Debug, Default)]
 pub struct Versions {
@@ -49,6 +52,7 @@ pub struct Versions {
     /// Whether a revision is missing: later states are then unknown.
     broken: bool,
     changes_since_sweep: usize,
+    values: ValueBudget,
     /// Set where only a part of the key space is known.
     known_range: Option<Box<KnownRange>>,
     bumps: Bumps,
@@ -95,15 +99,19 @@ impl Versions {
             let Some(chain) = self.chains.get_mut(&event.kv.key) else {
                 let key = event.kv.key.clone();
                 self.sorted_keys.insert(&key);
-                self.chains.insert(key.clone(), vec![version_from_event(event, key)]);
+                self.chains.insert(key.clone(), vec![version_from_event(event, key, &mut self.values)]);
                 continue;
             };
             // All versions of a key share one allocation for its name.
             let key = chain.last().map_or_else(|| event.kv.key.clone(), |last| last.key.clone());
-            chain.push(version_from_event(event, key));
+            if chain.len() == 1 {
+                // A `Vec` would make room for four, which most keys of a large database never need.
+                chain.reserve_exact(1);
+            }
+            chain.push(version_from_event(event, key, &mut self.values));
             // Wait until half of the chain is outdated, because removing versions moves the rest, and a hot key has thousands.
             if chain.get(chain.len() / 2).is_some_and(|middle| middle.mod_revision <= oldest) {
-                drop_outdated(chain, oldest);
+                drop_outdated(chain, oldest, &mut self.values);
             }
         }
         self.changes_since_sweep += events.len();
@@ -131,6 +139,11 @@ impl Versions {
     /// Whether a revision is missing, so that no later state will be known.
     pub fn is_broken(&self) -> bool {
         self.broken
+    }
+
+    /// Whether a second copy would cost much memory.
+    pub(crate) fn is_large(&self) -> bool {
+        self.chains.len() > LARGE_KEYS_MIN || self.values.is_half_used()
     }
 
     /// The last revision that is known.
@@ -194,7 +207,7 @@ impl Versions {
         let oldest = self.oldest();
         self.changes_since_sweep = 0;
         self.chains.retain(|key, chain| {
-            drop_outdated(chain, oldest);
+            drop_outdated(chain, oldest, &mut self.values);
             let gone = matches!(chain.as_slice(), [only] if only.is_bare() && only.mod_revision <= oldest);
             if gone {
                 self.sorted_keys.remove(key);
@@ -294,18 +307,22 @@ pub(crate) fn version_at(chain: &[KeyValue], revision: Revision) -> Option<&KeyV
 }
 
 /// Drops the versions that no revision from `oldest` on needs.
-fn drop_outdated(chain: &mut Vec<KeyValue>, oldest: Revision) {
+fn drop_outdated(chain: &mut Vec<KeyValue>, oldest: Revision, values: &mut ValueBudget) {
     let until_oldest = chain.partition_point(|version| version.mod_revision <= oldest);
-    chain.drain(..until_oldest.saturating_sub(1));
+    chain.drain(..until_oldest.saturating_sub(1)).for_each(|version| values.release(&version.value));
+    // Otherwise every key would keep the room that it needed at its busiest.
+    if chain.capacity() >= 4 * chain.len() {
+        chain.shrink_to_fit();
+    }
 }
 
 /// The version that an event creates. `key` is the event's key, passed separately so that all versions can share it.
-fn version_from_event(event: &WatchEvent, key: Blob) -> KeyValue {
+fn version_from_event(event: &WatchEvent, key: Blob, values: &mut ValueBudget) -> KeyValue {
     let KeyValue { key: _, ref value, create_revision, mod_revision, version, lease } = event.kv;
     if event.deleted {
         KeyValue { key, mod_revision, ..KeyValue::default() }
     } else {
-        KeyValue { key, value: value.clone(), create_revision, mod_revision, version, lease }
+        KeyValue { key, value: values.keep(value), create_revision, mod_revision, version, lease }
     }
 }
 

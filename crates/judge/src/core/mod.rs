@@ -16,4 +16,5 @@ pub(crate) mod reached;
 pub mod restores;
 pub mod revision_log;
 pub mod shared_cluster;
+pub(crate) mod spill;
 pub mod verdict;

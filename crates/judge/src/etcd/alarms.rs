@@ -11,6 +11,7 @@ use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::shared_cluster::SharedScope;
+use crate::core::spill::SpillMap;
 use crate::core::verdict::Finding;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::error_table::Cause;
@@ -39,8 +40,9 @@ pub struct Alarms {
     run_tag: String,
     /// `NOSPACE`, by the member id that it was raised for.
     switches: BTreeMap<u64, Switch>,
-    /// Since the first request to raise an alarm.
-    puts: Vec<(Call, Range<Nanos>)>,
+    /// The puts since the first request to raise an alarm, numbered, with when each was sent and done.
+    puts: SpillMap<(Call, Nanos, Nanos)>,
+    put_count: i64,
     lists: Vec<(Call, Range<Nanos>, Vec<Alarm>)>,
     /// Requests to raise an alarm, whether or not they took effect.
     raised: u64,
@@ -62,7 +64,8 @@ impl Check for Alarms {
         match (&invoke.request, returned) {
             (Request::Maintenance(MaintenanceRequest::Alarm(request)), _) => self.alarm_call(request, invoke, returned),
             (request, Some(Return { done, outcome: CallOutcome::Ok(response), .. })) if self.raised > 0 && has_put(request, response) => {
-                self.puts.push((Call::new(invoke), invoke.sent..*done));
+                self.puts.insert(self.put_count, (Call::new(invoke), invoke.sent, *done));
+                self.put_count += 1;
             }
             (_, Some(returned)) if self.raised > 0 && returned.outcome.cause() == Some(Cause::NoSpace) => self.puts_rejected += 1,
             _ => {}
@@ -115,9 +118,9 @@ impl Alarms {
             let period = periods.iter().find(|period| period.holds_throughout(during))?;
             Some(format!("The alarm NOSPACE had been raised at {:.3} s, and was not disarmed.", seconds(period.must.start)))
         };
-        for (call, during) in &self.puts {
-            if let Some(contradiction) = raised_before(during) {
-                anomalies.add(&PUT_DESPITE_ALARM, during.end, call.contradicted(&self.run_tag, during.end, "put a key", contradiction));
+        for (_, (call, sent, done)) in self.puts.iter() {
+            if let Some(contradiction) = raised_before(&(sent..done)) {
+                anomalies.add(&PUT_DESPITE_ALARM, done, call.contradicted(&self.run_tag, done, "put a key", contradiction));
             }
         }
         for (call, during, listed) in &self.lists {

@@ -1,5 +1,7 @@
 //! What several checks need of a call: its name in an explanation, its operations, and the revisions that it read.
 
+use serde::{Deserialize, Serialize};
+
 use crate::core::verdict::Anomaly;
 use crate::explain::{call_name, order_names};
 use ticketcd_history::call::{CallId, Invoke};
@@ -7,7 +9,7 @@ use ticketcd_history::request::{Delete, Put, Range, Request, Response, ResponseB
 use ticketcd_history::{MemberIndex, Nanos, OrderKey, Revision, seconds};
 
 /// A call, the member that it was sent to, and the first order that it was made for.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Call {
     pub(super) id: CallId,
     pub(super) member: MemberIndex,

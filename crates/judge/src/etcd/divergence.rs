@@ -10,6 +10,7 @@ use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationK
 use crate::core::excerpt::{excerpt, first_difference};
 use crate::core::revision_log::Disagreement;
 use crate::core::shared_cluster::SharedScope;
+use crate::core::spill::ValueBudget;
 use crate::core::verdict::{Anomaly, Finding};
 use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{MemberIndex, Revision, seconds};
@@ -46,6 +47,7 @@ pub struct Divergence {
     /// Those of the highest revisions: another member may still deliver the same second content, which belongs to the same disagreement.
     pending: BTreeMap<Revision, Vec<Pending>>,
     pending_count: usize,
+    values: ValueBudget,
 }
 
 /// A disagreement, with all members that delivered its second content.
@@ -63,7 +65,9 @@ impl Divergence {
             Some((_, members)) if members.contains(&member) => {}
             Some((_, members)) => members.push(member),
             None => {
-                pending.push((disagreement.clone(), vec![member]));
+                let events = self.values.keep_events(&disagreement.events);
+                let other_events = disagreement.other_events.as_ref().map(|events| self.values.keep_events(events));
+                pending.push((Disagreement { events, other_events, others: disagreement.others.clone(), ..*disagreement }, vec![member]));
                 self.pending_count += 1;
             }
         }

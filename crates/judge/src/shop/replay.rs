@@ -6,6 +6,7 @@ use rustc_hash::FxHashMap;
 
 use crate::core::check::{SequencedRevision, View, Viewed};
 use crate::core::key_space::superseded_events;
+use crate::core::spill::ValueBudget;
 use ticketcd_history::Blob;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::watch::WatchEvent;
@@ -69,6 +70,7 @@ pub(super) struct ShopReplay {
     shards: FxHashMap<Blob, i64>,
     /// Kept serialized: there is one for every buyer of every event.
     purchases: FxHashMap<Blob, Blob>,
+    values: ValueBudget,
 }
 
 impl ShopReplay {
@@ -101,7 +103,9 @@ impl ShopReplay {
             Some(ShopKey::Event(event)) => ShopChange::Event { event: part(event), after: value.map(event_state).transpose()? },
             Some(ShopKey::Purchase { user, event }) => {
                 let (added, removed) = difference(self.purchases.get(key).map(Blob::as_bytes), bytes)?;
-                replace(&mut self.purchases, key, value.cloned());
+                if let Some(replaced) = replace(&mut self.purchases, key, value.map(|value| self.values.keep(value))) {
+                    self.values.release(&replaced);
+                }
                 ShopChange::Purchases { user: part(user), event: part(event), added, removed }
             }
             Some(ShopKey::Hold { event, order }) => {

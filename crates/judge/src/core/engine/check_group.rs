@@ -32,6 +32,20 @@ impl CheckGroup {
         Self { checks: IsolatedChecks::new(checks), replays, versions: Versions::default(), waiting_for_log: BTreeMap::new() }
     }
 
+    pub(super) fn has_large_key_space(&self) -> bool {
+        self.versions.is_large()
+    }
+
+    /// Joins the groups that have a key space into one. They must have observed the same batches.
+    pub(super) fn share_key_space(groups: Vec<Self>) -> Vec<Self> {
+        let (replaying, mut groups): (Vec<_>, Vec<_>) = groups.into_iter().partition(|group| group.replays);
+        groups.extend(replaying.into_iter().reduce(|mut joined, group| {
+            joined.checks.append(group.checks);
+            joined
+        }));
+        groups
+    }
+
     /// Turns each fact about a batch into observations, and passes those to the checks.
     pub(super) fn observe_batch(&mut self, events: Events<'_>, implied: &[Implied]) {
         for Implied { event_index, fact } in implied {

@@ -12,11 +12,15 @@ use super::check_group::CheckGroup;
 use super::pool::{Consumer, Pool};
 use crate::core::check::ObservationKind::{Annotation, Call, Read};
 use crate::core::check::{Check, End};
+use crate::core::spill::threshold;
 use crate::core::verdict::Finding;
 use ticketcd_history::SHARED_FRAME_BYTES_MAX;
 use ticketcd_history::event::Event;
 use ticketcd_history::read_ahead::{BYTES_AHEAD_MAX, encoded_bytes_max};
 use ticketcd_history::spares::Spares;
+
+/// The size of the key space is looked at after this many batches. All groups have to catch up for that.
+const BATCHES_PER_LOOK: usize = threshold(128);
 
 /// A batch of events with the facts that they imply.
 pub(super) struct Batch {
@@ -36,6 +40,8 @@ pub(super) struct Groups {
     pool: Pool<CheckGroup>,
     /// The fact lists of earlier batches, whose memory is reused.
     spares: Spares<Vec<Implied>>,
+    batches: usize,
+    has_several_key_spaces: bool,
 }
 
 impl Groups {
@@ -44,7 +50,10 @@ impl Groups {
     /// Each group with a replaying check maintains its own key space, so those checks are confined to half of the groups. Checks that
     /// observe no calls join them, because they are busy only during the audits, when there is nothing to replay.
     pub(super) fn new(checks: Vec<Box<dyn Check>>) -> Self {
-        let processors = thread::available_parallelism().map_or(1, NonZero::get);
+        Self::for_processors(checks, thread::available_parallelism().map_or(1, NonZero::get))
+    }
+
+    pub(super) fn for_processors(checks: Vec<Box<dyn Check>>, processors: usize) -> Self {
         let count = processors.clamp(1, checks.len().max(1));
         let half = (count / 2).max(1);
         let observes_calls = |check: &dyn Check| [Annotation, Read, Call].into_iter().any(|kind| check.observes(kind));
@@ -55,7 +64,12 @@ impl Groups {
         others.into_iter().zip((count - half..count).cycle()).for_each(|(check, group_index)| groups[group_index].push(check));
         // The calling thread occupies one processor.
         let threads = (processors - 1).min(count);
-        Self { pool: Pool::new(groups.into_iter().map(CheckGroup::new), threads, BYTES_AHEAD_MAX), spares: Spares::default() }
+        Self {
+            pool: Pool::new(groups.into_iter().map(CheckGroup::new), threads, BYTES_AHEAD_MAX),
+            spares: Spares::default(),
+            batches: 0,
+            has_several_key_spaces: half > 1,
+        }
     }
 
     /// Sends a batch of events to all groups, together with the facts that `imply` adds to the list that it is given.
@@ -71,6 +85,14 @@ impl Groups {
             self.spares.remember(&implied);
         }
         self.pool.broadcast(Batch { events: Arc::clone(events), implied }, bytes);
+        self.batches += 1;
+        if self.has_several_key_spaces && self.batches.is_multiple_of(BATCHES_PER_LOOK) {
+            // Copies of a large key space would make the memory grow with the number of processors.
+            self.pool.regroup(|groups| {
+                self.has_several_key_spaces = !groups.iter().any(CheckGroup::has_large_key_space);
+                if self.has_several_key_spaces { groups } else { CheckGroup::share_key_space(groups) }
+            });
+        }
     }
 
     /// Waits until every group has processed all batches, then finishes each group on its own thread and collects the findings.

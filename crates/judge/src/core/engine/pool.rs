@@ -53,7 +53,7 @@ type Locked<'pool, C> = MutexGuard<'pool, State<C>>;
 impl<C: Consumer> Pool<C> {
     /// Starts `threads` threads. With none, the producer runs all consumers itself. A consumer's backlog is limited to `bytes_behind_max`.
     pub(super) fn new(consumers: impl Iterator<Item = C>, threads: usize, bytes_behind_max: u64) -> Self {
-        let queues = consumers.map(|consumer| Queue { consumer: Some(consumer), backlog: VecDeque::new() }).collect();
+        let queues = consumers.map(Queue::new).collect();
         let state = Mutex::new(State { queues, panic: None, is_closed: false });
         let shared = Arc::new(Shared { state, work: Condvar::new(), progress: Condvar::new() });
         let start = |_| {
@@ -69,6 +69,13 @@ impl<C: Consumer> Pool<C> {
         let item = Arc::new(item);
         self.shared.state.lock().queues.iter_mut().for_each(|queue| queue.backlog.push_back((Arc::clone(&item), bytes)));
         drop(self.help_while(|queue| queue.backlog.len() > ITEMS_BEHIND_MAX || queue.bytes() > self.bytes_behind_max));
+    }
+
+    /// Waits until the consumers have processed every item, and continues with the consumers that `regroup` makes of them.
+    pub(super) fn regroup(&mut self, regroup: impl FnOnce(Vec<C>) -> Vec<C>) {
+        let mut state = self.help_while(|queue| !queue.backlog.is_empty());
+        let consumers = regroup(state.queues.drain(..).filter_map(|queue| queue.consumer).collect());
+        state.queues = consumers.into_iter().map(Queue::new).collect();
     }
 
     /// Waits until the consumers have processed every item, and returns them.
@@ -143,6 +150,10 @@ impl<C: Consumer> State<C> {
 }
 
 impl<C: Consumer> Queue<C> {
+    fn new(consumer: C) -> Self {
+        Self { consumer: Some(consumer), backlog: VecDeque::new() }
+    }
+
     fn can_run(&self) -> bool {
         self.consumer.is_some() && !self.backlog.is_empty()
     }

@@ -453,3 +453,12 @@ fn observations_that_a_check_does_not_use_change_nothing() {
         assert_eq!(format!("{some:#?}"), format!("{all:#?}"), "{plant:?}");
     }
 }
+
+#[test]
+fn joining_the_groups_of_many_processors_changes_no_finding() {
+    let record = valid();
+    let on_many = |checks| super::Dispatch::Parallel(super::Groups::for_processors(checks, 8));
+    let mut judge = Judge::with_dispatch(&record.info, standard_checks(&record.info), on_many);
+    record.events.iter().for_each(|event| judge.observe(event));
+    assert_eq!(judge.finish(None).findings, judge_with(&record, standard_checks(&record.info)).findings);
+}

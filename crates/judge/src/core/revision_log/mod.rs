@@ -13,15 +13,17 @@ use std::collections::BTreeMap;
 use std::hash::BuildHasher;
 
 use rustc_hash::{FxBuildHasher, FxHashMap};
+use serde::{Deserialize, Serialize};
 
 use self::prefix_log::{AuditResult, PrefixLog};
 use crate::core::audits::members_in;
 use crate::core::key_space::FIRST_REVISION;
+use crate::core::spill::{SpillMap, ValueBudget};
 use ticketcd_history::audit::{AuditClosed, AuditPage};
 use ticketcd_history::request::KeyValue;
 use ticketcd_history::restore::{Bumps, Restore};
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchEvent, WatchOpened, WatchRole};
-use ticketcd_history::{MemberIndex, Nanos, Revision};
+use ticketcd_history::{Blob, MemberIndex, Nanos, Revision};
 
 /// The merged log. It passes revisions on in order, and keeps only what it needs to compare later deliveries.
 #[derive(Default)]
@@ -33,12 +35,12 @@ pub struct RevisionLog {
     compacted: FxHashMap<MemberIndex, Revision>,
     /// The last revision that was appended. `None` until a collector shows where the log starts.
     head: Option<Revision>,
-    /// The revision that has slot 0 in `hashes` and `delivered_by`.
-    first_slot_revision: Revision,
-    /// The hash of each revision's events, by slot.
-    hashes: Vec<u64>,
-    /// The members that delivered each revision, by slot and one bit each.
-    delivered_by: Vec<u16>,
+    /// The first slot of the log.
+    first_slot: Revision,
+    /// The highest slot in `delivered`.
+    last_slot: Option<Revision>,
+    /// What was delivered of each revision, by [slot](Self::slot_of).
+    delivered: SpillMap<Delivered>,
     /// Revisions that arrived early, and wait for the ones before them.
     held: BTreeMap<Revision, Held>,
     /// The events of the last revisions.
@@ -112,6 +114,15 @@ struct LastDelivery {
     hash: u64,
 }
 
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+struct Delivered {
+    /// The hash of the revision's events.
+    #[serde(with = "postcard::fixint::le")]
+    hash: u64,
+    /// The members that delivered it, one bit each.
+    by: u16,
+}
+
 /// A revision that is held back until the ones before it come.
 pub struct Held {
     pub at: Nanos,
@@ -123,25 +134,34 @@ pub struct Held {
 
 /// The events of the last revisions, to describe differences. They are kept serialized, because hardly any is ever read.
 #[derive(Default)]
-struct RecentEvents(BTreeMap<Revision, Vec<u8>>);
+struct RecentEvents {
+    encoded: BTreeMap<Revision, Blob>,
+    budget: ValueBudget,
+    buffer: Vec<u8>,
+}
 
 impl RecentEvents {
     /// The most revisions that are kept.
     const COUNT_MAX: usize = 8_192;
 
-    /// Stores the events of a revision. When the store is full, the oldest revision is dropped and its buffer is reused.
+    /// Stores the events of a revision. When the store is full, the oldest revision is dropped.
     fn remember(&mut self, revision: Revision, events: &[WatchEvent]) {
-        let oldest = if self.0.len() < Self::COUNT_MAX { None } else { self.0.pop_first() };
-        let mut bytes = oldest.map(|(_, bytes)| bytes).unwrap_or_default();
-        bytes.clear();
-        // An event that cannot be encoded could not have been recorded.
-        if let Ok(bytes) = postcard::to_extend(events, bytes) {
-            self.0.insert(revision, bytes);
+        if self.encoded.len() >= Self::COUNT_MAX
+            && let Some((_, oldest)) = self.encoded.pop_first()
+        {
+            self.budget.release(&oldest);
         }
+        self.buffer.clear();
+        // An event that cannot be encoded could not have been recorded.
+        let Ok(bytes) = postcard::to_extend(events, std::mem::take(&mut self.buffer)) else { return };
+        if let Some(replaced) = self.encoded.insert(revision, self.budget.keep(&Blob::from(&bytes))) {
+            self.budget.release(&replaced);
+        }
+        self.buffer = bytes;
     }
 
     fn get(&self, revision: Revision) -> Option<Vec<WatchEvent>> {
-        postcard::from_bytes(self.0.get(&revision)?).ok()
+        postcard::from_bytes(&self.encoded.get(&revision)?.read()).ok()
     }
 }
 
@@ -275,7 +295,8 @@ impl RevisionLog {
 
         // First check the delivery against the collector's own stream.
         let delivered_until = collector.delivered_until().max(compacted);
-        let skipped = self.prefix_log.as_ref().and_then(|prefix_log| prefix_log.first_delivered_between(delivered_until, revision));
+        let next_delivered = if self.prefix_log.is_some() { self.delivered.first_after(delivered_until) } else { None };
+        let skipped = next_delivered.map(|(next, _)| next).filter(|next| *next < revision);
         let flaw = collector.irregularity(revision, hash, compacted).or(skipped.map(|skipped| (IrregularityKind::Skipped, skipped)));
         let mut irregularity = flaw.map(|(kind, against)| Irregularity { kind, member, subscription, revision, against, at });
         if collector.last.is_none_or(|last| revision >= last.revision) {
@@ -296,7 +317,8 @@ impl RevisionLog {
         let is_connected = covered_from <= head.saturating_add(1);
         let (mut is_next, mut disagreement) = (false, None);
         if let Some(slot) = self.slot_of(revision) {
-            let deliverers = self.delivered_by.get(slot).copied().unwrap_or(0);
+            let Delivered { hash: first_hash, by: deliverers } = self.delivered.get(slot).unwrap_or_default();
+            let delivered = Delivered { hash, by: deliverers | deliverer_bit(member) };
             if deliverers != 0 && irregularity.as_ref().is_some_and(|irregularity| irregularity.kind == IrregularityKind::Split) {
                 // This is the rest of a revision that the collector split over several messages.
                 if deliverers == deliverer_bit(member) {
@@ -307,9 +329,9 @@ impl RevisionLog {
                 return Some(Offer { irregularity, ..Offer::default() });
             } else if deliverers != 0 {
                 // The revision was delivered before, so the contents must agree.
-                if self.hashes.get(slot) == Some(&hash) {
+                if first_hash == hash {
                     self.summary.compared += 1;
-                    self.record_delivery(slot, hash, member);
+                    self.record_delivery(slot, delivered);
                 } else {
                     let others = members_in(deliverers.into()).collect();
                     let other_events = self.recent.get(revision);
@@ -320,7 +342,7 @@ impl RevisionLog {
                 }
             } else if revision > head {
                 // The revision is new. It is held back if others may still come before it.
-                self.record_delivery(slot, hash, member);
+                self.record_delivery(slot, delivered);
                 self.recent.remember(revision, events);
                 let follows_head = if whole_key_space { revision == head.saturating_add(1) } else { is_connected };
                 is_next = follows_head && self.held.is_empty();
@@ -331,7 +353,7 @@ impl RevisionLog {
                 }
             } else if self.prefix_log.is_some() {
                 // The revision is new, but the log has already gone past it, so another collector must have skipped it.
-                self.record_delivery(slot, hash, member);
+                self.record_delivery(slot, delivered);
                 self.recent.remember(revision, events);
                 self.mark_missing(revision);
                 keep_lowest(&mut self.summary.late_from, revision);
@@ -461,36 +483,38 @@ impl RevisionLog {
         })
     }
 
-    /// The index of a revision in `hashes` and `delivered_by`. `None` if it is before the log, or implausibly far ahead of it.
-    fn slot_of(&mut self, revision: Revision) -> Option<usize> {
-        /// More revisions than can be written while a watch is silent. The limit keeps a corrupt number from exhausting memory.
-        const FARTHEST_AHEAD: usize = 1 << 22;
-        if let Some(prefix_log) = &mut self.prefix_log {
-            return Some(prefix_log.slot_of(revision));
+    /// The key of a revision in `delivered`. `None` if it is before the log, or implausibly far ahead of it.
+    fn slot_of(&mut self, revision: Revision) -> Option<Revision> {
+        /// More revisions than can be written while a watch is silent. The limit keeps a corrupt number out of the log.
+        const FARTHEST_AHEAD: Revision = 1 << 22;
+        if self.prefix_log.is_some() {
+            return Some(revision);
         }
-        if self.hashes.is_empty() {
-            self.first_slot_revision = self.bumps.unbumped(self.head.unwrap_or(0)).saturating_add(1);
+        if self.last_slot.is_none() {
+            self.first_slot = self.bumps.unbumped(self.head.unwrap_or(0)).saturating_add(1);
         }
-        let slot = usize::try_from(self.bumps.unbumped(revision).checked_sub(self.first_slot_revision)?).ok()?;
-        (slot <= self.hashes.len().saturating_add(FARTHEST_AHEAD)).then_some(slot)
+        let next = self.last_slot.map_or(self.first_slot, |last| last.saturating_add(1));
+        let slot = self.bumps.unbumped(revision);
+        (self.first_slot..=next.saturating_add(FARTHEST_AHEAD)).contains(&slot).then_some(slot)
     }
 
     /// Handles the rest of a split revision that another member has also delivered. The first part looked like a disagreement, which is
     /// withdrawn if the parts together match.
-    fn retry_comparison_with_rest(&mut self, subscription: u32, slot: usize, rest: &[WatchEvent]) {
+    fn retry_comparison_with_rest(&mut self, subscription: u32, slot: Revision, rest: &[WatchEvent]) {
         let Some(collector) = self.collectors.get_mut(&subscription) else { return };
         let Some(disagreement) = &mut collector.disagreement else { return };
         disagreement.events.extend_from_slice(rest);
-        if self.hashes[slot] == content_hash(&disagreement.events) {
+        let Delivered { hash, by } = self.delivered.get(slot).unwrap_or_default();
+        if hash == content_hash(&disagreement.events) {
             collector.disagreement = None;
             self.summary.compared += 1;
-            self.delivered_by[slot] |= deliverer_bit(collector.member);
+            self.delivered.insert(slot, Delivered { hash, by: by | deliverer_bit(collector.member) });
         }
     }
 
     /// Handles the rest of a split revision that no other member has delivered yet, so that later deliveries are compared with the whole
     /// revision. If the first part was already appended, the checks have seen an incomplete revision.
-    fn extend_split_revision(&mut self, slot: usize, revision: Revision, rest: &[WatchEvent]) {
+    fn extend_split_revision(&mut self, slot: Revision, revision: Revision, rest: &[WatchEvent]) {
         if let Some(held) = self.held.get_mut(&revision) {
             held.events.extend_from_slice(rest);
         } else {
@@ -499,17 +523,13 @@ impl RevisionLog {
         let mut events = self.recent.get(revision).unwrap_or_default();
         events.extend_from_slice(rest);
         self.recent.remember(revision, &events);
-        self.hashes[slot] = self.hashes[slot].wrapping_add(content_hash(rest));
+        let Delivered { hash, by } = self.delivered.get(slot).unwrap_or_default();
+        self.delivered.insert(slot, Delivered { hash: hash.wrapping_add(content_hash(rest)), by });
     }
 
-    /// Records that `member` delivered the revision in `slot` with this hash.
-    fn record_delivery(&mut self, slot: usize, hash: u64, member: MemberIndex) {
-        if slot >= self.hashes.len() {
-            self.hashes.resize(slot + 1, 0);
-            self.delivered_by.resize(slot + 1, 0);
-        }
-        self.hashes[slot] = hash;
-        self.delivered_by[slot] |= deliverer_bit(member);
+    fn record_delivery(&mut self, slot: Revision, delivered: Delivered) {
+        self.last_slot = self.last_slot.max(Some(slot));
+        self.delivered.insert(slot, delivered);
     }
 }
 
@@ -542,7 +562,7 @@ fn keep_lowest(first: &mut Option<Revision>, revision: Revision) {
     *first = Some(first.map_or(revision, |first| first.min(revision)));
 }
 
-/// A member's bit in `delivered_by`. Members beyond the sixteenth share the last bit.
+/// A member's bit in [`Delivered::by`]. Members beyond the sixteenth share the last bit.
 fn deliverer_bit(member: MemberIndex) -> u16 {
     1 << member.0.min(15)
 }

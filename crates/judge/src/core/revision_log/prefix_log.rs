@@ -9,7 +9,7 @@
 //! * At the end, every member has each key in the version that was delivered last.
 
 use std::cmp::Ordering;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use rustc_hash::FxHashMap;
 
@@ -26,8 +26,6 @@ const DELETED_MAX: usize = 4_096;
 /// What is known of the keys under the prefix of a run.
 #[derive(Default)]
 pub(super) struct PrefixLog {
-    /// Each delivered revision's index into the log's arrays.
-    slots: BTreeMap<Revision, usize>,
     /// Whether there was no key when the log began: then every key begins at version 1.
     began_empty: bool,
     last_versions: FxHashMap<Blob, Version>,
@@ -81,17 +79,6 @@ impl PrefixLog {
     /// `began_empty` says whether there was no key when the log began.
     pub(super) fn new(began_empty: bool) -> Self {
         Self { began_empty, ..Self::default() }
-    }
-
-    /// A revision's index into the log's arrays. A new revision gets the next free index.
-    pub(super) fn slot_of(&mut self, revision: Revision) -> usize {
-        let next = self.slots.len();
-        *self.slots.entry(revision).or_insert(next)
-    }
-
-    /// The first revision strictly between `after` and `before` that any collector has delivered.
-    pub(super) fn first_delivered_between(&self, after: Revision, before: Revision) -> Option<Revision> {
-        self.slots.range(after.checked_add(1)?..).next().map(|(revision, _)| *revision).filter(|revision| *revision < before)
     }
 
     /// Applies the events of the log's next revision. If they show that an earlier change to one of their keys is missing, returns the

@@ -8,16 +8,20 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use itertools::Itertools;
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
+use serde::{Deserialize, Serialize};
 
 use super::content::{Way, difference, event_anchors, lock_name, sent_anchor, ways};
 use super::{ALTERED, REFUSED_BUT_WRITTEN, TWICE_APPLIED, UNAUTHORED};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::compare::{describe_compares, find_failure, is_decidable};
 use crate::core::key_space::{KeyRange, Versions};
+use crate::core::spill::ValueBudget;
 use crate::etcd::calls::Call;
 use ticketcd_history::call::Invoke;
-use ticketcd_history::request::{Compare, KeyValue, Request};
+use ticketcd_history::event::Event;
+use ticketcd_history::request::{Compare, KeyValue, Request, TxnOp};
+use ticketcd_history::spool::Spool;
 use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{Blob, Nanos, Revision};
 
@@ -47,6 +51,7 @@ pub(super) struct Attempts {
     by_lock_name: FxHashMap<Blob, Vec<usize>>,
     /// The attempt that wrote a revision.
     authors: FxHashMap<Revision, usize>,
+    values: ValueBudget,
 }
 
 /// The revisions that no response acknowledged.
@@ -63,12 +68,63 @@ enum Fit {
     Forbidden(String),
 }
 
-impl Attempts {
+/// The attempts so far. They wait on disk, because every outage adds thousands, and few of them turn out to have written anything.
+#[derive(Default)]
+pub(super) struct AttemptLog {
+    requests: Spool,
+    /// For each request, whether its error said that nothing was written.
+    refused: Vec<bool>,
+    /// Copies of those that compare a key that they do not put.
+    comparing_other_keys: Attempts,
+}
+
+impl AttemptLog {
     pub(super) fn add(&mut self, invoke: &Invoke, refused: bool) {
         let ways = ways(&invoke.request);
         if ways.as_ref().is_some_and(Vec::is_empty) {
             return;
         }
+        self.requests.push(&Event::Invoke(invoke.clone()));
+        self.refused.push(refused);
+        let puts = |way: &Way, key: &Blob| way.operations.iter().any(|operation| matches!(operation, TxnOp::Put(put) if put.key == *key));
+        if let Request::Txn(txn) = &invoke.request
+            && ways.iter().flatten().any(|way| txn.compares.iter().any(|compare| !puts(way, &compare.key)))
+        {
+            self.comparing_other_keys.add(invoke, ways, refused);
+        }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.refused.len()
+    }
+
+    /// See [`Attempts::compared_keys`].
+    pub(super) fn compared_keys(&self, delivered: &Delivered) -> Vec<Blob> {
+        self.comparing_other_keys.compared_keys(delivered)
+    }
+
+    /// Loads the attempts that are candidates for any of these revisions.
+    pub(super) fn into_candidates(self, unclaimed: &Unclaimed) -> Attempts {
+        let wanted: FxHashSet<_> = unclaimed.values().flat_map(|delivered| anchors(&delivered.events)).collect();
+        let mut attempts = Attempts::default();
+        for (event, refused) in self.requests.into_events().zip(self.refused) {
+            let Event::Invoke(invoke) = event else { continue };
+            let ways = ways(&invoke.request);
+            if ways.as_ref().is_none_or(|ways| ways.iter().any(|way| wanted.contains(&sent_anchor(&way.operations)))) {
+                attempts.add(&invoke, ways, refused);
+            }
+        }
+        attempts
+    }
+}
+
+/// The keys under which the candidates for a revision are in [`Attempts::by_first_put`].
+fn anchors(events: &[WatchEvent]) -> Vec<Option<u64>> {
+    event_anchors(events).map_or(vec![None], |anchors| anchors.map(Some).to_vec())
+}
+
+impl Attempts {
+    fn add(&mut self, invoke: &Invoke, mut ways: Option<Vec<Way>>, refused: bool) {
         let index = self.all.len();
         if let Request::Lock { name, lease: 0 } = &invoke.request {
             self.by_lock_name.entry(name.clone()).or_default().push(index);
@@ -78,16 +134,17 @@ impl Attempts {
         for way in ways.iter().flatten() {
             self.by_first_put.entry(sent_anchor(&way.operations)).or_default().push(index);
         }
+        for operation in ways.iter_mut().flatten().flat_map(|way| &mut way.operations) {
+            if let TxnOp::Put(put) = operation {
+                put.value = self.values.keep(&put.value);
+            }
+        }
         let compares = if let Request::Txn(txn) = &invoke.request { txn.compares.clone() } else { Vec::new() };
         self.all.push(Attempt { author: Call::new(invoke), sent: invoke.sent, refused, wrote: None, exhausted: false, compares, ways });
     }
 
-    pub(super) fn len(&self) -> usize {
-        self.all.len()
-    }
-
     /// The keys that decide which of the attempts so far wrote a revision, other than those it changes.
-    pub(super) fn compared_keys(&self, delivered: &Delivered) -> Vec<Blob> {
+    fn compared_keys(&self, delivered: &Delivered) -> Vec<Blob> {
         let is_needed =
             |compare: &&Compare| compare.range_end.is_empty() && delivered.events.iter().all(|event| event.kv.key != compare.key);
         let is_same = |way: &Way| difference(&way.operations, &delivered.events, None).is_none();
@@ -171,7 +228,7 @@ impl Attempts {
 
     /// The attempts that may have written a revision, by what it put first.
     fn candidates(&self, events: &[WatchEvent]) -> impl Iterator<Item = usize> {
-        let anchors = event_anchors(events).map_or(vec![None], |anchors| anchors.map(Some).to_vec());
+        let anchors = anchors(events);
         let locks = lock_name(events).and_then(|name| self.by_lock_name.get(name));
         anchors.into_iter().filter_map(|anchor| self.by_first_put.get(&anchor)).chain(locks).flatten().chain(&self.of_any_content).copied()
     }
@@ -215,6 +272,7 @@ impl Attempt {
 }
 
 /// A revision that a collector has delivered and that no response has claimed yet.
+#[derive(Serialize, Deserialize)]
 pub(super) struct Delivered {
     pub(super) revision: Revision,
     pub(super) at: Nanos,
@@ -235,6 +293,11 @@ impl Delivered {
         let lease = events.first().and_then(lease_of).filter(|lease| events.iter().all(|event| lease_of(event) == Some(*lease)));
         // Share the history's buffers instead of copying them, because a response nearly always claims the revision at once.
         Self { revision, at, events: events.iter().map(WatchEvent::share).collect(), lease, kept: Vec::new() }
+    }
+
+    /// Copies its events, so that they no longer keep the history's buffers in memory.
+    pub(super) fn detach(&mut self, values: &mut ValueBudget) {
+        self.events = values.keep_events(&self.events);
     }
 
     /// Keeps the keys that it changes, and these, from the revision before it.

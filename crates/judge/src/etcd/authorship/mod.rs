@@ -14,21 +14,23 @@
 //! was written by another client: that is no violation, but what else is found in the shop's data may be its consequence.
 //!
 //! The check judges the unbroken log from its beginning on. It keeps revisions and acknowledgements until they match, attempts with an unknown
-//! outcome, and 24 bytes per revision to recognise an author that appears a second time. For a revision without an author it
-//! also keeps the previous state of the keys that it changed and of those that the compares of attempts refer to by then. A
+//! outcome, and (on disk) every acknowledgement, to recognise an author that appears a second time. For a revision without an author
+//! it also keeps the previous state of the keys that it changed and of those that the compares of attempts refer to by then. A
 //! compare on any other key is not judged once the key space before the revision is forgotten, and its attempt may be the
 //! author.
 
-mod acknowledgements;
 mod attempts;
 mod content;
 #[cfg(test)]
 mod tests;
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
-use acknowledgements::{Acknowledgement, Acknowledgements};
-use attempts::{Attempts, Contradiction, Delivered, Unclaimed};
+use rustc_hash::FxHashMap;
+use serde::{Deserialize, Serialize};
+
+use attempts::{AttemptLog, Contradiction, Delivered, Unclaimed};
 use content::{content_hash, difference_to_response, missing_version};
 
 use super::calls::Call;
@@ -38,6 +40,7 @@ use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationK
 use crate::core::excerpt::first_few;
 use crate::core::key_space::FIRST_REVISION;
 use crate::core::shared_cluster::SharedScope;
+use crate::core::spill::{SpillMap, ValueBudget, threshold};
 use crate::core::verdict::{Anomaly, Finding};
 use crate::explain::order_names;
 use ticketcd_history::audit::AuditClosed;
@@ -71,6 +74,20 @@ static ACKNOWLEDGED_BUT_ABSENT: AnomalyKind =
 static REFUSED_BUT_WRITTEN: AnomalyKind =
     AnomalyKind::new("refused_but_written", "A request was applied even though it was rejected with a definite error.");
 
+/// A revision that is still unclaimed after this many more will probably stay so.
+const CLAIMED_WITHIN: Revision = threshold(4_096) as Revision;
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+struct Acknowledgement {
+    call: CallId,
+    /// The hash of what its revision contains; 0 until that is known.
+    #[serde(with = "postcard::fixint::le")]
+    content: u64,
+}
+
+/// For a hash of a revision's content, the first acknowledged write with that content.
+type Twins = FxHashMap<u64, Option<(Revision, CallId)>>;
+
 #[derive(Default)]
 pub struct Authorship {
     records_every_write: bool,
@@ -78,11 +95,17 @@ pub struct Authorship {
     run_tag: String,
     /// Revisions that are not matched to an acknowledged write yet.
     unclaimed: Unclaimed,
+    /// The unclaimed revisions below this one have been detached.
+    detached_until: Revision,
+    values: ValueBudget,
+    /// Revisions that the end of a lease explains, unless a response claims them. They are not in `unclaimed`.
+    lease_ends: SpillMap<Delivered>,
+    lease_end_count: u64,
     /// The acknowledged write of each revision.
-    acknowledgements: Acknowledgements,
+    acknowledgements: SpillMap<Acknowledgement>,
     /// Acknowledged writes whose revision the log has not reached, and when they were acknowledged.
     awaited: BTreeMap<Revision, (Call, Nanos)>,
-    attempts: Attempts,
+    attempts: AttemptLog,
     /// The revision of each member at an audit.
     audited: Vec<(Nanos, Revision)>,
     revisions: u64,
@@ -120,23 +143,23 @@ impl Check for Authorship {
     }
 
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
-        let (mut by_attempt, mut by_lease, mut unexplained) = (0, 0, 0);
+        let (mut by_attempt, mut unexplained) = (0, 0);
+        let attempt_count = self.attempts.len() as u64;
+        let mut attempts = std::mem::take(&mut self.attempts).into_candidates(&self.unclaimed);
+        let twins = OnceCell::new();
         for delivered in self.unclaimed.values() {
-            if delivered.lease.is_some() {
-                by_lease += 1;
-                continue;
-            }
-            if self.attempts.find_author(delivered.revision, &self.unclaimed, end.versions) {
+            if attempts.find_author(delivered.revision, &self.unclaimed, end.versions) {
                 by_attempt += 1;
                 continue;
             }
-            let contradiction = self.attempts.closest(delivered, end.versions, &self.run_tag);
+            let contradiction = attempts.closest(delivered, end.versions, &self.run_tag);
             // The record was truncated, so its last requests are unknown.
             if !end.complete && contradiction.as_ref().is_none_or(|(kind, ..)| **kind == UNAUTHORED) {
                 unexplained += 1;
                 continue;
             }
-            let (kind, author, explanation) = contradiction.unwrap_or_else(|| self.without_author(delivered));
+            let (kind, author, explanation) =
+                contradiction.unwrap_or_else(|| without_author(delivered, twins.get_or_init(|| self.twins())));
             // Another client may write what the run has written, too, unless it is unique to the run.
             let may_be_foreign = end.info.program.is_some() || (end.info.is_shared() && !self.is_of_run(delivered));
             let kind = if may_be_foreign { &UNAUTHORED } else { kind };
@@ -146,9 +169,9 @@ impl Check for Authorship {
         let counts = evidence([
             ("revisions", self.revisions),
             ("acknowledged", self.acknowledged),
-            ("attempts_without_response", self.attempts.len() as u64),
+            ("attempts_without_response", attempt_count),
             ("resolved_attempts", by_attempt),
-            ("leases_ended", by_lease),
+            ("leases_ended", self.lease_end_count),
         ]);
         let lacking = if self.revisions == 0 {
             Some("The log does not start at the first revision.".to_owned())
@@ -172,16 +195,22 @@ impl Authorship {
             return;
         }
         self.revisions += 1;
-        self.unclaimed.insert(revision, Delivered::new(revision, at, events, versions));
+        let mut delivered = Delivered::new(revision, at, events, versions);
+        if delivered.lease.is_some() {
+            delivered.detach(&mut self.values);
+            self.lease_ends.insert(revision, delivered);
+            self.lease_end_count += 1;
+        } else {
+            self.unclaimed.insert(revision, delivered);
+        }
+        let overdue = self.detached_until..revision.saturating_sub(CLAIMED_WITHIN).max(self.detached_until);
+        self.detached_until = overdue.end;
+        self.unclaimed.range_mut(overdue).for_each(|(_, delivered)| delivered.detach(&mut self.values));
         // The last time at which the key space before this revision is known.
         if let Some(next_to_leave_window) = versions.next_to_leave_window()
             && let Some(delivered) = self.unclaimed.get_mut(&next_to_leave_window)
         {
-            // Keeps no buffer of the record any longer, only its own bytes.
-            delivered.events = delivered.events.clone();
-            if delivered.lease.is_none() {
-                delivered.save_previous_versions(self.attempts.compared_keys(delivered), versions);
-            }
+            delivered.save_previous_versions(self.attempts.compared_keys(delivered), versions);
         }
     }
 
@@ -205,12 +234,12 @@ impl Authorship {
         if revision < FIRST_REVISION {
             let why = "That is the revision of an empty key space: the write is lost.";
             self.lost(&ACKNOWLEDGED_BUT_ABSENT, author, (revision, ""), done, why.to_owned());
-        } else if let Some(Acknowledgement { call: CallId { worker, sequence }, .. }) = self.acknowledgements.at(revision) {
+        } else if let Some(Acknowledgement { call: CallId { worker, sequence }, .. }) = self.acknowledgements.get(revision) {
             let twice = format!(", which had already been acknowledged to call {worker}/{sequence}");
             let why = "Every write has a unique revision: one of the two writes is lost.";
             self.lost(&TWO_AUTHORS, author, (revision, &twice), done, why.to_owned());
         } else {
-            *self.acknowledgements.at(revision) = Some(Acknowledgement { call: invoke.id, content: 0 });
+            self.acknowledgements.insert(revision, Acknowledgement { call: invoke.id, content: 0 });
             self.awaited.insert(revision, (author, done));
         }
     }
@@ -223,10 +252,11 @@ impl Authorship {
             return;
         }
         // On a cluster that others use too, the log goes past a revision that does not exist under the prefix.
-        let Some(delivered) = self.unclaimed.remove(&revision) else { return };
+        let Some(delivered) = self.unclaimed.remove(&revision).or_else(|| self.lease_ends.remove(revision)) else { return };
+        self.lease_end_count -= u64::from(delivered.lease.is_some());
         self.awaited.remove(&revision);
         self.acknowledged += 1;
-        *self.acknowledgements.at(revision) = Some(Acknowledgement { call: invoke.id, content: content_hash(&delivered.events) });
+        self.acknowledgements.insert(revision, Acknowledgement { call: invoke.id, content: content_hash(&delivered.events) });
         let before = versions.covers(revision - 1).then_some((versions, revision - 1));
         let without_version = || missing_version(&delivered.events).filter(|_| !self.lacks_versions);
         if let Some(difference) = difference_to_response(&invoke.request, response, &delivered.events, before).or_else(without_version) {
@@ -260,20 +290,15 @@ impl Authorship {
         self.anomalies.add(kind, done, author.anomaly(&self.run_tag, revision, vec![acknowledged, why]));
     }
 
-    /// What a revision is without an acknowledged write or a candidate attempt, with an explanation.
-    fn without_author(&self, delivered: &Delivered) -> Contradiction {
-        let content = content_hash(&delivered.events);
-        let twin = self
-            .acknowledgements
-            .iter()
-            .filter(|(_, acknowledgements)| acknowledgements.content == content)
-            .min_by_key(|(revision, _)| *revision);
-        let Some((first, Acknowledgement { call: CallId { worker, sequence }, .. })) = twin else {
-            let explanation = "It was acknowledged to no call, no call with an unknown outcome sent it, and it is not the end of a lease.";
-            return (&UNAUTHORED, None, explanation.to_owned());
-        };
-        let twin = format!("revision {first}, which was acknowledged to call {worker}/{sequence}");
-        (&TWICE_APPLIED, None, format!("Its content equals that of {twin}; no call sent it a second time."))
+    /// Finds the twins of all unclaimed revisions, in one pass over the acknowledgements.
+    fn twins(&self) -> Twins {
+        let mut twins: Twins = self.unclaimed.values().map(|delivered| (content_hash(&delivered.events), None)).collect();
+        for (revision, Acknowledgement { call, content }) in self.acknowledgements.iter() {
+            if let Some(twin) = twins.get_mut(&content).filter(|twin| twin.is_none_or(|(first, _)| revision < first)) {
+                *twin = Some((revision, call));
+            }
+        }
+        twins
     }
 
     /// Whether a revision contains an id of this run.
@@ -290,4 +315,14 @@ impl Authorship {
         let orders = order_names(&self.run_tag, author.and_then(|author| author.order).as_slice());
         Anomaly { explanation: vec![seen, explanation], severity: 1, revision: Some(revision), keys, orders, ..Anomaly::default() }
     }
+}
+
+/// What a revision is without an acknowledged write or a candidate attempt, with an explanation.
+fn without_author(delivered: &Delivered, twins: &Twins) -> Contradiction {
+    let Some(Some((first, CallId { worker, sequence }))) = twins.get(&content_hash(&delivered.events)) else {
+        let explanation = "It was acknowledged to no call, no call with an unknown outcome sent it, and it is not the end of a lease.";
+        return (&UNAUTHORED, None, explanation.to_owned());
+    };
+    let twin = format!("revision {first}, which was acknowledged to call {worker}/{sequence}");
+    (&TWICE_APPLIED, None, format!("Its content equals that of {twin}; no call sent it a second time."))
 }

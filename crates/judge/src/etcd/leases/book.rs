@@ -4,10 +4,12 @@ use std::hash::Hash;
 use std::ops::RangeInclusive;
 
 use itertools::Itertools;
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::FxHashMap;
+use serde::{Deserialize, Serialize};
 
 use crate::core::check::SequencedRevision;
 use crate::core::key_space::KeyRange;
+use crate::core::spill::Sorter;
 use crate::etcd::calls::{Call, deletions, puts};
 use crate::etcd::revision_bounds::RevisionBounds;
 use ticketcd_history::api_error::ApiError;
@@ -23,11 +25,17 @@ const LOCK_TTL: i64 = 60;
 
 #[derive(Default)]
 pub(super) struct Book {
-    pub(super) leases: FxHashMap<i64, Lease>,
-    /// The keys that are attached now: their lease, and the index among its attachments.
-    attached: FxHashMap<Blob, (i64, usize)>,
+    /// By the id of their lease.
+    entries: Sorter<Entry>,
+    /// The keys that are attached now, each with its lease.
+    attached: FxHashMap<Blob, (i64, Attachment)>,
+    pub(super) keys_attached: u64,
+    /// Responses that show whether a lease still exists: all that name one, except its grant.
+    pub(super) responses: u64,
+    /// The smallest TTL that any lease was granted.
+    pub(super) ttl_min: Option<i64>,
     /// Revisions in which acknowledged calls deleted keys.
-    authored: FxHashSet<Revision>,
+    authored: RevisionSet,
     /// Deletions with an unknown outcome, and when they were first requested.
     uncertain_keys: FxHashMap<Blob, Nanos>,
     uncertain_ranges: Vec<(Delete, Nanos)>,
@@ -39,17 +47,62 @@ pub(super) struct Book {
     bounds: RevisionBounds<(i64, Use, Vec<Blob>)>,
 }
 
+/// A bitmap, because a load may delete a key in every revision.
+#[derive(Default)]
+struct RevisionSet(FxHashMap<Revision, u128>);
+
+impl RevisionSet {
+    fn insert(&mut self, revision: Revision) {
+        *self.0.entry(revision >> 7).or_default() |= 1 << (revision & 127);
+    }
+
+    fn contains(&self, revision: Revision) -> bool {
+        self.0.get(&(revision >> 7)).is_some_and(|bits| bits & (1 << (revision & 127)) != 0)
+    }
+}
+
+/// A part of a [`Lease`].
+#[derive(Serialize, Deserialize)]
+enum Entry {
+    Use(Use),
+    Attachment(Attachment),
+    KeyList(Box<KeyList>),
+}
+
+type KeyList = (Use, Vec<Blob>, RangeInclusive<Revision>);
+
+/// The entries of a book that is complete.
+pub(super) struct Entries(Sorter<Entry>);
+
+impl Entries {
+    /// Assembles one lease at a time, in the order of their ids.
+    pub(super) fn leases(&mut self) -> impl Iterator<Item = (i64, Lease)> {
+        self.0.sorted().peekable().batching(|entries| {
+            let (id, mut lease) = (entries.peek()?.0, Lease::default());
+            while let Some((_, entry)) = entries.next_if(|(other, _)| *other == id) {
+                match entry {
+                    Entry::Use(used) => lease.uses.push(used),
+                    Entry::Attachment(attachment) => lease.attachments.push(attachment),
+                    Entry::KeyList(list) => lease.key_lists.push(*list),
+                }
+            }
+            lease.attachments.sort_unstable_by_key(|attachment| attachment.number);
+            Some((id, lease))
+        })
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Lease {
     /// In the order in which they ended.
     pub(super) uses: Vec<Use>,
     pub(super) attachments: Vec<Attachment>,
     /// The keys that responses listed, and the revisions at which that can have been.
-    pub(super) key_lists: Vec<(Use, Vec<Blob>, RangeInclusive<Revision>)>,
+    pub(super) key_lists: Vec<KeyList>,
 }
 
 /// A call that names a lease.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Use {
     pub(super) call: Call,
     pub(super) sent: Nanos,
@@ -61,7 +114,7 @@ pub(super) struct Use {
 }
 
 /// TTLs are seconds.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum UseResult {
     Granted {
         requested: i64,
@@ -95,7 +148,10 @@ pub(super) enum UseResult {
 }
 
 /// A key had the lease from one revision until before another.
+#[derive(Serialize, Deserialize)]
 pub(super) struct Attachment {
+    /// Its position among the attachments of all leases.
+    number: u64,
     pub(super) key: Blob,
     created: Revision,
     pub(super) from: Revision,
@@ -163,6 +219,18 @@ impl Lease {
 }
 
 impl Book {
+    pub(super) fn has_leases(&self) -> bool {
+        !self.entries.is_empty() || self.keys_attached > 0
+    }
+
+    /// Takes out all entries when the history has ended.
+    pub(super) fn close(&mut self) -> Entries {
+        for (id, attachment) in std::mem::take(&mut self.attached).into_values() {
+            self.entries.push(id, Entry::Attachment(attachment));
+        }
+        Entries(std::mem::take(&mut self.entries))
+    }
+
     pub(super) fn call(&mut self, invoke: &Invoke, returned: Option<&Return>) {
         let done = returned.map_or(Nanos::MAX, |returned| returned.done);
         let outcome = returned.map(|returned| &returned.outcome);
@@ -191,16 +259,21 @@ impl Book {
 
     fn add(&mut self, id: i64, invoke: &Invoke, done: Nanos, revision: Revision, result: UseResult) -> Use {
         let used = Use { call: Call::new(invoke), sent: invoke.sent, done, revision, result };
-        self.leases.entry(id).or_default().uses.push(used);
+        match result {
+            UseResult::Granted { ttl, .. } => self.ttl_min = Some(self.ttl_min.map_or(ttl, |least| least.min(ttl))),
+            UseResult::MaybeGranted | UseResult::MaybeRenewed | UseResult::MaybeRevoked => {}
+            _ => self.responses += 1,
+        }
+        self.entries.push(id, Entry::Use(used));
         used
     }
 
     fn responded(&mut self, invoke: &Invoke, done: Nanos, response: &Response) {
         // Most runs have no lease.
-        if !self.leases.is_empty() {
+        if self.has_leases() {
             self.bounds.record(done, response.revision);
             while let Some((revisions, (id, used, keys))) = self.bounds.next_bounded_by(invoke, response) {
-                self.leases.entry(id).or_default().key_lists.push((used, keys, revisions));
+                self.entries.push(id, Entry::KeyList(Box::new((used, keys, revisions))));
             }
         }
         let (id, result) = match (&invoke.request, &response.body) {
@@ -251,7 +324,7 @@ impl Book {
         match (&invoke.request, &response.body) {
             (Request::Put(put), _) => attached = put.lease,
             (Request::Delete(_), _) => has_deleted = response.wrote(),
-            (Request::Txn(txn), ResponseBody::Txn { succeeded, responses }) if !self.leases.is_empty() => {
+            (Request::Txn(txn), ResponseBody::Txn { succeeded, responses }) if self.has_leases() => {
                 for (operation, result) in executed(txn, *succeeded, responses) {
                     match operation {
                         TxnOp::Put(put) if put.lease != 0 => attached = put.lease,
@@ -265,7 +338,7 @@ impl Book {
         if attached != 0 {
             self.add(attached, invoke, done, response.revision, UseResult::Attached);
         }
-        if has_deleted && !self.leases.is_empty() {
+        if has_deleted && self.has_leases() {
             self.authored.insert(response.revision);
         }
     }
@@ -339,23 +412,22 @@ impl Book {
         for event in sequenced.events {
             let key = &event.kv.key;
             if !self.attached.is_empty()
-                && let Some((id, index)) = self.attached.remove(key)
-                && let Some(lease) = self.leases.get_mut(&id)
+                && let Some((id, attachment)) = self.attached.remove(key)
             {
-                lease.attachments[index].until = sequenced.revision;
-                lease.attachments[index].deleted_at = event.deleted.then_some(sequenced.at);
+                let deleted_at = event.deleted.then_some(sequenced.at);
+                self.entries.push(id, Entry::Attachment(Attachment { until: sequenced.revision, deleted_at, ..attachment }));
             }
             if !event.deleted && event.kv.lease != 0 {
-                let attachments = &mut self.leases.entry(event.kv.lease).or_default().attachments;
-                self.attached.insert(key.clone(), (event.kv.lease, attachments.len()));
-                let created = event.kv.create_revision;
-                attachments.push(Attachment {
+                let attachment = Attachment {
+                    number: self.keys_attached,
                     key: key.clone(),
-                    created,
+                    created: event.kv.create_revision,
                     from: sequenced.revision,
                     until: Revision::MAX,
                     deleted_at: None,
-                });
+                };
+                self.attached.insert(attachment.key.clone(), (event.kv.lease, attachment));
+                self.keys_attached += 1;
             }
         }
     }
@@ -363,7 +435,7 @@ impl Book {
     /// The attached keys that the end of their lease deleted, because no other request can have: each with when that was received.
     pub(super) fn deleted_with<'book>(&'book self, lease: &'book Lease) -> impl Iterator<Item = (&'book Attachment, Nanos)> {
         let deleted = lease.attachments.iter().filter_map(|attachment| Some((attachment, attachment.deleted_at?)));
-        deleted.filter(|(attachment, at)| !self.authored.contains(&attachment.until) && !self.may_be_requested(attachment, *at))
+        deleted.filter(|(attachment, at)| !self.authored.contains(attachment.until) && !self.may_be_requested(attachment, *at))
     }
 
     fn may_be_requested(&self, Attachment { key, created, .. }: &Attachment, by: Nanos) -> bool {

@@ -19,7 +19,11 @@ pub(super) struct Conditions {
     entered_term: BTreeMap<(usize, MemberIndex), Nanos>,
     /// By the second in which they were sent.
     writes: BTreeMap<u64, Writes>,
-    pub(super) faults: Vec<FaultWindow>,
+    faults: Vec<FaultWindow>,
+    /// For each election, when it and all earlier ones were over.
+    elections_over: Vec<Nanos>,
+    /// For each second with writes, latest first: its start, and the lowest revision of any write that was sent from then on.
+    lowest_since: Vec<(Nanos, Revision)>,
 }
 
 /// The acknowledged writes that were sent in one second.
@@ -60,6 +64,20 @@ impl Conditions {
         writes.slowest = writes.slowest.max(done.saturating_sub(sent));
     }
 
+    /// Prepares for the questions below when the history has ended. They are asked for every lease, so they must not scan the whole run.
+    pub(super) fn close(&mut self, faults: &[FaultWindow]) {
+        self.faults = faults.to_vec();
+        let (mut over, mut lowest) = (Nanos::MIN, Revision::MAX);
+        for (_, first_of_new) in &self.elections {
+            over = over.max(*first_of_new);
+            self.elections_over.push(over);
+        }
+        for (second, writes) in self.writes.iter().rev() {
+            lowest = lowest.min(writes.first_revision);
+            self.lowest_since.push((second * SECOND, lowest));
+        }
+    }
+
     /// Whether the leader may have changed in an interval, as far as is known.
     pub(super) fn may_elect_within(&self, from: Nanos, until: Nanos) -> bool {
         self.term_last_seen < until || self.has_election_within(from, until)
@@ -67,7 +85,8 @@ impl Conditions {
 
     /// Whether an election that is known may have fallen into an interval.
     pub(super) fn has_election_within(&self, from: Nanos, until: Nanos) -> bool {
-        self.elections.iter().any(|(last_of_old, first_of_new)| *last_of_old <= until && *first_of_new >= from)
+        let first = self.elections.get(self.elections_over.partition_point(|over| *over < from));
+        first.is_some_and(|(last_of_old, _)| *last_of_old <= until)
     }
 
     /// Whether no deposed leader can have acted in an interval: each election follows a fault that ended the term at once, and no other
@@ -113,7 +132,7 @@ impl Conditions {
 
     /// The last time at which the key space is known to have been below a revision.
     pub(super) fn last_time_below(&self, revision: Revision) -> Nanos {
-        self.writes.iter().rev().find(|(_, writes)| writes.first_revision < revision).map_or(0, |(second, _)| second * SECOND)
+        self.lowest_since.get(self.lowest_since.partition_point(|(_, lowest)| *lowest >= revision)).map_or(0, |(at, _)| *at)
     }
 
     /// Until when writes were committed in every second from a time on, up to a limit, and how long the slowest took.

@@ -66,7 +66,8 @@ impl Review<'_> {
                 Ending { kind: &LOST_LEASE, at: denial.done, is_by_consensus, anomaly },
             );
         }
-        for audit in self.audits.iter().filter(|audit| audit.at < revoke_sent && audit.revision > grant.revision && !audit.has(id)) {
+        let owed_until = grant.renewal().map_or(0, |renewal| renewal.owed_until).min(revoke_sent);
+        for audit in self.audits.iter().filter(|audit| audit.at < owed_until && audit.revision > grant.revision && !audit.has(id)) {
             let audited = format!("At {:.3} s {} was audited", seconds(audit.at), audit.member.name());
             let anomaly =
                 Anomaly::of_member(audit.member, vec![format!("{audited}: it lacks lease {id:x}, although no client had revoked it.")]);

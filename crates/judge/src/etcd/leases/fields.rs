@@ -1,6 +1,7 @@
 //! The fields of the lease service's responses: ids, TTLs, attached keys, and the list of leases.
 
 use itertools::Itertools;
+use rustc_hash::FxHashSet;
 
 use super::book::{Attachment, Lease, List, SECOND, Use, UseResult, ttl_nanos};
 use super::{Review, WRONG_LEASE_RESPONSE};
@@ -117,9 +118,10 @@ impl Review<'_> {
         }
     }
 
-    pub(super) fn phantoms_in_lists(&mut self) {
+    /// `only_listed` are the leases that appear nowhere but in lists.
+    pub(super) fn phantoms_in_lists(&mut self, only_listed: &FxHashSet<i64>) {
         for list in self.book.lists.iter().filter(|_| self.knows_every_lease).collect_vec() {
-            if let Some(id) = list.ids.iter().find(|id| !self.book.leases.contains_key(id)) {
+            if let Some(id) = list.ids.iter().find(|id| only_listed.contains(id)) {
                 self.wrong_list(list, format!("It has lease {id:x}, which no client was granted."));
             }
         }

@@ -4,8 +4,11 @@
 //! lease when it takes office, with an election timeout on top. So lateness counts only while one leader commits writes and no fault is in
 //! force, and only far beyond what the leases before it in the queue explain.
 
+use serde::{Deserialize, Serialize};
+
 use super::book::{Lease, SECOND, Use, UseResult, ttl_nanos};
 use super::{LATE_EXPIRY, Review};
+use crate::core::spill::{Sorter, SpillMap};
 use crate::core::verdict::Anomaly;
 use ticketcd_history::{Nanos, seconds};
 
@@ -21,6 +24,7 @@ const QUEUE_SPAN: Nanos = 30 * SECOND;
 pub(super) const OVERDUE: Nanos = SECOND;
 
 /// A lease whose TTL passed after its last renewal, before any client revoked it.
+#[derive(Serialize, Deserialize)]
 pub(super) struct Abandoned {
     id: i64,
     ttl: Nanos,
@@ -50,30 +54,48 @@ impl Review<'_> {
         Some(Abandoned { id, ttl, due, alive_at: by_calls.max(by_keys).unwrap_or(0), was_found_expired })
     }
 
-    pub(super) fn late_ends(&mut self, mut abandoned: Vec<Abandoned>) {
-        abandoned.sort_unstable_by_key(|lease| (lease.due, lease.id));
+    /// `abandoned` is sorted by when the leases were due.
+    pub(super) fn late_ends(&mut self, mut abandoned: Sorter<Abandoned>) {
+        // For each time at which a lease was due, how many were due earlier.
+        let mut due_earlier = SpillMap::default();
+        let (mut total, mut was_any_found_expired) = (0_u64, false);
+        for (due, lease) in abandoned.sorted() {
+            if due_earlier.get(due).is_none() {
+                due_earlier.insert(due, total);
+            }
+            total += 1;
+            was_any_found_expired |= lease.was_found_expired;
+        }
+        let mut due_by = |at: Nanos| due_earlier.first_after(sort_key(at)).map_or(total, |(_, count)| count);
         let calm = self.conditions.calm_intervals();
         let mut is_overdue = false;
-        for (index, lease) in abandoned.iter().enumerate().filter(|(_, lease)| lease.alive_at > lease.due) {
-            for &(calm_from, calm_until) in &calm {
+        for (index, (_, lease)) in (0..).zip(abandoned.sorted()).filter(|(_, (_, lease))| lease.alive_at > lease.due) {
+            let later = &calm[calm.partition_point(|(_, until)| *until <= lease.due)..];
+            for &(calm_from, calm_until) in later.iter().take_while(|(from, _)| *from < lease.alive_at) {
                 // The smallest TTL that etcd grants is above its election timeout.
                 let after_election = if calm_from > 0 { calm_from.saturating_add(2 * lease.ttl) } else { 0 };
                 let due = lease.due.max(after_election);
                 let (until, slowest) = self.conditions.commits_from(due, calm_until.min(lease.alive_at));
                 let late = until.saturating_sub(due);
                 is_overdue |= late > OVERDUE;
+                if late <= PATIENCE {
+                    continue;
+                }
                 // A new leader makes all leases due at about the same time.
-                let queue = if after_election > lease.due { &abandoned[..] } else { &abandoned[..index] };
-                let queue = &queue[..queue.partition_point(|other| other.due <= due)];
-                let before = queue.len() - queue.partition_point(|other| other.due.saturating_add(QUEUE_SPAN) <= lease.due);
-                if late > PATIENCE && late > PATIENCE + before as u64 * PER_LEASE_MIN.max(slowest / CONCURRENT_REVOCATIONS) {
+                let queued = if after_election > lease.due { due_by(due) } else { index };
+                let before = queued.saturating_sub(lease.due.checked_sub(QUEUE_SPAN).map_or(0, &mut due_by));
+                if late > PATIENCE + before * PER_LEASE_MIN.max(slowest / CONCURRENT_REVOCATIONS) {
                     self.add(&LATE_EXPIRY, until, lease.describe(due, until));
                     break;
                 }
             }
         }
-        self.never_expired = is_overdue && self.expiries == 0 && !abandoned.iter().any(|lease| lease.was_found_expired);
+        self.never_expired = is_overdue && self.expiries == 0 && !was_any_found_expired;
     }
+}
+
+pub(super) fn sort_key(at: Nanos) -> i64 {
+    i64::MIN.wrapping_add_unsigned(at)
 }
 
 impl Abandoned {

@@ -49,9 +49,29 @@ pub struct Lateness {
 /// The lateness of each lease, in the groups of [`LeaseExpiry`].
 #[derive(Default)]
 pub(super) struct Delays {
-    expired: Vec<Nanos>,
-    extended: Vec<Nanos>,
-    overdue: Vec<Nanos>,
+    expired: Histogram,
+    extended: Histogram,
+    overdue: Histogram,
+}
+
+/// The number of leases for each millisecond of lateness.
+#[derive(Default)]
+struct Histogram(BTreeMap<u64, u64>);
+
+impl Histogram {
+    fn add(&mut self, late: Nanos) {
+        *self.0.entry(late / MILLISECOND).or_default() += 1;
+    }
+
+    /// The count, the median and the worst. `None` if it is empty.
+    fn figures(&self) -> Option<[u64; 3]> {
+        let (total, mut seen) = (self.0.values().sum::<u64>(), 0);
+        let (median, _) = self.0.iter().find(|(_, leases)| {
+            seen += **leases;
+            2 * seen >= total
+        })?;
+        Some([total, *median, *self.0.last_key_value()?.0])
+    }
 }
 
 impl Review<'_> {
@@ -66,14 +86,17 @@ impl Review<'_> {
                 let is_extended = self.conditions.has_election_within(lease.due.saturating_sub(ttl_nanos(ttl)), alive_at);
                 (!is_extended).then(|| alive_at.saturating_sub(lease.due))
             });
-            return self.lateness.overdue.extend(overdue.filter(|late| *late > OVERDUE));
+            if let Some(late) = overdue.filter(|late| *late > OVERDUE) {
+                self.lateness.overdue.add(late);
+            }
+            return;
         };
         let renewals = lease.uses.iter().filter(|used| used.may_renew() && used.sent < expired);
         // After a keep-alive without a response, it is not known when the lease was due.
         let Some(last) = renewals.max_by_key(|used| used.done).filter(|last| last.result != UseResult::MaybeRenewed) else { return };
         let is_extended = self.conditions.has_election_within(last.done, expired);
         let group = if is_extended { &mut self.lateness.extended } else { &mut self.lateness.expired };
-        group.push(expired.saturating_sub(last.done.saturating_add(ttl_nanos(ttl))));
+        group.add(expired.saturating_sub(last.done.saturating_add(ttl_nanos(ttl))));
     }
 }
 
@@ -81,10 +104,7 @@ impl Delays {
     pub(super) fn evidence(&self) -> BTreeMap<String, u64> {
         let mut evidence = BTreeMap::new();
         for (names, delays) in EVIDENCE_NAMES.into_iter().zip([&self.expired, &self.extended, &self.overdue]) {
-            let mut sorted = delays.clone();
-            sorted.sort_unstable();
-            let Some(worst) = sorted.last() else { continue };
-            let figures = [sorted.len() as u64, sorted[(sorted.len() - 1) / 2] / MILLISECOND, worst / MILLISECOND];
+            let Some(figures) = delays.figures() else { continue };
             evidence.extend(names.map(str::to_owned).into_iter().zip(figures));
         }
         evidence

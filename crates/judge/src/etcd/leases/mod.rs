@@ -2,7 +2,7 @@
 //! keys (`ended`); and what the lease service reports of it is right (`fields`).
 //!
 //! It judges every lease in the record, whatever its purpose: a lock, a reservation, or anything else. What a call may have done is known
-//! only when it has ended, so the leases are judged at the end, from about 70 bytes for each call that names one and each attached key.
+//! only when it has ended, so the leases are judged at the end, one at a time. Until then their calls and keys wait on disk.
 
 mod book;
 mod conditions;
@@ -14,15 +14,16 @@ pub mod lateness;
 #[cfg(test)]
 mod tests;
 
-use itertools::Itertools;
+use rustc_hash::FxHashSet;
 
-use self::book::{Book, Use, UseResult};
+use self::book::{Book, Entries, Use, UseResult};
 use self::conditions::Conditions;
 use self::lateness::Delays;
 use crate::core::anomalies::{Anomalies, evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::shared_cluster::SharedScope;
+use crate::core::spill::Sorter;
 use crate::core::verdict::{Anomaly, Finding};
 use crate::explain::quantity::counted;
 use ticketcd_history::audit::AuditClosed;
@@ -120,6 +121,7 @@ struct Review<'run> {
     log_end: Revision,
     /// Whether a lease without a recorded grant cannot exist.
     knows_every_lease: bool,
+    granted: u64,
     /// Keys that were deleted by an expiry.
     expiries: u64,
     revocations: u64,
@@ -141,7 +143,7 @@ impl Check for Leases {
                 self.book.call(invoke, *returned);
                 if let Some(Return { done, outcome: CallOutcome::Ok(response), .. }) = returned {
                     self.conditions.note_term(invoke.member, response.raft_term, *done);
-                    if !self.book.leases.is_empty() && response.wrote() {
+                    if self.book.has_leases() && response.wrote() {
                         self.conditions.note_write(invoke.sent, *done, response.revision);
                     }
                 }
@@ -166,13 +168,14 @@ impl Check for Leases {
 
     /// Whether the run shows how long any lease lived. A grant alone does not.
     fn applies(&self) -> bool {
-        !self.is_unsupported && self.responses() + self.keys_attached() > 0
+        !self.is_unsupported && self.book.responses + self.book.keys_attached > 0
     }
 
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
         let records_every_write = end.info.testbed.records_every_write();
-        self.conditions.faults = end.faults.to_vec();
-        let review = self.review(end);
+        self.conditions.close(end.faults);
+        let entries = self.book.close();
+        let review = self.review(entries, end);
         let reasons = [
             (!records_every_write, "Clients that are not recorded may have revoked leases or deleted keys."),
             (end.log.missing > 0, "The log of revisions has a gap."),
@@ -180,11 +183,10 @@ impl Check for Leases {
             (review.never_expired, "Leases were left to expire and none did; the load was too short to tell whether they ever do."),
         ];
         let reasons: Vec<String> = reasons.into_iter().filter(|(is_so, _)| *is_so).map(|(_, reason)| reason.to_owned()).collect();
-        let granted = self.book.leases.values().filter(|lease| lease.renewal_by(Nanos::MAX).is_some());
         let mut counts = evidence([
-            ("leases", granted.count() as u64),
-            ("responses_judged", self.responses()),
-            ("keys_attached", self.keys_attached()),
+            ("leases", review.granted),
+            ("responses_judged", self.book.responses),
+            ("keys_attached", self.book.keys_attached),
             ("expiries_judged", review.expiries),
             ("revocations_judged", review.revocations),
             ("early_across_leader_change", review.early_across_leader_change),
@@ -204,18 +206,7 @@ impl Leases {
         Self { is_unsupported: !info.etcd.supports(Feature::Leases), run_tag: info.run_tag.clone(), ..Self::default() }
     }
 
-    /// Responses that show whether a lease still exists: all that name one, except its grant.
-    fn responses(&self) -> u64 {
-        use UseResult::{Granted, MaybeGranted, MaybeRenewed, MaybeRevoked};
-        let is_evidence = |used: &&Use| !matches!(used.result, Granted { .. } | MaybeGranted | MaybeRenewed | MaybeRevoked);
-        self.book.leases.values().flat_map(|lease| &lease.uses).filter(is_evidence).count() as u64
-    }
-
-    fn keys_attached(&self) -> u64 {
-        self.book.leases.values().map(|lease| lease.attachments.len() as u64).sum()
-    }
-
-    fn review(&self, end: &End<'_>) -> Review<'_> {
+    fn review(&self, mut entries: Entries, end: &End<'_>) -> Review<'_> {
         let mut review = Review {
             run_tag: &self.run_tag,
             book: &self.book,
@@ -223,6 +214,7 @@ impl Leases {
             audits: &self.audits,
             log_end: end.log.unbroken_until,
             knows_every_lease: end.complete && end.info.testbed.records_every_write() && !self.book.has_unknown_grants,
+            granted: 0,
             expiries: 0,
             revocations: 0,
             never_expired: false,
@@ -230,11 +222,13 @@ impl Leases {
             lateness: Delays::default(),
             anomalies: Anomalies::default(),
         };
-        let granted_ttl = |used: &Use| if let UseResult::Granted { ttl, .. } = used.result { Some(ttl) } else { None };
-        let ttl_min = self.book.leases.values().flat_map(|lease| &lease.uses).filter_map(granted_ttl).min().unwrap_or(0);
-        let mut abandoned = Vec::new();
-        for (&id, lease) in self.book.leases.iter().sorted_unstable_by_key(|(id, _)| **id) {
-            review.grants(id, lease, ttl_min);
+        let mut abandoned = Sorter::default();
+        let mut only_listed: FxHashSet<i64> = self.book.lists.iter().flat_map(|list| &list.ids).copied().collect();
+        for (id, lease) in entries.leases() {
+            let lease = &lease;
+            only_listed.remove(&id);
+            review.granted += u64::from(lease.renewal_by(Nanos::MAX).is_some());
+            review.grants(id, lease, self.book.ttl_min.unwrap_or(0));
             let Some((grant, ttl)) = lease.grant() else { continue };
             review.early_ends(id, lease, grant);
             if lease.may_be_granted_again() {
@@ -247,9 +241,11 @@ impl Leases {
             review.listed(id, lease, grant);
             let left = review.abandoned(id, lease, ttl);
             review.measure_lateness(lease, ttl, left.as_ref());
-            abandoned.extend(left);
+            if let Some(left) = left {
+                abandoned.push(late::sort_key(left.due), left);
+            }
         }
-        review.phantoms_in_lists();
+        review.phantoms_in_lists(&only_listed);
         review.late_ends(abandoned);
         review
     }

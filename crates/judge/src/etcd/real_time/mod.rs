@@ -12,8 +12,7 @@
 //!
 //! Operations are recorded nearly in the order of time, so each is compared as it ends, in constant time; one that was
 //! recorded late is compared with those that were judged before. For each revision only the earliest operation that showed it
-//! is kept, and the latest that was judged at it: 64 bytes per revision. An operation that is wrong for two reasons counts
-//! once.
+//! is kept, and the latest that was judged at it; older ones are on disk. An operation that is wrong for two reasons counts once.
 
 #[cfg(test)]
 mod tests;
@@ -21,6 +20,7 @@ mod tests;
 use std::ops::Range;
 
 use itertools::Itertools;
+use serde::{Deserialize, Serialize};
 
 use super::calls::{Call, revision_read};
 use crate::core::anomalies::{Anomalies, evidence};
@@ -29,6 +29,7 @@ use crate::core::anomaly_table::{AnomalyRow, AnomalyTable};
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::galloping::partition_point_from_end;
 use crate::core::shared_cluster::SharedScope;
+use crate::core::spill::{SpillList, threshold};
 use crate::core::verdict::{Anomaly, Finding};
 use crate::explain::order_names;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
@@ -76,7 +77,7 @@ pub struct RealTime {
 }
 
 /// An operation at one of its ends.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Serialize, Deserialize)]
 struct Mark {
     at: Nanos,
     /// Revision, member and kind in one word: there are millions of marks.
@@ -138,55 +139,65 @@ impl Mark {
 /// Marks in the order of time, each higher than the ones before it. There are never more than revisions.
 #[derive(Default)]
 struct Frontier {
-    marks: Vec<Mark>,
+    marks: SpillList<Mark>,
+    added: usize,
 }
 
 impl Frontier {
+    /// Whenever this many marks have been added, all but this many move to disk.
+    const RECENT: usize = threshold(16_384);
+
     /// Adds a mark, unless one that is as early has as high a revision. Removes later ones that are not higher.
     fn add_earliest(&mut self, mark: Mark) {
         let place = self.place_after(mark.at);
-        if place.checked_sub(1).and_then(|last| self.marks.get(last)).is_some_and(|before| before.revision() >= mark.revision()) {
+        if place.checked_sub(1).and_then(|last| self.marks.recent.get(last)).is_some_and(|before| before.revision() >= mark.revision()) {
             return;
         }
-        let useless = self.marks.iter().skip(place).take_while(|later| later.revision() <= mark.revision()).count();
+        let useless = self.marks.recent.iter().skip(place).take_while(|later| later.revision() <= mark.revision()).count();
         self.replace(place..place + useless, mark);
     }
 
     /// Adds a mark, unless one that is as late has as low a bound. Removes earlier ones that are not lower.
     fn add_latest(&mut self, mark: Mark) {
+        self.marks.load_while(|first| first.bound_max() >= mark.bound_max());
         let place = self.place_after(mark.at);
-        if self.marks.get(place).is_some_and(|later| later.bound_max() <= mark.bound_max()) {
+        if self.marks.recent.get(place).is_some_and(|later| later.bound_max() <= mark.bound_max()) {
             return;
         }
-        let useless = self.marks.iter().take(place).rev().take_while(|before| before.bound_max() >= mark.bound_max()).count();
+        let useless = self.marks.recent.iter().take(place).rev().take_while(|before| before.bound_max() >= mark.bound_max()).count();
         self.replace(place - useless..place, mark);
     }
 
     /// Puts a mark in the place of others: of none or one, nearly always.
     fn replace(&mut self, places: Range<usize>, mark: Mark) {
-        match (places.len(), self.marks.get_mut(places.start)) {
-            (0, _) => self.marks.insert(places.start, mark),
+        match (places.len(), self.marks.recent.get_mut(places.start)) {
+            (0, _) => self.marks.recent.insert(places.start, mark),
             (1, Some(only)) => *only = mark,
-            _ => drop(self.marks.splice(places, [mark])),
+            _ => drop(self.marks.recent.splice(places, [mark])),
+        }
+        self.added += 1;
+        if self.added.is_multiple_of(Self::RECENT) {
+            self.marks.spill(self.marks.recent.len().saturating_sub(Self::RECENT));
         }
     }
 
     /// The highest mark before a time.
-    fn highest_before(&self, at: Nanos) -> Option<Mark> {
+    fn highest_before(&mut self, at: Nanos) -> Option<Mark> {
         let place = at.checked_sub(1).map_or(0, |before| self.place_after(before));
-        self.marks.get(place.checked_sub(1)?).copied()
+        self.marks.recent.get(place.checked_sub(1)?).copied()
     }
 
     /// Removes the marks after a time whose bound is below a revision.
     fn take_lower_after(&mut self, at: Nanos, below: Revision) -> Vec<Mark> {
         let place = self.place_after(at);
-        let lower = self.marks.iter().skip(place).take_while(|mark| mark.bound_max() < below).count();
-        self.marks.splice(place..place + lower, []).collect()
+        let lower = self.marks.recent.iter().skip(place).take_while(|mark| mark.bound_max() < below).count();
+        self.marks.recent.splice(place..place + lower, []).collect()
     }
 
     /// The index after the marks up to and at a time.
-    fn place_after(&self, at: Nanos) -> usize {
-        partition_point_from_end(&self.marks, self.marks.len(), |mark| mark.at <= at)
+    fn place_after(&mut self, at: Nanos) -> usize {
+        self.marks.load_while(|first| first.at > at);
+        partition_point_from_end(&self.marks.recent, self.marks.recent.len(), |mark| mark.at <= at)
     }
 }
 
@@ -233,7 +244,7 @@ impl RealTime {
     /// The revision of any response existed at that time.
     fn learn(&mut self, invoke: &Invoke, returned: &Return, response: &Response) {
         // Nearly always another one showed as much, and no later.
-        if self.known.marks.last().is_some_and(|last| last.at <= returned.done && last.revision() >= response.revision) {
+        if self.known.marks.recent.last().is_some_and(|last| last.at <= returned.done && last.revision() >= response.revision) {
             return;
         }
         let mark = Mark::new(returned.done, response.revision, kind_of(&invoke.request, response.wrote()), invoke);

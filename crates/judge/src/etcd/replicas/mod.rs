@@ -11,30 +11,29 @@
 //!
 //! Hashes are compared only at equal compact revisions and above them: at the compacted revision itself healthy members of
 //! different versions return different hashes. Differences between contents are reported key by key.
-//!
-//! All contents are kept in one map from key-value to the members that have it: in a healthy cluster one copy.
 
 mod admission;
+mod contents;
 #[cfg(test)]
 mod tests;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use indexmap::IndexMap;
 use itertools::Itertools;
-use rustc_hash::{FxBuildHasher, FxHashMap};
+use rustc_hash::FxHashMap;
 
 use self::admission::AdmissionComparer;
+use self::contents::{Contents, Holders};
 use crate::core::anomalies::{Anomalies, evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
-use crate::core::audits::{Audits, MemberSet, member_bit, stage_name};
+use crate::core::audits::{Audits, member_bit, stage_name};
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::excerpt::{excerpt, first_difference};
 use crate::core::key_space::superseded_events;
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
-use ticketcd_history::audit::{AuditFacts, AuditPage, AuditStage, MemberList};
+use ticketcd_history::audit::{AuditFacts, AuditStage, MemberList};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};
 use ticketcd_history::fault::FaultEffect;
 use ticketcd_history::request::KeyValue;
@@ -81,8 +80,9 @@ static LOST_AFTER_RESTART: AnomalyKind = AnomalyKind::new("lost_after_restart", 
 #[derive(Default)]
 pub struct Replicas {
     audits: Audits,
-    /// The members that have a key-value, by the stage of the audit.
-    contents: IndexMap<KeyValue, [MemberSet; 2], FxBuildHasher>,
+    contents: Contents,
+    /// All versions of the keys that differ between any two audits. It is filled when the history ends.
+    differences: Vec<(KeyValue, Holders)>,
     /// Keys deleted after the first audit began, with the revision of the last deletion.
     deleted: FxHashMap<Blob, Revision>,
     auditing: bool,
@@ -119,7 +119,8 @@ impl Check for Replicas {
         match observation {
             Observation::Event(event @ Event::AuditPage(page)) => {
                 self.audits.observe(event);
-                self.page(page);
+                self.auditing = true;
+                self.contents.add(page);
             }
             Observation::Event(event @ Event::AuditClosed(closed)) => {
                 self.audits.observe(event);
@@ -153,6 +154,9 @@ impl Check for Replicas {
     }
 
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
+        let compared = [AuditStage::Healed, AuditStage::Restarted].map(|stage| self.audits.complete(stage));
+        let (key_values, differences) = std::mem::take(&mut self.contents).into_differences(compared);
+        self.differences = differences;
         let mut found = std::mem::take(&mut self.early);
         for stage in [AuditStage::Healed, AuditStage::Restarted] {
             if self.audits.any(stage) {
@@ -172,7 +176,7 @@ impl Check for Replicas {
             ("members_healed", audited(AuditStage::Healed)),
             ("members_restarted", audited(AuditStage::Restarted)),
             ("comparisons", count),
-            ("key_values", self.contents.len() as u64),
+            ("key_values", key_values),
         ]);
         counts.extend((self.admissions.count > 0).then(|| ("auth_comparisons".to_owned(), self.admissions.count)));
         anomalies.into_finding(&CHECK, counts, one_reason(&reasons))
@@ -183,19 +187,6 @@ impl Replicas {
     pub fn new(info: &RunInfo) -> Self {
         let is_alone = !info.testbed.restarts_for_audit && (info.members.len() == 1 || info.testbed.gateway.is_some());
         Self { is_alone, ..Self::default() }
-    }
-
-    fn page(&mut self, page: &AuditPage) {
-        self.auditing = true;
-        let mut next = 0;
-        for kv in &page.kvs {
-            // Every member lists its keys in the same order, so nearly all are found without hashing them.
-            let is_next = self.contents.get_index(next).is_some_and(|(known, _)| known == kv);
-            let known = if is_next { Some(next) } else { self.contents.get_index_of(kv) };
-            let index = known.unwrap_or_else(|| self.contents.insert_full(kv.clone(), [0; 2]).0);
-            self.contents[index][page.stage as usize] |= member_bit(page.member);
-            next = index + 1;
-        }
     }
 
     /// The complete audits of a stage.
@@ -311,11 +302,11 @@ impl Replicas {
     }
 
     /// All key-values on any member of the keys whose replicas differ, in the order of the keys.
-    fn differing(&self, is_different: impl Fn(&[MemberSet; 2]) -> bool) -> BTreeMap<&[u8], Vec<Replicated<'_>>> {
-        let different = self.contents.iter().filter(|(_, replicas)| is_different(replicas));
+    fn differing(&self, is_different: impl Fn(&Holders) -> bool) -> BTreeMap<&[u8], Vec<Replicated<'_>>> {
+        let different = self.differences.iter().filter(|(_, replicas)| is_different(replicas));
         let mut versions: BTreeMap<&[u8], Vec<Replicated<'_>>> = different.map(|(kv, _)| (kv.key.as_bytes(), Vec::new())).collect();
         if !versions.is_empty() {
-            for (kv, replicas) in &self.contents {
+            for (kv, replicas) in &self.differences {
                 if let Some(versions) = versions.get_mut(kv.key.as_bytes()) {
                     versions.push((kv, *replicas));
                 }
@@ -335,7 +326,7 @@ struct Reading<'audits> {
 }
 
 /// A key-value, and the members that have it, by the stage of the audit.
-type Replicated<'run> = (&'run KeyValue, [MemberSet; 2]);
+type Replicated<'run> = (&'run KeyValue, Holders);
 
 impl Reading<'_> {
     /// What the member had of a key, of which these are all versions.
@@ -366,7 +357,7 @@ fn describe(MemberList { voters, learners }: &MemberList) -> String {
 fn has(side: Reading<'_>, kv: Option<&KeyValue>) -> String {
     let (member, when) = (side.member.name(), stage_name(side.stage));
     let Some(KeyValue { version, mod_revision, value, .. }) = kv else { return format!("{member} does not have it {when}.") };
-    format!("{member} has version {version} {when}, last written at revision {mod_revision}: {}", excerpt(value.as_bytes(), 0))
+    format!("{member} has version {version} {when}, last written at revision {mod_revision}: {}", excerpt(&value.read(), 0))
 }
 
 fn fields(left: Reading<'_>, ours: &KeyValue, right: Reading<'_>, theirs: &KeyValue) -> Vec<String> {
@@ -381,7 +372,7 @@ fn fields(left: Reading<'_>, ours: &KeyValue, right: Reading<'_>, theirs: &KeyVa
     let different = numbers.iter().filter(|(_, here, there)| here != there);
     let mut sentences: Vec<String> = different.map(|(what, here, there)| format!("{what}: {one} {here}, {two} {there}.")).collect();
     if ours.value != theirs.value {
-        let (here, there) = (ours.value.as_bytes(), theirs.value.as_bytes());
+        let (here, there) = (&ours.value.read(), &theirs.value.read());
         let same = first_difference(here, there);
         sentences.push(format!("value: {one} {}, {two} {}", excerpt(here, same), excerpt(there, same)));
     }

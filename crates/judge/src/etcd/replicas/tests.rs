@@ -291,3 +291,25 @@ fn a_role_that_all_members_forget_is_lost_unless_somebody_changed_it() {
     let deleted = judge_admissions(&[Restarted], &[0, 1, 2], |admission| (admission.roles, admission.auth_revision) = (vec![], Some(6)));
     assert_eq!(verdict(&deleted), (Verdict::Pass, vec![]));
 }
+
+#[test]
+fn one_changed_byte_among_large_values_is_named_however_the_pages_are_cut() {
+    let mut record = record(3);
+    let revision = pages(&mut record, &[Healed], 0).next().unwrap().revision;
+    record.events.retain(|event| !matches!(event, Event::AuditPage(_)));
+    let value = |middle: &str| ["x".repeat(50_000), "y".repeat(50_000)].join(middle).into();
+    let kvs: Vec<_> = (0..10).map(|key| KeyValue { key: format!("k{key}").into(), value: value("-"), ..KeyValue::default() }).collect();
+    for (stage, member) in itertools::iproduct!([Healed, Restarted], (0..3).map(MemberIndex)) {
+        let page = |kvs: &[KeyValue]| Event::AuditPage(AuditPage { stage, member, revision, kvs: kvs.to_vec() });
+        record.events.splice(..0, kvs.chunks(2 + member.index()).map(page));
+    }
+    let healthy = judge(&record);
+    assert_eq!((healthy.verdict, healthy.evidence["key_values"]), (Verdict::Pass, 10));
+
+    edit_key(&mut record, &[Healed, Restarted], 1, "k7", |kv| kv.value = value("!"));
+    let finding = judge(&record);
+    assert_eq!(verdict(&finding), (Verdict::Violation, vec!["different_content"]));
+    let AnomalyGroup { count, first, .. } = group(&finding, "different_content");
+    assert_eq!((*count, first.keys.join(" "), first.members.join(" ")), (2, "k7".to_owned(), "m1 m2".to_owned()));
+    assert!(first.explanation[1].contains("x-y") && first.explanation[1].contains("x!y"), "{first:?}");
+}

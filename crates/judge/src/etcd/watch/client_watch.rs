@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use itertools::Itertools;
+use serde::{Deserialize, Serialize};
 
 use super::watched_ranges::{Change, Previous, WatchedRange};
 use super::{
@@ -24,7 +25,7 @@ const RIGHT_BEHIND: Nanos = 100_000_000;
 const MISSED_MAX: usize = 4_096;
 
 /// How the events of a store that is not etcd may differ from etcd's.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
 pub(super) struct Dialect {
     lacks_versions: bool,
     volunteers_previous: bool,
@@ -42,6 +43,7 @@ impl Dialect {
 }
 
 /// A watch that is being judged.
+#[derive(Serialize, Deserialize)]
 pub(super) struct ClientWatch {
     dialect: Dialect,
     pub(super) opened: WatchOpened,
@@ -86,6 +88,7 @@ pub(super) struct ClientWatch {
 }
 
 /// A message, or the end.
+#[derive(Serialize, Deserialize)]
 pub(super) enum Message {
     /// Events, and the highest revision whose compaction had been requested by then.
     Events(Nanos, Vec<WatchEvent>, Revision),
@@ -108,6 +111,7 @@ pub(super) struct Report {
 }
 
 /// The last revision that was received, with the changes that it lacked: usually none.
+#[derive(Serialize, Deserialize)]
 struct Partial {
     revision: Revision,
     at: Nanos,
@@ -226,8 +230,11 @@ impl ClientWatch {
     }
 
     /// Processes the next message, now that the log has reached it.
-    pub(super) fn check_message(&mut self, message: Message, range: &WatchedRange, report: &mut Report) {
+    pub(super) fn check_message(&mut self, message: Message, range: &mut WatchedRange, report: &mut Report) {
         self.next = self.next.or(self.first).map(|next| next.max(range.known_from));
+        if let Some(next) = self.next.filter(|next| *next <= message.needs()) {
+            range.load_from(next);
+        }
         match message {
             Message::Events(at, events, compacted) => {
                 self.has_previous |= events.iter().any(|event| event.previous.is_some());
@@ -239,6 +246,7 @@ impl ClientWatch {
                         report.violations.push(Violation::new(&UNORDERED, at, revision, what));
                     }
                     last = last.max(revision);
+                    range.load_from(revision);
                     self.revision(at, events, compacted, range, report);
                 }
             }

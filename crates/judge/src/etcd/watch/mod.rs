@@ -37,6 +37,7 @@ mod watched_ranges;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use itertools::Itertools;
 use rustc_hash::FxHashMap;
 
 use client_watch::{ClientWatch, Dialect, Message, Report, Violation};
@@ -49,6 +50,7 @@ use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::key_space::{KeyRange, Versions};
 use crate::core::shared_cluster::SharedScope;
+use crate::core::spill::{SpillMap, threshold};
 use crate::core::verdict::{Anomaly, Finding};
 use crate::known_bugs::KnownBug;
 use ticketcd_history::call::Invoke;
@@ -139,6 +141,9 @@ const PATIENCE: Nanos = 10_000_000_000;
 /// How long a progress request may remain without a response before it was probably ignored: nanoseconds.
 const RESPONSE_MAX: Nanos = 10_000_000_000;
 
+/// After this many revisions, what the open watches do not need moves to disk.
+const REVISIONS_PER_TRIM: u64 = threshold(16_384) as u64;
+
 /// A violation by something that was not received in time.
 struct Stall {
     kind: &'static AnomalyKind,
@@ -160,6 +165,8 @@ pub struct Watch {
     /// Whether the load may ask for more events than the members can send.
     may_overload: bool,
     watches: FxHashMap<u32, ClientWatch>,
+    /// The watches that have ended and have no waiting messages. A later event may still refer to one.
+    retired: SpillMap<ClientWatch>,
     /// The open watches of each stream.
     streams: FxHashMap<u32, BTreeSet<u32>>,
     /// Progress requests of each stream without a response yet. etcd ignores some of them.
@@ -326,6 +333,9 @@ impl Watch {
 
     fn open(&mut self, opened: &WatchOpened) {
         self.opened += 1;
+        if let Some(resumed) = opened.resumes {
+            self.recall(resumed);
+        }
         let member = self.members.get_or_insert(opened.member);
         let newest = member.reached.newest();
         let certain = member.compacted.revision_by(opened.at);
@@ -356,6 +366,7 @@ impl Watch {
 
     fn message(&mut self, batch: &WatchBatch) {
         self.messages += 1;
+        self.recall(batch.subscription);
         let possible = if self.is_shared || self.is_of_program { Revision::MAX } else { self.members.compacted_max() };
         let Some(watch) = self.watches.get_mut(&batch.subscription) else { return };
         let message = match &batch.body {
@@ -419,6 +430,7 @@ impl Watch {
 
     fn close(&mut self, closed: &WatchClosed) {
         self.unsynced.leave(closed.subscription, closed.at);
+        self.recall(closed.subscription);
         let Some(watch) = self.watches.get_mut(&closed.subscription) else { return };
         watch.is_closed = true;
         let opened = watch.opened.clone();
@@ -456,11 +468,17 @@ impl Watch {
 
     /// Removes a watch from its stream. The client closes a stream without watches.
     fn leave_stream(&mut self, subscription: u32, stream: u32, at: Nanos) {
-        if let Some(watches) = self.streams.get_mut(&stream) {
-            watches.remove(&subscription);
-            if watches.is_empty() {
-                self.unsynced.stream_ended(stream, at);
-            }
+        let watches = self.streams.entry(stream).or_default();
+        watches.remove(&subscription);
+        if watches.is_empty() {
+            self.unsynced.stream_ended(stream, at);
+        }
+    }
+
+    /// Brings a watch back into `watches` if it was retired.
+    fn recall(&mut self, subscription: u32) {
+        if !self.watches.contains_key(&subscription) {
+            self.watches.extend(self.retired.remove(subscription.into()).map(|watch| (subscription, watch)));
         }
     }
 
@@ -530,7 +548,13 @@ impl Watch {
 
     fn trim(&mut self) {
         self.applied += 1;
-        if self.applied.is_multiple_of(16_384) {
+        if self.applied.is_multiple_of(REVISIONS_PER_TRIM) {
+            let ended = self.watches.extract_if(|_, watch| (watch.is_closed || watch.cancelled) && watch.waiting.is_empty());
+            for (subscription, mut watch) in ended.sorted_unstable_by_key(|(subscription, _)| *subscription) {
+                watch.waiting.shrink_to_fit();
+                self.retired.insert(subscription.into(), watch);
+            }
+            self.streams.retain(|_, watches| !watches.is_empty());
             let mut needed: FxHashMap<usize, Revision> = FxHashMap::default();
             for watch in self.watches.values() {
                 let is_open = self.streams.get(&watch.opened.stream).is_some_and(|watches| watches.contains(&watch.opened.subscription));

@@ -3,19 +3,23 @@
 use std::collections::BTreeSet;
 
 use rustc_hash::FxHashMap;
+use serde::{Deserialize, Serialize};
 
 use crate::core::galloping::partition_point_from_end;
 use crate::core::key_space::{KeyRange, Versions, version_at};
 use crate::core::revision_log::event_hash;
+use crate::core::spill::{SpillList, threshold};
 use ticketcd_history::request::{KeyValue, prefix_end};
 use ticketcd_history::watch::{WatchEvent, WatchOpened};
 use ticketcd_history::{Blob, Revision};
 
-/// Changes of one range that are kept; beyond that, old ones that no open watch needs are dropped.
-const CHANGES_MAX: usize = 1 << 17;
+/// Changes of one range that are kept on disk; beyond that, old ones that no open watch needs are dropped.
+const CHANGES_MAX: usize = 1 << 18;
+/// Fewer changes of a range are not worth moving to disk.
+const SPILLED_MIN: usize = threshold(32);
 
 /// A change of one key, with what is needed to recognise it.
-#[derive(Clone)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Change {
     pub(super) revision: Revision,
     pub(super) key: Blob,
@@ -34,7 +38,7 @@ impl Change {
 
 /// The previous value of a change. etcd reads it at the revision before, even if the change is the second of its key in one revision,
 /// and sends none for a creation (`sendLoop` in its `v3rpc/watch.go`).
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Serialize, Deserialize)]
 pub(super) enum Previous {
     None,
     /// The hash of the event that wrote it.
@@ -86,7 +90,7 @@ pub(super) struct WatchedRange {
     selection: Selection,
     /// All of its changes since this revision are known.
     pub(super) known_from: Revision,
-    changes: Vec<Change>,
+    changes: SpillList<Change>,
 }
 
 #[derive(Default)]
@@ -104,7 +108,7 @@ impl WatchedRanges {
     pub(super) fn index_or_insert(&mut self, watch: &WatchOpened, versions: &Versions) -> usize {
         let WatchOpened { key, range_end: end, .. } = watch;
         *self.by_range.entry(Selection::of(watch)).or_insert_with_key(|selection| {
-            let (index, changes) = (self.ranges.len(), past(selection, versions));
+            let (index, changes) = (self.ranges.len(), past(selection, versions).into());
             self.ranges.push(WatchedRange { selection: selection.clone(), known_from: versions.known_from(), changes });
             let start = if end.is_empty() || *end == prefix_end(key.as_bytes()) { key.clone() } else { Blob::default() };
             self.lengths.insert(start.len());
@@ -118,8 +122,8 @@ impl WatchedRanges {
         self.by_range.get(&Selection::of(watch)).copied()
     }
 
-    pub(super) fn get(&self, index: usize) -> &WatchedRange {
-        &self.ranges[index]
+    pub(super) fn get(&mut self, index: usize) -> &mut WatchedRange {
+        &mut self.ranges[index]
     }
 
     /// Adds a revision, which the key space already includes.
@@ -133,24 +137,35 @@ impl WatchedRanges {
                 if range.selection.range().contains(key) && !range.selection.is_filtered_out(event.deleted) {
                     let new =
                         || Change::new(event.deleted, &event.kv, Previous::expected_for(event.deleted, &event.kv, versions.chain(key)));
-                    range.changes.push(change.get_or_insert_with(new).clone());
+                    range.changes.recent.push(change.get_or_insert_with(new).clone());
                 }
             }
         }
     }
 
-    /// Drops old changes if there are many, but none that a watch may still receive: `needed` returns the first such revision
-    /// of a range.
+    /// Moves old changes to disk, but none that an open watch may still receive: `needed` returns the first such revision of a range.
     pub(super) fn trim(&mut self, needed: impl Fn(usize) -> Revision) {
-        for (index, range) in self.ranges.iter_mut().enumerate().filter(|(_, range)| range.changes.len() > CHANGES_MAX) {
-            let half = range.changes[range.changes.len() / 2].revision;
-            range.known_from = range.known_from.max(half.min(needed(index)));
-            range.changes.drain(..range.changes.partition_point(|change| change.revision < range.known_from));
+        for (index, range) in self.ranges.iter_mut().enumerate() {
+            let needed = needed(index);
+            // The last old change stays, to show that nothing on disk is needed.
+            let old = range.changes.recent.partition_point(|change| change.revision < needed).saturating_sub(1);
+            if old >= SPILLED_MIN {
+                range.changes.spill(old);
+                range.changes.recent.shrink_to_fit();
+                if let Some(forgotten) = range.changes.forget_beyond(CHANGES_MAX) {
+                    range.known_from = range.known_from.max(forgotten.revision + 1);
+                }
+            }
         }
     }
 }
 
 impl WatchedRange {
+    /// Makes the changes from this revision on available to [`Self::between`].
+    pub(super) fn load_from(&mut self, revision: Revision) {
+        self.changes.load_while(|first| first.revision >= revision);
+    }
+
     /// Why an event was not requested, as a clause; `None` if it was.
     pub(super) fn excludes(&self, event: &WatchEvent) -> Option<&'static str> {
         if !self.selection.range().contains(event.kv.key.as_bytes()) {
@@ -161,7 +176,8 @@ impl WatchedRange {
 
     /// The changes from one revision up to and including another.
     pub(super) fn between(&self, first: Revision, last: Revision) -> &[Change] {
-        let changes = &self.changes[..partition_point_from_end(&self.changes, self.changes.len(), |change| change.revision <= last)];
+        let changes = &self.changes.recent;
+        let changes = &changes[..partition_point_from_end(changes, changes.len(), |change| change.revision <= last)];
         &changes[partition_point_from_end(changes, changes.len(), |change| change.revision < first)..]
     }
 }

@@ -6,10 +6,12 @@
 use std::hash::BuildHasher;
 
 use rustc_hash::{FxBuildHasher, FxHashMap};
+use serde::{Deserialize, Serialize};
 
 use super::order::{Acknowledgement, ReplicaSet};
 use super::{DUPLICATE_ORDER, Ledger, Occurrence};
 use crate::core::audits::{member_bit, members_in, stage_name};
+use crate::core::spill::SpillMap;
 use ticketcd_history::audit::{AuditPage, AuditStage};
 use ticketcd_history::{Blob, MemberIndex, OrderKey};
 use ticketcd_model::ShopKey;
@@ -18,14 +20,17 @@ use ticketcd_model::records::parse_purchases;
 /// The last correct value of each key.
 #[derive(Default)]
 pub(super) struct ValueCache {
-    values: Vec<ReadValue>,
+    /// Numbered from 0.
+    values: SpillMap<ReadValue>,
+    count: i64,
     /// By the hash of the key. Of two keys with the same hash only the first is found; the other is parsed each time.
-    positions: FxHashMap<u64, usize>,
+    positions: FxHashMap<u64, i64>,
     /// Members are read in the order of the keys, so the next value is nearly always the one after the last.
-    next: usize,
+    next: i64,
 }
 
 /// A value with its orders of this run.
+#[derive(Serialize, Deserialize)]
 struct ReadValue {
     key: Blob,
     value: Blob,
@@ -37,18 +42,21 @@ struct ReadValue {
 
 impl ValueCache {
     fn find(&mut self, key: &Blob) -> Option<&mut ReadValue> {
-        let is_next = self.values.get(self.next).is_some_and(|read| read.key == *key);
+        let is_next = self.values.get_mut(self.next).is_some_and(|read| read.key == *key);
         let place = if is_next { self.next } else { *self.positions.get(&FxBuildHasher.hash_one(key))? };
         self.next = place + 1;
         self.values.get_mut(place).filter(|read| read.key == *key)
     }
 
     fn insert(&mut self, read: ReadValue) {
-        let place = *self.positions.entry(FxBuildHasher.hash_one(&read.key)).or_insert(self.values.len());
+        let place = *self.positions.entry(FxBuildHasher.hash_one(&read.key)).or_insert(self.count);
         self.next = place + 1;
         match self.values.get_mut(place) {
             Some(earlier) if earlier.key == read.key => *earlier = read,
-            _ => self.values.push(read),
+            _ => {
+                self.values.insert(self.count, read);
+                self.count += 1;
+            }
         }
     }
 }
@@ -86,7 +94,12 @@ impl Ledger {
 
     /// Adds the members of all cached values to their orders. Must be called before the orders are judged.
     pub(super) fn update_all_orders(&mut self) {
-        std::mem::take(&mut self.values_read).values.iter_mut().for_each(|read| self.update_orders(read));
+        let mut cache = std::mem::take(&mut self.values_read);
+        for place in 0..cache.count {
+            if let Some(read) = cache.values.get_mut(place) {
+                self.update_orders(read);
+            }
+        }
     }
 
     fn update_orders(&mut self, read: &mut ReadValue) {

@@ -3,6 +3,7 @@
 use std::hash::Hasher;
 
 use rustc_hash::{FxHashMap, FxHasher};
+use serde::{Deserialize, Serialize};
 
 use crate::core::audits::MemberSet;
 use ticketcd_history::audit::AuditStage;
@@ -23,7 +24,7 @@ pub(super) enum Acknowledgement {
 }
 
 /// The members that have an entry or a value, by audit.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ReplicaSet([MemberSet; 2]);
 
 impl ReplicaSet {
