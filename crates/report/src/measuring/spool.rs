@@ -6,10 +6,8 @@
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
-use std::fs::File;
 use std::io;
 use std::ops::{Bound, RangeBounds};
-use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
 
 use itertools::Itertools as _;
@@ -19,6 +17,7 @@ use ticketcd_history::Nanos;
 use ticketcd_history::driver::DriverSample;
 use ticketcd_history::event::LoadSample;
 use ticketcd_history::metrics::{HostSample, MetricsSample};
+use ticketcd_history::spill::Block;
 
 /// How many chunks are kept after they were read back. Consecutive queries are mostly about neighbouring moments.
 const CACHED_CHUNKS: usize = 3;
@@ -75,10 +74,8 @@ spooled_as_json!(DriverSample, HostSample, LoadSample, MetricsSample);
 /// Records in the order in which they were added. Any order gives right results, and one that is close to the order of time is fast.
 pub(crate) struct Spool<T> {
     chunks: Vec<Chunk<T>>,
-    file: Option<Arc<File>>,
-    file_bytes: u64,
-    /// By offset in the file, the latest first.
-    cache: RefCell<VecDeque<(u64, Records<T>)>>,
+    /// By the number of their chunk, the latest first.
+    cache: RefCell<VecDeque<(usize, Records<T>)>>,
 }
 
 type Records<T> = Arc<Vec<T>>;
@@ -96,12 +93,12 @@ struct Chunk<T> {
 
 enum Place<T> {
     Memory(Records<T>),
-    Disk { file: Arc<File>, offset: u64, bytes: usize },
+    Disk { number: usize, block: Block },
 }
 
 impl<T> Default for Spool<T> {
     fn default() -> Self {
-        Self { chunks: Vec::new(), file: None, file_bytes: 0, cache: RefCell::default() }
+        Self { chunks: Vec::new(), cache: RefCell::default() }
     }
 }
 
@@ -116,8 +113,7 @@ impl<T: Record> Spool<T> {
             Arc::make_mut(records).push(record);
         } else {
             if self.chunks.len() > T::RESIDENT_CHUNKS {
-                // A chunk that cannot be written stays in memory, so that a full disk does not cost the verdict.
-                let _ = self.write_last_chunk();
+                self.spill_last_chunk();
             }
             let latest_so_far = self.chunks.last().map_or(until, |last| until.max(last.latest_so_far));
             let place = Place::Memory(Arc::new(vec![record]));
@@ -198,36 +194,28 @@ impl<T: Record> Spool<T> {
         })
     }
 
-    fn write_last_chunk(&mut self) -> io::Result<()> {
-        let Some(Chunk { place, .. }) = self.chunks.last_mut() else { return Ok(()) };
-        let Place::Memory(records) = place else { return Ok(()) };
-        let file = match &self.file {
-            Some(file) => Arc::clone(file),
-            None => Arc::clone(self.file.insert(Arc::new(temporary_file()?))),
-        };
-        let compressed = zstd::bulk::compress(&T::encode(records)?, 1)?;
-        file.write_all_at(&compressed, self.file_bytes)?;
-        *place = Place::Disk { file, offset: self.file_bytes, bytes: compressed.len() };
-        self.file_bytes += compressed.len() as u64;
-        Ok(())
+    fn spill_last_chunk(&mut self) {
+        let number = self.chunks.len();
+        if let Some(Chunk { place, .. }) = self.chunks.last_mut()
+            && let Place::Memory(records) = place
+            && let Ok(bytes) = T::encode(records)
+        {
+            *place = Place::Disk { number, block: Block::new(&bytes) };
+        }
     }
 
-    /// # Panics
-    /// If the file does not return what was written to it. Nobody else can open it, and going on would give figures with records missing.
     fn records(&self, chunk: &Chunk<T>) -> Records<T> {
-        let (file, offset, bytes) = match &chunk.place {
+        let (number, block) = match &chunk.place {
             Place::Memory(records) => return Arc::clone(records),
-            Place::Disk { file, offset, bytes } => (file, *offset, *bytes),
+            Place::Disk { number, block } => (*number, block),
         };
         let mut cache = self.cache.borrow_mut();
-        if let Some((_, records)) = cache.iter().find(|(cached, _)| *cached == offset) {
+        if let Some((_, records)) = cache.iter().find(|(cached, _)| *cached == number) {
             return Arc::clone(records);
         }
-        let mut compressed = vec![0; bytes];
-        let read = file.read_exact_at(&mut compressed, offset).and_then(|()| T::decode(&zstd::decode_all(compressed.as_slice())?));
-        let records = Arc::new(read.unwrap_or_else(|error| panic!("cannot read back a temporary file: {error}")));
+        let records = Arc::new(T::decode(&block.read()).expect("the chunk was encoded from this type"));
         cache.truncate(CACHED_CHUNKS - 1);
-        cache.push_front((offset, Arc::clone(&records)));
+        cache.push_front((number, Arc::clone(&records)));
         records
     }
 }
@@ -256,12 +244,6 @@ impl<T: Record> FromIterator<T> for Spool<T> {
         spool.extend(records);
         spool
     }
-}
-
-/// A file without a name, which vanishes with the process. `/tmp` is the last choice, because many systems keep it in memory.
-fn temporary_file() -> io::Result<File> {
-    let preferred = std::env::var_os("TMPDIR").unwrap_or_else(|| "/var/tmp".into());
-    tempfile::tempfile_in(preferred).or_else(|_| tempfile::tempfile())
 }
 
 #[cfg(test)]
@@ -302,13 +284,5 @@ mod tests {
             itertools::assert_equal(spool.sorted().map(|call| call.0), calls.iter().map(|call| call.0).sorted());
             assert_eq!(chunks_in_memory(&spool), Call::RESIDENT_CHUNKS + 1 + CACHED_CHUNKS);
         }
-    }
-
-    #[test]
-    fn nothing_is_lost_if_the_file_cannot_be_written() {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        let mut spool = Spool { file: Some(Arc::new(File::open(file.path()).unwrap())), ..Spool::default() };
-        spool.extend((0..80).map(|at| Call(at, at)));
-        assert_eq!((spool.iter().count(), chunks_in_memory(&spool)), (80, 10));
     }
 }
