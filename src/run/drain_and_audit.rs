@@ -87,6 +87,8 @@ async fn settle_and_audit(context: &RunContext<'_>, opened: Option<&OpenShop>) -
     context.enter(Phase::Audit).await;
     warn("the keys of the snapshot were not read again", context.read_snapshot(SnapshotStage::After).await);
     let paging = Paging::new(context.collectors.largest_bytes());
+    let followed = paging.clone();
+    context.setup.audit_progress.follow(move || followed.progress());
     if !context.testbed.capabilities().owns_key_space {
         audit_under_prefix(context.setup.keys.prefix(), &context.direct, &paging, &context.sink).await;
         return Ok(());

@@ -99,17 +99,18 @@ impl PageCutter {
     }
 }
 
-/// The pages of a range. `empty` gives their stage, member and revision. A page that fails is requested again for up to `retry_for`.
+/// The pages of a range. `empty` gives their stage, member and revision. If the first page fails, it is requested again for up to
+/// `retry_for`. Later pages are always retried, so that one lost response does not waste a long reading.
 pub(super) async fn read_content(
     client: &Client,
     range: Range,
     empty: AuditPage,
     paging: &Paging,
-    retry_for: Duration,
+    mut retry_for: Duration,
 ) -> Result<Spool, ReadError> {
     let mut reader = PageReader::new(client, Cursor::new(at_revision(range, empty.revision), paging.largest_bytes));
     let mut cutter = PageCutter::new(empty);
-    let (mut is_first, mut advanced) = (true, Instant::now());
+    let (mut is_first, mut failing_since) = (true, None);
     loop {
         match patiently(client, "Range", reader.next(PAGE_TIMEOUT)).await {
             Ok(Some(page)) => {
@@ -118,10 +119,12 @@ pub(super) async fn read_content(
                 }
                 paging.keys_read.fetch_add(page.kvs.len() as u64, Ordering::Relaxed);
                 page.kvs.into_iter().for_each(|kv| cutter.push(kv));
-                advanced = Instant::now();
+                (failing_since, retry_for) = (None, super::READING_TIMEOUT);
             }
             Ok(None) => return Ok(cutter.finish()),
-            Err(error) if !is_compacted(&error) && advanced.elapsed() < retry_for => tokio::time::sleep(PAUSE).await,
+            Err(error) if !is_compacted(&error) && failing_since.get_or_insert_with(Instant::now).elapsed() < retry_for => {
+                tokio::time::sleep(PAUSE).await;
+            }
             Err(error) => return Err(error),
         }
     }

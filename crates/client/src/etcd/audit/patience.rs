@@ -12,6 +12,8 @@ use super::RESPONSE_TIMEOUT;
 use crate::etcd::{Client, ClientError};
 
 const SLOWEST_BYTES_PER_SECOND: u64 = 2 << 20;
+/// A busy member may miss a status request, so only this many failures in a row end the wait.
+const FAILURES_MAX: u32 = 3;
 /// The limit, whatever size a member claims. Requests use this as their own timeout.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(2 * 60 * 60);
 
@@ -38,16 +40,19 @@ pub(super) async fn patiently<T>(
     }
 }
 
-/// Asks for the size of the database at intervals, until that fails or the request has had enough time.
+/// Asks for the size of the database at intervals, until that keeps failing or the request has had enough time.
 async fn lose_patience<Size: Future<Output = Result<u64, ClientError>>>(
     request: &'static str,
     interval: Duration,
     ask_size: impl Fn() -> Size,
 ) -> Result<Infallible, ReadError> {
-    let began = Instant::now();
+    let (began, mut known_bytes, mut failures) = (Instant::now(), None, 0);
     loop {
         tokio::time::sleep(interval).await;
-        let database_bytes = ask_size().await?;
+        let size = ask_size().await;
+        failures = if size.is_ok() { 0 } else { failures + 1 };
+        let database_bytes = size.or_else(|error| known_bytes.filter(|_| failures < FAILURES_MAX).ok_or(error))?;
+        known_bytes = Some(database_bytes);
         if began.elapsed() >= interval + Duration::from_secs(database_bytes / SLOWEST_BYTES_PER_SECOND) {
             return Err(ReadError::TooSlow { request, waited: began.elapsed(), database_bytes });
         }
@@ -62,7 +67,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_member_with_a_large_database_is_waited_for_until_it_stops_responding() {
-        for (bytes, expected_questions) in [(1_000, 1), (8 << 30, 5)] {
+        for (bytes, expected_questions) in [(1_000, 1), (8 << 30, 4 + FAILURES_MAX)] {
             let questions = Cell::new(0);
             let ask_size = || async { if questions.replace(questions.get() + 1) < 4 { Ok(bytes) } else { Err(ClientError::NoEndpoint) } };
             let Err(error) = lose_patience("HashKV", Duration::from_millis(1), ask_size).await;
