@@ -190,8 +190,4 @@ impl Judge {
 #[cfg(test)]
 mod call_id_tests;
 #[cfg(test)]
-mod shared_tests;
-#[cfg(test)]
-mod store_tests;
-#[cfg(test)]
 mod tests;

@@ -3,7 +3,6 @@
 use rustc_hash::FxHashMap;
 use serde_json::Value;
 
-use super::shared_tests::{drop_revision, finding, judge, record_of, revisions};
 use super::*;
 use ticketcd_history::request::KeyValue;
 use ticketcd_history::store::{CompatibleStore, Feature};

@@ -1,12 +1,15 @@
 //! Records of a cluster that others use too, with something missing.
 
-use itertools::Itertools;
+mod without_versions;
 
-use super::*;
-use crate::checks::standard_checks;
-use ticketcd_history::MemberIndex;
+use itertools::Itertools;
 use ticketcd_history::event::Event;
+use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchOpened, WatchRole};
+use ticketcd_history::{MemberIndex, Revision};
+use ticketcd_judge::checks::standard_checks;
+use ticketcd_judge::core::engine::{Judge, Judgement};
+use ticketcd_judge::core::verdict::{Finding, Verdict};
 use ticketcd_synth::{self as synth, Mutation, Size, Strategy};
 
 const SIZE: Size = Size { operations: 900, tickets: 3, buyers: 12, seed: 5 };
@@ -15,7 +18,7 @@ fn record() -> (RunInfo, Vec<Event>) {
     record_of(Strategy::Optimistic, None)
 }
 
-pub(super) fn record_of(strategy: Strategy, mutation: Option<Mutation>) -> (RunInfo, Vec<Event>) {
+fn record_of(strategy: Strategy, mutation: Option<Mutation>) -> (RunInfo, Vec<Event>) {
     let info = synth::shared(synth::run_info_of(&SIZE, strategy));
     let mut events = Vec::new();
     let generated = synth::generate_run(&info, &SIZE, mutation, &mut |event| {
@@ -26,18 +29,18 @@ pub(super) fn record_of(strategy: Strategy, mutation: Option<Mutation>) -> (RunI
     (info, events)
 }
 
-pub(super) fn judge(info: &RunInfo, events: &[Event]) -> Judgement {
+fn judge(info: &RunInfo, events: &[Event]) -> Judgement {
     let mut judge = Judge::new(info, standard_checks(info));
     events.iter().for_each(|event| judge.observe(event));
     judge.finish(None)
 }
 
-pub(super) fn finding<'judgement>(judgement: &'judgement Judgement, name: &str) -> &'judgement Finding {
+fn finding<'judgement>(judgement: &'judgement Judgement, name: &str) -> &'judgement Finding {
     judgement.findings.iter().find(|finding| finding.name == name).unwrap()
 }
 
 /// The revisions that put a key with this text in it.
-pub(super) fn revisions(events: &[Event], of: &str) -> Vec<Revision> {
+fn revisions(events: &[Event], of: &str) -> Vec<Revision> {
     let delivered = events.iter().filter_map(|event| match event {
         Event::WatchBatch(batch) if batch.subscription == 0 => match &batch.body {
             WatchBody::Events(events) => Some(events),
@@ -50,7 +53,7 @@ pub(super) fn revisions(events: &[Event], of: &str) -> Vec<Revision> {
 }
 
 /// Removes a revision from what the collectors of these members delivered.
-pub(super) fn drop_revision(events: &mut [Event], dropped: Revision, members: &[u8]) {
+fn drop_revision(events: &mut [Event], dropped: Revision, members: &[u8]) {
     let mut collectors = Vec::new();
     for event in events {
         match event {
