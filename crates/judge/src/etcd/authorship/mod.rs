@@ -305,7 +305,7 @@ impl Authorship {
     fn is_of_run(&self, delivered: &Delivered) -> bool {
         let tag = self.run_tag.as_bytes();
         let has_tag = |bytes: &[u8]| !tag.is_empty() && bytes.windows(tag.len()).any(|window| window == tag);
-        delivered.events.iter().any(|event| has_tag(event.kv.key.as_bytes()) || has_tag(event.kv.value.as_bytes()))
+        delivered.events.iter().any(|event| has_tag(event.kv.key.as_bytes()) || has_tag(&event.kv.value.read()))
     }
 
     fn anomaly(&self, delivered: &Delivered, author: Option<Call>, explanation: String) -> Anomaly {
