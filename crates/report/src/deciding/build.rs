@@ -226,7 +226,7 @@ fn add_measurements(result: &mut RunResult, statistics: &Statistics, kind: RunKi
 fn add_member_figures(result: &mut RunResult, statistics: &Statistics) {
     let timeline = &statistics.timeline;
     result.leader_changes = timeline.load().and_then(|load| timeline.leadership.changes(load.from, load.until));
-    result.member_figures = member_figures::measure(statistics, result.members.len(), &result.member_outages);
+    result.member_figures = member_figures::measure(statistics, result.members.len(), &result.member_outages, &result.leadership);
     let members = Evidence {
         statistics,
         resources: &evidence(statistics),

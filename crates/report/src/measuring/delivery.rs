@@ -23,8 +23,7 @@ use crate::measuring::write_matcher::{Write, WriteMatcher};
 #[derive(Default)]
 pub(crate) struct Deliveries {
     /// Present in a run of the workload `kv`.
-    watchers: Option<Watchers>,
-
+    pub(super) watchers: Option<Watchers>,
     /// The member of each collector's subscription.
     collectors: FxHashMap<u32, MemberIndex>,
     members: BTreeSet<MemberIndex>,

@@ -113,7 +113,7 @@ impl Distribution {
     }
 
     /// The statistic over the given number of operations, assuming that every unmeasured one took for ever.
-    fn worst_case(&self, statistic: Statistic, operations: u64) -> f64 {
+    pub(crate) fn worst_case(&self, statistic: Statistic, operations: u64) -> f64 {
         let measured = self.measured.as_ref().unwrap_or(&self.histogram);
         if measured.len() == operations {
             return self.at_least(statistic);

@@ -45,6 +45,8 @@ pub struct Drift {
     pub trend: Trend,
     /// Its level in each period: the median size in MiB, or the latency in milliseconds.
     pub levels: Vec<f64>,
+    /// The 90th percentile of a size in each period, in MiB. A latency has none.
+    pub peaks: Vec<f64>,
     /// Whether any of the levels depends on operations that timed out or were shed.
     pub is_lower_bound: bool,
 }
@@ -86,6 +88,8 @@ pub enum Trend {
     Varying,
     /// Operations that timed out or were shed leave it open.
     Unknown,
+    /// They hardly differ, but the last period's peak is higher than all earlier ones.
+    LatePeak,
     /// They went up, and stayed up.
     Rising,
 }
@@ -104,14 +108,19 @@ impl DriftSubject {
     fn trend(&self, levels: &[f64], peaks: &[f64]) -> Option<Trend> {
         let (lowest, highest) = levels.iter().copied().minmax().into_option()?;
         let (threshold, change) = (self.threshold(lowest), levels.last()? - levels.first()?);
-        let is_trend = change.abs() >= threshold
+        let (last_peak, earlier_peaks) = peaks.split_last()?;
+        let earlier_peak = earlier_peaks.iter().copied().fold(0.0, f64::max);
+        // A leak in a large process takes long to reach a share of its size.
+        let keeps_rising = levels.is_sorted_by(|one, next| one < next) && change >= self.threshold(0.0);
+        let is_trend = (change.abs() >= threshold || keeps_rising)
             && levels.windows(2).all(|pair| (pair[1] - pair[0]) / change >= -SETBACK_SHARE)
-            && (peaks.last()? - peaks.first()?) / change >= 0.5;
+            && (last_peak - peaks.first()?) / change >= 0.5;
         Some(match is_trend {
             true if change > 0.0 => Trend::Rising,
             true => Trend::Falling,
-            false if highest - lowest < threshold => Trend::Steady,
-            false => Trend::Varying,
+            false if keeps_rising || highest - lowest >= threshold => Trend::Varying,
+            false if last_peak - earlier_peak >= self.threshold(earlier_peak) => Trend::LatePeak,
+            false => Trend::Steady,
         })
     }
 }
@@ -155,9 +164,10 @@ fn of_size(
             return None;
         }
         levels.push(sizes.median()? as f64 / MIB);
-        peaks.push(sizes.nth(sizes.count() * 99 / 100)? as f64 / MIB);
+        // A higher percentile would follow a short spike, such as that of a snapshot.
+        peaks.push(sizes.p90()? as f64 / MIB);
     }
-    Some(Drift { trend: subject.trend(&levels, &peaks)?, subject, levels, is_lower_bound: false })
+    Some(Drift { trend: subject.trend(&levels, &peaks)?, subject, levels, peaks, is_lower_bound: false })
 }
 
 fn of_latency(statistics: &Statistics, operation: Timed, load: &Window) -> Vec<Drift> {
@@ -173,7 +183,7 @@ fn of_latency(statistics: &Statistics, operation: Timed, load: &Window) -> Vec<D
             _ if is_lower_bound => Trend::Unknown,
             trend => trend,
         };
-        Some(Drift { subject, trend, levels, is_lower_bound })
+        Some(Drift { subject, trend, levels, peaks: Vec::new(), is_lower_bound })
     };
     [Statistic::P50, Statistic::P99].into_iter().filter(has_samples).filter_map(drift).collect()
 }
@@ -210,6 +220,13 @@ mod tests {
         }
         assert_eq!(of_database(60, |step| 100 + step % 7 * 50 + step), Some(Trend::Rising));
         assert_eq!(of_database(60, |step| 500 - step), Some(Trend::Falling));
+    }
+
+    #[test]
+    fn a_leak_shows_although_it_is_late_or_slow_or_follows_a_spike() {
+        assert_eq!(of_database(60, |step| 200 + step.saturating_sub(222) * 100), Some(Trend::LatePeak));
+        assert_eq!(of_database(30, |step| 1_000 + step * 6 / 10), Some(Trend::Rising));
+        assert_eq!(of_database(60, |step| if step == 50 { 826 } else { 200 + step * 5 / 2 }), Some(Trend::Rising));
     }
 
     #[test]

@@ -8,6 +8,8 @@ use crate::measuring::availability::Outage;
 use crate::measuring::recovery::Recovery;
 use crate::measuring::windows::FaultResult;
 
+const REMARKS_MAX: usize = 2;
+
 /// All faults of one kind.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct FaultKindResult {
@@ -29,6 +31,17 @@ pub struct FaultKindResult {
     pub leader_outage: Option<Outage>,
     /// The longest recovery.
     pub recovery: Option<Recovery>,
+    /// The remarks about at most two of them. Faults without a recovery come first, then those with other trouble.
+    pub remarks: Vec<FaultRemark>,
+}
+
+/// What a step achieved, or what went wrong with a fault.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct FaultRemark {
+    /// The number of the fault, from 1.
+    pub fault: usize,
+    /// The remark.
+    pub text: String,
 }
 
 /// In alphabetical order.
@@ -41,16 +54,30 @@ pub(crate) fn summarize(faults: &[FaultResult]) -> Vec<FaultKindResult> {
         FaultKindResult {
             kind: kind.clone(),
             injected: injected().count() as u64,
-            not_recovered: injected().filter(|fault| fault.end_seconds.is_none()).count() as u64,
+            not_recovered: all().filter(|fault| is_unrecovered(fault)).count() as u64,
             not_injected: (numbered.len() - injected().count()) as u64,
             failed_operations: all().filter_map(|fault| fault.failed_operations).sum(),
             write_outage,
             worst_fault,
             leader_outage: longest(&numbered, FaultResult::without_leader).map(|(_, outage)| outage),
             recovery: Recovery::longest(all().filter_map(|fault| fault.recovery)),
+            remarks: remarks(&numbered),
         }
     };
     faults.iter().map(|fault| &fault.kind).unique().sorted().map(of_kind).collect()
+}
+
+fn is_unrecovered(fault: &FaultResult) -> bool {
+    fault.start_seconds.is_some() && fault.end_seconds.is_none()
+}
+
+fn remarks(faults: &[(usize, &FaultResult)]) -> Vec<FaultRemark> {
+    let by_urgency = faults.iter().sorted_by_key(|(_, fault)| (!is_unrecovered(fault), fault.trouble.is_none()));
+    let remarks = by_urgency.map(|(number, fault)| {
+        let unfinished = (is_unrecovered(fault) && fault.trouble.is_none()).then_some("the history ends before its recovery");
+        FaultRemark { fault: *number, text: fault.remarks().chain(unfinished).join("; ") }
+    });
+    remarks.filter(|remark| !remark.text.is_empty()).unique_by(|remark| remark.text.clone()).take(REMARKS_MAX).collect()
 }
 
 /// The longest outage with the number of its fault. It is a lower bound if any of the outages is.

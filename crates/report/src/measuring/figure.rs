@@ -34,6 +34,11 @@ pub(crate) enum Precision {
     Bucket(BucketBounds),
     /// It may be any amount higher.
     AtLeast(Unfinished),
+    /// A watch latency, which depends on when the missing events would have arrived.
+    Undelivered {
+        /// The value if they never had. It may be infinite.
+        at_most: f64,
+    },
     /// A latency, which depends on what the operations without one would have taken.
     Operations {
         unmeasured: Unmeasured,
@@ -51,7 +56,6 @@ pub(crate) enum Unfinished {
     Outage,
     Lease,
     Recovery,
-    Delivery,
     /// Members that were running, but could not be measured.
     Members(Vec<String>),
     /// A result file keeps the mark of a lower bound, but not its cause.
@@ -152,7 +156,7 @@ impl Figure {
             // No disk write takes exactly as long as a bucket's bound, so a limit at either bound is decided.
             Precision::Bucket(bucket) => [bucket.above_ms.next_up(), bucket.ceiling_ms().next_down()],
             Precision::AtLeast(_) => [self.value, f64::INFINITY],
-            Precision::Operations { at_most, .. } => [self.value, at_most],
+            Precision::Operations { at_most, .. } | Precision::Undelivered { at_most } => [self.value, at_most],
         }
     }
 
@@ -161,6 +165,7 @@ impl Figure {
             Precision::Exact => false,
             Precision::Bucket(bucket) => bucket.at_most_ms.is_none(),
             Precision::AtLeast(_) => true,
+            Precision::Undelivered { at_most } => at_most > self.value,
             Precision::Operations { is_lower_bound, .. } => is_lower_bound,
         }
     }

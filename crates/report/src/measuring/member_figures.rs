@@ -14,6 +14,7 @@ use crate::measuring::distribution::Distribution;
 use crate::measuring::figure::{Measured, NotMeasured};
 use crate::measuring::intervals::{Interval, Intervals};
 use crate::measuring::latency::{Clock, Histograms, LatencyLine, Statistic, Timed, line_of};
+use crate::measuring::leadership::LeaderPeriod;
 use crate::measuring::member_outages::{MemberOutage, without_quorum};
 use crate::measuring::operations::{OutcomeCounts, Sample};
 use crate::measuring::resources::new_leaders;
@@ -27,6 +28,9 @@ use crate::numbers::MIB;
 pub struct MemberFigures {
     /// `m1`, …
     pub name: String,
+    /// How long it was the leader during the measurement window.
+    #[serde(default)]
+    pub led_seconds: f64,
     /// What became of its operations. Operations that reached no member, such as shed ones, belong to none.
     pub outcomes: OutcomeCounts,
     /// The latency of each kind of its operations.
@@ -111,7 +115,12 @@ impl MemberInterval {
 }
 
 /// The figures of the first `members` members, and of any others that served an operation or were sampled.
-pub(crate) fn measure(statistics: &Statistics, members: usize, outages: &[MemberOutage]) -> Vec<MemberFigures> {
+pub(crate) fn measure(
+    statistics: &Statistics,
+    members: usize,
+    outages: &[MemberOutage],
+    leadership: &[LeaderPeriod],
+) -> Vec<MemberFigures> {
     let Some(load) = statistics.timeline.load() else { return Vec::new() };
 
     // A single member has no others to be compared with.
@@ -137,7 +146,11 @@ pub(crate) fn measure(statistics: &Statistics, members: usize, outages: &[Member
         }
         let [latency, with_quorum] = [all, with_quorum].map(|histograms| histograms.lines(&histograms.operations()));
         let series = series(statistics, member, &load, Intervals::limited(&load)).collect();
-        figures.push(MemberFigures { name: member.name(), outcomes, latency, latency_with_quorum: Some(with_quorum), series });
+        let name = member.name();
+        let led = leadership.iter().filter(|period| period.member == name);
+        let led_seconds =
+            led.fold(0.0, |sum, period| sum + (period.until_seconds.min(load.seconds()) - period.from_seconds.max(0.0)).max(0.0));
+        figures.push(MemberFigures { name, led_seconds, outcomes, latency, latency_with_quorum: Some(with_quorum), series });
     }
     if !is_skewed {
         figures.iter_mut().for_each(|member| member.latency_with_quorum = None);

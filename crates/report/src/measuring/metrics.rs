@@ -112,10 +112,15 @@ impl Latencies<'_> {
     }
 
     fn of_cluster(&self, statistic: Statistic, lines: &[LatencyLine]) -> Measured {
-        if matches!(self.operation, Timed::Delivery(_)) {
+        if let Timed::Delivery(member) = self.operation {
             let line = line_of(lines, self.operation, &self.window.name, self.clock).ok_or(NotMeasured::NoLatency)?;
             let figure = line.figure(statistic);
-            let precision = if figure.is_lower_bound() { Precision::AtLeast(Unfinished::Delivery) } else { Precision::Exact };
+            let precision = if figure.is_lower_bound() {
+                let watchers = self.statistics.deliveries.watchers.as_ref();
+                Precision::Undelivered { at_most: watchers.map_or(f64::INFINITY, |watchers| watchers.at_most(member, statistic)) }
+            } else {
+                Precision::Exact
+            };
             return Ok(self.figure(figure.value, line.count, statistic, precision));
         }
         let (latencies, is_of_sales) = (Distribution::collect(self.samples(), self.clock), self.operation == Timed::SoldPurchase);

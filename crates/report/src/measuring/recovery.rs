@@ -24,7 +24,10 @@ impl Recovery {
             FaultStage::Planned { .. } | FaultStage::NotInjected(_) => return None,
             FaultStage::Healed { .. } if actions.iter().any(waits_for_members) => return None,
             FaultStage::Healed { recovered_after, .. } => (*recovered_after, false),
-            FaultStage::NotRecovered { reason: NotRecovered::Unhealthy { waited, .. }, .. } => (*waited, true),
+            FaultStage::NotRecovered {
+                reason: NotRecovered::Unhealthy { waited, .. } | NotRecovered::ClusterVersion { waited, .. },
+                ..
+            } => (*waited, true),
             FaultStage::Injected { .. } | FaultStage::Effect(_) | FaultStage::NotRecovered { .. } => (0, true),
         };
         Some(Self { seconds: seconds(took), is_lower_bound })

@@ -15,7 +15,8 @@ use ticketcd_history::request::{Put, Request, TxnOp};
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchRole};
 use ticketcd_history::{Blob, MemberIndex, Nanos};
 
-use crate::measuring::latency::{LatencyLine, Statistic, Timed, per_second};
+use crate::measuring::distribution::Distribution;
+use crate::measuring::latency::{Clock, LatencyLine, Statistic, Timed, per_second};
 use crate::measuring::ranked::{empty_histogram, record};
 use crate::measuring::write_matcher::{Write, WriteMatcher};
 use crate::numbers::{count, counted, rate};
@@ -162,8 +163,18 @@ impl Watchers {
             single_keys: self.of_prefix == 0,
             events,
             events_per_second: per_second(events, seconds),
-            undelivered: self.matcher.undelivered().map(|write| write.owed).sum(),
+            undelivered: self.undelivered(),
         })
+    }
+
+    fn undelivered(&self) -> u64 {
+        self.matcher.undelivered().map(|write| write.owed).sum()
+    }
+
+    /// The statistic if the missing events never arrive. Any member may owe all of them.
+    pub(crate) fn at_most(&self, member: Option<MemberIndex>, statistic: Statistic) -> f64 {
+        let delivered = Distribution::exact(Clock::Service, self.matcher.delivered(member));
+        delivered.worst_case(statistic, delivered.count() + self.undelivered())
     }
 
     /// A latency line for all watchers together, and one for the watchers of each member.
@@ -287,7 +298,7 @@ mod tests {
 
     #[test]
     fn an_event_that_never_arrives_is_a_lower_bound_but_only_for_the_watchers_of_its_key() {
-        let (result, lines) = measure(&[
+        let events = [
             opened(1, 0, "a", ""),
             opened(2, 0, "a", ""),
             opened(3, 0, "b", ""),
@@ -298,7 +309,8 @@ mod tests {
             acknowledged(3),
             received(1, 2, 2 * MS),
             closed(2, 100 * MS),
-        ]);
+        ];
+        let (result, lines) = measure(&events);
         assert_eq!(
             result.sentence(),
             "3 on single keys received 1 event (0.5/s); they fell behind, and 1 event had not arrived when the run ended"
@@ -307,7 +319,10 @@ mod tests {
         assert!(lines[0].figure(Statistic::Max).is_lower_bound());
         let mut statistics = Statistics::default();
         statistics.observe(&began(Phase::Measurement));
-        let figure = metrics::measure("delivery.service.max".parse().unwrap(), "steady", &statistics, &lines).unwrap();
-        assert_eq!(figure.range()[1], f64::INFINITY, "no objective can be met by it");
+        let watchers = statistics.deliveries.watchers.insert(Watchers::default());
+        events.iter().for_each(|event| watchers.observe(event));
+        let range = |metric: &str| metrics::measure(metric.parse().unwrap(), "steady", &statistics, &lines).unwrap().range();
+        assert_eq!(range("delivery.service.max")[1], f64::INFINITY, "no objective can be met by it");
+        assert_eq!(range("delivery.service.p50"), [2.0; 2], "the median does not depend on the missing event");
     }
 }

@@ -15,6 +15,7 @@ use ticketcd_history::{MemberIndex, Nanos};
 use ticketcd_judge::explain::{self, Explain};
 
 use crate::measuring::availability::{AvailabilityResult, Outage};
+use crate::measuring::downtime::{CLUSTER_VERSION, REPLACE};
 use crate::measuring::in_flight::InFlight;
 use crate::measuring::leadership::LeadershipLog;
 use crate::measuring::recovery::Recovery;
@@ -86,6 +87,13 @@ pub struct FaultResult {
 }
 
 impl FaultResult {
+    /// What a step achieved, and what keeps a fault from showing what it was meant to.
+    pub(crate) fn remarks(&self) -> impl Iterator<Item = &str> {
+        let idle = (self.requests_met == Some(0) && self.instances.is_empty() && self.step.is_none())
+            .then_some("it met no request, so only the recovery from it was tested");
+        self.step.iter().map(|step| step.summary.as_str()).filter(|summary| !summary.is_empty()).chain(self.trouble.as_deref()).chain(idle)
+    }
+
     /// The longest time without a leader that this fault caused, if it caused any.
     pub fn without_leader(&self) -> Option<Outage> {
         self.availability.as_ref()?.without_leader()
@@ -344,7 +352,7 @@ impl Timeline {
         self.windows_up_to(self.faults.len())
     }
 
-    /// The same for only so many of the first faults.
+    /// The same for only so many of the first faults, and for the steps of an upgrade, whose table is never shortened.
     pub(crate) fn windows_up_to(&self, faults: usize) -> Vec<Window> {
         let Some(load) = self.load() else { return Vec::new() };
         let mut windows = vec![load.clone()];
@@ -353,7 +361,8 @@ impl Timeline {
             self.faults.iter().enumerate().filter_map(|(index, fault)| Some((moment(fault)?, index))).sorted_unstable().collect_vec()
         };
         let (injected, healed) = (sorted(|fault| fault.from), sorted(|fault| fault.until));
-        for (index, during) in (0..faults).filter_map(|index| Some((index, self.during(index)?))) {
+        let is_wanted = |index: &usize| *index < faults || matches!(self.faults[*index].described.kind.as_str(), REPLACE | CLUSTER_VERSION);
+        for (index, during) in (0..self.faults.len()).filter(is_wanted).filter_map(|index| Some((index, self.during(index)?))) {
             let Window { from, until, .. } = during;
             let of_another = |(at, other): &(Nanos, usize)| (*other != index).then_some(*at);
             let calm_since = healed[..healed.partition_point(|(at, _)| *at <= from)].iter().rev().find_map(of_another).unwrap_or(load.from);
@@ -515,6 +524,14 @@ mod tests {
         ];
         assert_eq!(spans, expected.map(|(name, from, until)| (name.to_owned(), from, until)));
         assert!(timeline.disturbed(35, 36, 0) && timeline.disturbed(45, 46, 10) && !timeline.disturbed(45, 46, 1));
+    }
+
+    #[test]
+    fn an_upgrade_step_has_its_windows_however_late_it_comes() {
+        let mut faults = vec![fault(10, 20), fault(30, 40), fault(50, 60)];
+        faults[2].described.kind = REPLACE.to_owned();
+        let timeline = Timeline { phases: vec![(Phase::Measurement, 0), (Phase::Drain, 100)], ..Timeline::default() }.with_faults(faults);
+        assert_eq!(timeline.windows_up_to(1).iter().filter_map(|window| window.fault).dedup().collect_vec(), [0, 2]);
     }
 
     #[test]

@@ -108,9 +108,17 @@ impl WriteMatcher {
         overdue.chain(self.waiting.values().copied()).filter(|write| write.owed > 0)
     }
 
+    /// The latencies of the events that arrived from one member, or from all.
+    pub(crate) fn delivered(&self, member: Option<MemberIndex>) -> Histogram<u64> {
+        let meant = self.latencies.iter().filter(|(from, _)| member.is_none_or(|member| member == **from));
+        let mut all = empty_histogram();
+        meant.for_each(|(_, latencies)| all += latencies);
+        all
+    }
+
     /// A line for all members together, which adds to the latencies in `all`, and one for each member. They have no rates.
     pub(crate) fn lines(&self, mut all: Histogram<u64>) -> Vec<LatencyLine> {
-        self.latencies.values().for_each(|latencies| all += latencies);
+        all += &self.delivered(None);
         // Members beyond those that metrics are named for are in the first line only.
         let members = self.latencies.range(..MemberIndex(*limits::MEMBERS.end())).map(|(member, latencies)| (Some(*member), latencies));
         let groups = std::iter::once((None, &all)).chain(members).filter(|(_, latencies)| !latencies.is_empty());

@@ -10,7 +10,6 @@ use ticketcd_judge::known_bugs::KnownBug;
 
 use crate::deciding::result::{RunResult, groups};
 use crate::deciding::waivers;
-use crate::measuring::windows::FaultResult;
 use crate::numbers::{count, counted, times};
 use crate::rendering::evidence_phrases::evidence;
 use crate::table::Table;
@@ -24,13 +23,6 @@ pub(crate) fn stale_reads(checks: &[Finding]) -> Option<String> {
     let [stale, all] = ["reads_stale", "reads_judged"].map(|name| finding.evidence.get(name).copied().unwrap_or_default());
     let remark = finding.reason.as_deref().unwrap_or_default();
     (stale > 0).then(|| format!("{} of {} were stale. {remark}", count(stale), counted(all, "read")))
-}
-
-/// What a step achieved, and what keeps a fault from showing what it was meant to.
-pub(crate) fn fault_remarks(fault: &FaultResult) -> impl Iterator<Item = &str> {
-    let idle = (fault.requests_met == Some(0) && fault.instances.is_empty() && fault.step.is_none())
-        .then_some("it met no request, so only the recovery from it was tested");
-    fault.step.iter().map(|step| step.summary.as_str()).filter(|summary| !summary.is_empty()).chain(fault.trouble.as_deref()).chain(idle)
 }
 
 /// The checks and the objectives, each with its reason or its evidence, for Markdown.

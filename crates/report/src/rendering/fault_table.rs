@@ -107,6 +107,12 @@ pub(crate) fn kind_legend(result: &RunResult) -> Option<String> {
     (!result.fault_kinds.is_empty()).then_some(text)
 }
 
+/// The remarks that were kept for each kind, in the order of the table.
+pub(crate) fn kind_remarks(result: &RunResult) -> Vec<String> {
+    let remarks = result.fault_kinds.iter().flat_map(|kind| kind.remarks.iter().map(move |remark| (kind.kind.replace('_', " "), remark)));
+    remarks.map(|(kind, remark)| format!("Fault {} ({kind}): {}", remark.fault, remark.text)).collect()
+}
+
 /// Every member needs a moment to start and to find the leader. One that takes longer had to catch up. A sale saturates its members, and
 /// its table has less room.
 fn has_recovered_slowly(fault: &FaultResult, result: &RunResult) -> bool {

@@ -85,9 +85,7 @@ fn latencies(result: &RunResult, member: &MemberFigures) -> [Measured; 2] {
 
 /// `m1 (leader)` if it led for more than half of the measurement window.
 fn title(result: &RunResult, member: &MemberFigures) -> String {
-    let periods = result.leadership.iter().filter(|period| period.member == member.name);
-    let led: f64 = periods.map(|period| (period.until_seconds.min(result.load.seconds) - period.from_seconds.max(0.0)).max(0.0)).sum();
-    if 2.0 * led > result.load.seconds { format!("{} (leader)", member.name) } else { member.name.clone() }
+    if 2.0 * member.led_seconds > result.load.seconds { format!("{} (leader)", member.name) } else { member.name.clone() }
 }
 
 fn slowness(result: &RunResult, member: &MemberFigures) -> Option<&'static str> {

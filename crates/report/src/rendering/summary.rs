@@ -20,10 +20,8 @@ use crate::numbers::{count, counted, money, whole};
 use crate::rendering::conclusion::{Cause, Conclusion, conclusion};
 use crate::rendering::document::{self, Block, Format, labelled, spaced_table};
 use crate::rendering::evidence_phrases::evidence;
-use crate::rendering::facts::{
-    checks, diagram, explanations, fault_remarks, frequency, group_title, known_bug, short_sentences, stale_reads,
-};
-use crate::rendering::fault_table::{fault_table, kind_legend, listed_faults, numbered_faults};
+use crate::rendering::facts::{checks, diagram, explanations, frequency, group_title, known_bug, short_sentences, stale_reads};
+use crate::rendering::fault_table::{fault_table, kind_legend, kind_remarks, listed_faults, numbered_faults};
 use crate::rendering::member_table::{self, member_table};
 use crate::rendering::operation_table::{self, operation_table, operation_title};
 use crate::rendering::{anomaly_table, impact, load_lines, program, synthetic};
@@ -417,12 +415,13 @@ impl<'run> Summary<'run> {
     fn fault_table(&mut self) {
         self.blocks.extend(spaced_table(fault_table(self.result)));
         self.blocks.extend(kind_legend(self.result).into_iter().flat_map(|legend| [Block::Gap, Block::Paragraph(legend)]));
+        self.blocks.extend(kind_remarks(self.result).into_iter().map(Block::Paragraph));
     }
 
     /// What kept faults from showing what they were meant to.
     fn fault_remarks(&mut self) {
         for (number, fault) in listed_faults(self.result) {
-            for remark in fault_remarks(fault) {
+            for remark in fault.remarks() {
                 self.line(&format!("  Fault {number}: "), remark);
             }
         }
@@ -450,7 +449,7 @@ impl<'run> Summary<'run> {
             let in_flight = fault.in_flight.map(|in_flight| format!("in flight when it began: {}", in_flight.in_words()));
             let cost = fault.availability.as_ref().map(AvailabilityResult::sentence);
             let effects = in_flight.iter().chain(&fault.effects).chain(&cost).map(String::as_str);
-            for effect in effects.chain(fault_remarks(fault)).unique() {
+            for effect in effects.chain(fault.remarks()).unique() {
                 self.line("                        → ", effect);
             }
         }

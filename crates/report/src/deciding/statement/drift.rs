@@ -64,6 +64,10 @@ fn sentence(alike: &[&Drift]) -> Option<String> {
         Trend::Falling => format!("{subject} fell{place} from {first} to {last}."),
         Trend::Steady if lowest == highest => format!("{subject} was steady at {lowest}."),
         Trend::Steady => format!("{subject} was steady at {lowest} to {highest}."),
+        Trend::LatePeak => {
+            let peak = alike.iter().filter_map(|figure| figure.peaks.last().copied()).fold(0.0, f64::max);
+            format!("{subject} stayed near {last}, but the 90th percentile reached {} in the last period.", show(peak))
+        }
         Trend::Varying => format!("{subject} varied between {lowest} and {highest} without a clear trend."),
         Trend::Unknown => format!("{subject} cannot be compared, because too many operations timed out or were shed."),
     })

@@ -107,7 +107,10 @@ fn explain_unknown(precision: &Precision) -> Option<String> {
             ("the load ended in the middle of an outage".to_owned(), "raise load.duration".to_owned())
         }
         Precision::AtLeast(Unfinished::Lease) => ("the run ended while a lease was overdue".to_owned(), "raise load.duration".to_owned()),
-        Precision::AtLeast(Unfinished::Delivery) => return Some("the run ended before the watchers had received every event".to_owned()),
+        Precision::Undelivered { .. } => (
+            "the run ended before the watchers had received every event".to_owned(),
+            "lower the rate or load.workload.kv.watchers".to_owned(),
+        ),
         Precision::AtLeast(Unfinished::Recovery) => return Some("the members were not seen to recover from a fault".to_owned()),
         Precision::AtLeast(Unfinished::Members(names)) => (
             format!("{} could not be measured throughout that phase", list(names.iter(), "and")),

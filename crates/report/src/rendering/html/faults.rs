@@ -9,7 +9,6 @@ use crate::deciding::result::RunResult;
 use crate::measuring::availability::{AvailabilityResult, Outage};
 use crate::measuring::windows::FaultResult;
 use crate::numbers::{count, counted, milliseconds, seconds};
-use crate::rendering::facts::fault_remarks;
 use crate::rendering::fault_table::{fault_name, in_flight_cell, in_flight_heading};
 use crate::table::Table;
 
@@ -90,7 +89,7 @@ pub(super) fn unexplained_failures(result: &RunResult) -> Option<String> {
 
 /// What kept faults from testing what they were meant to, with the number of each fault.
 pub(super) fn remarks(result: &RunResult) -> Vec<(usize, &str)> {
-    (1..).zip(&result.faults).flat_map(|(number, fault)| fault_remarks(fault).map(move |remark| (number, remark))).collect()
+    (1..).zip(&result.faults).flat_map(|(number, fault)| fault.remarks().map(move |remark| (number, remark))).collect()
 }
 
 /// The events of all faults in the order in which they happened.

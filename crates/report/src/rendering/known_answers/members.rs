@@ -389,6 +389,8 @@ fn a_recovery_that_never_ends_is_a_lower_bound_and_one_within_the_healing_is_not
     assert_eq!(outcomes(healed(Vec::new())), [Missed, Met]);
     let reason = NotRecovered::Unhealthy { missing: Vec::new(), waited: 6 * SECOND };
     assert_eq!(outcomes(FaultStage::NotRecovered { actions: Vec::new(), reason }), [Missed, Unknown]);
+    let reason = NotRecovered::ClusterVersion { missing: String::new(), waited: 6 * SECOND };
+    assert_eq!(outcomes(FaultStage::NotRecovered { actions: Vec::new(), reason }), [Missed, Unknown]);
     let crash = FaultAction::CrashPoint { member: MemberIndex(0), operation: String::new(), step: String::new(), steps: Vec::new() };
     assert_eq!(outcomes(healed(vec![crash])), [Unknown; 2]);
 }

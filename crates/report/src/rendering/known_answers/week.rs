@@ -108,3 +108,23 @@ fn the_report_of_a_week_is_exact_and_small_and_shows_what_drifted() {
     let page = read("report.html");
     assert!(page.contains(">3 d</span>") && page.contains("m2 rose from") && !page.contains("span band"));
 }
+
+#[test]
+fn a_late_leader_and_a_late_fault_without_a_recovery_are_named_although_the_lists_omit_them() {
+    let mut history = History::lasting(ROUNDS * ROUND);
+    for round in 0..510 {
+        sample_members(&mut history, round, round * ROUND);
+        fault(&mut history, round, round * ROUND + SECOND);
+    }
+    // The last fault is never healed.
+    history.events.pop();
+    put(&mut history, 0, 510 * ROUND, MS, true);
+    let run = history.into_run();
+    let result = &run.report.result;
+    assert!(result.omitted.leadership > 0 && result.omitted.faults > 0);
+    let page = std::fs::read_to_string(run.directory.path().join("report.html")).unwrap();
+    assert!(page.contains("m3 (leader)"));
+    for text in [summary::render(result, Screen::plain(100)), page] {
+        assert!(text.contains("Fault 510 (pause): ") && text.contains("Fault 1 (kill): it met no request"), "{text}");
+    }
+}
