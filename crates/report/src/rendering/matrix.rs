@@ -418,7 +418,8 @@ fn is_shown(spread: &MetricSpread) -> bool {
         },
         Unit::PerSecond => true,
         Unit::Share => spread.high > 0.0,
-        Unit::Bytes | Unit::Processors | Unit::Count => false,
+        Unit::Count => spread.metric.parse() == Ok(Metric::AttemptsPerSuccess) && spread.high > 1.0,
+        Unit::Bytes | Unit::Processors => false,
     }
 }
 

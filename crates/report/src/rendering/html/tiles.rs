@@ -146,7 +146,7 @@ fn write_outage(result: &RunResult) -> Option<Tile> {
 
 fn concurrency(result: &RunResult) -> Option<Tile> {
     let peak = result.load.in_flight_peak?;
-    let (amount, what) = if peak.orders == 0 { (peak.requests, "requests") } else { (peak.transactions, "purchase transactions") };
+    let (amount, what) = if peak.transactions == 0 { (peak.requests, "requests") } else { (peak.transactions, "purchase transactions") };
     Some(Tile::new("Peak concurrency", count(amount), format!("{what} in flight")))
 }
 
