@@ -8,14 +8,17 @@ use ticketcd_base::settings::units::Span;
 use ticketcd_report::numbers::counted;
 use ticketcd_testbed::fault::settings::ScheduledFault;
 
-use super::Scenario;
 use super::time_scale::TimeScale;
 use super::validate::validate;
+use super::{ASSUMED_RATE, Scenario};
 
 /// What a cluster takes until it is healthy, on a slow machine.
 const START: Duration = Duration::from_secs(6);
 
-/// How fast the initial keys are written and verified, on a slow machine.
+/// Keys of the shop's dataset that are generated, written and verified in a second, on a slow machine.
+const DATASET_KEYS_PER_SECOND: u64 = 3_000;
+
+/// How fast any initial keys are written and verified, on a slow machine.
 const KEYS_PER_SECOND: f64 = 15_000.0;
 const BYTES_PER_SECOND: f64 = 15e6;
 
@@ -27,7 +30,7 @@ const CALIBRATION: Duration = Duration::from_secs(3);
 const END: Duration = Duration::from_secs(22);
 
 /// How much of that is for the data of an ordinary short run.
-const DATA_IN_END: Duration = Duration::from_secs(6);
+const DATA_IN_END: Duration = Duration::from_secs(12);
 
 /// A shorter load shows nothing.
 const LOAD_MIN: Duration = Duration::from_secs(5);
@@ -94,8 +97,13 @@ impl Scenario {
     fn predicted_with(&self, load: Duration) -> Duration {
         let (initial, factor) = (self.volume(0.0, Duration::ZERO), self.time_factor());
         let seeding = initial.keys / KEYS_PER_SECOND + initial.written_bytes / BYTES_PER_SECOND;
-        let finishing = self.volume(self.fixed_rate().unwrap_or(0.0), self.load.warm_up.0 + load).finishing_time();
-        let of_data = Duration::from_secs((seeding + finishing.saturating_sub(DATA_IN_END).as_secs_f64()).round().max(1.0) as u64);
+        // A cluster may complete far less than it is offered.
+        let rate = self.fixed_rate().filter(|_| !self.load.arrivals.is_closed()).map_or(0.0, |rate| rate.min(ASSUMED_RATE));
+        let finishing = self.volume(rate, self.load.warm_up.0 + load).finishing_time();
+        let beyond_end = (Duration::from_secs_f64(seeding) + finishing).saturating_sub(DATA_IN_END);
+        let shop = &self.dataset;
+        let dataset_keys = u64::from(shop.users) + u64::from(shop.events) * (2 + u64::from(shop.ticket_types));
+        let of_data = Duration::from_secs(beyond_end.as_secs().max(dataset_keys.div_ceil(DATASET_KEYS_PER_SECOND)));
         let calibration = if self.load.arrivals.has_share() { CALIBRATION } else { Duration::ZERO };
         START + calibration + factor.times(self.load.warm_up).0 + factor.times(Span(load)).0 + END + of_data
     }
@@ -175,5 +183,15 @@ mod tests {
         let mut busy = kv("load.arrivals={constant.rate=2000}");
         busy.fit(Span::seconds(3_600)).unwrap();
         assert!(busy.load.duration < Span::seconds(3_500) && (3_595..=3_600).contains(&busy.predicted().as_secs()));
+    }
+
+    #[test]
+    fn a_short_run_is_not_charged_for_the_rate_that_it_offers() {
+        let overhead = |name: &str, settings: &[&str]| {
+            let scenario = scenario::load(name, &settings.iter().map(ToString::to_string).collect_vec()).unwrap();
+            scenario.predicted().as_secs() - scenario.load.duration.0.as_secs()
+        };
+        assert_eq!(overhead("quickstart", &[]), 30);
+        assert_eq!(overhead("kv", &["load.arrivals={constant.rate=200000}", "load.duration=30s"]), overhead("kv", &[]));
     }
 }
