@@ -11,8 +11,10 @@ const WRITE_OVERHEAD_BYTES: u64 = 16;
 /// A request with this many bytes of keys and values is valid on any cluster, so that a scenario can show how a low limit rejects it.
 const ALWAYS_VALID_BYTES: u64 = 1 << 20;
 
-/// The largest response, in bytes. The history cannot store an event of more than 64 MiB.
-const RESPONSE_BYTES_MAX: u64 = 60 << 20;
+/// The largest response, in bytes. The history cannot store a larger event.
+pub(crate) const RESPONSE_BYTES_MAX: u64 = 64 << 20;
+/// A list of all keys leaves a margin, because its size is an estimate.
+pub(crate) const LIST_BYTES_MAX: u64 = 60 << 20;
 
 /// What the sizes in a workload's settings are checked against.
 pub struct SizeScope<'a> {
@@ -45,12 +47,12 @@ impl SizeScope<'_> {
     }
 
     /// Checks a response with this many keys, each of which takes `bytes_per_key`. The setting `key` limits their number.
-    pub fn check_response(&self, key: &str, keys: u64, bytes_per_key: u64) -> Checked {
-        let keys_max = RESPONSE_BYTES_MAX / bytes_per_key;
+    pub fn check_response(&self, key: &str, keys: u64, bytes_per_key: u64, bytes_max: u64) -> Checked {
+        let keys_max = bytes_max / bytes_per_key;
         if keys <= keys_max {
             return Ok(());
         }
-        let message = format!("a response with {keys} keys could exceed {} MiB, which is too large to record", RESPONSE_BYTES_MAX >> 20);
+        let message = format!("a response with {keys} keys could exceed {} MiB, which is too large to record", bytes_max >> 20);
         let help = format!("set it to at most {keys_max}, or use fewer keys or smaller values");
         Err(Problem::new(format!("{}.{key}", self.path), message).help(help))
     }

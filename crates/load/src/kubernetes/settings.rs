@@ -14,6 +14,7 @@ use ticketcd_history::store::Feature;
 
 use super::{CLIENTS_PER_NAMESPACE, EVENT_TTL_SECONDS, KubernetesWorkload, OBJECTS_PER_LEASE_MAX};
 use crate::seeder::Seeder;
+use crate::sizes::RESPONSE_BYTES_MAX;
 use crate::worker::Pending;
 use crate::workload::{
     Amount, Blocked, Footprint, Leases, OVERHEAD_BYTES, RandomWeights, SeedError, SizeScope, Space, Started, WorkloadContext, WorkloadPlan,
@@ -51,7 +52,7 @@ pub struct KubernetesSettings {
     pub list_all_namespaces: bool,
     /// Weight of watches. Each one starts with a list, and then watches all namespaces from the revision of that list.
     pub watch: u32,
-    /// Maximum number of objects per page of a list. A page must not exceed 60 MiB.
+    /// Maximum number of objects per page of a list. A page must not exceed 64 MiB.
     pub page_size: u32,
     /// Maximum number of open watches. At the limit, opening a watch closes the oldest one.
     pub watches_max: u32,
@@ -102,7 +103,7 @@ impl WorkloadSettings for KubernetesSettings {
         scope.check_request("object_size", 1, KEY_BYTES + self.object_size)?;
         let namespaces = if self.list_all_namespaces { 1 } else { scope.clients.div_ceil(CLIENTS_PER_NAMESPACE).max(1) };
         let listed = if self.list + self.watch > 0 { self.page_size.min(self.objects / namespaces) } else { 0 };
-        scope.check_response("page_size", listed.into(), self.object_size.into())
+        scope.check_response("page_size", listed.into(), self.object_size.into(), RESPONSE_BYTES_MAX)
     }
 
     fn weights(&self) -> Vec<(&'static str, u32)> {

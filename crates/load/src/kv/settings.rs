@@ -16,6 +16,7 @@ use ticketcd_history::store::Feature;
 use super::KvWorkload;
 use crate::choice::Weights;
 use crate::seeder::Seeder;
+use crate::sizes::{LIST_BYTES_MAX, RESPONSE_BYTES_MAX};
 use crate::worker::Pending;
 use crate::workload::{
     Amount, Behaviours, Blocked, Footprint, Leases, OVERHEAD_BYTES, RandomWeights, SeedError, SizeScope, Space, Started, WorkloadContext,
@@ -72,7 +73,7 @@ pub struct KvSettings {
     /// Number of writes per transaction. Each write goes to a different key.
     pub txn_ops: u32,
     /// Number of consecutive keys that a range request reads, starting at a sampled key. If the key space is no larger than this,
-    /// the request reads every key. The response must not exceed 60 MiB.
+    /// the request reads every key. The response must not exceed 64 MiB.
     pub limit: u32,
     /// Consistency of range requests and lists.
     pub read: ReadMode,
@@ -331,10 +332,10 @@ impl WorkloadSettings for KvSettings {
             scope.check_request("txn_ops", self.txn_ops, self.key_size + self.val_size)?;
         }
         if self.has(KvOperation::Range) {
-            scope.check_response("limit", self.limit.min(self.key_space_size).into(), self.val_size.into())?;
+            scope.check_response("limit", self.limit.min(self.key_space_size).into(), self.val_size.into(), RESPONSE_BYTES_MAX)?;
         }
         if self.has(KvOperation::List) {
-            scope.check_response("page_size", self.keys_per_list_response(), self.bytes_per_key())?;
+            scope.check_response("page_size", self.keys_per_list_response(), self.bytes_per_key(), LIST_BYTES_MAX)?;
         }
         Ok(())
     }
@@ -471,6 +472,7 @@ mod tests {
         assert_eq!(refused(|kv| kv.renew = Some(true)), "kv.renew");
         assert_eq!(refused(|kv| (kv.list, kv.val_size) = (1, 100_000)), "kv.page_size");
         assert_eq!(refused(|kv| (kv.range, kv.limit, kv.val_size) = (1, 100, 1_000_000)), "kv.limit");
+        assert!(KvSettings { range: 1, limit: 66, val_size: 1_000_000, ..KvSettings::default() }.check_sizes(&scope(None)).is_ok());
         let widest = KvSettings { key_size: 3, key_space_size: 1_000, ..KvSettings::default() };
         assert_eq!(widest.check("kv", 128), Ok(()));
     }
