@@ -5,7 +5,7 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use ticketcd_history::call::{CallOutcome, Return};
-use ticketcd_history::event::Event;
+use ticketcd_history::event::{Event, LoadStopped};
 use ticketcd_history::read_ahead::ReadAhead;
 use ticketcd_history::reader::{HistoryError, HistoryReader};
 use ticketcd_history::releases::ReleasePeriod;
@@ -202,6 +202,7 @@ fn add_findings(result: &mut RunResult, mut findings: Vec<Finding>, statistics: 
 fn add_measurements(result: &mut RunResult, statistics: &Statistics, kind: RunKind) {
     let timeline = &statistics.timeline;
     result.interrupted = statistics.interrupted;
+    result.stopped_early = matches!(statistics.stopped, Some(LoadStopped::Shortage(_)));
     result.impact.clone_from(&statistics.impact);
     result.load = statistics.load();
     result.load.in_flight_peak = timeline.load().map(|load| statistics.in_flight.peak(&load));

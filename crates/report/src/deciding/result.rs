@@ -60,6 +60,9 @@ pub struct RunResult {
     pub exit_code: u8,
     /// Whether the run was interrupted by Ctrl-C.
     pub interrupted: bool,
+    /// Whether the load was stopped early because the run was short of a resource, such as memory, disk space or time.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stopped_early: bool,
     /// The seed of the plan. It reproduces what was meant to happen, not how the machine scheduled it.
     pub seed: u64,
     /// Name of the scenario.

@@ -118,7 +118,7 @@ impl Outcome {
         }
         let is_own = |finding: &&Finding| bug.checks.contains(&finding.name.as_str());
         let has_evidence = result.checks.iter().filter(is_own).any(|finding| finding.verdict != Verdict::Unknown);
-        if has_evidence && result.verdict != RunVerdict::Invalid { Self::NotShown } else { Self::NoEvidence }
+        if has_evidence && !result.stopped_early && result.verdict != RunVerdict::Invalid { Self::NotShown } else { Self::NoEvidence }
     }
 
     /// Its name in the table.
@@ -289,5 +289,15 @@ mod tests {
         let text = render(&result("3.7.4", &[("etcd#18667", Outcome::NotShown), ("etcd#13766", Outcome::Back)]), Screen::none());
         assert!(text.lines().nth(1).is_some_and(|line| line.starts_with("etcd#13766") && line.contains("BACK")), "{text}");
         assert!(text.ends_with("\netcd 3.7.4 shows etcd#13766 again, which it is known to be without.\n"), "{text}");
+    }
+
+    #[test]
+    fn a_run_that_was_stopped_early_is_no_evidence() {
+        let bug = KnownBug::named("etcd#13766").unwrap();
+        let checks = vec![crate::testing::finding(bug.checks[0], Verdict::Pass, &[])];
+        let canary = Canary { bug: String::new(), anomalies: Vec::new() };
+        let whole = RunResult { verdict: RunVerdict::Pass, checks, ..RunResult::default() };
+        let short = RunResult { stopped_early: true, ..whole.clone() };
+        assert_eq!([whole, short].map(|result| Outcome::of(&result, &canary, bug)), [Outcome::NotShown, Outcome::NoEvidence]);
     }
 }

@@ -115,6 +115,9 @@ pub struct MatrixRow {
     pub verdict: RunVerdict,
     /// The exit code that goes with the verdict.
     pub exit_code: u8,
+    /// Whether the load was stopped early because the run was short of a resource. Such a run has no `figures`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stopped_early: bool,
     /// Operations of the counted load that were completed.
     #[serde(default)]
     pub operations: u64,
@@ -239,7 +242,8 @@ impl MatrixResult {
         if let Some(verification) = &mut self.verification {
             let worst = worst(&self.rows);
             let deciding = self.rows.iter().find(|row| row.exit_code == worst).map(|row| row.verdict).unwrap_or_default();
-            verification.decide(deciding, exit_code, self.not_run.is_empty() && !self.interrupted);
+            let is_cut_short = self.interrupted || self.rows.iter().any(|row| row.stopped_early);
+            verification.decide(deciding, exit_code, self.not_run.is_empty() && !is_cut_short);
         }
     }
 
@@ -269,7 +273,7 @@ impl MatrixResult {
 impl MatrixRow {
     pub fn new(result: &RunResult, directory: String) -> Self {
         let measured = result.measured_main(Clock::Response);
-        let shows_something = result.verdict != RunVerdict::Invalid && !result.interrupted;
+        let shows_something = result.verdict != RunVerdict::Invalid && !result.interrupted && !result.stopped_early;
         let lines = result.latency.iter().filter(|line| line.phase == "steady");
         Self {
             variant: String::new(),
@@ -286,6 +290,7 @@ impl MatrixRow {
             seed: result.seed,
             verdict: result.verdict,
             exit_code: result.exit_code,
+            stopped_early: result.stopped_early,
             operations: result.load.achieved,
             faults: result.coverage.faults.clone(),
             sold: result.load.sold,

@@ -135,9 +135,15 @@ pub fn last_line(result: &RunResult, directory: &Path, screen: Screen) -> String
     let directory = directory.display().to_string();
     let quoted = printable::shell::word(&directory);
     let directory = printable::text(&directory);
-    let interrupted = if result.interrupted { ", interrupted" } else { "" };
+    let ending = if result.interrupted {
+        ", interrupted"
+    } else if result.stopped_early {
+        ", stopped early"
+    } else {
+        ""
+    };
     let verdict = screen.paint(program::tone(result).style, verdict_word(result.verdict));
-    let mut parts = vec![format!("{verdict}{interrupted}"), format!("seed {}", result.seed), directory.to_string()];
+    let mut parts = vec![format!("{verdict}{ending}"), format!("seed {}", result.seed), directory.to_string()];
     match synthetic::command(&result.etcd) {
         Some(command) => parts.push(format!("rerun: {command} --out NEW_DIR")),
         None if synthetic::is_synthetic(&result.etcd) => {}

@@ -80,7 +80,10 @@ impl Verification {
                 format!("No violation was found, but the run {} missed an objective.", place(failed))
             }
             (_, Some(failed)) => format!("No violation was found, but the run {} has too little evidence for a pass.", place(failed)),
-            (_, None) => format!("No violation was found, but only {} of {} were made.", count(made), counted(all, "run")),
+            (_, None) => match matrix.rows.iter().find(|row| row.stopped_early) {
+                Some(row) => format!("No violation was found, but the run `{}` was stopped early. Its summary says why.", row.directory),
+                None => format!("No violation was found, but only {} of {} were made.", count(made), counted(all, "run")),
+            },
         }
     }
 
@@ -396,5 +399,14 @@ VIOLATION  A member failed in the run `run-3` (3 of 42; 39 others were not run).
         for part in ["the run `run-2` (2 of 2) has too little evidence", "  the reason\n", "ticketcd rerun out/run-2"] {
             assert!(text.contains(part), "{part} is not in {text}");
         }
+    }
+
+    #[test]
+    fn a_suite_with_a_run_that_was_stopped_early_does_not_pass() {
+        let mut matrix = after(&[], 1);
+        let result = RunResult { verdict: RunVerdict::Pass, stopped_early: true, ..RunResult::default() };
+        matrix.finish("run-1", &result, String::new(), "run-1".to_owned());
+        assert!(matrix.exit_code() == 2 && matrix.rows[0].figures.is_empty());
+        assert!(matrix.verification.as_ref().unwrap().headline(&matrix).contains("`run-1` was stopped early"));
     }
 }

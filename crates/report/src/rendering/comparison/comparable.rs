@@ -78,7 +78,7 @@ pub enum Mismatch {
         directory: String,
     },
     /// The run was interrupted: its load was cut short.
-    #[error("{directory} was interrupted: its load was cut short")]
+    #[error("{directory} was interrupted or stopped early: its load was cut short")]
     Interrupted {
         /// The run's directory.
         directory: String,
@@ -164,7 +164,7 @@ pub(super) fn examine(baseline: &Side, candidate: &Side, is_intended: impl Fn(&D
         let disturbed = disturbance(&run.result.resources, run.result.members.len());
         let is_repeated = runs().take(place).any(|other| other.identity() == run.identity());
         mismatches.extend((run.result.verdict == RunVerdict::Invalid).then(|| Mismatch::Invalid { directory: directory() }));
-        mismatches.extend(run.result.interrupted.then(|| Mismatch::Interrupted { directory: directory() }));
+        mismatches.extend((run.result.interrupted || run.result.stopped_early).then(|| Mismatch::Interrupted { directory: directory() }));
         mismatches.extend(disturbed.map(|share| Mismatch::Disturbed { directory: directory(), share }));
         mismatches.extend(is_repeated.then(|| Mismatch::Repeated { directory: directory() }));
     }

@@ -321,6 +321,8 @@ fn a_named_setting_may_differ_and_comes_first_while_every_other_guard_stays() {
     assert!(text.starts_with("varied:    --snapshot-count: not set → 50\nvaried:    load.buyers: 10 → 20\n\nNo conclusive"), "{text}");
     tuned.result.interrupted = true;
     assert!(matches!(compare_varied(&baseline, &side(&tuned), &keys, false).unwrap_err()[..], [Mismatch::Interrupted { .. }]));
+    (tuned.result.interrupted, tuned.result.stopped_early) = (false, true);
+    assert!(matches!(compare_varied(&baseline, &side(&tuned), &keys, false).unwrap_err()[..], [Mismatch::Interrupted { .. }]));
 }
 
 #[test]
