@@ -27,6 +27,9 @@ pub(super) struct Args {
     /// Run no command: remove the containers of this run when the harness is gone.
     #[arg(long, conflicts_with_all = ["parent", "command", "scratch"])]
     containers: Option<String>,
+    /// Keep the lines with this text even when the log has grown large.
+    #[arg(long)]
+    keep: Vec<String>,
     /// The command and its arguments.
     #[arg(last = true, required_unless_present_any = ["scratch", "containers"])]
     command: Vec<OsString>,
@@ -53,7 +56,7 @@ pub(super) fn execute(args: Args) -> Result<Exit, Failure> {
         // Its end is that of the command, not one of our own verdicts.
         std::process::exit(supervisor::supervise_and_pass_on(&as_member, &args.command).map_err(failed)?.into());
     } else {
-        supervisor::supervise(&as_member, &args.command).map_err(failed)?;
+        supervisor::supervise(&as_member, &args.command, args.keep).map_err(failed)?;
     }
     Ok(Exit::PASS)
 }

@@ -10,7 +10,6 @@ use ticketcd_history::io_reason;
 use ticketcd_report::summary;
 use ticketcd_testbed::testbed::external::heal;
 use tokio::task::JoinSet;
-use tokio_util::sync::CancellationToken;
 
 use super::context::{failed, start_drivers, start_testbed};
 use super::control_plane::ControlPlane;
@@ -21,15 +20,13 @@ use super::{capacity, interrupt, readers};
 use crate::live::Progress;
 use crate::tasks::blocking;
 
-/// Conducts a run, which `interrupted` ends; without that it watches for Ctrl-C by itself. What goes wrong on the way is part of the
-/// record: it makes the run invalid.
-pub(super) async fn conduct(setup: &Setup, is_alone: bool, interrupted: Option<CancellationToken>) -> Result<(), RunError> {
+/// Conducts a run, which `setup.interrupted` ends. What goes wrong on the way is part of the record: it makes the run invalid.
+pub(super) async fn conduct(setup: &Setup, is_alone: bool, watches_ctrl_c: bool) -> Result<(), RunError> {
     let unrecordable = |error| RunError::Unrecordable { directory: setup.directory.clone(), error };
-    let watches_ctrl_c = interrupted.is_none();
     let progress = if is_alone { Progress::default() } else { Progress::of_one_of_many() };
     let progress = progress.restoring(setup.prepared.snapshot().is_some()).beside_output(matches!(setup.load, LoadOrigin::Program(_)));
     let progress = progress.with_totals(&setup.options.scenario, setup.audit_progress.clone());
-    let interrupted = interrupted.unwrap_or_default();
+    let interrupted = &setup.interrupted;
     let stop = interrupted.child_token();
     let (steps, outcomes) = capacity::step_judge(&setup.options.scenario);
     let mut readers = readers::readers(setup, progress, &stop).map_err(unrecordable)?;

@@ -121,6 +121,7 @@ pub(super) async fn start_testbed<'run>(
 ) -> Result<RunContext<'run>, InvalidReason> {
     let mut options = StartOptions {
         log_directory: Some(RunDir::new(&setup.directory).members()),
+        awaited_log_texts: setup.plan.awaited_log_texts(),
         shape_peers: setup.plan.shapes_peers(),
         shape_clients: setup.plan.shapes_clients(),
         shape_disks: setup.plan.shapes_disks(),
@@ -264,12 +265,17 @@ impl RunContext<'_> {
         self.sink.record(Event::Phase(PhaseBegan { at: self.sink.now(), phase })).await;
     }
 
-    /// Returns once the run should end as soon as it can. A run that has shortened its own load takes the time to reach a verdict.
+    /// Returns once the run should end as soon as it can. A run that has shortened its own load takes the time to reach a verdict,
+    /// unless the user presses Ctrl-C.
     pub(super) async fn hurried(&self) {
         self.stop.cancelled().await;
-        if self.setup.shortened.token.is_cancelled() {
-            std::future::pending::<()>().await;
+        if !self.is_hurried() {
+            self.setup.interrupted.cancelled().await;
         }
+    }
+
+    pub(super) fn is_hurried(&self) -> bool {
+        self.setup.interrupted.is_cancelled() || (self.stop.is_cancelled() && !self.setup.shortened.token.is_cancelled())
     }
 
     /// Records the keys of the snapshot that the members began with, if there is one. Ctrl-C ends a long reading.

@@ -118,7 +118,7 @@ async fn await_all_healthy(context: &RunContext<'_>) -> Result<(), NotAtRest> {
 /// Sends the probes of the check `availability`, unless the cluster is not healthy: other checks report that.
 async fn probe(context: &RunContext<'_>) {
     let has_exited = || context.testbed.members().any(|member| context.testbed.member(member).is_ok_and(|member| !member.is_running()));
-    let is_stopped = || context.stop.is_cancelled() || has_exited();
+    let is_stopped = || context.is_hurried() || has_exited();
     if is_stopped() || worth_waiting(context, await_all_healthy(context)).await.is_err() {
         return;
     }
@@ -182,7 +182,7 @@ async fn settle(context: &RunContext<'_>) -> Result<(), NotAtRest> {
     let late = |members| format!("revision {revision} was not delivered by {}", names(members));
     let delivered = async { context.collectors.await_revision(revision, DELIVERY_TIMEOUT).await.map_err(late) };
     worth_waiting(context, delivered).await?;
-    let grace = if context.stop.is_cancelled() { INTERRUPTED_TIMEOUT } else { WATCHERS_TIMEOUT };
+    let grace = if context.is_hurried() { INTERRUPTED_TIMEOUT } else { WATCHERS_TIMEOUT };
     context.close_watches(revision, grace).await;
     Ok(())
 }

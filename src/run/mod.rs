@@ -225,8 +225,9 @@ async fn record(
     prepared.try_writes(&keys).await?;
     let scenario = run.options.scenario.clone();
     let inputs = blocking(move || Gathered::of(scenario, &etcd)).await?;
-    let setup = Setup { guard: guard.map(Arc::new), ..Setup::new(run, prepared, inputs, run_tag, keys, in_pod)? };
-    let conducted = conduct::conduct(&setup, is_alone, interrupted).await;
+    let (watches_ctrl_c, interrupted) = (interrupted.is_none(), interrupted.unwrap_or_default());
+    let setup = Setup { guard: guard.map(Arc::new), interrupted, ..Setup::new(run, prepared, inputs, run_tag, keys, in_pod)? };
+    let conducted = conduct::conduct(&setup, is_alone, watches_ctrl_c).await;
     Ok(Recorded { directory: setup.directory, conducted })
 }
 

@@ -81,21 +81,29 @@ async fn end_load(
     let settings = &context.scenario.load;
     let responded = || generator.as_ref().map(|generator| generator.counts().responded);
     let in_warm_up = responded().unwrap_or_default();
-    let lacking = || {
-        let (completed, minimum) = (responded()? - in_warm_up, settings.minimum_operations()?);
+    let lacking = |minimum: Option<u64>| {
+        let (completed, minimum) = (responded()? - in_warm_up, minimum?);
         (completed < minimum).then_some(InvalidReason::TooFewOperations { completed, minimum })
     };
     let ended = async {
         time_up.run_until_cancelled(sleep_until((context.sink.instant(began) + settings.duration.0).into())).await;
         let extended = Instant::now();
-        while lacking().is_some() && extended.elapsed() < context.setup.extension_max && !load_over.is_cancelled() {
+        while lacking(settings.minimum_operations()).is_some()
+            && extended.elapsed() < context.setup.extension_max
+            && !load_over.is_cancelled()
+        {
             sleep(COUNT_INTERVAL).await;
         }
-        if let Some(reason) = lacking() {
-            context.sink.record(Event::Invalid(Invalid { at: context.sink.now(), reason })).await;
-        }
     };
-    context.stop.run_until_cancelled(ended).await;
+    let minimum = match context.stop.run_until_cancelled(ended).await {
+        Some(()) => settings.minimum_operations(),
+        None if context.is_hurried() => None,
+        // Even an open loop lacks operations when the run has shortened it.
+        None => settings.operations_min.map(u64::from),
+    };
+    if let Some(reason) = lacking(minimum) {
+        context.sink.record(Event::Invalid(Invalid { at: context.sink.now(), reason })).await;
+    }
     context.enter(Phase::LoadOver).await;
     load_over.cancel();
 }

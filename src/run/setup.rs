@@ -16,6 +16,7 @@ use ticketcd_model::Keyspace;
 use ticketcd_testbed::fault::{Plan, UnavailableFault};
 use ticketcd_testbed::testbed::{Capability, MissingCapability, Prepared, TestbedError};
 use tokio::task::JoinError;
+use tokio_util::sync::CancellationToken;
 
 use super::directory::{self, DirectoryError};
 use super::exec::Exec;
@@ -114,6 +115,8 @@ pub(super) struct Setup {
     pub(super) in_pod: Option<InPod>,
     /// Set on an existing cluster.
     pub(super) guard: Option<Arc<Guard>>,
+    /// Cancelled by Ctrl-C.
+    pub(super) interrupted: CancellationToken,
     pub(super) shortened: Shortened,
     pub(super) audit_progress: AuditProgress,
 }
@@ -199,6 +202,7 @@ impl Setup {
             load,
             in_pod,
             guard: None,
+            interrupted: CancellationToken::new(),
             shortened: Shortened::default(),
             audit_progress: AuditProgress::default(),
         };

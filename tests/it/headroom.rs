@@ -12,18 +12,34 @@ const FILL_DISK: &str = r#"
             case $line in *"% done"*) [ $((seen += 1)) = 2 ] && head -c 26m /dev/zero > disk/filler;; esac
         done
     }
-    exit "${PIPESTATUS[0]}"
+    code=${PIPESTATUS[0]}
+    cp disk/run/result.json . && exit "$code"
 "#;
 
+/// Starts a run of a week, fills its disk, and returns its `result.json`.
+fn stopped_early(setting: &str, code: i32, text: &str) -> serde_json::Value {
+    let directory = tempfile::tempdir().unwrap();
+    let run = ticketcd_via(&["unshare", "--mount", "bash", "-c", FILL_DISK, "bash"], &["run", "kv", "--duration", "7d", "--rate", "10"]);
+    let run = run.set(&["cluster.members=1", "load.timeout=10s", "load.workload.kv.key_space_size=100", setting]);
+    let output = run.current_dir(directory.path()).run();
+    output.expect_code(code).expect_unwrapped("MiB of disk space was left in").expect_unwrapped(text);
+    serde_json::from_slice(&std::fs::read(directory.path().join("result.json")).unwrap()).unwrap()
+}
+
 #[test]
-fn a_run_of_a_week_passes_when_its_disk_fills_up() {
+fn a_run_of_a_week_passes_with_all_its_checks_when_its_disk_fills_up() {
     if !require(Prerequisite::MountNamespace) {
         return;
     }
-    let directory = tempfile::tempdir().unwrap();
-    let run = ticketcd_via(&["unshare", "--mount", "bash", "-c", FILL_DISK, "bash"], &["run", "kv", "--duration", "7d", "--rate", "10"]);
-    let faults = r#"random_faults={from="1h",every_min="1m",every_max="2m",pool=[{kill.target="any"}]}"#;
-    let run = run.set(&["cluster.members=1", "load.timeout=10s", "load.workload.kv.key_space_size=100", faults]);
-    let output = run.current_dir(directory.path()).run();
-    output.expect_code(0).expect_unwrapped("The load was stopped early, because only").expect_unwrapped("MiB of disk space was left in");
+    let result = stopped_early("cluster.check_availability=true", 0, "pass, stopped early");
+    assert_eq!(result["stopped_early"], true);
+    assert!(result["notes"].to_string().contains("The load was stopped early, because only"));
+    assert!(result["checks"].as_array().unwrap().iter().any(|check| check["name"] == "availability" && check["verdict"] == "pass"));
+}
+
+#[test]
+fn a_run_that_is_stopped_before_its_minimum_of_operations_is_invalid() {
+    if require(Prerequisite::MountNamespace) {
+        stopped_early("load.operations_min=100000", 4, "load.operations_min demands 100,000");
+    }
 }

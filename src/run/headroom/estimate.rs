@@ -7,6 +7,7 @@ use ticketcd_history::shortage::Shortage;
 use ticketcd_report::numbers::{MIB, count};
 
 use super::room::{Room, has_local_members};
+use super::spare_memory;
 use crate::scenario::{ASSUMED_RATE, Scenario, Volume};
 
 /// A database is larger than its content, because its pages are not full.
@@ -27,6 +28,8 @@ pub struct Estimate {
     /// What all members on this machine need together.
     members_memory: f64,
     members_disk: f64,
+    /// What the run keeps free for the audit.
+    spare_memory: f64,
     /// The members' quota, if their database would outgrow it.
     exceeded_quota: Option<f64>,
 }
@@ -49,6 +52,7 @@ impl Estimate {
             is_rate_assumed: scenario.fixed_rate().is_none(),
             members_memory: members * (MEMBER_MEMORY_MIN + database.min(quota) * MEMBER_MEMORY_PER_BYTE),
             members_disk: members * (database.min(quota) + wal),
+            spare_memory: spare_memory(&volume, members),
             exceeded_quota: (database > quota && !cluster.exists() && !cluster.compacts_by_itself()).then_some(quota),
         }
     }
@@ -75,7 +79,8 @@ impl Estimate {
             )
         }));
         let room = Room::measure(directory.and_then(|path| path.ancestors().find(|path| path.exists())).unwrap_or(Path::new(".")));
-        let shortages = [room.memory_shortage(memory + self.members_memory), room.disk_shortage(history, self.temporary_bytes())];
+        let shortages =
+            [room.memory_shortage(memory + self.members_memory + self.spare_memory), room.disk_shortage(history, self.temporary_bytes())];
         lines.extend(shortages.iter().flatten().filter_map(warning));
         let leads = ["Estimates"].into_iter().chain(std::iter::repeat(""));
         leads.zip(lines).map(|(lead, line)| screen.wrapped(&format!("{lead:<12}"), &line)).collect()

@@ -34,7 +34,8 @@ const FINISHING_TIME: Duration = Duration::from_secs(10);
 
 /// The memory that must stay free while the members run. Each process needs more for the requests in flight and the audit's pages.
 const SPARE_MEMORY_MIN: f64 = 16.0 * MIB;
-const SPARE_MEMORY_PER_PROCESS: f64 = 96.0 * MIB;
+const SPARE_MEMORY_PER_PROCESS_MIN: f64 = 8.0 * MIB;
+const SPARE_MEMORY_PER_PROCESS_MAX: f64 = 96.0 * MIB;
 
 /// The disk space for the reports and the rest of the logs, and for a member's next WAL segment and the next growth of its database.
 const SPARE_DISK: f64 = 8.0 * MIB;
@@ -140,7 +141,7 @@ impl Circumstances {
     fn memory_shortage(self, tally: &Tally, room: &Room) -> Option<Shortage> {
         let volume = &tally.volume;
         let (members, released) = if self.has_local_members { (volume.members, tally.members_memory()) } else { (0.0, 0.0) };
-        let for_audit = SPARE_MEMORY_MIN + (1.0 + members) * volume.written_bytes.min(SPARE_MEMORY_PER_PROCESS);
+        let for_audit = spare_memory(volume, members);
         let for_checks = if self.is_checked_here { volume.checking_memory() - room.own_memory - released } else { 0.0 };
         room.memory_shortage(for_audit.max(for_checks))
     }
@@ -155,6 +156,11 @@ impl Circumstances {
         // An audit waits in a temporary file until it is complete.
         room.disk_shortage(SPARE_DISK + audit, (for_members + audit).max(for_checks))
     }
+}
+
+/// The memory that must stay free for the audit.
+fn spare_memory(volume: &Volume, local_members: f64) -> f64 {
+    SPARE_MEMORY_MIN + (1.0 + local_members) * volume.live_bytes().clamp(SPARE_MEMORY_PER_PROCESS_MIN, SPARE_MEMORY_PER_PROCESS_MAX)
 }
 
 fn time_shortage(volume: &Volume, left: Duration) -> Option<Shortage> {
@@ -201,5 +207,12 @@ mod tests {
     fn a_larger_run_needs_more_of_its_budget_to_finish() {
         let is_short = |keys, seconds| time_shortage(&tally(keys).volume, Duration::from_secs(seconds)).is_some();
         assert!(is_short(1e3, 9) && !is_short(1e3, 30) && is_short(1e6, 30));
+    }
+
+    #[test]
+    fn overwritten_values_need_no_memory_for_the_audit() {
+        let mut tally = tally(1e6);
+        tally.volume.keys = 100.0;
+        assert_eq!(LOCAL.memory_shortage(&tally, &room(200.0, [1, 1])), None);
     }
 }

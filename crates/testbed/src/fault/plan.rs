@@ -10,7 +10,7 @@ use ticketcd_history::fault::InstanceRole;
 
 use super::settings::{RandomFaults, ScheduledFault};
 use super::{Aim, Inject};
-use crate::protocol::trigger::Trigger;
+use crate::protocol::trigger::{Trigger, TriggerEvent};
 use crate::testbed::{Capabilities, Capability, MissingCapability};
 
 /// How long members usually need to be back after a fault was healed: an election and a start. Without overlap the next
@@ -69,8 +69,9 @@ impl Plan {
     /// at the same moment, those of the timetable come first.
     pub fn generate(timetable: &[ScheduledFault], random: Option<&RandomFaults>, load: Span, seed: u64) -> Self {
         let mut faults = in_sequence(timetable);
-        let required_until = faults.iter().map(|fault| fault.due).fold(REQUIRED_TIME, Duration::max);
         faults.extend(random.iter().flat_map(|random| generate_random(random, load, seed)));
+        // The first random fault is always required, so that a run cannot pass without any.
+        let required_until = faults.iter().take(timetable.len() + 1).map(|fault| fault.due).fold(REQUIRED_TIME, Duration::max);
         Self { faults: sorted(&faults), accompanying: 0, late: faults.iter().filter(|fault| fault.due > required_until).count() }
     }
 
@@ -101,6 +102,12 @@ impl Plan {
     /// The names of its faults, in order.
     pub fn names(&self) -> Vec<&'static str> {
         self.faults.iter().map(|fault| fault.inject.name()).collect()
+    }
+
+    /// The texts that faults wait for in the members' logs.
+    pub fn awaited_log_texts(&self) -> Vec<String> {
+        let triggers = self.faults.iter().filter_map(|fault| fault.when.as_ref());
+        triggers.filter_map(|trigger| if let TriggerEvent::Log(text) = &trigger.event { Some(text.clone()) } else { None }).collect()
     }
 
     /// The name and the target of each fault of a program's instances.
@@ -346,5 +353,7 @@ mod tests {
             plan.faults.len() - plan.late
         };
         assert_eq!((required(&[]), required(&[ScheduledFault::at(Span::seconds(200), kill)])), (6, 21));
+        let plan = Plan::generate(&[], Some(&RandomFaults { from: Span::seconds(3_600), ..random }), Span::seconds(86_400), 1);
+        assert_eq!(plan.faults.len() - plan.late, 1);
     }
 }

@@ -48,6 +48,8 @@ pub(super) trait Source: Any + Debug + Send + Sync {
 pub struct StartOptions {
     /// Where each member's log goes: `m1.log`, …; beside its data when it is not given, to be removed with it.
     pub log_directory: Option<PathBuf>,
+    /// The texts that faults wait for. Even a large log keeps the lines that contain them.
+    pub awaited_log_texts: Vec<String>,
     /// This program, which is executed again as the supervisor of each process.
     pub supervisor: PathBuf,
     /// Whether the members' traffic goes through link proxies, where it can do without: only when a fault shapes peer links.
@@ -69,6 +71,7 @@ impl StartOptions {
     pub fn new(supervisor: PathBuf) -> Self {
         Self {
             log_directory: None,
+            awaited_log_texts: Vec::new(),
             supervisor,
             shape_peers: false,
             shape_clients: false,

@@ -44,6 +44,7 @@ pub(super) struct DockerMember {
     /// away when the container ends or is disconnected, and gives it to the next container that needs one.
     pub(super) proxies: Arc<[Proxy; 3]>,
     pub(super) log: PathBuf,
+    pub(super) awaited_log_texts: Vec<String>,
 }
 
 /// A container of etcd with this much memory.
@@ -78,7 +79,9 @@ impl DockerMember {
     fn keep_log(&self, mut output: impl Stream<Item = Result<LogOutput, BollardError>> + Unpin + Send + 'static) -> io::Result<()> {
         let file = OpenOptions::new().create(true).append(true).open(&self.log)?;
         let (reader, mut writer) = io::pipe()?;
-        let copy = move || capped_log::append(reader, file).inspect_err(|error| tracing::warn!("cannot write a member's log: {error}"));
+        let awaited = self.awaited_log_texts.clone();
+        let copy =
+            move || capped_log::append(reader, file, &awaited).inspect_err(|error| tracing::warn!("cannot write a member's log: {error}"));
         tokio::task::spawn_blocking(copy);
         tokio::spawn(async move {
             while let Some(Ok(part)) = output.next().await {

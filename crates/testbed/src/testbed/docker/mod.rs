@@ -176,11 +176,12 @@ async fn start(prepared: &Prepared, etcd: &EtcdBinary, options: StartOptions, si
         let request = cluster.variables().chain(without_proxy).fold(request, |request, (name, value)| request.with_env_var(name, value));
         let access = |url: String| Access { endpoint: Endpoint::Url(url), security: Security::default() };
         let load = access(if options.shape_clients { advertised_url.clone() } else { harness_url.clone() });
+        let awaited_log_texts = options.awaited_log_texts.clone();
         let (harness, log) = (access(harness_url), log_directory.join(format!("{}.log", index.name())));
         let (docker, network, lifecycle) = (docker.clone(), network.clone(), Lifecycle::new(index, sink.clone(), 0));
         starts.spawn(async move {
             let container = request.start().await.map_err(failed(format!("start the container of {}", index.name())))?;
-            let runner = DockerMember { name, docker, network, container, proxies: Arc::new(proxies), log: log.clone() };
+            let runner = DockerMember { name, docker, network, container, proxies: Arc::new(proxies), log: log.clone(), awaited_log_texts };
             runner.created(&lifecycle).await?;
             let runner = Box::new(runner);
             Ok::<_, EngineError>(Member { lifecycle, runner, load, harness, advertised_url, log: Some(log), starting: Default::default() })

@@ -22,32 +22,40 @@ const CHUNK_BYTES: u64 = 64 << 10;
 /// How many routine lines are kept before a line that matters, and before a process ends.
 const CONTEXT_LINES: usize = 8;
 
-/// Copies what one process of a member writes to its log, which has what earlier ones wrote.
-pub(in crate::testbed) fn append(input: impl Read, log: File) -> io::Result<()> {
+/// Copies what one process of a member writes to its log, which has what earlier ones wrote. Lines with an `awaited` text matter too.
+pub(in crate::testbed) fn append(input: impl Read, log: File, awaited: &[String]) -> io::Result<()> {
     let written = log.metadata().map_or(0, |metadata| metadata.len() as usize);
-    copy(input, log, HEAD_BYTES_MAX.saturating_sub(written), LOG_BYTES_MAX.saturating_sub(written.max(HEAD_BYTES_MAX)), TAIL_BYTES_MAX)
+    copy(
+        input,
+        log,
+        HEAD_BYTES_MAX.saturating_sub(written),
+        LOG_BYTES_MAX.saturating_sub(written.max(HEAD_BYTES_MAX)),
+        TAIL_BYTES_MAX,
+        awaited,
+    )
 }
 
 /// Reads `input` to its end. Copies its first `head` bytes, then about `filtered` bytes of lines that matter, then its last `tail` bytes.
 ///
 /// # Errors
 /// When the log cannot be written; the input is read to its end all the same, for its writer blocks when nobody reads.
-fn copy(input: impl Read, mut output: impl Write, head: usize, filtered: usize, tail: usize) -> io::Result<()> {
+fn copy(input: impl Read, mut output: impl Write, head: usize, filtered: usize, tail: usize, awaited: &[String]) -> io::Result<()> {
     let mut input = BufReader::new(input);
     let copied = io::copy(&mut input.get_mut().take(head as u64), &mut output)
-        .and_then(|_| copy_filtered(&mut input, &mut output, filtered))
+        .and_then(|_| copy_filtered(&mut input, &mut output, filtered, awaited))
         .and_then(|()| copy_tail(&mut input, &mut output, tail));
     io::copy(&mut input, &mut io::sink())?;
     copied.and_then(|()| output.flush())
 }
 
 /// Copies the lines that matter until the input ends or `room` is used up. A part of a line is never routine, so lines stay whole.
-fn copy_filtered(input: &mut impl BufRead, output: &mut impl Write, mut room: usize) -> io::Result<()> {
+fn copy_filtered(input: &mut impl BufRead, output: &mut impl Write, mut room: usize, awaited: &[String]) -> io::Result<()> {
     let (mut context, mut left_out) = (VecDeque::new(), 0_u64);
+    let may_leave_out = |line: &str| is_routine(line) && !awaited.iter().any(|text| line.contains(text));
     while room > 0 {
         let mut line = Vec::new();
         let is_end = input.by_ref().take(CHUNK_BYTES).read_until(b'\n', &mut line)? == 0;
-        if String::from_utf8_lossy(&line).strip_suffix('\n').is_some_and(is_routine) {
+        if String::from_utf8_lossy(&line).strip_suffix('\n').is_some_and(may_leave_out) {
             if context.len() == CONTEXT_LINES {
                 context.pop_front();
                 left_out += 1;
@@ -97,7 +105,7 @@ mod tests {
 
     fn copied(input: &str, head: usize, tail: usize) -> String {
         let mut output = Vec::new();
-        copy(input.as_bytes(), &mut output, head, 0, tail).unwrap();
+        copy(input.as_bytes(), &mut output, head, 0, tail, &[]).unwrap();
         String::from_utf8(output).unwrap()
     }
 
@@ -119,11 +127,12 @@ mod tests {
     #[test]
     fn a_long_log_keeps_every_line_that_matters_and_is_cut_only_if_they_are_too_many() {
         let routine = "{\"level\":\"warn\",\"msg\":\"apply request took too long\"}\n";
-        let notable = ["{\"level\":\"warn\",\"msg\":\"found hash mismatch\"}\n", "{\"level\":\"fatal\"}\n", "panic: oh\n", ""];
+        let awaited = "{\"level\":\"info\",\"msg\":\"m1 became leader\"}\n";
+        let notable = [awaited, "{\"level\":\"warn\",\"msg\":\"found hash mismatch\"}\n", "{\"level\":\"fatal\"}\n", "panic: oh\n", ""];
         let input = notable.map(|line| routine.repeat(1_000) + line).concat();
         let filtered = |room| {
             let mut output = Vec::new();
-            copy(input.as_bytes(), &mut output, 20, room, 100).unwrap();
+            copy(input.as_bytes(), &mut output, 20, room, 100, &["became leader".to_owned()]).unwrap();
             String::from_utf8(output).unwrap()
         };
         let text = filtered(10_000);

@@ -66,9 +66,9 @@ impl Report {
 
 /// First stage: starts `command` through the second stage, which is this program with `second_stage` in front of it, and
 /// waits until it ends, which it is made to when standard input does.
-pub fn supervise(second_stage: &[OsString], command: &[OsString]) -> io::Result<()> {
+pub fn supervise(second_stage: &[OsString], command: &[OsString], awaited_log_texts: Vec<String>) -> io::Result<()> {
     let (mut child, tree) = start(second_stage, command, |stage| stage.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()))?;
-    let log = child.stderr.take().map(keep_log).transpose()?;
+    let log = child.stderr.take().map(|errors| keep_log(errors, awaited_log_texts)).transpose()?;
     Report::Started(child.id()).write();
     kill_at_hang_up(tree)?;
     // The harness sends SIGTERM to all of them. etcd ends at once when it gets another one while it is ending.
@@ -132,10 +132,10 @@ fn kill_at_hang_up(tree: ProcessTree) -> io::Result<()> {
 }
 
 /// Keeps what the member writes to its standard error in the log, which is this process's own.
-fn keep_log(errors: ChildStderr) -> io::Result<JoinHandle<()>> {
+fn keep_log(errors: ChildStderr, awaited: Vec<String>) -> io::Result<JoinHandle<()>> {
     let log = File::from(io::stderr().as_fd().try_clone_to_owned()?);
     // A log that cannot be written ends no member; the check of the logs finds what is there.
-    std::thread::Builder::new().name("log".to_owned()).spawn(|| drop(capped_log::append(errors, log)))
+    std::thread::Builder::new().name("log".to_owned()).spawn(move || drop(capped_log::append(errors, log, &awaited)))
 }
 
 /// Blocks the signals of a terminal: only the harness decides when a process of ours ends. Call it on the main thread,

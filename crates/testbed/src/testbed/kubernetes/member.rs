@@ -67,11 +67,13 @@ impl PodMember {
         cluster: &Cluster,
         lifecycle: Lifecycle,
         log: PathBuf,
+        awaited_log_texts: Vec<String>,
     ) -> Result<Self, TestbedError> {
         let name = lifecycle.index.name();
         let notices = supervisor.try_clone().map_err(TestbedError::io(format!("read from the pod of {name}")))?;
         let state = watch::Sender::new(State::default());
-        let listener = Listener { lifecycle, state: state.clone(), runtime: Handle::current(), log_path: log, log: None };
+        let listener =
+            Listener { lifecycle, state: state.clone(), runtime: Handle::current(), log_path: log, awaited_log_texts, log: None };
         thread::spawn(move || listener.run(notices));
         let variables = cluster.variables().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         Ok(Self { name, supervisor: Mutex::new(supervisor), start: Request::Start { arguments, variables }, state })
@@ -145,6 +147,7 @@ struct Listener {
     state: watch::Sender<State>,
     runtime: Handle,
     log_path: PathBuf,
+    awaited_log_texts: Vec<String>,
     /// Of the process that runs.
     log: Option<Log>,
 }
@@ -165,7 +168,9 @@ impl Listener {
         match control::receive(notices)? {
             Notice::Started => {
                 // Without a log the run goes on; the check of the logs finds none.
-                self.log = Log::open(&self.log_path).inspect_err(|error| tracing::warn!("cannot write a member's log: {error}")).ok();
+                self.log = Log::open(&self.log_path, self.awaited_log_texts.clone())
+                    .inspect_err(|error| tracing::warn!("cannot write a member's log: {error}"))
+                    .ok();
                 self.runtime.block_on(self.lifecycle.started(0));
                 self.state.send_modify(|state| state.start = Some(Ok(())));
             }
@@ -202,9 +207,9 @@ struct Log {
 }
 
 impl Log {
-    fn open(path: &Path) -> io::Result<Self> {
+    fn open(path: &Path, awaited: Vec<String>) -> io::Result<Self> {
         let file = OpenOptions::new().create(true).append(true).open(path)?;
         let (output, input) = io::pipe()?;
-        Ok(Self { input, copying: thread::spawn(move || capped_log::append(output, file)) })
+        Ok(Self { input, copying: thread::spawn(move || capped_log::append(output, file, &awaited)) })
     }
 }

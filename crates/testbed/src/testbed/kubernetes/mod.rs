@@ -179,7 +179,8 @@ impl Source for Supervisors {
             let arguments = flags::arguments(&setting, &prepared.versions[index.index()]);
             let log = log_directory.join(format!("{}.log", index.name()));
             let lifecycle = Lifecycle::new(index, sink.clone(), 0);
-            let runner = PodMember::new(stream, arguments, &prepared.cluster, lifecycle.clone(), log.clone())?;
+            let runner =
+                PodMember::new(stream, arguments, &prepared.cluster, lifecycle.clone(), log.clone(), options.awaited_log_texts.clone())?;
             let member = Member {
                 lifecycle,
                 runner: Box::new(runner),

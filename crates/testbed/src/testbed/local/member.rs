@@ -49,6 +49,7 @@ type Reports = Lines<BufReader<ChildStdout>>;
 pub(super) struct LocalMember {
     pub(super) directory: PathBuf,
     pub(super) log: PathBuf,
+    pub(super) awaited_log_texts: Vec<String>,
     pub(super) supervisor: PathBuf,
     /// What it is started with the next time; its flags are made for each release anew.
     pub(super) etcd: Mutex<EtcdBinary>,
@@ -255,7 +256,8 @@ impl LocalMember {
             setting.listen_client_url = setting.listen_client_url.replace(CLIENT_SOCKET, PRIVATE_SOCKET);
             setting.cluster.flags.push("--force-new-cluster".to_owned());
         }
-        command.arg0("ticketcd").arg("supervisor").arg("--").arg(&etcd.path).args(flags::arguments(&setting, &etcd.version));
+        command.arg0("ticketcd").arg("supervisor").args(self.awaited_log_texts.iter().map(|text| format!("--keep={text}")));
+        command.arg("--").arg(&etcd.path).args(flags::arguments(&setting, &etcd.version));
         command.current_dir(&self.directory).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log);
         // Ctrl-C in the terminal is for the harness alone.
         command.process_group(0);

@@ -215,6 +215,7 @@ pub async fn start(options: LocalOptions, sink: Sink) -> Result<Testbed, Testbed
         let runner = LocalMember {
             directory,
             log: log.clone(),
+            awaited_log_texts: start.awaited_log_texts.clone(),
             supervisor: start.supervisor.clone(),
             etcd: Mutex::new(etcd.of(index.index()).cloned().ok_or(TestbedError::NoEtcd(*index))?),
             setting: Mutex::new(setting),
