@@ -35,8 +35,8 @@ impl Explain for InvalidReason {
                  different users: run both as the same user"
                 .to_owned(),
             Self::TooFewOperations { completed, minimum } => format!(
-                "the run was too short: even after it was extended, the load had completed only {}, and load.operations_min demands {}; \
-                 repeat the run when the machine is less busy",
+                "the run was too short: the load had completed only {} when it had to end, and load.operations_min demands {}; \
+                 give the run more time or a less busy machine",
                 counted(*completed, "operation"),
                 count(*minimum)
             ),
