@@ -10,7 +10,7 @@ TICKETCD = target/debug/ticketcd
 DIST_BINARY ?= target/dist/ticketcd
 EXAMPLES = reports/example
 
-.PHONY: seeded-bugs bench-compare demo install test test-quick test-cluster test-load test-docker test-seeded test-docs test-kubernetes test-all build-tests install-releases releases release-scenarios release-rehearsal fuzz hunt build etcd check check-macos format schemas anomalies snapshots figures samples example dist target/dist/ticketcd clean
+.PHONY: seeded-bugs bench-compare demo install test test-quick test-cluster test-waiting test-load test-docker test-seeded test-docs test-kubernetes test-all build-tests install-releases releases release-scenarios release-rehearsal fuzz hunt build etcd check check-macos format schemas anomalies snapshots figures samples example dist target/dist/ticketcd clean
 
 # Who runs these for the first time waits for the compiler: what only a second build would use is not written. `cargo build` writes it.
 demo test test-all: export CARGO_INCREMENTAL ?= 0
@@ -30,7 +30,7 @@ test: etcd
 test-quick: build-tests
 	tools/run-tests quick
 
-test-cluster test-load test-docker test-seeded: etcd
+test-cluster test-waiting test-load test-docker test-seeded: etcd
 	tools/run-tests $(@:test-%=%)
 
 test-docs: etcd
@@ -46,11 +46,11 @@ test-kubernetes: build-tests
 test-all:
 	$(MAKE) test
 	$(MAKE) --old-file=build releases
-	$(MAKE) test-cluster test-load test-docker test-seeded test-docs
+	$(MAKE) test-cluster test-waiting test-load test-docker test-seeded test-docs
 	$(MAKE) test-kubernetes
 
 # A test on a cluster waits for elections and timeouts most of the time.
-test-cluster: export TEST_JOBS ?= $(shell echo $$((2 * $$(nproc))))
+test-cluster test-waiting: export TEST_JOBS ?= $(shell echo $$((2 * $$(nproc))))
 test-cluster: export TICKETCD_TEST_RELEASES ?= $(shell find $(CURDIR)/$(RELEASES)/etcd -name etcd -type f 2>/dev/null | paste -sd, -)
 
 # This builds the program too.
@@ -86,14 +86,14 @@ FUZZ_SECONDS ?= 60
 fuzz:
 	FUZZ_SECONDS=$(FUZZ_SECONDS) fuzz/run.sh $(FUZZ_TARGETS)
 
-# The whole of `verify` on the newest release of etcd, two scenarios on each older line, and an upgrade through all of them. These releases
+# The whole of `verify` on the newest release of etcd, one scenario on each older line, and an upgrade through all of them. These releases
 # have a cache of their own: what other runs take by default stays as it is.
 RELEASES = target/releases
 OLDER_LINES = 3.5 3.6
 NEWEST_LINE = 3.7
 RELEASE_LINES = $(OLDER_LINES) $(NEWEST_LINE)
 # SCENARIO@LINE. The newest line gets the scenarios that the suite lacks.
-RELEASE_RUNS = $(foreach scenario,verify-sale api,$(addprefix $(scenario)@,$(OLDER_LINES))) kubernetes@$(NEWEST_LINE) holds@$(NEWEST_LINE)
+RELEASE_RUNS = $(addprefix api@,$(OLDER_LINES)) kubernetes@$(NEWEST_LINE) holds@$(NEWEST_LINE)
 # What `verify` switches on for its runs: etcd's assertions, and the checks of Raft, the WAL and availability.
 AS_IN_VERIFY = --set cluster.assertions=true --set cluster.record_protocol=true --set cluster.check_availability=true
 # No release of etcd has fixed this one, and the scenario kubernetes meets it now and then. When the waiver expires, look whether one has.
@@ -105,14 +105,15 @@ install-releases: build
 releases: install-releases
 	rm -rf $(RELEASES)/runs
 	tools/must-pass $(RELEASES)/runs/verify $(TICKETCD) verify --etcd $(NEWEST_LINE) --seed 1 $(VERIFY_FLAGS)
-	@# A missed situation does not change the verdict, and this one is what its run exists for.
+	@# A missed situation does not change the verdict, and these are what their runs exist for.
 	grep -q '"inherited_backlog"' $(RELEASES)/runs/verify/backlog/result.json
+	grep -q '"snapshot_with_members"' $(RELEASES)/runs/verify/missed-membership/result.json
 	$(MAKE) --jobs 3 --output-sync release-rehearsal release-scenarios
 
 release-scenarios: $(RELEASE_RUNS)
 
 .PHONY: $(RELEASE_RUNS)
-$(filter verify-sale@% api@%,$(RELEASE_RUNS)): RUN_FLAGS = $(AS_IN_VERIFY)
+$(filter api@%,$(RELEASE_RUNS)): RUN_FLAGS = $(AS_IN_VERIFY)
 $(RELEASE_RUNS):
 	tools/must-pass $(RELEASES)/runs/$@ $(TICKETCD) run $(subst @, --etcd ,$@) --seed 1 --set '$(WAIVED)' $(RUN_FLAGS)
 

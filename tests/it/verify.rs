@@ -212,16 +212,6 @@ fn a_stretched_run_records_its_factor_and_is_repeated_with_it() {
     }
 }
 
-/// A missed situation does not change the verdict of `verify`, so `make releases` would not notice it.
-#[test]
-fn a_missed_change_of_membership_is_reached_and_passes() {
-    let directory = tempfile::tempdir().unwrap();
-    let command = ticketcd(&["run", "verify-missed-membership", "--json", "--out", "out"]).set(&["cluster.record_protocol=true"]);
-    let output = command.current_dir(directory.path()).run();
-    let reached = &output.expect_code(0).json()["coverage"]["situations"];
-    assert!(reached.as_array().unwrap().contains(&"snapshot_with_members".into()), "it reached only {reached}");
-}
-
 #[test]
 fn members_get_the_assertions_of_etcd_only_where_a_scenario_asks_for_them() {
     let directory = tempfile::tempdir().unwrap();
