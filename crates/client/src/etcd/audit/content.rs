@@ -12,7 +12,7 @@ use ticketcd_history::spool::Spool;
 use tokio::time::Instant;
 
 use super::cursor::{Cursor, bytes_of};
-use super::patience::{ReadError, patiently};
+use super::patience::{Patience, ReadError};
 use super::{PAGE_KEYS, PAUSE, is_compacted};
 use crate::etcd::{Client, ClientError, fit};
 
@@ -111,8 +111,9 @@ pub(super) async fn read_content(
     let mut reader = PageReader::new(client, Cursor::new(at_revision(range, empty.revision), paging.largest_bytes));
     let mut cutter = PageCutter::new(empty);
     let (mut is_first, mut failing_since) = (true, None);
+    let patience = Patience::with(client).await.unwrap_or_default();
     loop {
-        match patiently(client, "Range", reader.next(PAGE_TIMEOUT)).await {
+        match reader.next(patience.timeout().min(PAGE_TIMEOUT)).await.map_err(|error| patience.explain("Range", error)) {
             Ok(Some(page)) => {
                 if std::mem::take(&mut is_first) {
                     paging.keys_total.fetch_add(page.count.unsigned_abs(), Ordering::Relaxed);

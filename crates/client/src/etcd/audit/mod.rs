@@ -22,7 +22,7 @@ use tokio::time::Instant;
 pub use self::content::Paging;
 use self::content::{PageReader, at_revision, read_content};
 use self::cursor::Cursor;
-use self::patience::{ReadError, WAIT_MAX, patiently};
+use self::patience::{Patience, ReadError};
 use super::admission::record_admissions;
 use super::ask_all;
 use super::client::Client;
@@ -195,8 +195,9 @@ impl Audited {
 }
 
 async fn status(client: &Client) -> Result<AuditStatus, ReadError> {
+    let patience = Patience::with(client).await?;
     let position = position(client).await?;
-    let hash = patiently(client, "HashKV", client.hash_kv(position.revision, WAIT_MAX)).await?;
+    let hash = client.hash_kv(position.revision, patience.timeout()).await.map_err(|error| patience.explain("HashKV", error))?;
     Ok(AuditStatus { hash: hash.hash, compact_revision: hash.compact_revision, ..position })
 }
 
