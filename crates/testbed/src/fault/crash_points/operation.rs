@@ -110,6 +110,8 @@ impl DiskOperation {
             (Self::CutWal, Action::Truncate) if step.number == 1 && step.role == Role::Wal => Urgency::First,
             // The copy is complete, so it is the leftover that can do the most harm.
             (Self::Defragment, Action::Rename) => Urgency::First,
+            // Between these writes, the WAL has only one of the snapshot and the commit index that depends on it.
+            (Self::InstallSnapshot, Action::Write) if step.role == Role::Wal => Urgency::First,
             _ if step.number > early_steps => Urgency::Last,
             _ => Urgency::Usual,
         }
