@@ -241,8 +241,9 @@ impl fmt::Display for Stopped<'_> {
 pub(crate) fn most_often(load: &LoadResult) -> String {
     let Some(error) = load.main_error() else { return String::new() };
     let groups = || load.failures.iter().filter(|group| group.example.ends_with(error));
+    let failed_by = |cause| load.failures.iter().filter(|group| group.cause == cause).map(|group| group.operations).sum::<u64>();
     // The text would only name a socket or a port.
-    if groups().max_by_key(|group| group.operations).is_some_and(|group| group.cause == FailureCause::Down) {
+    if load.failures.iter().map(|group| group.cause).max_by_key(|cause| failed_by(*cause)) == Some(FailureCause::Down) {
         return ", most often with a member that was down".to_owned();
     }
     let is_on_purpose = groups().map(|group| group.cause).dedup().eq([FailureCause::RequestedAlarm]);
