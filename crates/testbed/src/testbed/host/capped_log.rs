@@ -14,7 +14,7 @@ use ticketcd_history::member_log::is_routine;
 /// Bytes of a log that are kept from its beginning, all starts of the member together.
 const HEAD_BYTES_MAX: usize = 64 << 20;
 /// The size at which a log is cut.
-const LOG_BYTES_MAX: usize = 512 << 20;
+const LOG_BYTES_MAX: usize = 68 << 20;
 /// Bytes that are kept from the end of what one process wrote, when its beginning was cut.
 const TAIL_BYTES_MAX: usize = 64 << 10;
 /// The most bytes that are read at once. A longer line is kept without being scanned.
