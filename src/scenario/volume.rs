@@ -84,7 +84,7 @@ impl Volume {
         self.events * TEMPORARY_PER_EVENT + self.audited_keys() * TEMPORARY_PER_AUDITED_KEY
     }
 
-    /// How much longer the audits and the checks take than those of an empty run.
+    /// How much longer the audits and the checks take than in an empty run.
     pub fn finishing_time(&self) -> Duration {
         let audit = self.audited_keys() / AUDITED_KEYS_PER_SECOND + AUDITS * self.members * self.live_bytes() / AUDITED_BYTES_PER_SECOND;
         let checks = self.events / CHECKED_EVENTS_PER_SECOND + (1.0 + self.members) * self.written_bytes / CHECKED_BYTES_PER_SECOND;

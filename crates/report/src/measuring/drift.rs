@@ -164,7 +164,7 @@ fn of_size(
             return None;
         }
         levels.push(sizes.median()? as f64 / MIB);
-        // A higher percentile would follow a short spike, such as that of a snapshot.
+        // A higher percentile would follow a short spike, for example during a snapshot.
         peaks.push(sizes.p90()? as f64 / MIB);
     }
     Some(Drift { trend: subject.trend(&levels, &peaks)?, subject, levels, peaks, is_lower_bound: false })

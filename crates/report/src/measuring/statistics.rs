@@ -553,7 +553,7 @@ impl Statistics {
         self.samples.push(sample);
     }
 
-    /// Those of the operations in whose whole seconds no fault was in force or had just been healed.
+    /// Leaves out the operations that ran in any second in which a fault was active or had just been healed.
     pub(crate) fn away_from_faults(&self, samples: impl Iterator<Item = Sample>) -> impl Iterator<Item = Sample> {
         let origin = self.timeline.origin();
         let second_of = move |at: Nanos| origin + at.saturating_sub(origin) / SECOND * SECOND;

@@ -352,7 +352,7 @@ impl Timeline {
         self.windows_up_to(self.faults.len())
     }
 
-    /// The same for only so many of the first faults, and for the steps of an upgrade, whose table is never shortened.
+    /// The same for a limited number of the first faults, and for the steps of an upgrade, whose table is never shortened.
     pub(crate) fn windows_up_to(&self, faults: usize) -> Vec<Window> {
         let Some(load) = self.load() else { return Vec::new() };
         let mut windows = vec![load.clone()];

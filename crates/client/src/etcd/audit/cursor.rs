@@ -15,7 +15,7 @@ const COUNTED_KEYS_MAX: i64 = 8_192;
 const FIRST_PAGE_KEYS: i64 = 16;
 /// The limit grows by at most this factor per page.
 const GROWTH_MAX: i64 = 8;
-/// The size of a page if its values are like those of the page before.
+/// The size of a page if its values are as large as on the previous page.
 const EXPECTED_PAGE_BYTES: usize = 2 << 20;
 /// The size of a page if all its values are as large as the largest known one.
 const PAGE_BYTES_MAX: usize = 16 << 20;
