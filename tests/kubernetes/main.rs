@@ -61,7 +61,8 @@ fn quickstart_passes_with_its_faults_and_leaves_nothing() {
 #[test]
 fn three_drivers_oversell_and_the_explanation_names_orders_of_different_ones() {
     let namespace = Namespace::new("oversell");
-    let ended = namespace.start_in_pods("run", "run naive-oversell --drivers 3", &[]).end();
+    // Times are not stretched in pods, so the stock must run out however slowly they sell.
+    let ended = namespace.start_in_pods("run", "run naive-oversell --drivers 3", &["dataset.stock={min=10,max=10}"]).end();
     ended.assert(1, "oversold");
     assert_eq!(roles(&ended.result)[4..], ["d1", "d2", "d3"]);
     let groups = ended.result["checks"].as_array().unwrap().iter().flat_map(|check| check["anomalies"].as_array().unwrap());
