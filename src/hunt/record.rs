@@ -64,7 +64,7 @@ pub enum Outcome {
     Interrupted,
     /// It shows nothing about the cluster.
     Invalid,
-    /// A check lacked evidence.
+    /// A check lacked evidence, or the load was stopped early.
     Unknown,
     /// Nothing is wrong beyond what is known and waived.
     Waived,
@@ -165,6 +165,7 @@ fn outcome(result: &RunResult) -> Outcome {
         // Where members differ, other checks lack evidence: that follows from what is known.
         RunVerdict::Unknown if waivers::is_divergence_waived(&result.known) => Outcome::Waived,
         RunVerdict::Unknown => Outcome::Unknown,
+        _ if result.stopped_early => Outcome::Unknown,
         // No objective is generated, so that none can be missed.
         RunVerdict::Pass | RunVerdict::ObjectiveMissed if has_waived => Outcome::Waived,
         RunVerdict::Pass | RunVerdict::ObjectiveMissed => Outcome::Pass,
@@ -279,6 +280,7 @@ mod tests {
         assert_eq!(outcome(&interrupted(RunVerdict::Pass)), Outcome::Interrupted);
         assert_eq!(outcome(&result(RunVerdict::Pass, &["ledger"])), Outcome::Waived);
         assert_eq!(outcome(&result(RunVerdict::Pass, &[])), Outcome::Pass);
+        assert_eq!(outcome(&RunResult { stopped_early: true, ..result(RunVerdict::Pass, &[]) }), Outcome::Unknown);
         assert_eq!(outcome(&result(RunVerdict::Unknown, &["ledger"])), Outcome::Unknown);
         assert_eq!(outcome(&result(RunVerdict::Unknown, &["divergence"])), Outcome::Waived);
     }
