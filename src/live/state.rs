@@ -218,7 +218,9 @@ impl State {
         }
         let activity = self.activity();
         if self.before.is_empty() && self.counted.is_empty() {
-            return vec![format!("{activity}: {}", counted(self.responses, "response"))];
+            // These phases count keys instead.
+            let has_total = matches!(self.phase, Some(Phase::Seed | Phase::Audit));
+            return vec![if has_total { activity.to_owned() } else { format!("{activity}: {}", counted(self.responses, "response")) }];
         }
         let is_selling = !matches!(self.phase, Some(Phase::Drain | Phase::Audit));
         let mut parts = if is_selling { self.orders_in_words(Some(rate)) } else { vec![activity.to_owned()] };

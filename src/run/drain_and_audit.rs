@@ -86,20 +86,27 @@ async fn settle_and_audit(context: &RunContext<'_>, opened: Option<&OpenShop>) -
     context.close_watches(0, Duration::ZERO).await;
     context.enter(Phase::Audit).await;
     warn("the keys of the snapshot were not read again", context.read_snapshot(SnapshotStage::After).await);
-    let paging = Paging::new(context.collectors.largest_bytes());
-    let followed = paging.clone();
-    context.setup.audit_progress.follow(move || followed.progress());
+    let paging = paging_with_progress(context);
     if !context.testbed.capabilities().owns_key_space {
         audit_under_prefix(context.setup.keys.prefix(), &context.direct, &paging, &context.sink).await;
         return Ok(());
     }
     audit(AuditStage::Healed, &context.direct, &paging, &context.sink).await;
     if context.testbed.capabilities().restarts_for_audit {
+        let paging = paging_with_progress(context);
         restart_all(context).await?;
         warn("after restarting all members", catch_up(context).await);
         audit(AuditStage::Restarted, &context.direct, &paging, &context.sink).await;
     }
     Ok(())
+}
+
+/// Begins a new count of audited keys in the progress line.
+fn paging_with_progress(context: &RunContext<'_>) -> Paging {
+    let paging = Paging::new(context.collectors.largest_bytes());
+    let followed = paging.clone();
+    context.setup.audit_progress.follow(move || followed.progress());
+    paging
 }
 
 /// The run goes on after a step that failed.
