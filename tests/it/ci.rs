@@ -240,14 +240,25 @@ fn a_suite_gets_no_second_attempt_and_may_repeat_only_a_few_runs() {
 /// A test program whose tests behave as their names say.
 const TEST_PROGRAM: &str = r#"#!/bin/sh
 [ -z "$LISTS_NOTHING" ] || exit 0
-[ "$1" != --list ] || exec printf '%s: test\n' passes skips fails hangs retries
+[ "$1" != --list ] || exec printf '%s: test\n' passes skips fails hangs retries starves accuses varies
 case $2 in
 skips) echo 'SKIPPED skips: it needs Go.' ;;
 fails) echo 'the assertion' && exit 101 ;;
+starves | varies) ! mkdir once ;;
+accuses) echo 'exit code 1' && ! mkdir once ;;
 hangs) exec sleep 600 ;;
 retries) printf 'RETRY %s\n' first second ;;
 esac
 "#;
+
+const STAGES: &str = "fake::fails bad 60
+fake::hangs stuck 1 alone
+fake::retries flaky 60
+fake::starves crowded 60
+fake::accuses unsound 60
+fake::varies quick 60
+* good 60
+";
 
 /// A cargo that has built that program.
 const BUILT_CARGO: &str = r#"#!/bin/sh
@@ -266,13 +277,14 @@ fn run_tool(stages: &str, lists_nothing: &str) -> std::process::Output {
     // Another process writes them: a child of this one could inherit an open file, which then cannot be executed.
     let install = r#"printf %s "$1" >fake-0123 && printf %s "$2" >cargo && chmod +x *"#;
     assert!(Command::new("sh").args(["-c", install, "sh", TEST_PROGRAM, BUILT_CARGO]).current_dir(&directory).status().unwrap().success());
-    fs::write(at("stages"), "fake::fails bad 60\nfake::hangs stuck 1 alone\nfake::retries flaky 60\n* good 60\n").unwrap();
+    fs::write(at("stages"), STAGES).unwrap();
     let mut tool = Command::new(root().join("tools/run-tests"));
     tool.arg(stages).env("CARGO", at("cargo")).env("TEST_STAGES", at("stages")).env_remove("TEST_FILTER");
     // These retries must not count as those of the CI run that this test is part of.
     tool.env("RETRY_LOG", at("retries"));
     let output = tool.env("LISTS_NOTHING", lists_nothing).current_dir(&directory).output().unwrap();
-    assert_eq!(fs::read_to_string(at("retries")).unwrap_or_default().lines().count(), if stages == "flaky" { 2 } else { 0 });
+    let logged = fs::read_to_string(at("retries")).unwrap_or_default().lines().count();
+    assert!(!lists_nothing.is_empty() || String::from_utf8_lossy(&output.stdout).contains(&format!("skipped, {logged} retr")));
     output
 }
 
@@ -288,7 +300,11 @@ fn a_stage_fails_for_a_failed_test_for_one_that_hangs_and_without_any() {
     for (stages, code, part, counts) in [
         ("good", 0, "SKIPPED skips: it needs Go.", "1 passed, 0 failed, 1 skipped, 0 retries"),
         ("flaky", 0, "RETRY fake::retries: second", "1 passed, 0 failed, 0 skipped, 2 retries"),
-        ("good,bad", 1, "the assertion", "1 passed, 1 failed, 1 skipped, 0 retries"),
+        ("good,bad", 1, "the assertion", "1 passed, 1 failed, 1 skipped, 1 retry"),
+        // Each of these three fails only the first time.
+        ("crowded", 0, "FLAKY", "1 passed, 0 failed, 0 skipped, 1 retry"),
+        ("unsound", 1, "FAIL", "0 passed, 1 failed, 0 skipped, 0 retries"),
+        ("quick", 1, "FAIL", "0 passed, 1 failed, 0 skipped, 0 retries"),
         ("stuck", 1, "TIMEOUT", "0 passed, 1 failed, 0 skipped, 0 retries"),
         ("misspelt", 1, "", "0 passed, 0 failed, 0 skipped, 0 retries"),
     ] {
