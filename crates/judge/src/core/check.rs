@@ -10,7 +10,7 @@ use crate::core::key_space::Versions;
 use crate::core::restores::RecordedRestore;
 use crate::core::revision_log::{Disagreement, Irregularity, LogSummary};
 use crate::core::shared_cluster::SharedScope;
-use crate::core::verdict::Finding;
+use crate::core::verdict::{Finding, TicketSales};
 use ticketcd_history::call::{Invoke, Return};
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{Request, Response};
@@ -69,6 +69,11 @@ pub trait Check: Send {
 
     /// The first violation so far, in a sentence: polled during the load, to end a run at its first violation.
     fn alarm(&self) -> Option<String> {
+        None
+    }
+
+    /// What has been sold so far, if this check counts it: polled during the load, for the live page.
+    fn sales(&self) -> Option<TicketSales> {
         None
     }
 

@@ -7,7 +7,7 @@ use itertools::Itertools;
 
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind};
-use crate::core::verdict::Finding;
+use crate::core::verdict::{Finding, TicketSales};
 
 /// The key in a finding's `evidence` that marks a check that panicked.
 pub(crate) const INTERNAL_ERRORS: &str = "internal_errors";
@@ -50,6 +50,10 @@ impl IsolatedChecks {
             let alarm = catch_unwind(AssertUnwindSafe(|| check.alarm())).ok()??;
             Some(format!("{}: {alarm}", check.info().name))
         })
+    }
+
+    pub(crate) fn sales(&self) -> Option<TicketSales> {
+        self.checks.iter().flatten().find_map(|check| catch_unwind(AssertUnwindSafe(|| check.sales())).ok()?)
     }
 
     /// Returns the finding of each check that applies to the run, and of each check that panicked.

@@ -18,3 +18,5 @@ pub mod revision_log;
 pub mod shared_cluster;
 pub(crate) mod spill;
 pub mod verdict;
+
+pub use self::spill::Sorter;

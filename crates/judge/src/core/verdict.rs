@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::core::anomaly_table::AnomalyTable;
 use crate::core::cause::{Cause, Standing};
 use crate::core::isolated_checks::INTERNAL_ERRORS;
-use ticketcd_history::{MemberIndex, Nanos};
+use ticketcd_history::{MemberIndex, Nanos, Revision};
 
 /// A verdict. A check that crashes or lacks evidence is unknown; a violation dominates everything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
@@ -57,6 +57,33 @@ pub struct TicketSales {
     pub types: u64,
     /// When the last ticket of a type was sold, for each type that sold out. Ascending.
     pub sold_out_at: Vec<Nanos>,
+    /// `sold` over time. A long sale has only some of its points, but always the first and the last.
+    pub curve: Vec<SalePoint>,
+    /// The ticket type that was oversold by the most tickets at any revision.
+    pub worst: Option<Box<OversoldType>>,
+}
+
+/// How many tickets had been sold after a revision.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SalePoint {
+    pub at: Nanos,
+    pub revision: Revision,
+    pub sold: i64,
+}
+
+/// The sales of a ticket type that was oversold.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OversoldType {
+    /// The name of its event.
+    pub event: String,
+    pub kind: String,
+    pub stock: i64,
+    /// Tickets that had been sold before the history began.
+    pub sold_before: i64,
+    /// The first sale beyond the stock.
+    pub crossing: SalePoint,
+    /// The sales over time, including the crossing and the peak.
+    pub curve: Vec<SalePoint>,
 }
 
 impl Finding {

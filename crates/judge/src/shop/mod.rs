@@ -1,5 +1,6 @@
 //! The checks of the shop's rules.
 
+pub mod changes;
 pub mod conservation;
 pub mod holds;
 pub mod indexes;

@@ -40,6 +40,7 @@ pub struct NotOversold;
 impl StockRule for NotOversold {
     const CHECK: &'static CheckInfo = &CHECK;
     const AFTER_GAPS: bool = true;
+    const KEEPS_CURVES: bool = true;
 
     fn anomalies(case: &Case<'_>) -> Vec<(&'static AnomalyKind, Anomaly)> {
         case.changed_tickets().flat_map(|ticket| judge_ticket(case, ticket)).collect()
@@ -65,6 +66,8 @@ fn count_sales(book: &StockBook) -> TicketSales {
         sold: u64::try_from(sold).unwrap_or(0),
         types: totals().count() as u64,
         sold_out_at: tickets().filter_map(|ticket| ticket.sold_out_at).sorted_unstable().collect(),
+        curve: book.curves.of_shop(),
+        worst: book.curves.worst(&book.events).map(Box::new),
     }
 }
 
@@ -86,7 +89,7 @@ fn judge_ticket(case: &Case<'_>, ticket: &TicketStock) -> Vec<(&'static AnomalyK
     let mut found = Vec::new();
     let (sold, held, conflict) = (ticket.sold(), ticket.held, ticket.conflict.as_ref());
     let reserved = sold.saturating_add(held);
-    if sold > total && ticket.sold_in_revision > 0 && !case.revision.after_hole {
+    if ticket.was_just_oversold() && !case.revision.after_hole {
         let what = format!("bringing sales to {sold} of {total}");
         found.push((&OVERSOLD, describe(case, ticket, sold.saturating_sub(total), &what, conflict)));
     } else if reserved > total && ticket.held_in_revision > 0 && !case.revision.after_hole {

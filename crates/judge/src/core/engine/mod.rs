@@ -5,6 +5,7 @@ mod call_ids;
 mod check_group;
 mod consequences;
 mod groups;
+mod log_reader;
 mod pool;
 mod replay;
 
@@ -15,11 +16,12 @@ use self::batch::{Events, Implied};
 use self::check_group::CheckGroup;
 use self::consequences::Consequences;
 use self::groups::Groups;
+pub(crate) use self::log_reader::LogReader;
 use self::replay::ReplayState;
 use crate::core::check::{Check, CheckInfo, End, FaultWindow};
 use crate::core::key_space::Versions;
 use crate::core::restores::RecordedRestore;
-use crate::core::verdict::{Finding, Verdict};
+use crate::core::verdict::{Finding, TicketSales, Verdict};
 use ticketcd_history::Revision;
 use ticketcd_history::event::Event;
 use ticketcd_history::integrity::RecordFlaw;
@@ -108,6 +110,14 @@ impl Judge {
         let has_all_calls = || self.replay.call_ids.flaw().is_none() && self.replay.lost_drivers.is_empty();
         match &self.dispatch {
             Dispatch::Inline(group, _) => group.checks.alarm().filter(|_| has_all_calls()),
+            Dispatch::Parallel(_) => None,
+        }
+    }
+
+    /// What has been sold so far, if one of the checks counts it. A parallel judge reports nothing.
+    pub fn sales(&self) -> Option<TicketSales> {
+        match &self.dispatch {
+            Dispatch::Inline(group, _) => group.checks.sales(),
             Dispatch::Parallel(_) => None,
         }
     }

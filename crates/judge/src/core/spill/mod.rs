@@ -16,7 +16,7 @@ use ticketcd_history::spill::Block;
 
 pub(crate) use self::list::SpillList;
 pub(crate) use self::map::SpillMap;
-pub(crate) use self::sorter::Sorter;
+pub use self::sorter::Sorter;
 pub(crate) use self::values::ValueBudget;
 
 /// A size at which something moves to disk. It is tiny in unit tests, so that their short histories take the paths of long runs.

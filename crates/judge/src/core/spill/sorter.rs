@@ -16,7 +16,7 @@ type Item<V> = ((i64, u64), V);
 /// Sorted items.
 type Run<V> = Vec<Chunk<Item<V>>>;
 
-pub(crate) struct Sorter<V> {
+pub struct Sorter<V> {
     count: u64,
     unsorted: Vec<Item<V>>,
     /// The runs, by how often their items have been merged.
@@ -34,7 +34,7 @@ impl<V: Serialize + DeserializeOwned> Sorter<V> {
         self.count == 0
     }
 
-    pub(crate) fn push(&mut self, key: i64, value: V) {
+    pub fn push(&mut self, key: i64, value: V) {
         self.unsorted.push(((key, self.count), value));
         self.count += 1;
         if self.unsorted.len() == UNSORTED_MAX {
@@ -43,7 +43,7 @@ impl<V: Serialize + DeserializeOwned> Sorter<V> {
     }
 
     /// The values by key. Those with equal keys come in the order in which they were added.
-    pub(crate) fn sorted(&mut self) -> impl Iterator<Item = (i64, V)> {
+    pub fn sorted(&mut self) -> impl Iterator<Item = (i64, V)> {
         self.end_run();
         merge(self.levels.iter().flatten().collect()).map(|((key, _), value)| (key, value))
     }

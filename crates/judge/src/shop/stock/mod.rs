@@ -4,6 +4,7 @@
 //! All of these keys count in every layout, so a stock that a strategy keeps in the wrong key is still counted once.
 
 mod conflict;
+mod curves;
 #[cfg(test)]
 mod layout_tests;
 pub(super) mod steps;
@@ -17,6 +18,7 @@ use itertools::Itertools;
 use rustc_hash::FxHashMap;
 
 pub(super) use self::conflict::Conflict;
+use self::curves::SaleCurves;
 pub(super) use self::ticket::{Balance, TicketStock};
 use super::{Demand, NO_SINGLE_LOG, anomaly, find_or_add};
 use crate::core::anomalies::{Anomalies, evidence};
@@ -34,6 +36,8 @@ pub trait StockRule: Send {
     const CHECK: &'static CheckInfo;
     /// Whether revisions after a gap in the log are judged, too.
     const AFTER_GAPS: bool;
+    /// Whether the book keeps the sales over time.
+    const KEEPS_CURVES: bool = false;
 
     fn anomalies(case: &Case<'_>) -> Vec<(&'static AnomalyKind, Anomaly)>;
 
@@ -116,6 +120,9 @@ impl<Rule: StockRule> Check for StockCheck<Rule> {
             Observation::Revision(revision) if Rule::AFTER_GAPS || !revision.after_hole => {
                 self.book.apply(revision);
                 for touched in &self.book.touched {
+                    if Rule::KEEPS_CURVES {
+                        self.book.curves.record(*touched, &self.book.events[*touched], revision);
+                    }
                     for (kind, anomaly) in Rule::anomalies(&Case { keys: &self.keys, event: &self.book.events[*touched], revision }) {
                         self.anomalies.add(kind, revision.at, anomaly);
                     }
@@ -132,6 +139,10 @@ impl<Rule: StockRule> Check for StockCheck<Rule> {
 
     fn alarm(&self) -> Option<String> {
         self.anomalies.alarm()
+    }
+
+    fn sales(&self) -> Option<TicketSales> {
+        Rule::sales(&self.book)
     }
 
     fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
@@ -155,6 +166,7 @@ pub struct StockBook {
     /// Whether a user's program sells: then every purchase is of this run, whatever its id.
     is_of_program: bool,
     pub(super) events: Vec<EventStock>,
+    pub(super) curves: SaleCurves,
     by_id: FxHashMap<Blob, usize>,
     /// The events that the last revision changed.
     touched: Vec<usize>,

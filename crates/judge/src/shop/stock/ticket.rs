@@ -219,6 +219,11 @@ impl TicketStock {
         self.sold_on_record.saturating_add(self.sold_before.unwrap_or(0))
     }
 
+    /// Whether the last revision sold tickets that do not exist.
+    pub(in crate::shop) fn was_just_oversold(&self) -> bool {
+        self.sold_in_revision > 0 && self.total.is_some_and(|total| self.sold() > total)
+    }
+
     /// The available stock before the last revision.
     pub(in crate::shop) fn available_before(&self) -> i64 {
         let before = |key: &StockKey| if key.written == self.revision { key.before } else { key.current };

@@ -1,0 +1,36 @@
+//! The revision log on its own, for a reader that is not a check but must see the same revisions as the checks.
+
+use ticketcd_history::event::Event;
+use ticketcd_history::{Nanos, Revision};
+
+use super::batch::{Events, Fact, Implied};
+use super::replay::ReplayState;
+use crate::core::check::{View, Viewed};
+
+pub(crate) struct LogReader {
+    replay: ReplayState,
+    implied: Vec<Implied>,
+}
+
+impl LogReader {
+    pub(crate) fn new(view: Box<dyn View>) -> Self {
+        Self { replay: ReplayState::new(Some(view)), implied: Vec::new() }
+    }
+
+    pub(crate) fn observe(&mut self, event: &Event) {
+        self.replay.process(Events::Single(event), &mut self.implied);
+    }
+
+    /// Releases the revisions that were waiting for a gap to close.
+    pub(crate) fn finish(&mut self) {
+        self.replay.finish(&mut self.implied);
+    }
+
+    /// The revisions since the last call, each with the time at which it was first seen.
+    pub(crate) fn take_revisions(&mut self) -> impl Iterator<Item = (Revision, Nanos, Viewed)> {
+        self.implied.drain(..).filter_map(|implied| match implied.fact {
+            Fact::Revision(entry) => Some((entry.revision, entry.at, entry.view?)),
+            _ => None,
+        })
+    }
+}
