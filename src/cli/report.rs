@@ -1,13 +1,13 @@
 //! `ticketcd report`: write the report files of a run directory again, or the index of a directory of runs, and open the page.
 
 use std::fs::File;
-use std::io::BufWriter;
+use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use clap::ValueHint;
 
-use ticketcd_report::{export, index, matrix, matrix_page};
+use ticketcd_report::{Report, export, index, matrix, matrix_page};
 
 use super::check::build_report;
 use super::{Exit, Failure, cannot_write, note_wrapped, print};
@@ -23,6 +23,9 @@ pub(super) struct Args {
     /// Also export every operation as CSV, with its kind, times, latencies and member
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     csv: Option<PathBuf>,
+    /// Also export every order as CSV, with its buyer, event, tickets, amount, outcome and revision
+    #[arg(long, alias = "orders", value_name = "FILE", value_hint = ValueHint::FilePath)]
+    orders_csv: Option<PathBuf>,
     /// Also export each member's latency, fsync and commit times, memory and database size as CSV, second by second
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     members_csv: Option<PathBuf>,
@@ -35,9 +38,23 @@ pub(super) struct Args {
     open: bool,
 }
 
+type WriteCsv = fn(&Report, &mut dyn Write) -> io::Result<()>;
+
+impl Args {
+    /// The CSV files that were asked for, each with its flag.
+    fn csv_exports(&self) -> impl Iterator<Item = (&'static str, &PathBuf, WriteCsv)> {
+        let exports: [(_, _, WriteCsv); 3] = [
+            ("--csv", &self.csv, export::write_operations),
+            ("--orders-csv", &self.orders_csv, export::write_orders),
+            ("--members-csv", &self.members_csv, export::write_members),
+        ];
+        exports.into_iter().filter_map(|(flag, path, write)| Some((flag, path.as_ref()?, write)))
+    }
+}
+
 pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     let is_several = is_directory_of_runs(&args.path);
-    let exported = args.csv.as_ref().map(|_| "--csv").or(args.members_csv.as_ref().map(|_| "--members-csv"));
+    let exported = args.csv_exports().next().map(|(flag, ..)| flag);
     #[cfg(feature = "parquet")]
     let exported = exported.or(args.parquet.as_ref().map(|_| "--parquet"));
     if let (true, Some(flag)) = (is_several, exported) {
@@ -91,14 +108,13 @@ fn warn(failure: &Failure) {
 
 fn write_report(args: &Args) -> Result<PathBuf, Failure> {
     let report = build_report(&args.path, None, "report on")?;
-    ticketcd_report::write(&report, &args.path).map_err(|error| Failure::NotCarriedOut(format!("cannot write the report: {error}")))?;
-    if let Some(path) = &args.csv {
-        let written = File::create(path).and_then(|file| export::write_operations(&report, &mut BufWriter::new(file)));
-        written.map_err(cannot_write(path))?;
+    if args.orders_csv.is_some() && report.result.tickets.is_none() {
+        let run = args.path.display();
+        return Err(Failure::Usage(format!("--orders-csv needs a sale, and {run} has no orders: export its operations with --csv")));
     }
-    if let Some(path) = &args.members_csv {
-        let written = File::create(path).and_then(|file| export::write_members(&report, &mut BufWriter::new(file)));
-        written.map_err(cannot_write(path))?;
+    ticketcd_report::write(&report, &args.path).map_err(|error| Failure::NotCarriedOut(format!("cannot write the report: {error}")))?;
+    for (_, path, write) in args.csv_exports() {
+        File::create(path).and_then(|file| write(&report, &mut BufWriter::new(file))).map_err(cannot_write(path))?;
     }
     #[cfg(feature = "parquet")]
     if let Some(path) = &args.parquet {

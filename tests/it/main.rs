@@ -59,6 +59,7 @@ mod mixed_releases;
 mod neighbour;
 mod net;
 mod objectives;
+mod orders;
 mod ordinary_user;
 mod pages;
 mod portable;

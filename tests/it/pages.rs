@@ -163,7 +163,7 @@ fn the_report_of_every_kind_of_run_opens_with_its_charts() {
         }
         event => vec![event],
     });
-    let over_time = ["throughput", "latency", "offered", "stock-left", "stock-sold", "spectrum"].map(|id| format!("id=\"{id}\""));
+    let over_time = ["sale", "throughput", "latency", "offered", "stock-left", "stock-sold", "spectrum"].map(|id| format!("id=\"{id}\""));
     let mut of_pass: Vec<&str> = over_time.iter().map(String::as_str).collect();
     of_pass.extend(["<strong>pass</strong>", "Tickets sold", "agreed to the cent", ">Percentile</th>", "99%: response time "]);
     let cases: [(&str, usize, &[&str]); 7] = [
@@ -197,7 +197,7 @@ fn a_report_is_short_and_fits_a_phone() {
     assert!(height < 4_500, "the page is {height} px long");
     page.evaluate("document.querySelectorAll('details').forEach((details) => details.open = true)");
     assert_eq!(page.evaluate("document.documentElement.scrollWidth > innerWidth"), false, "the page scrolls sideways");
-    let illegible = "[...document.querySelectorAll('.level, .axis span, .lane > b, .tracks p span')].filter((label) => {
+    let illegible = "[...document.querySelectorAll('.level, .axis span, .lane > b, .tracks p span, .sale b')].filter((label) => {
         const { left, right, height } = label.getBoundingClientRect();
         return height > 0 && (height < 12 || left < 0 || right > innerWidth);
     }).map((label) => label.textContent).join()";

@@ -2,8 +2,9 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
-use crate::support::{read_json, ticketcd};
+use crate::support::{find_check, read_json, ticketcd};
 
 /// A synthetic run with a lost order, and its page.
 fn page() -> (tempfile::TempDir, String) {
@@ -33,6 +34,24 @@ fn the_page_of_a_violation_explains_it_and_draws_the_load() {
     let sold: u64 = result["series"].as_array().unwrap().iter().map(|second| second["sold"].as_u64().unwrap()).sum();
     assert_eq!(sold, result["load"]["sold"].as_u64().unwrap());
     assert!(directory.path().join("run/junit.xml").exists() && directory.path().join("run/latency.hlog").exists());
+}
+
+#[test]
+fn the_chart_and_the_junit_file_of_an_oversell_have_the_figures_of_the_check() {
+    let directory = tempfile::tempdir().unwrap();
+    let (example, run) = (Path::new(env!("CARGO_MANIFEST_DIR")).join("reports/example/violation"), directory.path().join("run"));
+    assert!(Command::new("cp").arg("-R").arg(example).arg(&run).status().unwrap().success());
+    ticketcd(&["report"]).arg(&run).run().expect_code(0);
+    let result = read_json(&run.join("result.json"));
+    let oversold = find_check(&result, "oversell")["anomalies"].as_array().unwrap().iter().find(|group| group["kind"] == "oversold");
+    let (excess, sold, stock) = (&oversold.unwrap()["worst"]["severity"], &result["tickets"]["sold"], &result["tickets"]["stock"]);
+    for (file, part) in [
+        ("report.html", format!("oversold by {excess} tickets")),
+        ("report.html", format!("The whole shop sold {sold} of {stock} tickets.")),
+        ("junit.xml", format!("message=\"{sold} tickets were sold, but only {stock} exist.")),
+    ] {
+        assert!(fs::read_to_string(run.join(file)).unwrap().contains(&part), "{part} is not in {file}");
+    }
 }
 
 #[test]

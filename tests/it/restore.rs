@@ -13,6 +13,7 @@ use ticketcd_history::reader::HistoryReader;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::watch::WatchBody;
 
+use crate::orders::reconciled_orders;
 use crate::support::{Output, read_json, restoring, ticketcd};
 
 /// A small sale that ends a second after its faults, however slow the machine is.
@@ -77,6 +78,8 @@ fn assert_lost(run: &Path, expected: &BTreeSet<Revision>) {
     let lines = fs::read_to_string(run.join("lost-writes.jsonl")).unwrap();
     let listed = lines.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()["revision"].as_i64().unwrap());
     assert_eq!(&listed.collect::<BTreeSet<_>>(), expected);
+    let exported = reconciled_orders(run).into_iter().filter(|order| order["outcome"] == "sold" && order["records"] == "0");
+    assert_eq!(&exported.map(|order| order["revision"].parse().unwrap()).collect::<BTreeSet<Revision>>(), expected);
 }
 
 fn restore_with_bump(bump: Revision) {

@@ -29,7 +29,7 @@ pub use deciding::build::{Report, ReportError, build};
 pub use deciding::result::{RunResult, RunVerdict, result_schema, with_escaped_text};
 pub use rendering::conclusion::{self, headline};
 pub use rendering::files::{PAGE, is_plain_name, write};
-pub use rendering::html::STYLE;
+pub use rendering::html::{STYLE, SaleChart};
 pub use rendering::matrix::matrix_schema;
 pub use rendering::summary::markdown;
 

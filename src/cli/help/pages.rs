@@ -133,6 +133,7 @@ const EXAMPLES: &[(&str, &[Example])] = &[
         &[
             ("Open the report of a run in a browser", "ticketcd report reports/RUN --open"),
             ("Export every operation with its latency", "ticketcd report reports/RUN --csv operations.csv"),
+            ("Export every order with its amount", "ticketcd report reports/RUN --orders-csv orders.csv"),
             ("Export each member's figures over time", "ticketcd report reports/RUN --members-csv members.csv"),
         ],
     ),

@@ -63,6 +63,8 @@ pub enum ReportError {
 pub struct Report {
     pub result: RunResult,
     pub(crate) statistics: Statistics,
+    /// What was sold over time, if the run was a sale.
+    pub(crate) sales: Option<TicketSales>,
     /// What each restore lost.
     pub(crate) losses: Vec<Loss>,
     /// The run directory, for reporters that look for more than one reading shows.
@@ -118,7 +120,8 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     let mut result = RunResult { drivers, coverage, notes, walkthroughs: walkthroughs.finish(), ..describe(info) };
     result.restores = losses.iter().map(RestoreResult::new).collect();
     result.coverage.coverage_points = coverage_points.into_reached();
-    add_findings(&mut result, judgement.findings, &mut statistics);
+    let sales = judgement.findings.iter_mut().find_map(|finding| finding.sales.take());
+    add_findings(&mut result, judgement.findings, sales.as_ref(), &mut statistics);
     result.member_outages = statistics.timeline.load().map(|load| member_outages.finish(result.members.len(), &load)).unwrap_or_default();
     add_measurements(&mut result, &statistics, kind);
     // What limits a user's program is mostly the program, of which nothing is measured.
@@ -141,7 +144,7 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     let of_restored = restored.map(|restored| Note::of_restored(restored, &result)).into_iter().flatten();
     result.notes.splice(0..0, of_restored.map(|note| note.to_string()).chain(record_lacks));
     long_run::condense(&mut result);
-    Ok(Report { result, statistics, losses, directory: directory.to_owned() })
+    Ok(Report { result, statistics, sales, losses, directory: directory.to_owned() })
 }
 
 /// Runs the checks over the history, and passes each event to `observe` on the way. Returns the verdict and the restores.
@@ -187,12 +190,11 @@ fn notes_on_history(info: &RunInfo, judgement: &Judgement, list_sizes: &ListSize
 }
 
 /// Adds the findings and the figures that the checks computed. It also completes the statistics, which need to know when tickets sold out.
-fn add_findings(result: &mut RunResult, mut findings: Vec<Finding>, statistics: &mut Statistics) {
+fn add_findings(result: &mut RunResult, mut findings: Vec<Finding>, sales: Option<&TicketSales>, statistics: &mut Statistics) {
     result.revenue = findings.iter_mut().flat_map(|finding| std::mem::take(&mut finding.revenue)).collect();
     result.stock = findings.iter_mut().flat_map(|finding| std::mem::take(&mut finding.stock)).collect();
-    let sales = findings.iter_mut().find_map(|finding| finding.sales.take());
-    result.tickets = sales.as_ref().map(|sales| tickets(sales, &statistics.timeline));
-    statistics.finish(sales.map(|sales| sales.sold_out_at).unwrap_or_default());
+    result.tickets = sales.map(|sales| tickets(sales, &statistics.timeline));
+    statistics.finish(sales.map(|sales| sales.sold_out_at.clone()).unwrap_or_default());
     result.lease_expiry = LeaseExpiry::extract(&mut findings);
     statistics.lease_expiry = result.lease_expiry;
     result.checks = findings;

@@ -5,7 +5,7 @@ pub mod capacity;
 pub mod decide;
 pub mod expectation;
 pub mod flaws;
-mod long_run;
+pub(crate) mod long_run;
 mod objective_result;
 pub mod objectives;
 pub mod program;

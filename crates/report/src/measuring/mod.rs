@@ -42,6 +42,7 @@ pub mod member_outages;
 pub mod member_remarks;
 pub(crate) mod metrics;
 pub mod operations;
+pub(crate) mod order_book;
 pub mod orders;
 pub(crate) mod outages;
 pub(crate) mod ramp_up;

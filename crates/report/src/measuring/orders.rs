@@ -6,6 +6,42 @@ use ticketcd_history::annotation::{OrderOutcome, RejectionCause};
 
 use crate::numbers::nonzero_counts;
 
+/// How an order ended for its buyer. The fields of [`OrderCounts`] explain the variants.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) enum OrderResult {
+    Sold,
+    SoldOut,
+    GaveUp,
+    Declined,
+    ScriptFailed,
+    Failed,
+}
+
+impl OrderResult {
+    pub(crate) fn of(outcome: &OrderOutcome, has_failed: bool) -> Self {
+        match outcome {
+            OrderOutcome::Sold { .. } => Self::Sold,
+            OrderOutcome::SoldOut => Self::SoldOut,
+            OrderOutcome::Conflict => Self::GaveUp,
+            OrderOutcome::Rejected { cause: RejectionCause::ScriptFailed, .. } if !has_failed => Self::ScriptFailed,
+            OrderOutcome::Rejected { .. } if !has_failed => Self::Declined,
+            OrderOutcome::Rejected { .. } | OrderOutcome::Unknown => Self::Failed,
+        }
+    }
+
+    /// The name of the field that counts it.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Sold => "sold",
+            Self::SoldOut => "sold_out",
+            Self::GaveUp => "gave_up",
+            Self::Declined => "declined",
+            Self::ScriptFailed => "script_failed",
+            Self::Failed => "failed",
+        }
+    }
+}
+
 /// What became of orders. Each order is in exactly one of these counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct OrderCounts {
@@ -28,13 +64,13 @@ pub struct OrderCounts {
 impl OrderCounts {
     /// Counts an order that was closed. It `has_failed` if [`super::failures::Failures`] says so.
     pub fn add(&mut self, outcome: &OrderOutcome, has_failed: bool) {
-        *match outcome {
-            OrderOutcome::Sold { .. } => &mut self.sold,
-            OrderOutcome::SoldOut => &mut self.sold_out,
-            OrderOutcome::Conflict => &mut self.gave_up,
-            OrderOutcome::Rejected { cause: RejectionCause::ScriptFailed, .. } if !has_failed => &mut self.script_failed,
-            OrderOutcome::Rejected { .. } if !has_failed => &mut self.declined,
-            OrderOutcome::Rejected { .. } | OrderOutcome::Unknown => &mut self.failed,
+        *match OrderResult::of(outcome, has_failed) {
+            OrderResult::Sold => &mut self.sold,
+            OrderResult::SoldOut => &mut self.sold_out,
+            OrderResult::GaveUp => &mut self.gave_up,
+            OrderResult::Declined => &mut self.declined,
+            OrderResult::ScriptFailed => &mut self.script_failed,
+            OrderResult::Failed => &mut self.failed,
         } += 1;
     }
 

@@ -13,7 +13,7 @@ use crate::deciding::capacity::CapacityFile;
 use crate::deciding::result::with_escaped_text;
 use crate::measuring::latency::write_log;
 use crate::measuring::restores::LOST_WRITES;
-use crate::rendering::html::Page;
+use crate::rendering::html::{Page, SaleChart};
 use crate::rendering::junit::JUnit;
 use crate::rendering::summary::markdown;
 use crate::rendering::surroundings;
@@ -37,7 +37,7 @@ pub fn write(report: &Report, directory: &Path) -> Result<(), ReportError> {
     file("junit.xml", &|output| write!(output, "{}", JUnit::of(result)))?;
     let unreadable = |error| ReportError::File { path: directory.join(PAGE), error: io::Error::other(error) };
     let surroundings = &surroundings::gather(&report.directory, &exact.checks).map_err(unreadable)?;
-    write_html(directory.join(PAGE), &Page::new(result, surroundings))?;
+    write_html(directory.join(PAGE), &Page::new(result, surroundings, SaleChart::of(report)))?;
     file("summary.md", &|output| output.write_all(markdown(result).as_bytes()))?;
     CapacityFile::of(exact).map_or(Ok(()), |capacity| file("capacity.json", &|output| write_json(&capacity, output)))
 }

@@ -16,6 +16,7 @@ use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
 use crate::deciding::program::ProgramResult;
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::deciding::waivers::{is_waived, waived_issues};
+use crate::rendering::conclusion::{finding_in_words, kind_in_words};
 use crate::rendering::facts::{Verbosity, explanations};
 use crate::rendering::program;
 use crate::rendering::summary::verdict_word;
@@ -105,10 +106,9 @@ fn check(finding: &Finding, result: &RunResult) -> Case {
             Some(Problem { element: SKIPPED, kind: String::new(), message: format!("waived as {}", names.join(", ")), text: String::new() })
         }
         Verdict::Violation => {
-            let kinds: Vec<String> = finding.anomalies.iter().map(|group| format!("{} × {}", group.count, group.kind)).collect();
             // Each sentence on a line of its own, however long.
             let text = explanations(std::slice::from_ref(finding), Verbosity::Verbose, Screen::plain(usize::MAX));
-            Some(Problem { element: FAILURE, kind: "violation".to_owned(), message: kinds.join(", "), text })
+            Some(Problem { element: FAILURE, kind: "violation".to_owned(), message: finding_in_words(result, finding), text })
         }
     };
     Case { class: "check", name: finding.name.clone(), problem }
@@ -130,9 +130,10 @@ fn of_program(result: &ProgramResult) -> Vec<Case> {
     };
     for kind in WARNINGS {
         let problem = result.warnings.iter().find(|group| group.kind == kind.name).map(|group| {
+            let message = kind_in_words(kind.meaning, group);
             let (element, kind) = if result.fails_on_warnings { (FAILURE, "warning") } else { (SKIPPED, "") };
             let text = program::explain(group, Verbosity::Verbose, Screen::plain(usize::MAX));
-            Problem { element, kind: kind.to_owned(), message: format!("{} × {}", group.count, group.kind), text }
+            Problem { element, kind: kind.to_owned(), message, text }
         });
         cases.push(Case { class: "warning", name: kind.name.to_owned(), problem: problem.or_else(|| unchecked(kind.name)) });
     }

@@ -210,7 +210,7 @@ fn concurrency(load: &LoadResult) -> Option<String> {
     load.in_flight_peak.map(|peak| format!("up to {} in flight", peak.in_words()))
 }
 
-fn disturbed(result: &RunResult) -> Option<String> {
+pub(crate) fn disturbed(result: &RunResult) -> Option<String> {
     let share = percent(disturbance(&result.resources, result.members.len())?);
     Some(format!("other programs took {share} of the CPU time, so the timings are unreliable and `ticketcd compare` rejects this run"))
 }

@@ -17,7 +17,7 @@ use crate::deciding::result::{RunResult, RunVerdict, groups, kind_of};
 use crate::deciding::statement::claims;
 use crate::deciding::waivers::{self, WaiverState};
 use crate::measuring::bottleneck::disturbance;
-use crate::numbers::seconds;
+use crate::numbers::{seconds, times};
 use crate::rendering::program;
 
 /// What a reader needs to know about the verdict of a run.
@@ -93,6 +93,22 @@ pub fn conclusion(result: &RunResult) -> Conclusion<'_> {
     let waivers = result.known.iter().filter(|waiver| matches!(waiver.state, WaiverState::Waived | WaiverState::Expired));
     conclusion.details.extend(waivers.map(|waiver| waiver.sentence()));
     conclusion
+}
+
+/// What one check found: the damage in the figures of the headline, and then each kind of anomaly.
+pub(crate) fn finding_in_words(result: &RunResult, finding: &Finding) -> String {
+    let damage = match finding.name.as_str() {
+        "oversell" => shop::oversell(result),
+        "revenue" => shop::revenue_error(result),
+        _ => None,
+    };
+    let kinds = finding.anomalies.iter().map(|group| kind_in_words(&Cause::new((finding, group)).meaning(), group));
+    damage.into_iter().chain(kinds).join(" ")
+}
+
+/// `An order was bought more than once (duplicate_order, found 3 times).`
+pub(crate) fn kind_in_words(meaning: &str, group: &AnomalyGroup) -> String {
+    format!("{} ({}, found {}).", meaning.trim_end_matches('.'), group.kind, times(group.count))
 }
 
 /// What happened, in a sentence or two.

@@ -98,7 +98,7 @@ fn root_causes<'run>(found: &[Cause<'run>]) -> Vec<Cause<'run>> {
     roots
 }
 
-fn oversell(result: &RunResult) -> Option<String> {
+pub(super) fn oversell(result: &RunResult) -> Option<String> {
     let Oversold { types, stock, excess } = oversold(result)?;
     let sold = count(stock.saturating_add(excess));
     let exist = format!("only {} {}", count(stock), if stock == 1 { "exists" } else { "exist" });
@@ -126,7 +126,7 @@ fn damage(cause: &Cause<'_>) -> String {
 }
 
 /// By how much the purchase records differ from the stock counters or from the receipts, whichever is more.
-fn revenue_error(result: &RunResult) -> Option<String> {
+pub(super) fn revenue_error(result: &RunResult) -> Option<String> {
     result.finding("revenue").filter(|finding| finding.verdict == Verdict::Violation)?;
     let sources = revenue_by_source(result);
     // The purchase records are the middle one of the sources.

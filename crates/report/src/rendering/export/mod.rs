@@ -1,6 +1,7 @@
 //! The operations of a run as comma-separated values or Parquet, for analysis in other programs: DuckDB, Spark, a spreadsheet.
 
 mod members;
+mod orders;
 #[cfg(feature = "parquet")]
 pub mod parquet;
 
@@ -9,6 +10,7 @@ use std::io::{self, Write};
 use ticketcd_base::settings::metric::{Clock, operation_name};
 
 pub use self::members::write_members;
+pub use self::orders::write_orders;
 use crate::deciding::build::Report;
 
 /// The columns. Times are in seconds since the start of the steady phase, latencies in milliseconds.
@@ -77,7 +79,7 @@ pub(crate) mod tests {
         statistics
             .samples
             .push(Sample::new(Purpose::Purchase, 2_500_000_000, 2_501_000_000, 2_505_000_000, true).at_member(Some(MemberIndex(1))));
-        Report { result: describe(RunInfo::default()), statistics, losses: Vec::new(), directory: PathBuf::new() }
+        Report { result: describe(RunInfo::default()), statistics, sales: None, losses: Vec::new(), directory: PathBuf::new() }
     }
 
     #[test]

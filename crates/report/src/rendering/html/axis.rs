@@ -41,7 +41,7 @@ impl Axis {
     pub(super) fn stepped(start: f64, end: f64, step: f64, unit: &str) -> Self {
         let first = (start / step).ceil();
         let multiples = (0..TICKS_MAX).map(|index| (first + f64::from(index)) * step).take_while(|value| *value <= end);
-        Self::labelled(start, end, multiples.map(|value| (value, format!("{}{unit}", number(value)))))
+        Self::labelled(start, end, multiples.map(|value| (value, format!("{}{unit}", multiple(value, step)))))
     }
 
     pub(super) fn seconds(start: f64, end: f64) -> Self {
@@ -53,6 +53,12 @@ impl Axis {
         };
         let in_units = Self::stepped(start / length, end / length, nice_step((end - start) / length / 10.0).max(1.0), unit);
         Self { start, end: in_units.end * length, ..in_units }
+    }
+
+    /// For times that are known more precisely than to the second.
+    pub(super) fn precise_seconds(start: f64, end: f64) -> Self {
+        let step = nice_step((end - start) / 6.0).max(0.001);
+        if step < 1.0 { Self::stepped(start, end, step, " s") } else { Self::seconds(start, end) }
     }
 
     /// The distance of a value from the left edge.
@@ -77,6 +83,11 @@ impl Scale {
         Self::Linear { low, top: ((highest / step).ceil() * step).max(low + step), step }
     }
 
+    /// Whole numbers from zero to exactly `top`.
+    pub(super) fn counts(top: f64) -> Self {
+        Self::Linear { low: 0.0, top: top.max(1.0), step: nice_step(top / (VERTICAL_STEPS + 2.0)).max(1.0) }
+    }
+
     pub(super) fn logarithmic(values: impl Iterator<Item = f64>) -> Self {
         let powers = values.map(|value| value.max(LATENCY_MIN).log10()).map(|power| (power, power));
         let (lowest, highest) = powers.reduce(|(low, high), (power, _)| (low.min(power), high.max(power))).unwrap_or_default();
@@ -97,8 +108,8 @@ impl Scale {
         let tick = |value: f64, label: String| (self.position(value), label);
         match *self {
             Self::Linear { low, top, step } => {
-                let values = (0..TICKS_MAX).map(|index| low + f64::from(index) * step).take_while(|value| *value <= top + step / 2.0);
-                values.map(|value| tick(value, self.format(value, unit))).collect()
+                let values = (0..TICKS_MAX).map(|index| low + f64::from(index) * step).take_while(|value| *value <= top + step / 1e3);
+                values.map(|value| tick(value, format!("{}{unit}", multiple(value, step)))).collect()
             }
             Self::Logarithmic { low, top } => {
                 let label = |ms: f64| if ms < 1e3 { format!("{} ms", number(ms)) } else { format!("{} s", number(ms / 1e3)) };
@@ -125,11 +136,19 @@ pub(super) fn nice_step(wanted: f64) -> f64 {
     factor * power
 }
 
+/// A multiple of a step, with the decimals that tell it from its neighbours.
+fn multiple(value: f64, step: f64) -> String {
+    match -(step * 1.001).log10().floor() as usize {
+        0 => number(value),
+        _ if value.abs() < step / 2.0 => "0".to_owned(),
+        decimals => format!("{value:.decimals$}"),
+    }
+}
+
 /// A number with as many digits as a reader needs.
 pub(super) fn number(value: f64) -> String {
     let magnitude = value.abs();
     let sign = if value < 0.0 { "-" } else { "" };
-    // Steps of less than a tenth are labelled, too.
     let decimals = if magnitude >= 0.1 { 1 } else { 2 };
     if magnitude >= 10.0 || magnitude == magnitude.trunc() {
         format!("{sign}{}", count(magnitude.round() as u64))
@@ -161,6 +180,12 @@ mod tests {
     #[test]
     fn a_linear_scale_reaches_below_zero() {
         assert_eq!(labels(&Scale::linear([0.0, -49.9, 10.0].into_iter()).ticks("")), ["-60", "-40", "-20", "0", "20"]);
+    }
+
+    #[test]
+    fn small_steps_have_distinct_labels() {
+        assert_eq!(labels(&Scale::linear([0.19].into_iter()).ticks("")), ["0", "0.05", "0.10", "0.15", "0.20"]);
+        assert_eq!(labels(&Axis::precise_seconds(14.1, 16.2).ticks), ["14.5 s", "15.0 s", "15.5 s", "16.0 s"]);
     }
 
     #[test]

@@ -1,13 +1,15 @@
 //! The faults of a run on its page: their swimlane in the timeline, their table, and the list of events.
 
 use itertools::Itertools as _;
+use ticketcd_base::printable;
+use ticketcd_history::Nanos;
 
 use super::axis::Axis;
 use super::chart::Band;
 use super::swimlanes::{Span, Swimlane, Track};
 use crate::deciding::result::RunResult;
 use crate::measuring::availability::{AvailabilityResult, Outage};
-use crate::measuring::windows::FaultResult;
+use crate::measuring::windows::{FaultResult, Timeline};
 use crate::numbers::{count, counted, milliseconds, seconds};
 use crate::rendering::fault_table::{fault_name, in_flight_cell, in_flight_heading};
 use crate::table::Table;
@@ -21,17 +23,30 @@ const LABELS_MAX: usize = 20;
 /// The rows of the table that are visible at first.
 const ROWS_MAX: usize = 12;
 
-/// The faults that were injected, each with its number and the time in which it was active, in seconds since the run began.
-pub(super) fn injected(result: &RunResult) -> impl Iterator<Item = (usize, &FaultResult, Band)> {
+/// A fault that was injected, with its number and the time in which it was active, in seconds since the run began.
+type Mark<'run> = (usize, &'run FaultResult, Band);
+
+fn mark(number: usize, fault: &FaultResult, from: f64, to: Option<f64>) -> Mark<'_> {
+    (number, fault, Band { from, to: to.unwrap_or(f64::MAX), text: format!("Fault {number}, {}", printable::text(&fault_name(fault))) })
+}
+
+/// The same as [`injected`], for a run that may not have a result yet.
+pub(super) fn of_timeline(timeline: &Timeline) -> impl Iterator<Item = Mark<'_>> {
+    let time = |at: Option<Nanos>| at.map(ticketcd_history::seconds);
+    (1..)
+        .zip(&timeline.faults)
+        .filter_map(move |(number, fault)| Some(mark(number, &fault.described, time(fault.from)?, time(fault.until))))
+}
+
+pub(super) fn injected(result: &RunResult) -> impl Iterator<Item = Mark<'_>> {
     let began = result.load.began_seconds;
     (1..).zip(&result.faults).filter_map(move |(number, fault)| {
-        let (from, to) = (began + fault.start_seconds?, fault.end_seconds.map_or(f64::MAX, |end| began + end));
-        Some((number, fault, Band { from, to, text: format!("Fault {number}, {}", fault_name(fault)) }))
+        Some(mark(number, fault, began + fault.start_seconds?, fault.end_seconds.map(|end| began + end)))
     })
 }
 
 /// None of them if some are omitted, because the rest of the run would look calm.
-fn drawn(result: &RunResult) -> impl Iterator<Item = (usize, &FaultResult, Band)> {
+fn drawn(result: &RunResult) -> impl Iterator<Item = Mark<'_>> {
     injected(result).filter(|_| result.omitted.faults == 0)
 }
 
@@ -41,10 +56,15 @@ pub(super) fn bands(result: &RunResult) -> Vec<Band> {
 
 /// None if no fault was injected.
 pub(super) fn swimlane(result: &RunResult, axis: &Axis) -> Option<Swimlane> {
+    swimlane_of(drawn(result).collect(), axis)
+}
+
+pub(super) fn swimlane_of(marks: Vec<Mark<'_>>, axis: &Axis) -> Option<Swimlane> {
+    let has_labels = marks.len() <= LABELS_MAX;
     let mut tracks: Vec<Track> = Vec::new();
-    for (number, fault, band) in drawn(result).sorted_by(|(.., one), (.., other)| one.from.total_cmp(&other.from)) {
+    for (number, fault, band) in marks.into_iter().sorted_by(|(.., one), (.., other)| one.from.total_cmp(&other.from)) {
         let hit = fault.members.iter().chain(&fault.instances).join(", ");
-        let labels = [number.to_string(), fault.kind.replace('_', " "), hit].into_iter().filter(|_| result.faults.len() <= LABELS_MAX);
+        let labels = [number.to_string(), printable::text(&fault.kind).replace('_', " "), hit].into_iter().filter(|_| has_labels);
         let span = Span::new(axis, band.from, band.to, "fault", band.text).labelled(labels);
         let is_free = |track: &Track| track.spans.last().is_none_or(|last| last.left + last.width <= span.left);
         let row = tracks.iter().position(is_free).unwrap_or(tracks.len().min(TRACKS_MAX - 1));

@@ -10,6 +10,7 @@ mod latency;
 mod members;
 mod program_swimlanes;
 mod run;
+mod sale;
 mod swimlanes;
 mod tiles;
 mod timeline;
@@ -19,6 +20,7 @@ use crate::rendering::document::escape_html;
 
 pub(crate) use chart::{CLASSES, Chart, Intervals, Line, mean};
 pub(crate) use run::Page;
+pub use sale::SaleChart;
 
 /// The version that wrote a page.
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");

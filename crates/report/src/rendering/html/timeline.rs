@@ -11,6 +11,7 @@ use super::{faults, members};
 use crate::deciding::result::{RunKind, RunResult};
 use crate::measuring::latency::Statistic;
 use crate::measuring::member_outages::{MemberOutage, OutageState};
+use crate::measuring::member_remarks::RemarkKind;
 use crate::measuring::series::SecondResult;
 use crate::numbers::seconds;
 
@@ -53,10 +54,15 @@ impl Timeline {
             members: members.collect(),
             program: program_swimlanes(result, &axis),
             by_member: members::charts(result),
-            shows_by_member: result.kind() == RunKind::Benchmark || !result.member_remarks.is_empty() || result.drift.is_some(),
+            shows_by_member: result.kind() == RunKind::Benchmark || has_member_trouble(result) || result.drift.is_some(),
             axis,
         })
     }
+}
+
+/// Whether a remark is about something that the members' charts show. Disks that are merely slower than etcd advises need no chart.
+fn has_member_trouble(result: &RunResult) -> bool {
+    result.member_remarks.iter().any(|remark| !matches!(remark.kind, RemarkKind::DiskNearAdvice | RemarkKind::DiskAboveAdvice))
 }
 
 /// The intervals of the measurement window.

@@ -1,5 +1,5 @@
-//! `report.html`: a run on one page, for people. The page needs no network and no script. It shows the verdict, the headline figures
-//! and the timeline, and keeps everything else collapsed.
+//! `report.html`: a run on one page, for people. The page needs no network and no script. It shows the verdict, the sale, the headline
+//! figures and the timeline, and keeps everything else collapsed.
 
 #[cfg(test)]
 mod tests;
@@ -9,6 +9,7 @@ use itertools::Itertools as _;
 
 use super::checks::CheckRows;
 use super::findings::{self, FindingDetails};
+use super::sale::SaleChart;
 use super::timeline::Timeline;
 use super::{faults, latency, tiles, trends};
 use crate::deciding::result::{RunKind, RunResult, receipts_cents};
@@ -26,13 +27,20 @@ use crate::table::Table;
 pub(crate) struct Page<'run> {
     result: &'run RunResult,
     conclusion: Conclusion<'run>,
+    sale: Option<SaleChart>,
     timeline: Option<Timeline>,
     findings: Vec<FindingDetails<'run>>,
 }
 
 impl<'run> Page<'run> {
-    pub(crate) fn new(result: &'run RunResult, surroundings: &'run [Surroundings]) -> Self {
-        Self { result, conclusion: conclusion(result), timeline: Timeline::new(result), findings: findings::all(result, surroundings) }
+    pub(crate) fn new(result: &'run RunResult, surroundings: &'run [Surroundings], sale: Option<SaleChart>) -> Self {
+        Self {
+            result,
+            conclusion: conclusion(result),
+            sale,
+            timeline: Timeline::new(result),
+            findings: findings::all(result, surroundings),
+        }
     }
 
     /// The word that heads the page.
@@ -42,6 +50,12 @@ impl<'run> Page<'run> {
 
     fn capacity_and_upgrade(&self) -> String {
         capacity_and_upgrade_as_html(self.result, self.result.capacity.as_ref().map(|found| latency::capacity_curve(found).to_string()))
+    }
+
+    /// What qualifies the headline figures. A disturbance comes first, because it may be the cause of the remarks about members.
+    fn warnings(&self) -> Vec<(&'static str, String)> {
+        let disturbed = load_lines::disturbed(self.result).map(|sentence| ("Disturbed", sentence));
+        disturbed.into_iter().chain(member_table::remarks(self.result)).collect()
     }
 
     fn bottleneck(&self) -> Option<&str> {
@@ -71,12 +85,12 @@ impl<'run> Page<'run> {
         let result = self.result;
         let sections = [
             ("verdict", "Verdict", true),
+            ("findings", "Findings", !self.findings.is_empty()),
             ("drift", "Drift", result.drift.is_some()),
             ("timeline", "Timeline", self.timeline.is_some()),
             ("capacity", "Capacity", result.capacity.is_some()),
             ("upgrade", "Upgrade", !result.upgrade.is_empty()),
             ("faults", "Faults", !result.faults.is_empty()),
-            ("findings", "Findings", !self.findings.is_empty()),
             ("operations", "Operations", !result.latency.is_empty()),
             ("members", "Members", !member_table(result).is_empty()),
             ("checks", "Checks", true),

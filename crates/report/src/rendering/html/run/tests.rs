@@ -99,7 +99,7 @@ fn result() -> RunResult {
 }
 
 fn page(result: &RunResult) -> String {
-    Page::new(result, &[]).to_string()
+    Page::new(result, &[], None).to_string()
 }
 
 /// Asserts that the page has all of these parts, in this order.
@@ -117,9 +117,10 @@ fn the_verdict_and_its_cause_come_before_the_tiles_and_the_timeline() {
         "was charged twice.",
         "<div class=\"unknown\"><dt>Error rate</dt><dd>18%",
         "1.3 s<small>began at 24.6 s",
+        "id=\"findings\"",
+        "An order was bought more than once.",
         "id=\"timeline\"",
         "id=\"faults\"",
-        "An order was bought more than once.",
         "50%: before 2.0 ms, during 8.0 ms",
         "✗ violation",
         "4,718 acknowledged",
@@ -148,7 +149,8 @@ fn faults_errors_latency_and_members_share_one_time_axis() {
         "m2: leader in term 3 from 25.9 s to 32.0 s",
     ];
     assert_in_order(timeline, &parts);
-    assert_eq!(timeline.matches("class=\"axis").count(), 1);
+    let axes = timeline.lines().filter(|line| line.contains("class=\"axis")).collect_vec();
+    assert_eq!(axes, [axes[0]; 3], "each chart and the members' lanes repeat the same labels");
 }
 
 #[test]

@@ -1,0 +1,200 @@
+//! Every order of a run, joined with the purchase records that it left in etcd.
+//!
+//! A record can appear long after its buyer gave up, and can be repeated or overwritten at any time, so no order is final before the
+//! history ends. The facts about the orders are therefore sorted on disk, and joined at the end.
+
+use std::collections::BTreeMap;
+
+use itertools::Itertools as _;
+use rustc_hash::FxHashMap;
+use serde::{Deserialize, Serialize};
+use ticketcd_history::annotation::{CancelPlaced, OrderOutcome, OrderPlaced};
+use ticketcd_history::event::Event;
+use ticketcd_history::run_info::RunInfo;
+use ticketcd_history::{Blob, Nanos, OrderId, OrderKey, Revision};
+use ticketcd_judge::core::Sorter;
+use ticketcd_judge::core::restores::{RecordedRestore, Timeline};
+use ticketcd_judge::shop::changes::{ShopChange, ShopChanges};
+use ticketcd_model::Cents;
+use ticketcd_model::records::Purchase;
+
+use crate::measuring::operations::Operations;
+use crate::measuring::orders::OrderResult;
+
+/// An order or a cancellation, or the part of it that one event tells.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Order {
+    pub(crate) request: Request,
+    /// None if no buyer of the run placed it, as in a purchase by a user's program.
+    pub(crate) placement: Option<Placement>,
+    /// None if the history ends before the order does.
+    pub(crate) result: Option<OrderResult>,
+    /// What the buyer was told that it cost.
+    pub(crate) receipt: Option<Cents>,
+    /// The revision that first wrote it, or else the revision that the buyer was told.
+    pub(crate) revision: Option<Revision>,
+    /// How often etcd holds it in the end, and what those records add up to.
+    pub(crate) records: i64,
+    pub(crate) tickets: i64,
+    pub(crate) cents: i128,
+    /// The price of each ticket type in its records.
+    pub(crate) prices: BTreeMap<String, Cents>,
+}
+
+/// Who asked for what.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Request {
+    pub(crate) id: String,
+    pub(crate) at: Nanos,
+    pub(crate) user: String,
+    pub(crate) event: String,
+    pub(crate) quantities: BTreeMap<String, i64>,
+    pub(crate) cancels: Option<String>,
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Placement {
+    pub(crate) buyer: u32,
+    pub(crate) is_measured: bool,
+}
+
+impl Order {
+    /// Adds a later part of the same order.
+    fn merge(mut self, later: Self) -> Self {
+        if later.placement.is_some() || self.request.id.is_empty() {
+            (self.request, self.placement) = (later.request, later.placement);
+        }
+        if self.revision.is_none() || self.records == 0 && later.records > 0 {
+            self.revision = later.revision;
+        }
+        self.prices.extend(later.prices);
+        Self {
+            result: self.result.or(later.result),
+            receipt: self.receipt.or(later.receipt),
+            records: self.records + later.records,
+            tickets: self.tickets.saturating_add(later.tickets),
+            cents: self.cents.saturating_add(later.cents),
+            ..self
+        }
+    }
+}
+
+/// Pass it the history, then call [`OrderBook::finish`].
+pub(crate) struct OrderBook<'run> {
+    /// The history without what restores have lost. None if there was no restore.
+    surviving: Option<Timeline<'run>>,
+    changes: ShopChanges,
+    operations: Operations,
+    orders: Orders,
+}
+
+#[derive(Default)]
+pub(crate) struct Orders {
+    run_tag: String,
+    /// The name and the type of each event, by its id.
+    pub(crate) events: FxHashMap<String, [String; 2]>,
+    /// The parts of this run's orders, by order.
+    parts: Sorter<Order>,
+    /// Whole orders, by time.
+    pub(crate) by_time: Sorter<Order>,
+}
+
+impl<'run> OrderBook<'run> {
+    pub(crate) fn new(info: &RunInfo, restores: &'run [RecordedRestore]) -> Self {
+        Self {
+            surviving: (!restores.is_empty()).then(|| Timeline::after(restores)),
+            changes: ShopChanges::new(info),
+            operations: Operations::default(),
+            orders: Orders { run_tag: info.run_tag.clone(), ..Orders::default() },
+        }
+    }
+
+    pub(crate) fn observe(&mut self, events: &[Event]) {
+        // A restore takes back the records, but not what the buyers were told.
+        events.iter().for_each(|event| self.observe_buyers(event));
+        let surviving = self.surviving.as_mut().map(|timeline| timeline.rewrite(events));
+        for event in surviving.as_deref().unwrap_or(events) {
+            self.changes.observe(event).for_each(|change| self.orders.add_change(change));
+        }
+    }
+
+    fn observe_buyers(&mut self, event: &Event) {
+        let ended = self.operations.observe(event);
+        match event {
+            Event::OrderPlaced(OrderPlaced { order, user, event: id, items, due, sent })
+            | Event::CancelPlaced(CancelPlaced { order, user, event: id, items, due, sent, .. }) => {
+                let name = |key| OrderId { run: self.orders.run_tag.as_str().into(), key }.to_string();
+                let cancels = if let Event::CancelPlaced(placed) = event { Some(name(placed.cancels)) } else { None };
+                let quantities = items.iter().map(|(kind, quantity)| (kind.to_text(), *quantity)).collect();
+                let request = Request { id: name(*order), at: *sent, user: user.to_text(), event: id.to_text(), quantities, cancels };
+                let placement = Some(Placement { buyer: order.buyer, is_measured: self.operations.counts(*due) });
+                self.orders.add_part(*order, Order { request, placement, ..Order::default() });
+            }
+            Event::OrderClosed(closed) => {
+                let Some(ended) = ended else { return };
+                let result = Some(OrderResult::of(&closed.outcome, ended.failed.is_some()));
+                let revision = if let OrderOutcome::Sold { revision } = closed.outcome { Some(revision) } else { None };
+                let receipt = revision.map(|_| Cents(closed.paid_cents));
+                self.orders.add_part(closed.order, Order { result, receipt, revision, ..Order::default() });
+            }
+            // Shed operations never became orders, and would only pile up.
+            Event::Load(_) => drop(self.operations.take_shed()),
+            _ => {}
+        }
+    }
+
+    pub(crate) fn finish(self) -> Orders {
+        let Self { mut changes, mut orders, .. } = self;
+        changes.finish().for_each(|change| orders.add_change(change));
+        for (_, parts) in &std::mem::take(&mut orders.parts).sorted().chunk_by(|(key, _)| *key) {
+            orders.add_whole(parts.map(|(_, part)| part).fold(Order::default(), Order::merge));
+        }
+        orders
+    }
+}
+
+impl Orders {
+    fn add_change(&mut self, (revision, at, change): (Revision, Nanos, ShopChange)) {
+        match change {
+            ShopChange::Event { event, after: Some(state) } => {
+                self.events.insert(event.to_text(), [state.name.to_text(), state.kind.to_text()]);
+            }
+            ShopChange::Purchases { user, event, added, removed } => {
+                for (purchases, sign) in [(added, 1), (removed, -1)] {
+                    for purchase in purchases {
+                        let record = Order { revision: Some(revision), ..of_record(purchase, sign, at, &user, &event) };
+                        match OrderKey::in_run(&self.run_tag, &record.request.id) {
+                            Some(key) => self.add_part(key, record),
+                            // Other sellers' ids may be missing or repeat, so their records are not joined.
+                            None => self.add_whole(record),
+                        }
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn add_part(&mut self, key: OrderKey, part: Order) {
+        self.parts.push((i64::from(key.buyer) << u32::BITS) | i64::from(key.sequence), part);
+    }
+
+    fn add_whole(&mut self, order: Order) {
+        self.by_time.push(order.request.at.cast_signed(), order);
+    }
+}
+
+/// What a purchase record tells about its order. `sign` is 1 if the record was written, and -1 if it was removed.
+fn of_record(Purchase { id, tickets, cancels, .. }: Purchase, sign: i64, at: Nanos, user: &Blob, event: &Blob) -> Order {
+    let request = Request { id: id.unwrap_or_default(), at, user: user.to_text(), event: event.to_text(), cancels, ..Request::default() };
+    let mut order = Order { request, records: sign, ..Order::default() };
+    for line in tickets {
+        let quantity = line.quantity.saturating_mul(sign);
+        order.tickets = order.tickets.saturating_add(quantity);
+        order.cents = order.cents.saturating_add(line.price.unwrap_or_default().times(quantity));
+        order.prices.extend(line.price.map(|price| (line.kind.clone(), price)));
+        let ordered = order.request.quantities.entry(line.kind).or_default();
+        *ordered = ordered.saturating_add(line.quantity);
+    }
+    order
+}

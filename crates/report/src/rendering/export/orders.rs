@@ -1,0 +1,120 @@
+//! The orders of a sale, as comma-separated values.
+
+use std::io::{self, Write};
+
+use csv::{QuoteStyle, WriterBuilder};
+use itertools::Itertools as _;
+use serde::Serialize;
+use ticketcd_base::printable;
+use ticketcd_history::run_dir::RunDir;
+use ticketcd_history::seconds;
+use ticketcd_judge::core::restores::read_again;
+use ticketcd_model::Total;
+
+use crate::deciding::build::Report;
+use crate::measuring::order_book::{Order, OrderBook, Orders};
+use crate::measuring::orders::OrderResult;
+
+/// Makes a cell from an order, and from the name and the type of its event.
+type Cell = fn(&Order, &[String; 2]) -> String;
+
+const COLUMNS: [(&str, Cell); 17] = [
+    ("order", |order, _| text(&order.request.id)),
+    ("buyer", |order, _| optional(order.placement.map(|placement| placement.buyer))),
+    ("user", |order, _| text(&order.request.user)),
+    ("event", |_, [name, _]| text(name)),
+    ("tickets", |order, _| order.tickets.to_string()),
+    ("amount", |order, _| Total(order.cents).to_string()),
+    ("outcome", |order, _| outcome(order).to_owned()),
+    ("revision", |order, _| optional(order.revision)),
+    ("records", |order, _| order.records.to_string()),
+    ("receipt", |order, _| optional(order.receipt)),
+    ("cancels", |order, _| optional(order.request.cancels.as_deref().map(text))),
+    ("at_seconds", |order, _| format!("{:.6}", seconds(order.request.at))),
+    ("is_measured", |order, _| optional(order.placement.map(|placement| placement.is_measured))),
+    ("event_id", |order, _| text(&order.request.event)),
+    ("event_type", |_, [_, kind]| text(kind)),
+    ("ordered", |order, _| json(&order.request.quantities)),
+    ("prices", |order, _| json(&order.prices)),
+];
+
+/// Writes a line for each order and cancellation of the whole run. The amounts add up to the revenue by the purchase records.
+pub fn write_orders(report: &Report, output: &mut dyn Write) -> io::Result<()> {
+    let info = RunDir::new(&report.directory).read_info().map_err(io::Error::other)?;
+    let restores = report.losses.iter().map(|loss| loss.restore).collect_vec();
+    let mut book = OrderBook::new(&info, &restores);
+    read_again(&report.directory, &mut |events| book.observe(events)).map_err(io::Error::other)?;
+    write(book.finish(), output)
+}
+
+fn write(mut orders: Orders, output: &mut dyn Write) -> io::Result<()> {
+    // Some spreadsheets also split a line at semicolons, unless they are in quotes.
+    let mut table = WriterBuilder::new().quote_style(QuoteStyle::NonNumeric).from_writer(output);
+    table.write_record(COLUMNS.map(|(name, _)| name))?;
+    let unnamed = Default::default();
+    for (_, order) in orders.by_time.sorted() {
+        let event = orders.events.get(&order.request.event).unwrap_or(&unnamed);
+        table.write_record(COLUMNS.map(|(_, cell)| cell(&order, event)))?;
+    }
+    table.flush()
+}
+
+fn outcome(order: &Order) -> &'static str {
+    match order.result {
+        Some(OrderResult::Sold) if order.request.cancels.is_some() => "refunded",
+        Some(result) => result.name(),
+        None if order.placement.is_some() => "unfinished",
+        None => "external",
+    }
+}
+
+fn optional(value: Option<impl ToString>) -> String {
+    value.map(|value| value.to_string()).unwrap_or_default()
+}
+
+/// Somebody else's text, which a spreadsheet must not take for a formula, nor a terminal for a command.
+fn text(text: &str) -> String {
+    let is_formula = text.trim_start().starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']);
+    format!("{}{}", if is_formula { "'" } else { "" }, printable::text(text))
+}
+
+/// A ticket type can have any name, so no simpler list of them could be read back.
+fn json(by_type: &impl Serialize) -> String {
+    printable::json(&serde_json::to_string(by_type).unwrap_or_default()).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use ticketcd_synth::testing::{RequestOutcome, Shape, Simulation};
+
+    use super::*;
+
+    #[test]
+    fn an_order_is_worth_what_etcd_holds_whatever_its_buyer_was_told() {
+        for (outcome, expected) in [
+            (RequestOutcome::Responded, ["2", "99.80", "sold", "1", "99.80"]),
+            (RequestOutcome::UnknownApplied, ["2", "99.80", "failed", "1", ""]),
+            (RequestOutcome::UnknownLate, ["2", "99.80", "failed", "1", ""]),
+            (RequestOutcome::UnknownNotApplied, ["0", "0.00", "failed", "0", ""]),
+            (RequestOutcome::RespondedNotApplied, ["0", "0.00", "sold", "0", "99.80"]),
+        ] {
+            let mut shop = Simulation::new(&Shape::default());
+            let order = shop.read(1, "=ann", "e1", &[("pink", 2)]).unwrap();
+            shop.commit(order, true, outcome);
+            let record = shop.finish();
+            let (mut book, mut file) = (OrderBook::new(&record.info, &[]), Vec::new());
+            book.observe(&record.events);
+            write(book.finish(), &mut file).unwrap();
+            let row = csv::Reader::from_reader(file.as_slice()).into_records().exactly_one().ok().unwrap().unwrap();
+            let cell = |wanted| &row[COLUMNS.iter().position(|(name, _)| *name == wanted).unwrap()];
+            assert_eq!(["tickets", "amount", "outcome", "records", "receipt"].map(cell), expected);
+            assert_eq!(["order", "buyer", "user", "ordered"].map(cell), ["r1-1-1", "1", "'=ann", r#"{"pink":2}"#]);
+        }
+    }
+
+    #[test]
+    fn a_name_is_never_a_formula() {
+        assert_eq!(["=1+1", " @SUM(A1)", "-2", "+x", "Jay-Z"].map(text), ["'=1+1", "' @SUM(A1)", "'-2", "'+x", "Jay-Z"]);
+        assert!(!text("a\r\n=1\t=2\u{1b}").contains(char::is_control));
+    }
+}

@@ -1,0 +1,232 @@
+//! The picture of a sale: the tickets sold against the tickets that exist. The report and the live page both show it.
+//!
+//! It draws the whole shop, unless a ticket type was oversold. The unsold tickets of the other types would hide that, so it then draws
+//! the worst type alone.
+
+use askama::Template;
+use itertools::Itertools as _;
+use ticketcd_base::printable;
+use ticketcd_history::event::Phase;
+use ticketcd_history::{Nanos, seconds};
+use ticketcd_judge::core::verdict::{OversoldType, TicketSales, Verdict};
+
+use super::axis::{Axis, Scale, number};
+use super::chart::Band;
+use super::faults;
+use super::swimlanes::{Span, Swimlane};
+use crate::deciding::build::Report;
+use crate::deciding::long_run::FAULTS_MAX;
+use crate::measuring::windows::Timeline;
+use crate::numbers::{self, LONG_SECONDS, count, counted};
+
+/// The stock is drawn once this share of it is sold. Any earlier, it would flatten the curve.
+const STOCK_DRAWN_SHARE: f64 = 0.05;
+/// The room above the highest line, for its label.
+const HEADROOM: f64 = 1.2;
+/// How long the chart goes on after the last ticket is gone, as a share of the time that the sale took.
+const TAIL_SHARE: f64 = 0.2;
+/// A step that is narrower than this percentage of the plot is drawn as a slope, because it would only make the line look ragged.
+const STEP_WIDTH_MIN: f64 = 1.0;
+
+/// Displays as HTML that needs [`super::STYLE`]. Positions are percentages of the plot.
+#[derive(Template)]
+#[template(path = "sale.html")]
+pub struct SaleChart {
+    title: String,
+    sentences: Vec<String>,
+    axis: Axis,
+    scale: Scale,
+    stock: f64,
+    is_stock_drawn: bool,
+    sold: f64,
+    /// The curve, as an SVG path.
+    path: String,
+    /// Where the curve first passes the stock, and when.
+    crossing: Option<(f64, String)>,
+    faults: Option<Swimlane>,
+    shading: Vec<Span>,
+}
+
+impl SaleChart {
+    /// The sale as it is `now`. None if the shop has no tickets yet.
+    pub fn live(sales: &TicketSales, timeline: &Timeline, now: Nanos) -> Option<Self> {
+        Self::new(sales, sales.worst.as_deref(), timeline, timeline.began(Phase::Drain).unwrap_or(now))
+    }
+
+    /// None if the run was no sale.
+    pub(crate) fn of(Report { result, sales, statistics, .. }: &Report) -> Option<Self> {
+        let (sales, finding) = (sales.as_ref()?, result.finding("oversell")?);
+        // A damaged history can look like an oversell, and the chart must not claim more than the check does.
+        let worst = sales.worst.as_deref().filter(|_| finding.verdict == Verdict::Violation);
+        let ended = statistics.timeline.load().map(|load| load.until).or(sales.curve.last().map(|last| last.at))?;
+        let mut chart = Self::new(sales, worst, &statistics.timeline, ended)?;
+        let doubt = finding.reason.as_deref().filter(|_| finding.verdict == Verdict::Unknown);
+        chart.sentences.extend(doubt.map(|reason| printable::text(reason).into_owned()));
+        chart.sentences.extend((!result.restores.is_empty()).then(|| "Sales that a restore lost are not shown.".to_owned()));
+        Some(chart)
+    }
+
+    fn new(sales: &TicketSales, worst: Option<&OversoldType>, timeline: &Timeline, ended: Nanos) -> Option<Self> {
+        if sales.types == 0 {
+            return None;
+        }
+        let (curve, stock, before) =
+            worst.map_or((&sales.curve, sales.stock as f64, 0.0), |worst| (&worst.curve, worst.stock as f64, worst.sold_before as f64));
+        let levels = || curve.iter().map(|point| point.sold as f64);
+        let (sold, peak) = (levels().next_back().unwrap_or(before), levels().fold(before, f64::max));
+        let is_stock_drawn = peak == 0.0 || peak >= STOCK_DRAWN_SHARE * stock;
+        let scale = Scale::counts(HEADROOM * if is_stock_drawn { peak.max(stock) } else { peak });
+
+        let mut marks = faults::of_timeline(timeline).collect_vec();
+        let began = sales.curve.first().map(|first| first.at).into_iter().chain(timeline.began(Phase::Measurement)).min().unwrap_or(ended);
+        let last_sale = curve.last().map_or(began, |last| last.at);
+        let axis = time_axis([began, last_sale, ended].map(seconds), sold >= stock, marks.iter().map(|(.., band)| band));
+
+        let (title, mut sentences) = worst.map_or_else(|| describe_shop(sales), |worst| describe_oversell(sales, worst, sold, peak));
+        if marks.len() > FAULTS_MAX {
+            sentences.push(format!("The {} faults are too many to mark.", count(marks.len() as u64)));
+            marks.clear();
+        }
+        let points = curve.iter().map(|point| (axis.position(seconds(point.at)), scale.position(point.sold as f64)));
+        Some(Self {
+            path: steps(scale.position(before), points),
+            crossing: worst.map(|worst| (axis.position(seconds(worst.crossing.at)), moment(worst.crossing.at))),
+            shading: marks.iter().map(|(.., band)| Span::shading(&axis, band)).collect(),
+            faults: faults::swimlane_of(marks, &axis),
+            title,
+            sentences,
+            axis,
+            scale,
+            stock,
+            is_stock_drawn,
+            sold,
+        })
+    }
+
+    pub(super) fn shows_oversell(&self) -> bool {
+        self.crossing.is_some()
+    }
+
+    fn stock_label(&self) -> String {
+        format!("{} {}", number(self.stock), if self.stock == 1.0 { "exists" } else { "exist" })
+    }
+
+    fn sold_label(&self) -> String {
+        format!("{} sold", number(self.sold))
+    }
+
+    /// The characters that the longer of the labels' numbers needs.
+    fn digits(&self) -> usize {
+        number(self.stock.max(self.sold)).len() + if self.is_stock_drawn { 0 } else { "↑ ".chars().count() }
+    }
+
+    /// The distances of the stock and of the curve's end from the top.
+    fn tops(&self) -> (f64, f64) {
+        (self.scale.position(self.stock), self.scale.position(self.sold))
+    }
+}
+
+/// An SVG path across the whole plot, which stays level between one point and the next.
+fn steps(first_level: f64, points: impl Iterator<Item = (f64, f64)>) -> String {
+    let mut steps = [(0.0, first_level)]
+        .into_iter()
+        .chain(points)
+        .tuple_windows()
+        .map(|((from, _), (x, y))| if x - from < STEP_WIDTH_MIN { format!("L{x:.2} {y:.2}") } else { format!("H{x:.2}V{y:.2}") });
+    format!("M0 {first_level:.2}{}H100", steps.join(""))
+}
+
+/// A sale that is over in a moment would be a vertical line, so the axis leaves out the rest of the load if nothing happened in it.
+fn time_axis<'run>([began, last_sale, ended]: [f64; 3], is_sold_out: bool, faults: impl Iterator<Item = &'run Band>) -> Axis {
+    let last_event = faults.map(|fault| fault.to.min(ended)).fold(last_sale, f64::max);
+    let end = if is_sold_out { ended.min(last_event + TAIL_SHARE * (last_event - began)) } else { ended };
+    Axis::precise_seconds(began, end.max(last_sale))
+}
+
+/// The title, and the sentences below it.
+fn describe_shop(sales: &TicketSales) -> (String, Vec<String>) {
+    let sold_out = match (sales.sold_out_at.len() as u64, sales.sold_out_at.first()) {
+        (_, None) => "No ticket type sold out.".to_owned(),
+        (types, Some(first)) => {
+            let which = if types == 1 { "" } else { ", the first" };
+            format!("{} of {} sold out{which} at {}.", count(types), counted(sales.types, "ticket type"), moment(*first))
+        }
+    };
+    (format!("{} of {} sold", count(sales.sold), counted(sales.stock, "ticket")), vec![sold_out])
+}
+
+fn describe_oversell(sales: &TicketSales, worst: &OversoldType, sold: f64, peak: f64) -> (String, Vec<String>) {
+    let excess = counted((peak - worst.stock as f64) as u64, "ticket");
+    let title = format!("{}, {}: oversold by {excess}", printable::cell(&worst.event), printable::cell(&worst.kind));
+    let (types, stock) = (count(sales.types), counted(sales.stock, "ticket"));
+    let sentences = [
+        Some(format!("Sales passed the stock at revision {}.", worst.crossing.revision)),
+        (sold < peak).then(|| format!("They peaked at {}.", number(peak))),
+        (sales.types > 1)
+            .then(|| format!("This is the worst of {types} ticket types. The whole shop sold {} of {stock}.", count(sales.sold))),
+    ];
+    (title, sentences.into_iter().flatten().collect())
+}
+
+/// A time of the run, as precise as in the findings.
+fn moment(at: Nanos) -> String {
+    if seconds(at) > LONG_SECONDS { numbers::seconds(seconds(at)) } else { format!("{:.3} s", seconds(at)) }
+}
+
+#[cfg(test)]
+mod tests {
+    use ticketcd_history::MemberIndex;
+    use ticketcd_judge::checks::online_checks;
+    use ticketcd_judge::core::engine::Judge;
+    use ticketcd_synth::testing::{RequestOutcome, Shape, Simulation};
+
+    use super::*;
+
+    const HOSTILE: &str = "<script>";
+
+    /// Two events with two types of three tickets each.
+    fn shop() -> Simulation {
+        Simulation::new(&Shape { stock: 3, kinds: ["pink", HOSTILE].map(str::to_owned).into(), ..Shape::default() })
+    }
+
+    /// The buyers all read the stock, and then each buys two tickets without a compare. Returns the revisions of their purchases.
+    fn race(shop: &mut Simulation, buyers: std::ops::Range<u32>, kind: &str) -> Vec<i64> {
+        let orders = buyers.map(|buyer| shop.read(buyer, &format!("u{buyer}"), "e1", &[(kind, 2)]).unwrap()).collect_vec();
+        let commit = |order| {
+            shop.commit(order, false, RequestOutcome::Responded);
+            shop.revision()
+        };
+        orders.into_iter().map(commit).collect()
+    }
+
+    fn assert_shows(shop: Simulation, parts: &[&str]) -> String {
+        let (record, mut timeline) = (shop.cut(), Timeline::default());
+        let mut judge = Judge::new(&record.info, online_checks(&record.info));
+        for event in &record.events {
+            judge.observe(event);
+            timeline.observe(event);
+        }
+        let chart = SaleChart::live(&judge.sales().unwrap(), &timeline, 0).unwrap().to_string();
+        parts.iter().for_each(|part| assert!(chart.contains(part), "{part} is not in {chart}"));
+        assert!(!chart.contains("NaN") && !chart.contains(HOSTILE), "{chart}");
+        chart
+    }
+
+    #[test]
+    fn a_sound_sale_shows_the_whole_shop_and_its_faults() {
+        assert_shows(shop(), &["0 of 12 tickets sold"]);
+        let mut shop = shop();
+        let fault = shop.inject("pause", MemberIndex(1));
+        race(&mut shop, 1..2, "pink");
+        shop.heal(fault, MemberIndex(1));
+        assert!(!assert_shows(shop, &["2 of 12 tickets sold", ">2 sold<", ">12 exist<", "<span>pause</span>"]).contains("oversold"));
+    }
+
+    #[test]
+    fn an_oversell_shows_the_worst_type_and_its_first_sale_too_many_although_the_shop_has_tickets_left() {
+        let mut shop = shop();
+        race(&mut shop, 1..3, "pink");
+        let crossing = format!("at revision {}.", race(&mut shop, 3..6, HOSTILE)[1]);
+        assert_shows(shop, &["script&#62;: oversold by 3 tickets", &crossing, ">6 sold<", ">3 exist<", "sold 10 of 12 tickets"]);
+    }
+}
