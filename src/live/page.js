@@ -1,4 +1,5 @@
-// Shows the run as it is, twice a second. What comes from the run is set as text and never as markup.
+// Shows the run as it is, twice a second. What comes from the run is set as text and never as markup, except for the chart of the sale,
+// which the server has drawn and escaped.
 "use strict";
 
 const INTERVAL = 500;
@@ -123,8 +124,10 @@ function drawLoad(load) {
   byId("load").replaceChildren(...levels, ...bars);
 }
 
-function showTickets({ tickets }) {
-  const rows = tickets.flatMap(({ name, sold, total }) => {
+/** The chart needs the oversell check, which doesn't run after a restore or if it is waived. Bars then show the buyers' own counts. */
+function showTickets({ sale, tickets }) {
+  byId("chart").innerHTML = sale ?? "";
+  const rows = (sale ? [] : tickets).flatMap(({ name, sold, total }) => {
     const isOversold = sold > total;
     const text = isOversold ? `${sold} sold of ${total}!` : `${sold} of ${total}`;
     // With these limits the bar is red.
@@ -193,4 +196,5 @@ function refresh() {
   });
 }
 
+byId("heal").onclick = () => ask("heal");
 refresh();

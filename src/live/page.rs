@@ -54,6 +54,8 @@ struct PageState {
     is_lesson: bool,
     is_shop: bool,
     picture: Picture,
+    /// The chart of the sale, as HTML.
+    sale: Option<String>,
     on_sale: Vec<OnSale>,
     /// How long each fault lasts, by its number.
     lasts: BTreeMap<u32, Duration>,
@@ -145,6 +147,10 @@ impl Page {
         self.state.lock().on_sale = OnSale::all_of(catalogue);
     }
 
+    pub(super) fn show_sale(&self, chart: Option<String>) {
+        self.state.lock().sale = chart;
+    }
+
     /// Shows a violation that was found while the load runs.
     pub fn accuse(&self, violation: &str) {
         self.state.lock().violation = Some(printable::text(violation).into_owned());
@@ -193,6 +199,7 @@ impl Page {
             "title": state.title,
             "description": state.description,
             "picture": state.picture,
+            "sale": state.sale,
             "violation": state.violation,
             "verdict": state.verdict,
             // Whether faults can be injected now.

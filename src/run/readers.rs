@@ -20,7 +20,7 @@ use super::headroom::Headroom;
 use super::no_space::NoSpaceStop;
 use super::setup::{LoadOrigin, Setup};
 use super::{RunOptions, exec};
-use crate::live::{Page, Progress};
+use crate::live::{LiveSale, Page, Progress};
 
 /// The readers of a run, which may `stop` its load.
 pub(super) fn readers(setup: &Setup, progress: Progress, stop: &CancellationToken) -> io::Result<Vec<Box<dyn Reader>>> {
@@ -69,8 +69,10 @@ impl Reader for Files {
 /// Runs the cheap checks while the load runs: an oversell shows within a second of happening. Shows the first violation on the page of the
 /// run, and may stop the load. The final verdict is made from the whole record all the same.
 struct OnlineJudge {
-    /// Gone once it has found something, or the cluster was restored.
+    /// Gone once the cluster was restored, or it has found something and no chart needs it.
     judge: Option<Judge>,
+    has_found_violation: bool,
+    sale: Option<LiveSale>,
     /// Ends the load, when the run is to end with its first violation.
     stop: Option<CancellationToken>,
     /// Whether to report the violation on standard error: a run that looks for a known one does not.
@@ -92,7 +94,8 @@ impl OnlineJudge {
         let checks = online_checks(info).into_iter().filter(|check| is_run(check.info().name)).collect();
         let shows_waived_bug = scenario.canary.as_ref().is_some_and(|canary| scenario.known.iter().any(|known| known.issue == canary.bug));
         let is_news = only_online_checks.is_none() && !shows_waived_bug;
-        Some(Self { judge: Some(Judge::new(info, checks)), stop, is_news, page: page.clone() })
+        let sale = page.clone().filter(|_| info.workload == WorkloadKind::Shop).map(LiveSale::new);
+        Some(Self { judge: Some(Judge::new(info, checks)), has_found_violation: false, sale, stop, is_news, page: page.clone() })
     }
 }
 
@@ -102,6 +105,10 @@ impl Reader for OnlineJudge {
         self.judge.take_if(|_| event.restore().is_some());
         let Some(judge) = &mut self.judge else { return Ok(()) };
         judge.observe(event);
+        self.sale.iter_mut().for_each(|sale| sale.observe(event));
+        if self.has_found_violation {
+            return Ok(());
+        }
         let Some(alarm) = judge.violation() else { return Ok(()) };
         if let Some(page) = &self.page {
             page.accuse(&alarm);
@@ -112,7 +119,18 @@ impl Reader for OnlineJudge {
             }
             stop.cancel();
         }
-        self.judge = None;
+        self.has_found_violation = true;
+        self.judge.take_if(|_| self.sale.is_none());
+        Ok(())
+    }
+
+    fn idle(&mut self) -> io::Result<()> {
+        self.sale.iter_mut().filter(|sale| sale.is_due()).for_each(|sale| sale.draw(self.judge.as_ref()));
+        Ok(())
+    }
+
+    fn finish(mut self: Box<Self>) -> io::Result<()> {
+        self.sale.iter_mut().for_each(|sale| sale.draw(self.judge.as_ref()));
         Ok(())
     }
 }

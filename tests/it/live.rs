@@ -103,9 +103,12 @@ fn a_viewer_sees_sales_rise_kills_the_leader_and_sees_the_next_one_and_the_verdi
     page.wait_for(&format!("!{button}.disabled"));
     page.evaluate(&format!("{button}.click()"));
     page.wait_for("document.querySelector('#cluster .down') !== null");
+    page.wait_for("document.querySelector('#sale .fault')?.textContent.includes('kill') === true");
     keep(&mut page, "leader-killed.png");
     page.wait_for(&format!("{leader} >= 0 && {leader} !== {killed}"));
-    page.evaluate("document.getElementById('heal').click()");
+    // The fault also ends by itself, so only the request shows that the button works.
+    page.evaluate("performance.clearResourceTimings(); document.getElementById('heal').click()");
+    page.wait_for("performance.getEntriesByType('resource').some(({ name }) => name.includes('/heal?'))");
     page.wait_for("document.querySelector('#cluster .down') === null");
     keep(&mut page, "healed.png");
     page.evaluate(&format!("document.getElementById('cut-off-m{}').click()", killed + 1));
