@@ -6,7 +6,7 @@ use ticketcd_report::matrix::VariantResult;
 
 use super::{Exit, Failure, note_wrapped, print, print_json};
 use crate::run::{self, DryRun, DryRunDetails, Estimate, RunOptions};
-use crate::scenario::RunKind;
+use crate::scenario::{RunKind, RunTime};
 
 /// Validates every variant of a run, prints the plan of the first one, and lists the `described` variants.
 pub(super) async fn execute(
@@ -17,10 +17,11 @@ pub(super) async fn execute(
 ) -> Result<Exit, Failure> {
     let runs = variants.len() * repetitions as usize;
     let directory = variants.first().and_then(|options| options.directory.clone());
-    let (mut first, mut advice) = (None, Vec::new());
+    let (mut first, mut advice, mut total) = (None, Vec::new(), RunTime::default());
     for options in variants {
         let dry_run = run::dry_run(options).await?;
         advice.extend(dry_run.scenario.advice_for(&dry_run.kind));
+        total.add(dry_run.scenario.run_time(), repetitions);
         first.get_or_insert(dry_run);
     }
     let Some(DryRun { scenario, kind, plan, seed, details }) = first else { return Ok(Exit::PASS) };
@@ -35,6 +36,7 @@ pub(super) async fn execute(
     }
     if runs > 1 {
         text.push_str(&screen.wrapped("Runs        ", &format!("{runs}; this is the plan of the first one")));
+        text.push_str(&screen.wrapped("Total time  ", &total.to_string()));
         text.push_str(&list(described, screen));
     }
     if let Some(DryRunDetails::Preflight(preflight)) = &details {

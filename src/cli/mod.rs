@@ -40,6 +40,7 @@ mod series;
 mod serve;
 mod shrink;
 mod supervisor;
+mod time_left;
 mod tips;
 mod vary;
 mod verify;

@@ -26,7 +26,7 @@ pub(super) struct Args {
     live: LiveFlags,
     #[command(flatten)]
     judged: Judged,
-    /// Validate the scenario and print the plan, without running it. The plan estimates memory and disk space. Nothing is started or
+    /// Validate the scenario and print the plan, without running it. The plan estimates time, memory and disk space. Nothing is started or
     /// downloaded. With --endpoints, it also shows the members and what the run would write. On Kubernetes, it prints the manifests
     #[arg(long)]
     dry_run: bool,

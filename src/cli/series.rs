@@ -14,6 +14,7 @@ use ticketcd_judge::known_bugs::KnownBug;
 use ticketcd_report::decide::unmet;
 use ticketcd_report::expectation::Expectation;
 use ticketcd_report::matrix::{MATRIX, MatrixResult};
+use ticketcd_report::numbers::time_left;
 use ticketcd_report::verification::RepeatedRun;
 use ticketcd_report::waivers::cut_short_by;
 use ticketcd_report::{PAGE, RunResult, RunVerdict, summary, with_escaped_text};
@@ -23,6 +24,7 @@ use tokio_util::sync::CancellationToken;
 use super::output::create_directory;
 use super::report::refresh_matrix;
 use super::run_flags::RunFlags;
+use super::time_left::TimeLeft;
 use super::{Exit, Failure, cannot_write, interruptible, note_wrapped, to_json};
 use crate::hunt::record::findings;
 use crate::run::suite::{Ended, Suite, run_suite};
@@ -78,6 +80,7 @@ struct Series<'a> {
     /// Whether the run that began last needs the machine for itself.
     is_saturated: bool,
     began: Instant,
+    time_left: TimeLeft,
     /// The directories of all runs, in the order of the rows.
     order: Vec<String>,
     policy: Policy,
@@ -116,6 +119,9 @@ pub(super) async fn run_series(
     let jobs = policy.jobs;
     let mut series = Series {
         order: runs.iter().map(|run| run.directory.clone()).collect(),
+        time_left: TimeLeft::new(
+            runs.iter().unique_by(|run| &run.variant).map(|run| (run.variant.clone(), run.scenario.scaled().run_time().usual_seconds)),
+        ),
         pending: runs.into_iter().zip(matrix.not_run.clone()).collect(),
         to_repeat: VecDeque::new(),
         repeated: Vec::new(),
@@ -173,10 +179,12 @@ impl Suite for Series<'_> {
         if is_quiet {
             let again = if self.repeated.contains(&run.directory) { ", second try" } else { "" };
             note_wrapped(&format!("[{position}/{}] {}{again}: {}", self.order.len(), run.directory, run.scenario.description));
-        } else if let Some(variant) = self.completed.matrix.variants.iter().find(|variant| variant.variant == run.variant)
-            && !variant.settings.is_empty()
-        {
-            note_wrapped(&format!("[{position}/{}] {}", self.order.len(), variant.settings.iter().join(" ")));
+        } else {
+            let variant =
+                self.completed.matrix.variants.iter().find(|variant| variant.variant == run.variant && !variant.settings.is_empty());
+            let name = variant.map_or_else(|| format!("seed {}", run.seed), |variant| variant.settings.iter().join(" "));
+            let left = self.time_left.seconds(self.pending.iter().map(|(run, _)| run).chain([&run]).map(|run| run.variant.as_str()));
+            note_wrapped(&format!("[{position}/{}] {name} · about {} left", self.order.len(), time_left(left)));
         }
         let directory = Some(self.completed.directory.join(&run.directory));
         let options = RunOptions { directory, is_quiet, ..self.flags.options(run.scenario.clone(), run.seed) };
@@ -184,6 +192,7 @@ impl Suite for Series<'_> {
     }
 
     fn observe(&mut self, (run, label): Self::Key, ended: Ended) -> Result<ControlFlow<()>, Failure> {
+        self.time_left.record(&run.variant, ended.took.as_secs_f64());
         let finished = ended.outcome?;
         let result = &finished.result;
         let is_first_try = !self.repeated.contains(&run.directory);

@@ -92,7 +92,7 @@ pub fn size(mib: f64) -> String {
 }
 
 /// An estimated time, from seconds, in the largest unit of which it has at least two: `4 s`, `35 minutes`, `11 hours`.
-pub(crate) fn time_left(seconds: f64) -> String {
+pub fn time_left(seconds: f64) -> String {
     let units = [(86_400.0, "days"), (3_600.0, "hours"), (60.0, "minutes")];
     let (length, unit) = units.into_iter().find(|(length, _)| seconds >= 2.0 * length).unwrap_or((1.0, "s"));
     format!("{} {unit}", whole((seconds / length).max(1.0)))
@@ -123,7 +123,7 @@ pub(crate) fn list(items: impl Iterator<Item = impl AsRef<str>>, conjunction: &s
 }
 
 /// A figure of three digits: one decimal below 10.
-fn rounded(value: f64) -> String {
+pub(crate) fn rounded(value: f64) -> String {
     let tenths = (value * 10.0).round();
     if tenths.abs() >= 100.0 || tenths == 0.0 { whole(value) } else { format!("{value:.1}") }
 }

@@ -1,4 +1,4 @@
-//! The memory and the disk space that a run is expected to need, for `--dry-run`.
+//! The time, the memory and the disk space that a run is expected to need, for `--dry-run`.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use ticketcd_report::numbers::{MIB, count};
 
 use super::room::{Room, has_local_members};
 use super::spare_memory;
-use crate::scenario::{ASSUMED_RATE, Scenario, Volume};
+use crate::scenario::{ASSUMED_RATE, RunTime, Scenario, Volume};
 
 /// A database is larger than its content, because its pages are not full.
 const DATABASE_PER_BYTE: f64 = 1.25;
@@ -23,6 +23,7 @@ const ENTRIES_PER_SNAPSHOT: f64 = 10_000.0;
 /// What a run is expected to need. All sizes are in bytes.
 #[derive(Clone, Debug)]
 pub struct Estimate {
+    time: RunTime,
     volume: Volume,
     is_rate_assumed: bool,
     /// What all members on this machine need together.
@@ -48,6 +49,7 @@ impl Estimate {
         let wal = WAL_MIN + (bytes.initial + WAL_KEPT.max(bytes.added_by(ENTRIES_PER_SNAPSHOT))).min(volume.written_bytes);
         let members = if has_local_members(scenario) { volume.members } else { 0.0 };
         Self {
+            time: scenario.run_time(),
             volume,
             is_rate_assumed: scenario.fixed_rate().is_none(),
             members_memory: members * (MEMBER_MEMORY_MIN + database.min(quota) * MEMBER_MEMORY_PER_BYTE),
@@ -67,6 +69,7 @@ impl Estimate {
         let (memory, history) = (self.volume.checking_memory(), self.volume.history_bytes());
         let members = if self.members_memory > 0.0 { format!(" and {} for the members", size(self.members_memory)) } else { String::new() };
         let mut lines = vec![
+            format!("time: {}", self.time),
             format!("memory: {} for ticketcd{members}", size(memory)),
             format!("disk: {} for the history and {} for temporary files", size(history), size(self.temporary_bytes())),
         ];

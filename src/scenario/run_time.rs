@@ -1,0 +1,74 @@
+//! How long a run takes from its start to its verdict, which for a short load is several times `load.duration`.
+
+use std::fmt;
+
+use ticketcd_report::numbers::{MIB, time_left};
+
+use super::{ASSUMED_RATE, Scenario};
+
+/// Starting the members, and restarting them for the second audit.
+const START_SECONDS: f64 = 2.0;
+const CALIBRATION_SECONDS: f64 = 3.0;
+/// After a request without a response, the drain waits this long and two election timeouts, until etcd has given the request up.
+const DRAIN_SECONDS: f64 = 5.0;
+
+/// How fast the initial keys are written on a slow machine.
+const KEYS_PER_SECOND: f64 = 20_000.0;
+const BYTES_PER_SECOND: f64 = 20.0 * MIB;
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct RunTime {
+    pub usual_seconds: f64,
+    /// The time if the cluster cannot keep up, so that each phase ends with a queue of operations.
+    overloaded_seconds: f64,
+}
+
+impl Scenario {
+    /// The time that a run is expected to take, if the scenario's times are already [scaled](Self::scaled).
+    pub(crate) fn run_time(&self) -> RunTime {
+        let (load, space) = (&self.load, self.estimated_space());
+        let seconds_if = |applies: bool, seconds: f64| if applies { seconds } else { 0.0 };
+        let (length, calibrates) = (load.warm_up.0 + load.duration.0, load.arrivals.has_share());
+        let seeding = space.keys.initial / KEYS_PER_SECOND + space.bytes.initial / BYTES_PER_SECOND;
+        let finishing = self.volume(self.fixed_rate().unwrap_or(ASSUMED_RATE), length).finishing_time();
+        let planned = START_SECONDS + seeding + seconds_if(calibrates, CALIBRATION_SECONDS) + (length + finishing).as_secs_f64();
+        // For these loads the duration is only an upper limit.
+        let unused = seconds_if(load.ends_with_faults || load.arrivals.is_search(), load.duration.0.as_secs_f64() / 2.0);
+        let drain = DRAIN_SECONDS + 2.0 * self.cluster.election_timeout.0.as_secs_f64();
+        let phases = 1 + u8::from(calibrates) + u8::from(!load.warm_up.0.is_zero());
+        // Faults leave requests without a response, but the rest of the load covers a part of the wait for them.
+        let has_faults = !self.faults.is_empty() || self.random_faults.is_some();
+        RunTime {
+            usual_seconds: planned - unused + seconds_if(has_faults, drain / 2.0),
+            overloaded_seconds: planned + f64::from(phases) * load.timeout.0.as_secs_f64() + drain,
+        }
+    }
+}
+
+impl RunTime {
+    pub fn add(&mut self, run: Self, repetitions: u32) {
+        self.usual_seconds += run.usual_seconds * f64::from(repetitions);
+        self.overloaded_seconds += run.overloaded_seconds * f64::from(repetitions);
+    }
+}
+
+impl fmt::Display for RunTime {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match [self.usual_seconds, self.overloaded_seconds].map(time_left) {
+            [usual, overloaded] if usual == overloaded => write!(formatter, "about {usual}"),
+            [usual, overloaded] => write!(formatter, "about {usual}, or {overloaded} if operations queue up or time out"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::scenario;
+
+    #[test]
+    fn a_short_load_is_the_smaller_part_of_its_run() {
+        // On two busy cores, this plan took 11 s with `batched`, 22 s with `optimistic`, and 28 s with `fenced-lock`.
+        let time = scenario::load("contention", &["load.duration=3s".to_owned(), "load.buyers=500".to_owned()]).unwrap().run_time();
+        assert!((11.0..20.0).contains(&time.usual_seconds) && (28.0..40.0).contains(&time.overloaded_seconds), "{time:?}");
+    }
+}
