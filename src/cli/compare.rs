@@ -79,7 +79,9 @@ fn varied_keys(arguments: &[String]) -> Vec<String> {
 /// Why the runs are not comparable, and what would make them so.
 fn refusal(mismatches: &[Mismatch]) -> Failure {
     let mut lines = vec!["the runs are not comparable:".to_owned()];
-    lines.extend(mismatches.iter().map(|mismatch| format!("  {mismatch}")));
+    let (disturbed, others): (Vec<_>, Vec<_>) = mismatches.iter().partition(|mismatch| matches!(mismatch, Mismatch::Disturbed { .. }));
+    lines.extend(others.iter().chain(disturbed.first()).map(|mismatch| format!("  {mismatch}")));
+    lines.extend((disturbed.len() > 1).then(|| format!("  in all, {} runs were disturbed", disturbed.len())));
     let keys = comparison::settings_to_accept(mismatches);
     if !keys.is_empty() {
         lines.push("If you changed these settings on purpose, add this flag before the `--`:".to_owned());

@@ -10,7 +10,7 @@ use ticketcd_base::terminal::note;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_report::index::read_matrix;
 use ticketcd_report::is_plain_name;
-use ticketcd_report::matrix::{MatrixResult, MatrixRow, VariantResult, VariedSetting, render};
+use ticketcd_report::matrix::{MatrixResult, MatrixRow, VariantResult, VariedSetting, best_two, render};
 use ticketcd_report::numbers::count;
 
 use super::output::Judged;
@@ -39,7 +39,9 @@ pub(super) struct Variant {
 
 impl Variant {
     pub(super) fn described(&self) -> VariantResult {
-        VariantResult::planned(self.name.clone(), self.settings.clone())
+        let load = &self.scenario.load;
+        let is_unsafe = load.is_to_sell() && !load.strategy.fails_by_design().is_empty();
+        VariantResult { is_unsafe, ..VariantResult::planned(self.name.clone(), self.settings.clone()) }
     }
 }
 
@@ -190,10 +192,12 @@ pub(super) async fn run_matrix(
     // Reasons quote what an etcd wrote.
     let escaped = shown(&completed.matrix)?;
     print_as(judged.json, &completed.matrix, |_, screen| render(&escaped, screen))?;
-    let measured: Vec<&VariantResult> = escaped.variants.iter().filter(|variant| !variant.metrics.is_empty()).collect();
-    if let [first, second, ..] = measured[..] {
-        let [first, second] = [first, second].map(|variant| shell::word(&completed.directory.join(&variant.variant).to_string_lossy()));
-        note(format_args!("compare two variants: ticketcd compare {first} -- {second}"));
+    if let Some(best) = best_two(&escaped) {
+        let is_refused = |row: &MatrixRow| row.disturbed_share.is_some() || row.figures.is_empty();
+        // The answer has said what is wrong with such runs, and a command that we suggest must work.
+        let force = if escaped.rows.iter().any(|row| best.contains(&row.variant.as_str()) && is_refused(row)) { " --force" } else { "" };
+        let [first, second] = best.map(|variant| shell::word(&completed.directory.join(variant).to_string_lossy()));
+        note(format_args!("for confidence intervals: ticketcd compare{force} {first} -- {second}"));
     }
     Ok(completed.conclude())
 }

@@ -18,7 +18,7 @@ use ticketcd_report::bottleneck::{LimitKind, LimitResult};
 use ticketcd_report::build::describe;
 use ticketcd_report::in_flight::InFlight;
 use ticketcd_report::latency::{Clock, LatencyLine, Statistic, Timed};
-use ticketcd_report::matrix::{MatrixResult, MatrixRow};
+use ticketcd_report::matrix::{MatrixResult, MatrixRow, VariantResult, VariedSetting};
 use ticketcd_report::objectives::{ObjectiveOutcome, ObjectiveResult};
 use ticketcd_report::result::TicketsResult;
 use ticketcd_report::statistics::{FairnessResult, LoadResult, RejectedOrders, WarmUpResult};
@@ -276,12 +276,14 @@ fn lists() {
 fn a_matrix() {
     let fairness = FairnessResult { buyers_tried: 64, buyers_served: 31, largest_share: Some(0.175) };
     let row = |strategy: &str, sold, conflict| MatrixRow {
-        directory: format!("1-{strategy}"),
+        variant: strategy.to_owned(),
         ..MatrixRow::new(
             &RunResult {
                 strategy: strategy.to_owned(),
                 load: LoadResult {
                     sold,
+                    sold_out: 0,
+                    shed: 0,
                     conflict,
                     purchases_per_second: sold as f64 / 5.0,
                     fairness: fairness.clone(),
@@ -295,6 +297,8 @@ fn a_matrix() {
     let mut matrix = MatrixResult::new("contention".to_owned(), 1, 1, vec!["sharded on 3.5.30".to_owned()]);
     matrix.interrupted = true;
     for row in [row("optimistic", 1_421, 545), row("fenced-lock", 918, 0), row("batched", 77_248, 0)] {
+        let setting = VariedSetting { key: "load.strategy".to_owned(), value: row.variant.clone() };
+        matrix.variants.push(VariantResult::planned(row.variant.clone(), vec![setting]));
         matrix.add(row);
     }
     for columns in WIDTHS {

@@ -14,8 +14,8 @@ fn each_variant_runs_with_its_own_settings_and_compare_accepts_them() {
     fs::write(directory.path().join("mine.toml"), scenario).unwrap();
     let run = |arguments: &[&str]| ticketcd(arguments).current_dir(directory.path()).run();
     let vary = ["run", "mine.toml", "--vary", "--snapshot-count=1234,56789", "--with", "clients=1,2", "--out", "out"];
-    run(&[&vary[..], &["--dry-run"]].concat()).expect_code(0).expect_stdout("snapshot-count-56789");
-    run(&vary).expect_code(0).expect_unwrapped("--snapshot-count clients verdict");
+    run(&[&vary[..], &["--dry-run"]].concat()).expect_code(0).expect_stdout("snapshot-count-56789").expect_stdout("Total time  about ");
+    run(&vary).expect_code(0).expect_unwrapped("--snapshot-count clients verdict").expect_stderr("load.buyers=2 · about ");
 
     let out = directory.path().join("out");
     let matrix: Value = read_json(&out.join("matrix.json"));
@@ -25,6 +25,7 @@ fn each_variant_runs_with_its_own_settings_and_compare_accepts_them() {
         assert!(log.contains(&format!("\"snapshot-count\":{count}")), "{log}");
     }
     assert!(fs::read_to_string(out.join("report.html")).unwrap().contains("id=\"curve-0\""));
+    assert!(fs::read_to_string(out.join("summary.md")).unwrap().contains("| --snapshot-count | clients | verdict |"));
 
     // A busy machine disturbs the runs, and only --force gets past that. An unintended difference would still show as a warning.
     let compared = run(&["compare", "--force", "out/snapshot-count-1234", "--", "out/snapshot-count-56789"]);

@@ -39,13 +39,6 @@ pub struct MetricSpread {
     pub is_lower_bound: bool,
 }
 
-impl MetricSpread {
-    /// One of its values, with its unit and its mark.
-    pub(crate) fn figure(&self, value: f64) -> Figure {
-        Figure::exact(value, self.unit).at_least_if(self.is_lower_bound)
-    }
-}
-
 /// Every metric of a run's whole counted load that has a value, by name: milliseconds, rates per second and shares from 0 to 1.
 pub fn figures(result: &RunResult) -> BTreeMap<String, f64> {
     Metric::all().filter_map(|(metric, name)| Some((name, figure(metric, result).ok()?.value))).collect()

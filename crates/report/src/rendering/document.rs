@@ -20,6 +20,10 @@ pub(crate) enum Format {
 pub(crate) enum Block {
     /// The outcome, and the sentences that explain it. The `subject` is the title in Markdown, and the name for screen readers in HTML.
     Verdict { subject: String, word: String, tone: Tone, sentences: Vec<String> },
+    /// The answer to the question that a command asked, and the sentences that qualify it.
+    Answer { headline: String, tone: Tone, sentences: Vec<String> },
+    /// Short remarks in small print, each on a line of its own.
+    Notes(Vec<String>),
     /// A heading that only HTML shows.
     Heading(&'static str),
     /// The title of a section, and its first sentence without a full stop.
@@ -59,6 +63,12 @@ pub(crate) fn spaced_table(table: Table) -> Vec<Block> {
 pub(crate) fn terminal(blocks: Vec<Block>, screen: Screen, label_columns: usize) -> String {
     let write = |block| match block {
         Block::Verdict { word, tone, sentences, .. } => verdict_on_terminal(&word, tone, &sentences, screen, label_columns),
+        Block::Answer { headline, sentences, .. } => {
+            let headline = screen.paint(TITLE, screen.wrapped("", &headline).trim_end());
+            format!("{headline}\n{}", sentences.iter().map(|sentence| screen.wrapped("", sentence)).join(""))
+        }
+        Block::Notes(notes) if notes.is_empty() => String::new(),
+        Block::Notes(notes) => format!("\n{}", notes.iter().map(|note| screen.wrapped("", note)).join("")),
         Block::Heading(_) => String::new(),
         Block::Section(title, text) => format!("\n{}", screen.wrapped(&painted_lead(title, TITLE, label_columns, screen), &text)),
         Block::Paragraph(text) | Block::Aside(text) => screen.wrapped("  ", &text),
@@ -101,12 +111,15 @@ pub(crate) fn markdown(blocks: Vec<Block>) -> String {
             Block::Verdict { subject, word, sentences, .. } => {
                 format!("## {}: {}{}", plain(&subject), paragraph(&word), sentences.iter().map(paragraph).join(""))
             }
+            Block::Answer { headline, sentences, .. } => {
+                format!("### {}\n\n", [headline].iter().chain(&sentences).map(|text| code_tags(text, plain)).join("\n\n"))
+            }
             Block::Heading(_) | Block::Gap => String::new(),
             Block::Section(label, text) | Block::Labelled(label, text) => format!("**{label}:** {}", paragraph(&text)),
             Block::Paragraph(text) | Block::Line { text, .. } => paragraph(&text),
             Block::Aside(text) => plain(&text) + "\n",
             Block::Command(command) => format!("    {}\n\n", printable::text(&command)),
-            Block::List(items) => items.iter().map(|item| format!("- {}\n", plain(item))).collect(),
+            Block::List(items) | Block::Notes(items) => items.iter().map(|item| format!("- {}\n", plain(item))).collect(),
             Block::Table(table, _) => table.markdown(),
             Block::Folded { summary, blocks, .. } => format!("<details><summary>{summary}</summary>\n\n{}</details>\n\n", markdown(blocks)),
             Block::Verbatim(text) => text,
@@ -123,6 +136,11 @@ pub(crate) fn html(blocks: Vec<Block>) -> String {
             let (subject, word, sentences) = (escape_html(&subject), escape_html(&word), sentences.iter().map(paragraph).join(""));
             format!("<section class=\"verdict {class}\" aria-label=\"{subject}\">\n<strong>{word}</strong>{sentences}\n</section>")
         }
+        Block::Answer { headline, tone: Tone { class, .. }, sentences } => {
+            let (headline, rest) = (with_code(&headline), sentences.iter().map(|text| format!("\n<p>{}</p>", with_code(text))).join(""));
+            format!("<section class=\"verdict {class}\" aria-label=\"Answer\">\n<p class=\"headline\">{headline}</p>{rest}\n</section>")
+        }
+        Block::Notes(notes) => notes.iter().map(|note| format!("\n<p class=\"note\">{}</p>", escape_html(note))).join(""),
         Block::Heading(title) => format!("\n\n<h2>{title}</h2>"),
         Block::Section(title, text) => format!("\n<h2 id=\"{}\">{title}</h2>{}", title.to_lowercase(), paragraph(&(text + "."))),
         Block::Paragraph(text) | Block::Line { text, .. } => paragraph(&text),
@@ -145,4 +163,17 @@ pub(crate) fn html(blocks: Vec<Block>) -> String {
 pub(crate) fn escape_html(text: &str) -> String {
     let Ok(escaped) = escape(text, Html);
     escaped.to_string()
+}
+
+/// A sentence as HTML, with what it has between backticks set as code.
+pub(crate) fn with_code(sentence: &str) -> String {
+    code_tags(sentence, escape_html)
+}
+
+fn code_tags(sentence: &str, escape: fn(&str) -> String) -> String {
+    if sentence.matches('`').count() % 2 == 1 {
+        return escape(sentence);
+    }
+    let parts = sentence.split('`').map(escape).enumerate();
+    parts.map(|(index, part)| if index % 2 == 1 { format!("<code>{part}</code>") } else { part }).collect()
 }

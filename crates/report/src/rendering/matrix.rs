@@ -1,6 +1,10 @@
 //! Several runs of one plan, side by side: one table for people, one file for programs.
 
+mod answer;
+pub(crate) mod choice;
+pub(crate) mod columns;
 pub(crate) mod curves;
+pub(crate) mod ranking;
 #[cfg(test)]
 mod variant_tests;
 pub(crate) mod variants;
@@ -11,26 +15,28 @@ use std::fmt;
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_base::settings::metric::{Metric, Unit};
 use ticketcd_base::terminal::Screen;
 use ticketcd_judge::explain::Explain;
 
+use self::choice::Choice;
+use self::variants::variants;
 use crate::deciding::result::{RunResult, RunVerdict, causes};
 use crate::deciding::spread::{MetricSpread, figures, lower_bounds, spreads};
 use crate::deciding::verification::Verification;
-use crate::measuring::bottleneck::disturbance;
-use crate::measuring::figure::Figure;
+use crate::measuring::bottleneck::{LimitKind, disturbance};
 use crate::measuring::latency::{Clock, Statistic};
-use crate::numbers::{count, percent, whole};
+use crate::numbers::count;
+use crate::rendering::document::{self, Block, Format};
 use crate::rendering::files::{PAGE, escaped, is_plain_name};
-use crate::rendering::summary::verdict_word;
-use crate::table::Table;
 
 /// The file of a matrix for programs.
 pub const MATRIX: &str = "matrix.json";
 
 /// Version of the shape of `matrix.json`. It grows when a field changes its meaning or goes; new fields may come any time.
 pub const SCHEMA_VERSION: u32 = 1;
+
+/// The exit code after a Ctrl-C.
+const INTERRUPTED: u8 = 130;
 
 /// The content of `matrix.json`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -70,6 +76,9 @@ pub struct VariantResult {
     /// The value that this variant gives to each varied setting.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub settings: Vec<VariedSetting>,
+    /// Whether its strategy is unsafe by design, so that a pass only means that the runs did not provoke its flaw.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unsafe: bool,
     /// The metrics of its runs that are neither invalid nor interrupted.
     pub metrics: Vec<MetricSpread>,
 }
@@ -77,7 +86,7 @@ pub struct VariantResult {
 impl VariantResult {
     /// A variant that has no runs yet.
     pub fn planned(variant: String, settings: Vec<VariedSetting>) -> Self {
-        Self { variant, settings, metrics: Vec::new() }
+        Self { variant, settings, is_unsafe: false, metrics: Vec::new() }
     }
 }
 
@@ -188,6 +197,21 @@ pub struct MatrixRow {
     /// The share of the CPU time that other programs took, if it was large enough to disturb the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disturbed_share: Option<f64>,
+    /// Whether a check found a violation, even if the scenario waives it.
+    #[serde(default)]
+    pub has_violation: bool,
+    /// The bottleneck. None in matrices of earlier versions.
+    #[serde(default)]
+    pub limited_by: Option<LimitKind>,
+    /// The share of the orders that found too few tickets left.
+    #[serde(default)]
+    pub sold_out_share: f64,
+    /// The members that ticketcd started on its own machine.
+    #[serde(default)]
+    pub local_members: u64,
+    /// The CPUs of that machine.
+    #[serde(default)]
+    pub processors: u64,
     /// The run's directory, relative to the matrix's.
     pub directory: String,
 }
@@ -252,7 +276,7 @@ impl MatrixResult {
     }
 
     fn exit_code_of_runs(&self) -> u8 {
-        worst_code(self.rows.iter().map(|row| row.exit_code).chain(self.interrupted.then_some(130)).collect())
+        worst_code(self.rows.iter().map(|row| row.exit_code).chain(self.interrupted.then_some(INTERRUPTED)).collect())
     }
 
     pub fn add(&mut self, row: MatrixRow) {
@@ -262,10 +286,10 @@ impl MatrixResult {
         self.rows.push(MatrixRow { settings: settings.clone(), ..row });
         let figures = self.rows.iter().filter(|row| row.variant == variant).map(|row| &row.figures);
         let is_lower_bound = |metric: &str| self.rows.iter().any(|row| row.variant == variant && row.lower_bounds.contains(metric));
-        let summary = VariantResult { metrics: spreads(figures, is_lower_bound), variant, settings };
-        match self.variants.iter_mut().find(|known| known.variant == summary.variant) {
-            Some(known) => *known = summary,
-            None => self.variants.push(summary),
+        let metrics = spreads(figures, is_lower_bound);
+        match self.variants.iter_mut().find(|known| known.variant == variant) {
+            Some(known) => known.metrics = metrics,
+            None => self.variants.push(VariantResult { metrics, ..VariantResult::planned(variant, settings) }),
         }
     }
 }
@@ -282,6 +306,12 @@ impl MatrixRow {
             rejected_operations: result.rejected_operations(),
             stall_caveat: result.load.stall_caveat().filter(|_| !result.faults.is_empty()).map(str::to_owned),
             disturbed_share: disturbance(&result.resources, result.members.len()),
+            has_violation: result.first_violation(None).is_some(),
+            limited_by: Some(result.capacity.as_ref().map_or(&result.limited_by, |capacity| &capacity.limited_by).by),
+            sold_out_share: result.load.sold_out as f64 / result.load.orders().max(1) as f64,
+            // The members of an existing cluster leave no log in the run directory.
+            local_members: result.members.iter().filter(|member| member.log.is_some() && result.pods.is_empty()).count() as u64,
+            processors: result.host.processors.into(),
             figures: if shows_something { figures(result) } else { BTreeMap::new() },
             lower_bounds: if shows_something { lower_bounds(result) } else { BTreeSet::new() },
             at_least: measured.map(|line| line.at_least.clone()).unwrap_or_default(),
@@ -312,17 +342,6 @@ impl MatrixRow {
             directory,
         }
     }
-
-    /// A percentile of the response time of purchases.
-    fn latency(&self, statistic: Statistic, ms: Option<f64>) -> String {
-        let figure = |ms| Figure { is_uncertain: self.too_few_for.contains(&statistic), ..Figure::milliseconds(ms) };
-        ms.map_or_else(|| "-".to_owned(), |ms| figure(ms).at_least_if(self.at_least.contains(&statistic)).in_table())
-    }
-
-    /// The highest rate that the run held, if it searched for that.
-    fn capacity(&self) -> Option<f64> {
-        self.figures.get(&Metric::Capacity.to_string()).copied()
-    }
 }
 
 /// How many anomalies of these kinds were found.
@@ -339,117 +358,47 @@ fn reason(result: &RunResult) -> Option<String> {
     violation.or(rejected).or(result.reasons.first().cloned())
 }
 
-/// A column of the table of runs: its heading, and a run's cell.
-type Column = (&'static str, fn(&MatrixRow) -> String);
-
-const COLUMNS: [Column; 15] = [
-    ("run", |row| row.directory.clone()),
-    ("#seed", |row| row.seed.to_string()),
-    ("strategy", |row| row.strategy.clone()),
-    ("etcd", |row| row.etcd_version.clone()),
-    ("#capacity/s", |row| row.capacity().map_or_else(|| "-".to_owned(), whole)),
-    ("!verdict", |row| verdict_word(row.verdict).to_owned()),
-    ("#sold", |row| count(row.sold)),
-    ("#sold/s", |row| whole(row.purchases_per_second)),
-    ("#gave up", |row| count(row.conflict)),
-    ("#failed", |row| count(row.failed.unwrap_or(row.unknown))),
-    ("#served", |row| format!("{}/{}", count(row.buyers_served), count(row.buyers_tried))),
-    ("#top share", |row| row.largest_share.map_or_else(|| "-".to_owned(), |share| format!("{:.1}%", share * 100.0))),
-    ("#p50 ms", |row| row.latency(Statistic::P50, row.p50_ms)),
-    ("#p95 ms", |row| row.latency(Statistic::P95, row.p95_ms)),
-    ("#p99 ms", |row| row.latency(Statistic::P99, row.p99_ms)),
-];
-
-/// The runs, one in each row, which leads to the run's page. A page has room for more columns than a terminal.
-pub(crate) fn runs(matrix: &MatrixResult, is_page: bool) -> Table {
-    let is_repeated = matrix.repetitions > 1;
-    let is_by_variant = variants::is_shown(matrix);
-    let is_shown = |(heading, _): &Column| match *heading {
-        // The table of variants has the figures.
-        heading if is_by_variant => ["run", "#seed", "etcd", "!verdict"].contains(&heading),
-        "run" | "#seed" => is_repeated,
-        "strategy" | "etcd" => is_page || !is_repeated,
-        // Only loads that searched for it have one.
-        "#capacity/s" => matrix.rows.iter().any(|row| row.capacity().is_some()),
-        "#p95 ms" => is_page,
-        _ => true,
-    };
-    let columns: Vec<Column> = COLUMNS.into_iter().filter(is_shown).collect();
-    let mut table = Table::new(&columns.iter().map(|(heading, _)| *heading).collect::<Vec<_>>()).named("many");
-    for row in &matrix.rows {
-        table.row(row.verdict.tone().class, link(row), columns.iter().map(|(_, cell)| cell(row)));
-    }
-    table
-}
-
 /// The page of a run. A matrix of someone else may name any directory.
 pub(crate) fn link(row: &MatrixRow) -> String {
     if is_plain_name(&row.directory) { format!("{}/{PAGE}", escaped(&row.directory)) } else { String::new() }
 }
 
-/// The table, how much the runs of each variant differ, and what is missing.
+/// The answer, a row for each variant, and what is missing.
 pub fn render(matrix: &MatrixResult, screen: Screen) -> String {
-    let is_by_variant = variants::is_shown(matrix);
-    let mut text = if is_by_variant { variants::render(matrix, screen) } else { runs(matrix, false).on(screen, 0) };
-    if !is_by_variant {
-        text.extend(notes_on_runs(matrix).iter().map(|note| screen.wrapped("", note)));
-    }
-    if matrix.repetitions > 1 && !is_by_variant {
-        text.push_str(&format!("\n{}{}", medians(matrix).on(screen, 0), screen.wrapped("", INTERVAL_LEGEND)));
-    }
-    if !matrix.not_run.is_empty() {
-        text.push_str(&screen.wrapped("not run: ", &matrix.not_run.join(", ")));
-    }
-    text
+    document::terminal(blocks(matrix, Format::Terminal, screen), screen, 0)
 }
 
-/// What a reader must know before relying on the table of runs.
-pub(crate) fn notes_on_runs(matrix: &MatrixResult) -> Vec<String> {
-    let late = matrix.rows.iter().filter(|row| row.sold_late > 0).map(|row| format!("{} in {}", count(row.sold_late), row.directory));
-    let late = late.reduce(|first, next| format!("{first}, {next}"));
-    let late = late.map(|late| format!("The column sold/s leaves out the orders that were sold after the load had ended: {late}."));
-    late.into_iter().chain(variants::disturbed(matrix)).collect()
-}
-
-/// The metrics that a terminal has room for: those of `matrix.json` without the rarer percentiles, and without shares of nothing.
-fn is_shown(spread: &MetricSpread) -> bool {
-    const COMMON: [Statistic; 3] = [Statistic::P50, Statistic::P95, Statistic::P99];
-    match spread.unit {
-        Unit::Milliseconds => match spread.metric.parse() {
-            Ok(Metric::Latency { clock, statistic, .. } | Metric::SlowestMember { clock, statistic, .. }) => {
-                clock == Clock::Response && COMMON.contains(&statistic)
-            }
-            _ => false,
-        },
-        Unit::PerSecond => true,
-        Unit::Share => spread.high > 0.0,
-        Unit::Count => spread.metric.parse() == Ok(Metric::AttemptsPerSuccess) && spread.high > 1.0,
-        Unit::Bytes | Unit::Processors => false,
+pub(crate) fn blocks(matrix: &MatrixResult, format: Format, screen: Screen) -> Vec<Block> {
+    let mut variants = variants(matrix);
+    if let [only] = &mut variants[..] {
+        only.id = &matrix.scenario;
     }
+    let mut choice = Choice::new(&variants, &[]);
+    let is_unsafe = |id: &str| matrix.variants.iter().any(|variant| variant.variant == id && variant.is_unsafe);
+    let lucky = variants.iter().filter(|variant| variant.is_ranked() && is_unsafe(variant.id)).flat_map(|variant| &variant.runs);
+    choice.sentences.extend(lucky.map(|row| format!("`{}` passed here, but it is unsafe by design.", row.strategy)).unique());
+    if matrix.interrupted || !matrix.not_run.is_empty() {
+        choice.sentences.push("The matrix is incomplete, so this covers only the runs that have ended.".to_owned());
+    }
+    // The runs of `canary` and `grade` are kept as a matrix too, but they are no alternatives to choose from.
+    if variants.iter().all(|variant| variant.settings.is_empty()) && variants.len() > 1 {
+        choice.sentences.clear();
+    }
+    // Nobody chooses a strategy by the members' figures, and a terminal cannot fold them away.
+    if format == Format::Terminal && choice.is_between_strategies() {
+        choice.more.clear();
+    }
+    let not_run = (!matrix.not_run.is_empty()).then(|| format!("not run: {}", matrix.not_run.join("; ")));
+    let notes = Block::Notes(choice.notes().into_iter().chain(not_run).collect());
+    choice.blocks(format, screen).into_iter().chain([notes]).collect()
 }
 
-/// What an interval of [`medians`] means.
-pub(crate) const INTERVAL_LEGEND: &str =
-    "Interval: the range in which the true median lies, with the confidence shown. Six runs or more give 95%.";
-
-/// The medians with their intervals, metric by metric, the variants below each other.
-pub(crate) fn medians(matrix: &MatrixResult) -> Table {
-    let shown: Vec<String> = if variants::is_shown(matrix) {
-        variants::figures(matrix).iter().map(|figure| figure.metric.to_string()).collect()
-    } else {
-        let spreads = matrix.variants.iter().flat_map(|variant| &variant.metrics);
-        spreads.filter(|spread| is_shown(spread)).map(|spread| spread.metric.clone()).unique().collect()
-    };
-    let cells = |metric: &str, variant: &VariantResult| {
-        let spread = variant.metrics.iter().find(|spread| spread.metric == metric)?;
-        let [median, low, high] = [spread.median, spread.low, spread.high].map(|value| spread.figure(value).in_cell());
-        let interval = if low == high { "no spread".to_owned() } else { format!("{low} to {high}") };
-        // The bottleneck line counts conflicts too, but as a share of transactions.
-        let meaning = if metric.parse() == Ok(Metric::ConflictShare) { " (orders that gave up)" } else { "" };
-        Some([format!("{metric}{meaning}"), variant.variant.clone(), count(spread.runs), median, interval, percent(spread.confidence)])
-    };
-    let rows = shown.iter().flat_map(|metric| matrix.variants.iter().filter_map(move |variant| cells(metric, variant)));
-    Table::new(&["metric", "variant", "#runs", "#median", "#interval", "#confidence"]).with(rows)
+/// The names of the two best variants, in the order of the matrix.
+pub fn best_two(matrix: &MatrixResult) -> Option<[&str; 2]> {
+    let variants = variants(matrix);
+    let ranked = Choice::new(&variants, &[]).ranked;
+    let best = ranked.get(..2)?;
+    variants.iter().map(|variant| variant.id).filter(|id| best.contains(id)).collect_array()
 }
 
 pub fn matrix_schema() -> serde_json::Value {
@@ -462,7 +411,7 @@ pub fn worst(rows: &[MatrixRow]) -> u8 {
 }
 
 fn worst_code(codes: BTreeSet<u8>) -> u8 {
-    const PRECEDENCE: [u8; 8] = [1, 70, 130, 6, 4, 2, 3, 0];
+    const PRECEDENCE: [u8; 8] = [1, 70, INTERRUPTED, 6, 4, 2, 3, 0];
     PRECEDENCE.into_iter().find(|code| codes.contains(code)).unwrap_or(2)
 }
 
@@ -471,19 +420,7 @@ mod tests {
     use super::*;
 
     fn row(exit_code: u8) -> MatrixRow {
-        MatrixRow {
-            variant: "optimistic".to_owned(),
-            strategy: "optimistic".to_owned(),
-            etcd_version: "3.5.30".to_owned(),
-            exit_code,
-            figures: BTreeMap::new(),
-            failed: None,
-            buyers_tried: 100_000,
-            buyers_served: 99_999,
-            largest_share: Some(0.123),
-            p99_ms: Some(2.0),
-            ..MatrixRow::new(&RunResult { verdict: RunVerdict::Pass, ..RunResult::default() }, String::new())
-        }
+        MatrixRow::new(&RunResult { exit_code, ..RunResult::default() }, String::new())
     }
 
     #[test]
@@ -492,63 +429,5 @@ mod tests {
         assert_eq!(worst(&[row(130), row(1)]), 1);
         assert_eq!(worst(&[row(0)]), 0);
         assert_eq!(worst(&[]), 2, "no run proves nothing");
-    }
-
-    fn matrix(rows: Vec<MatrixRow>, not_run: &[&str]) -> MatrixResult {
-        let not_run: Vec<String> = not_run.iter().map(|name| (*name).to_owned()).collect();
-        let mut matrix = MatrixResult::new("mine".to_owned(), 1, 1, not_run);
-        rows.into_iter().for_each(|row| matrix.add(row));
-        matrix
-    }
-
-    #[test]
-    fn repetitions_have_a_median_and_an_interval_for_each_variant() {
-        let mut matrix = MatrixResult::new("mine".to_owned(), 1, 3, Vec::new());
-        for (number, rate) in [(1, 100.0), (2, 140.0), (3, 120.0)] {
-            for (variant, factor) in [("optimistic", 1.0), ("lock", 0.5)] {
-                let figures = [("purchases_per_second", rate * factor), ("shed_share", 0.0), ("purchase.response.p90", 3.0)];
-                let figures = figures.map(|(metric, value)| (metric.to_owned(), value)).into();
-                matrix.add(MatrixRow { variant: variant.to_owned(), directory: format!("{variant}-{number}"), figures, ..row(0) });
-            }
-        }
-        // A run that shows nothing has no figures, and moves no median.
-        matrix.add(MatrixRow { variant: "lock".to_owned(), ..row(4) });
-        let text = render(&matrix, Screen::none());
-        let line = |name: &str| text.lines().find(|line| line.starts_with("purchases_per_second") && line.contains(name)).unwrap();
-        assert!(line("optimistic").contains("120/s") && line("optimistic").contains("100/s to 140/s"), "{text}");
-        assert!(line("lock").contains("60/s") && line("lock").contains("50/s to 70/s") && line("lock").contains("75%"), "{text}");
-        assert!(text.contains("lock-3") && !text.contains("shed_share") && !text.contains("p90"), "{text}");
-    }
-
-    #[test]
-    fn the_table_fits_the_terminal_and_its_columns_stand_below_their_names() {
-        let large = MatrixRow {
-            strategy: "fenced-lock".to_owned(),
-            verdict: RunVerdict::ObjectiveMissed,
-            sold: 1_234_567,
-            purchases_per_second: 12_345.0,
-            conflict: 123_456,
-            unknown: 12_345,
-            p50_ms: Some(1234.5),
-            p99_ms: Some(12_345.6),
-            ..row(3)
-        };
-        let matrix = matrix(vec![row(0), large], &[]);
-        for columns in [100, 120] {
-            let text = render(&matrix, Screen::plain(columns));
-            assert!(text.lines().all(|line| line.chars().count() <= columns), "{columns}: {text}");
-        }
-        let text = render(&matrix, Screen::none());
-        let lines: Vec<&str> = text.lines().collect();
-        assert_eq!(lines.len(), 3);
-        assert!(lines[2].contains("objective") && lines[2].contains("99,999/100,000") && lines[2].contains("12.3%"), "{text}");
-        let end = lines[0].find("sold").unwrap() + "sold".len();
-        assert_eq!(&lines[2][end - "1,234,567".len()..end], "1,234,567", "{text}");
-    }
-
-    #[test]
-    fn rows_that_were_not_run_are_named() {
-        let text = render(&matrix(vec![row(130)], &["naive on 3.5.30", "optimistic on 3.5.1"]), Screen::none());
-        assert!(text.ends_with("\nnot run: naive on 3.5.30, optimistic on 3.5.1\n"), "{text}");
     }
 }

@@ -1,33 +1,28 @@
-//! The page of a matrix: its table, and the curves of its runs over each other; and `junit.xml` beside it. That of a verification
-//! has its verdict and coverage instead of curves, and also `summary.md`.
+//! The files of a matrix: its page, `summary.md` and `junit.xml`. Those of a verification have its verdict and coverage instead of a
+//! choice between variants.
 
 use std::path::{Path, PathBuf};
 
 use askama::Template;
+use ticketcd_base::terminal::Screen;
 
 use crate::deciding::build::ReportError;
 use crate::deciding::result::{RunResult, with_escaped_text};
 use crate::deciding::verification::Verification;
-use crate::rendering::comparison::{SecondLatencies, charts, read_latencies};
+use crate::numbers::counted;
+use crate::rendering::comparison::{Page, charts, read_latencies, run_table};
 use crate::rendering::document::{self, Format};
 use crate::rendering::files::{PAGE, is_plain_name, write_file, write_html};
-use crate::rendering::html::{CLASSES, Chart};
+use crate::rendering::html::CLASSES;
 use crate::rendering::index::{read_matrix, read_result};
 use crate::rendering::junit::JUnit;
-use crate::rendering::matrix::curves::{Curves, curves};
-use crate::rendering::matrix::{MATRIX, MatrixResult, MatrixRow, variants};
+use crate::rendering::matrix::curves::curves;
+use crate::rendering::matrix::variants::{Variant, variants};
+use crate::rendering::matrix::{MATRIX, MatrixResult, MatrixRow, blocks};
 use crate::rendering::verification_text::{full_report, markdown};
-use crate::table::Table;
 
-#[derive(Template)]
-#[template(path = "matrix.html")]
-struct Page<'matrix> {
-    matrix: &'matrix MatrixResult,
-    /// The table of variants, if the matrix varies settings.
-    variants: Option<Table>,
-    curves: Option<Curves>,
-    charts: Vec<Chart>,
-}
+/// The runs of a variant that its line is the mean of. The page is written after every run, so it must not read ever more of them.
+const DRAWN_RUNS_MAX: usize = 5;
 
 #[derive(Template)]
 #[template(path = "verification.html")]
@@ -44,24 +39,47 @@ struct VerificationPage<'matrix> {
 /// When there is no readable `matrix.json`, or the page cannot be written.
 pub fn write_page(directory: &Path) -> Result<PathBuf, ReportError> {
     let missing = || ReportError::File { path: directory.join(MATRIX), error: std::io::ErrorKind::InvalidData.into() };
-    let matrix = read_matrix(directory).ok_or_else(missing)?;
+    let mut matrix = read_matrix(directory).ok_or_else(missing)?;
     write_junit(directory, &matrix)?;
     if let Some(verification) = &matrix.verification {
         return write_verification(directory, &matrix, verification);
     }
-    let drawn = matrix.rows.iter().filter(|row| is_plain_name(&row.directory)).filter_map(|row| {
-        let run = directory.join(&row.directory);
-        Some((name(row, &matrix), read_result(&run)?, read_latencies(&run)))
-    });
-    let drawn: Vec<(String, RunResult, SecondLatencies)> = drawn.take(CLASSES.len()).collect();
-    let lines: Vec<_> = drawn.iter().map(|(name, result, latencies)| (name.clone(), vec![(result, latencies)])).collect();
-    let variants = variants::is_shown(&matrix).then(|| variants::table(&matrix, &variants::figures(&matrix), true));
-    write_html(directory.join(PAGE), &Page { charts: charts(&lines), variants, curves: curves(&matrix), matrix: &matrix })
+    // Earlier versions did not keep everything in a row that the answer depends on.
+    for row in matrix.rows.iter_mut().filter(|row| row.limited_by.is_none()) {
+        let Some(result) = result_of(row, directory) else { continue };
+        *row = MatrixRow { variant: row.variant.clone(), settings: row.settings.clone(), ..MatrixRow::new(&result, row.directory.clone()) };
+    }
+    let summary = document::markdown(blocks(&matrix, Format::Markdown, Screen::none()));
+    write_file(&directory.join("summary.md"), &|output| output.write_all(summary.as_bytes()))?;
+    write_html(directory.join(PAGE), &page(directory, &matrix))
+}
+
+fn page(directory: &Path, matrix: &MatrixResult) -> Page {
+    let read = |row: &&MatrixRow| Some((result_of(row, directory)?, read_latencies(&directory.join(&row.directory))));
+    let line = |variant: &Variant| (variant.label(), variant.runs.iter().filter_map(read).take(DRAWN_RUNS_MAX).collect::<Vec<_>>());
+    let variants = variants(matrix);
+    let drawn: Vec<_> = variants.iter().map(line).filter(|(_, runs)| !runs.is_empty()).take(CLASSES.len()).collect();
+    let lines: Vec<_> = drawn.iter().map(|(name, runs)| (name.clone(), runs.iter().map(|run| (&run.0, &run.1)).collect())).collect();
+    let mean = (matrix.repetitions > 1).then(|| format!("Each line is the mean of up to {DRAWN_RUNS_MAX} runs. "));
+    let left_out = (variants.len() > CLASSES.len()).then(|| format!("The first {} variants are drawn.", CLASSES.len()));
+    Page {
+        title: format!("{}: {}", matrix.scenario, counted(matrix.rows.len() as u64, "run")),
+        content: document::html(blocks(matrix, Format::Html, Screen::none())),
+        curves: curves(matrix),
+        drawn: mean.into_iter().chain(left_out).collect(),
+        charts: charts(&lines),
+        runs: run_table(matrix.rows.iter().map(|row| (row.directory.as_str(), row))),
+    }
+}
+
+/// A matrix of someone else may name any directory.
+fn result_of(row: &MatrixRow, directory: &Path) -> Option<RunResult> {
+    is_plain_name(&row.directory).then(|| read_result(&directory.join(&row.directory)))?
 }
 
 fn write_junit(directory: &Path, matrix: &MatrixResult) -> Result<(), ReportError> {
-    let read = |row: &MatrixRow| read_result(&directory.join(&row.directory)).filter(|_| is_plain_name(&row.directory));
-    let results: Vec<Option<RunResult>> = matrix.rows.iter().map(|row| read(row).map(|result| with_escaped_text(&result))).collect();
+    let results: Vec<Option<RunResult>> =
+        matrix.rows.iter().map(|row| result_of(row, directory).map(|result| with_escaped_text(&result))).collect();
     let made = matrix.rows.iter().zip(&results).map(|(row, result)| (row.directory.as_str(), result.as_ref()));
     let junit = JUnit::of_several(made.chain(matrix.not_run.iter().map(|name| (name.as_str(), None))));
     write_file(&directory.join("junit.xml"), &|output| write!(output, "{junit}"))
@@ -71,18 +89,6 @@ fn write_verification(directory: &Path, matrix: &MatrixResult, verification: &Ve
     write_file(&directory.join("summary.md"), &|output| output.write_all(markdown(matrix, verification).as_bytes()))?;
     let content = document::html(full_report(matrix, verification, Format::Html));
     write_html(directory.join(PAGE), &VerificationPage { matrix, verification, content })
-}
-
-/// What tells a row from the others.
-fn name(row: &MatrixRow, matrix: &MatrixResult) -> String {
-    if matrix.repetitions > 1 {
-        return row.directory.clone();
-    }
-    if let Some(variant) = matrix.variants.iter().find(|variant| variant.variant == row.variant).filter(|_| variants::is_shown(matrix)) {
-        return variants::title(variant);
-    }
-    let is_one_release = matrix.rows.iter().all(|other| other.etcd_version == row.etcd_version);
-    if is_one_release { row.strategy.clone() } else { format!("{} on {}", row.strategy, row.etcd_version) }
 }
 
 #[cfg(test)]
@@ -113,7 +119,7 @@ mod tests {
         let matrix = MatrixResult { rows, ..MatrixResult::new("hot-ticket".to_owned(), 7, 1, vec!["naive".to_owned()]) };
         fs::write(directory.path().join(MATRIX), serde_json::to_vec(&matrix).unwrap()).unwrap();
         let page = fs::read_to_string(write_page(directory.path()).unwrap()).unwrap();
-        for part in ["3 runs", "0%20run/report.html", "1 s: optimistic 5, lock &#60;b&#62; 7", "elsewhere", "Not run: naive."] {
+        for part in ["3 runs", "0%20run/report.html", "1 s: optimistic 5, lock &#60;b&#62; 7", "elsewhere", "not run: naive"] {
             assert!(page.contains(part), "{part} is not in {page}");
         }
         assert!(!page.contains("href=\"..") && !page.contains("<b>") && !page.contains("NaN"), "{page}");

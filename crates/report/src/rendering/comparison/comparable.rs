@@ -41,6 +41,12 @@ pub struct Difference {
     pub candidate: Option<String>,
 }
 
+impl Difference {
+    pub(super) fn values(&self) -> [&str; 2] {
+        [&self.baseline, &self.candidate].map(|value| value.as_deref().map_or("not set", |value| value.trim_matches('"')))
+    }
+}
+
 impl fmt::Display for Difference {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let subject = match self.subject {
@@ -49,8 +55,7 @@ impl fmt::Display for Difference {
             Subject::Host => "machine, ",
             Subject::Tool => "ticketcd, ",
         };
-        let [before, after] =
-            [&self.baseline, &self.candidate].map(|value| value.as_deref().map_or("not set", |value| value.trim_matches('"')));
+        let [before, after] = self.values();
         write!(formatter, "{subject}{}: {before} → {after}", self.key)
     }
 }

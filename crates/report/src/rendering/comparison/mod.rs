@@ -12,16 +12,17 @@ mod text;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_base::settings::metric::{Metric, Statistic, Timed, Unit};
+use ticketcd_base::settings::metric::{Metric, Unit};
 
+use crate::rendering::matrix::ranking::{REPETITIONS_MIN, SPREAD_OF_RUNS, repetitions_min};
 use crate::table::{BAD, DOUBTFUL, GOOD, Outcome};
 
 pub use comparable::{Difference, Mismatch, Subject};
 pub use intended::{etcd_flag, settings_to_accept};
-pub(crate) use page::charts;
 pub use page::page;
+pub(crate) use page::{Page, charts, run_table};
+pub(crate) use side::read_latencies;
 pub use side::{ComparedRun, Side, SideError, read};
-pub(crate) use side::{SecondLatencies, read_latencies};
 pub use text::{markdown, render};
 
 /// Version of the shape of a comparison as JSON. It grows when a field changes its meaning or goes; new fields may come any time.
@@ -29,17 +30,6 @@ pub const SCHEMA_VERSION: u32 = 1;
 
 /// How sure all intervals of one comparison are together: with many figures, each one's interval is wider.
 const CONFIDENCE: f64 = 0.95;
-
-/// Runs on a side from which on their spread is known well enough for it to be part of the interval.
-const REPETITIONS_MIN: usize = 3;
-
-/// The same for outages and failed requests, of which a run has one figure. It depends on a random election timeout: of three runs a side,
-/// all of one side are above all of the other once in ten comparisons; of six, once in 462.
-const OUTAGE_REPETITIONS_MIN: usize = 6;
-
-/// Single runs of one plan differ by more than the seconds of each do: by as much as this, on a machine that does nothing else.
-/// With fewer than [`REPETITIONS_MIN`] runs on a side, a smaller change is no result.
-const SPREAD_OF_RUNS: f64 = 0.2;
 
 /// What two sets of runs have to say about each other.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -199,17 +189,6 @@ pub fn compare_varied(baseline: &Side, candidate: &Side, varied: &[String], is_f
         smallest_change,
         metrics,
     })
-}
-
-/// Runs that each side needs for a change of a metric to be conclusive. One figure of each run shows nothing about the spread by itself.
-fn repetitions_min(metric: Metric) -> usize {
-    match metric {
-        Metric::Outage(_) | Metric::LeaderOutage | Metric::FailedRequests => OUTAGE_REPETITIONS_MIN,
-        // A single stall decides the tail of a run's watch latency, so it varies as widely as an outage.
-        Metric::Latency { operation: Timed::Delivery(_), statistic: Statistic::P99, .. } => OUTAGE_REPETITIONS_MIN,
-        Metric::Members(_) | Metric::Capacity | Metric::Latency { operation: Timed::Delivery(_), .. } => REPETITIONS_MIN,
-        _ => 1,
-    }
 }
 
 pub fn comparison_schema() -> serde_json::Value {

@@ -1,43 +1,62 @@
-//! A comparison as a page: the changes, and the curves of both sides over each other.
+//! The page of a comparison, which is also that of a matrix: the answer, and the curves of the variants over each other.
 
 use askama::Template;
 use itertools::Itertools as _;
-use ticketcd_base::settings::metric::{Clock, Timed};
+use ticketcd_base::settings::metric::{Clock, Metric, Timed};
+use ticketcd_base::terminal::Screen;
 use ticketcd_history::annotation::Purpose;
 
 use super::Comparison;
 use super::side::{SecondLatencies, Side, quantile};
-use super::text::blocks;
+use super::text::{blocks, sides};
 use crate::deciding::result::RunResult;
 use crate::measuring::latency::tag;
 use crate::measuring::series::SecondResult;
+use crate::numbers::{count, precise_percent, rate};
 use crate::rendering::document::{self, Format};
 use crate::rendering::html::{CLASSES, Chart, Intervals, Line, mean};
+use crate::rendering::matrix::curves::Curves;
+use crate::rendering::matrix::{MatrixRow, link};
 use crate::rendering::summary::verdict_word;
 use crate::table::Table;
 
 #[derive(Template)]
-#[template(path = "comparison.html")]
-struct Page<'comparison> {
-    comparison: &'comparison Comparison,
-    content: String,
-    charts: Vec<Chart>,
-    runs: Table,
+#[template(path = "choice.html")]
+pub(crate) struct Page {
+    pub(crate) title: String,
+    pub(crate) content: String,
+    pub(crate) curves: Option<Curves>,
+    /// Which runs the `charts` show.
+    pub(crate) drawn: String,
+    pub(crate) charts: Vec<Chart>,
+    pub(crate) runs: Table,
 }
 
 /// The page of a comparison of these sides.
 pub fn page(comparison: &Comparison, baseline: &Side, candidate: &Side) -> askama::Result<String> {
-    let curves = [("baseline", baseline), ("candidate", candidate)];
-    let curves = curves.map(|(name, side)| (name.to_owned(), side.iter().map(|run| (&run.result, &run.latency)).collect()));
-    let mut runs = Table::new(&["side", "run", "strategy", "etcd", "#seed", "!verdict"]);
-    for (side, compared) in [("baseline", &comparison.baseline), ("candidate", &comparison.candidate)] {
-        for run in compared {
-            let names = [side, &run.directory, &run.strategy, &run.etcd_version].map(str::to_owned);
-            let cells = names.into_iter().chain([run.seed.to_string(), verdict_word(run.verdict).to_owned()]);
-            runs.row(run.verdict.tone().class, String::new(), cells);
-        }
+    let [before, after] = sides(comparison).map(|side| side.label());
+    let title = format!("{}: {after} against {before}", comparison.baseline.first().map_or("", |run| &run.scenario));
+    let lines =
+        [(before, baseline), (after, candidate)].map(|(name, side)| (name, side.iter().map(|run| (&run.result, &run.latency)).collect()));
+    let runs = comparison.baseline.iter().chain(&comparison.candidate).filter_map(|run| Some((run.directory.as_str(), run.row.as_ref()?)));
+    let content = document::html(blocks(comparison, Format::Html, Screen::none(), true));
+    let drawn = "Each line is the mean of a side's runs.".to_owned();
+    Page { title, content, curves: None, drawn, charts: charts(&lines), runs: run_table(runs) }.render()
+}
+
+/// A row for each run, under its name.
+pub(crate) fn run_table<'a>(runs: impl Iterator<Item = (&'a str, &'a MatrixRow)> + Clone) -> Table {
+    let is_sale = runs.clone().any(|(_, row)| row.buyers_tried > 0);
+    let figures = if is_sale { &["#orders sold", "#buyers served", "#most to one buyer"][..] } else { &["#throughput"] };
+    let mut table = Table::new(&[&["run", "!verdict", "etcd", "#seed"], figures].concat()).named("many variants");
+    for (name, row) in runs {
+        let speed = row.figure(if is_sale { Metric::PurchasesPerSecond } else { Metric::OperationsPerSecond }).map(rate);
+        let served = format!("{} of {}", count(row.buyers_served), count(row.buyers_tried));
+        let figures = [speed, Some(served), row.largest_share.map(precise_percent)].map(|cell| cell.unwrap_or_else(|| "-".to_owned()));
+        let names = [name, verdict_word(row.verdict), &row.etcd_version, &row.seed.to_string()].map(str::to_owned);
+        table.row(row.verdict.tone().class, link(row), names.into_iter().chain(figures));
     }
-    Page { comparison, content: document::html(blocks(comparison, Format::Html, false)), charts: charts(&curves), runs }.render()
+    table
 }
 
 /// What is drawn of a run: an id, a title, a unit, and a value for each second of the counted load.

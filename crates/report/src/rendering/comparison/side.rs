@@ -43,6 +43,9 @@ pub struct ComparedRun {
     /// Why its latency under faults looks better than it is, if it had faults and its load cannot measure a stall.
     #[serde(default)]
     pub stall_caveat: Option<String>,
+    /// Its figures, as a matrix lists them, but without a variant and a directory.
+    #[serde(default)]
+    pub row: Option<MatrixRow>,
 }
 
 #[derive(Debug)]
@@ -147,6 +150,7 @@ impl Run {
             etcd_version: result.etcd_version.clone(),
             seed: result.seed,
             verdict: result.verdict,
+            row: Some(MatrixRow::new(&result, String::new())),
             tool_profile: result.tool_profile,
             rejected_operations: result.rejected_operations(),
             stall_caveat: result.load.stall_caveat().filter(|_| !result.faults.is_empty()).map(str::to_owned),

@@ -54,7 +54,6 @@ impl Made {
     fn write(&self, directory: &Path) -> PathBuf {
         let path = directory.join(format!("run-{}", self.result.seed));
         fs::create_dir_all(&path).unwrap();
-        fs::write(path.join("result.json"), serde_json::to_vec(&self.result).unwrap()).unwrap();
         fs::write(path.join("scenario.toml"), self.scenario).unwrap();
         let sample = |number: u64| {
             let due = number * SECOND / 100;
@@ -62,6 +61,13 @@ impl Made {
         };
         let samples: Vec<Sample> = (0..SECONDS * 100).map(sample).collect();
         let load = Window { name: "steady".to_owned(), from: 0, until: SECONDS * SECOND, ..Window::default() };
+        let mut result = self.result.clone();
+        result.load.sold = result.series.iter().map(|second| second.sold).sum();
+        result.load.purchases_per_second = result.load.sold as f64 / result.load.seconds;
+        if result.latency.is_empty() {
+            result.latency = measure(&samples.iter().copied().collect(), std::slice::from_ref(&load), Order::OfMetrics).0;
+        }
+        fs::write(path.join("result.json"), serde_json::to_vec(&result).unwrap()).unwrap();
         write_log(File::create(path.join("latency.hlog")).unwrap(), &Spool::from_iter(samples), Some(&load), true).unwrap();
         path
     }
@@ -88,7 +94,7 @@ fn runs_of_the_same_thing_differ_in_nothing() {
     let metrics: Vec<&str> = comparison.metrics.iter().map(|metric| metric.metric.as_str()).collect();
     let latencies = ["purchase.response.p50", "purchase.response.p95", "purchase.response.p99"];
     assert_eq!(metrics, [&["purchases_per_second", "operations_per_second", "shed_share"], &latencies[..]].concat());
-    assert!(page.contains("No conclusive change in 6 metrics") && page.matches("<svg").count() == 3, "{page}");
+    assert!(page.contains("no conclusive change in 6 metrics") && page.matches("<svg").count() == 3, "{page}");
     let text = render(&comparison, true, Screen::plain(100));
     assert!(text.contains("purchase.response.p99") && text.contains("With fewer than 3 runs on a side"), "{text}");
 }
@@ -241,8 +247,9 @@ fn a_run_without_its_files_is_named_with_what_to_do() {
 fn the_terminal_leads_with_what_changed_and_folds_the_rest_away() {
     let (comparison, page) = compared(&[Made::new(1)], &[Made { milliseconds: 25, ..Made::new(2) }], false).unwrap();
     let [short, verbose] = [false, true].map(|is_verbose| render(&comparison, is_verbose, Screen::plain(100)));
-    assert!(short.starts_with("3 of 6 metrics regressed\n") && short.contains("purchase.response.p50"), "{short}");
-    assert!(!short.contains("shed_share") && short.contains("Add --verbose to list the 3 inconclusive metrics."), "{short}");
+    assert!(short.starts_with("Judging by a single run, `candidate` had 4.6 times the purchase p99 of `baseline`"), "{short}");
+    assert!(short.contains("3 of 6 metrics regressed") && short.contains("purchase p50"), "{short}");
+    assert!(!short.contains("shed") && short.contains("Add --verbose to list every metric"), "{short}");
     assert!(
         verbose.contains("shed_share") && page.contains("shed_share") && markdown(&comparison).contains(&crate::table::plain("shed_share"))
     );
@@ -261,7 +268,7 @@ fn a_metric_with_one_figure_for_each_run_has_no_interval_but_needs_more_runs() {
         text.lines().any(|line| line.contains("members.memory_max") && line.contains("-66%") && line.contains("needs 3 runs")),
         "{text}"
     );
-    assert!(text.contains("You need 3 runs on each side to compare members.memory_max"), "{text}");
+    assert!(text.contains("-66% (needs 3 runs)"), "{text}");
     let words: Vec<&str> = text.split_whitespace().collect();
     assert!(!words.windows(3).any(|words| words[1] == "to" && words[0] == words[2]), "{text}");
 }
@@ -300,10 +307,7 @@ fn the_notes_say_what_the_latencies_leave_out() {
     candidate.result.load.model = Some(crate::measuring::statistics::LoadModel::ClosedLoop);
     candidate.result.faults = vec![FaultResult::default()];
     let text = render(&compared(&[Made::new(1)], &[candidate], false).unwrap().0, false, Screen::plain(200));
-    assert!(
-        text.contains("0 in the baseline and 1 in the candidate") && text.contains("closed-loop load cannot measure a stall"),
-        "{text}"
-    );
+    assert!(text.contains("rejected operations: 1 with candidate") && text.contains("closed-loop load cannot measure a stall"), "{text}");
 }
 
 const TUNED: &str = "[cluster]\nflags = [\"--pre-vote\", \"--snapshot-count=50\"]\n[load]\nbuyers = 20\n";
@@ -318,7 +322,8 @@ fn a_named_setting_may_differ_and_comes_first_while_every_other_guard_stays() {
     assert_eq!(keys, ["--snapshot-count", "load.buyers"]);
     assert_eq!(settings_to_accept(&compare_varied(&baseline, &side(&tuned), &keys[..1], false).unwrap_err()), ["load.buyers"]);
     let text = render(&compare_varied(&baseline, &side(&tuned), &keys, false).unwrap(), false, Screen::plain(100));
-    assert!(text.starts_with("varied:    --snapshot-count: not set → 50\nvaried:    load.buyers: 10 → 20\n\nNo conclusive"), "{text}");
+    assert!(text.starts_with("The runs cannot tell `--snapshot-count=not set, clients=10` and"), "{text}");
+    assert!(text.contains("varied: --snapshot-count: not set → 50\nvaried: load.buyers: 10 → 20\n"), "{text}");
     tuned.result.interrupted = true;
     assert!(matches!(compare_varied(&baseline, &side(&tuned), &keys, false).unwrap_err()[..], [Mismatch::Interrupted { .. }]));
     (tuned.result.interrupted, tuned.result.stopped_early) = (false, true);
@@ -356,7 +361,7 @@ fn a_large_change_is_shown_even_if_it_needs_more_runs_or_begins_at_zero() {
     let (comparison, _) = compared(&[leaderless(1, 0.0, false)], &[leaderless(2, 1.9, false)], false).unwrap();
     let text = render(&comparison, false, Screen::plain(120));
     let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(words.contains("outage.leader.max 0 ms 1.9 s +1.9 s needs 6 runs inconclusive"), "{text}");
+    assert!(words.contains("without leader +1.9 s (needs 6 runs) inconclusive"), "{text}");
     assert!(words.contains("1 large change was not confirmed"), "{text}");
 }
 

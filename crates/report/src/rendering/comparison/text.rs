@@ -1,91 +1,73 @@
-//! A comparison for people: what changed comes first, and what is inconclusive is folded away.
+//! A comparison for people: the choice between its two sides, and then how sure each change is.
 
 use itertools::Itertools as _;
 use ticketcd_base::settings::metric::{Clock, Metric, Unit};
 use ticketcd_base::terminal::Screen;
 use ticketcd_history::run_info::Profile;
 
-use super::{ChangeOutcome, ComparedRun, Comparison, MetricChange, REPETITIONS_MIN, SPREAD_OF_RUNS};
-use crate::deciding::result::{DEVELOPMENT_BUILD, RunVerdict};
+use super::{ChangeOutcome, ComparedRun, Comparison, Difference, MetricChange, Mismatch, REPETITIONS_MIN, SPREAD_OF_RUNS, Subject};
+use crate::deciding::result::DEVELOPMENT_BUILD;
 use crate::measuring::figure::Figure;
 use crate::numbers::{count, counted, counted_were, milliseconds, percent, tenths};
-use crate::rendering::document::{self, Block, Format, spaced_table};
-use crate::rendering::summary::verdict_word;
-use crate::table::{BAD, DOUBTFUL, GOOD, Outcome, Table, capitalized};
+use crate::rendering::document::{self, Block, Format};
+use crate::rendering::matrix::VariedSetting;
+use crate::rendering::matrix::choice::Choice;
+use crate::rendering::matrix::columns::title;
+use crate::rendering::matrix::variants::Variant;
+use crate::table::{BAD, Outcome, Table};
 
-/// The comparison for a terminal. Only a verbose one lists the inconclusive metrics and explains the method.
+/// Sides that differ in more settings than this are called the baseline and the candidate.
+const NAMING_SETTINGS_MAX: usize = 2;
+
+/// The comparison for a terminal. Only a verbose one lists every metric and explains the method.
 pub fn render(comparison: &Comparison, is_verbose: bool, screen: Screen) -> String {
-    document::terminal(blocks(comparison, Format::Terminal, is_verbose), screen, 0)
+    document::terminal(blocks(comparison, Format::Terminal, screen, is_verbose), screen, 0)
 }
 
 /// The comparison in Markdown, for the step summary of a CI system.
 pub fn markdown(comparison: &Comparison) -> String {
-    document::markdown(blocks(comparison, Format::Markdown, false))
+    document::markdown(blocks(comparison, Format::Markdown, Screen::none(), true))
 }
 
-/// The settings that differ, the outcome, the changes, what was compared, and the notes.
-/// `is_verbose` is for a terminal, which cannot fold anything away.
-pub(super) fn blocks(comparison: &Comparison, format: Format, is_verbose: bool) -> Vec<Block> {
-    let (word, lines, mut notes) = (headline(comparison), lines(comparison), notes(comparison, is_verbose || format != Format::Terminal));
-    let has = |tone| comparison.metrics.iter().any(|metric| metric.outcome.shown().1 == tone);
-    let tone = [BAD, GOOD].into_iter().find(|tone| has(*tone)).unwrap_or(DOUBTFUL);
-    let sentences = || lines.iter().map(|(label, text)| format!("{}: {text}", capitalized(label))).collect::<Vec<_>>();
-    let unindented = |text| Block::Line { lead: String::new(), text };
-    let labelled = |label: &str, text| Block::Line { lead: format!("{:<11}", format!("{label}:")), text };
-    let varied = comparison.differences.iter().map(ToString::to_string);
-    let varied_sentences = varied.clone().map(|text| format!("Varied: {text}"));
-    let mut blocks: Vec<Block> = match format {
-        Format::Terminal => {
-            let gap = (!comparison.differences.is_empty()).then_some(Block::Gap);
-            varied.map(|text| labelled("varied", text)).chain(gap).chain([unindented(word)]).collect()
-        }
-        Format::Markdown => vec![Block::Verdict { subject: "Comparison".to_owned(), word, tone, sentences: varied_sentences.collect() }],
-        Format::Html => {
-            vec![Block::Verdict { subject: "Outcome".to_owned(), word, tone, sentences: varied_sentences.chain(sentences()).collect() }]
-        }
+/// The baseline and the candidate, named by what they differ in.
+pub(super) fn sides(comparison: &Comparison) -> [Variant<'_>; 2] {
+    let setting = |difference: &Difference, side: usize| {
+        let key = match (difference.subject, difference.key.as_str()) {
+            (Subject::Etcd, "version") => "etcd",
+            (Subject::Etcd, _) => return None,
+            (_, key) => key,
+        };
+        Some(VariedSetting { key: key.to_owned(), value: difference.values()[side].to_owned() })
     };
-    let rest = || inconclusive(comparison).filter(|metric| !is_large_but_open(metric));
-    let large = inconclusive(comparison).filter(|metric| is_large_but_open(metric));
-    let changes = table(comparison, conclusive(comparison).chain(large).chain(rest().filter(|_| is_verbose)));
-    let (is_open, hidden) = (changes.is_empty(), rest().count() as u64);
-    let others = spaced_table(table(comparison, rest()));
-    let folded = (hidden > 0).then_some(Block::Folded { summary: "Inconclusive metrics", is_open, blocks: others });
-    blocks.push(Block::Heading("Changes"));
-    blocks.extend(spaced_table(changes));
-    match format {
-        Format::Terminal => {
-            notes.extend(is_verbose.then(|| method(comparison)));
-            if !is_verbose && hidden > 0 {
-                let noun =
-                    if comparison.metrics.iter().any(is_large_but_open) { "other inconclusive metric" } else { "inconclusive metric" };
-                notes.insert(0, format!("Add --verbose to list the {}.", counted(hidden, noun)));
-            }
-            blocks.push(Block::Gap);
-            blocks.extend(lines.into_iter().map(|(label, text)| labelled(label, text)));
-            blocks.extend((!notes.is_empty()).then_some(Block::Gap).into_iter().chain(notes.into_iter().map(unindented)));
-        }
-        Format::Markdown => {
-            notes.push(method(comparison));
-            blocks.extend([Some(Block::List(sentences())), folded, Some(Block::Aside(notes.join(" ")))].into_iter().flatten());
-        }
-        Format::Html => {
-            blocks.extend(folded.into_iter().chain(notes.into_iter().map(Block::Paragraph)).chain([Block::Aside(method(comparison))]))
-        }
-    }
-    blocks
+    [(0, "baseline", &comparison.baseline), (1, "candidate", &comparison.candidate)].map(|(side, id, runs)| {
+        let settings = comparison.differences.iter().filter_map(|difference| setting(difference, side)).collect_vec();
+        let settings = if settings.len() > NAMING_SETTINGS_MAX { Vec::new() } else { settings };
+        Variant { id, settings, runs: runs.iter().filter_map(|run| run.row.as_ref()).collect() }
+    })
 }
 
-/// What is compared, and what a reader must know before the figures: each with its label.
-fn lines(comparison: &Comparison) -> Vec<(&'static str, String)> {
-    let mut lines = vec![("baseline", side(&comparison.baseline)), ("candidate", side(&comparison.candidate))];
-    let runs = comparison.baseline.iter().chain(&comparison.candidate);
-    let development = runs.clone().filter(|run| run.tool_profile == Some(Profile::Dev)).count() as u64;
-    let all = counted(runs.clone().count() as u64, "run");
-    lines.extend((development > 0).then(|| ("warning", format!("in {} of {all}, {DEVELOPMENT_BUILD}", count(development)))));
-    let wrong = runs.filter(|run| run.verdict != RunVerdict::Pass && run.verdict != RunVerdict::ObjectiveMissed);
-    lines.extend(wrong.map(|run| ("warning", format!("{} ended with the verdict \"{}\"", run.directory, verdict_word(run.verdict)))));
-    lines.extend(comparison.mismatches.iter().map(|mismatch| ("warning", mismatch.to_string())));
-    lines
+pub(super) fn blocks(comparison: &Comparison, format: Format, screen: Screen, shows_all: bool) -> Vec<Block> {
+    let better_side = |outcome| [ChangeOutcome::Regressed, ChangeOutcome::Improved].iter().position(|known| *known == outcome);
+    let decided = comparison.metrics.iter().filter(|change| change.runs_needed.is_none());
+    let tested = decided.filter_map(|change| Some((change.metric.parse().ok()?, better_side(change.outcome)))).collect_vec();
+    let sides = sides(comparison);
+    let mut choice = Choice::new(&sides, &tested);
+    // The tables of changes take the place of the further figures.
+    choice.more.clear();
+    choice.tone = with_outcome(comparison, ChangeOutcome::Regressed).next().map_or(choice.tone, |_| BAD);
+    // The answer mentions all disturbed runs in one sentence.
+    let mismatches = comparison.mismatches.iter().filter(|mismatch| !matches!(mismatch, Mismatch::Disturbed { .. }));
+    choice.sentences.extend(mismatches.map(|mismatch| format!("Warning: {mismatch}.")));
+
+    let mut blocks = choice.blocks(format, screen);
+    let text = format!("From {} to {}, {}.", sides[0].label(), sides[1].label(), tally(comparison));
+    blocks.extend([Block::Notes(choice.notes()), Block::Heading("Changes"), Block::Gap, Block::Line { lead: String::new(), text }]);
+    let changes = changes(comparison);
+    blocks.extend((!changes.is_empty()).then_some([Block::Gap, Block::Table(changes, 0)]).into_iter().flatten());
+    let all = vec![Block::Gap, Block::Table(all_metrics(comparison), 0), Block::Notes(method(comparison))];
+    blocks.extend(shows_all.then_some(Block::Folded { summary: "All metrics", is_open: false, blocks: all }));
+    blocks.push(Block::Notes(notes(comparison, shows_all)));
+    blocks
 }
 
 fn with_outcome(comparison: &Comparison, outcome: ChangeOutcome) -> impl Iterator<Item = &MetricChange> {
@@ -109,29 +91,46 @@ fn is_large_but_open(metric: &MetricChange) -> bool {
     metric.outcome == ChangeOutcome::Inconclusive && metric.change.abs() > SPREAD_OF_RUNS && !is_unknown
 }
 
-fn table<'a>(comparison: &Comparison, metrics: impl Iterator<Item = &'a MetricChange>) -> Table {
-    let runs = comparison.baseline.len().min(comparison.candidate.len());
+/// The changes that deserve attention. They are given as intervals, so that no second figure competes with the medians above.
+fn changes(comparison: &Comparison) -> Table {
+    let mut table = Table::new(&["metric", "#change", "!outcome"]).named("events");
+    for metric in conclusive(comparison).chain(inconclusive(comparison).filter(|metric| is_large_but_open(metric))) {
+        let (Outcome(outcome, tone), interval) = (metric.outcome.shown(), interval(metric, comparison));
+        let name = metric.of().map_or_else(|| metric.metric.clone(), |of| metric.metric.replace(&of.to_string(), &title(of)));
+        let has_ends = interval.starts_with(['+', '-', '0']);
+        let change = if has_ends { interval } else { format!("{} ({interval})", difference(metric)) };
+        table.row(tone.class, String::new(), [name, change, outcome.to_owned()]);
+    }
+    table
+}
+
+/// Every metric, with the names and the figures of the JSON output.
+fn all_metrics(comparison: &Comparison) -> Table {
     let mut table = Table::new(&["metric", "#baseline", "#candidate", "#change", "#interval", "!outcome"]);
-    for metric in metrics {
+    for metric in conclusive(comparison).chain(inconclusive(comparison)) {
         let Outcome(outcome, tone) = metric.outcome.shown();
         let figure = |value: f64, is_lower_bound| Figure::exact(value, metric.unit).at_least_if(is_lower_bound).in_cell();
         let baseline = figure(metric.baseline, metric.baseline_is_lower_bound);
         let candidate = figure(metric.candidate, metric.candidate_is_lower_bound);
-        let difference = change_of(metric, metric.change, false);
-        let difference = match (metric.baseline_is_lower_bound, metric.candidate_is_lower_bound) {
-            (false, false) => difference,
-            (false, true) => format!("≥{difference}"),
-            (true, false) => format!("≤{difference}"),
-            (true, true) => "unknown".to_owned(),
-        };
-        let cells = [metric.metric.clone(), baseline, candidate, difference, interval(metric, runs), outcome.to_owned()];
+        let cells = [metric.metric.clone(), baseline, candidate, difference(metric), interval(metric, comparison), outcome.to_owned()];
         table.row(tone.class, String::new(), cells);
     }
     table
 }
 
+fn difference(metric: &MetricChange) -> String {
+    let difference = change_of(metric, metric.change, false);
+    match (metric.baseline_is_lower_bound, metric.candidate_is_lower_bound) {
+        (false, false) => difference,
+        (false, true) => format!("≥{difference}"),
+        (true, false) => format!("≤{difference}"),
+        (true, true) => "unknown".to_owned(),
+    }
+}
+
 /// The confidence interval of a change. One without width would claim a certainty that the runs do not give.
-fn interval(metric: &MetricChange, runs: usize) -> String {
+fn interval(metric: &MetricChange, comparison: &Comparison) -> String {
+    let runs = comparison.baseline.len().min(comparison.candidate.len());
     if let Some(needed) = metric.runs_needed {
         return format!("needs {needed} runs");
     }
@@ -168,11 +167,11 @@ fn format_change(share: f64, unit: Unit, is_precise: bool) -> String {
     }
 }
 
-/// The outcome in a sentence: `2 of 11 metrics regressed and 1 improved`.
-pub(super) fn headline(comparison: &Comparison) -> String {
+/// `2 of 11 metrics regressed and 1 improved`.
+fn tally(comparison: &Comparison) -> String {
     let all = counted(comparison.metrics.len() as u64, "metric");
     let decided = match [ChangeOutcome::Regressed, ChangeOutcome::Improved].map(|outcome| with_outcome(comparison, outcome).count()) {
-        [0, 0] => format!("No conclusive change in {all}"),
+        [0, 0] => format!("there is no conclusive change in {all}"),
         [0, improved] => format!("{improved} of {all} improved and none regressed"),
         [regressed, 0] => format!("{regressed} of {all} regressed"),
         [regressed, improved] => format!("{regressed} of {all} regressed and {improved} improved"),
@@ -183,33 +182,24 @@ pub(super) fn headline(comparison: &Comparison) -> String {
     }
 }
 
-/// Why metrics are inconclusive, and what would decide them. Unless `shows_all`, the folded metrics need no explanation.
+/// What was compared, and what to bear in mind about the changes.
 fn notes(comparison: &Comparison, shows_all: bool) -> Vec<String> {
-    let is_shown = |metric: &&MetricChange| shows_all || metric.outcome != ChangeOutcome::Inconclusive || is_large_but_open(metric);
     let mut notes = Vec::new();
-    if comparison.smallest_change > 0.0 {
-        notes.push(format!(
-            "With fewer than {REPETITIONS_MIN} runs on a side, a change is conclusive only if its whole interval is beyond {}.",
-            percent(comparison.smallest_change)
-        ));
+    if conclusive(comparison).any(|change| change.more_is_better)
+        && conclusive(comparison).any(|change| matches!(change.of(), Some(Metric::Members(_))))
+    {
+        notes.push("A change in memory, database size or CPU may only mean that one side got more done.".to_owned());
     }
-    for needed in comparison.metrics.iter().filter_map(|metric| metric.runs_needed).sorted().dedup() {
-        let metrics = comparison.metrics.iter().filter(|metric| metric.runs_needed == Some(needed));
-        // The metrics of single faults go without saying.
-        let names = metrics.filter_map(MetricChange::of).map(|metric| metric.to_string()).unique().join(", ");
-        notes.push(format!("You need {needed} runs on each side to compare {names}."));
-    }
-    let bounds =
-        comparison.metrics.iter().filter(is_shown).filter(|metric| metric.baseline_is_lower_bound || metric.candidate_is_lower_bound);
-    notes.extend(bounds.map(explain_lower_bound).unique().map(str::to_owned));
-    let rejected = |side: &[ComparedRun]| side.iter().map(|run| run.rejected_operations).fold(0, u64::saturating_add);
-    let (baseline, candidate) = (rejected(&comparison.baseline), rejected(&comparison.candidate));
-    if baseline > 0 || candidate > 0 {
-        let [baseline, candidate] = [baseline, candidate].map(count);
-        notes.push(format!("The latencies leave out rejected operations: {baseline} in the baseline and {candidate} in the candidate."));
-    }
-    let caveats = comparison.baseline.iter().chain(&comparison.candidate).filter_map(|run| run.stall_caveat.as_deref());
-    notes.extend(caveats.unique().map(|caveat| format!("{}.", capitalized(caveat))));
+    notes.extend((comparison.smallest_change > 0.0).then(|| {
+        let smallest = percent(comparison.smallest_change);
+        format!("With fewer than {REPETITIONS_MIN} runs on a side, a change is conclusive only if its whole interval is beyond {smallest}.")
+    }));
+    let runs = comparison.baseline.iter().chain(&comparison.candidate);
+    let development = runs.clone().filter(|run| run.tool_profile == Some(Profile::Dev)).count();
+    notes.extend((development > 0).then(|| format!("warning: in {development} of {} runs, {DEVELOPMENT_BUILD}", runs.count())));
+    notes.extend(comparison.differences.iter().map(|difference| format!("varied: {difference}")));
+    notes.extend([format!("baseline: {}", side(&comparison.baseline)), format!("candidate: {}", side(&comparison.candidate))]);
+    notes.extend((!shows_all).then(|| "Add --verbose to list every metric with its figures.".to_owned()));
     notes
 }
 
@@ -229,14 +219,15 @@ fn explain_lower_bound(metric: &MetricChange) -> &'static str {
     }
 }
 
-/// How the intervals were computed.
-fn method(comparison: &Comparison) -> String {
-    format!(
-        "Each figure is computed from all runs of its side together, so it can differ from the median that a matrix shows. \
-         The intervals come from a bootstrap over runs and over blocks of seconds. With {} confidence, all of them contain the true \
-         change. Shares change by percentage points (pp).",
+/// How the table of all metrics was computed.
+fn method(comparison: &Comparison) -> Vec<String> {
+    let method = format!(
+        "This table pools all runs of a side, so its figures can differ from the medians. The intervals come from a bootstrap over runs \
+         and over blocks of seconds. With {} confidence, all of them contain the true change. Shares change by percentage points (pp).",
         percent(comparison.confidence)
-    )
+    );
+    let bounds = comparison.metrics.iter().filter(|metric| metric.baseline_is_lower_bound || metric.candidate_is_lower_bound);
+    [method].into_iter().chain(bounds.map(explain_lower_bound).unique().map(str::to_owned)).collect()
 }
 
 fn side(runs: &[ComparedRun]) -> String {

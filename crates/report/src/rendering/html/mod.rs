@@ -16,7 +16,7 @@ mod tiles;
 mod timeline;
 mod trends;
 
-use crate::rendering::document::escape_html;
+use crate::rendering::document::with_code;
 
 pub(crate) use chart::{CLASSES, Chart, Intervals, Line, mean};
 pub(crate) use run::Page;
@@ -27,16 +27,6 @@ pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The style sheet. It is part of every page, so that a page is one file.
 pub const STYLE: &str = include_str!("style.css");
-
-/// A sentence as HTML, with what it has between backticks set as code.
-fn with_code(sentence: &str) -> String {
-    let escaped = escape_html(sentence);
-    if escaped.matches('`').count() % 2 == 1 {
-        return escaped;
-    }
-    let parts = escaped.split('`').enumerate();
-    parts.map(|(index, part)| if index % 2 == 1 { format!("<code>{part}</code>") } else { part.to_owned() }).collect()
-}
 
 #[cfg(test)]
 mod tests {

@@ -1,11 +1,12 @@
 //! The figures of a matrix as curves over a setting whose values are numbers.
 
 use itertools::Itertools as _;
-use ticketcd_base::settings::metric::Unit;
+use ticketcd_base::settings::metric::{Metric, Unit};
 use ticketcd_base::settings::units::Bound;
 
-use super::variants::{Column, figures, short_key};
-use super::{MatrixResult, VariantResult};
+use super::MatrixResult;
+use super::columns::{metrics, title};
+use super::variants::{Variant, variants};
 use crate::numbers::{MIB, list};
 use crate::rendering::html::{CLASSES, Chart, Line};
 use crate::table::capitalized;
@@ -21,7 +22,7 @@ pub(crate) struct Curves {
 
 /// The curves over the setting that has the most numbers among its values, if any setting has two.
 pub(crate) fn curves(matrix: &MatrixResult) -> Option<Curves> {
-    let variants = &matrix.variants;
+    let variants = &variants(matrix);
     let first = variants.first()?;
     let values = |position: usize| variants.iter().map(move |variant| value(variant, position)).unique();
     let numbers = |position: usize| -> Vec<(f64, &str)> {
@@ -37,31 +38,31 @@ pub(crate) fn curves(matrix: &MatrixResult) -> Option<Curves> {
         variants.iter().map(|variant| (value(variant, axis), value(variant, position))).unique().count() == values(axis).count()
     };
     let others: Vec<usize> = (0..first.settings.len()).filter(|position| !follows_axis(*position)).collect();
-    let line_name = |variant: &VariantResult| {
+    let line_name = |variant: &Variant| {
         let settings = others.iter().filter_map(|position| variant.settings.get(*position));
-        settings.map(|setting| format!("{}={}", short_key(&setting.key, variant), setting.value)).join(", ")
+        settings.map(|setting| format!("{}={}", variant.short_key(setting), setting.value)).join(", ")
     };
     let names: Vec<String> = variants.iter().map(line_name).unique().collect();
-    let chart = |(number, figure): (usize, &Column)| {
-        let (unit, factor) = unit_of(figure.metric.unit());
+    let chart = |(number, metric): (usize, Metric)| {
+        let (unit, factor) = unit_of(metric.unit());
         let line = |(name, class): (&String, &'static str)| {
             let at = |text: &str| variants.iter().find(|variant| value(variant, axis) == text && line_name(variant) == *name);
-            let spreads = points.iter().map(|(_, text)| figure.of(at(text)?));
-            let figures: Vec<_> = spreads.map(|spread| spread.map(|spread| (spread.median * factor, spread.is_lower_bound))).collect();
+            let medians = points.iter().map(|(_, text)| at(text)?.median(metric));
+            let figures: Vec<_> = medians.map(|median| median.map(|median| (median.value * factor, median.is_lower_bound()))).collect();
             Line::of_figures(if name.is_empty() { &matrix.scenario } else { name }, class, &figures)
         };
         let lines = names.iter().zip(CLASSES).map(line).collect();
-        Chart::over_values(&format!("curve-{number}"), &capitalized(&figure.heading), unit, &points, lines)
+        Chart::over_values(&format!("curve-{number}"), &capitalized(&title(metric)), unit, &points, lines)
     };
     let mut notes = Vec::new();
     let words: Vec<&str> = values(axis).filter(|text| number(text).is_none()).collect();
     notes.extend((!words.is_empty()).then(|| format!("Only numbers are drawn, so see the table for {}.", list(words.iter(), "and"))));
     notes.extend((names.len() > CLASSES.len()).then(|| format!("The first {} of {} lines are drawn.", CLASSES.len(), names.len())));
-    let charts: Vec<Chart> = figures(matrix).iter().enumerate().map(chart).collect();
+    let charts: Vec<Chart> = metrics(variants).into_iter().flatten().enumerate().map(chart).collect();
     (!charts.is_empty()).then(|| Curves { key: first.settings[axis].key.clone(), notes, charts })
 }
 
-fn value(variant: &VariantResult, position: usize) -> &str {
+fn value<'a>(variant: &'a Variant, position: usize) -> &'a str {
     variant.settings.get(position).map_or("", |setting| setting.value.as_str())
 }
 

@@ -48,12 +48,13 @@ fn the_table_begins_with_the_values_and_has_the_marked_median_of_each_figure() {
     let matrix = timeouts();
     let text = render(&matrix, Screen::none());
     let expected = [
-        "election_timeout heartbeat_interval verdict runs throughput put p99 range p99 write outage memory",
-        "5s 500ms pass 3 100/s 12 ms ~3.0 ms ≥6.9 s 50 MiB",
-        "900ms 90ms pass 3 100/s 12 ms ~3.0 ms 1.2 s 50 MiB",
-        "9s 900ms not run 0 - - - - -",
+        "election_timeout heartbeat_interval verdict write outage range of runs throughput put p99",
+        "5s 500ms pass ≥6.9 s 5.1 s – ≥9.0 s 100/s 12 ms",
+        "900ms 90ms pass 1.2 s 1.0 s – 1.5 s 100/s 12 ms",
+        "9s 900ms not run - - - -",
     ];
-    assert_eq!(words(&text)[..4], expected, "{text}");
+    assert!(words(&text).windows(4).any(|table| table == expected), "{text}");
+    assert_says(&matrix, "Judging by only 3 runs, `election_timeout=5s", &["had at least 5.8 times the write outage of", "--runs 6"]);
     assert!(text.contains("≥ at least") && text.contains("~ approximate"), "{text}");
     assert_eq!(matrix.rows[0].settings[0].to_string(), "cluster.election_timeout=5s");
 }
@@ -62,7 +63,7 @@ fn the_table_begins_with_the_values_and_has_the_marked_median_of_each_figure() {
 fn a_narrow_terminal_continues_the_columns_below() {
     let text = render(&timeouts(), Screen::plain(80));
     assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
-    assert!(words(&text).contains(&"5s 500ms ~3.0 ms ≥6.9 s 50 MiB".to_owned()), "{text}");
+    assert!(words(&text).contains(&"5s 500ms 100/s 12 ms".to_owned()), "{text}");
 }
 
 #[test]
@@ -75,7 +76,7 @@ fn a_variant_without_figures_says_why() {
         ..run("1", &[])
     });
     let text = render(&matrix, Screen::none());
-    assert!(text.contains("1 (invalid): The quota was exceeded."), "{text}");
+    assert!(text.contains("bytes=1 (invalid): The quota was exceeded."), "{text}");
     assert!(curves::curves(&matrix).is_none());
 }
 
@@ -83,7 +84,7 @@ fn a_variant_without_figures_says_why() {
 fn curves_are_ordered_by_size_and_settings_that_change_together_make_one_line() {
     let curves = curves::curves(&timeouts()).unwrap();
     assert_eq!(curves.key, "cluster.election_timeout");
-    let outage = curves.charts[3].to_string();
+    let outage = curves.charts[2].to_string();
     let (short, long) = (outage.find("900ms: kv 1,200 ms").unwrap(), outage.find("5s: kv at least 6,900 ms").unwrap());
     assert!(short < long && outage.matches("class=\"line ").count() == 1 && !outage.contains("NaN"), "{outage}");
 }
@@ -100,4 +101,100 @@ fn a_second_setting_makes_a_line_for_each_value_and_words_make_no_curve() {
     let mut matrix = planned(&["load.housekeeping.compact_every"], &[&["off"], &["1s"]], 1);
     matrix.add(run("1s", &[("operations_per_second", 1.0)]));
     assert!(curves::curves(&matrix).is_none());
+}
+
+/// A sale in which each value of `key` has a run for each of its rates. The p99 is 10 ms for the first value, 20 ms for the second, and so on.
+fn sale(key: &str, variants: &[(&str, &[f64])]) -> MatrixResult {
+    let values: Vec<&[&str]> = variants.iter().map(|(value, _)| std::slice::from_ref(value)).collect();
+    let mut matrix = planned(&[key], &values, 3);
+    for ((value, rates), number) in variants.iter().zip(1..) {
+        for rate in *rates {
+            let figures = [("purchases_per_second", *rate), ("purchase.response.p99", 10.0 * f64::from(number))];
+            matrix.add(MatrixRow { timed: [("purchase".to_owned(), 1_000)].into(), ..run(value, &figures) });
+        }
+    }
+    matrix
+}
+
+fn strategies() -> MatrixResult {
+    sale("load.strategy", &[("hold", &[4.0, 5.0, 7.0]), ("batched", &[2_410.0, 3_000.0, 3_150.0]), ("sharded", &[51.0, 75.0, 118.0])])
+}
+
+#[track_caller]
+fn assert_says(matrix: &MatrixResult, first: &str, once: &[&str]) {
+    let text = render(matrix, Screen::plain(300)).split_whitespace().join(" ");
+    assert!(text.starts_with(first) && once.iter().all(|part| text.matches(part).count() == 1), "{text}");
+}
+
+#[test]
+fn the_first_sentence_names_the_winner_and_the_best_strategy_leads_the_table() {
+    let first = "`batched` sold the most: 3,000 orders/s, 40 times as much as `sharded`, the next best.";
+    assert_says(&strategies(), first, &["p99 batched pass 3,000/s 2,410 – 3,150/s 20 ms sharded pass"]);
+    assert_eq!(best_two(&strategies()), Some(["batched", "sharded"]));
+}
+
+#[test]
+fn the_second_of_two_variants_is_measured_against_the_first_and_the_machine_is_mentioned_once() {
+    let mut matrix = sale("cluster.members", &[("3", &[390.0, 400.0, 450.0]), ("5", &[170.0, 188.0, 200.0])]);
+    for row in &mut matrix.rows {
+        (row.local_members, row.processors, row.disturbed_share) = (row.variant.parse().unwrap(), 2, Some(0.5));
+    }
+    let first = "5 members sold 53% less than 3 members: 188 orders/s against 400 orders/s.";
+    assert_says(&matrix, first, &["disturbed", "6 of 6 runs", "5 members shared 2 CPUs"]);
+}
+
+#[test]
+fn one_run_that_is_not_shown_to_be_correct_keeps_a_variant_from_winning() {
+    for verdict in [RunVerdict::Violation, RunVerdict::Unknown, RunVerdict::Invalid, RunVerdict::Pass] {
+        let mut matrix = strategies();
+        let row = &mut matrix.rows[4];
+        (row.verdict, row.exit_code, row.has_violation) = (verdict, verdict.exit_code(), verdict == RunVerdict::Pass);
+        assert_says(&matrix, "`sharded` sold 15 times as much as `hold`", &["`batched` had a", "cannot win"]);
+    }
+}
+
+#[test]
+fn an_interrupted_run_is_left_out_without_blaming_its_variant() {
+    let mut matrix = MatrixResult { interrupted: true, not_run: vec!["hold, seed 4".to_owned()], ..strategies() };
+    matrix.add(MatrixRow { verdict: RunVerdict::Unknown, exit_code: INTERRUPTED, ..run("batched", &[]) });
+    assert_says(&matrix, "`batched` sold the most", &["incomplete", "batched pass", "not run: hold, seed 4"]);
+}
+
+#[test]
+fn overlapping_ranges_and_close_single_runs_have_no_winner() {
+    let of = |first: &[f64], second: &[f64]| {
+        let mut matrix = sale("load.strategy", &[("a", first), ("b", second)]);
+        matrix.rows.iter_mut().for_each(|row| row.figures.retain(|name, _| name == "purchases_per_second"));
+        matrix
+    };
+    assert_says(&of(&[90.0, 100.0, 160.0], &[150.0, 200.0, 210.0]), "The runs cannot tell `b` and `a` apart", &[]);
+    assert_says(&of(&[100.0], &[115.0]), "The runs cannot tell", &["--runs 3"]);
+    assert_says(&of(&[0.0], &[0.0]), "The runs cannot tell", &[]);
+    assert_says(&of(&[100.0], &[150.0]), "Judging by a single run, `b` sold 50% more than `a`", &["--runs 3"]);
+    assert_says(&of(&[100.0], &[0.0]), "Judging by a single run, `a` sold more than `b`", &[]);
+    let mut tie = strategies();
+    tie.rows[8].figures.insert("purchases_per_second".to_owned(), 2_500.0);
+    assert_says(&tie, "`batched` and `sharded` sold the most", &["cannot tell them apart", "`sharded` had 50% higher purchase p99"]);
+}
+
+#[test]
+fn throughput_decides_nothing_where_the_rate_or_the_stock_sets_it() {
+    let mut matrix = strategies();
+    matrix.rows.iter_mut().for_each(|row| row.limited_by = Some(LimitKind::Nothing));
+    assert_says(&matrix, "`hold` had the lowest purchase p99: 10 ms, against 20 ms for `batched`", &["the rate that was asked for"]);
+    matrix.rows[0].lower_bounds.insert("purchase.response.p99".to_owned());
+    assert_says(&matrix, "The runs cannot tell", &["at least 10 ms"]);
+    // Buyers who give up keep pace with any rate.
+    matrix.rows[0].figures.insert("conflict_share".to_owned(), 0.9);
+    assert_says(&matrix, "`batched` sold the most", &["`batched` and `sharded` kept up"]);
+    matrix.rows[0].sold_out_share = 0.9;
+    assert_says(&matrix, "The runs have no figure", &["Up to 90% of the orders found their tickets sold out"]);
+}
+
+#[test]
+fn the_flaws_of_a_winner_are_part_of_the_answer() {
+    let mut matrix = strategies();
+    matrix.variants[1].is_unsafe = true;
+    matrix.rows.iter_mut().for_each(|row| row.figures.extend([("failed_share".to_owned(), 0.3)]));
+    assert_says(&matrix, "`batched` sold the most", &["with `batched`, 30% of the operations failed", "unsafe by design"]);
 }

@@ -1,0 +1,162 @@
+//! Which variant did best: the metric that decides, the sentence that says so, and what limits that statement.
+
+use itertools::Itertools as _;
+use ticketcd_base::settings::metric::{Metric, Statistic, Timed};
+
+use super::MatrixRow;
+use super::columns::{MEMORY, WRITE_OUTAGE, operations, response, speed};
+use super::ranking::{Ranking, Tested};
+use super::variants::{Variant, all_runs};
+use crate::deciding::result::RunVerdict;
+use crate::measuring::bottleneck::LimitKind;
+use crate::numbers::{counted, list, percent, precise_percent};
+use crate::rendering::summary::verdict_word;
+use crate::table::{BAD, DOUBTFUL, GOOD, Tone};
+
+/// If more orders than this found no tickets, the stock decided the sales. The fastest variant may even sell least, because it emptied
+/// the shop during the warm-up.
+const SOLD_OUT_SHARE: f64 = 0.1;
+
+/// A variant that left more of its operations unserved than this did not do what the load asked for.
+const UNSERVED_SHARE: f64 = 0.02;
+
+pub(super) struct Answer<'a> {
+    /// The first one is the headline.
+    pub(super) sentences: Vec<String>,
+    pub(super) tone: Tone,
+    /// What the headline rests on.
+    pub(super) ranking: Option<Ranking<'a>>,
+}
+
+pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested) -> Answer<'a> {
+    let ranked: Vec<&Variant> = variants.iter().filter(|variant| variant.is_ranked()).collect();
+    let (metrics, why) = criteria(variants, &ranked);
+    let rankings = rankings(&ranked, metrics, tested);
+    let mut sentences = Vec::new();
+    match ranked[..] {
+        [only] if variants.len() > 1 => sentences.push(format!("Only {} was measured and shown to be correct.", only.name())),
+        [] if variants.len() == 1 => sentences.push("Not every run was measured and shown to be correct.".to_owned()),
+        [] => sentences.push("No variant was measured and shown to be correct.".to_owned()),
+        _ if rankings.is_empty() => sentences.push("The runs have no figure by which the variants can be ranked.".to_owned()),
+        _ => {}
+    }
+    let has_excluded = variants.iter().any(|variant| variant.worst_run().is_some_and(|row| !row.is_correct()));
+    let scopes = [if has_excluded { " among the correct variants" } else { "" }, " among these"];
+    sentences.extend(rankings.iter().zip(scopes).map(|(ranking, among)| ranking.sentence(among)).chain(why));
+    let ranking = rankings.into_iter().next();
+    let winners = ranking.iter().filter(|ranking| !ranking.beaten.is_empty()).flat_map(|ranking| &ranking.leaders);
+    let mut doubts: Vec<String> = winners.clone().filter_map(|entry| unserved(entry.variant)).collect();
+    doubts.extend(verdicts(variants).into_iter().chain(disturbance(variants)).chain(shared_machine(variants)));
+    doubts.extend(ranking.as_ref().filter(|_| ranked.len() > 1).and_then(next_step));
+    let is_clear = doubts.is_empty() && (winners.count() == 1 || variants.len() == 1);
+    let tone = match all_runs(variants).any(|row| row.verdict.tone() == BAD) {
+        true => BAD,
+        false if is_clear => GOOD,
+        false => DOUBTFUL,
+    };
+    Answer { sentences: [sentences, doubts].concat(), tone, ranking }
+}
+
+/// The metrics that can decide, the most telling first, and why throughput is no measure of speed, if it is not.
+fn criteria(variants: &[Variant], ranked: &[&Variant]) -> (Vec<Metric>, Option<String>) {
+    let (speed, runs) = (speed(variants), || ranked.iter().flat_map(|variant| variant.measured()));
+    if speed == Metric::Capacity {
+        return (vec![speed], None);
+    }
+    let is_paced = |row: &MatrixRow| row.limited_by == Some(LimitKind::Nothing) && unserved_share(row) <= UNSERVED_SHARE;
+    let paced: Vec<String> = ranked.iter().filter(|variant| variant.measured().all(is_paced)).map(|variant| variant.name()).collect();
+    let sold_out = runs().map(|row| row.sold_out_share).fold(0.0, f64::max);
+    let main = operations(variants).first().copied();
+    let (speed, operation, why) = if sold_out > SOLD_OUT_SHARE {
+        let why = "of the orders found their tickets sold out, so the sales measure the stock. To compare speed, sell more tickets";
+        (None, Some(Timed::SoldPurchase), Some(format!("Up to {} {why} (dataset.stock).", percent(sold_out))))
+    } else if paced.is_empty() {
+        (Some(speed), main, None)
+    } else if paced.len() == ranked.len() {
+        (None, main, Some("The cluster kept up with the load, so the throughput only shows the rate that was asked for.".to_owned()))
+    } else {
+        (Some(speed), main, Some(format!("{} kept up with the load, and may be able to do more.", list(paced.iter(), "and"))))
+    };
+    // A fixed rate under faults is how outages are measured. Between strategies, they differ only by the luck of the elections.
+    let is_about_outages =
+        runs().any(|row| !row.faults.is_empty() && row.stall_caveat.is_none()) && runs().map(|row| &row.strategy).all_equal();
+    let latencies = operation.into_iter().flat_map(|operation| [Statistic::P99, Statistic::P50].map(|of| response(operation, of)));
+    (is_about_outages.then_some(WRITE_OUTAGE).into_iter().chain(speed).chain(latencies).collect(), why)
+}
+
+/// The ranking by the first metric, and if that ends in a tie, the first one that breaks it.
+fn rankings<'a>(ranked: &[&'a Variant<'a>], metrics: Vec<Metric>, tested: &Tested) -> Vec<Ranking<'a>> {
+    let mut metrics = metrics.into_iter();
+    let Some(first) = metrics.find_map(|metric| Ranking::of(ranked, metric, tested)) else { return Vec::new() };
+    let is_tied = |variant: &&Variant| first.leaders.iter().any(|entry| entry.variant.id == variant.id);
+    let tied: Vec<&Variant> = ranked.iter().copied().filter(is_tied).collect();
+    let mut others = metrics.chain([MEMORY]).filter_map(|metric| Ranking::of(&tied, metric, tested));
+    let Some(second) = others.find(|ranking| !ranking.beaten.is_empty()) else { return vec![first] };
+    // One of several metrics easily differs by chance, so it takes evidence to become the headline.
+    let is_confirmed = second.runs >= second.runs_needed || tested.iter().any(|(metric, _)| *metric == second.metric);
+    if first.beaten.is_empty() && is_confirmed && second.metric != MEMORY { vec![second, first] } else { vec![first, second] }
+}
+
+fn next_step(Ranking { runs, runs_needed, leaders, .. }: &Ranking) -> Option<String> {
+    if runs < runs_needed {
+        return Some(format!("So few runs can differ by chance. To be surer, repeat each variant with `--runs {runs_needed}`."));
+    }
+    (leaders.len() > 1).then(|| "A tie doesn't show that the variants are equal. Longer runs vary less, and may separate them.".to_owned())
+}
+
+fn unserved_share(row: &MatrixRow) -> f64 {
+    [Metric::FailedShare, Metric::ShedShare, Metric::ConflictShare].into_iter().filter_map(|share| row.figure(share)).sum()
+}
+
+/// Turning clients away is a cheap way to look fast.
+fn unserved(winner: &Variant) -> Option<String> {
+    let shares = [
+        (Metric::FailedShare, "operations failed"),
+        (Metric::ShedShare, "operations were shed"),
+        (Metric::ConflictShare, "orders gave up"),
+    ];
+    let large = shares
+        .into_iter()
+        .filter_map(|(metric, what)| Some((winner.median(metric)?.value, what)))
+        .filter(|(share, _)| *share > UNSERVED_SHARE);
+    let parts = list(large.map(|(share, what)| format!("{} of the {what}", precise_percent(share))), "and");
+    (!parts.is_empty()).then(|| format!("Even with {}, {parts}.", winner.name()))
+}
+
+/// A sentence for each way in which variants fell short of a plain pass.
+fn verdicts(variants: &[Variant]) -> Vec<String> {
+    let excluded = if variants.len() > 1 { ", and cannot win" } else { "" };
+    let flaw = |variant: &Variant| {
+        let row = variant.worst_run()?;
+        Some(match row.verdict {
+            RunVerdict::Pass if row.is_correct() => return None,
+            RunVerdict::ObjectiveMissed if row.is_correct() => "missed an objective".to_owned(),
+            RunVerdict::Pass | RunVerdict::ObjectiveMissed => format!("had a waived violation{excluded}"),
+            RunVerdict::Violation => format!("had a violation{excluded}"),
+            verdict => format!("had a run with the verdict \"{}\"{excluded}", verdict_word(verdict)),
+        })
+    };
+    let names = |what: &String| list(variants.iter().filter(|variant| flaw(variant).as_ref() == Some(what)).map(Variant::name), "and");
+    variants.iter().filter_map(flaw).unique().map(|what| format!("{} {what}.", names(&what))).collect()
+}
+
+fn disturbance(variants: &[Variant]) -> Option<String> {
+    let shares = all_runs(variants).filter_map(|row| row.disturbed_share);
+    let (disturbed, all) = (shares.clone().count(), counted(all_runs(variants).count() as u64, "run"));
+    let most = percent(shares.reduce(f64::max)?);
+    Some(format!(
+        "Other programs disturbed {disturbed} of {all} and took up to {most} of the CPU time. For reliable figures, use an idle machine."
+    ))
+}
+
+fn shared_machine(variants: &[Variant]) -> Option<String> {
+    let local = || all_runs(variants).filter(|row| row.local_members > 0 && row.processors > 0);
+    let largest = local().max_by_key(|row| row.local_members)?;
+    let is_crowded = largest.local_members >= largest.processors && local().any(|row| row.limited_by == Some(LimitKind::ServerCpu));
+    let effect = match local().map(|row| row.local_members).all_equal() {
+        true => is_crowded.then_some("the figures")?,
+        false => "the cost of more members",
+    };
+    let (members, cpus) = (counted(largest.local_members, "member"), counted(largest.processors, "CPU"));
+    Some(format!("{members} shared {cpus} with the load, so {effect} may be very different on separate machines."))
+}

@@ -1,0 +1,91 @@
+//! The metrics that matter for a choice between variants, and what people call them.
+
+use std::cmp::Reverse;
+
+use itertools::Itertools as _;
+use ticketcd_base::settings::metric::{Access, Clock, DiskWrite, Metric, Resource, Statistic, Timed};
+use ticketcd_history::annotation::Purpose;
+
+use super::variants::{Variant, all_runs};
+use crate::measuring::latency::is_load;
+use crate::rendering::operation_table::operation_title;
+
+/// The most kinds of operation whose latency is shown. `matrix.json` has all of them.
+const OPERATIONS_MAX: usize = 4;
+
+pub(super) const FSYNC: Metric = Metric::Members(Resource::Disk(DiskWrite::Fsync, Statistic::P99));
+pub(super) const MEMORY: Metric = Metric::Members(Resource::Memory);
+pub(super) const WRITE_OUTAGE: Metric = Metric::Outage(Access::Write);
+
+pub(crate) fn title(metric: Metric) -> String {
+    let name = metric.to_string();
+    let title = match metric {
+        Metric::Latency { operation, .. } => &format!("{} {}", operation_title(operation), name.rsplit('.').next().unwrap_or_default()),
+        Metric::Capacity => "capacity",
+        Metric::OperationsPerSecond => "throughput",
+        Metric::PurchasesPerSecond => "orders sold",
+        Metric::FailedShare => "errors",
+        Metric::ShedShare => "shed",
+        Metric::ConflictShare => "gave up",
+        Metric::AttemptsPerSuccess => "attempts",
+        Metric::FailedRequests => "failed requests",
+        WRITE_OUTAGE => "write outage",
+        Metric::Outage(Access::Read) => "read outage",
+        Metric::LeaderOutage => "without leader",
+        Metric::LeaderChanges => "leader changes",
+        Metric::LeaseLateness => "lease lateness",
+        FSYNC => "fsync p99",
+        MEMORY => "memory",
+        Metric::Members(Resource::Database) => "database",
+        Metric::Members(Resource::Processor) => "CPU",
+        _ => &name,
+    };
+    title.to_owned()
+}
+
+pub(super) fn response(operation: Timed, statistic: Statistic) -> Metric {
+    Metric::Latency { operation, clock: Clock::Response, statistic }
+}
+
+/// The metric that says how much these variants got done.
+pub(super) fn speed(variants: &[Variant]) -> Metric {
+    let is_common = |metric: &Metric| variants.iter().flat_map(Variant::measured).all(|row| row.figure(*metric).is_some());
+    // A search may have found no rate for some of them.
+    let capacity = all_runs(variants).find_map(|row| row.figure(Metric::Capacity)).map(|_| Metric::Capacity);
+    capacity.or(Some(Metric::PurchasesPerSecond).filter(is_common)).unwrap_or(Metric::OperationsPerSecond)
+}
+
+/// The operations of the load: purchases, and then the most frequent.
+pub(super) fn operations(variants: &[Variant]) -> Vec<Timed> {
+    let timed = |operation: &Timed| all_runs(variants).filter_map(|row| row.timed.get(&operation.name())).max().copied();
+    let load = Metric::OPERATIONS.into_iter().filter(|operation| is_load(*operation) && timed(operation).is_some());
+    load.sorted_by_key(|operation| (*operation != Timed::All(Purpose::Purchase), Reverse(timed(operation)))).take(OPERATIONS_MAX).collect()
+}
+
+/// The metrics of the main table, and those for a closer look.
+pub(super) fn metrics(variants: &[Variant]) -> [Vec<Metric>; 2] {
+    let values = |metric: Metric| all_runs(variants).filter_map(move |row| row.figure(metric));
+    let above = |metric: Metric, usual: f64| values(metric).any(|value| value > usual).then_some(metric);
+    let (mut main, mut more) = (vec![speed(variants)], Vec::new());
+    // A search goes through one rate after the other, so the figures of its whole load say nothing.
+    if main != [Metric::Capacity] {
+        let operations = operations(variants);
+        main.extend(operations.first().map(|operation| response(*operation, Statistic::P99)));
+        main.extend([Metric::FailedShare, Metric::ShedShare, Metric::ConflictShare].into_iter().filter_map(|share| above(share, 0.0)));
+        main.extend(above(Metric::AttemptsPerSuccess, 1.0));
+        more.extend((operations.len() > 1).then_some(Metric::OperationsPerSecond));
+        more.extend(operations.iter().flat_map(|operation| [Statistic::P50, Statistic::P99].map(|of| response(*operation, of))));
+        let housekeeping = Metric::OPERATIONS.into_iter().filter(|operation| operation.is_housekeeping());
+        more.extend(housekeeping.map(|operation| response(operation, Statistic::Max)));
+        more.push(Metric::Latency { operation: Timed::Delivery(None), clock: Clock::Service, statistic: Statistic::P99 });
+    }
+    if all_runs(variants).any(|row| !row.faults.is_empty()) {
+        main.push(WRITE_OUTAGE);
+        more.extend([Metric::LeaderOutage, Metric::LeaderChanges]);
+    } else {
+        main.extend(above(Metric::LeaderChanges, 0.0));
+    }
+    more.extend([Metric::LeaseLateness, FSYNC, MEMORY, Metric::Members(Resource::Database)]);
+    more.retain(|metric| !main.contains(metric));
+    [main, more].map(|metrics| metrics.into_iter().filter(|metric| values(*metric).next().is_some()).collect())
+}
