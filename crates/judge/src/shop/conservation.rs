@@ -10,7 +10,7 @@
 
 use itertools::Itertools;
 
-use super::stock::steps::{change_table, conflict_table, counter_table};
+use super::stock::steps::{change_table, conflict_table, correction, counter_table};
 use super::stock::{Balance, Case, EventStock, StockBook, StockCheck, StockRule, TicketStock};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::CheckInfo;
@@ -42,6 +42,7 @@ pub struct Balanced;
 impl StockRule for Balanced {
     const CHECK: &'static CheckInfo = &CHECK;
     const AFTER_GAPS: bool = false;
+    const SHOWS_CONFLICTS: bool = true;
 
     fn anomalies(case: &Case<'_>) -> Vec<(&'static AnomalyKind, Anomaly)> {
         case.changed_tickets().filter_map(|ticket| judge_ticket(case, ticket)).chain(judge_event(case)).collect()
@@ -72,7 +73,7 @@ fn judge_ticket(case: &Case<'_>, ticket: &TicketStock) -> Option<(&'static Anoma
     } else {
         format!("{name} has {unsold} and {sold} sold: {accounted} instead of {total}{was}")
     };
-    let conflict = ticket.conflict.as_ref().filter(|conflict| conflict.by.revision == ticket.revision);
+    let conflict = ticket.last_conflict();
     // Some of the missing tickets are accounted for again, as when a sale is recorded late. Their loss has been reported already.
     if before < now && now < 0 && conflict.is_none_or(|conflict| conflict.erased.is_none()) {
         return None;
@@ -93,7 +94,7 @@ fn judge_ticket(case: &Case<'_>, ticket: &TicketStock) -> Option<(&'static Anoma
                 "Tickets appeared that did not exist before."
             };
             let right = ticket.available().unwrap_or(0).saturating_sub(now.saturating_sub(before));
-            change_table(ticket, case.revision.at, caption, format!("should be {right}"))
+            change_table(ticket, case.revision.at, caption, correction(right))
         },
         conflict_table,
     ));

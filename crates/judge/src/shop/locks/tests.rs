@@ -87,6 +87,25 @@ fn without_a_fence_the_late_write_is_counted_and_mentioned_but_not_rejected() {
     let judgement = judge.finish(None);
     let conservation = judgement.findings.iter().find(|finding| finding.name == "conservation").unwrap();
     assert_eq!(conservation.anomalies[0].kind, "lost_update");
+    let rows = &conservation.anomalies[0].first.table.as_ref().unwrap().rows;
+    let steps: Vec<_> = rows.iter().map(|row| format!("{} {}", row.actor, row.action.split(' ').next().unwrap())).collect();
+    assert_eq!(steps, ["1 gets", "1 reads", "1 loses", "2 gets", "2 reads", "2 buys", "1 buys"]);
+    assert!(rows.iter().filter_map(|row| row.at_seconds).is_sorted(), "{rows:#?}");
+}
+
+#[test]
+fn a_lock_that_was_released_too_early_is_not_said_to_have_expired() {
+    let mut shop = shop("lock");
+    let lock = shop.lock(1, "e1", 10);
+    let basket = shop.read(1, "ann", "e1", &[("pink", 1)]).unwrap();
+    shop.unlock(1, &lock);
+    buy_locked(&mut shop, 2, "bob", false);
+    shop.commit(basket, false, RequestOutcome::Responded);
+    let record = shop.finish();
+    let mut judge = Judge::new(&record.info, standard_checks(&record.info));
+    record.events.iter().for_each(|event| judge.observe(event));
+    let conservation = judge.finish(None).findings.into_iter().find(|finding| finding.name == "conservation").unwrap();
+    assert!(conservation.anomalies[0].first.table.as_ref().unwrap().caption.starts_with("Two buyers read the same stock"));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Two orders that were computed from the same stock: the smallest set of orders that explains a lost update.
 
-use ticketcd_history::{Blob, Nanos, OrderId, Revision};
+use ticketcd_history::{Blob, Nanos, OrderId, OrderKey, Revision};
 
 /// The effect of an order on the stock of a ticket in one revision.
 #[derive(Clone)]
@@ -22,6 +22,7 @@ pub(in crate::shop) struct Sale {
 }
 
 /// A sale that wrote a stock other than what was left less what it took.
+#[derive(Clone)]
 pub(in crate::shop) struct Conflict {
     /// The sale that it overwrote: before that one, the stock was what this one was computed from. None if the stock never
     /// was, or that is forgotten.
@@ -71,7 +72,11 @@ impl Sale {
     }
 
     fn buyer_number(&self) -> Option<u32> {
-        self.order.to_text().parse::<OrderId>().ok().map(|id| id.key.buyer)
+        self.order_key().map(|key| key.buyer)
+    }
+
+    pub(super) fn order_key(&self) -> Option<OrderKey> {
+        self.order.to_text().parse::<OrderId>().ok().map(|id| id.key)
     }
 
     fn name_in_words(&self) -> String {
@@ -84,13 +89,14 @@ impl Conflict {
     pub(super) fn in_words(&self) -> String {
         let Self { erased, by, really, .. } = self;
         let (left, seen, right) = (by.left, by.computed_from(), really.saturating_sub(by.taken()));
+        let right = if right < 0 { "been refused".to_owned() } else { format!("written {right}") };
         let place = by.shard.map_or_else(String::new, |number| format!(" in shard {number}"));
         let later = by.name_in_words();
         let (verb, quantity) = by.effect();
         let wrote = format!("{verb} {quantity} and wrote {left} left");
         let were = if *really == 1 { "was" } else { "were" };
         let Some(erased) = erased else {
-            return format!("Order {later} {wrote}{place}, although {really} {were} left before it: it should have written {right}.");
+            return format!("Order {later} {wrote}{place}, although {really} {were} left before it: it should have {right}.");
         };
         let (verb, quantity) = erased.effect();
         let earlier = erased.name_in_words();
@@ -101,6 +107,6 @@ impl Conflict {
         };
         // Without this, the reader sees the stock rise for no reason.
         let risen = if *really > seen { " Other writes had raised the stock in the meantime." } else { "" };
-        format!("{both}.{risen} By then {really} {were} left, so it should have written {right}: the later write erased the earlier one.")
+        format!("{both}.{risen} By then {really} {were} left, so it should have {right}: the later write erased the earlier one.")
     }
 }

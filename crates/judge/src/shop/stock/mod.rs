@@ -5,6 +5,7 @@
 
 mod conflict;
 mod curves;
+mod expired_lock;
 #[cfg(test)]
 mod layout_tests;
 pub(super) mod steps;
@@ -19,6 +20,7 @@ use rustc_hash::FxHashMap;
 
 pub(super) use self::conflict::Conflict;
 use self::curves::SaleCurves;
+use self::expired_lock::{ExpiredLock, LockTrail};
 pub(super) use self::ticket::{Balance, TicketStock};
 use super::{Demand, NO_SINGLE_LOG, anomaly, find_or_add};
 use crate::core::anomalies::{Anomalies, evidence};
@@ -38,6 +40,8 @@ pub trait StockRule: Send {
     const AFTER_GAPS: bool;
     /// Whether the book keeps the sales over time.
     const KEEPS_CURVES: bool = false;
+    /// Whether its anomalies have the tables of conflicts, which need the history of the locks.
+    const SHOWS_CONFLICTS: bool = false;
 
     fn anomalies(case: &Case<'_>) -> Vec<(&'static AnomalyKind, Anomaly)>;
 
@@ -94,6 +98,7 @@ impl Case<'_> {
 pub struct StockCheck<Rule> {
     keys: Keyspace,
     book: StockBook,
+    locks: LockTrail,
     anomalies: Anomalies,
     rule: PhantomData<Rule>,
 }
@@ -101,7 +106,29 @@ pub struct StockCheck<Rule> {
 impl<Rule: StockRule> StockCheck<Rule> {
     pub fn new(info: &RunInfo) -> Self {
         let book = StockBook { run_tag: info.run_tag.as_str().into(), is_of_program: info.program.is_some(), ..StockBook::default() };
-        Self { keys: Keyspace::new(info.prefix.as_str()), book, anomalies: Anomalies::default(), rule: PhantomData }
+        Self {
+            keys: Keyspace::new(info.prefix.as_str()),
+            book,
+            locks: LockTrail::default(),
+            anomalies: Anomalies::default(),
+            rule: PhantomData,
+        }
+    }
+
+    /// Adds a lock's steps to the table of its conflict.
+    fn show(&mut self, lock: &ExpiredLock) {
+        let plain = Some(steps::conflict_table(&lock.conflict));
+        for (_, anomaly) in self.anomalies.shown_mut().filter(|(_, anomaly)| anomaly.table == plain) {
+            anomaly.table = Some(steps::expired_lock_table(lock));
+        }
+    }
+
+    fn follow_locks(&mut self, revision: &SequencedRevision<'_>) {
+        self.locks.revision(revision);
+        let tickets = self.book.touched.iter().flat_map(|touched| &self.book.events[*touched].tickets);
+        let conflicts = tickets.filter(|ticket| ticket.revision == revision.revision).filter_map(TicketStock::last_conflict);
+        let expired = conflicts.filter_map(|conflict| self.locks.conflict(conflict)).collect_vec();
+        expired.iter().for_each(|lock| self.show(lock));
     }
 }
 
@@ -112,6 +139,7 @@ impl<Rule: StockRule> Check for StockCheck<Rule> {
 
     fn observes(&self, kind: ObservationKind) -> bool {
         matches!(kind, ObservationKind::Annotation | ObservationKind::Event | ObservationKind::Revision)
+            || (Rule::SHOWS_CONFLICTS && kind == ObservationKind::Call)
     }
 
     fn observe(&mut self, observation: &Observation<'_>) {
@@ -127,7 +155,11 @@ impl<Rule: StockRule> Check for StockCheck<Rule> {
                         self.anomalies.add(kind, revision.at, anomaly);
                     }
                 }
+                if Rule::SHOWS_CONFLICTS {
+                    self.follow_locks(revision);
+                }
             }
+            Observation::Call(invoke, Some(returned)) => self.locks.call(invoke, returned).iter().for_each(|lock| self.show(lock)),
             _ => {}
         }
     }

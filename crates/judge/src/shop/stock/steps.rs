@@ -1,6 +1,7 @@
 //! Tables that show step by step how the stock of a ticket type became wrong.
 
 use super::conflict::{Conflict, Sale};
+use super::expired_lock::ExpiredLock;
 use super::ticket::TicketStock;
 use crate::core::anomaly_table::{AnomalyRow, AnomalyTable};
 use ticketcd_history::{Nanos, seconds};
@@ -36,13 +37,39 @@ pub(in crate::shop) fn conflict_table(conflict: &Conflict) -> AnomalyTable {
             "A buyer wrote a stock that does not match what was left in etcd."
         }
     };
-    let remark = match really.saturating_sub(by.taken()) {
-        left @ 0.. => format!("should be {left}"),
-        _ => "should have been refused".to_owned(),
-    };
+    let remark = correction(really.saturating_sub(by.taken()));
     rows.push(AnomalyRow { remark, ..writes(by) });
     let state_heading = by.shard.map_or_else(|| "stock in etcd".to_owned(), |number| format!("stock in shard {number}"));
     table(caption, state_heading, rows)
+}
+
+/// The table of a conflict, with the grants and the expiry of the lock that should have prevented it.
+pub(super) fn expired_lock_table(lock: &ExpiredLock) -> AnomalyTable {
+    let mut table = conflict_table(&lock.conflict);
+    // Both buyers read the same stock, so the table begins with their reads.
+    let [next, stalled, writes @ ..] = table.rows.as_slice() else { return table };
+    let step = |at, actor: &str, action: String| AnomalyRow {
+        at_seconds: Some(seconds(at)),
+        actor: actor.to_owned(),
+        action,
+        ..AnomalyRow::default()
+    };
+    let reads = [
+        step(lock.granted, &stalled.actor, "gets the lock".to_owned()),
+        stalled.clone(),
+        step(lock.expired, &stalled.actor, "loses the lock: its lease expires".to_owned()),
+        step(lock.granted_again, &next.actor, "gets the lock".to_owned()),
+        next.clone(),
+    ];
+    table.rows = [&reads, writes].concat();
+    table.caption =
+        "A buyer's lock expired before it wrote. Another buyer got the lock, and the late write overwrote that buyer's sale.".to_owned();
+    table
+}
+
+/// The remark on a write that should have left this stock.
+pub(in crate::shop) fn correction(left: i64) -> String {
+    if left < 0 { "should have been refused".to_owned() } else { format!("should be {left}") }
 }
 
 /// What the last revision, which was delivered `at`, did to a ticket type. The `remark` says what is wrong with the result.

@@ -235,6 +235,11 @@ impl TicketStock {
         Some(self.available()?.saturating_add(self.held).saturating_add(self.sold()))
     }
 
+    /// The conflict of the last revision, if it had one.
+    pub(in crate::shop) fn last_conflict(&self) -> Option<&Conflict> {
+        self.conflict.as_ref().filter(|conflict| conflict.by.revision == self.revision)
+    }
+
     /// The sales of the last revision.
     pub(in crate::shop) fn last_sales(&self) -> impl Iterator<Item = &Sale> {
         self.sales.iter().filter(|sale| sale.revision == self.revision)
