@@ -6,11 +6,13 @@ use std::fmt;
 use itertools::Itertools;
 use ticketcd_base::printable::shell;
 use ticketcd_base::settings::problem::Problem;
+use ticketcd_base::terminal::announce_once;
 use toml::de::DeTable;
 use toml::{Table, Value};
 
 use super::deserializer::deserialize;
 use super::time_scale::sets_time;
+use super::types::Strategy;
 use super::validate::validate;
 use super::{Scenario, ScenarioError, Source, describe_problem};
 
@@ -190,8 +192,9 @@ fn empty() -> Value {
     Value::Table(Table::new())
 }
 
-/// Makes the strategy with this name the scenario's own, with its settings from `load.alternatives`, and keeps the settings of
-/// the strategy that it replaces there. None when that is not possible: `load` may be no table.
+/// Makes the strategy with this name the scenario's own, with its settings from `load.alternatives`, or else with those that it shares
+/// with the strategy that it replaces. That strategy's settings move to `load.alternatives`.
+/// None when that is not possible: `load` may be no table.
 fn choose_strategy(document: &mut Value, name: &str) -> Option<()> {
     let load = document.as_table_mut()?.entry("load").or_insert_with(empty).as_table_mut()?;
     let own = load.get("strategy").and_then(|strategy| strategy.as_table()?.clone().into_iter().next());
@@ -199,7 +202,7 @@ fn choose_strategy(document: &mut Value, name: &str) -> Option<()> {
         return Some(());
     }
     let alternatives = load.entry("alternatives").or_insert_with(empty).as_table_mut()?;
-    let chosen = alternatives.remove(name);
+    let chosen = alternatives.remove(name).or_else(|| shared_settings(own.as_ref()?, name));
     alternatives.extend(own);
     let strategy = match chosen {
         Some(settings) => Value::Table(Table::from_iter([(name.to_owned(), settings)])),
@@ -207,6 +210,28 @@ fn choose_strategy(document: &mut Value, name: &str) -> Option<()> {
     };
     load.insert("strategy".to_owned(), strategy);
     Some(())
+}
+
+/// The settings of a strategy that the one called `name` takes over, if there are any.
+fn shared_settings((own, settings): &(String, Value), name: &str) -> Option<Value> {
+    let shared = serde_json::from_value::<Strategy>(serde_json::json!({ own: settings })).ok()?.settings_shared_with(name);
+    let kept: Table = settings.as_table()?.clone().into_iter().filter(|(key, _)| shared.contains_key(key)).collect();
+    (!kept.is_empty()).then(|| kept.into())
+}
+
+/// Says which settings were lost with the strategies that the overrides replaced, because the run is then another experiment.
+fn announce_dropped_settings(in_file: &str, scenario: &Scenario, overrides: &[Override]) {
+    let is_set = |path: String| overrides.iter().any(|change| change.path.starts_with(&path));
+    let was_chosen = |former: &Strategy| former.name() == in_file || is_set(format!("load.strategy.{}", former.name()));
+    let (name, settings) = (scenario.load.strategy.name(), scenario.load.strategy.settings());
+    for former in scenario.load.alternatives.strategies().into_iter().filter(was_chosen) {
+        let mut dropped = former.changed_settings();
+        dropped.retain(|key, value| settings.get(key) != Some(value) && !is_set(format!("load.strategy.{name}.{key}")));
+        if !dropped.is_empty() {
+            let keys = dropped.keys().join(", ");
+            announce_once(&format!("note: `{name}` does not take over these settings of `{}`: {keys}", former.name()));
+        }
+    }
 }
 
 /// The value as TOML, or else as a string: spans and rates then need no quotes within those of the shell.
@@ -221,16 +246,16 @@ fn value_of(text: &str) -> Value {
 pub(super) fn load(source: &Source, overrides: &[Override], adjust: impl FnOnce(&mut Scenario)) -> Result<Scenario, ScenarioError> {
     // A mistake in the file itself is shown there.
     let original = source.scenario()?;
+    let strategy_in_file = original.load.strategy.name();
     let mut scenario = if overrides.is_empty() { original } else { overridden(source, overrides)? };
     // A time that the user has typed means just that, and the scenario's other times must stay in proportion to it.
     if cause(overrides, "time_scale").is_none() && overrides.iter().any(Override::sets_time) {
         scenario.time_scale = None;
     }
     adjust(&mut scenario);
-    match validate(&scenario) {
-        Ok(()) => Ok(scenario),
-        Err(problem) => Err(explain(problem, &scenario, source, overrides)),
-    }
+    validate(&scenario).map_err(|problem| explain(problem, &scenario, source, overrides))?;
+    announce_dropped_settings(strategy_in_file, &scenario, overrides);
+    Ok(scenario)
 }
 
 /// Turns a problem into an error that points at its cause, which is either a flag or a line of the file.

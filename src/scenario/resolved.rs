@@ -10,7 +10,7 @@ impl Scenario {
     /// included. A key without a value is named in a comment. Reading it gives the same run.
     pub fn to_resolved_toml(&self) -> String {
         let mut filled = self.clone();
-        filled.load.alternatives = self.load.alternatives.with_defaults_beside(&self.load.strategy);
+        filled.load.alternatives = self.load.alternatives.filled_from(&self.load.strategy);
         content(&filled.to_table(), "", "", &sections())
     }
 

@@ -295,6 +295,18 @@ fn another_strategy_takes_its_settings_from_the_alternatives() {
 }
 
 #[test]
+fn the_fixed_lessons_differ_from_the_broken_ones_only_in_the_strategy() {
+    for (broken, fixed) in [("lesson-oversell", "lesson-guard"), ("lesson-lock", "lesson-fence")] {
+        let fixed = super::load(fixed, &[]).unwrap();
+        let resolved = parse("resolved", &super::load(broken, &[]).unwrap().to_resolved_toml()).unwrap();
+        assert!(resolved.load.alternatives.strategies().contains(&fixed.load.strategy));
+        let mut switched = super::load(broken, &[format!("load.strategy={}", fixed.load.strategy.name())]).unwrap();
+        switched.load.alternatives = fixed.load.alternatives.clone();
+        assert_eq!((switched.cluster, switched.dataset, switched.load), (fixed.cluster, fixed.dataset, fixed.load));
+    }
+}
+
+#[test]
 fn a_transaction_may_have_as_many_operations_as_the_members_accept() {
     let error = with("load.strategy.batched.max_txn_ops = 500").unwrap_err().to_string();
     for part in ["--> mine.toml:2:", "500 is more than the 128 operations", "\"--max-txn-ops=500\" to cluster.flags"] {

@@ -1,8 +1,64 @@
 //! `ticketcd lesson`, as a class sees it.
 
+use std::path::Path;
+
 use itertools::Itertools as _;
 
 use crate::support::{Prerequisite, require, ticketcd};
+
+/// Follows the "Try …" of a failed run. The new run must pass, with the same scenario except for the text `before`, which becomes `after`.
+fn follow_advice(failed: &Path, before: &str, after: &str) -> String {
+    let summary = ticketcd(&["check"]).arg(failed).run().expect_code(1).unwrapped();
+    let advice = summary.split_once(" Try ").and_then(|(_, rest)| rest.split_once(". ")).unwrap_or_else(|| panic!("{summary}")).0;
+    let fixed = tempfile::tempdir().unwrap();
+    let command = ticketcd(&["run", "--seed", "1", "--out"]).arg(fixed.path()).arg(failed.join("scenario.toml"));
+    let output = command.args(&advice.split(' ').collect_vec()).run().expect_code(0).unwrapped();
+    assert!(!output.contains("does not take over"), "{output}");
+    let [first, mut second] =
+        [failed, fixed.path()].map(|run| ticketcd::scenario::load(run.join("scenario.toml").to_str().unwrap(), &[]).unwrap());
+    let [old, new] =
+        [&first, &second].map(|scenario| format!("{} {:?}", scenario.load.strategy.name(), scenario.load.strategy.changed_settings()));
+    assert_eq!(old.replace(before, after), new);
+    (second.load.strategy, second.load.alternatives) = (first.load.strategy.clone(), first.load.alternatives.clone());
+    assert_eq!(first, second);
+    output
+}
+
+#[test]
+fn the_lock_expires_and_oversells_and_the_fence_withstands_the_same_stall() {
+    let directory = tempfile::tempdir().unwrap();
+    let output = ticketcd(&["lesson", "lock", "--no-wait", "--out"]).arg(directory.path()).run();
+    let mut rest = output.expect_code(0).stdout.as_str();
+    for part in ["tickets were sold, but only 10 exist", "gets the lock", "its lease expires", "gets the lock", "should have been refused"]
+    {
+        rest = rest.split_once(part).unwrap_or_else(|| panic!("no {part:?} in its place: {output}")).1;
+    }
+    let fenced = follow_advice(directory.path(), "lock", "fenced-lock");
+    assert!(fenced.contains("10 of 10 sold") && fenced.contains("gave up"), "{fenced}");
+}
+
+#[test]
+fn the_advice_on_blind_retries_and_on_split_transactions_works() {
+    for (scenario, settings, before, after) in [
+        ("lesson-retry", &[][..], "blind", "same-guard"),
+        (
+            "lesson-oversell",
+            &["load.strategy=two-step", "load.buyers=4", "load.duration=1s", "load.operations_min=20"],
+            "two-step",
+            "optimistic",
+        ),
+    ] {
+        let directory = tempfile::tempdir().unwrap();
+        ticketcd(&["run", scenario, "--set", "cluster.members=1", "--out"]).arg(directory.path()).set(settings).run().expect_code(1);
+        follow_advice(directory.path(), before, after);
+    }
+}
+
+#[test]
+fn a_setting_that_the_new_strategy_lacks_is_reported() {
+    let output = ticketcd(&["run", "lesson-lock", "--strategy", "hold", "--dry-run"]).run();
+    output.expect_code(0).expect_unwrapped("`hold` does not take over these settings of `lock`:").expect_stderr("stall");
+}
 
 #[test]
 fn a_lesson_asks_runs_and_explains() {
@@ -16,6 +72,7 @@ fn a_lesson_asks_runs_and_explains() {
     assert!(order.map(place).is_sorted(), "{output}");
     // Both buyers of the violation are drawn.
     assert!(output.stdout.lines().filter(|line| line.trim_start().starts_with("buyer ") && line.contains('W')).count() >= 2, "{output}");
+    follow_advice(out.as_ref(), "naive", "optimistic");
 }
 
 #[test]

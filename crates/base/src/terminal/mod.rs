@@ -5,8 +5,10 @@
 mod screen;
 mod table;
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::io::Write;
+use std::sync::Mutex;
 
 pub use screen::{BAD, COLUMNS, GOOD, Screen, TITLE, WARNING, is_coloured};
 pub use table::Table;
@@ -21,4 +23,12 @@ pub fn note(line: impl Display) {
 /// Prints a message on standard error, wrapped to the terminal. It may quote text from outside.
 pub fn announce(text: &str) {
     note(Screen::of_stderr().message(&crate::printable::text(text)));
+}
+
+/// The same, unless this process has announced the text before. A series of runs would otherwise repeat it for each run.
+pub fn announce_once(text: &str) {
+    static ANNOUNCED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    if ANNOUNCED.lock().is_ok_and(|mut announced| announced.insert(text.to_owned())) {
+        announce(text);
+    }
 }

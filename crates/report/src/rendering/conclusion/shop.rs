@@ -200,7 +200,7 @@ impl Mistake {
         let is_own_code = result.kind() == RunKind::Program || result.strategy == "command";
         let trial = match safe_strategy {
             safe if is_own_code || safe == result.strategy => None,
-            "" => Some("Try the strategy's setting retry = \"same-guard\".".to_owned()),
+            "" => (result.strategy == "optimistic").then(|| "Try --set load.strategy.optimistic.retry=same-guard.".to_owned()),
             safe => Some(format!("Try --strategy {safe}.")),
         };
         std::iter::once(fix.to_owned()).chain(trial)

@@ -55,6 +55,9 @@ pub struct OptimisticSettings {
     /// Maximum backoff after the first conflict. It doubles with each further conflict, up to 100 times this value unless etcd is
     /// overloaded.
     pub back_off: Span,
+    /// Pause before each write, which stands for the work that a shop does after it has read the stock.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pause: Option<Span>,
     /// What to do when a purchase gets no response.
     pub retry: Retry,
     /// Consistency of the stock reads.
@@ -63,12 +66,13 @@ pub struct OptimisticSettings {
 
 impl Default for OptimisticSettings {
     fn default() -> Self {
-        Self { attempts: ATTEMPTS, back_off: BACK_OFF, retry: Retry::Never, read: ReadMode::Linearizable }
+        Self { attempts: ATTEMPTS, back_off: BACK_OFF, pause: None, retry: Retry::Never, read: ReadMode::Linearizable }
     }
 }
 
 impl StrategySettings for OptimisticSettings {
     fn check(&self, scope: &StrategyScope<'_>) -> Checked {
+        scope.pause("pause", self.pause.unwrap_or_default())?;
         scope.retries(self.attempts, self.back_off)
     }
 
@@ -96,7 +100,7 @@ impl StrategySettings for OptimisticSettings {
     }
 
     fn generate(generator: &mut StrategyGenerator<'_>) -> Option<Self> {
-        Some(Self { attempts: generator.attempts, back_off: generator.back_off, retry: generator.retry, read: generator.read })
+        Some(Self { attempts: generator.attempts, back_off: generator.back_off, pause: None, retry: generator.retry, read: generator.read })
     }
 }
 
@@ -110,6 +114,9 @@ impl ActiveStrategy for OptimisticSettings {
             let buying = async {
                 loop {
                     let write = checkout.decide(retries, |stock| decide(shop, stock, order, None)).await?;
+                    if let Some(Span(pause)) = self.pause.filter(|pause| !pause.0.is_zero()) {
+                        tokio::time::sleep(pause).await;
+                    }
                     let copy = (self.retry == Retry::SameCompare).then(|| write.txn.clone());
                     let mut responded = checkout.send(write.txn).await;
                     if let Some(copy) = copy.filter(|_| responded == Err(OrderOutcome::Unknown)) {

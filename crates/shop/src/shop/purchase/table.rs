@@ -4,6 +4,7 @@ use std::ops::Deref;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
 
 use super::strategy::{StrategyGenerator, StrategySettings};
 
@@ -81,11 +82,11 @@ macro_rules! strategies {
                 strategies.into_iter().flatten().collect()
             }
 
-            /// The same, with default settings for every strategy that has none here and is not `own`.
+            /// The same, with the settings that every other strategy would take over from `own` if it has none here.
             #[must_use]
-            pub fn with_defaults_beside(&self, own: &Strategy) -> Self {
+            pub fn filled_from(&self, own: &Strategy) -> Self {
                 Self {
-                    $($module: self.$module.clone().or_else(|| if own.name() == $name { None } else { defaults() }),)*
+                    $($module: self.$module.clone().or_else(|| if own.name() == $name { None } else { serde_json::from_value(own.settings_shared_with($name).into()).ok() }),)*
                 }
             }
         }
@@ -114,6 +115,23 @@ impl Strategy {
     /// The names of the strategies with default settings: all that a scenario can name without settings.
     pub fn names_with_defaults() -> Vec<&'static str> {
         Self::NAMES.iter().copied().filter(|name| Self::with_defaults(name).is_some()).collect()
+    }
+
+    /// Its settings by their keys in a scenario.
+    pub fn settings(&self) -> Map<String, Value> {
+        json!(self)[self.name()].as_object().cloned().unwrap_or_default()
+    }
+
+    /// The settings that differ from its defaults. A script has no defaults, and its settings say nothing about another strategy.
+    pub fn changed_settings(&self) -> Map<String, Value> {
+        let Some(defaults) = Self::with_defaults(self.name()).as_ref().map(Self::settings) else { return Map::new() };
+        self.settings().into_iter().filter(|(key, value)| defaults.get(key) != Some(value)).collect()
+    }
+
+    /// Those of its changed settings that the strategy with this name has too.
+    pub fn settings_shared_with(&self, name: &str) -> Map<String, Value> {
+        let is_accepted = |(key, value): &(String, Value)| serde_json::from_value::<Self>(json!({ name: { key: value } })).is_ok();
+        self.changed_settings().into_iter().filter(is_accepted).collect()
     }
 }
 
