@@ -25,6 +25,7 @@ const ONE_RUN: &str = "it makes a single run. Run it once for each value, with -
 
 #[derive(clap::Args)]
 #[command(mut_arg("clients", not_applicable(OWN_LOAD)), mut_arg("buyers", not_applicable(OWN_LOAD)))]
+#[command(mut_arg("total", not_applicable(OWN_LOAD)), mut_arg("target_leader", not_applicable(OWN_LOAD)))]
 #[command(mut_arg("rate", not_applicable(OWN_LOAD)), mut_arg("vary", not_applicable(ONE_RUN)))]
 #[allow(clippy::duplicated_attributes, reason = "each mut_arg is for another flag")]
 pub(super) struct Args {

@@ -159,7 +159,7 @@ impl From<serde_json::Error> for Failure {
 impl From<RunError> for Failure {
     fn from(error: RunError) -> Self {
         match error {
-            RunError::Directory(_) | RunError::Unavailable(_) | RunError::NotAllowed(_) | RunError::Refused(_) => Self::usage(error),
+            RunError::Directory(_) | RunError::Unavailable { .. } | RunError::NotAllowed(_) | RunError::Refused(_) => Self::usage(error),
             RunError::Testbed(error) => error.into(),
             RunError::Unrecordable { .. } | RunError::NotCarriedOut(_) => Self::NotCarriedOut(error.to_string()),
             RunError::Interrupted => Self::Interrupted(error.to_string()),

@@ -1,10 +1,12 @@
-//! The shorthands for the most common changes to a scenario: `--clients`, `--rate`, `--duration` and `--no-faults`.
+//! The shorthands for the most common changes to a scenario, such as `--clients`, `--rate` and `--duration`.
 
 use std::ffi::OsStr;
 
 use clap::builder::TypedValueParser;
 use clap::error::ErrorKind;
 use clap::{Arg, Command, Error};
+use ticketcd_base::settings::limits::SPAN_MAX;
+use ticketcd_base::settings::units::Span;
 use ticketcd_report::numbers::{count, counted};
 
 use super::note_wrapped;
@@ -25,6 +27,12 @@ pub(super) struct LoadFlags {
     /// How long the load lasts, such as 30s or 8h, up to 7d. The warm-up is not included
     #[arg(long, value_name = "TIME")]
     duration: Option<String>,
+    /// End the load after this many operations. The warm-up is not included, and --duration becomes an upper limit
+    #[arg(long, value_name = "N", allow_negative_numbers = true)]
+    total: Option<String>,
+    /// Send every operation to the member that is the leader when the load starts. Short for --set load.members=leader
+    #[arg(long)]
+    target_leader: bool,
     /// Run the scenario without its faults. Objectives about those faults are dropped too
     #[arg(long)]
     pub no_faults: bool,
@@ -45,9 +53,14 @@ impl LoadFlags {
             ("--clients", "load.buyers", &self.clients),
             ("--buyers", "load.buyers", &self.buyers),
             ("--duration", "load.duration", &self.duration),
+            ("--total", "load.total", &self.total),
         ];
         let plain = plain.into_iter().filter_map(|(flag, key, text)| Some(Override::from_flag(flag, key, text.as_deref()?)));
-        Ok(Override::parse_all(&self.set)?.into_iter().chain(plain).chain(rate).collect())
+        let leader = self.target_leader.then(|| Override::new("load.members", "leader").typed_as("--target-leader".to_owned()));
+        // The scenario's own duration must not cut the total short. A duration on the command line comes later, and wins.
+        let unlimited =
+            self.total.iter().map(|total| Override::new("load.duration", Span(SPAN_MAX).to_string()).typed_as(format!("--total {total}")));
+        Ok(unlimited.chain(Override::parse_all(&self.set)?).chain(plain).chain(rate).chain(leader).collect())
     }
 
     /// Removes the faults if asked to, and those settings of a scenario that would defeat a shorthand.

@@ -11,6 +11,7 @@ mod dataset;
 mod demo;
 mod dry_run;
 mod etcd;
+mod etcd_config;
 mod exec;
 mod exit;
 mod grade;

@@ -25,6 +25,7 @@ const NO_FAILOVER: &str = "warning: the clients of this scenario keep sending to
 // clap does not wrap its own, which is wider than 80 columns.
 #[command(override_usage = "ticketcd rehearse [OPTIONS] --from <ETCD> --to <ETCD> [SCENARIO]")]
 #[command(mut_arg("duration", not_applicable("the load lasts until the upgrade is complete")))]
+#[command(mut_arg("total", not_applicable("the load lasts until the upgrade is complete")))]
 #[command(mut_arg("no_faults", not_applicable("it only injects faults if you pass --faults")))]
 pub(super) struct Args {
     /// Built-in scenario or scenario file. Its faults are ignored [default: the quickstart shop]

@@ -233,6 +233,11 @@ impl RunFlags {
     /// # Errors
     /// When the scenario cannot be used with them.
     pub(super) fn load(&self, name: &str, strategy: Option<&str>, etcd: Option<&str>, variation: &Variation) -> Result<Scenario, Failure> {
+        if self.changes.config.is_given() && !self.external.overrides()?.is_empty() {
+            return Err(Failure::usage(
+                "--etcd-config is for members that ticketcd starts; omit it, because an existing cluster keeps its settings",
+            ));
+        }
         // Flags are shorthands for keys, so that they are checked like keys and end up in the resolved scenario.
         let set = self.changes.overrides()?;
         let mut overrides =

@@ -4,6 +4,7 @@ use ticketcd_base::settings::units::Bound;
 use ticketcd_judge::known_bugs::KnownBug;
 use toml::{Table, Value};
 
+use super::etcd_config::EtcdConfigFlag;
 use super::hunt::known_bug;
 use super::load_flags::LoadFlags;
 use super::{Failure, offered};
@@ -20,6 +21,8 @@ pub(super) struct ScenarioFlags {
     /// Pass an extra flag to every etcd member. For example, --etcd-flag=--snapshot-count=1000. You can repeat this flag
     #[arg(long, value_name = "FLAG", allow_hyphen_values = true)]
     pub etcd_flag: Vec<String>,
+    #[command(flatten)]
+    pub config: EtcdConfigFlag,
     /// Do not fail on a known etcd bug, such as etcd#22294. You can repeat this flag
     #[arg(long, value_name = "ISSUE", value_delimiter = ',', value_parser = offered::known_issue(known_bug), hide_possible_values = true)]
     pub waive: Vec<KnownBug>,
@@ -43,6 +46,7 @@ impl ScenarioFlags {
         overrides.extend(
             tables.into_iter().enumerate().map(|(index, table)| Override::new(format!("objective.{index}"), table).typed_as(typed(index))),
         );
+        overrides.extend(self.config.overrides());
         overrides.extend(self.load.overrides()?);
         Ok(overrides)
     }
@@ -50,6 +54,7 @@ impl ScenarioFlags {
     /// Makes the changes that are not plain overrides: it adds etcd flags and waivers, and adjusts the load.
     pub(super) fn extend(&self, scenario: &mut Scenario) {
         self.load.adjust(scenario);
+        scenario.cluster.flags.extend(self.config.remaining_flags());
         scenario.cluster.flags.extend_from_slice(&self.etcd_flag);
         scenario.known.extend(self.waive.iter().flat_map(waivers::of_checks));
     }

@@ -12,7 +12,7 @@ use ticketcd_base::settings::nearest;
 use crate::scenario::{Source, key_called, lesson_names};
 
 /// Flags of other tools, with ours for the same purpose. The first of ours that the command has is suggested.
-const FLAG_SYNONYMS: [(&[&str], &[&str]); 17] = [
+const FLAG_SYNONYMS: [(&[&str], &[&str]); 19] = [
     (
         &["c", "concurrency", "parallel", "parallelism", "workers", "threads", "vus", "users", "num-clients"],
         &["clients", "buyers", "instances", "jobs"],
@@ -30,6 +30,8 @@ const FLAG_SYNONYMS: [(&[&str], &[&str]); 17] = [
     (&["validate", "check", "plan"], &["dry-run"]),
     (&["repeat", "repetitions", "iterations", "count"], &["runs"]),
     (&["matrix", "sweep", "scan", "param", "parameter-list", "parameter-scan", "variants"], &["vary"]),
+    (&["config-file", "etcd-config-file", "etcd-conf"], &["etcd-config"]),
+    (&["n", "requests", "operations"], &["total"]),
     (&["password"], &["password-file"]),
     (&["port"], &["listen", "live"]),
     (&["format", "output-format"], &["json"]),
@@ -219,6 +221,7 @@ impl<'a> CommandLine<'a> {
                 let hidden = synonyms().find(|name| self.arguments().any(|flag| is_called(flag, name)))?;
                 Some(format!("the flag for this is --{hidden}, but it does not apply to this command"))
             })
+            .or_else(|| self.output_tip(&name))
             .or_else(|| self.scenario_tip(&name))
             .or_else(|| {
                 self.visible_flags()
@@ -232,6 +235,13 @@ impl<'a> CommandLine<'a> {
         Some((format!("`{}` has no flag {}", self.path(), flag_name_with_dashes(word)), tip))
     }
 
+    /// Advice for a flag that asks for a file that every run writes anyway.
+    fn output_tip(&self, name: &str) -> Option<String> {
+        let (_, file) = [("junit", "junit.xml"), ("html", "report.html")].into_iter().find(|(format, _)| name.contains(format))?;
+        (self.has_flag("out") && self.has_flag("seed"))
+            .then(|| format!("every run writes {file} into its directory, which you can choose with --out"))
+    }
+
     /// Advice for a flag that stands for the scenario, or for something in it.
     fn scenario_tip(&self, name: &str) -> Option<String> {
         self.has_flag("set").then_some(())?;
@@ -240,6 +250,9 @@ impl<'a> CommandLine<'a> {
             "fault" | "faults" | "nemesis" | "kill" => {
                 Some("faults are `[[fault]]` tables in a scenario file; `ticketcd scenario show quickstart` prints an example".to_owned())
             }
+            "conns" | "connections" => Some(
+                "use --set load.channels=N. It counts the connections to each member, so divide by the number of members unless you pass --target-leader".to_owned(),
+            ),
             _ => key_called(name).map(|key| format!("this is a setting of the scenario: use --set {key}=VALUE")),
         }
     }

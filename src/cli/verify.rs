@@ -16,6 +16,7 @@ use ticketcd_testbed::fault::prepare_restores;
 use ticketcd_testbed::release::EtcdBinary;
 use ticketcd_testbed::testbed::{Backend, Prepared};
 
+use super::etcd_config::EtcdConfigFlag;
 use super::kubernetes_flags::KubernetesFlags;
 use super::output::{Judged, append_step_summary};
 use super::run::new_seed;
@@ -64,6 +65,7 @@ const ONLY_LOCAL: &str = "Availability, other configurations, crash points, reco
 /// With --endpoints, `verify` tests an existing cluster instead. It then injects no faults and writes only under a prefix. On an
 /// etcd-compatible store, such as kine, it sends the requests of a Kubernetes API server and skips what the store does not support.
 #[derive(clap::Args)]
+#[command(mut_arg("etcd_config", |flag| flag.conflicts_with(EXISTING)))]
 pub(super) struct Args {
     /// The etcd to test: a version or the path of a binary
     #[arg(long, value_name = "VERSION|PATH", value_hint = ValueHint::FilePath, conflicts_with = EXISTING)]
@@ -88,6 +90,8 @@ pub(super) struct Args {
     /// Pass a flag to every member, such as --etcd-flag=--snapshot-count=1000; can be repeated
     #[arg(long, value_name = "FLAG", allow_hyphen_values = true, conflicts_with = EXISTING)]
     etcd_flag: Vec<String>,
+    #[command(flatten)]
+    config: EtcdConfigFlag,
     /// Print the result as JSON instead of the summary
     #[arg(long)]
     json: bool,
@@ -104,7 +108,8 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let rounds = args.budget.map_or(Ok(1), rounds)?;
     let mut overrides = [args.external.overrides()?, args.backend.overrides(), args.kubernetes.overrides()].concat();
     overrides.extend(args.etcd.as_deref().map(etcd_override));
-    let load = |name| scenario::load_adjusted(name, &overrides, |scenario| suite::adapt_cluster(scenario, &args.etcd_flag));
+    let etcd_flags = [args.config.flags(), args.etcd_flag].concat();
+    let load = |name| scenario::load_adjusted(name, &overrides, |scenario| suite::adapt_cluster(scenario, &etcd_flags));
     let load_all = |kinds: &[RunsOn]| suite::names(kinds)?.into_iter().map(load).collect::<Result<Vec<Scenario>, _>>();
     // The other scenarios may not be valid on this backend.
     let mut scenarios = load_all(&[RunsOn::Any])?;
@@ -122,7 +127,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     }
     let open_in = |release| bugs_of(release).into_iter().filter(|bug| bug.is_open_in_line(release)).collect();
     let open_bugs: Vec<_> = etcd.release().map(open_in).unwrap_or_default();
-    let target = Target { capabilities: prepared.capabilities(), etcd: &etcd, open_bugs: &open_bugs, flags: &args.etcd_flag };
+    let target = Target { capabilities: prepared.capabilities(), etcd: &etcd, open_bugs: &open_bugs, flags: &etcd_flags };
     let mut notes = suite::adapt(&mut scenarios, &target);
     notes.extend((!is_local).then(|| ONLY_LOCAL.to_owned()));
     notes.extend(etcd.release().map(|_| BEYOND_THE_SUITE.to_owned()));

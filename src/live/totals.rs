@@ -44,7 +44,7 @@ pub(super) struct Totals {
 impl Totals {
     pub(super) fn new(scenario: &Scenario, audit: AuditProgress) -> Self {
         let load = &scenario.load;
-        let is_open_ended = load.ends_with_faults || load.arrivals.is_search();
+        let is_open_ended = load.ends_with_faults || load.total.is_some() || load.arrivals.is_search();
         Self {
             initial_keys: scenario.estimated_space().keys.initial as u64,
             warm_up: load.warm_up.0,

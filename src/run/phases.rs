@@ -10,6 +10,7 @@ use ticketcd_history::event::{Event, Invalid, Phase};
 use ticketcd_history::invalid::{InvalidReason, RunStep};
 use ticketcd_history::snapshot::SnapshotStage;
 use ticketcd_load::{Housekeeping, LoadGenerator};
+use ticketcd_report::numbers::count;
 use ticketcd_testbed::fault::{Ends, Injector, RunServices};
 use tokio::time::{sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
@@ -24,6 +25,9 @@ use super::workload_load::WorkloadLoad;
 
 /// How often an extended load is asked for its count of operations.
 const COUNT_INTERVAL: Duration = Duration::from_millis(100);
+
+/// How often a load with a total is asked whether it is complete. The wait counts towards the measurement window, so it is short.
+const TOTAL_INTERVAL: Duration = Duration::from_millis(1);
 
 pub(super) async fn run_phases(context: &RunContext<'_>, outcomes: Outcomes) -> Result<(), InvalidReason> {
     context.read_snapshot(SnapshotStage::Before).await.map_err(failed(RunStep::ReadSnapshot))?;
@@ -86,7 +90,11 @@ async fn end_load(
         (completed < minimum).then_some(InvalidReason::TooFewOperations { completed, minimum })
     };
     let ended = async {
-        time_up.run_until_cancelled(sleep_until((context.sink.instant(began) + settings.duration.0).into())).await;
+        let deadline = context.sink.instant(began) + settings.duration.0;
+        match generator.as_deref().zip(settings.total) {
+            Some((generator, total)) => await_total(generator, total.into(), deadline).await,
+            None => drop(time_up.run_until_cancelled(sleep_until(deadline.into())).await),
+        }
         let extended = Instant::now();
         while lacking(settings.minimum_operations()).is_some()
             && extended.elapsed() < context.setup.extension_max
@@ -106,6 +114,21 @@ async fn end_load(
     }
     context.enter(Phase::LoadOver).await;
     load_over.cancel();
+}
+
+/// Waits until `total` more operations have ended or were shed, but not beyond the deadline. Call it before the first one is due.
+async fn await_total(generator: &dyn LoadGenerator, total: u64, deadline: Instant) {
+    let before = generator.counts();
+    let done = || {
+        let counts = generator.counts() - before;
+        counts.ended + counts.shed
+    };
+    while done() < total {
+        if Instant::now() >= deadline {
+            return tracing::warn!("the load's time was up after {} of {} operations; raise --duration", count(done()), count(total));
+        }
+        sleep(TOTAL_INTERVAL).await;
+    }
 }
 
 /// Injects the faults of the plan, and those of the live page's buttons.

@@ -59,10 +59,16 @@ impl PlannedRun {
         problem.map_or(Ok(()), |problem| Err(RunError::Refused(problem)))
     }
 
+    /// Checks that a testbed can inject the run's faults.
+    pub(super) fn check_faults(&self, testbed: &Capabilities) -> Result<(), RunError> {
+        let has_pods = self.options.scenario.cluster.selector().is_some();
+        self.plan.check(testbed).map_err(|fault| RunError::Unavailable { fault, has_pods })
+    }
+
     /// Checks that a testbed supports the run's faults and its housekeeping.
     pub(super) fn check_capabilities(&self, testbed: &Capabilities) -> Result<(), RunError> {
         let scenario = &self.options.scenario;
-        self.plan.check(testbed)?;
+        self.check_faults(testbed)?;
         if scenario.load.drivers.is_some_and(|drivers| drivers > 0) && self.plan.faults.iter().any(|fault| fault.inject.restores()) {
             let problem = "load drivers would keep using the revisions from before a restore; remove load.drivers from this run";
             return Err(RunError::Refused(problem.to_owned()));

@@ -42,7 +42,7 @@ impl Preflight {
         let faults = if run.plan.late > 0 { faults.into_iter().unique().collect() } else { faults };
         let mut lines: Vec<(&str, String)> = prepared.notices().iter().map(|notice| ("address", sentence(notice))).collect();
         lines.extend(explain::store(&prepared.etcd()).into_iter().map(|sentence| ("store", sentence)));
-        lines.extend(guard.describe(rate, load.warm_up.0 + load.duration.0, prepared.removes_keys()));
+        lines.extend(guard.describe(rate, load.warm_up.0 + load.duration_at(rate), prepared.removes_keys()));
         lines.push(("faults", if faults.is_empty() { "none".to_owned() } else { faults.join(", ") }));
         lines.extend(leftovers.iter().map(|leftover| ("left over", leftover.to_string())));
         Ok(Self { members: prepared.found().to_vec(), lines })

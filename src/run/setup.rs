@@ -43,8 +43,8 @@ pub enum RunError {
     #[error("{0}")]
     Testbed(#[from] TestbedError),
     /// The testbed cannot inject a fault of the plan.
-    #[error("{0}. Skip what the cluster does not allow with --skip-unavailable-faults{remedy}", remedy = what_allows(.0))]
-    Unavailable(#[from] UnavailableFault),
+    #[error("{fault}. Skip what the cluster does not allow with --skip-unavailable-faults{remedy}", remedy = what_allows(.fault, *.has_pods))]
+    Unavailable { fault: UnavailableFault, has_pods: bool },
     /// The testbed does not allow the load's housekeeping.
     #[error("{0}; allow it with --allow, set load.housekeeping to 0s, or skip it with --skip-unavailable-faults")]
     NotAllowed(#[from] MissingCapability),
@@ -66,11 +66,16 @@ pub enum RunError {
 }
 
 /// How to allow a fault on an existing cluster, as the end of a sentence.
-fn what_allows(fault: &UnavailableFault) -> &'static str {
+fn what_allows(fault: &UnavailableFault, has_pods: bool) -> &'static str {
     match fault.missing.0 {
         Capability::DestructiveSteps => ", or rehearse the step on a copy of your data with `cluster.snapshot`",
         Capability::Defragment => ", or allow the step with --allow defragment",
-        _ => "; `cluster.external.hooks` or --allow delete-pod allows more",
+        Capability::Compact => ", or allow the step with --allow compact",
+        Capability::Kill | Capability::Terminate | Capability::Start if has_pods => ", or let ticketcd delete pods with --allow delete-pod",
+        Capability::Kill | Capability::Terminate | Capability::Start | Capability::Pause if !has_pods => {
+            ", or put the commands that do this to a member in `cluster.external.hooks`"
+        }
+        _ => "",
     }
 }
 

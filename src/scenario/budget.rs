@@ -53,7 +53,7 @@ pub enum BudgetError {
 impl Scenario {
     /// How long a run is expected to take, everything included.
     pub fn predicted(&self) -> Duration {
-        self.predicted_with(self.load.duration.0)
+        self.predicted_with(self.load.duration_at(self.fixed_rate().unwrap_or(ASSUMED_RATE)))
     }
 
     /// Shortens the scenario to what fits the budget, and describes what it lost; none when all of it fits.

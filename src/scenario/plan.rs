@@ -6,6 +6,7 @@ use itertools::Itertools;
 use serde::Serialize;
 use serde_json::Value;
 use ticketcd_base::printable;
+use ticketcd_base::settings::limits::SPAN_MAX;
 use ticketcd_base::settings::types::{Arrivals, Objective};
 use ticketcd_base::settings::units::{Rate, Span};
 use ticketcd_base::terminal::Screen;
@@ -107,6 +108,10 @@ impl Scenario {
 
     fn length(&self) -> String {
         let length = time(self.load.duration.0);
+        if let Some(total) = self.load.total {
+            let limit = if self.load.duration.0 < SPAN_MAX { format!(" (at most {length})") } else { String::new() };
+            return format!("for {}{limit}", counted(total.into(), "operation"));
+        }
         if self.load.ends_with_faults { format!("until the last fault is over (at most {length})") } else { format!("for {length}") }
     }
 

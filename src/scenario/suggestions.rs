@@ -9,13 +9,19 @@ use super::keys::paths;
 /// A key such as `for` exists in too many tables to list them all.
 const PLACES_MAX: usize = 12;
 
+/// What faults call the members that they hit, and what people guess.
+const VICTIM_KEYS: [&str; 5] = ["target", "isolate", "on", "member", "node"];
+
 /// Keys, each with the names that other load-testing tools use for it.
-const SYNONYMS: [(&str, &[&str]); 6] = [
+const SYNONYMS: [(&str, &[&str]); 9] = [
     ("load.buyers", &["concurrency", "vus", "workers", "threads", "parallel", "parallelism", "num_clients"]),
     ("load.arrivals.constant.rate", &["qps", "rps", "tps", "ops", "throughput", "rate_limit", "arrival_rate"]),
     ("load.duration", &["time", "time_limit", "length", "runtime", "run_time", "seconds"]),
     ("load.warm_up", &["warmup"]),
     ("load.channels", &["conns", "connections"]),
+    ("load.workload.kv.read", &["consistency"]),
+    ("load.housekeeping.compact_every", &["compact_interval"]),
+    ("load.housekeeping.keep_revisions", &["compact_index_delta"]),
     ("cluster.members", &["nodes", "replicas", "servers", "cluster_size"]),
 ];
 
@@ -39,7 +45,9 @@ fn synonym(name: &str) -> Option<&'static str> {
 pub fn key_called(word: &str) -> Option<String> {
     let name = word.replace('-', "_");
     let is_called_so = |path: &String| *path == name || path.split_once('.').is_some_and(|(_, rest)| rest == name);
-    synonym(&name).map(str::to_owned).or_else(|| paths().into_iter().find(|path| !path.contains('[') && is_called_so(path)))
+    // These are named after the flags of etcd's `benchmark`.
+    let of_kv = || Some(format!("load.workload.kv.{name}")).filter(|path| paths().contains(path));
+    synonym(&name).map(str::to_owned).or_else(|| paths().into_iter().find(|path| !path.contains('[') && is_called_so(path))).or_else(of_kv)
 }
 
 /// Advice for the unknown key `key` in the table at `table`, which accepts the keys `accepted`.
@@ -50,13 +58,14 @@ pub(super) fn for_key(table: &str, key: &str, accepted: &[&str]) -> String {
     // Inside a fault, `duration` means how long the fault lasts and not `load.duration`.
     let lasts = accepted.iter().find(|name| key == "duration" && ["for", "restart_after"].contains(name));
     let starts = accepted.iter().find(|name| ["time", "start"].contains(&key) && **name == "at");
+    let victim = accepted.iter().find(|name| table.contains("inject.") && VICTIM_KEYS.contains(&key) && VICTIM_KEYS.contains(name));
     let did_you_mean = |near: &str| format!("did you mean `{near}`?");
     let same_part = table.split('.').next().filter(|part| !part.is_empty());
     // `restart` in a kill is short for `restart_after`, although there is a fault of that name too.
     let is_longer_form = |name: &&&str| name.strip_prefix(key).is_some_and(|rest| rest.starts_with('_'));
     let longer = accepted.iter().find(is_longer_form).filter(|_| table.contains("inject."));
     let plural = accepted.iter().find(|name| name.strip_suffix('s') == Some(key));
-    (lasts.or(starts).or(longer).or(plural).map(|name| did_you_mean(name)))
+    (lasts.or(starts).or(longer).or(plural).or(victim).map(|name| did_you_mean(name)))
         .or_else(|| belongs_in(&places_within(same_part?, key)))
         .or_else(|| belongs_in(&shallowest_places(key)))
         .or_else(|| synonym(key).map(did_you_mean))

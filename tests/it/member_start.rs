@@ -8,6 +8,9 @@ use std::time::Duration;
 
 use ticketcd_client::record::Sink;
 use ticketcd_history::MemberIndex;
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::event::Event;
+use ticketcd_judge::core::restores::read_again;
 use ticketcd_testbed::release::EtcdBinary;
 use ticketcd_testbed::testbed::local::{self, LocalOptions};
 use ticketcd_testbed::testbed::{Testbed, TestbedError};
@@ -45,9 +48,43 @@ fn members_get_etcds_assertions_but_no_proxy_and_no_flag_from_the_environment() 
         .env("ETCD_VERIFY", "all")
         .env("ETCD_NAME", "mine")
         .run()
-        .expect_code(0);
+        .expect_code(0)
+        .expect_stderr("ETCD_NAME");
     assert_eq!(proxy.accept().unwrap_err().kind(), ErrorKind::WouldBlock, "nothing connected to the proxy");
     assert!(std::fs::read_to_string(out.join("members/m1.log")).unwrap().contains("inherited: [all] []"));
+}
+
+#[test]
+fn a_benchmark_takes_only_the_tuning_from_a_configuration_file_and_sends_its_total_to_the_leader() {
+    let directory = tempfile::tempdir().unwrap();
+    let [file, production, first, again] = ["etcd.yml", "production", "first", "again"].map(|name| directory.path().join(name));
+    let paths = format!("data-dir: {0}\nwal-dir: {0}\nlog-outputs: [{0}]", production.display());
+    std::fs::write(&file, format!("{paths}\nquota-backend-bytes: 4294967296\nelection-timeout: 2000\nmax-wals: 3")).unwrap();
+    ticketcd(&["run", "kv", "--total", "101", "--target-leader", "--clients", "6", "--etcd-flag=--max-wals=7", "--etcd-config"])
+        .arg(&file)
+        .arg("--out")
+        .arg(&first)
+        .set(&["load.workload.kv.only=put", "load.warm_up=0s", "load.timeout=20s", "load.drivers=2"])
+        .run()
+        .expect_code(0)
+        .expect_unwrapped("are taken: data-dir, wal-dir, log-outputs");
+    std::fs::remove_file(file).unwrap();
+    ticketcd(&["rerun"]).arg(&first).arg("--out").arg(&again).run().expect_code(0);
+    assert!(!production.exists());
+
+    let mut members = Vec::new();
+    read_again(&again, &mut |events| {
+        members.extend(events.iter().filter_map(|event| match event {
+            Event::Invoke(invoke) if invoke.purpose == Purpose::Put => Some(invoke.member),
+            _ => None,
+        }));
+    })
+    .unwrap();
+    assert_eq!(members, [members[0]; 101]);
+    let log = std::fs::read_to_string(again.join(format!("members/{}.log", members[0].name()))).unwrap();
+    for part in ["became leader", r#""quota-backend-bytes":4294967296"#, r#""election-timeout":"2s""#, r#""max-wals":7"#] {
+        assert!(log.contains(part), "{part}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

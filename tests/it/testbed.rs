@@ -242,6 +242,7 @@ async fn another_terminal_breaks_and_heals_a_cluster() {
     assert!(!is_stopped(pid(0)));
     // It runs again: a second start is refused.
     fault(&["start", "m2"]).expect_code(6);
+    fault(&["kill", "leader"]).expect_code(0).expect_text("was killed");
 
     kill(Pid::from_raw(harness.id().cast_signed()), Signal::SIGINT).unwrap();
     assert!(harness.wait().unwrap().success());

@@ -45,6 +45,8 @@ pub struct Load {
     arrivals: ArrivalSettings,
     /// The calibrated rate in operations per second. A rate that is given as a percentage refers to it.
     base_rate: f64,
+    /// The number of operations in the measurement window, if that is fixed.
+    total: Option<u32>,
     sink: Sink,
 }
 
@@ -57,7 +59,7 @@ impl Load {
 
     /// Creates a load whose operations are sent by `generator`, such as a pool of driver processes.
     pub fn with_generator(settings: &LoadSettings, generator: Arc<dyn LoadGenerator>, sink: Sink) -> Self {
-        Self { generator, arrivals: settings.arrivals.clone(), base_rate: 0.0, sink }
+        Self { generator, arrivals: settings.arrivals.clone(), base_rate: 0.0, total: settings.total, sink }
     }
 
     /// What sends the operations, and counts them.
@@ -75,10 +77,10 @@ impl Load {
     /// Returns `None` if no operation got a response, or if `cancel` came first.
     pub async fn calibrate(&mut self, cancel: &CancellationToken) -> Option<f64> {
         let without_think_time = ArrivalSettings::Closed(Closed::default());
-        self.run_interval(&without_think_time, UNUSED_STREAM, SETTLING_TIME, cancel).await;
+        self.run(self.interval(&without_think_time, UNUSED_STREAM, SETTLING_TIME), cancel).await;
         for _ in 0..CALIBRATION_ATTEMPTS {
             let began = self.sink.now();
-            let counts = self.run_interval(&without_think_time, UNUSED_STREAM, CALIBRATION_TIME, cancel).await;
+            let counts = self.run(self.interval(&without_think_time, UNUSED_STREAM, CALIBRATION_TIME), cancel).await;
             let ended = self.sink.now();
             if cancel.is_cancelled() {
                 break;
@@ -101,9 +103,9 @@ impl Load {
         }
         self.base_rate = base_rate;
         if phase == Phase::WarmUp {
-            self.run_interval(&warm_up_arrivals(&self.arrivals), WARM_UP_STREAM, duration, cancel).await
+            self.run(self.interval(&warm_up_arrivals(&self.arrivals), WARM_UP_STREAM, duration), cancel).await
         } else {
-            self.run_interval(&self.arrivals, MEASUREMENT_STREAM, duration, cancel).await
+            self.run(Interval { total: self.total, ..self.interval(&self.arrivals, MEASUREMENT_STREAM, duration) }, cancel).await
         }
     }
 
@@ -112,10 +114,10 @@ impl Load {
     pub async fn keep_rate(&mut self, number: u32, rate: f64, length: Duration, cancel: &CancellationToken) -> bool {
         let arrivals = ArrivalSettings::Poisson(Constant { rate: Rate::PerSecond(rate) });
         let settling_stream = FIRST_SEARCH_STREAM + 2 * number;
-        self.run_interval(&arrivals, settling_stream, SETTLING_TIME, cancel).await;
+        self.run(self.interval(&arrivals, settling_stream, SETTLING_TIME), cancel).await;
         let from = self.sink.now();
         let Counts { offered, shed, started, responded, held_back, .. } =
-            self.run_interval(&arrivals, settling_stream + 1, length, cancel).await;
+            self.run(self.interval(&arrivals, settling_stream + 1, length), cancel).await;
         // The cluster has not shown that it keeps up with a rate of which a part was held back.
         let (offered, shed) = (offered + held_back.total(), shed + held_back.total());
         if cancel.is_cancelled() {
@@ -131,15 +133,20 @@ impl Load {
         self.generator.close().await;
     }
 
-    /// Sends load for `duration`, or until `cancel`, and records a sample of the counts every second. `stream` is the number of the
-    /// random stream for the arrival times. Returns the counts of this interval once all its operations have ended.
-    async fn run_interval(&self, arrivals: &ArrivalSettings, stream: u32, duration: Duration, cancel: &CancellationToken) -> Counts {
+    fn interval(&self, arrivals: &ArrivalSettings, stream: u32, duration: Duration) -> Interval {
+        Interval { arrivals: arrivals.clone(), base_rate: self.base_rate, stream, duration, total: None }
+    }
+
+    /// Sends the load of an interval, unless `cancel` ends it early, and records a sample of the counts every second. Returns the counts
+    /// of this interval once all its operations have ended.
+    async fn run(&self, interval: Interval, cancel: &CancellationToken) -> Counts {
+        let duration = interval.duration;
         let counts_before = self.generator.counts();
         let stop = cancel.child_token();
         let drained = CancellationToken::new();
         let send_load = async {
             let _signal_on_return = drained.drop_guard_ref();
-            self.generator.generate(Interval { arrivals: arrivals.clone(), base_rate: self.base_rate, stream, duration }, &stop).await;
+            self.generator.generate(interval, &stop).await;
         };
         let stop_in_time = async {
             // It makes no difference whether the time ran out or the run was cancelled.

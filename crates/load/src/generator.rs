@@ -56,6 +56,8 @@ pub struct Interval {
     /// The number of the random stream that the arrival times are sampled from.
     pub stream: u32,
     pub duration: Duration,
+    /// How many operations become due at most, in all processes together.
+    pub total: Option<u32>,
 }
 
 /// How many operations have reached each stage.

@@ -1,5 +1,7 @@
 //! The `[load]` table of a scenario.
 
+use std::time::Duration;
+
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::types::{Arrivals, Cancellations, Closed, Dataset, Housekeeping, KeepAlive, Mix, Pinning, Queries, Watchers};
@@ -40,6 +42,10 @@ pub struct Load {
     pub alternatives: Alternatives,
     /// How long the load runs, excluding the warm-up.
     pub duration: Span,
+    /// End the load after this many operations, excluding the warm-up. `duration` then becomes an upper limit. The scenario must have no
+    /// faults.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub total: Option<u32>,
     /// End the load soon after the cluster recovers from the last scheduled fault. `duration` then becomes an upper limit, and random
     /// faults stop when the fault schedule ends.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -85,6 +91,7 @@ impl Default for Load {
             strategy: Strategy::Optimistic(OptimisticSettings::default()),
             alternatives: Alternatives::default(),
             duration: Span::seconds(10),
+            total: None,
             ends_with_faults: false,
             warm_up: Span::seconds(1),
             arrivals: Arrivals::Closed(Closed { think: Span::milliseconds(0) }),
@@ -114,7 +121,13 @@ impl Load {
 
     /// The minimum number of operations, if the load has one and can be extended to reach it.
     pub fn minimum_operations(&self) -> Option<u64> {
-        self.operations_min.filter(|_| self.arrivals.is_closed()).map(u64::from)
+        self.operations_min.filter(|_| self.arrivals.is_closed() && self.total.is_none()).map(u64::from)
+    }
+
+    /// How long the measurement window lasts at this many operations per second.
+    pub fn duration_at(&self, rate: f64) -> Duration {
+        let needed = self.total.and_then(|total| Duration::try_from_secs_f64(f64::from(total) / rate).ok());
+        needed.map_or(self.duration.0, |needed| needed.min(self.duration.0))
     }
 
     /// Operations a second that the load offers at most; infinite where only the cluster limits them.

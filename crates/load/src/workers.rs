@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::panic::resume_unwind;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -15,7 +16,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_distr::Exp1;
 use ticketcd_base::settings::streams::stream;
 use ticketcd_base::settings::types::{Arrivals as ArrivalSettings, Pinning};
-use ticketcd_client::etcd::{Balancer, Client, RecordingClient, member_of_worker};
+use ticketcd_client::etcd::{Balancer, Client, RecordingClient, find_leader, member_of_worker};
 use ticketcd_client::record::{Clock, Sink};
 use ticketcd_history::event::ShedOperation;
 use ticketcd_history::{MemberIndex, Nanos};
@@ -59,6 +60,22 @@ impl Share {
     pub fn whole(settings: &LoadSettings) -> Self {
         Self { workers: 0..settings.buyers, processes: 1, position: 0 }
     }
+
+    /// This process's part of a number of operations that the processes take in turn.
+    fn of(&self, total: u32) -> u64 {
+        u64::from(total).saturating_sub(self.position as u64).div_ceil(self.processes as u64)
+    }
+}
+
+/// How many more operations may become due in an interval, if that is limited.
+#[derive(Clone)]
+struct Allowance(Option<Arc<AtomicU64>>);
+
+impl Allowance {
+    /// Takes one operation, unless none is left.
+    fn take(&self) -> bool {
+        self.0.as_ref().is_none_or(|left| left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok())
+    }
 }
 
 /// The workers of this process, as a [`LoadGenerator`].
@@ -75,6 +92,7 @@ pub struct Workers {
     /// One client for each member, and the balancer if the workers fail over.
     clients: Vec<Client>,
     balancer: Option<Arc<Balancer>>,
+    pinning: Pinning,
     timeout: Duration,
     /// Present on an existing cluster.
     throttle: Option<Arc<Throttle>>,
@@ -85,13 +103,16 @@ impl LoadGenerator for Workers {
     fn generate<'a>(&'a self, interval: Interval, stop: &'a CancellationToken) -> Pending<'a, ()> {
         Box::pin(async move {
             let workers = self.take_idle_workers();
+            let allowance = Allowance(interval.total.map(|total| Arc::new(self.share.of(total).into())));
             let workers = if let ArrivalSettings::Closed(closed) = &interval.arrivals {
-                let run =
-                    |worker: CountedWorker| worker.run_closed_loop(closed.think.0, self.throttle.clone(), self.sink.clock(), stop.clone());
+                let run = |worker: CountedWorker| {
+                    worker.run_closed_loop(closed.think.0, allowance.clone(), self.throttle.clone(), self.sink.clock(), stop.clone())
+                };
                 workers.into_iter().map(run).collect::<JoinSet<_>>().join_all().await
             } else {
                 let rng = stream(self.seed, "arrivals", interval.stream);
-                self.run_open_loop(workers, Arrivals::new(interval.arrivals, interval.base_rate, interval.duration, rng), stop).await
+                self.run_open_loop(workers, Arrivals::new(interval.arrivals, interval.base_rate, interval.duration, rng), allowance, stop)
+                    .await
             };
             *self.idle.lock() = workers;
         })
@@ -150,6 +171,7 @@ impl Workers {
             sink,
             clients: clients.to_vec(),
             balancer,
+            pinning: settings.members,
             timeout: settings.timeout.0,
             throttle: None,
         }
@@ -169,10 +191,17 @@ impl Workers {
         let Share { processes, position, .. } = self.share;
         let (members, throttle) = (self.clients.len(), self.throttle.as_ref());
         let opened = self.workload.open(Opening { processes, position, client: &client, members, stop, throttle }).await;
+        let opened = if opened.is_ok() && self.pinning == Pinning::Leader { self.move_to_leader().await } else { opened };
         if opened.is_err() {
             self.close().await;
         }
         opened
+    }
+
+    async fn move_to_leader(&self) -> Result<(), SeedError> {
+        let leader = find_leader(&self.clients, self.timeout).await.ok_or(SeedError::NoLeader)?;
+        self.idle.lock().iter_mut().for_each(|counted| counted.worker.client().move_to(leader));
+        Ok(())
     }
 
     fn take_idle_workers(&self) -> Vec<CountedWorker> {
@@ -181,7 +210,13 @@ impl Workers {
 
     /// Runs an open-loop load until `stop` is cancelled. Each arrival goes to the worker that has been idle the longest, and is shed if
     /// no worker becomes free in time. Returns the workers after their last operations have ended.
-    async fn run_open_loop(&self, workers: Vec<CountedWorker>, arrivals: Arrivals, stop: &CancellationToken) -> Vec<CountedWorker> {
+    async fn run_open_loop(
+        &self,
+        workers: Vec<CountedWorker>,
+        arrivals: Arrivals,
+        allowance: Allowance,
+        stop: &CancellationToken,
+    ) -> Vec<CountedWorker> {
         let (counters, clock) = (&self.counters, self.sink.clock());
         let began = clock.now();
         let own_arrivals = arrivals.skip(self.share.position).step_by(self.share.processes);
@@ -201,7 +236,7 @@ impl Workers {
             let now = clock.now();
             while let Some(due) = arrivals.next_if(|due| *due <= now) {
                 // An operation that is held back says nothing about the cluster, so it must not count as shed or add to the latency.
-                if self.throttle.as_ref().is_none_or(|throttle| throttle.try_operation()) {
+                if self.throttle.as_ref().is_none_or(|throttle| throttle.try_operation()) && allowance.take() {
                     counters.lock().offered += 1;
                     waiting.push_back(due);
                 }
@@ -276,6 +311,7 @@ impl CountedWorker {
     async fn run_closed_loop(
         mut self,
         think_mean: Duration,
+        allowance: Allowance,
         throttle: Option<Arc<Throttle>>,
         clock: Clock,
         stop: CancellationToken,
@@ -292,7 +328,7 @@ impl CountedWorker {
             if let Some(throttle) = &throttle {
                 stop.run_until_cancelled(throttle.await_operation()).await;
             }
-            if stop.is_cancelled() {
+            if stop.is_cancelled() || !allowance.take() {
                 return self;
             }
             self.counters.lock().offered += 1;

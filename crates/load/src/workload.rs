@@ -205,6 +205,8 @@ pub enum SeedError {
         "the cluster rejected some of the {count} watchers, or did not confirm them in time; check the user's permissions, or use fewer"
     )]
     Watchers { count: u32 },
+    #[error("the load is to go to the leader, but no member says that it is the leader; check that the leader is among the endpoints")]
+    NoLeader,
     #[error("the run was stopped")]
     Stopped,
 }

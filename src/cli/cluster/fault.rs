@@ -17,14 +17,16 @@ use nix::unistd::geteuid;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::units::Target;
 use ticketcd_base::terminal::note;
+use ticketcd_client::etcd::find_leader;
 use ticketcd_history::{MemberIndex, io_reason};
 use ticketcd_testbed::fault::isolating;
 use ticketcd_testbed::net::{Flow, LinkState};
-use ticketcd_testbed::testbed::Testbed;
+use ticketcd_testbed::testbed::{Route, Testbed};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{UnixListener, UnixStream};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::STATUS_TIMEOUT;
 use crate::cli::{Exit, Failure, print};
 use crate::tasks::spawn;
 
@@ -62,31 +64,34 @@ enum Action {
 
 #[derive(Clone, Copy, clap::Args, Serialize, Deserialize)]
 struct Member {
-    /// The member: m1, m2, …
+    /// The member: leader, follower, or a name such as m1
     #[arg(value_parser = member)]
-    member: MemberIndex,
+    member: Target,
 }
 
-/// A member's name.
-fn member(text: &str) -> Result<MemberIndex, &'static str> {
-    match text.parse() {
-        Ok(Target::Member(index)) => Ok(MemberIndex(index)),
-        _ => Err("not a member: use m1, m2, …"),
-    }
+fn member(text: &str) -> Result<Target, &'static str> {
+    let is_one = |target: &Target| matches!(target, Target::Member(_) | Target::Leader | Target::Follower);
+    text.parse().ok().filter(is_one).ok_or("not a member: use leader, follower, or a name such as m1")
 }
 
-impl Action {
-    /// How it reads once it is done.
-    fn done(self) -> String {
-        let (Member { member }, done) = match self {
-            Self::Kill(member) => (member, "was killed"),
-            Self::Start(member) => (member, "was started"),
-            Self::Pause(member) => (member, "is paused"),
-            Self::Resume(member) => (member, "continues"),
-            Self::Partition(member) => (member, "is cut off from the other members"),
-            Self::Heal => return "every link is open, and every member runs".to_owned(),
-        };
-        format!("{} {done}", member.name())
+impl Member {
+    /// The member that has this name, or this role at the moment.
+    async fn find(self, testbed: &Testbed) -> Result<MemberIndex, Box<dyn Error + Send + Sync>> {
+        if let Target::Member(index) = self.member {
+            return Ok(MemberIndex(index));
+        }
+        let clients = testbed.clients(Route::Harness, 1).await?;
+        let leader =
+            find_leader(&clients, STATUS_TIMEOUT).await.ok_or("the cluster has no leader at the moment: name a member, such as m1")?;
+        if self.member == Target::Leader {
+            return Ok(leader);
+        }
+        for (member, client) in testbed.members().zip(&clients).filter(|(member, _)| *member != leader) {
+            if client.status(STATUS_TIMEOUT).await.is_ok_and(|status| status.leader_id != 0) {
+                return Ok(member);
+            }
+        }
+        Err("the leader has no follower at the moment".into())
     }
 }
 
@@ -97,7 +102,7 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
         Err(mut pids) => return Err(Failure::Usage(format!("several clusters are up: name one with --cluster, of {}", pids.join(", ")))),
     };
     match ask(&socket_of(pid), args.action) {
-        Ok(Ok(())) => print(&format!("{}\n", args.action.done())),
+        Ok(Ok(done)) => print(&format!("{done}\n")),
         Ok(Err(reason)) => Err(Failure::NotCarriedOut(reason)),
         Err(error) if error.kind() == ErrorKind::UnexpectedEof => Err(Failure::not_executed("the cluster ended before it replied")),
         Err(error) => Err(Failure::NotCarriedOut(format!("the cluster does not respond: {}", io_reason(&error)))),
@@ -123,8 +128,8 @@ fn socket_of(pid: u32) -> PathBuf {
     directory().join(format!("{pid}.sock"))
 }
 
-/// Sends a request and waits for the reply: either success, or an error message for the user.
-fn ask(socket: &Path, action: Action) -> io::Result<Result<(), String>> {
+/// Sends a request and waits for the reply: either what was done, or an error message for the user.
+fn ask(socket: &Path, action: Action) -> io::Result<Result<String, String>> {
     let mut stream = BlockingStream::connect(socket)?;
     stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
     writeln!(stream, "{}", serde_json::to_string(&action)?)?;
@@ -200,27 +205,37 @@ async fn respond(mut stream: UnixStream, testbed: Arc<Testbed>) {
         Ok(action) => apply(action, &testbed).await.map_err(|error| error.to_string()),
         Err(error) => Err(format!("the request cannot be read: {error}")),
     };
+    if let Ok(done) = &reply {
+        note(format_args!("from another terminal: {done}"));
+    }
     if let Ok(text) = serde_json::to_string(&reply) {
         let _ = writer.write_all(format!("{text}\n").as_bytes()).await;
     }
 }
 
-async fn apply(action: Action, testbed: &Testbed) -> Result<(), Box<dyn Error + Send + Sync>> {
-    match action {
-        Action::Kill(Member { member }) => testbed.member(member)?.kill().await?,
-        Action::Start(Member { member }) => testbed.member(member)?.start().await?,
-        Action::Pause(Member { member }) => testbed.member(member)?.pause().await?,
-        Action::Resume(Member { member }) => testbed.member(member)?.resume().await?,
-        Action::Partition(Member { member }) => {
-            testbed.member(member)?;
+/// Carries out an action, and returns what was done.
+async fn apply(action: Action, testbed: &Testbed) -> Result<String, Box<dyn Error + Send + Sync>> {
+    let (Action::Kill(member) | Action::Start(member) | Action::Pause(member) | Action::Resume(member) | Action::Partition(member)) =
+        action
+    else {
+        heal(testbed).await?;
+        return Ok("every link is open, and every member runs".to_owned());
+    };
+    let member = member.find(testbed).await?;
+    let control = testbed.member(member)?;
+    let done = match action {
+        Action::Kill(_) => control.kill().await.map(|()| "was killed")?,
+        Action::Start(_) => control.start().await.map(|()| "was started")?,
+        Action::Pause(_) => control.pause().await.map(|()| "is paused")?,
+        Action::Resume(_) => control.resume().await.map(|()| "continues")?,
+        _ => {
             for link in isolating(&[member], testbed.size()) {
                 testbed.links().set(link, LinkState::of(Flow::Lost));
             }
+            "is cut off from the other members"
         }
-        Action::Heal => heal(testbed).await?,
-    }
-    note(format_args!("from another terminal: {}", action.done()));
-    Ok(())
+    };
+    Ok(format!("{} {done}", member.name()))
 }
 
 /// Opens the links, resumes and starts every member, even if that fails for some of them. Returns when all serve: the user's next command

@@ -17,6 +17,7 @@ use ticketcd_judge::explain::Explain;
 use ticketcd_testbed::testbed::{Cluster, Prepared, Route, StartOptions, Testbed, TestbedError};
 use tokio_util::sync::CancellationToken;
 
+use super::etcd_config::EtcdConfigFlag;
 use super::run_flags::ClusterFlags;
 use super::{Exit, Failure, cannot, interruptible, note_wrapped, print};
 use fault::ControlSocket;
@@ -56,6 +57,8 @@ pub struct Up {
     /// Pass an extra flag to every etcd member. For example, --etcd-flag=--snapshot-count=1000. You can repeat this flag
     #[arg(long = "etcd-flag", visible_alias = "flag", value_name = "FLAG", allow_hyphen_values = true)]
     flags: Vec<String>,
+    #[command(flatten)]
+    config: EtcdConfigFlag,
 }
 
 /// An address that clients can dial.
@@ -76,7 +79,8 @@ pub(super) async fn execute(command: Command) -> Result<Exit, Failure> {
 
 async fn run(up: Up) -> Result<Exit, Failure> {
     let interrupted = interruptible("stopping the cluster")?;
-    let settings = up.cluster.apply(Cluster { members: up.members, flags: up.flags, tls: up.tls, auth: up.auth, ..Cluster::default() });
+    let flags = [up.config.flags(), up.flags].concat();
+    let settings = up.cluster.apply(Cluster { members: up.members, flags, tls: up.tls, auth: up.auth, ..Cluster::default() });
     if let Some(advice) = settings.advice() {
         note_wrapped(&format!("note: {advice}"));
     }

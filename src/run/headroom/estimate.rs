@@ -40,7 +40,7 @@ impl Estimate {
     pub fn of(scenario: &Scenario) -> Self {
         let Scenario { load, cluster, .. } = scenario;
         let rate = scenario.fixed_rate().unwrap_or(ASSUMED_RATE);
-        let (volume, bytes) = (scenario.volume(rate, load.warm_up.0 + load.duration.0), scenario.estimated_space().bytes);
+        let (volume, bytes) = (scenario.volume(rate, load.warm_up.0 + load.duration_at(rate)), scenario.estimated_space().bytes);
         let interval = load.housekeeping.compact_every.0;
         let uncompacted = bytes.added_by(rate * interval.as_secs_f64() + f64::from(load.housekeeping.keep_revisions));
         let kept = if interval.is_zero() { volume.written_bytes } else { (volume.live_bytes() + uncompacted).min(volume.written_bytes) };

@@ -117,7 +117,7 @@ fn plan_objects(run: &mut PlannedRun, token: &Token) -> Result<Manifests, RunErr
         run.check_capabilities(&capabilities)?;
     } else if !may_skip {
         // The other checks need the number of members, which only the coordinator knows for an existing cluster.
-        run.plan.check(&capabilities)?;
+        run.check_faults(&capabilities)?;
     }
     let scenario = &run.options.scenario;
     // Waits for a cluster that does not recover take minutes, and the record has yet to be fetched.

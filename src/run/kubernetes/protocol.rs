@@ -98,7 +98,7 @@ impl From<RunError> for Failed {
     fn from(error: RunError) -> Self {
         let text = error.to_string();
         match error {
-            RunError::Unavailable(_) | RunError::NotAllowed(_) | RunError::Refused(_) => Self::Refused(text),
+            RunError::Unavailable { .. } | RunError::NotAllowed(_) | RunError::Refused(_) => Self::Refused(text),
             RunError::Testbed(TestbedError::Kubernetes(error)) if error.is_rejection() => Self::Refused(text),
             RunError::Internal(_) => Self::Internal(text),
             _ => Self::NotCarriedOut(text),

@@ -40,6 +40,21 @@ pub(super) fn load(Scenario { load, dataset, cluster, .. }: &Scenario) -> Checke
     between("load.channels", load.channels.into(), 1, limits::CHANNELS_MAX.into())
 }
 
+/// Nobody knows when a load with a total ends, so nothing in it may follow a timetable.
+pub(super) fn total(Scenario { load, faults, random_faults, .. }: &Scenario) -> Checked {
+    let Some(total) = load.total else { return Ok(()) };
+    between("load.total", total, 1, limits::OPERATIONS_MAX)?;
+    if !faults.is_empty() || random_faults.is_some() {
+        let problem = Problem::new("load.total", "the load could end before the scenario's faults are due");
+        return Err(problem.help("add --no-faults, or give the load a duration instead"));
+    }
+    if matches!(load.arrivals, Arrivals::Ramp(_) | Arrivals::Spike(_) | Arrivals::Search(_)) {
+        let problem = Problem::new("load.total", "a load whose rate changes over time cannot end after a number of operations");
+        return Err(problem.help("set a constant rate with --rate, or give the load a duration instead"));
+    }
+    Ok(())
+}
+
 fn in_flight_min(load: &Load) -> Checked {
     let Some(minimum) = load.in_flight_min.filter(|minimum| *minimum > load.buyers) else { return Ok(()) };
     let message =

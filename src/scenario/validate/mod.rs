@@ -27,6 +27,7 @@ pub(super) fn validate(scenario: &Scenario) -> Checked {
     load::workload(scenario)?;
     dataset(&scenario.dataset)?;
     load::load(scenario)?;
+    load::total(scenario)?;
     time_scale(scenario)?;
     scenario.program.check()?;
     objectives::objectives(scenario)?;

@@ -369,6 +369,8 @@ pub enum Pinning {
     /// Requests go to each connected member in turn and reads are retried on another, as with etcd's Go client. Use this to see what an
     /// application would see.
     Failover,
+    /// Every buyer uses the member that is the leader when the load starts, even after that member has lost the leadership.
+    Leader,
 }
 
 /// gRPC keep-alive pings for clients that use failover. When a member is paused or unreachable, an unanswered ping closes the connection,

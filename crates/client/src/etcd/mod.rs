@@ -49,6 +49,7 @@ pub use watch::{Watch, WatchRange, uses_requested_watch_id};
 pub use watches::Watches;
 
 use std::pin::Pin;
+use std::time::Duration;
 
 use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{MemberIndex, Revision};
@@ -65,6 +66,14 @@ pub fn member_at(position: usize) -> MemberIndex {
 pub fn member_of_worker(worker: usize, clients: &[Client]) -> MemberIndex {
     debug_assert!(!clients.is_empty(), "a cluster has a member");
     member_at(worker % clients.len().max(1))
+}
+
+/// The member that says that it is the leader. A deposed leader may not have noticed yet, so the latest term wins.
+pub async fn find_leader(clients: &[Client], timeout: Duration) -> Option<MemberIndex> {
+    let statuses = ask_all(clients, |_, client| async move { client.status(timeout).await.ok() }).await;
+    let leaders =
+        statuses.into_iter().filter_map(|(member, status)| Some((member, status.filter(|status| status.leader_id == status.member_id)?)));
+    leaders.max_by_key(|(_, status)| status.raft_term).map(|(member, _)| member)
 }
 
 /// Asks every member at once. The responses are in the order of the members.

@@ -95,6 +95,11 @@ impl RecordingClient {
         self.member = super::member_at(next);
     }
 
+    /// Sends the following calls to this member.
+    pub fn move_to(&mut self, member: MemberIndex) {
+        self.member = member;
+    }
+
     /// Whether a [`read`](Self::read) may return stale data.
     pub fn reads_may_be_stale(&self) -> bool {
         self.read_mode == ReadMode::Serializable

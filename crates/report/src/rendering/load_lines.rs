@@ -241,6 +241,7 @@ fn clients(mode: Pinning) -> &'static str {
     match mode {
         Pinning::Pinned => "pinned: each client stays with one member, even while that member is down",
         Pinning::Balanced => "balanced: each operation goes to the next member, even if that member is down",
+        Pinning::Leader => "leader: every client stays with the member that was the leader when the load started",
         Pinning::Failover => "failover: requests go to the members that are connected, as with etcd's Go client",
     }
 }

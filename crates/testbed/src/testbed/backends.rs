@@ -69,6 +69,9 @@ impl Prepared {
 
     /// The same with everything that a run provides.
     pub fn with(cluster: &Cluster, provided: &Provided) -> Result<Self, TestbedError> {
+        if !cluster.exists() {
+            super::flags::announce_withheld_variables();
+        }
         (cluster.backend.entry().prepare)(cluster, provided)
     }
 }

@@ -3,6 +3,9 @@
 use std::path::Path;
 use std::process::Command;
 
+use itertools::Itertools as _;
+use ticketcd_base::terminal::announce_once;
+
 use super::Cluster;
 use crate::release::RestoredMember;
 use crate::release::Version;
@@ -17,9 +20,24 @@ const NO_FLAGS: [&str; 2] = ["ETCD_VERIFY", "ETCD_UNSUPPORTED_ARCH"];
 /// Removes the variables of the user's environment that members must not get. etcd takes every flag from the environment too, and the
 /// user's own settings are not meant for these members.
 pub(super) fn withhold_variables(member: &mut Command) {
-    let is_withheld = |name: &str| PROXY_VARIABLES.contains(&name) || (name.starts_with("ETCD_") && !NO_FLAGS.contains(&name));
+    let is_withheld = |name: &str| PROXY_VARIABLES.contains(&name) || is_flag_variable(name);
     for (name, _) in std::env::vars_os().filter(|(name, _)| is_withheld(&name.to_string_lossy())) {
         member.env_remove(name);
+    }
+}
+
+fn is_flag_variable(name: &str) -> bool {
+    name.starts_with("ETCD_") && !NO_FLAGS.contains(&name)
+}
+
+/// Tells the user which of etcd's variables have no effect. It leaves out their values, which may be secret.
+pub(super) fn announce_withheld_variables() {
+    let names = std::env::vars_os().filter(|(_, value)| !value.is_empty()).filter_map(|(name, _)| name.into_string().ok());
+    let names = names.filter(|name| is_flag_variable(name)).sorted().join(", ");
+    if !names.is_empty() {
+        announce_once(&format!(
+            "note: the members do not get {names} from your environment; to tune them, use --etcd-flag or --etcd-config"
+        ));
     }
 }
 

@@ -28,11 +28,10 @@ use crate::release::flags::{RENAMED_IN, translate};
 const REQUEST_BYTES_OF_ETCD: usize = 3 << 19;
 
 /// Flags that the harness sets: a second value would move a member out of its reach.
-const OWN_FLAGS: [&str; 12] = [
+const OWN_FLAGS: [&str; 11] = [
     "name",
     "data-dir",
     "wal-dir",
-    "config-file",
     "listen-peer-urls",
     "listen-client-urls",
     // It would take /health and /metrics away from the client URL.
@@ -438,6 +437,10 @@ impl Cluster {
             if name == "force-new-cluster" {
                 let problem = Problem::new(path, "--force-new-cluster would make every member a cluster of its own");
                 return Err(problem.help("to rehearse this recovery, add a fault with `inject.force_new_cluster = {}`"));
+            }
+            if name == "config-file" {
+                let problem = Problem::new(path, "--config-file would make every member use the file's name, addresses and data directory");
+                return Err(problem.help("to take only the file's tuning settings, pass it with --etcd-config"));
             }
             if OWN_FLAGS.contains(&name) {
                 return Err(Problem::new(path, format!("--{name} is set by the harness")));
