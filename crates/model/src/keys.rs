@@ -22,7 +22,7 @@ pub enum ShopKey<'key> {
     User(&'key str),
     /// `event:{id}`
     Event(&'key str),
-    /// `ticket:{event}:{type}`, where the type is a colour
+    /// `ticket:{event}:{type}`, where the type may contain colons
     Ticket { event: &'key str, kind: &'key str },
     /// `purchase:{username}:{event}`
     Purchase { user: &'key str, event: &'key str },
@@ -138,7 +138,7 @@ impl Keyspace {
         self.key(format_args!("shard:{event}:"))
     }
 
-    /// `shard:{event}:{type}:`, the prefix of all shards of a ticket
+    /// `shard:{event}:{type}:`, the prefix of all shards of a ticket, and of any ticket whose type begins with `{type}:`
     pub fn shards_of_ticket(&self, event: impl Display, kind: impl Display) -> Blob {
         self.key(format_args!("shard:{event}:{kind}:"))
     }
@@ -169,13 +169,13 @@ impl Keyspace {
 /// Parses what follows the prefix.
 fn shop_key(rest: &str) -> Option<ShopKey<'_>> {
     // These are short, and millions are parsed: a search of their bytes ends before a general one for a letter has begun.
-    let colon = rest.bytes().position(|byte| byte == b':');
-    let (family, name) = colon.and_then(|colon| around(rest, colon)).unwrap_or((rest, ""));
+    let at_first_colon = |text| around(text, text.bytes().position(|byte| byte == b':')?);
+    let (family, name) = at_first_colon(rest).unwrap_or((rest, ""));
     let pair = || around(name, name.bytes().rposition(|byte| byte == b':')?);
     match family {
         "user" => Some(ShopKey::User(name)),
         "event" => Some(ShopKey::Event(name)),
-        "ticket" => pair().map(|(event, kind)| ShopKey::Ticket { event, kind }),
+        "ticket" => at_first_colon(name).map(|(event, kind)| ShopKey::Ticket { event, kind }),
         // Event ids have no colon; user names of the original may.
         "purchase" => pair().map(|(user, event)| ShopKey::Purchase { user, event }),
         "search" => match name.split_once(':')? {
@@ -192,7 +192,7 @@ fn shop_key(rest: &str) -> Option<ShopKey<'_>> {
         "lock" => Some(ShopKey::Lock(name)),
         "shard" => {
             let (ticket, number) = pair()?;
-            let (event, kind) = ticket.rsplit_once(':')?;
+            let (event, kind) = at_first_colon(ticket)?;
             Some(ShopKey::Shard { event, kind, number: number.parse().ok()? })
         }
         "meta" => Some(ShopKey::Meta(name)),
@@ -214,6 +214,9 @@ mod tests {
         let keys = Keyspace::new("shop/");
         assert_eq!(keys.parse(keys.user("ann").as_bytes()), Some(ShopKey::User("ann")));
         assert_eq!(keys.parse(keys.ticket("e-1", "pink").as_bytes()), Some(ShopKey::Ticket { event: "e-1", kind: "pink" }));
+        let (event, kind) = ("e-1", "Entry: 19:30");
+        assert_eq!(keys.parse(keys.ticket(event, kind).as_bytes()), Some(ShopKey::Ticket { event, kind }));
+        assert_eq!(keys.parse(keys.shard(event, kind, 7).as_bytes()), Some(ShopKey::Shard { event, kind, number: 7 }));
         let odd = keys.purchase("a:b", "e-1");
         assert_eq!(keys.parse(odd.as_bytes()), Some(ShopKey::Purchase { user: "a:b", event: "e-1" }));
         assert_eq!(keys.parse(b"event:1"), None);

@@ -47,7 +47,7 @@ func main() {
 func buy(etcd *clientv3.Client, user, ticketKey string, guarded bool) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	parts := strings.Split(ticketKey, ":")
+	parts := strings.SplitN(ticketKey, ":", 3)
 	var ticket, event record
 	var purchases []record
 	keys := []string{ticketKey, "event:" + parts[1], "purchase:" + user + ":" + parts[1]}

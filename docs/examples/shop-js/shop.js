@@ -17,7 +17,7 @@ const etcd = new Etcd3({
 
 /** Sells one ticket, whose key is ticket:EVENT:TYPE, unless it is sold out or another buyer comes first. */
 async function buy(user, ticketKey) {
-  const [, eventId, type] = ticketKey.split(":");
+  const [, eventId, type] = ticketKey.match(/^ticket:([^:]*):(.*)$/);
   const keys = [ticketKey, `event:${eventId}`, `purchase:${user}:${eventId}`].map((key) => Buffer.from(key));
   const read = await etcd.kv.txn({ success: keys.map((key) => ({ request_range: { key } })) });
   const found = read.responses.map((response) => response.response_range.kvs[0]);

@@ -43,7 +43,7 @@ use super::strategy::{
     ActiveStrategy, Buying, MovingStock, StrategyContext, StrategyError, StrategyGenerator, StrategyScope, StrategySettings,
 };
 use super::write::{Write, change, no_ticket, price_of, put_if_unchanged};
-use crate::shop::{Order, Shop, delete, json, put, scan, unchanged};
+use crate::shop::{Order, Shop, delete, get, json, put, scan, unchanged};
 
 /// Attempts at one step of moving the stock before and after the sale, after conflicts or lost responses.
 const MOVES_MAX: u32 = 5;
@@ -299,7 +299,12 @@ fn fold_ticket(keys: &Keyspace, event: &str, kind: &str, last: bool, stock: &Sto
         txn.compares.push(unchanged(keys.ticket(event, kind), ticket.mod_revision));
         let full = Ticket { current_quantity: left, ..ticket.value.clone() };
         txn.success.push(TxnOp::Put(put(keys.ticket(event, kind), json(&full))));
-        txn.success.push(TxnOp::Delete(delete(scan(keys.shards_of_ticket(event, kind)))));
+        // The range of the type "VIP" would include the shards of "VIP: Gold".
+        if stock.tickets.keys().any(|other| other.strip_prefix(kind).is_some_and(|rest| rest.starts_with(':'))) {
+            txn.success.extend(own.iter().map(|part| TxnOp::Delete(delete(get(keys.shard(event, kind, part.number))))));
+        } else {
+            txn.success.push(TxnOp::Delete(delete(scan(keys.shards_of_ticket(event, kind)))));
+        }
     }
     if last {
         let others = stock.tickets.iter().filter(|(name, _)| *name != kind);
