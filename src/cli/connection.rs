@@ -16,7 +16,7 @@ use ticketcd_history::MemberIndex;
 use ticketcd_history::request::Range;
 use ticketcd_model::Keyspace;
 use ticketcd_shop::dataset::unfinished;
-use ticketcd_shop::shop::queries::names::{is_empty, names_of, nearest_name};
+use ticketcd_shop::shop::queries::names::{has_shop, names_of, nearest_name};
 use ticketcd_shop::shop::queries::{Named, QueryError};
 use ticketcd_testbed::testbed::external::{leftovers, password};
 use tokio::time::{Instant, timeout_at};
@@ -284,9 +284,9 @@ impl ShopSession {
         Err(Failure::Usage(format!("there is no {what} {name:?} under the prefix {:?}; {next}", self.keys.prefix())))
     }
 
-    /// Fails when there is no key under the prefix.
+    /// Fails when there is no shop under the prefix.
     pub(super) async fn check_shop(&mut self) -> Result<(), Failure> {
-        if !self.ask(async |keys, caller| is_empty(keys, caller).await).await? {
+        if self.ask(async |keys, caller| has_shop(keys, caller).await).await? {
             return Ok(());
         }
         let next = "write one with `ticketcd dataset load`, or pass another prefix with --prefix";

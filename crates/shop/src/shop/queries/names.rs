@@ -51,9 +51,9 @@ pub async fn exists(keys: &Keyspace, caller: &mut RecordingClient, named: Named,
     Ok(!ask(caller, range).await?.is_empty())
 }
 
-/// Whether there is no key at all under the prefix.
-pub async fn is_empty(keys: &Keyspace, caller: &mut RecordingClient) -> Result<bool, QueryError> {
-    Ok(ask(caller, Range { limit: 1, keys_only: true, ..scan(keys.key("")) }).await?.is_empty())
+/// Whether there is an event under the prefix, or the marker of a load that has begun. Other keys may be those of a longer prefix.
+pub async fn has_shop(keys: &Keyspace, caller: &mut RecordingClient) -> Result<bool, QueryError> {
+    Ok(!names(keys, caller, Named::Event, "", 1).await?.is_empty() || !ask(caller, get(keys.meta("dataset"))).await?.is_empty())
 }
 
 /// The first names there are, in order, at most `limit` of them and one more.
