@@ -30,8 +30,8 @@ use crate::core::verdict::{Anomaly, Finding, TicketSales};
 use crate::shop::replay::{self, ShopChange};
 use ticketcd_history::run_info::{RunInfo, StockLayout};
 use ticketcd_history::{Blob, Nanos, Revision, seconds};
-use ticketcd_model::Keyspace;
 use ticketcd_model::records::{HoldRecord, Purchase};
+use ticketcd_model::{Keyspace, ShopKey};
 
 /// What a check of the stock verifies of each event that a revision changed.
 pub trait StockRule: Send {
@@ -177,8 +177,9 @@ impl<Rule: StockRule> Check for StockCheck<Rule> {
         Rule::sales(&self.book)
     }
 
-    fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
+    fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
         let book = &self.book;
+        self.anomalies.shown_mut().for_each(|(_, anomaly)| book.name_tickets_in_table(&self.keys, anomaly));
         let mut counts = evidence([
             ("revisions", book.revisions),
             ("sales", book.sales),
@@ -270,6 +271,20 @@ impl StockBook {
             }
             ShopChange::Malformed { .. } => self.malformed += 1,
             ShopChange::HoldAlive { .. } | ShopChange::Lock { .. } | ShopChange::Other => {}
+        }
+    }
+
+    /// The summary shows an anomaly's table without its explanation, so the caption has to say which tickets it is about.
+    fn name_tickets_in_table(&self, keys: &Keyspace, anomaly: &mut Anomaly) {
+        let (event, subject) = match anomaly.keys.first().and_then(|key| keys.parse(key.as_bytes())) {
+            Some(ShopKey::Ticket { event, kind }) => (event, format!("{kind} tickets")),
+            Some(ShopKey::Event(event)) => (event, "counter".to_owned()),
+            _ => return,
+        };
+        if let Some(name) = self.by_id.get(&Blob::from(event)).map(|index| &self.events[*index].name).filter(|name| !name.is_empty())
+            && let Some(table) = &mut anomaly.table
+        {
+            table.caption = format!("{} The table shows the {subject} of ‘{name}’.", table.caption);
         }
     }
 
