@@ -6,7 +6,7 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 seconds=${FUZZ_SECONDS:-60}
-all=(scenario events history run_info member_log imported peer_header endpoint printed snapshot certificates submission proxy)
+all=(scenario events history run_info member_log imported peer_header endpoint printed snapshot certificates submission proxy catalogue)
 targets=("${@:-${all[@]}}")
 export CARGO_TARGET_DIR=${FUZZ_TARGET_DIR:-$PWD/target}
 bins=(); for target in "${targets[@]}"; do bins+=(--bin "$target"); done

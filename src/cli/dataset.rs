@@ -1,11 +1,14 @@
 //! `ticketcd dataset`.
 
 use std::io::IsTerminal;
+use std::path::PathBuf;
+use std::str::FromStr;
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Value, json};
 use ticketcd_base::printable;
+use ticketcd_base::settings::catalogue::CatalogueFile;
 use ticketcd_base::settings::types;
 use ticketcd_base::settings::units::{Bound, Span};
 use ticketcd_base::terminal::note;
@@ -19,7 +22,8 @@ use ticketcd_shop::dataset::{self, CleanUp, Dataset, DatasetError, Entry, LoadOp
 use tokio_util::sync::CancellationToken;
 
 use super::connection::{Access, Connection};
-use super::{Exit, Failure, interruptible, print_as};
+use super::{Exit, Failure, interruptible, note_wrapped, print_as};
+use crate::scenario::{describe_catalogue, read_catalogue};
 
 /// How long a request may take: longer than etcd itself waits for an election.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -67,6 +71,10 @@ pub struct Shop {
     #[arg(long, default_value_t = types::Dataset::default().users)]
     users: u32,
 
+    /// Take the events from this CSV file, which has the columns event, ticket type, price and quantity
+    #[arg(long, alias = "catalog", value_name = "FILE", conflicts_with_all = ["events", "ticket_types", "stock", "price"])]
+    catalogue: Option<PathBuf>,
+
     /// Number of events
     #[arg(long, default_value_t = types::Dataset::default().events)]
     events: u32,
@@ -75,9 +83,13 @@ pub struct Shop {
     #[arg(long, default_value_t = types::Dataset::default().ticket_types)]
     ticket_types: u8,
 
-    /// Range for the random number of tickets per type
+    /// Tickets per type: an exact number, or a range to sample from
     #[arg(long, value_name = "MIN..MAX", default_value = "50..500", value_parser = stock)]
     stock: types::Stock,
+
+    /// Price of a ticket: an exact price such as 9.90, or a range to sample from. Without it, prices range from 5 to 250
+    #[arg(long, value_name = "MIN..MAX", value_parser = prices)]
+    price: Option<types::Prices>,
 
     /// Seed for the generated data. The same seed always gives the same data
     #[arg(long, default_value_t = 1)]
@@ -86,15 +98,28 @@ pub struct Shop {
 
 impl Shop {
     fn generate(&self, keys: &Keyspace) -> Result<Dataset, Failure> {
-        let Self { users, events, ticket_types, stock, seed } = *self;
-        Dataset::generate(&types::Dataset { users, events, ticket_types, stock, ..types::Dataset::default() }, seed, keys).map_err(failure)
+        let Self { users, events, ticket_types, stock, price, seed, .. } = *self;
+        let listing = self.catalogue.as_deref().map(read_catalogue).transpose()?;
+        listing.iter().flat_map(|listing| &listing.remarks).for_each(|remark| note_wrapped(&format!("note: {remark}")));
+        let catalogue = self.catalogue.clone().map(|path| CatalogueFile { path, listing });
+        let spec = types::Dataset { users, catalogue, events, ticket_types, stock, price, ..types::Dataset::default() };
+        Dataset::generate(&spec, seed, keys).map_err(failure)
     }
 }
 
 fn stock(text: &str) -> Result<types::Stock, String> {
-    let number = |text: &str| text.trim().parse::<u32>().map_err(|_| format!("{text:?} is not a number of tickets"));
+    bounds(text, "a number of tickets").map(|(min, max)| types::Stock { min, max })
+}
+
+fn prices(text: &str) -> Result<types::Prices, String> {
+    bounds(text, "a price such as 9.90").map(|(min, max)| types::Prices { min, max })
+}
+
+/// `MIN..MAX`, or one number for both.
+fn bounds<Number: FromStr>(text: &str, what: &str) -> Result<(Number, Number), String> {
+    let number = |text: &str| text.trim().parse().map_err(|_| format!("{text:?} is not {what}"));
     let (min, max) = text.split_once("..").unwrap_or((text, text));
-    Ok(types::Stock { min: number(min)?, max: number(max.trim_start_matches('='))? })
+    Ok((number(min)?, number(max.trim_start_matches('='))?))
 }
 
 fn quota_bytes(text: &str) -> Result<u64, String> {
@@ -139,9 +164,12 @@ async fn run_command(command: &Command, connection: &Connection, stop: Cancellat
             check_room(&dataset, &target, *force).await?;
             let loaded = dataset::load(&dataset, &target, options, reporter("Writing")).await;
             loaded.map(|Loaded { written, skipped }| {
-                let Shop { users, events, seed, .. } = *shop;
+                let (users, events, seed) = (shop.users, dataset.catalogue.events.len() as u64, shop.seed);
                 let there = if skipped == 0 { String::new() } else { format!(", {} already existed", count(skipped as u64)) };
-                let content = format!("{} users and {} events", count(users.into()), count(events.into()));
+                let content = match dataset.spec.listing() {
+                    Some(listing) => format!("{} users, {}", count(users.into()), describe_catalogue(listing)),
+                    None => format!("{} users and {} events", count(users.into()), count(events)),
+                };
                 let sentence =
                     format!("Wrote {} keys and a marker key under {prefix}{there}: {content}, seed {seed}.", count(written as u64));
                 let json = json!({
@@ -153,8 +181,9 @@ async fn run_command(command: &Command, connection: &Connection, stop: Cancellat
         Command::Verify { shop, .. } => {
             let verified = dataset::verify(&shop.generate(&keys)?, &connect().await?, reporter("Reading")).await;
             verified.map(|Verified { keys, revision }| {
-                let seed = shop.seed;
-                let sentence = format!("All {} keys under {prefix} match seed {seed}, at revision {revision}.", count(keys as u64));
+                let (seed, catalogue) = (shop.seed, if shop.catalogue.is_some() { "the catalogue and " } else { "" });
+                let sentence =
+                    format!("All {} keys under {prefix} match {catalogue}seed {seed}, at revision {revision}.", count(keys as u64));
                 (sentence, json!({ "prefix": prefix, "matches": true, "keys": keys, "seed": seed, "revision": revision }))
             })
         }

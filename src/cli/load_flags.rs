@@ -33,6 +33,9 @@ pub(super) struct LoadFlags {
     /// Send every operation to the member that is the leader when the load starts. Short for --set load.members=leader
     #[arg(long)]
     target_leader: bool,
+    /// Sell the tickets in this CSV file, which has the columns event, ticket type, price and quantity
+    #[arg(long, alias = "catalog", value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
+    catalogue: Option<String>,
     /// Run the scenario without its faults. Objectives about those faults are dropped too
     #[arg(long)]
     pub no_faults: bool,
@@ -49,6 +52,8 @@ impl LoadFlags {
             let number = typed.strip_suffix("/s").unwrap_or(typed);
             Override::from_flag("--rate", "load.arrivals.constant.rate", number).typed_as(format!("--rate {typed}"))
         });
+        let catalogue =
+            self.catalogue.as_deref().map(|path| Override::new("dataset.catalogue", path).typed_as(format!("--catalogue {path}")));
         let plain = [
             ("--clients", "load.buyers", &self.clients),
             ("--buyers", "load.buyers", &self.buyers),
@@ -60,7 +65,7 @@ impl LoadFlags {
         // The scenario's own duration must not cut the total short. A duration on the command line comes later, and wins.
         let unlimited =
             self.total.iter().map(|total| Override::new("load.duration", Span(SPAN_MAX).to_string()).typed_as(format!("--total {total}")));
-        Ok(unlimited.chain(Override::parse_all(&self.set)?).chain(plain).chain(rate).chain(leader).collect())
+        Ok(unlimited.chain(Override::parse_all(&self.set)?).chain(plain).chain(rate).chain(leader).chain(catalogue).collect())
     }
 
     /// Removes the faults if asked to, and those settings of a scenario that would defeat a shorthand.

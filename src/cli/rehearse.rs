@@ -103,5 +103,5 @@ fn scenario_of(args: &Args, path: &UpgradePath) -> Result<Scenario, Failure> {
     if scenario.load.members != Pinning::Failover {
         note_wrapped(NO_FAILOVER);
     }
-    Ok(scenario::parse("rehearsal", &scenario.to_toml())?)
+    Ok(scenario.reparsed("rehearsal")?)
 }

@@ -192,7 +192,8 @@ async fn assign(
     if assignment.is_guest {
         sink.become_guest(Guest::new(&assignment.prefix, driver.position + 1, assignment.etcd.supports(Feature::Leases)));
     }
-    let scenario = scenario::parse("the coordinator's scenario", &assignment.scenario)?.scaled();
+    let scenario =
+        scenario::parse("the coordinator's scenario", &assignment.scenario)?.with_listed_events(assignment.listed_events.clone()).scaled();
     let settings = &scenario.load;
     let collectors = MirroredProgress::new(assignment.members.len());
     let mut watches = None;

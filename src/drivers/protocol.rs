@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::catalogue::ListedEvent;
 use ticketcd_client::record::clock::Skew;
 use ticketcd_history::Revision;
 use ticketcd_history::driver::DriverIndex;
@@ -65,6 +66,7 @@ pub(super) enum Command {
 pub struct Assignment {
     /// In TOML.
     pub scenario: String,
+    pub listed_events: Vec<ListedEvent>,
     pub seed: u64,
     pub run_tag: String,
     pub prefix: String,

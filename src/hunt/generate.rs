@@ -194,6 +194,7 @@ fn dataset(generator: &mut Generator<'_>, buyers: u32) -> Dataset {
         ticket_types: generator.number(1..=4),
         stock,
         popularity,
+        ..Dataset::default()
     }
 }
 

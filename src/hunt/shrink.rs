@@ -13,7 +13,6 @@ use tracing::subscriber::NoSubscriber;
 use super::record::{Found, Record, findings};
 use crate::run::suite::{Ended, Suite, run_suite};
 use crate::run::{RunError, RunOptions};
-use crate::scenario;
 use crate::scenario::types::{Dataset, Load, Scenario, ScheduledFault};
 use crate::scenario::units::Span;
 
@@ -219,7 +218,7 @@ impl Search {
                 continue;
             };
             // Some combinations make no scenario.
-            match scenario::parse("a shorter scenario", &candidate.to_toml()) {
+            match candidate.reparsed("a shorter scenario") {
                 Ok(candidate) if candidate != self.shortest => return Some(candidate),
                 _ => self.reject(),
             }
@@ -298,6 +297,7 @@ fn needed(scenario: &Scenario) -> Duration {
 mod tests {
     use super::super::generate::generate;
     use super::*;
+    use crate::scenario;
 
     fn found(kind: &str, count: u64, resembles: Option<&str>) -> Found {
         Found { check: String::new(), kind: kind.to_owned(), count, issue: None, is_waived: false, resembles: resembles.map(str::to_owned) }

@@ -91,7 +91,8 @@ impl OnSale {
         let kinds = (1..).zip(&catalogue.events).flat_map(|(number, event)| event.kinds.iter().map(move |kind| (number, event, kind)));
         let on_sale = kinds.map(|(number, event, kind)| {
             let ticket = (event.id.as_str().into(), kind.kind.as_str().into());
-            Self { ticket, name: format!("Event {number}, {}", kind.kind), sold: 0, total: kind.total }
+            let event = event.listed_name.clone().unwrap_or_else(|| format!("Event {number}"));
+            Self { ticket, name: format!("{event}, {}", kind.kind), sold: 0, total: kind.total }
         });
         on_sale.collect()
     }

@@ -326,6 +326,7 @@ impl RunContext<'_> {
         let members = self.testbed.members().map(|member| self.testbed.access(member, Route::Load));
         let assignment = Assignment {
             scenario: self.setup.recorded.clone(),
+            listed_events: self.scenario.listed_events(),
             seed: self.setup.options.seed,
             run_tag: self.setup.info.run_tag.clone(),
             prefix: self.setup.info.prefix.clone(),

@@ -29,7 +29,10 @@ pub(super) async fn launch(mut run: PlannedRun, interrupted: Option<Cancellation
             let prepared = prepare(&mut run, None).await?;
             record(run, prepared, None, interrupted).await
         }
-        CoordinatorSite::Pod => kubernetes::launch(run, interrupted).await.inspect(|recorded| inputs::adopt(&recorded.directory)),
+        CoordinatorSite::Pod => {
+            let dataset = run.options.scenario.dataset.clone();
+            kubernetes::launch(run, interrupted).await.inspect(|recorded| inputs::adopt(&recorded.directory, &dataset))
+        }
     }
 }
 

@@ -192,6 +192,9 @@ async fn run_until(mut options: RunOptions, interrupted: Option<CancellationToke
     let (page, is_quiet) = (options.page.clone(), options.is_quiet);
     let run = PlannedRun::new(options);
     run.check_program()?;
+    for remark in run.options.scenario.dataset.listing().filter(|_| !is_quiet).into_iter().flat_map(|listing| &listing.remarks) {
+        note(Screen::of_stderr().message(&format!("note: {remark}")));
+    }
     let recorded = launcher::launch(run, interrupted).await?;
     evaluate(recorded, page, is_quiet).await
 }

@@ -14,6 +14,7 @@ mod abort_if;
 mod advice;
 mod available;
 mod budget;
+mod catalogue;
 mod deserializer;
 mod error;
 mod etcd_config;
@@ -45,6 +46,7 @@ use ticketcd_report::terms::{ProgramTerms, Terms};
 pub use abort_if::ConditionError;
 pub use available::Unavailable;
 pub use budget::BudgetError;
+pub use catalogue::{describe_catalogue, read_catalogue};
 pub use error::{ScenarioError, describe_problem};
 pub(crate) use etcd_config::EtcdConfig;
 pub use library::{CANARIES, Embedded, LESSON_PREFIX, LESSONS, library, suite_files};
@@ -85,10 +87,10 @@ pub fn load_with(name_or_path: &str, overrides: &[Override]) -> Result<Scenario,
 /// # Errors
 /// As for [`load`].
 pub fn load_adjusted(name_or_path: &str, overrides: &[Override], adjust: impl FnOnce(&mut Scenario)) -> Result<Scenario, ScenarioError> {
-    overrides::load(&Source::find(name_or_path)?, overrides, adjust)
+    overrides::load(&Source::find(name_or_path)?, overrides, adjust)?.with_catalogue_read(overrides)
 }
 
-/// The scenario in `text`. `origin` is its name in errors: a path, usually.
+/// The scenario in `text`. `origin` is its name in errors: a path, usually. Its catalogue is not read.
 ///
 /// # Errors
 /// When it is not TOML, does not fit the types, or does not make sense.

@@ -19,6 +19,9 @@ use super::{Scenario, ScenarioError, Source, describe_problem};
 /// Keys whose value is one choice of several: setting another choice replaces the one that is there.
 const CHOICES: [&str; 5] = ["arrivals", "strategy", "popularity", "inject", "on"];
 
+/// Keys for which one number is short for `min` and `max`, so that either bound can still be set.
+const RANGES: [&str; 2] = ["dataset.stock", "dataset.price"];
+
 /// A new value for one key of a scenario.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Override {
@@ -121,6 +124,11 @@ impl Override {
         self.value.as_ref().is_some_and(|value| sets_time(&self.path, value))
     }
 
+    /// Whether the user typed it, for this key or one below it.
+    pub(super) fn is_typed_for(&self, key: &str) -> bool {
+        self.typed.is_some() && self.value.is_some() && self.path.starts_with(key)
+    }
+
     /// Advice for a rejected value that looks like several values.
     fn advice_to_vary(&self) -> Option<String> {
         let text = self.value.as_ref()?.as_str()?;
@@ -161,6 +169,9 @@ impl Override {
                 }
                 _ => return Err(unplaced(format!("`{above}` is a single value, not a table"))),
             };
+            if RANGES.contains(&path.as_str()) && !here.is_table() {
+                *here = Value::Table(["min", "max"].into_iter().map(|bound| (bound.to_owned(), here.clone())).collect());
+            }
             let is_replaced = |next: &&str| match &*here {
                 Value::Table(table) => !table.contains_key(*next),
                 value => value.is_str(),

@@ -12,7 +12,7 @@ use ticketcd_base::settings::units::{Rate, Span};
 use ticketcd_base::terminal::Screen;
 use ticketcd_history::nanos;
 use ticketcd_load::table::Workload;
-use ticketcd_report::numbers::{count, counted, duration, seconds};
+use ticketcd_report::numbers::{count, counted, duration, money, seconds};
 use ticketcd_testbed::fault::{Plan, PlannedFault};
 use ticketcd_testbed::testbed::Backend;
 
@@ -32,7 +32,7 @@ impl Scenario {
         let sections = [
             ("Scenario", vec![title]),
             ("Cluster", self.cluster_lines()),
-            ("Dataset", if has_shop { vec![self.dataset_line()] } else { Vec::new() }),
+            ("Dataset", if has_shop { self.dataset_lines() } else { Vec::new() }),
             ("Load", load),
             ("Faults", self.fault_lines(&plan.faults, seed)),
             ("Objectives", self.objectives.iter().map(objective_line).collect()),
@@ -75,11 +75,23 @@ impl Scenario {
         lines
     }
 
-    fn dataset_line(&self) -> String {
+    fn dataset_lines(&self) -> Vec<String> {
+        let Some((file, listing)) = self.dataset.catalogue.as_ref().zip(self.dataset.listing()) else {
+            return vec![self.generated_dataset()];
+        };
+        let users = counted(self.dataset.users.into(), "user");
+        let totals = format!("{users}, {}, from {}", super::describe_catalogue(listing), file.path.display());
+        [totals].into_iter().chain(listing.remarks.clone()).collect()
+    }
+
+    fn generated_dataset(&self) -> String {
         let dataset = &self.dataset;
+        let prices = dataset.price.and_then(|prices| prices.in_cents().ok()).map_or_else(String::new, |cents| {
+            format!(" at {}", [*cents.start(), *cents.end()].into_iter().dedup().map(|cents| money(cents.into())).join(" to "))
+        });
         let (least, most) = (count(dataset.stock.min.into()), count(dataset.stock.max.into()));
         format!(
-            "{}, {}, {} per event, {} tickets per type",
+            "{}, {}, {} per event, {} tickets per type{prices}",
             counted(dataset.users.into(), "user"),
             counted(dataset.events.into(), "event"),
             counted(dataset.ticket_types.into(), "ticket type"),

@@ -72,7 +72,7 @@ fn scenario_with(key: &Key, value: Value, sections: &[Section]) -> Option<Table>
         for required in neighbours.iter().filter(|other| other.is_required && other.name != step) {
             let sample = match type_of(required) {
                 "time" => "1s".into(),
-                "integer" | "rate" => 1.into(),
+                "integer" | "number" | "rate" => 1.into(),
                 _ => samples.get(&required.name)?.clone(),
             };
             table.entry(&required.name).or_insert(sample);

@@ -121,6 +121,8 @@ fn what_makes_no_sense_is_refused_at_its_key() {
         ("dataset.events = 0", "dataset.events"),
         ("dataset.ticket_types = 13", "dataset.ticket_types"),
         ("dataset.stock = { min = 9, max = 5 }", "dataset.stock.min"),
+        ("dataset.price = 9.999", "dataset.price.min"),
+        ("dataset.price = { min = 9, max = 5 }", "dataset.price.min"),
         ("dataset.popularity = { zipf = -1.0 }", "dataset.popularity.zipf"),
         ("dataset.popularity = { zipf = nan }", "dataset.popularity.zipf"),
         ("load.buyers = 0", "load.buyers"),
@@ -242,6 +244,11 @@ fn overrides_change_what_they_name() {
     let each = PerMember::Each(["3.6.17", "3.7.4", "3.6.17"].map(str::to_owned).to_vec());
     assert_eq!(set(&["cluster.etcd=[\"3.6.17\", \"3.7.4\", \"3.6.17\"]"]).cluster.etcd, Some(each));
     assert_eq!(set(&["fault.0.at=3s"]).faults[0].at, Span::seconds(3));
+    assert_eq!(
+        set(&["dataset.stock=100", "dataset.price=10"]),
+        set(&["dataset.stock={min=100,max=100}", "dataset.price={min=10,max=10.0}"])
+    );
+    assert_eq!(set(&["dataset.stock=100", "dataset.stock.max=200"]), set(&["dataset.stock={min=100,max=200}"]));
     assert_eq!(set(&["dataset.popularity=uniform"]).dataset.popularity, Popularity::Uniform);
     let closed = set(&["load.arrivals.closed.think=5ms"]).load.arrivals;
     assert_eq!(closed, Arrivals::Closed(Closed { think: Span::milliseconds(5) }));

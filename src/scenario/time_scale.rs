@@ -115,7 +115,9 @@ impl Scenario {
         let mut document = Value::Table(Self { time_scale: None, ..self.clone() }.to_table());
         visit_times(&mut document, &[&SCHEMA], &mut |value| factor.apply(value));
         let text = super::in_toml(toml::to_string(&document));
-        super::Source::new(&self.name, &text).scenario().unwrap_or_else(|error| unreachable!("only times have changed: {error}"))
+        let scaled =
+            super::Source::new(&self.name, &text).scenario().unwrap_or_else(|error| unreachable!("only times have changed: {error}"));
+        scaled.with_listing(self.dataset.listing().cloned())
     }
 
     /// A sentence for the report, if the times differ from those in the file.

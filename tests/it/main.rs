@@ -9,6 +9,7 @@ mod browser;
 mod canary;
 mod cancel;
 mod capacity;
+mod catalogue;
 mod certificate_chains;
 mod certificates;
 mod ci;

@@ -276,3 +276,21 @@ fn a_missing_or_crashing_script_is_reported_as_such() {
     output.expect_code(2).expect_unwrapped("the purchase script failed on").expect_unwrapped("lost to script errors");
     assert!(!output.text().contains("declined") && !output.text().contains("longer load.duration"), "{output}");
 }
+
+#[test]
+fn a_catalogue_reaches_the_drivers_and_another_machine() {
+    let machine = Machine::new();
+    // The keys of the first ticket type are a prefix of those of the second.
+    let catalogue = "Event;Ticket type;Price;Quantity\nAC/DC: Live;VIP;10,01 €;2\nAC/DC: Live;VIP: Gold;200 €;70000\n東京;<b>;0,50;1\n";
+    fs::write(machine.at("events.csv"), catalogue).unwrap();
+    let flags = ["--catalogue", "events.csv", "--strategy", "sharded", "--set", "load.drivers=1", "--set", "time_scale=1.5"];
+    machine.record("quickstart", &[&flags[..], &["--set", "dataset.stock=5"]].concat()).expect_code(64).expect_unwrapped("no effect");
+    machine.record("quickstart", &flags).expect_code(0).expect_unwrapped("of 70,003 sold");
+
+    let other = machine.share();
+    drop(machine);
+    other.rerun(&[]).expect_code(0).expect_unwrapped("of 70,003 sold");
+    assert_eq!(fs::read_to_string(other.at("again/inputs/events.csv")).unwrap(), catalogue);
+    fs::write(other.at("run/inputs/events.csv"), catalogue.replace("200", "300")).unwrap();
+    other.assert_refuses(&[], "was changed after the run");
+}

@@ -168,13 +168,14 @@ async fn an_event_whose_stock_is_split_is_sold_from_its_shards() {
 #[tokio::test]
 async fn unknown_names_are_reported_with_the_nearest() {
     let shop = Shop::of_the_original().await;
-    let cases: [(&[&str], i32, &[&str]); 10] = [
+    let cases: [(&[&str], i32, &[&str]); 11] = [
         (&["query", "purchases", "anm"], 64, &["user \"anm\"", "mean \"ann\""]),
         (&["query", "revenue", "concrt"], 64, &["event type", "mean \"concert\""]),
         (&["query", "revenue", "zoo"], 64, &["existing names: concert"]),
         (&["query", "search", "--type", "concert", "--location", "bonn"], 64, &["mean \"Bonn\""]),
         (&["query", "search", "--type", ""], 64, &["--type is empty"]),
         (&["query", "revenue", "--prefix", "elsewhere/"], 6, &["no shop", "ticketcd dataset load"]),
+        (&["query", "revenue", "--prefix", "ticketcd"], 6, &["no shop"]),
         (&["buy", "e2", "--buyer", "ann", "pink=1"], 64, &["event \"e2\"", "mean \"e1\""]),
         (&["buy", "e1", "--buyer", "bob", "pink=1"], 64, &["user \"bob\""]),
         (&["buy", "e1", "--buyer", "ann", "pnk=1"], 64, &["mean \"pink\""]),
@@ -260,4 +261,19 @@ async fn a_member_that_is_gone_is_named() {
     shop.member.kill();
     let error = shop.complains(&["query", "revenue"], 6);
     assert!(error.contains("no member is available") && error.contains("--endpoints"), "{error}");
+}
+
+#[tokio::test]
+async fn a_catalogue_is_loaded_verified_searched_and_sold() {
+    let shop = Shop::under("other/").await;
+    let catalogue = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/examples/catalogue.csv");
+    assert_eq!(shop.json(&["dataset", "load", "--users", "30", "--catalogue", catalogue], 0)["events"], 4);
+    shop.prints(&["dataset", "verify", "--users", "30", "--catalogue", catalogue], 0);
+    assert!(shop.complains(&["dataset", "load", "--users", "30", "--events", "4"], 6).contains("catalogue"));
+
+    let found = shop.json(&["query", "search", "--text", "La Bohème", "--location", "Zürich"], 0);
+    let event = &found["events"][0];
+    assert_eq!((&event["date"], &event["left"]), (&json!("02-10-2027 19:30"), &json!(480)));
+    shop.prints(&["buy", event["id"].as_str().unwrap(), "--buyer", "anna.allen28", "Stalls=2", "Balcony=1"], 0);
+    assert_eq!(shop.json(&["query", "revenue", "opera"], 0)["revenue"], json!(233.8));
 }

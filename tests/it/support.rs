@@ -267,7 +267,8 @@ pub fn parent(pid: u32) -> i32 {
 pub fn catalogue(users: impl Iterator<Item = String>) -> Catalogue {
     let kinds = vec![CatalogueTicket { kind: "pink".to_owned(), total: 0, price: Cents(4990) }];
     Catalogue {
-        events: vec![CatalogueEvent { id: "e1".to_owned(), kinds }],
+        events: vec![CatalogueEvent { id: "e1".to_owned(), listed_name: None, kinds }],
+        weights: Vec::new(),
         users: users.collect(),
         types: vec!["concert".to_owned()],
         locations: vec!["Bonn".to_owned()],

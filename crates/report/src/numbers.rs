@@ -75,7 +75,7 @@ pub fn precise_percent(share: f64) -> String {
 }
 
 /// An amount of money, from cents: `1,204.50`.
-pub(super) fn money(cents: i128) -> String {
+pub fn money(cents: i128) -> String {
     let sign = if cents < 0 { "-" } else { "" };
     let units = u64::try_from(cents.unsigned_abs() / 100).unwrap_or(u64::MAX);
     format!("{sign}{}.{:02}", count(units), cents.unsigned_abs() % 100)

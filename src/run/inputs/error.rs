@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use ticketcd_history::io_reason;
 use ticketcd_history::run_file::RunFileError;
+use ticketcd_shop::dataset::listing::ListingError;
 use ticketcd_testbed::release::ReleaseError;
 
 use crate::scenario::ScenarioError;
@@ -21,6 +22,10 @@ pub enum InputError {
     MissingFile { path: String },
     #[error("{} was changed after the run, because its SHA-256 is not the recorded one; get an intact copy of the run", path.display())]
     ChangedCopy { path: PathBuf },
+    #[error("the run's copy of its catalogue is missing; use `ticketcd run {}/scenario.toml` with --catalogue and --seed", directory.display())]
+    NoCatalogue { directory: PathBuf },
+    #[error("cannot use the catalogue {}: {error}", path.display())]
+    Catalogue { path: PathBuf, error: ListingError },
     #[error("cannot copy a saved file to {}: {}", path.display(), io_reason(error))]
     Unwritable { path: PathBuf, error: io::Error },
     #[error("the run used the etcd binary {path}, which is not on this machine, and does not record its version")]

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use itertools::Itertools as _;
 use sha2::{Digest, Sha256};
+use ticketcd_base::settings::types::Dataset;
 use ticketcd_history::blob::to_hex;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::run_info::EtcdInfo;
@@ -23,6 +24,7 @@ const COPIES: &str = "inputs";
 const SECRET_NAMES: [&str; 10] = ["key", "secret", "token", "passw", "credential", "kubeconfig", ".env", ".netrc", ".p12", "id_"];
 
 /// The scenario and the inputs of a run, ready to be written to its directory.
+#[derive(Default)]
 pub(in crate::run) struct Gathered {
     /// The text of the scenario. It names a cached etcd by its version, which means the same on any machine.
     pub(in crate::run) scenario: String,
@@ -44,10 +46,19 @@ impl Gathered {
         }
         inputs.etcd.extend(builds.into_iter().map(|(_, build)| build).unique());
         let mut gathered = Self { scenario: scenario.to_toml(), inputs, copies: Vec::new() };
+        gathered.add_catalogue(&scenario.dataset);
         for (role, named) in references::files(&scenario).into_iter().unique_by(|(_, named)| named.clone()) {
             gathered.add_file(role, named);
         }
         gathered
+    }
+
+    fn add_catalogue(&mut self, dataset: &Dataset) {
+        let Some((file, listing)) = dataset.catalogue.as_ref().zip(dataset.listing()) else { return };
+        let named = file.path.display().to_string();
+        let path = std::path::absolute(&named).map_or_else(|_| named.clone(), |path| path.display().to_string());
+        let copy = self.add_copy(&file.path.file_name().unwrap_or_default().to_string_lossy(), listing.bytes.clone());
+        self.inputs.files.push(FileInput { named, path, sha256: Some(to_hex(&Sha256::digest(&listing.bytes))), copy: Some(copy) });
     }
 
     fn add_file(&mut self, role: Role, named: String) {
@@ -84,11 +95,27 @@ impl Gathered {
 
     pub(in crate::run) fn write(self, directory: &Path) -> io::Result<()> {
         fs::write(RunDir::new(directory).scenario(), &self.scenario)?;
+        self.write_inputs(directory)
+    }
+
+    fn write_inputs(self, directory: &Path) -> io::Result<()> {
         for (copy, content) in &self.copies {
             fs::create_dir_all(directory.join(COPIES))?;
             fs::write(directory.join(copy), content)?;
         }
         self.inputs.write(directory)
+    }
+}
+
+/// Marks a run that was conducted in a pod as the user's own, and saves its only input from this machine, the catalogue.
+pub(in crate::run) fn adopt(directory: &Path, dataset: &Dataset) {
+    let mut gathered = Gathered::default();
+    gathered.add_catalogue(dataset);
+    // The verdict depends on neither, and without the mark a rerun only asks for consent.
+    if let Err(error) = gathered.write_inputs(directory)
+        && dataset.catalogue.is_some()
+    {
+        tracing::warn!("cannot save the catalogue with the run: {error}");
     }
 }
 

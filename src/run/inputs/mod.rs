@@ -1,7 +1,8 @@
-//! What a run depends on outside its scenario: etcd binaries, scripts, snapshots and credentials.
+//! What a run depends on outside its scenario: etcd binaries, a catalogue, scripts, snapshots and credentials.
 //!
-//! A run describes these inputs in `inputs.json` and keeps copies of its scripts and of a small snapshot in `inputs/`. [`Restorer`] uses
-//! both to repeat the run on another machine. No verdict depends on these files, and the runs of earlier builds don't have them.
+//! A run describes these inputs in `inputs.json` and keeps copies of its catalogue, its scripts and a small snapshot in `inputs/`.
+//! [`Restorer`] uses both to repeat the run on another machine. No verdict depends on these files, and the runs of earlier builds don't
+//! have them.
 
 mod consent;
 mod earlier_run;
@@ -22,7 +23,7 @@ use ticketcd_history::integrity;
 use ticketcd_history::run_file::{self, RUN_INFO_BYTES_MAX, RunFileError, SCENARIO_BYTES_MAX};
 
 pub use error::InputError;
-pub(super) use gather::{Gathered, missing_script};
+pub(super) use gather::{Gathered, adopt, missing_script};
 pub use restore::Restorer;
 
 /// The file of a run directory that describes its inputs.
@@ -95,12 +96,6 @@ impl Inputs {
     fn signed_content(&self, scenario: &[u8]) -> serde_json::Result<Vec<u8>> {
         serde_json::to_vec(&(String::from_utf8_lossy(scenario), &self.etcd, &self.files))
     }
-}
-
-/// Marks a run that was conducted in a pod as the user's own. It has no inputs on this machine.
-pub(super) fn adopt(directory: &Path) {
-    // Without the mark, a rerun only asks for consent.
-    let _ = Inputs::default().write(directory);
 }
 
 fn read_scenario(directory: &Path) -> Result<Vec<u8>, RunFileError> {

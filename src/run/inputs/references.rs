@@ -1,5 +1,5 @@
 //! Every place where a scenario refers to a file or a binary. Saving and restoring both go through here, so a new setting that takes a
-//! path needs only to be added to this file.
+//! path needs only to be added to this file. The catalogue is the exception, because a loaded scenario carries its content.
 
 use std::path::Path;
 

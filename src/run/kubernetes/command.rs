@@ -199,6 +199,7 @@ impl Launch {
         };
         Ok(Order {
             scenario: scenario.to_toml(),
+            listed_events: scenario.listed_events(),
             seed,
             skip_unavailable_faults,
             fail_fast,

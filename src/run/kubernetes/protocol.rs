@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::catalogue::ListedEvent;
 use ticketcd_history::run_info::{EtcdInfo, PodInfo};
 use ticketcd_testbed::net::control;
 use ticketcd_testbed::testbed::TestbedError;
@@ -20,6 +21,7 @@ pub(super) const VERSION: &str = env!("CARGO_PKG_VERSION");
 pub(super) struct Order {
     /// In TOML.
     pub(super) scenario: String,
+    pub(super) listed_events: Vec<ListedEvent>,
     pub(super) seed: u64,
     pub(super) skip_unavailable_faults: bool,
     pub(super) fail_fast: bool,

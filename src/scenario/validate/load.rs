@@ -26,7 +26,7 @@ pub(super) fn load(Scenario { load, dataset, cluster, .. }: &Scenario) -> Checke
     cancel(load)?;
     between("load.quantity_max", load.quantity_max, 1, limits::QUANTITY_MAX)?;
     between("load.types_max", load.types_max, 1, limits::TICKET_TYPES_MAX.into())?;
-    if load.types_max > dataset.ticket_types.into() {
+    if dataset.catalogue.is_none() && load.types_max > dataset.ticket_types.into() {
         let types = dataset.ticket_types;
         return Err(Problem::new("load.types_max", format!("{} is more than dataset.ticket_types, which is {types}", load.types_max)));
     }

@@ -5,7 +5,7 @@ mod objectives;
 
 use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, Problem, between};
-use ticketcd_base::settings::types::{Dataset, Lesson};
+use ticketcd_base::settings::types::{Dataset, Lesson, Prices};
 use ticketcd_base::settings::units::Span;
 use ticketcd_report::expectation::Expectation;
 use ticketcd_testbed::fault::Inject;
@@ -104,5 +104,6 @@ fn dataset(dataset: &Dataset) -> Checked {
             Problem::new("dataset.stock.min", format!("{} is more than `max`, which is {max}", dataset.stock.min)).range("0 to `max`")
         );
     }
+    dataset.price.map(Prices::in_cents).transpose()?;
     dataset.popularity.check("dataset.popularity")
 }

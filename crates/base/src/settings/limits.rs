@@ -30,6 +30,8 @@ pub const EVENTS_MAX: u32 = 100_000;
 pub const TICKET_TYPES_MAX: u8 = 12;
 /// Most tickets of one type.
 pub const STOCK_MAX: u32 = 1_000_000_000;
+/// Highest price of a ticket. It allows for currencies in which a ticket costs millions.
+pub const PRICE_MAX: u32 = 100_000_000;
 /// Largest Zipf exponent: beyond it, practically everything is about one event.
 pub const ZIPF_MAX: f64 = 10.0;
 /// Most tickets in one line of an order.

@@ -1,11 +1,15 @@
 //! The settings of each part of a run in a scenario file, as plain data. Unknown keys are refused everywhere; enums are
 //! externally tagged, so that they read as dotted keys and every error keeps its position.
 
+use std::sync::Arc;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::catalogue::{CatalogueFile, Listing};
 use super::limits;
 use super::problem::{Checked, Problem};
+pub use super::ranges::{Prices, Stock, price_in_cents};
 use super::units::{Bound, Rate, Span};
 
 /// Transactions for one order, by default.
@@ -19,30 +23,43 @@ pub const BACK_OFF: Span = Span::milliseconds(2);
 pub struct Dataset {
     /// Number of users.
     pub users: u32,
+    /// Path of a CSV file with your own events, ticket types, prices and quantities. It replaces `events`, `ticket_types`, `stock` and
+    /// `price`, and also `popularity` if it has such a column.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
+    pub catalogue: Option<CatalogueFile>,
     /// Number of events.
     pub events: u32,
     /// Number of ticket types per event.
     pub ticket_types: u8,
-    /// Initial number of tickets of each type.
+    /// Initial number of tickets of each type: an exact number such as `100`, or a range.
     pub stock: Stock,
+    /// Price of each ticket type: an exact price such as `9.90`, or a range. Without it, prices range from 5.00 to 250.00.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub price: Option<Prices>,
     /// How orders are distributed over the events.
     pub popularity: Popularity,
 }
 
 impl Default for Dataset {
     fn default() -> Self {
-        Self { users: 1000, events: 50, ticket_types: 3, stock: Stock { min: 50, max: 500 }, popularity: Popularity::Zipf(1.1) }
+        Self {
+            users: 1000,
+            catalogue: None,
+            events: 50,
+            ticket_types: 3,
+            stock: Stock { min: 50, max: 500 },
+            price: None,
+            popularity: Popularity::Zipf(1.1),
+        }
     }
 }
 
-/// The initial stock of each ticket type is sampled uniformly between `min` and `max`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct Stock {
-    /// Smallest initial stock.
-    pub min: u32,
-    /// Largest initial stock.
-    pub max: u32,
+impl Dataset {
+    /// The content of the catalogue file, if there is one and it has been read.
+    pub fn listing(&self) -> Option<&Arc<Listing>> {
+        self.catalogue.as_ref()?.listing.as_ref()
+    }
 }
 
 /// How requests are distributed over events or keys.

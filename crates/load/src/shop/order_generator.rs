@@ -1,6 +1,7 @@
 //! Generates the buyers' orders and queries.
 
 use rand::RngExt;
+use rand::distr::weighted::WeightedIndex;
 use rand_chacha::ChaCha8Rng;
 use ticketcd_base::settings::types::Popularity as PopularitySettings;
 use ticketcd_shop::dataset::Catalogue;
@@ -14,6 +15,8 @@ use crate::choice::{Popularity, random_index};
 pub struct OrderGenerator {
     pub(super) catalogue: Catalogue,
     event_popularity: Popularity,
+    /// The catalogue's own popularity, which replaces the scenario's.
+    event_weights: Option<WeightedIndex<f64>>,
     buyers: usize,
     quantity_max: u32,
     types_max: u32,
@@ -31,6 +34,7 @@ impl OrderGenerator {
         Self {
             catalogue: catalogue.clone(),
             event_popularity: Popularity::new(popularity, catalogue.events.len()),
+            event_weights: WeightedIndex::new(&catalogue.weights).ok(),
             buyers: settings.buyers.max(1) as usize,
             quantity_max: settings.quantity_max.max(1),
             types_max: settings.types_max.max(1),
@@ -59,7 +63,11 @@ impl OrderGenerator {
     /// Samples an event by popularity, and then some of its ticket types with a quantity for each. Returns the event's id and the pairs
     /// of ticket type and quantity, or `None` if there is nothing to buy.
     pub fn generate_order(&self, rng: &mut ChaCha8Rng) -> Option<(&str, Vec<(String, i64)>)> {
-        let event = self.catalogue.events.get(self.event_popularity.sample(rng)?)?;
+        let index = match &self.event_weights {
+            Some(weights) => rng.sample(weights),
+            None => self.event_popularity.sample(rng)?,
+        };
+        let event = self.catalogue.events.get(index)?;
         let mut ticket_types: Vec<&String> = event.kinds.iter().map(|ticket| &ticket.kind).collect();
         let count = (rng.random_range(1..=self.types_max) as usize).min(ticket_types.len());
         // A partial Fisher-Yates shuffle moves `count` distinct, uniformly chosen types to the front.
@@ -112,7 +120,11 @@ mod tests {
     fn generator(quantity_max: u32, types_max: u32) -> OrderGenerator {
         let load = Load { quantity_max, types_max, ..Load::default() };
         let ticket = |kind: &str| CatalogueTicket { kind: kind.to_owned(), total: 9, price: Cents(1) };
-        let event = |number| CatalogueEvent { id: format!("e{number}"), kinds: ["pink", "yellow", "green"].map(ticket).to_vec() };
+        let event = |number| CatalogueEvent {
+            id: format!("e{number}"),
+            listed_name: None,
+            kinds: ["pink", "yellow", "green"].map(ticket).to_vec(),
+        };
         let users = vec!["ann".to_owned(), "bob".to_owned()];
         OrderGenerator::new(
             &load,
@@ -133,6 +145,16 @@ mod tests {
             assert!((1..=3).contains(&items.len()));
             assert!(items.iter().all(|(_, quantity)| (1..=4).contains(quantity)));
         }
+    }
+
+    #[test]
+    fn the_weights_of_a_catalogue_replace_the_popularity() {
+        let catalogue = Catalogue { weights: [vec![0.0; 18], vec![1.0, 3.0]].concat(), ..generator(1, 1).catalogue };
+        let (generator, mut random) =
+            (OrderGenerator::new(&Load::default(), Dataset::default().popularity, &catalogue), stream(1, "orders", 0));
+        let events: Vec<_> = (0..4_000).map(|_| generator.generate_order(&mut random).unwrap().0).collect();
+        let [rare, frequent] = ["e18", "e19"].map(|id| events.iter().filter(|event| **event == id).count());
+        assert!(rare + frequent == 4_000 && rare.abs_diff(1_000) < 100, "{rare} and {frequent}");
     }
 
     #[test]

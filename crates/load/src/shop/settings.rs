@@ -117,7 +117,7 @@ impl WorkloadSettings for ShopSettings<'_> {
         let tickets: u64 = dataset.catalogue.events.iter().flat_map(|event| &event.kinds).map(|kind| kind.total.unsigned_abs()).sum();
         let largest_value = dataset.entries.iter().map(|entry| entry.value.len() as u64).fold(PURCHASE_BYTES, u64::max);
         // There cannot be more purchases than tickets, and each user has one key for each event.
-        let purchase_keys = tickets.min(u64::from(plan.dataset.users) * u64::from(plan.dataset.events));
+        let purchase_keys = tickets.min(u64::from(plan.dataset.users) * dataset.catalogue.events.len() as u64);
         let per_operation = |of_orders: Amount| Amount { per_operation: of_orders.per_operation * orders, ..of_orders };
         let Leases { expiring, renewed } = self.strategy.leases(self.buyers);
         Ok(Footprint {
@@ -138,8 +138,11 @@ impl WorkloadSettings for ShopSettings<'_> {
     fn estimated_space(&self, plan: &WorkloadPlan<'_>) -> Space {
         let dataset = plan.dataset;
         let [users, events, types] = [dataset.users, dataset.events, dataset.ticket_types.into()].map(f64::from);
-        let keys = users + events * (2.0 + types);
-        let tickets = events * types * f64::midpoint(dataset.stock.min.into(), dataset.stock.max.into());
+        let (events, all_types, tickets) = match dataset.listing() {
+            Some(listing) => (listing.events.len() as f64, listing.ticket_types().count() as f64, listing.ticket_count() as f64),
+            None => (events, events * types, events * types * f64::midpoint(dataset.stock.min.into(), dataset.stock.max.into())),
+        };
+        let keys = users + 2.0 * events + all_types;
         let (orders, purchase_bytes) = (self.order_share(), PURCHASE_BYTES as f64);
         Space {
             bytes: Amount::growing(keys * ENTRY_BYTES, orders * purchase_bytes).adding_at_most(tickets * purchase_bytes),

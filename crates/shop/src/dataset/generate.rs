@@ -1,12 +1,14 @@
-//! The shop's data, from a seed: byte for byte the same on every machine.
+//! The shop's data, from a seed and the user's catalogue, if there is one: byte for byte the same on every machine.
 //!
 //! Every user and every event has a random stream of its own, so that a larger shop begins with the smaller one.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use rand::{Rng, RngExt};
 use rand_chacha::ChaCha8Rng;
+use ticketcd_base::settings::catalogue::{ListedEvent, ListedTicket};
 use ticketcd_base::settings::streams::stream;
 use ticketcd_base::settings::types;
 use ticketcd_history::Blob;
@@ -22,6 +24,9 @@ const WORD_LETTERS_MIN: usize = 3;
 
 /// Bytes of the longest value, just below what etcd takes in one request by default (`--max-request-bytes`).
 const VALUE_BYTES_MAX: usize = 1_500_000;
+
+/// The type or location of an event for which the catalogue gives none. Every event must be in both indexes.
+const UNSPECIFIED: &str = "unspecified";
 
 /// A key and its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,10 +50,12 @@ pub struct Dataset {
 }
 
 /// What is on sale, and to whom.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Catalogue {
-    /// Events in order of popularity: the first is the hottest.
+    /// Without `weights`, the events are in order of popularity: the first is the hottest.
     pub events: Vec<CatalogueEvent>,
+    /// The popularity of each event, if the user has given it.
+    pub weights: Vec<f64>,
     pub users: Vec<String>,
     /// Types of events that occur, in order.
     pub types: Vec<String>,
@@ -62,13 +69,15 @@ pub struct Catalogue {
 pub struct CatalogueEvent {
     /// Its id: a UUID.
     pub id: String,
+    /// Its name, if the user has chosen it.
+    pub listed_name: Option<String>,
     pub kinds: Vec<CatalogueTicket>,
 }
 
 /// A ticket type on sale.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CatalogueTicket {
-    /// Its name: a colour.
+    /// Its name, which is a colour in a generated shop.
     pub kind: String,
     pub total: i64,
     pub price: Cents,
@@ -82,7 +91,9 @@ impl Dataset {
     pub fn generate(spec: &types::Dataset, seed: u64, keys: &Keyspace) -> Result<Self, DatasetError> {
         check(spec)?;
         let mut entries = Vec::new();
-        let mut catalogue = Catalogue::default();
+        let weights = spec.listing().into_iter().flat_map(|listing| &listing.events).filter_map(|event| event.popularity).collect();
+        let mut catalogue = Catalogue { weights, ..Catalogue::default() };
+        let words = if spec.catalogue.is_some() { words_as_typed } else { words };
         for index in 0..spec.users {
             let (name, user) = user(seed, index);
             entries.push(entry(keys.user(&name), &user)?);
@@ -90,8 +101,7 @@ impl Dataset {
         }
         // The ids of the events by the key of the index that leads to them.
         let mut indexes: BTreeMap<Blob, Vec<String>> = BTreeMap::new();
-        for index in 0..spec.events {
-            let (event, record) = event(seed, index, spec);
+        for (event, record) in events(seed, spec)? {
             entries.push(entry(keys.event(&event.id), &record)?);
             for ticket in &event.kinds {
                 let value = Ticket { total_quantity: ticket.total, current_quantity: ticket.total, price: ticket.price };
@@ -156,18 +166,46 @@ fn user(seed: u64, index: u32) -> (String, User) {
     (name, user)
 }
 
-fn event(seed: u64, index: u32, spec: &types::Dataset) -> (CatalogueEvent, EventRecord) {
-    let mut random = stream(seed, "dataset/event", index);
+fn events(seed: u64, spec: &types::Dataset) -> Result<Vec<(CatalogueEvent, EventRecord)>, DatasetError> {
+    if let Some(file) = &spec.catalogue {
+        let unread = || DatasetError::Unsuitable(format!("the catalogue {} has not been read", file.path.display()));
+        return Ok((0..).zip(&spec.listing().ok_or_else(unread)?.events).map(|(index, event)| listed_event(seed, index, event)).collect());
+    }
+    let prices = spec.price.map(types::Prices::in_cents).transpose().map_err(|problem| DatasetError::Unsuitable(problem.message))?;
+    Ok((0..spec.events).map(|index| generated_event(seed, index, spec, prices.as_ref())).collect())
+}
+
+fn event_id(random: &mut ChaCha8Rng) -> String {
     let mut id = [0; 16];
     random.fill_bytes(&mut id);
-    let id = uuid::Builder::from_random_bytes(id).into_uuid().to_string();
+    uuid::Builder::from_random_bytes(id).into_uuid().to_string()
+}
+
+fn listed_event(seed: u64, index: u32, event: &ListedEvent) -> (CatalogueEvent, EventRecord) {
+    let ListedEvent { name, location, kind, date, tickets, .. } = event.clone();
+    let on_sale =
+        |ListedTicket { kind, price_cents, quantity }| CatalogueTicket { kind, total: quantity.into(), price: Cents(price_cents) };
+    let kinds: Vec<_> = tickets.into_iter().map(on_sale).collect();
+    let [location, kind] = [location, kind].map(|text| text.unwrap_or_else(|| UNSPECIFIED.to_owned()));
+    let current_quantity = kinds.iter().map(|ticket| ticket.total).sum();
+    let record = EventRecord { name, description: String::new(), location, kind, date: date.unwrap_or_default(), current_quantity };
+    (CatalogueEvent { id: event_id(&mut stream(seed, "dataset/event", index)), listed_name: Some(event.name.clone()), kinds }, record)
+}
+
+fn generated_event(seed: u64, index: u32, spec: &types::Dataset, cents: Option<&RangeInclusive<i64>>) -> (CatalogueEvent, EventRecord) {
+    let mut random = stream(seed, "dataset/event", index);
+    let id = event_id(&mut random);
     let kind = pick(&mut random, &EVENT_TYPES).to_owned();
     let location = pick(&mut random, &LOCATIONS).to_owned();
     let (adjective, noun) = (pick(&mut random, &ADJECTIVES), pick(&mut random, &NOUNS));
     let (one, other) = (pick(&mut random, &ATTRACTIONS), pick(&mut random, &ATTRACTIONS));
     let date = date(&mut random);
-    let tickets: Vec<_> =
+    let mut tickets: Vec<_> =
         TICKET_TYPES.iter().take(usize::from(spec.ticket_types)).map(|kind| ticket(&mut random, kind, spec.stock)).collect();
+    // These prices are sampled last, so that setting them changes nothing else about the shop of a seed.
+    if let Some(cents) = cents {
+        tickets.iter_mut().for_each(|ticket| ticket.price = Cents(random.random_range(cents.clone())));
+    }
     let record = EventRecord {
         name: format!("The {adjective} {noun}"),
         description: format!("An evening of {one} and {other} in {location}"),
@@ -176,7 +214,7 @@ fn event(seed: u64, index: u32, spec: &types::Dataset) -> (CatalogueEvent, Event
         date,
         current_quantity: tickets.iter().map(|ticket| ticket.total).sum(),
     };
-    (CatalogueEvent { id, kinds: tickets }, record)
+    (CatalogueEvent { id, listed_name: None, kinds: tickets }, record)
 }
 
 fn ticket(random: &mut ChaCha8Rng, kind: &str, stock: types::Stock) -> CatalogueTicket {
@@ -201,6 +239,11 @@ fn words(event: &EventRecord) -> BTreeSet<String> {
     let text = format!("{} {}", event.name, event.description).to_lowercase();
     let long_enough = |word: &&str| word.chars().count() >= WORD_LETTERS_MIN;
     text.split(|letter: char| !letter.is_alphanumeric()).filter(long_enough).map(str::to_owned).collect()
+}
+
+/// The same, and every word of the name as it is written, so that a search for "U2" or "AC/DC" finds its event.
+fn words_as_typed(event: &EventRecord) -> BTreeSet<String> {
+    event.name.to_lowercase().split_whitespace().map(str::to_owned).chain(words(event)).collect()
 }
 
 /// One of a list. The range is of a fixed width, so that every machine samples the same values.
@@ -248,6 +291,17 @@ mod tests {
         let large_shop = Dataset::generate(&small(20, 9), 1, &keys).unwrap();
         assert_eq!(small_shop.catalogue.users[..], large_shop.catalogue.users[..10]);
         assert_eq!(small_shop.catalogue.events[..], large_shop.catalogue.events[..3]);
+    }
+
+    #[test]
+    fn a_price_changes_nothing_but_the_prices() {
+        let events =
+            |price| Dataset::generate(&types::Dataset { price, ..small(1, 9) }, 1, &Keyspace::default()).unwrap().catalogue.events.clone();
+        let mut expected = events(None);
+        expected.iter_mut().flat_map(|event| &mut event.kinds).for_each(|ticket| ticket.price = Cents(1_999));
+        assert_eq!(events(Some(types::Prices { min: 19.99, max: 19.99 })), expected);
+        let tickets = events(Some(types::Prices { min: 1.0, max: 1.01 })).into_iter().flat_map(|event| event.kinds);
+        assert_eq!(tickets.map(|ticket| ticket.price.0).collect::<BTreeSet<_>>(), [100, 101].into());
     }
 
     #[test]

@@ -1,9 +1,11 @@
 //! `meta:dataset`: what a prefix was filled from, so that loading can resume and nothing foreign is overwritten.
 
 use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
 use ticketcd_base::settings::types;
 use ticketcd_client::etcd::{CallError, RecordingClient};
 use ticketcd_history::annotation::Purpose;
+use ticketcd_history::blob::to_hex;
 use ticketcd_history::request::{Request, ResponseBody, Txn, TxnOp};
 use ticketcd_history::{Blob, Revision};
 use ticketcd_model::Keyspace;
@@ -23,20 +25,39 @@ pub struct Marker {
     ticket_types: u8,
     stock_min: u32,
     stock_max: u32,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    price: Option<types::Prices>,
+    /// The SHA-256 of the events in the user's catalogue, which does not depend on how the file was saved.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    catalogue: Option<String>,
     pub complete: bool,
 }
 
 impl Marker {
     /// The marker of a dataset that is complete, or is being written.
     pub fn of(dataset: &Dataset, complete: bool) -> Self {
-        let types::Dataset { users, events, ticket_types, stock, .. } = dataset.spec;
-        Self { format: FORMAT, seed: dataset.seed, users, events, ticket_types, stock_min: stock.min, stock_max: stock.max, complete }
+        let types::Dataset { users, ticket_types, stock, price, .. } = dataset.spec;
+        let events = dataset.catalogue.events.len() as u32;
+        let catalogue = dataset.spec.listing().map(|listing| to_hex(&Sha256::digest(json(&listing.events).as_bytes())));
+        Self {
+            format: FORMAT,
+            seed: dataset.seed,
+            users,
+            events,
+            ticket_types,
+            stock_min: stock.min,
+            stock_max: stock.max,
+            price,
+            catalogue,
+            complete,
+        }
     }
 
     /// Its content, for people.
     pub fn describe(&self) -> String {
         let state = if self.complete { "a dataset" } else { "a part of a dataset" };
-        format!("{state} of {} users and {} events, seed {}", self.users, self.events, self.seed)
+        let source = if self.catalogue.is_some() { " from a catalogue" } else { "" };
+        format!("{state} of {} users and {} events{source}, seed {}", self.users, self.events, self.seed)
     }
 
     /// Reads the marker under a prefix, and the revision at which it was created: a marker that was removed and written again has another.
@@ -68,10 +89,14 @@ pub async fn unfinished(keys: &Keyspace, caller: &mut RecordingClient) -> Option
     let marker =
         found.kvs.first().and_then(|kv| serde_json::from_slice::<Marker>(kv.value.as_bytes()).ok()).filter(|marker| !marker.complete)?;
     let Marker { seed, users, events, ticket_types, stock_min, stock_max, .. } = marker;
+    let price = marker.price.map(|types::Prices { min, max }| format!(" --price {min}..{max}")).unwrap_or_default();
+    let events = match marker.catalogue {
+        Some(_) => "--catalogue FILE".to_owned(),
+        None => format!("--events {events} --ticket-types {ticket_types} --stock {stock_min}..{stock_max}{price}"),
+    };
     Some(format!(
         "under the prefix {prefix:?} there is only {}: its load was cut off, or is still under way. This command writes the rest, with the \
-         same connection: ticketcd dataset load --users {users} --events {events} --ticket-types {ticket_types} \
-         --stock {stock_min}..{stock_max} --seed {seed} --prefix {prefix}",
+         same connection: ticketcd dataset load --users {users} {events} --seed {seed} --prefix {prefix}",
         marker.describe(),
         prefix = keys.prefix()
     ))

@@ -2,6 +2,7 @@
 
 mod clean;
 mod generate;
+pub mod listing;
 mod load;
 mod marker;
 mod revoke;

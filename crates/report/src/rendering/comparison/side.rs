@@ -141,7 +141,9 @@ impl Run {
         let result: RunResult = serde_json::from_slice(&bytes("result.json")?).map_err(|_| shape("result.json"))?;
         let scenario = String::from_utf8(bytes("scenario.toml")?).map_err(|_| shape("scenario.toml"))?;
         let scenario: toml::Table = scenario.parse().map_err(|_| shape("scenario.toml"))?;
-        let settings = settings(scenario);
+        let catalogue = bytes("inputs.json").ok().and_then(|inputs| catalogue_hash(&scenario, &inputs));
+        let mut settings = settings(scenario);
+        settings.extend(catalogue.map(|hash| ("dataset.catalogue.sha256".to_owned(), hash)));
         let latency = latency(&bytes("latency.hlog")?).ok_or_else(|| shape("latency.hlog"))?;
         let described = ComparedRun {
             directory: directory.display().to_string(),
@@ -157,6 +159,14 @@ impl Run {
         };
         Ok(Self { described, result, directory: directory.to_owned(), settings, latency })
     }
+}
+
+/// The start of the hash of a run's catalogue. Its path is not enough, because the file may have been edited between two runs.
+fn catalogue_hash(scenario: &toml::Table, inputs: &[u8]) -> Option<String> {
+    let named = scenario.get("dataset")?.get("catalogue")?.as_str()?;
+    let inputs: serde_json::Value = serde_json::from_slice(inputs).ok()?;
+    let file = inputs["files"].as_array()?.iter().find(|file| file["named"] == named)?;
+    Some(format!("{:.12}", file["sha256"].as_str()?))
 }
 
 /// The settings of a scenario. An etcd flag goes by its name, because its position in the list does not matter.

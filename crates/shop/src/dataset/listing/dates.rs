@@ -1,0 +1,51 @@
+//! The dates of events, which the shop keeps as `DD-MM-YYYY HH:MM`.
+
+use chrono::{Datelike as _, NaiveDate, NaiveTime};
+use itertools::Itertools as _;
+
+use super::sheet::Row;
+use super::{CellProblem, Column, ListingError};
+
+const UNAMBIGUOUS: [&str; 10] =
+    ["%Y-%m-%d", "%Y/%m/%d", "%Y. %m. %d", "%d. %m. %Y", "%d.%m.%y", "%d %B %Y", "%d-%B-%Y", "%d-%B-%y", "%B %d, %Y", "%Y%m%d"];
+const DAY_FIRST: [&str; 4] = ["%d/%m/%Y", "%d/%m/%y", "%d-%m-%Y", "%d-%m-%y"];
+const MONTH_FIRST: [&str; 4] = ["%m/%d/%Y", "%m/%d/%y", "%m-%d-%Y", "%m-%d-%y"];
+const TIMES: [&str; 6] = ["%H:%M", "%H.%M", "%H:%M:%S%.f", "%H:%M:%S%.f%#z", "%I:%M %p", "%I:%M:%S %p"];
+
+/// The date of each row, or an empty text. A date such as 29/05/2027 shows how to read 03/05/2027 in another row.
+pub(super) fn read(rows: &[Row]) -> Result<Vec<String>, ListingError> {
+    let readings = rows.iter().map(|row| readings(row.text(Column::Date))).collect_vec();
+    let has_day_first = readings.iter().any(|readings| matches!(readings, [Some(_), None]));
+    let has_month_first = readings.iter().any(|readings| matches!(readings, [None, Some(_)]));
+    let dates = rows.iter().zip(readings).map(|(row, readings)| match (readings, row.text(Column::Date)) {
+        ([Some(one), Some(other)], _) if one != other && has_day_first == has_month_first => {
+            Err(row.error(Column::Date, CellProblem::AmbiguousDate))
+        }
+        ([Some(date), _], _) if has_day_first => Ok(date),
+        ([_, Some(date)] | [Some(date), _], _) => Ok(date),
+        // Nothing is computed from a date, so "TBA" and "17. Juli" can stay as they are.
+        (_, text) if text.contains(char::is_alphabetic) || !text.contains(char::is_numeric) => Ok(text.to_owned()),
+        _ => Err(row.error(Column::Date, CellProblem::NotADate)),
+    });
+    dates.collect()
+}
+
+/// The date if the day comes first, and if the month does.
+fn readings(text: &str) -> [Option<String>; 2] {
+    let parse_any = |formats: &[&str]| formats.iter().find_map(|format| parse(text, format));
+    match parse_any(&UNAMBIGUOUS) {
+        None => [parse_any(&DAY_FIRST), parse_any(&MONTH_FIRST)],
+        date => [date.clone(), date],
+    }
+}
+
+fn parse(text: &str, format: &str) -> Option<String> {
+    // chrono would take a day, or a year with two digits, for a year of the first century.
+    let (date, rest) = NaiveDate::parse_and_remainder(text, format).ok().filter(|(date, _)| (1900..2200).contains(&date.year()))?;
+    let time = match rest.trim_end_matches('.') {
+        "" => return Some(date.format("%d-%m-%Y").to_string()),
+        rest => rest.strip_prefix(['T', ' ', ',', '.'])?.trim_start(),
+    };
+    let time = TIMES.iter().find_map(|format| NaiveTime::parse_from_str(time, format).ok())?;
+    Some(date.and_time(time).format("%d-%m-%Y %H:%M").to_string())
+}

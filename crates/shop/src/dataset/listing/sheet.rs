@@ -1,0 +1,154 @@
+//! Finding the table in the text of a catalogue: its separator, its header, and the rows that list tickets.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use csv::{ReaderBuilder, StringRecord};
+use itertools::Itertools as _;
+use unicode_normalization::UnicodeNormalization as _;
+
+use super::columns::Header;
+use super::numbers::currency;
+use super::{CELL_CHARACTERS_MAX, CellProblem, Column, ListingError, RowProblem};
+
+const SEPARATORS: [u8; 4] = *b",;\t|";
+/// How far the header is searched for.
+const TITLE_BYTES_MAX: usize = 64 << 10;
+const TITLE_ROWS_MAX: usize = 100;
+const TOTALS: [&str; 7] = ["total", "totals", "subtotal", "grand total", "sum", "summe", "gesamt"];
+
+pub(super) struct Sheet {
+    pub(super) header: Header,
+    /// Each has a value in every required column.
+    pub(super) rows: Vec<Row>,
+}
+
+pub(super) struct Row {
+    pub(super) number: usize,
+    cells: BTreeMap<Column, String>,
+}
+
+/// A row of the file, before its columns are known.
+struct Record<'text> {
+    number: usize,
+    cells: Vec<String>,
+    written: &'text str,
+}
+
+impl Sheet {
+    pub(super) fn parse(text: &str) -> Result<Self, ListingError> {
+        let (separator, Record { number: header_row, cells, .. }) = find_header(text)?;
+        let header = Header::new(cells).map_err(|problem| problem.at(header_row))?;
+        let mut rows = Vec::new();
+        for record in records(text, separator).filter(|record| record.number > header_row && record.cells != header.cells) {
+            record.check_shape(header.cells.len(), separator.into()).map_err(|problem| problem.at(record.number))?;
+            let cells = header.positions.iter().filter_map(|(column, position)| Some((*column, record.cells.get(*position)?.clone())));
+            let row = Row { number: record.number, cells: cells.collect() };
+            if !record.is_comment() && !row.is_decoration() {
+                row.check()?;
+                rows.push(row);
+            }
+        }
+        Ok(Self { header, rows })
+    }
+}
+
+/// The row and the separator that yield most of the required columns.
+fn find_header(text: &str) -> Result<(u8, Record<'_>), ListingError> {
+    let top = &text[..text.floor_char_boundary(TITLE_BYTES_MAX)];
+    let candidates =
+        SEPARATORS.into_iter().flat_map(|separator| records(top, separator).take(TITLE_ROWS_MAX).map(move |row| (separator, row)));
+    let best = candidates.min_by_key(|(_, row)| (Reverse(Header::likeness(&row.cells)), row.number)).ok_or(ListingError::Empty)?;
+    if Header::likeness(&best.1.cells) == 0 { Err(ListingError::NoHeader) } else { Ok(best) }
+}
+
+/// The rows that are not empty.
+fn records(text: &str, separator: u8) -> impl Iterator<Item = Record<'_>> {
+    let mut reader = ReaderBuilder::new().delimiter(separator).has_headers(false).flexible(true).from_reader(text.as_bytes());
+    let (mut record, mut number) = (StringRecord::new(), 0);
+    let all = std::iter::from_fn(move || {
+        let start = reader.position().byte() as usize;
+        // A flexible reader of valid text in memory has nothing to fail on.
+        reader.read_record(&mut record).ok().filter(|is_read| *is_read)?;
+        let consumed = text.get(start..reader.position().byte() as usize).unwrap_or_default();
+        // The reader skips empty lines, but a spreadsheet counts them.
+        let written = consumed.trim_start_matches('\n');
+        number += consumed.len() - written.len() + 1;
+        Some(Record { number, cells: record.iter().map(tidy).collect(), written })
+    });
+    all.filter(|record| record.cells.iter().any(|cell| !cell.is_empty()))
+}
+
+/// A cell without the differences that nobody can see in a spreadsheet.
+fn tidy(cell: &str) -> String {
+    // To the reader, a quotation mark after a space is ordinary text.
+    let unquoted = cell.strip_prefix(' ').and_then(|rest| rest.trim().strip_prefix('"')?.strip_suffix('"')).unwrap_or(cell);
+    let text = unquoted.replace(['\0', '\u{1a}', '\u{200b}', '\u{200e}', '\u{200f}', '\u{feff}'], "").split_whitespace().join(" ");
+    if text.is_ascii() { text } else { text.nfc().collect() }
+}
+
+/// What all spellings of a name have in common.
+pub(super) fn folded(text: &str) -> String {
+    let text = text.trim_end_matches('.');
+    if text.is_ascii() { text.to_ascii_lowercase() } else { text.nfkc().collect::<String>().to_lowercase() }
+}
+
+impl Record<'_> {
+    /// Rejects a row whose cells may have slipped into other columns, or that may have swallowed other rows.
+    fn check_shape(&self, columns: usize, separator: char) -> Result<(), RowProblem> {
+        let is_number = |cell: &&str| cell.contains(|letter: char| letter.is_ascii_digit()) && !cell.contains(char::is_alphabetic);
+        let is_like_a_row = |line: &str| line.split(separator).count() >= columns && line.split(separator).filter(is_number).count() >= 2;
+        let lines = self.written.lines();
+        let is_unbalanced = lines.clone().count() > 1 && self.written.matches('"').count() % 2 == 1;
+        if is_unbalanced || lines.filter(|line| is_like_a_row(line)).count() > 1 {
+            return Err(RowProblem::OpenQuote);
+        }
+        // A decimal comma without quotation marks can push an empty optional cell out of the table.
+        let may_have_slipped = separator == ',' && columns > Column::REQUIRED.len();
+        if self.cells.iter().skip(columns).any(|extra| may_have_slipped || !extra.is_empty()) {
+            return Err(RowProblem::TooManyCells { cells: self.cells.len(), columns, separator });
+        }
+        Ok(())
+    }
+
+    /// An event may be called "#1 Hits", so a comment must be alone in its row.
+    fn is_comment(&self) -> bool {
+        self.written.starts_with(['#', '`']) && self.cells.iter().skip(1).all(String::is_empty)
+    }
+}
+
+impl Row {
+    /// Empty if the file does not have the column.
+    pub(super) fn text(&self, column: Column) -> &str {
+        self.cells.get(&column).map_or("", String::as_str)
+    }
+
+    pub(super) fn error(&self, column: Column, problem: CellProblem) -> ListingError {
+        ListingError::Cell { row: self.number, column, text: self.text(column).to_owned(), problem }
+    }
+
+    fn says_total(&self, column: Column) -> bool {
+        TOTALS.contains(&folded(self.text(column)).trim_end_matches(':'))
+    }
+
+    /// Whether it is a row of units, notes or totals.
+    fn is_decoration(&self) -> bool {
+        let is_blank = |text: &str| !text.contains(char::is_alphanumeric);
+        match Column::REQUIRED.map(|column| self.text(column)) {
+            ["", "", price, quantity] => (is_blank(price) || currency(&folded(price)).is_some()) && is_blank(quantity),
+            [_, "", ..] => self.says_total(Column::Event),
+            ["", ..] | [_, _, "", _] => self.says_total(Column::TicketType),
+            _ => false,
+        }
+    }
+
+    fn check(&self) -> Result<(), ListingError> {
+        if let Some(column) = Column::REQUIRED.into_iter().find(|column| self.text(*column).is_empty()) {
+            return Err(RowProblem::Empty(column).at(self.number));
+        }
+        if let Some((column, _)) = self.cells.iter().find(|(_, text)| text.chars().count() > CELL_CHARACTERS_MAX) {
+            return Err(self.error(*column, CellProblem::TooLong));
+        }
+        if self.says_total(Column::TicketType) { Err(self.error(Column::TicketType, CellProblem::Subtotal)) } else { Ok(()) }
+    }
+}
