@@ -41,7 +41,9 @@ impl Variant {
     pub(super) fn described(&self) -> VariantResult {
         let load = &self.scenario.load;
         let is_unsafe = load.is_to_sell() && !load.strategy.fails_by_design().is_empty();
-        VariantResult { is_unsafe, ..VariantResult::planned(self.name.clone(), self.settings.clone()) }
+        let changed = load.strategy.changed_settings();
+        let strategy_settings = changed.iter().map(|(key, value)| format!("{key}={value}")).collect();
+        VariantResult { is_unsafe, strategy_settings, ..VariantResult::planned(self.name.clone(), self.settings.clone()) }
     }
 }
 

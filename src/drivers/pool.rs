@@ -159,6 +159,10 @@ impl LoadGenerator for Drivers {
         self.drivers.iter().fold(Counts::default(), |all, driver| all + driver.status.borrow().counts)
     }
 
+    fn has_lost_workers(&self) -> bool {
+        self.drivers.iter().any(|driver| driver.status.has_changed().is_err())
+    }
+
     fn take_shed(&self, limit: usize) -> Vec<ShedOperation> {
         self.shed.take(limit)
     }

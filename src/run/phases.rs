@@ -124,6 +124,9 @@ async fn await_total(generator: &dyn LoadGenerator, total: u64, deadline: Instan
         counts.ended + counts.shed
     };
     while done() < total {
+        if generator.has_lost_workers() {
+            return tracing::warn!("a driver was lost, so the load ends after {} of {} operations", count(done()), count(total));
+        }
         if Instant::now() >= deadline {
             return tracing::warn!("the load's time was up after {} of {} operations; raise --duration", count(done()), count(total));
         }

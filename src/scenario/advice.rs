@@ -17,10 +17,10 @@ impl Scenario {
     pub fn advice_for(&self, kind: &RunKind) -> Vec<String> {
         let mut advice: Vec<String> = self.cluster.advice().into_iter().collect();
         let load = &self.load;
-        if load.timeout < self.cluster.election_timeout {
+        if load.timeout < self.cluster.effective_election_timeout() {
             advice.push(format!(
                 "Requests time out after {}, before the cluster can notice that it has lost its leader ({}). Set load.timeout higher than cluster.election_timeout.",
-                load.timeout, self.cluster.election_timeout
+                load.timeout, self.cluster.effective_election_timeout()
             ));
         }
         if let Some(too_short) = self.too_short() {
@@ -148,6 +148,17 @@ mod tests {
         for (advice, what, instead) in given {
             let [sentence] = advice.as_slice() else { panic!("{what}: {advice:?}") };
             assert!(sentence.contains(what) && sentence.contains(instead), "{sentence}");
+        }
+    }
+
+    #[test]
+    fn the_last_flag_decides_the_election_timeout_and_auto_compaction() {
+        let mut scenario = Scenario::new("plain");
+        scenario.cluster.flags = vec!["--election-timeout=50000".to_owned(), "--auto-compaction-mode=periodic".to_owned()];
+        assert!(scenario.advice().concat().contains("lost its leader (50s)") && !scenario.cluster.compacts_by_itself());
+        for (retention, compacts) in [("10m", true), ("0", false), ("0.5h", true), ("0s", false)] {
+            scenario.cluster.flags.push(format!("--auto-compaction-retention={retention}"));
+            assert_eq!(scenario.cluster.compacts_by_itself(), compacts, "{retention}");
         }
     }
 }

@@ -72,7 +72,10 @@ impl Scenario {
         }
         let time = |span: Span| super::time(span.0);
         let to = self.longest_load(budget.0);
-        let mut lost = format!("the load is shortened from {} to {}", time(self.load.duration), time(to));
+        let mut lost = match self.load.total {
+            Some(_) => format!("the load is limited to {}", time(to)),
+            None => format!("the load is shortened from {} to {}", time(self.load.duration), time(to)),
+        };
         self.load.duration = to;
 
         // All that are due after the first that does not fit are left out too: faults are numbered by when they are due.

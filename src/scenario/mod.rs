@@ -131,6 +131,7 @@ pub fn terms(origin: &str, text: &str) -> Result<Terms, ScenarioError> {
     let recorded = parse(origin, text)?;
     let scenario = recorded.scaled();
     Ok(Terms {
+        total: scenario.load.total,
         scenario_sha256: fingerprint(text),
         advice: recorded.time_scale_note().into_iter().chain(recorded.advice()).collect(),
         is_to_sell: scenario.load.is_to_sell(),

@@ -230,13 +230,17 @@ fn shared_settings((own, settings): &(String, Value), name: &str) -> Option<Valu
     (!kept.is_empty()).then(|| kept.into())
 }
 
-/// Says which settings were lost with the strategies that the overrides replaced, because the run is then another experiment.
-fn announce_dropped_settings(in_file: &str, scenario: &Scenario, overrides: &[Override]) {
+/// Says which settings of a replaced strategy still apply and which were lost, because either changes the experiment.
+fn announce_strategy_settings(in_file: &str, scenario: &Scenario, overrides: &[Override]) {
     let is_set = |path: String| overrides.iter().any(|change| change.path.starts_with(&path));
     let was_chosen = |former: &Strategy| former.name() == in_file || is_set(format!("load.strategy.{}", former.name()));
     let (name, settings) = (scenario.load.strategy.name(), scenario.load.strategy.settings());
     for former in scenario.load.alternatives.strategies().into_iter().filter(was_chosen) {
         let mut dropped = former.changed_settings();
+        let kept = dropped.keys().filter(|key| settings.get(*key) == dropped.get(*key)).join(", ");
+        if !kept.is_empty() && former.name() != name {
+            announce_once(&format!("note: `{name}` keeps these settings of `{}`: {kept}", former.name()));
+        }
         dropped.retain(|key, value| settings.get(key) != Some(value) && !is_set(format!("load.strategy.{name}.{key}")));
         if !dropped.is_empty() {
             let keys = dropped.keys().join(", ");
@@ -265,7 +269,7 @@ pub(super) fn load(source: &Source, overrides: &[Override], adjust: impl FnOnce(
     }
     adjust(&mut scenario);
     validate(&scenario).map_err(|problem| explain(problem, &scenario, source, overrides))?;
-    announce_dropped_settings(strategy_in_file, &scenario, overrides);
+    announce_strategy_settings(strategy_in_file, &scenario, overrides);
     Ok(scenario)
 }
 

@@ -28,13 +28,15 @@ impl Scenario {
     pub(crate) fn run_time(&self) -> RunTime {
         let (load, space) = (&self.load, self.estimated_space());
         let seconds_if = |applies: bool, seconds: f64| if applies { seconds } else { 0.0 };
-        let (length, calibrates) = (load.warm_up.0 + load.duration.0, load.arrivals.has_share());
+        let rate = self.fixed_rate().unwrap_or(ASSUMED_RATE);
+        let duration = load.duration_at(rate);
+        let (length, calibrates) = (load.warm_up.0 + duration, load.arrivals.has_share());
         let seeding = space.keys.initial / KEYS_PER_SECOND + space.bytes.initial / BYTES_PER_SECOND;
-        let finishing = self.volume(self.fixed_rate().unwrap_or(ASSUMED_RATE), length).finishing_time();
+        let finishing = self.volume(rate, length).finishing_time();
         let planned = START_SECONDS + seeding + seconds_if(calibrates, CALIBRATION_SECONDS) + (length + finishing).as_secs_f64();
         // For these loads the duration is only an upper limit.
-        let unused = seconds_if(load.ends_with_faults || load.arrivals.is_search(), load.duration.0.as_secs_f64() / 2.0);
-        let drain = DRAIN_SECONDS + 2.0 * self.cluster.election_timeout.0.as_secs_f64();
+        let unused = seconds_if(load.ends_with_faults || load.arrivals.is_search(), duration.as_secs_f64() / 2.0);
+        let drain = DRAIN_SECONDS + 2.0 * self.cluster.effective_election_timeout().0.as_secs_f64();
         let phases = 1 + u8::from(calibrates) + u8::from(!load.warm_up.0.is_zero());
         // Faults leave requests without a response, but the rest of the load covers a part of the wait for them.
         let has_faults = !self.faults.is_empty() || self.random_faults.is_some();
@@ -70,5 +72,12 @@ mod tests {
         // On two busy cores, this plan took 11 s with `batched`, 22 s with `optimistic`, and 28 s with `fenced-lock`.
         let time = scenario::load("contention", &["load.duration=3s".to_owned(), "load.buyers=500".to_owned()]).unwrap().run_time();
         assert!((11.0..20.0).contains(&time.usual_seconds) && (28.0..40.0).contains(&time.overloaded_seconds), "{time:?}");
+    }
+
+    #[test]
+    fn a_total_decides_the_time_even_without_a_limit() {
+        let settings = ["load.total=1000", "load.duration=7d", "time_scale=2"].map(str::to_owned);
+        let time = scenario::load("kv", &settings).unwrap().scaled().run_time();
+        assert!(time.usual_seconds < 120.0, "{time:?}");
     }
 }

@@ -241,6 +241,7 @@ fn ordinary_mistakes_get_the_right_advice() {
         ("run kv --val-size=256", "--set load.workload.kv.val_size=VALUE"),
         ("run kv --etcd-flag=--config-file=etcd.yml", "--etcd-config"),
         ("run kv --etcd-config nowhere.yml", "cannot read it"),
+        ("cluster fault resume leader", "m1"),
         ("run quickstart --total 100", "--no-faults"),
         ("run quickstart --set fault.0.inject.partition.target=leader", "did you mean `isolate`?"),
         ("lesson oversel", "Did you mean `oversell`?"),

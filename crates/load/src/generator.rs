@@ -22,6 +22,11 @@ pub trait LoadGenerator: Send + Sync {
     /// The operation counts so far, summed over all intervals.
     fn counts(&self) -> Counts;
 
+    /// Whether some of the workers are gone, so that their share of the load will never be sent.
+    fn has_lost_workers(&self) -> bool {
+        false
+    }
+
     /// Removes and returns up to `limit` of the shed operations that have not been reported yet.
     fn take_shed(&self, limit: usize) -> Vec<ShedOperation>;
 

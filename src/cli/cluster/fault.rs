@@ -51,11 +51,11 @@ enum Action {
     /// Kill a member (SIGKILL)
     Kill(Member),
     /// Restart a member with its existing data
-    Start(Member),
+    Start(NamedMember),
     /// Pause a member (SIGSTOP)
     Pause(Member),
     /// Resume a paused member
-    Resume(Member),
+    Resume(NamedMember),
     /// Cut a member off from the other members, but not from clients
     Partition(Member),
     /// Undo all faults: restore the network, and resume or restart every member
@@ -72,6 +72,21 @@ struct Member {
 fn member(text: &str) -> Result<Target, &'static str> {
     let is_one = |target: &Target| matches!(target, Target::Member(_) | Target::Leader | Target::Follower);
     text.parse().ok().filter(is_one).ok_or("not a member: use leader, follower, or a name such as m1")
+}
+
+// A member that is down or paused has no role.
+#[derive(Clone, Copy, clap::Args, Serialize, Deserialize)]
+struct NamedMember {
+    /// The member's name, such as m1
+    #[arg(value_parser = named_member)]
+    member: Target,
+}
+
+fn named_member(text: &str) -> Result<Target, &'static str> {
+    member(text)
+        .ok()
+        .filter(|target| matches!(target, Target::Member(_)))
+        .ok_or("not a member's name: use a name such as m1, or `heal` to bring back every member")
 }
 
 impl Member {
@@ -215,11 +230,13 @@ async fn respond(mut stream: UnixStream, testbed: Arc<Testbed>) {
 
 /// Carries out an action, and returns what was done.
 async fn apply(action: Action, testbed: &Testbed) -> Result<String, Box<dyn Error + Send + Sync>> {
-    let (Action::Kill(member) | Action::Start(member) | Action::Pause(member) | Action::Resume(member) | Action::Partition(member)) =
-        action
-    else {
-        heal(testbed).await?;
-        return Ok("every link is open, and every member runs".to_owned());
+    let member = match action {
+        Action::Kill(member) | Action::Pause(member) | Action::Partition(member) => member,
+        Action::Start(NamedMember { member }) | Action::Resume(NamedMember { member }) => Member { member },
+        Action::Heal => {
+            heal(testbed).await?;
+            return Ok("every link is open, and every member runs".to_owned());
+        }
     };
     let member = member.find(testbed).await?;
     let control = testbed.member(member)?;

@@ -39,8 +39,10 @@ pub(super) fn validate(scenario: &Scenario) -> Checked {
 
 /// Whether the times that have a hard limit stay within it when they are multiplied.
 fn time_scale(scenario: &Scenario) -> Checked {
+    // With a total, the duration is only a limit, which scaling caps.
+    let duration = if scenario.load.total.is_some() { Span::default() } else { scenario.load.duration };
     let limited = [
-        ("load.duration", scenario.load.duration, limits::SPAN_MAX),
+        ("load.duration", duration, limits::SPAN_MAX),
         ("cluster.election_timeout", scenario.cluster.election_timeout, limits::ELECTION_TIMEOUT_MAX),
     ];
     match limited.into_iter().find(|(_, time, limit)| scenario.time_factor().times(*time).0 > *limit) {

@@ -269,6 +269,9 @@ fn apply_terms(result: &mut RunResult, statistics: &mut Statistics, terms: &Term
     // The advice is about ticketcd's own clients.
     if kind != RunKind::Program {
         result.notes.extend(terms.advice.iter().cloned());
+        let offered = result.load.offered;
+        let missed = terms.total.map(u64::from).filter(|total| offered < *total);
+        result.notes.extend(missed.map(|total| Note::TotalMissed { offered, total }.to_string()));
     }
     result.notes.extend(result.known.iter().filter(|waiver| waiver.state == WaiverState::Unused).map(WaiverResult::sentence));
     if result.capacity.is_some() && result.tool_profile == Some(Profile::Dev) {

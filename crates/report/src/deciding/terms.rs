@@ -12,6 +12,8 @@ pub struct Terms {
     pub known: Vec<Known>,
     pub arrivals: Arrivals,
     pub buyers: u32,
+    /// The number of operations after which the load was to end.
+    pub total: Option<u32>,
     /// The concurrency below which the run is invalid.
     pub in_flight_min: Option<u32>,
     pub members: Pinning,

@@ -25,6 +25,7 @@ use crate::deciding::spread::{MetricSpread, figures, lower_bounds, spreads};
 use crate::deciding::verification::Verification;
 use crate::measuring::bottleneck::{LimitKind, disturbance};
 use crate::measuring::latency::{Clock, Statistic};
+use crate::measuring::statistics::LoadModel;
 use crate::numbers::count;
 use crate::rendering::document::{self, Block, Format};
 use crate::rendering::files::{PAGE, escaped, is_plain_name};
@@ -79,6 +80,9 @@ pub struct VariantResult {
     /// Whether its strategy is unsafe by design, so that a pass only means that the runs did not provoke its flaw.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unsafe: bool,
+    /// The settings in which its strategy differs from the defaults, such as `attempts=3`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub strategy_settings: Vec<String>,
     /// The metrics of its runs that are neither invalid nor interrupted.
     pub metrics: Vec<MetricSpread>,
 }
@@ -86,7 +90,7 @@ pub struct VariantResult {
 impl VariantResult {
     /// A variant that has no runs yet.
     pub fn planned(variant: String, settings: Vec<VariedSetting>) -> Self {
-        Self { variant, settings, is_unsafe: false, metrics: Vec::new() }
+        Self { variant, settings, is_unsafe: false, strategy_settings: Vec::new(), metrics: Vec::new() }
     }
 }
 
@@ -200,6 +204,12 @@ pub struct MatrixRow {
     /// Whether a check found a violation, even if the scenario waives it.
     #[serde(default)]
     pub has_violation: bool,
+    /// Whether its variant's strategy is unsafe by design.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unsafe: bool,
+    /// What decided when an operation started, if that was recorded.
+    #[serde(default)]
+    pub load_model: Option<LoadModel>,
     /// The bottleneck. None in matrices of earlier versions.
     #[serde(default)]
     pub limited_by: Option<LimitKind>,
@@ -283,7 +293,8 @@ impl MatrixResult {
         let variant = row.variant.clone();
         let planned = self.variants.iter().find(|known| known.variant == variant);
         let settings = planned.map(|known| known.settings.clone()).unwrap_or_default();
-        self.rows.push(MatrixRow { settings: settings.clone(), ..row });
+        let is_unsafe = planned.is_some_and(|known| known.is_unsafe);
+        self.rows.push(MatrixRow { settings: settings.clone(), is_unsafe, ..row });
         let figures = self.rows.iter().filter(|row| row.variant == variant).map(|row| &row.figures);
         let is_lower_bound = |metric: &str| self.rows.iter().any(|row| row.variant == variant && row.lower_bounds.contains(metric));
         let metrics = spreads(figures, is_lower_bound);
@@ -307,6 +318,8 @@ impl MatrixRow {
             stall_caveat: result.load.stall_caveat().filter(|_| !result.faults.is_empty()).map(str::to_owned),
             disturbed_share: disturbance(&result.resources, result.members.len()),
             has_violation: result.first_violation(None).is_some(),
+            is_unsafe: false,
+            load_model: result.load.model,
             limited_by: Some(result.capacity.as_ref().map_or(&result.limited_by, |capacity| &capacity.limited_by).by),
             sold_out_share: result.load.sold_out as f64 / result.load.orders().max(1) as f64,
             // The members of an existing cluster leave no log in the run directory.
@@ -374,9 +387,6 @@ pub(crate) fn blocks(matrix: &MatrixResult, format: Format, screen: Screen) -> V
         only.id = &matrix.scenario;
     }
     let mut choice = Choice::new(&variants, &[]);
-    let is_unsafe = |id: &str| matrix.variants.iter().any(|variant| variant.variant == id && variant.is_unsafe);
-    let lucky = variants.iter().filter(|variant| variant.is_ranked() && is_unsafe(variant.id)).flat_map(|variant| &variant.runs);
-    choice.sentences.extend(lucky.map(|row| format!("`{}` passed here, but it is unsafe by design.", row.strategy)).unique());
     if matrix.interrupted || !matrix.not_run.is_empty() {
         choice.sentences.push("The matrix is incomplete, so this covers only the runs that have ended.".to_owned());
     }
@@ -389,7 +399,11 @@ pub(crate) fn blocks(matrix: &MatrixResult, format: Format, screen: Screen) -> V
         choice.more.clear();
     }
     let not_run = (!matrix.not_run.is_empty()).then(|| format!("not run: {}", matrix.not_run.join("; ")));
-    let notes = Block::Notes(choice.notes().into_iter().chain(not_run).collect());
+    // A pause or a limit that only some of the strategies have can decide the ranking.
+    let has_several_strategies = !matrix.rows.iter().map(|row| &row.strategy).all_equal();
+    let tuned = matrix.variants.iter().filter(|variant| has_several_strategies && !variant.strategy_settings.is_empty());
+    let tuned = tuned.map(|variant| format!("settings of {}: {}", variant.variant, variant.strategy_settings.join(", ")));
+    let notes = Block::Notes(choice.notes().into_iter().chain(tuned).chain(not_run).collect());
     choice.blocks(format, screen).into_iter().chain([notes]).collect()
 }
 

@@ -19,6 +19,10 @@ pub(crate) enum Note<'run> {
     NotCompared(Gateway),
     Lists(Lists),
     StoppedEarly(&'run LoadStopped),
+    TotalMissed {
+        offered: u64,
+        total: u64,
+    },
     TokensRenewed(u64),
     ScenarioModified,
     DevelopmentBuild,
@@ -66,6 +70,9 @@ impl fmt::Display for Note<'_> {
                  read. Serializable reads may come from the proxy's cache, so they were not compared with earlier reads (check: \
                  serializable).",
             ),
+            Self::TotalMissed { offered, total } => {
+                write!(out, "The load ended after only {} of {} (load.total).", count(*offered), counted(*total, "operation"))
+            }
             Self::Lists(lists) => write_lists(lists, out),
             Self::StoppedEarly(LoadStopped::NearQuota { member, database_bytes, quota_bytes }) => {
                 let ([database, quota], name) = ([*database_bytes, *quota_bytes].map(|bytes| mebibytes(bytes as f64 / MIB)), member.name());

@@ -145,6 +145,8 @@ impl Run {
         let mut settings = settings(scenario);
         settings.extend(catalogue.map(|hash| ("dataset.catalogue.sha256".to_owned(), hash)));
         let latency = latency(&bytes("latency.hlog")?).ok_or_else(|| shape("latency.hlog"))?;
+        let matrix = read_matrix(&directory.join(".."));
+        let is_unsafe = matrix.is_some_and(|matrix| matrix.rows.iter().any(|row| row.is_unsafe && directory.ends_with(&row.directory)));
         let described = ComparedRun {
             directory: directory.display().to_string(),
             scenario: result.scenario.clone(),
@@ -152,7 +154,7 @@ impl Run {
             etcd_version: result.etcd_version.clone(),
             seed: result.seed,
             verdict: result.verdict,
-            row: Some(MatrixRow::new(&result, String::new())),
+            row: Some(MatrixRow { is_unsafe, ..MatrixRow::new(&result, String::new()) }),
             tool_profile: result.tool_profile,
             rejected_operations: result.rejected_operations(),
             stall_caveat: result.load.stall_caveat().filter(|_| !result.faults.is_empty()).map(str::to_owned),

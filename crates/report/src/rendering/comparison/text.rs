@@ -52,6 +52,11 @@ pub(super) fn blocks(comparison: &Comparison, format: Format, screen: Screen, sh
     let tested = decided.filter_map(|change| Some((change.metric.parse().ok()?, better_side(change.outcome)))).collect_vec();
     let sides = sides(comparison);
     let mut choice = Choice::new(&sides, &tested);
+    let claimed = choice.claimed;
+    let unconfirmed = inconclusive(comparison).find(|change| claimed.is_some() && change.of() == claimed);
+    if let Some(headline) = choice.sentences.first_mut().filter(|_| unconfirmed.is_some()) {
+        headline.push_str(" This difference is not confirmed.");
+    }
     // The tables of changes take the place of the further figures.
     choice.more.clear();
     choice.tone = with_outcome(comparison, ChangeOutcome::Regressed).next().map_or(choice.tone, |_| BAD);
@@ -62,7 +67,7 @@ pub(super) fn blocks(comparison: &Comparison, format: Format, screen: Screen, sh
     let mut blocks = choice.blocks(format, screen);
     let text = format!("From {} to {}, {}.", sides[0].label(), sides[1].label(), tally(comparison));
     blocks.extend([Block::Notes(choice.notes()), Block::Heading("Changes"), Block::Gap, Block::Line { lead: String::new(), text }]);
-    let changes = changes(comparison);
+    let changes = changes(comparison, unconfirmed);
     blocks.extend((!changes.is_empty()).then_some([Block::Gap, Block::Table(changes, 0)]).into_iter().flatten());
     let all = vec![Block::Gap, Block::Table(all_metrics(comparison), 0), Block::Notes(method(comparison))];
     blocks.extend(shows_all.then_some(Block::Folded { summary: "All metrics", is_open: false, blocks: all }));
@@ -92,9 +97,10 @@ fn is_large_but_open(metric: &MetricChange) -> bool {
 }
 
 /// The changes that deserve attention. They are given as intervals, so that no second figure competes with the medians above.
-fn changes(comparison: &Comparison) -> Table {
+fn changes(comparison: &Comparison, in_headline: Option<&MetricChange>) -> Table {
+    let is_listed = |change: &&MetricChange| is_large_but_open(change) || in_headline.is_some_and(|named| named.metric == change.metric);
     let mut table = Table::new(&["metric", "#change", "!outcome"]).named("events");
-    for metric in conclusive(comparison).chain(inconclusive(comparison).filter(|metric| is_large_but_open(metric))) {
+    for metric in conclusive(comparison).chain(inconclusive(comparison).filter(is_listed)) {
         let (Outcome(outcome, tone), interval) = (metric.outcome.shown(), interval(metric, comparison));
         let name = metric.of().map_or_else(|| metric.metric.clone(), |of| metric.metric.replace(&of.to_string(), &title(of)));
         let has_ends = interval.starts_with(['+', '-', '0']);

@@ -9,6 +9,7 @@ use super::ranking::{Ranking, Tested};
 use super::variants::{Variant, all_runs};
 use crate::deciding::result::RunVerdict;
 use crate::measuring::bottleneck::LimitKind;
+use crate::measuring::statistics::LoadModel;
 use crate::numbers::{counted, list, percent, precise_percent};
 use crate::rendering::summary::verdict_word;
 use crate::table::{BAD, DOUBTFUL, GOOD, Tone};
@@ -34,18 +35,20 @@ pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested) -> Answer
     let rankings = rankings(&ranked, metrics, tested);
     let mut sentences = Vec::new();
     match ranked[..] {
-        [only] if variants.len() > 1 => sentences.push(format!("Only {} was measured and shown to be correct.", only.name())),
-        [] if variants.len() == 1 => sentences.push("Not every run was measured and shown to be correct.".to_owned()),
-        [] => sentences.push("No variant was measured and shown to be correct.".to_owned()),
+        [only] if variants.len() > 1 => sentences.push(format!("Only {} was measured and passed the checks.", only.name())),
+        [] if variants.len() == 1 => sentences.push("Not every run was measured and passed the checks.".to_owned()),
+        [] => sentences.push("No variant was measured and passed the checks.".to_owned()),
         _ if rankings.is_empty() => sentences.push("The runs have no figure by which the variants can be ranked.".to_owned()),
         _ => {}
     }
     let has_excluded = variants.iter().any(|variant| variant.worst_run().is_some_and(|row| !row.is_correct()));
-    let scopes = [if has_excluded { " among the correct variants" } else { "" }, " among these"];
+    let scopes = [if has_excluded { " among the variants that passed" } else { "" }, " among these"];
     sentences.extend(rankings.iter().zip(scopes).map(|(ranking, among)| ranking.sentence(among)).chain(why));
     let ranking = rankings.into_iter().next();
     let winners = ranking.iter().filter(|ranking| !ranking.beaten.is_empty()).flat_map(|ranking| &ranking.leaders);
     let mut doubts: Vec<String> = winners.clone().filter_map(|entry| unserved(entry.variant)).collect();
+    let lucky = ranked.iter().flat_map(|variant| &variant.runs).filter(|row| row.is_unsafe);
+    doubts.extend(lucky.map(|row| format!("`{}` passed here, but it is unsafe by design.", row.strategy)).unique());
     doubts.extend(verdicts(variants).into_iter().chain(disturbance(variants)).chain(shared_machine(variants)));
     doubts.extend(ranking.as_ref().filter(|_| ranked.len() > 1).and_then(next_step));
     let is_clear = doubts.is_empty() && (winners.count() == 1 || variants.len() == 1);
@@ -63,7 +66,9 @@ fn criteria(variants: &[Variant], ranked: &[&Variant]) -> (Vec<Metric>, Option<S
     if speed == Metric::Capacity {
         return (vec![speed], None);
     }
-    let is_paced = |row: &MatrixRow| row.limited_by == Some(LimitKind::Nothing) && unserved_share(row) <= UNSERVED_SHARE;
+    let is_paced = |row: &MatrixRow| {
+        row.load_model == Some(LoadModel::OpenLoop) && row.limited_by == Some(LimitKind::Nothing) && unserved_share(row) <= UNSERVED_SHARE
+    };
     let paced: Vec<String> = ranked.iter().filter(|variant| variant.measured().all(is_paced)).map(|variant| variant.name()).collect();
     let sold_out = runs().map(|row| row.sold_out_share).fold(0.0, f64::max);
     let main = operations(variants).first().copied();
@@ -88,6 +93,10 @@ fn criteria(variants: &[Variant], ranked: &[&Variant]) -> (Vec<Metric>, Option<S
 fn rankings<'a>(ranked: &[&'a Variant<'a>], metrics: Vec<Metric>, tested: &Tested) -> Vec<Ranking<'a>> {
     let mut metrics = metrics.into_iter();
     let Some(first) = metrics.find_map(|metric| Ranking::of(ranked, metric, tested)) else { return Vec::new() };
+    // Lower bounds are no tie: the true figures may be far apart.
+    if first.leaders.iter().any(|entry| entry.figure.is_lower_bound()) {
+        return vec![first];
+    }
     let is_tied = |variant: &&Variant| first.leaders.iter().any(|entry| entry.variant.id == variant.id);
     let tied: Vec<&Variant> = ranked.iter().copied().filter(is_tied).collect();
     let mut others = metrics.chain([MEMORY]).filter_map(|metric| Ranking::of(&tied, metric, tested));

@@ -28,6 +28,8 @@ pub(crate) struct Choice<'a> {
     pub(crate) tone: Tone,
     /// The variants that may win, the best first.
     pub(super) ranked: Vec<&'a str>,
+    /// The metric in which the headline claims a difference, if it does.
+    pub(crate) claimed: Option<Metric>,
     /// The metrics of the main table, beginning with the one that decided.
     main: Vec<Metric>,
     /// The metrics of a second table.
@@ -47,9 +49,10 @@ impl<'a> Choice<'a> {
         let Answer { sentences, tone, ranking } = answer(variants, tested);
         let ranked =
             ranking.iter().flat_map(|ranking| ranking.leaders.iter().chain(&ranking.beaten)).map(|entry| entry.variant.id).collect();
+        let claimed = ranking.as_ref().filter(|ranking| !ranking.beaten.is_empty()).map(|ranking| ranking.metric);
         let deciding = ranking.map(|ranking| ranking.metric);
         let [main, more] = metrics(variants).map(|metrics| metrics.into_iter().filter(move |metric| Some(*metric) != deciding));
-        Self { variants, sentences, tone, ranked, main: deciding.into_iter().chain(main).collect(), more: more.collect() }
+        Self { variants, sentences, tone, ranked, claimed, main: deciding.into_iter().chain(main).collect(), more: more.collect() }
     }
 
     pub(super) fn is_between_strategies(&self) -> bool {

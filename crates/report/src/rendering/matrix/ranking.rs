@@ -45,7 +45,7 @@ pub(super) struct Entry<'a> {
     pub(super) variant: &'a Variant<'a>,
     /// Where the user listed it.
     position: usize,
-    figure: Figure,
+    pub(super) figure: Figure,
     spread: Median,
 }
 

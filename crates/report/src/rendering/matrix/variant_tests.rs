@@ -181,8 +181,13 @@ fn overlapping_ranges_and_close_single_runs_have_no_winner() {
 fn throughput_decides_nothing_where_the_rate_or_the_stock_sets_it() {
     let mut matrix = strategies();
     matrix.rows.iter_mut().for_each(|row| row.limited_by = Some(LimitKind::Nothing));
+    assert_says(&matrix, "`batched` sold the most", &[]);
+    matrix.rows.iter_mut().for_each(|row| row.load_model = Some(LoadModel::OpenLoop));
     assert_says(&matrix, "`hold` had the lowest purchase p99: 10 ms, against 20 ms for `batched`", &["the rate that was asked for"]);
     matrix.rows[0].lower_bounds.insert("purchase.response.p99".to_owned());
+    for row in &mut matrix.rows {
+        row.figures.insert("purchase.response.p50".to_owned(), if row.variant == "sharded" { 1.0 } else { 5.0 });
+    }
     assert_says(&matrix, "The runs cannot tell", &["at least 10 ms"]);
     // Buyers who give up keep pace with any rate.
     matrix.rows[0].figures.insert("conflict_share".to_owned(), 0.9);
@@ -195,6 +200,13 @@ fn throughput_decides_nothing_where_the_rate_or_the_stock_sets_it() {
 fn the_flaws_of_a_winner_are_part_of_the_answer() {
     let mut matrix = strategies();
     matrix.variants[1].is_unsafe = true;
+    matrix.variants[1].strategy_settings = vec!["attempts=3".to_owned()];
+    matrix.add(MatrixRow { strategy: "batched".to_owned(), ..matrix.rows[4].clone() });
+    assert!(Choice::new(&variants(&matrix), &[]).tone == crate::table::DOUBTFUL);
     matrix.rows.iter_mut().for_each(|row| row.figures.extend([("failed_share".to_owned(), 0.3)]));
-    assert_says(&matrix, "`batched` sold the most", &["with `batched`, 30% of the operations failed", "unsafe by design"]);
+    assert_says(
+        &matrix,
+        "`batched` sold the most",
+        &["with `batched`, 30% of the operations failed", "unsafe by design", "settings of batched: attempts=3"],
+    );
 }

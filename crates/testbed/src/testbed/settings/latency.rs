@@ -78,12 +78,12 @@ impl Cluster {
     pub(super) fn latency_advice(&self) -> Option<String> {
         let longest = Duration::from_nanos(self.round_trip_range()?.longest_ns);
         let enough = Span(longest * ROUND_TRIPS_PER_ELECTION);
-        (self.election_timeout < enough).then(|| {
+        (self.effective_election_timeout() < enough).then(|| {
             format!(
                 "The election timeout of {} is too short for a round trip of {}: etcd's tuning guide asks for at least \
                  {ROUND_TRIPS_PER_ELECTION} round trips. Set cluster.election_timeout to {} or more, and cluster.heartbeat_interval to \
                  about one round trip.",
-                self.election_timeout,
+                self.effective_election_timeout(),
                 Span(longest),
                 enough.min(Span(limits::ELECTION_TIMEOUT_MAX))
             )

@@ -290,7 +290,14 @@ impl Cluster {
 
     /// Whether a flag makes the members compact without a request.
     pub fn compacts_by_itself(&self) -> bool {
-        self.flags.iter().any(|flag| flag.starts_with("--auto-compaction"))
+        // A retention of zero, in any unit, turns it off whatever the mode is.
+        self.flag::<String>("--auto-compaction-retention")
+            .is_some_and(|retention| retention.contains(|digit: char| matches!(digit, '1'..='9')))
+    }
+
+    /// The election timeout that the members run with, because a flag overrides the setting.
+    pub fn effective_election_timeout(&self) -> Span {
+        self.flag::<u32>("--election-timeout").map_or(self.election_timeout, |timeout| Span::milliseconds(timeout.into()))
     }
 
     /// The environment variables of a member.
