@@ -113,6 +113,9 @@ fn write_report(args: &Args) -> Result<PathBuf, Failure> {
         return Err(Failure::Usage(format!("--orders-csv needs a sale, and {run} has no orders: export its operations with --csv")));
     }
     ticketcd_report::write(&report, &args.path).map_err(|error| Failure::NotCarriedOut(format!("cannot write the report: {error}")))?;
+    if args.orders_csv.is_some() && report.is_partial {
+        note_wrapped("note: the history is incomplete, so the export may lack orders or their amounts");
+    }
     for (_, path, write) in args.csv_exports() {
         File::create(path).and_then(|file| write(&report, &mut BufWriter::new(file))).map_err(cannot_write(path))?;
     }

@@ -39,8 +39,12 @@ pub fn describe_catalogue(listing: &Listing) -> String {
 
 impl Scenario {
     /// Reads the catalogue, if there is one. It replaces the scenario's own events, but must not silently defeat a flag.
-    pub(super) fn with_catalogue_read(self, overrides: &[Override]) -> Result<Self, ScenarioError> {
-        let Some(file) = &self.dataset.catalogue else { return Ok(self) };
+    pub(super) fn with_catalogue_read(mut self, name_or_path: &str, overrides: &[Override]) -> Result<Self, ScenarioError> {
+        let Some(file) = &mut self.dataset.catalogue else { return Ok(self) };
+        let beside = Path::new(name_or_path).with_file_name("").join(&file.path);
+        if !file.path.exists() && beside.exists() && !overrides.iter().any(|flag| flag.is_typed_for("dataset.catalogue")) {
+            file.path = beside;
+        }
         let listing = read_catalogue(&file.path)?;
         let mut replaced = REPLACED.into_iter().chain(listing.has_popularity().then_some("dataset.popularity"));
         if let Some(flag) = replaced.find_map(|key| overrides.iter().find(|flag| flag.is_typed_for(key))) {

@@ -87,7 +87,7 @@ pub fn load_with(name_or_path: &str, overrides: &[Override]) -> Result<Scenario,
 /// # Errors
 /// As for [`load`].
 pub fn load_adjusted(name_or_path: &str, overrides: &[Override], adjust: impl FnOnce(&mut Scenario)) -> Result<Scenario, ScenarioError> {
-    overrides::load(&Source::find(name_or_path)?, overrides, adjust)?.with_catalogue_read(overrides)
+    overrides::load(&Source::find(name_or_path)?, overrides, adjust)?.with_catalogue_read(name_or_path, overrides)
 }
 
 /// The scenario in `text`. `origin` is its name in errors: a path, usually. Its catalogue is not read.

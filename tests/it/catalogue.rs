@@ -46,6 +46,8 @@ fn a_legacy_encoding_is_guessed_and_mentioned() {
     for (encoding, name, price) in [
         (WINDOWS_1252, "Proms", "£5"),
         (WINDOWS_1252, "Proms", "5 €"),
+        (WINDOWS_1252, "Proms", " £ 5 "),
+        (WINDOWS_1252, "Proms", "5\u{a0}€"),
         (WINDOWS_1252, "La Bohème", "5"),
         (WINDOWS_1250, "Święto książki", "5 zł"),
         (WINDOWS_1251, "Лебединое озеро", "5 руб."),
@@ -72,6 +74,8 @@ fn numbers_are_read_in_the_notation_of_their_file() {
         ("$.50;1E+03", 50, 1_000),
         ("2.950E+01;１２", 2_950, 12),
         ("19.989999999999998;1", 1_999, 1),
+        (" $-   ;1", 0, 1),
+        ("1.250 €;1", 125_000, 1),
         ("Free;0|1;1", 0, 0),
     ] {
         let ticket = events(with_rows(rows)).remove(0).tickets.remove(0);
@@ -88,6 +92,8 @@ fn dates_are_read_in_the_order_of_their_file() {
         ("05/03/2027|29/05/2027", "05-03-2027"),
         ("3/5/27 9:00 PM|5/29/27", "05-03-2027 21:00"),
         ("TBA", "TBA"),
+        ("6/5/2027|7/4/2027", "6/5/2027"),
+        ("17.-19.07.2027", "17.-19.07.2027"),
     ] {
         assert_eq!(events(with_rows(&format!("1;1;{}", dates.replace('|', "|1;1;"))))[0].date.as_deref(), Some(first));
     }
@@ -113,7 +119,7 @@ fn a_doubtful_value_is_rejected_with_its_row() {
         ("1;2.5", "a whole number"),
         ("-€5;1", "is negative"),
         ("5 €;1|$5;1", "row 3: the price \"$5\" is not in the currency of row 2"),
-        ("1;1;03/05/2027", "row 2: the date \"03/05/2027\" could begin with the day or with the month"),
+        ("1;1;03/05/2027|1;1;29/05/2027|1;1;05/29/2027", "row 2: the date \"03/05/2027\" could begin with the day or with the month"),
         ("1;1;2027-02-30", "is not a date"),
         ("1;1;46585", "is not a date"),
         ("1;1;;;5|1;1", "row 3: the popularity is empty"),
@@ -137,6 +143,11 @@ fn a_doubtful_table_is_rejected_with_the_row_that_a_spreadsheet_shows() {
         ("a;t;1;1;;\"Bonn\nb;t;1;1", "row 2: a quotation mark is not closed"),
         ("a;t;1;1;;\";\nb;t;1;1;;\";", "row 2: a quotation mark is not closed"),
         ("a;t;1;1\na;Total;1;1", "looks like the sum"),
+        ("a;t;1;1\nTotal;All;1;1", "row 3: the event \"Total\" looks like the sum"),
+        ("a;t;1;\"12", "row 2: a quotation mark is not closed"),
+        ("# a;t;1;1", "row 2: it begins with #"),
+        ("a;;;100", "row 2: the ticket type is empty"),
+        ("a,t,1,1", "row 2: the ticket type is empty"),
         (";;cents;\na;t;100;1", "row 2: the event is empty"),
     ] {
         assert_rejected(&format!("{HEADER}{rows}"), message);
@@ -145,8 +156,37 @@ fn a_doubtful_table_is_rejected_with_the_row_that_a_spreadsheet_shows() {
     assert_rejected("event,type,price in cents,quantity", "row 1: the header has no column `price`");
     assert_rejected("event,type,price €,price $,quantity", "could be the price");
     assert_rejected("event,type,price,quantity,currency\na,t,1,1,USD\nb,t,1,1,CAD", "not in the currency of row 2");
+    assert_rejected("event,type,price,quantity,location\na,t,29,50,100", "row 2: 100 is in a column of text");
+    assert_rejected("event,type,price,quantity,notes\na,t,29.50,1,200\nb,t,1,1,hi", "row 2: 200 is in a column of text");
+    assert_rejected("event,type,price (EUR),quantity\na,t,$20,1", "not in the currency of row 1");
     assert_rejected("a,t,1,1", "no header");
     assert_rejected("PK\x03\x04", "save it as CSV");
+}
+
+#[test]
+fn skipped_rows_are_mentioned() {
+    let listing =
+        parse(format!("Title\n{HEADER}12\" Club;t;1;1\nClub Total;;;1\n;;;1\nTOTAL;-;1;1\nPrices include VAT").into_bytes()).unwrap();
+    assert_eq!(listing.ticket_count(), 1);
+    assert!(listing.remarks[0].ends_with(": 1, 4, 5, 6, 7"), "{:?}", listing.remarks);
+}
+
+#[test]
+fn a_formatted_sheet_can_have_two_shows_on_one_day() {
+    let row = "a,t,\"¥8,500\",\"1,000\",2027-05-29";
+    let found = events(format!("event,type,price,Number of tickets,date,time\n{row},15:00\n{row},20:00"));
+    assert_eq!(found[1].date.as_deref(), Some("29-05-2027 20:00"));
+    assert_eq!((found[1].tickets[0].price_cents, found[1].tickets[0].quantity), (850_000, 1_000));
+}
+
+#[test]
+fn a_catalogue_is_found_beside_its_scenario() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("sale.toml");
+    std::fs::write(&file, "name = 'sale'\ndataset.catalogue = 'beside.csv'").unwrap();
+    std::fs::write(directory.path().join("beside.csv"), with_rows("1;7")).unwrap();
+    let scenario = ticketcd::scenario::load(file.to_str().unwrap(), &[]).unwrap();
+    assert_eq!(scenario.dataset.listing().unwrap().ticket_count(), 7);
 }
 
 #[test]

@@ -36,11 +36,13 @@ pub enum ShopChange {
     Other,
 }
 
-/// What the value of an event says that is judged.
+/// What the value of an event says that is judged or reported.
 #[derive(Debug, PartialEq)]
 pub struct EventState {
     pub name: Blob,
     pub kind: Blob,
+    pub location: Blob,
+    pub date: Blob,
     /// The tickets left, over all ticket types.
     pub current_quantity: i64,
 }
@@ -126,9 +128,9 @@ impl ShopReplay {
 }
 
 fn event_state(value: &Blob) -> Result<EventState, serde_json::Error> {
-    let EventRecord::<TextOf<'_>> { name, kind, current_quantity, .. } = parse(value.as_bytes())?;
+    let EventRecord::<TextOf<'_>> { name, kind, location, date, current_quantity, .. } = parse(value.as_bytes())?;
     let part = |TextOf(text): TextOf<'_>| value.share_part(text.as_bytes());
-    Ok(EventState { name: part(name), kind: part(kind), current_quantity })
+    Ok(EventState { name: part(name), kind: part(kind), location: part(location), date: part(date), current_quantity })
 }
 
 /// Replaces or removes the record of a key, and returns the previous one. A key that exists is not cloned.
@@ -238,7 +240,13 @@ mod tests {
             )
         };
         for (written, name) in [("Rock", "Rock"), (r#"\"R\u00f6ck\""#, "\"Röck\"")] {
-            let after = Some(EventState { name: name.into(), kind: "concert".into(), current_quantity: 7 });
+            let after = Some(EventState {
+                name: name.into(),
+                kind: "concert".into(),
+                location: "Bonn".into(),
+                date: "01-06-2026 20:00".into(),
+                current_quantity: 7,
+            });
             assert_eq!(put(&mut replay, "event:e1", &value(written)), ShopChange::Event { event: "e1".into(), after });
         }
         assert!(matches!(put(&mut replay, "event:e1", &value("Rock").replace("date", "day")), ShopChange::Malformed { .. }));

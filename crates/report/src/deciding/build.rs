@@ -62,6 +62,8 @@ pub enum ReportError {
 /// A result, with the data of the other report files.
 pub struct Report {
     pub result: RunResult,
+    /// Whether the history is truncated, or lacks revisions.
+    pub is_partial: bool,
     pub(crate) statistics: Statistics,
     /// What was sold over time, if the run was a sale.
     pub(crate) sales: Option<TicketSales>,
@@ -114,6 +116,7 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
         program.iter_mut().try_for_each(|program| program.follow_restores(directory, &restores))?;
     }
     let losses = losses.finish();
+    let is_partial = !judgement.complete || judgement.missing_revisions > 0;
     let notes = notes_on_history(&info, &judgement, &list_sizes, &statistics);
     let drivers = statistics.resources.drivers.results(&info.drivers, statistics.timeline.load().as_ref());
     let coverage = statistics.reliance.conclude(&info, &mut judgement.findings, &statistics.timeline.faults);
@@ -144,7 +147,7 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     let of_restored = restored.map(|restored| Note::of_restored(restored, &result)).into_iter().flatten();
     result.notes.splice(0..0, of_restored.map(|note| note.to_string()).chain(record_lacks));
     long_run::condense(&mut result);
-    Ok(Report { result, statistics, sales, losses, directory: directory.to_owned() })
+    Ok(Report { result, is_partial, statistics, sales, losses, directory: directory.to_owned() })
 }
 
 /// Runs the checks over the history, and passes each event to `observe` on the way. Returns the verdict and the restores.

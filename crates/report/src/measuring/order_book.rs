@@ -91,8 +91,8 @@ pub(crate) struct OrderBook<'run> {
 #[derive(Default)]
 pub(crate) struct Orders {
     run_tag: String,
-    /// The name and the type of each event, by its id.
-    pub(crate) events: FxHashMap<String, [String; 2]>,
+    /// The name, type, location and date of each event, by its id.
+    pub(crate) events: FxHashMap<String, [String; 4]>,
     /// The parts of this run's orders, by order.
     parts: Sorter<Order>,
     /// Whole orders, by time.
@@ -157,7 +157,8 @@ impl Orders {
     fn add_change(&mut self, (revision, at, change): (Revision, Nanos, ShopChange)) {
         match change {
             ShopChange::Event { event, after: Some(state) } => {
-                self.events.insert(event.to_text(), [state.name.to_text(), state.kind.to_text()]);
+                self.events
+                    .insert(event.to_text(), [state.name.to_text(), state.kind.to_text(), state.location.to_text(), state.date.to_text()]);
             }
             ShopChange::Purchases { user, event, added, removed } => {
                 for (purchases, sign) in [(added, 1), (removed, -1)] {

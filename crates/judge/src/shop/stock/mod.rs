@@ -218,6 +218,8 @@ pub struct StockBook {
 pub struct EventStock {
     pub(super) id: Blob,
     pub(super) name: String,
+    /// What tells events of one name apart.
+    location_and_date: [String; 2],
     /// The counter in the event's own record.
     pub(super) current: Option<i64>,
     pub(super) tickets: Vec<TicketStock>,
@@ -253,6 +255,7 @@ impl StockBook {
                 stock.current = after.as_ref().map(|after| after.current_quantity);
                 if let Some(after) = after.as_ref().filter(|after| after.name.as_bytes() != stock.name.as_bytes()) {
                     stock.name = after.name.to_text();
+                    stock.location_and_date = [after.location.to_text(), after.date.to_text()];
                 }
             }
             ShopChange::Purchases { user, event, added, removed } => {

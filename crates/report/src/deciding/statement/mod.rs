@@ -174,7 +174,7 @@ impl fmt::Display for Statement<'_> {
                 write!(
                     out,
                     "Nothing was sold in the measurement window ({}), so the run did not test selling. Use a longer load.duration, more \
-                     stock (dataset.stock) or fewer buyers (load.buyers).",
+                     stock (dataset.stock, or a catalogue's quantities) or fewer buyers (load.buyers).",
                     if orders.is_empty() { "no order was placed".to_owned() } else { orders.join(", ") }
                 )
             }

@@ -79,7 +79,14 @@ pub(crate) mod tests {
         statistics
             .samples
             .push(Sample::new(Purpose::Purchase, 2_500_000_000, 2_501_000_000, 2_505_000_000, true).at_member(Some(MemberIndex(1))));
-        Report { result: describe(RunInfo::default()), statistics, sales: None, losses: Vec::new(), directory: PathBuf::new() }
+        Report {
+            result: describe(RunInfo::default()),
+            is_partial: false,
+            statistics,
+            sales: None,
+            losses: Vec::new(),
+            directory: PathBuf::new(),
+        }
     }
 
     #[test]

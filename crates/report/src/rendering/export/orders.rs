@@ -15,16 +15,16 @@ use crate::deciding::build::Report;
 use crate::measuring::order_book::{Order, OrderBook, Orders};
 use crate::measuring::orders::OrderResult;
 
-/// Makes a cell from an order, and from the name and the type of its event.
-type Cell = fn(&Order, &[String; 2]) -> String;
+/// Makes a cell from an order, and from the name, type, location and date of its event.
+type Cell = fn(&Order, &[String; 4]) -> String;
 
-const COLUMNS: [(&str, Cell); 17] = [
+const COLUMNS: [(&str, Cell); 19] = [
     ("order", |order, _| text(&order.request.id)),
     ("buyer", |order, _| optional(order.placement.map(|placement| placement.buyer))),
     ("user", |order, _| text(&order.request.user)),
-    ("event", |_, [name, _]| text(name)),
+    ("event", |_, [name, ..]| text(name)),
     ("tickets", |order, _| order.tickets.to_string()),
-    ("amount", |order, _| Total(order.cents).to_string()),
+    ("amount", |order, _| optional((order.tickets == 0 || !order.prices.is_empty()).then_some(Total(order.cents)))),
     ("outcome", |order, _| outcome(order).to_owned()),
     ("revision", |order, _| optional(order.revision)),
     ("records", |order, _| order.records.to_string()),
@@ -33,7 +33,9 @@ const COLUMNS: [(&str, Cell); 17] = [
     ("at_seconds", |order, _| format!("{:.6}", seconds(order.request.at))),
     ("is_measured", |order, _| optional(order.placement.map(|placement| placement.is_measured))),
     ("event_id", |order, _| text(&order.request.event)),
-    ("event_type", |_, [_, kind]| text(kind)),
+    ("event_type", |_, [_, kind, ..]| text(kind)),
+    ("event_location", |_, [_, _, location, _]| text(location)),
+    ("event_date", |_, [.., date]| text(date)),
     ("ordered", |order, _| json(&order.request.quantities)),
     ("prices", |order, _| json(&order.prices)),
 ];
@@ -72,10 +74,23 @@ fn optional(value: Option<impl ToString>) -> String {
     value.map(|value| value.to_string()).unwrap_or_default()
 }
 
-/// Somebody else's text, which a spreadsheet must not take for a formula, nor a terminal for a command.
+/// Somebody else's text, which a spreadsheet must not take for a formula or a value, nor a terminal for a command.
 fn text(text: &str) -> String {
     let is_formula = text.trim_start().starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']);
-    format!("{}{}", if is_formula { "'" } else { "" }, printable::text(text))
+    format!("{}{}", if is_formula || is_like_a_value(text) { "'" } else { "" }, printable::text(text))
+}
+
+/// Whether a spreadsheet would turn it into a number, a date, a time or a truth value, which it does even in quotation marks.
+fn is_like_a_value(text: &str) -> bool {
+    const MONTHS: [&str; 12] =
+        ["january", "february", "march", "april", "may", "june", "july", "august", "september", "october", "november", "december"];
+    let text = text.trim().to_lowercase();
+    if !text.contains(char::is_numeric) {
+        return text == "true" || text == "false";
+    }
+    let is_of_a_date =
+        |word: &str| ["", "am", "pm"].contains(&word) || (word.len() >= 3 && MONTHS.iter().any(|month| month.starts_with(word)));
+    text.parse::<f64>().is_ok() || text.split(|letter: char| !letter.is_alphabetic()).all(is_of_a_date)
 }
 
 /// A ticket type can have any name, so no simpler list of them could be read back.
@@ -109,6 +124,16 @@ mod tests {
             let cell = |wanted| &row[COLUMNS.iter().position(|(name, _)| *name == wanted).unwrap()];
             assert_eq!(["tickets", "amount", "outcome", "records", "receipt"].map(cell), expected);
             assert_eq!(["order", "buyer", "user", "ordered"].map(cell), ["r1-1-1", "1", "'=ann", r#"{"pink":2}"#]);
+        }
+    }
+
+    #[test]
+    fn a_name_is_never_a_number_or_a_date() {
+        for name in ["007", "1E5", "3/4", "TRUE", "May 5", "8 pm", "50%"] {
+            assert_eq!(text(name), format!("'{name}"));
+        }
+        for name in ["", "e1", "U2", "May", "Infinity", "Jazz 2027"] {
+            assert_eq!(text(name), name);
         }
     }
 

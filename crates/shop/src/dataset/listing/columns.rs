@@ -19,6 +19,7 @@ pub enum Column {
     Location,
     Kind,
     Date,
+    Time,
     Popularity,
     /// It is read only to make sure that the prices can be added up.
     Currency,
@@ -26,7 +27,7 @@ pub enum Column {
 
 impl Column {
     pub(super) const REQUIRED: [Self; 4] = [Self::Event, Self::TicketType, Self::Price, Self::Quantity];
-    const OPTIONAL: [Self; 5] = [Self::Location, Self::Kind, Self::Date, Self::Popularity, Self::Currency];
+    const OPTIONAL: [Self; 6] = [Self::Location, Self::Kind, Self::Date, Self::Time, Self::Popularity, Self::Currency];
 
     /// Its headings in groups, beginning with its own name. A group counts only if the header has no heading of an earlier group.
     fn headings(self) -> &'static [&'static [&'static str]] {
@@ -34,10 +35,15 @@ impl Column {
             Self::Event => &[&["event"], &["event name", "event title"], &["name", "title", "show"]],
             Self::TicketType => &[&["ticket type"], &["ticket", "ticket name", "ticket category", "tier"], &["type", "category"]],
             Self::Price => &[&["price"], &["ticket price", "unit price", "price per ticket"]],
-            Self::Quantity => &[&["quantity"], &["qty", "stock", "tickets", "seats", "capacity", "available", "total quantity"]],
+            Self::Quantity => &[
+                &["quantity"],
+                &["qty", "stock", "tickets", "seats", "capacity", "available", "total quantity"],
+                &["quantity available", "available quantity", "tickets available", "number of tickets", "number of seats"],
+            ],
             Self::Location => &[&["location"], &["venue"], &["city", "place"]],
             Self::Kind => &[&["kind"], &["kind of event", "event kind", "event type", "type of event"], &["genre"], &["type", "category"]],
             Self::Date => &[&["date"], &["event date", "start date", "date time"]],
+            Self::Time => &[&["time"], &["start time", "event time"]],
             Self::Popularity => &[&["popularity"]],
             Self::Currency => &[&["currency"]],
         }
@@ -79,6 +85,12 @@ impl Header {
             }
         }
         Ok(Self { cells, positions })
+    }
+
+    /// The currencies that the heading of the price allows, one bit for each.
+    pub(super) fn currencies(&self) -> u64 {
+        let heading = folded(&self.cells[self.positions[&Column::Price]]).replace("price", " ");
+        heading.split(|letter: char| " ()[]_-/.,:".contains(letter)).filter_map(currency).fold(u64::MAX, |possible, sign| possible & sign)
     }
 
     /// Lists the columns that are not read, because one of them may be misspelled.

@@ -10,6 +10,7 @@ const UNAMBIGUOUS: [&str; 10] =
     ["%Y-%m-%d", "%Y/%m/%d", "%Y. %m. %d", "%d. %m. %Y", "%d.%m.%y", "%d %B %Y", "%d-%B-%Y", "%d-%B-%y", "%B %d, %Y", "%Y%m%d"];
 const DAY_FIRST: [&str; 4] = ["%d/%m/%Y", "%d/%m/%y", "%d-%m-%Y", "%d-%m-%y"];
 const MONTH_FIRST: [&str; 4] = ["%m/%d/%Y", "%m/%d/%y", "%m-%d-%Y", "%m-%d-%y"];
+const RANGE_MARKS: [&str; 3] = [".-", " - ", "–"];
 const TIMES: [&str; 6] = ["%H:%M", "%H.%M", "%H:%M:%S%.f", "%H:%M:%S%.f%#z", "%I:%M %p", "%I:%M:%S %p"];
 
 /// The date of each row, or an empty text. A date such as 29/05/2027 shows how to read 03/05/2027 in another row.
@@ -18,13 +19,15 @@ pub(super) fn read(rows: &[Row]) -> Result<Vec<String>, ListingError> {
     let has_day_first = readings.iter().any(|readings| matches!(readings, [Some(_), None]));
     let has_month_first = readings.iter().any(|readings| matches!(readings, [None, Some(_)]));
     let dates = rows.iter().zip(readings).map(|(row, readings)| match (readings, row.text(Column::Date)) {
-        ([Some(one), Some(other)], _) if one != other && has_day_first == has_month_first => {
-            Err(row.error(Column::Date, CellProblem::AmbiguousDate))
+        ([Some(one), Some(other)], text) if one != other && has_day_first == has_month_first => {
+            // Either the file mixes both orders, or it shows neither and nothing needs to be guessed.
+            if has_day_first { Err(row.error(Column::Date, CellProblem::AmbiguousDate)) } else { Ok(text.to_owned()) }
         }
         ([Some(date), _], _) if has_day_first => Ok(date),
         ([_, Some(date)] | [Some(date), _], _) => Ok(date),
         // Nothing is computed from a date, so "TBA" and "17. Juli" can stay as they are.
         (_, text) if text.contains(char::is_alphabetic) || !text.contains(char::is_numeric) => Ok(text.to_owned()),
+        (_, text) if RANGE_MARKS.iter().any(|mark| text.contains(*mark)) => Ok(text.to_owned()),
         _ => Err(row.error(Column::Date, CellProblem::NotADate)),
     });
     dates.collect()

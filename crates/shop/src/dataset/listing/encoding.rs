@@ -22,7 +22,15 @@ pub(super) fn decode(bytes: &[u8]) -> Result<(String, Option<&'static str>), Lis
             (encoding.decode_without_bom_handling(legacy.as_bytes()).0.into_owned(), Some(encoding.name()))
         }
     };
-    Ok((text.replace("\r\n", "\n").replace('\r', "\n"), guessed))
+    Ok((with_line_feeds(&text), guessed))
+}
+
+pub(super) fn decode_western(bytes: &[u8]) -> String {
+    with_line_feeds(&WINDOWS_1252.decode_without_bom_handling(bytes).0)
+}
+
+fn with_line_feeds(text: &str) -> String {
+    text.replace("\r\n", "\n").replace('\r', "\n")
 }
 
 fn guess(bytes: &[u8]) -> Result<&'static Encoding, ListingError> {
@@ -33,7 +41,10 @@ fn guess(bytes: &[u8]) -> Result<&'static Encoding, ListingError> {
     }
     // The detector goes by letters, and takes the pound sign of a price for a Polish Ł.
     let has_pounds = bytes.iter().tuple_windows().any(|(before, sign, digit)| before.is_ascii() && *sign == 0xA3 && digit.is_ascii_digit());
-    if has_pounds {
+    // These are the euro, the no-break space, the pound and the yen, unless they begin a word.
+    let is_sign = |byte: u8, next: u8| matches!(byte, 0x80 | 0xA0 | 0xA3 | 0xA5) && !next.is_ascii_alphabetic();
+    let has_only_signs = bytes.iter().chain(b" ").tuple_windows().all(|(byte, next)| byte.is_ascii() || is_sign(*byte, *next));
+    if has_pounds || has_only_signs {
         return Ok(WINDOWS_1252);
     }
     let mut detector = EncodingDetector::new(Iso2022JpDetection::Deny);

@@ -36,6 +36,8 @@ pub enum ListingError {
     Row { row: usize, problem: RowProblem },
     #[error("row {row}: the {column} \"{}\" {problem}", cell(text))]
     Cell { row: usize, column: Column, text: String, problem: CellProblem },
+    #[error("{error} (the file was read as {encoding}; if its text looks wrong, save it as UTF-8)")]
+    InGuessedEncoding { error: Box<ListingError>, encoding: &'static str },
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -48,8 +50,12 @@ pub enum RowProblem {
         "it has {cells} cells, but the header has {columns}; put quotation marks directly around each value that contains {separator:?}"
     )]
     TooManyCells { cells: usize, columns: usize, separator: char },
-    #[error("a quotation mark is not closed, so its cell would include the rows below; close it or remove it")]
+    #[error("a quotation mark is not closed, so its cell has no end; close it or remove it, and check that the file is complete")]
     OpenQuote,
+    #[error("{} is in a column of text, so a comma may have split a number; put quotation marks around each number", cell(.0))]
+    SplitNumber(String),
+    #[error("it begins with #, so it could be a comment; delete the row, or put quotation marks around its first cell")]
+    CommentedOut,
     #[error("the {0} is empty; fill it in (in every row, if cells were merged), or delete the row")]
     Empty(Column),
     #[error("a catalogue can have at most {} events; remove the rest", count(EVENTS_MAX as u64))]
@@ -86,7 +92,7 @@ pub enum CellProblem {
     Differs(usize),
     #[error("is already listed for this event in row {0}; merge the two rows, or rename one")]
     Repeated(usize),
-    #[error("looks like the sum of other rows; delete the row, or rename the ticket type")]
+    #[error("looks like the sum of other rows; delete the row, or use another name")]
     Subtotal,
     #[error("has more than {TICKET_TYPES_MAX} ticket types; split it into several events")]
     TooManyTypes,

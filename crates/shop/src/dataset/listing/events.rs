@@ -7,7 +7,7 @@ use itertools::{Itertools as _, izip};
 use ticketcd_base::settings::catalogue::{ListedEvent, ListedTicket};
 
 use super::numbers::{self, Numbers};
-use super::sheet::{Row, folded};
+use super::sheet::{Row, Sheet, folded};
 use super::{CellProblem, Column, EVENTS_MAX, ListingError, RowProblem, TICKET_TYPES_MAX, dates};
 
 /// A row with its values.
@@ -17,12 +17,15 @@ struct Offer<'sheet> {
     numbers: Numbers,
 }
 
-pub(super) fn collect(rows: &[Row]) -> Result<Vec<ListedEvent>, ListingError> {
-    let (numbers, dates) = (numbers::read(rows)?, dates::read(rows)?);
+pub(super) fn collect(sheet: &Sheet) -> Result<Vec<ListedEvent>, ListingError> {
+    let rows = sheet.rows.as_slice();
+    let (numbers, dates) = (numbers::read(sheet)?, dates::read(rows)?);
     let has_popularity = numbers.iter().any(|numbers| numbers.popularity.is_some());
     let [names, locations, kinds] = [Column::Event, Column::Location, Column::Kind].map(|column| usual_spellings(rows, column));
     let locations = fill_gaps(rows, &names, Column::Location, &locations)?;
     let dates = fill_gaps(rows, &names, Column::Date, &dates.iter().map(String::as_str).collect_vec())?;
+    let times = fill_gaps(rows, &names, Column::Time, &usual_spellings(rows, Column::Time))?;
+    let dates = izip!(dates, times).map(|(date, time)| format!("{date} {time}"));
     let offers = izip!(rows, kinds, numbers).map(|(row, kind, numbers)| Offer { row, kind, numbers });
     let groups = izip!(names, locations, dates).zip(offers).into_group_map();
     let mut events = Vec::new();
@@ -40,7 +43,7 @@ pub(super) fn collect(rows: &[Row]) -> Result<Vec<ListedEvent>, ListingError> {
             name: name.to_owned(),
             location: given(location),
             kind,
-            date: given(date),
+            date: given(date.trim()),
             popularity,
             tickets: tickets(&offers)?,
         });

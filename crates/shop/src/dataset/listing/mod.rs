@@ -15,6 +15,7 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
+use encoding_rs::WINDOWS_1252;
 use ticketcd_base::settings::catalogue::Listing;
 
 pub use columns::Column;
@@ -52,8 +53,18 @@ pub fn parse(bytes: Vec<u8>) -> Result<Listing, ListingError> {
         return Err(ListingError::TooLarge);
     }
     let (text, guessed) = encoding::decode(&bytes)?;
-    let sheet = Sheet::parse(&text)?;
-    let events = events::collect(&sheet.rows)?;
+    let listing = parse_text(&text, guessed).or_else(|error| {
+        let Some(encoding) = guessed else { return Err(error) };
+        // A few accents are little to guess from, and a wrong guess garbles currency signs.
+        parse_text(&encoding::decode_western(&bytes), Some(WINDOWS_1252.name()))
+            .map_err(|_| ListingError::InGuessedEncoding { error: Box::new(error), encoding })
+    })?;
+    Ok(Listing { bytes, ..listing })
+}
+
+fn parse_text(text: &str, guessed: Option<&str>) -> Result<Listing, ListingError> {
+    let sheet = Sheet::parse(text)?;
+    let events = events::collect(&sheet)?;
     let guess = guessed.map(|encoding| format!("the catalogue was read as {encoding}; if names look wrong, save it as UTF-8"));
-    Ok(Listing { events, remarks: guess.into_iter().chain(sheet.header.remark()).collect(), bytes })
+    Ok(Listing { events, remarks: guess.into_iter().chain(sheet.header.remark()).chain(sheet.remark()).collect(), bytes: Vec::new() })
 }

@@ -10,7 +10,7 @@ use itertools::Itertools as _;
 use ticketcd_base::settings::limits::STOCK_MAX;
 use ticketcd_base::settings::types::price_in_cents;
 
-use super::sheet::{Row, folded};
+use super::sheet::{Row, Sheet, folded};
 use super::{CellProblem, Column, ListingError};
 
 /// The signs of each currency. Other text beside a number is rejected, because it could change the amount: "5k", "from 20", "50 ct".
@@ -53,7 +53,8 @@ enum Reading {
     },
 }
 
-pub(super) fn read(rows: &[Row]) -> Result<Vec<Numbers>, ListingError> {
+pub(super) fn read(sheet: &Sheet) -> Result<Vec<Numbers>, ListingError> {
+    let rows = &sheet.rows;
     let columns = [Column::Price, Column::Quantity, Column::Popularity];
     let of_row = |row: &Row| {
         let [price, quantity, popularity] =
@@ -61,9 +62,10 @@ pub(super) fn read(rows: &[Row]) -> Result<Vec<Numbers>, ListingError> {
         Ok((price?, quantity?, (!row.text(Column::Popularity).is_empty()).then_some(popularity).transpose()?))
     };
     let readings = rows.iter().map(of_row).collect::<Result<Vec<_>, ListingError>>()?;
-    check_currency(rows)?;
+    check_currency(sheet)?;
     let all = readings.iter().flat_map(|&(price, quantity, popularity)| [price, quantity].into_iter().chain(popularity));
     let notation = Notation {
+        separator: sheet.separator,
         decimal_marks: all
             .filter_map(|reading| if let Reading::Certain { decimal_mark, .. } = reading { decimal_mark } else { None })
             .collect(),
@@ -72,7 +74,7 @@ pub(super) fn read(rows: &[Row]) -> Result<Vec<Numbers>, ListingError> {
             .all(|(_, quantity, _)| matches!(quantity, Reading::Ambiguous { fraction, .. } if fraction.fract() == 0.0)),
     };
     let numbers = rows.iter().zip(readings).map(|(row, (price, quantity, popularity))| {
-        let decide = |column, reading| notation.decide(column, reading).map_err(|problem| row.error(column, problem));
+        let decide = |column, reading| notation.decide(row, column, reading).map_err(|problem| row.error(column, problem));
         let price_cents = price_in_cents(decide(Column::Price, price)?).ok_or_else(|| row.error(Column::Price, CellProblem::NotAPrice))?;
         let quantity = decide(Column::Quantity, quantity)?;
         if quantity.fract() != 0.0 || quantity > f64::from(STOCK_MAX) {
@@ -86,22 +88,31 @@ pub(super) fn read(rows: &[Row]) -> Result<Vec<Numbers>, ListingError> {
 
 /// What the whole file shows about how it writes numbers.
 struct Notation {
+    separator: u8,
     decimal_marks: BTreeSet<char>,
     /// Whether every quantity looks like `25.000`, as in the export of a column with three decimals.
     may_pad_quantities: bool,
 }
 
 impl Notation {
-    fn decide(&self, column: Column, reading: Reading) -> Result<f64, CellProblem> {
+    fn decide(&self, row: &Row, column: Column, reading: Reading) -> Result<f64, CellProblem> {
         let (mark, thousands, fraction) = match reading {
             Reading::Certain { value, .. } => return Ok(value),
             Reading::Ambiguous { mark, thousands, fraction } => (mark, thousands, fraction),
+        };
+        // Spreadsheets separate cells with semicolons where the comma is the decimal mark, and no known currency has three decimals.
+        let is_formatted = match (column, self.separator, mark) {
+            (Column::Price, b',', ',') | (Column::Price, b';', '.') => {
+                split(&folded(row.text(column))).is_some_and(|(_, units)| units != ["", ""])
+            }
+            (Column::Quantity, b',', ',') => true,
+            _ => false,
         };
         match self.decimal_marks.iter().at_most_one() {
             Ok(Some(decimal_mark)) if *decimal_mark != mark => Ok(thousands),
             // Three decimals in a price or a quantity are more likely a slip into the other notation.
             Ok(Some(_)) if column == Column::Popularity => Ok(fraction),
-            Ok(None) if column == Column::Quantity && !self.may_pad_quantities => Ok(thousands),
+            Ok(None) if is_formatted || (column == Column::Quantity && !self.may_pad_quantities) => Ok(thousands),
             _ => Err(CellProblem::AmbiguousNumber { thousands, fraction }),
         }
     }
@@ -109,7 +120,9 @@ impl Notation {
 
 fn reading(cell: &str, column: Column) -> Result<Reading, CellProblem> {
     let text = folded(cell);
-    if column == Column::Price && text == "free" {
+    // Excel's Accounting format writes 0 as a dash beside the currency.
+    let is_dash = text.strip_prefix('-').or_else(|| text.strip_suffix('-')).is_some_and(|sign| currency(sign.trim()).is_some());
+    if column == Column::Price && (text == "free" || is_dash) {
         return Ok(Reading::Certain { value: 0.0, decimal_mark: None });
     }
     let (digits, units) = split(&text).ok_or(CellProblem::NotANumber)?;
@@ -164,10 +177,10 @@ fn value(digits: &str, decimal_mark: char) -> Option<f64> {
 }
 
 /// Makes sure that there is one currency that every sign can stand for.
-fn check_currency(rows: &[Row]) -> Result<(), ListingError> {
-    let (mut possible, mut narrowed_in) = (u64::MAX, 0);
+fn check_currency(sheet: &Sheet) -> Result<(), ListingError> {
+    let (mut possible, mut narrowed_in) = (sheet.header.currencies(), sheet.header_row);
     let mut first_unknown = None;
-    for row in rows {
+    for row in &sheet.rows {
         let [price, named] = [Column::Price, Column::Currency].map(|column| folded(row.text(column)));
         let mut signs = split(&price).into_iter().flat_map(|(_, units)| units).filter_map(currency).collect_vec();
         if !named.is_empty() {

@@ -15,12 +15,17 @@ const SEPARATORS: [u8; 4] = *b",;\t|";
 /// How far the header is searched for.
 const TITLE_BYTES_MAX: usize = 64 << 10;
 const TITLE_ROWS_MAX: usize = 100;
+const SKIPPED_ROWS_SHOWN: usize = 30;
 const TOTALS: [&str; 7] = ["total", "totals", "subtotal", "grand total", "sum", "summe", "gesamt"];
 
 pub(super) struct Sheet {
+    pub(super) separator: u8,
     pub(super) header: Header,
+    pub(super) header_row: usize,
     /// Each has a value in every required column.
     pub(super) rows: Vec<Row>,
+    /// The numbers of the other rows that are not empty.
+    skipped: Vec<usize>,
 }
 
 pub(super) struct Row {
@@ -39,18 +44,59 @@ impl Sheet {
     pub(super) fn parse(text: &str) -> Result<Self, ListingError> {
         let (separator, Record { number: header_row, cells, .. }) = find_header(text)?;
         let header = Header::new(cells).map_err(|problem| problem.at(header_row))?;
-        let mut rows = Vec::new();
-        for record in records(text, separator).filter(|record| record.number > header_row && record.cells != header.cells) {
+        let (mut rows, mut kept, mut skipped) = (Vec::new(), Vec::new(), Vec::new());
+        for record in records(text, separator).filter(|record| record.number != header_row) {
+            if record.number < header_row || record.cells == header.cells {
+                skipped.push(record.number);
+                continue;
+            }
             record.check_shape(header.cells.len(), separator.into()).map_err(|problem| problem.at(record.number))?;
             let cells = header.positions.iter().filter_map(|(column, position)| Some((*column, record.cells.get(*position)?.clone())));
             let row = Row { number: record.number, cells: cells.collect() };
-            if !record.is_comment() && !row.is_decoration() {
+            if record.is_comment() || row.is_decoration() {
+                skipped.push(row.number);
+            } else if record.written.strip_prefix('#').is_some_and(|rest| !rest.starts_with(char::is_numeric)) {
+                return Err(RowProblem::CommentedOut.at(row.number));
+            } else {
                 row.check()?;
                 rows.push(row);
+                kept.push(record);
             }
         }
-        Ok(Self { header, rows })
+        if separator == b',' {
+            check_split_numbers(&header, &kept)?;
+        }
+        Ok(Self { separator, header, header_row, rows, skipped })
     }
+
+    /// Lists the skipped rows, because one of them may have been meant for sale.
+    pub(super) fn remark(&self) -> Option<String> {
+        let shown = self.skipped.iter().take(SKIPPED_ROWS_SHOWN).join(", ");
+        let more = match self.skipped.len().saturating_sub(SKIPPED_ROWS_SHOWN) {
+            0 => String::new(),
+            more => format!(" and {more} more"),
+        };
+        (!shown.is_empty()).then(|| format!("these rows of the catalogue are skipped as headings, notes or totals: {shown}{more}"))
+    }
+}
+
+/// Rejects a row in which the comma of `29,50` or `1,200` seems to have pushed a number into a column of text.
+fn check_split_numbers(header: &Header, records: &[Record<'_>]) -> Result<(), ListingError> {
+    let [price, quantity] = [Column::Price, Column::Quantity].map(|column| header.positions[&column]);
+    let next = price.max(quantity) + 1;
+    let holds_text = match header.positions.iter().find(|(_, position)| **position == next) {
+        Some((column, _)) => matches!(column, Column::Location | Column::Kind | Column::Currency),
+        None => records.iter().any(|record| record.cells.get(next).is_none_or(|cell| cell.contains(char::is_alphabetic))),
+    };
+    for Record { number, cells, written } in records.iter().filter(|_| holds_text) {
+        let digits = |at: usize| cells.get(at).filter(|cell| cell.bytes().all(|byte| byte.is_ascii_digit())).map_or(0, String::len);
+        let splits_price = !cells[price].contains(['.', ',']) && (1..=3).contains(&digits(price + 1));
+        let splits_quantity = (1..=3).contains(&digits(quantity)) && digits(quantity + 1) == 3;
+        if (splits_price || splits_quantity) && digits(next) > 0 && !written.contains(&format!("\"{}\"", cells[next])) {
+            return Err(RowProblem::SplitNumber(cells[next].clone()).at(*number));
+        }
+    }
+    Ok(())
 }
 
 /// The row and the separator that yield most of the required columns.
@@ -99,7 +145,9 @@ impl Record<'_> {
         let is_number = |cell: &&str| cell.contains(|letter: char| letter.is_ascii_digit()) && !cell.contains(char::is_alphabetic);
         let is_like_a_row = |line: &str| line.split(separator).count() >= columns && line.split(separator).filter(is_number).count() >= 2;
         let lines = self.written.lines();
-        let is_unbalanced = lines.clone().count() > 1 && self.written.matches('"').count() % 2 == 1;
+        // A single line may have an inch sign, which opens nothing.
+        let would_swallow_a_row = || records(&format!("{}\nnext", self.written), separator as u8).count() == 1;
+        let is_unbalanced = self.written.matches('"').count() % 2 == 1 && (lines.clone().count() > 1 || would_swallow_a_row());
         if is_unbalanced || lines.filter(|line| is_like_a_row(line)).count() > 1 {
             return Err(RowProblem::OpenQuote);
         }
@@ -135,8 +183,12 @@ impl Row {
     fn is_decoration(&self) -> bool {
         let is_blank = |text: &str| !text.contains(char::is_alphanumeric);
         match Column::REQUIRED.map(|column| self.text(column)) {
+            ["", "", "", _] => true,
             ["", "", price, quantity] => (is_blank(price) || currency(&folded(price)).is_some()) && is_blank(quantity),
-            [_, "", ..] => self.says_total(Column::Event),
+            [_, kind, ..] if self.says_total(Column::Event) => !kind.contains(char::is_alphabetic),
+            // A row with another separator also has only one cell.
+            [note, "", "", ""] => SEPARATORS.iter().all(|separator| note.split(char::from(*separator)).count() < Column::REQUIRED.len()),
+            [label, "", "", _] => folded(label).split([' ', ':']).any(|word| TOTALS.contains(&word)),
             ["", ..] | [_, _, "", _] => self.says_total(Column::TicketType),
             _ => false,
         }
@@ -149,6 +201,7 @@ impl Row {
         if let Some((column, _)) = self.cells.iter().find(|(_, text)| text.chars().count() > CELL_CHARACTERS_MAX) {
             return Err(self.error(*column, CellProblem::TooLong));
         }
-        if self.says_total(Column::TicketType) { Err(self.error(Column::TicketType, CellProblem::Subtotal)) } else { Ok(()) }
+        let total = [Column::Event, Column::TicketType].into_iter().find(|column| self.says_total(*column));
+        total.map_or(Ok(()), |column| Err(self.error(column, CellProblem::Subtotal)))
     }
 }
