@@ -13,6 +13,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value as SchemaNode;
+use ticketcd_base::settings::limits::SPAN_MAX;
 use ticketcd_base::settings::types::Arrivals;
 use ticketcd_base::settings::units::{Rate, Span};
 use ticketcd_testbed::testbed::{Backend, Cluster};
@@ -58,8 +59,8 @@ impl Factor {
     /// Slows down a time or a rate. A share of the calibrated rate follows the machine as it is.
     fn apply(self, value: &mut Value) {
         if let Some(span) = value.as_str().and_then(|text| text.parse().ok()) {
-            // A longer time cannot be read back, and outlasts any run anyway.
-            *value = self.times(span).min(Span::seconds(86_400)).to_string().into();
+            // A longer time would be invalid, and outlasts any run anyway.
+            *value = self.times(span).min(Span(SPAN_MAX)).to_string().into();
         } else if let Ok(Rate::PerSecond(rate)) = value.as_str().map_or_else(|| value.to_string().parse(), str::parse) {
             *value = (rate / self.0).into();
         }
@@ -247,6 +248,11 @@ mod tests {
             assert_eq!(before.iter().map(|time| Span(time.0 * 10)).collect::<Vec<_>>(), after, "{}", file.name);
             assert_eq!(scaled.scaled(), scaled);
         }
+    }
+
+    #[test]
+    fn a_load_of_days_is_scaled_like_a_short_one() {
+        assert_eq!(with("kv", &["load.duration=2d", "time_scale=2"]).scaled().load.duration.0, Duration::from_hours(96));
     }
 
     #[test]
