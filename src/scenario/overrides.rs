@@ -267,6 +267,10 @@ pub(super) fn load(source: &Source, overrides: &[Override], adjust: impl FnOnce(
     if cause(overrides, "time_scale").is_none() && overrides.iter().any(Override::sets_time) {
         scenario.time_scale = None;
     }
+    // The file's expectation is about its own strategy, and another one is usually meant to fix that.
+    if cause(overrides, "expect").is_none() && scenario.load.strategy.name() != strategy_in_file {
+        scenario.expect = None;
+    }
     adjust(&mut scenario);
     validate(&scenario).map_err(|problem| explain(problem, &scenario, source, overrides))?;
     announce_strategy_settings(strategy_in_file, &scenario, overrides);
