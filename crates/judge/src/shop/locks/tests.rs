@@ -105,7 +105,8 @@ fn a_lock_that_was_released_too_early_is_not_said_to_have_expired() {
     let mut judge = Judge::new(&record.info, standard_checks(&record.info));
     record.events.iter().for_each(|event| judge.observe(event));
     let conservation = judge.finish(None).findings.into_iter().find(|finding| finding.name == "conservation").unwrap();
-    assert!(conservation.anomalies[0].first.table.as_ref().unwrap().caption.starts_with("Two buyers read the same stock"));
+    let table = conservation.anomalies[0].first.table.as_ref().unwrap();
+    assert!(table.caption.starts_with("Two buyers read the same stock"), "{table:#?}");
 }
 
 #[test]

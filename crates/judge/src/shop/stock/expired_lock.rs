@@ -55,6 +55,8 @@ impl LockTrail {
             (Request::Lock { .. }, CallOutcome::Ok(Response { body: ResponseBody::Lock { key }, .. })) => {
                 self.held.insert(worker, Grant { key: key.clone(), at: returned.done });
             }
+            // An order reads the stock in a transaction too, but what counts is the lock that its write relied on.
+            (Request::Txn(_), _) if !invoke.request.may_write() => {}
             (Request::Txn(_), _) => {
                 if let (Some(grant), Some(&order)) = (self.held.get(&worker), invoke.orders.first()) {
                     remember(&mut self.purchases, (order, grant.clone()));
