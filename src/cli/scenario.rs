@@ -20,7 +20,7 @@ pub(super) enum Command {
         #[arg(value_parser = offered::scenario(), hide_possible_values = true, value_hint = ValueHint::FilePath)]
         scenario: String,
         #[command(flatten)]
-        changes: LoadFlags,
+        changes: Box<LoadFlags>,
         /// Print every key, including the defaults. Any flag that changes the scenario implies this
         #[arg(long)]
         resolved: bool,
