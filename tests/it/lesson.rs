@@ -20,6 +20,8 @@ fn follow_advice(failed: &Path, before: &str, after: &str) -> String {
         [&first, &second].map(|scenario| format!("{} {:?}", scenario.load.strategy.name(), scenario.load.strategy.changed_settings()));
     assert_eq!(old.replace(before, after), new);
     (second.load.strategy, second.load.alternatives) = (first.load.strategy.clone(), first.load.alternatives.clone());
+    // An expectation belongs to the strategy that it was written for.
+    second.expect.clone_from(&first.expect);
     assert_eq!(first, second);
     output
 }
