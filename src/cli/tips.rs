@@ -244,6 +244,10 @@ impl<'a> CommandLine<'a> {
 
     /// Advice for a flag that stands for the scenario, or for something in it.
     fn scenario_tip(&self, name: &str) -> Option<String> {
+        if self.path() == "ticketcd lesson" && matches!(name, "strategy" | "set") {
+            let lesson = self.words.iter().map(String::as_str).find(|word| lesson_names().any(|lesson| lesson == *word))?;
+            return Some(format!("to change this lesson's experiment, add --{name} to `ticketcd run lesson-{lesson} --seed 1`"));
+        }
         self.has_flag("set").then_some(())?;
         match name {
             "scenario" | "config" | "file" | "f" | "name" => Some(format!("pass the scenario as an argument: `{} SCENARIO`", self.path())),

@@ -57,6 +57,12 @@ fn the_advice_on_blind_retries_and_on_split_transactions_works() {
 }
 
 #[test]
+fn advice_that_is_passed_to_a_lesson_leads_to_its_scenario() {
+    let output = ticketcd(&["lesson", "lock", "--strategy", "fenced-lock"]).run();
+    output.expect_code(64).expect_unwrapped("add --strategy to `ticketcd run lesson-lock --seed 1`");
+}
+
+#[test]
 fn a_setting_that_the_new_strategy_lacks_is_reported() {
     let output = ticketcd(&["run", "lesson-lock", "--strategy", "hold", "--dry-run"]).run();
     output.expect_code(0).expect_unwrapped("`hold` does not take over these settings of `lock`:").expect_stderr("stall");
