@@ -145,7 +145,7 @@ pub(crate) fn html(blocks: Vec<Block>) -> String {
         Block::Section(title, text) => format!("\n<h2 id=\"{}\">{title}</h2>{}", title.to_lowercase(), paragraph(&(text + "."))),
         Block::Paragraph(text) | Block::Line { text, .. } => paragraph(&text),
         Block::Aside(text) => format!("\n<p class=\"soft\">{}</p>", escape_html(&text)),
-        Block::Labelled(label, text) => format!("\n<p><b>{label}:</b> {}</p>", escape_html(&text)),
+        Block::Labelled(label, text) => format!("\n<p><b>{label}:</b> {}</p>", with_code(&text)),
         Block::List(items) => {
             format!("\n<ul>\n{}</ul>", items.iter().map(|item| format!("<li>{}</li>\n", escape_html(item))).join(""))
         }

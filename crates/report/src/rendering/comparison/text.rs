@@ -99,10 +99,16 @@ fn is_large_but_open(metric: &MetricChange) -> bool {
 /// The changes that deserve attention. They are given as intervals, so that no second figure competes with the medians above.
 fn changes(comparison: &Comparison, in_headline: Option<&MetricChange>) -> Table {
     let is_listed = |change: &&MetricChange| is_large_but_open(change) || in_headline.is_some_and(|named| named.metric == change.metric);
+    let is_sale = comparison.metrics.iter().any(|change| change.of() == Some(Metric::PurchasesPerSecond));
     let mut table = Table::new(&["metric", "#change", "!outcome"]).named("events");
     for metric in conclusive(comparison).chain(inconclusive(comparison).filter(is_listed)) {
         let (Outcome(outcome, tone), interval) = (metric.outcome.shown(), interval(metric, comparison));
-        let name = metric.of().map_or_else(|| metric.metric.clone(), |of| metric.metric.replace(&of.to_string(), &title(of)));
+        let name = match metric.of() {
+            // The summary of a sale uses the word "throughput" for the orders sold.
+            Some(of @ Metric::OperationsPerSecond) if is_sale => metric.metric.replace(&of.to_string(), "all operations"),
+            Some(of) => metric.metric.replace(&of.to_string(), &title(of)),
+            None => metric.metric.clone(),
+        };
         let has_ends = interval.starts_with(['+', '-', '0']);
         let change = if has_ends { interval } else { format!("{} ({interval})", difference(metric)) };
         table.row(tone.class, String::new(), [name, change, outcome.to_owned()]);
@@ -195,6 +201,10 @@ fn notes(comparison: &Comparison, shows_all: bool) -> Vec<String> {
         && conclusive(comparison).any(|change| matches!(change.of(), Some(Metric::Members(_))))
     {
         notes.push("A change in memory, database size or CPU may only mean that one side got more done.".to_owned());
+    }
+    let is_pooled = comparison.baseline.len().max(comparison.candidate.len()) > 1;
+    if is_pooled && comparison.metrics.iter().any(|change| is_large_but_open(change) && change.runs_needed.is_some()) {
+        notes.push("The changes use all runs of a side together, so they can differ from the medians.".to_owned());
     }
     notes.extend((comparison.smallest_change > 0.0).then(|| {
         let smallest = percent(comparison.smallest_change);

@@ -33,15 +33,20 @@ pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested) -> Answer
     let ranked: Vec<&Variant> = variants.iter().filter(|variant| variant.is_ranked()).collect();
     let (metrics, why) = criteria(variants, &ranked);
     let rankings = rankings(&ranked, metrics, tested);
+    let has_excluded = variants.iter().any(|variant| variant.worst_run().is_some_and(|row| !row.is_correct()));
+    let passed = variants.iter().filter(|variant| variant.worst_run().is_some_and(MatrixRow::is_correct));
     let mut sentences = Vec::new();
     match ranked[..] {
         [only] if variants.len() > 1 => sentences.push(format!("Only {} was measured and passed the checks.", only.name())),
         [] if variants.len() == 1 => sentences.push("Not every run was measured and passed the checks.".to_owned()),
         [] => sentences.push("No variant was measured and passed the checks.".to_owned()),
+        // A sale that sells out is a test of correctness more than of speed.
+        _ if has_excluded && sold_out_share(&ranked) > SOLD_OUT_SHARE => {
+            sentences.push(format!("Only {} passed the checks.", list(passed.map(Variant::name), "and")));
+        }
         _ if rankings.is_empty() => sentences.push("The runs have no figure by which the variants can be ranked.".to_owned()),
         _ => {}
     }
-    let has_excluded = variants.iter().any(|variant| variant.worst_run().is_some_and(|row| !row.is_correct()));
     let scopes = [if has_excluded { " among the variants that passed" } else { "" }, " among these"];
     sentences.extend(rankings.iter().zip(scopes).map(|(ranking, among)| ranking.sentence(among)).chain(why));
     let ranking = rankings.into_iter().next();
@@ -70,7 +75,7 @@ fn criteria(variants: &[Variant], ranked: &[&Variant]) -> (Vec<Metric>, Option<S
         row.load_model == Some(LoadModel::OpenLoop) && row.limited_by == Some(LimitKind::Nothing) && unserved_share(row) <= UNSERVED_SHARE
     };
     let paced: Vec<String> = ranked.iter().filter(|variant| variant.measured().all(is_paced)).map(|variant| variant.name()).collect();
-    let sold_out = runs().map(|row| row.sold_out_share).fold(0.0, f64::max);
+    let sold_out = sold_out_share(ranked);
     let main = operations(variants).first().copied();
     let (speed, operation, why) = if sold_out > SOLD_OUT_SHARE {
         let why = "of the orders found their tickets sold out, so the sales measure the stock. To compare speed, sell more tickets";
@@ -87,6 +92,10 @@ fn criteria(variants: &[Variant], ranked: &[&Variant]) -> (Vec<Metric>, Option<S
         runs().any(|row| !row.faults.is_empty() && row.stall_caveat.is_none()) && runs().map(|row| &row.strategy).all_equal();
     let latencies = operation.into_iter().flat_map(|operation| [Statistic::P99, Statistic::P50].map(|of| response(operation, of)));
     (is_about_outages.then_some(WRITE_OUTAGE).into_iter().chain(speed).chain(latencies).collect(), why)
+}
+
+fn sold_out_share(ranked: &[&Variant]) -> f64 {
+    ranked.iter().flat_map(|variant| variant.measured()).map(|row| row.sold_out_share).fold(0.0, f64::max)
 }
 
 /// The ranking by the first metric, and if that ends in a tie, the first one that breaks it.

@@ -37,7 +37,7 @@ pub(crate) fn title(metric: Metric) -> String {
         FSYNC => "fsync p99",
         MEMORY => "memory",
         Metric::Members(Resource::Database) => "database",
-        Metric::Members(Resource::Processor) => "CPU",
+        Metric::Members(Resource::Processor) => "busiest member's CPU",
         _ => &name,
     };
     title.to_owned()

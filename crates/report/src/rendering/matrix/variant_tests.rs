@@ -194,6 +194,8 @@ fn throughput_decides_nothing_where_the_rate_or_the_stock_sets_it() {
     assert_says(&matrix, "`batched` sold the most", &["`batched` and `sharded` kept up"]);
     matrix.rows[0].sold_out_share = 0.9;
     assert_says(&matrix, "The runs have no figure", &["Up to 90% of the orders found their tickets sold out"]);
+    matrix.rows.iter_mut().filter(|row| row.variant == "batched").for_each(|row| row.verdict = RunVerdict::Violation);
+    assert_says(&matrix, "Only `hold` and `sharded` passed the checks.", &[]);
 }
 
 #[test]
