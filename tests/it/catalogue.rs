@@ -168,7 +168,7 @@ fn skipped_rows_are_mentioned() {
     let listing =
         parse(format!("Title\n{HEADER}12\" Club;t;1;1\nClub Total;;;1\n;;;1\nTOTAL;-;1;1\nPrices include VAT").into_bytes()).unwrap();
     assert_eq!(listing.ticket_count(), 1);
-    assert!(listing.remarks[0].ends_with(": 1, 4, 5, 6, 7"), "{:?}", listing.remarks);
+    assert!(listing.remarks[0].starts_with("rows 1, 4, 5, 6, 7 of"), "{:?}", listing.remarks);
 }
 
 #[test]

@@ -76,7 +76,11 @@ impl Sheet {
             0 => String::new(),
             more => format!(" and {more} more"),
         };
-        (!shown.is_empty()).then(|| format!("these rows of the catalogue are skipped as headings, notes or totals: {shown}{more}"))
+        match self.skipped.len() {
+            0 => None,
+            1 => Some(format!("row {shown} of the catalogue is skipped as a heading, a note or a total")),
+            _ => Some(format!("rows {shown}{more} of the catalogue are skipped as headings, notes or totals")),
+        }
     }
 }
 
