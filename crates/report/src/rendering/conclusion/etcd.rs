@@ -43,6 +43,13 @@ fn root_causes<'run>(found: &[Cause<'run>]) -> Vec<Cause<'run>> {
     let has_crash = found.iter().any(is_crash);
     // `recovery` sees the same crash from outside, without its message.
     let distinct = found.iter().copied().filter(|cause| !(has_crash && cause.finding.name == "recovery"));
+    // A hash only shows that members differ. The key in which they differ is more useful.
+    let content_of = |hash: &Cause<'_>| {
+        found
+            .iter()
+            .find(|other| hash.is("different_hash") && other.is("different_content") && other.group.known_bug == hash.group.known_bug)
+    };
+    let distinct = distinct.map(|cause| content_of(&cause).copied().unwrap_or(cause));
     let causes = distinct.unique_by(|cause| cause.group.known_bug.as_deref().ok_or(is_crash(cause)));
     causes.sorted_by_key(|cause| (cause.group.known_bug.is_some(), !is_crash(cause))).collect()
 }

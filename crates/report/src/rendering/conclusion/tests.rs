@@ -55,6 +55,14 @@ fn an_oversell_has_one_cause_and_its_headline_has_the_figures() {
 }
 
 #[test]
+fn the_key_that_differs_is_shown_instead_of_the_hash() {
+    for found_kinds in [&["different_hash"][..], &["different_hash", "different_content"]] {
+        let result = violated("optimistic", vec![found("replicas", found_kinds, &[])]);
+        assert_eq!(kinds(&conclusion(&result)), [*found_kinds.last().unwrap()]);
+    }
+}
+
+#[test]
 fn the_shop_is_blamed_only_if_the_checks_clear_etcd() {
     let mut result = naive(2);
     result.checks.last_mut().unwrap().verdict = Verdict::Unknown;
