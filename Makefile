@@ -10,7 +10,7 @@ TICKETCD = target/debug/ticketcd
 DIST_BINARY ?= target/dist/ticketcd
 EXAMPLES = reports/example
 
-.PHONY: seeded-bugs bench-compare demo install test test-quick test-cluster test-waiting test-load test-docker test-seeded test-docs test-kubernetes test-all build-tests install-releases releases release-scenarios release-rehearsal fuzz hunt build etcd check check-macos format schemas anomalies snapshots figures samples example dist target/dist/ticketcd clean
+.PHONY: seeded-bugs bench-compare demo install test test-quick test-cluster test-extended test-waiting test-load test-docker test-seeded test-docs test-kubernetes test-all build-tests install-releases releases release-scenarios release-rehearsal fuzz hunt build etcd check check-macos format schemas anomalies snapshots figures samples example dist target/dist/ticketcd clean
 
 # Who runs these for the first time waits for the compiler: what only a second build would use is not written. `cargo build` writes it.
 demo test test-all: export CARGO_INCREMENTAL ?= 0
@@ -30,7 +30,7 @@ test: etcd
 test-quick: build-tests
 	tools/run-tests quick
 
-test-cluster test-waiting test-load test-docker test-seeded: etcd
+test-cluster test-extended test-waiting test-load test-docker test-seeded: etcd
 	tools/run-tests $(@:test-%=%)
 
 test-docs: etcd
@@ -46,12 +46,12 @@ test-kubernetes: build-tests
 test-all:
 	$(MAKE) test
 	$(MAKE) --old-file=build releases
-	$(MAKE) test-cluster test-waiting test-load test-docker test-seeded test-docs
+	$(MAKE) test-cluster test-extended test-waiting test-load test-docker test-seeded test-docs
 	$(MAKE) test-kubernetes
 
 # A test on a cluster waits for elections and timeouts most of the time.
-test-cluster test-waiting: export TEST_JOBS ?= $(shell echo $$((2 * $$(nproc))))
-test-cluster: export TICKETCD_TEST_RELEASES ?= $(shell find $(CURDIR)/$(RELEASES)/etcd -name etcd -type f 2>/dev/null | paste -sd, -)
+test-cluster test-extended test-waiting: export TEST_JOBS ?= $(shell echo $$((2 * $$(nproc))))
+test-cluster test-extended: export TICKETCD_TEST_RELEASES ?= $(shell find $(CURDIR)/$(RELEASES)/etcd -name etcd -type f 2>/dev/null | paste -sd, -)
 
 # This builds the program too.
 build-tests:
