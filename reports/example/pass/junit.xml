@@ -7,7 +7,7 @@
             <property name="etcd" value="3.7.5"/>
             <property name="members" value="3"/>
             <property name="ticketcd" value="0.1.0"/>
-            <property name="scenario_sha256" value="84cadd2ce203ea41a1441377edaa606ec799f58c4fd664ea9566e2f1c28340d6"/>
+            <property name="scenario_sha256" value="f7555aff64ea3639bc01a55e5e450aad1c348e661ed56fd456dba90c93023441"/>
         </properties>
         <testcase name="divergence" classname="check" time="0.000">
         </testcase>
@@ -72,7 +72,7 @@
             <skipped message="not checked: no client acted as a user with limited permissions">not checked: no client acted as a user with limited permissions</skipped>
         </testcase>
         <testcase name="alarms" classname="check" time="0.000">
-            <skipped message="not checked: no alarm was raised">not checked: no alarm was raised</skipped>
+            <skipped message="not checked: no client raised an alarm">not checked: no client raised an alarm</skipped>
         </testcase>
         <testcase name="compaction" classname="check" time="0.000">
             <skipped message="not checked: nothing was compacted">not checked: nothing was compacted</skipped>
