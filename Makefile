@@ -4,7 +4,7 @@ CARGO ?= cargo
 ETCD_GOOD ?= latest
 ETCD_BAD ?= 3.5.1
 # Bugs that no release of etcd has fixed.
-HUNT_FLAGS ?= --budget 20m --waive etcd\#22294,etcd\#20426,etcd\#17223,etcd/prev-kv-at-creation,etcd/resumed-leader
+HUNT_FLAGS ?= --budget 20m --waive etcd\#22294,etcd\#20426,etcd\#17223,etcd/prev-kv-at-creation,etcd/resumed-leader,etcd/snapshot-auth
 TICKETCD = target/debug/ticketcd
 # What `make dist` packs; another binary that exists is packed as it is: DIST_BINARY=target/debug/ticketcd.
 DIST_BINARY ?= target/dist/ticketcd

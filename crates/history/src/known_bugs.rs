@@ -164,7 +164,7 @@ const EXITS: &[&str] = &["logs", "recovery"];
 /// A member starts with a database that is older than the last snapshot in its log.
 const DATABASE_TOO_OLD: &str = "failed to recover v3 backend from snapshot";
 
-pub const KNOWN_BUGS: [KnownBug; 47] = [
+pub const KNOWN_BUGS: [KnownBug; 48] = [
     bug("etcd#13766", "members differ after a crash under load", REAPPLIED, &[(5, 3), (6, 0)])
         .since(&[(5, 0)])
         .serious(Severity::LosesData),
@@ -395,6 +395,13 @@ pub const KNOWN_BUGS: [KnownBug; 47] = [
     // `Cleanup` of etcdserver/server.go closes the backend while requests are served; see docs/findings/removed-member-panics.md.
     bug("etcd#17223", "a member panics when it serves a read while it shuts down", &["logs"], &[])
         .recognised_by("panic_while_stopping")
+        .without_canary("it shows in few runs"),
+    // `applySnapshot` of etcdserver/server.go closes the old backend too early; see docs/findings/snapshot-closes-auth-backend.md.
+    bug("etcd/snapshot-auth", "a member panics when it checks a permission while it installs a snapshot", &["logs"], &[])
+        .since(&[(5, 0)])
+        .needing(&[SeveralMembers])
+        .recognised_by("panic_on_old_backend")
+        .leaving(FollowOnFailures::MemberDown)
         .without_canary("it shows in few runs"),
     // `rangeKeys` of etcd's storage/mvcc/kvstore_txn.go. The check `reads` accepts such a response.
     bug("etcd#22209", "a read of keys only returns no leases", &["reads"], &[])

@@ -5,7 +5,7 @@ use super::*;
 /// Kinds that no synthetic run shows, because it would take a race inside a member, a new member, a cluster that stands still, or a
 /// request that no shop sends. `tests/it/seeded_bugs.rs` shows the latter on a real etcd. The simulated cluster has neither Raft
 /// nor a WAL, users or elections: those kinds have their mutations in the tests of their checks.
-const WITHOUT_EXAMPLE: [(&str, &str); 63] = [
+const WITHOUT_EXAMPLE: [(&str, &str); 64] = [
     ("availability", "request_fails"),
     ("recovery", "not_restarted"),
     ("recovery", "stale_snapshot"),
@@ -62,6 +62,7 @@ const WITHOUT_EXAMPLE: [(&str, &str); 63] = [
     ("recovery", "vote_without_promotion"),
     ("logs", "panic_while_removed"),
     ("logs", "panic_while_stopping"),
+    ("logs", "panic_on_old_backend"),
     ("logs", "snapshot_index_behind"),
     ("logs", "commit_index_behind"),
     ("logs", "recreated_key_compacted"),

@@ -43,6 +43,7 @@ pub static CHECK: CheckInfo = CheckInfo {
         &PANIC,
         &PANIC_WHILE_REMOVED,
         &PANIC_WHILE_STOPPING,
+        &PANIC_ON_OLD_BACKEND,
         &SNAPSHOT_INDEX_BEHIND,
         &FATAL,
         &COMMIT_INDEX_BEHIND,
@@ -69,6 +70,12 @@ static PANIC_WHILE_STOPPING: AnomalyKind = AnomalyKind::new(
     "A member dereferenced a nil pointer while shutting down, which happens when a read reaches its closed backend.",
 )
 .describing_its_bug("This is etcd#17223. You can waive it in a scenario under that name.")
+.undetectable_if_shared(NO_LOGS);
+static PANIC_ON_OLD_BACKEND: AnomalyKind = AnomalyKind::new(
+    "panic_on_old_backend",
+    "A member dereferenced a nil pointer while installing a snapshot, which happens when a permission check reaches its closed backend.",
+)
+.describing_its_bug("This is etcd/snapshot-auth. You can waive it in a scenario under that name.")
 .undetectable_if_shared(NO_LOGS);
 static SNAPSHOT_INDEX_BEHIND: AnomalyKind = AnomalyKind::new(
     "snapshot_index_behind",
@@ -336,7 +343,11 @@ impl<'run> Scan<'run> {
             self.not_started.push(format!("Member {name} did not start (line {line} of its log): {shown}."));
         } else {
             let what = match kind {
-                kind if [&PANIC, &PANIC_WHILE_REMOVED, &PANIC_WHILE_STOPPING, &SNAPSHOT_INDEX_BEHIND].contains(&kind) => "panicked",
+                kind if [&PANIC, &PANIC_WHILE_REMOVED, &PANIC_WHILE_STOPPING, &PANIC_ON_OLD_BACKEND, &SNAPSHOT_INDEX_BEHIND]
+                    .contains(&kind) =>
+                {
+                    "panicked"
+                }
                 kind if *kind == FATAL || *kind == COMMIT_INDEX_BEHIND => "exited with a fatal error",
                 _ => "reported corrupt data",
             };

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{COMMIT_INDEX_BEHIND, Line, PANIC_WHILE_STOPPING, RECREATED_KEY_COMPACTED, SNAPSHOT_INDEX_BEHIND};
+use super::{COMMIT_INDEX_BEHIND, Line, PANIC_ON_OLD_BACKEND, PANIC_WHILE_STOPPING, RECREATED_KEY_COMPACTED, SNAPSHOT_INDEX_BEHIND};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::key_space::KeyRange;
 use ticketcd_history::event::{MemberChange, MemberEvent};
@@ -22,6 +22,11 @@ const SNAPSHOT_ASSERTION: &str = "isn't equal to snapshot index";
 
 const NIL_POINTER: &str = "panic: runtime error: invalid memory address or nil pointer dereference";
 
+/// Messages of `applySnapshot` in etcd's `etcdserver/server.go`. Another goroutine closes the backend, so that message may come last.
+const KEYS_RESTORED: &str = "restored mvcc store";
+const BACKEND_CLOSING: &str = "closing old backend file";
+const AUTH_RESTORED: &str = "restored auth store";
+
 const SIGKILL: i32 = 9;
 /// A container reports 128 and the signal.
 const KILLED_CONTAINER: i32 = 128 + SIGKILL;
@@ -34,6 +39,8 @@ pub(super) struct Precursors {
     kills: BTreeMap<MemberIndex, Nanos>,
     /// The members that are shutting down, at the line of their log that was read last.
     stopping: BTreeSet<MemberIndex>,
+    /// The members whose auth store still uses the backend that a snapshot has replaced, and whether that backend is being closed.
+    old_backends: BTreeMap<MemberIndex, bool>,
 }
 
 impl Precursors {
@@ -63,12 +70,23 @@ impl Precursors {
         } else if self.stopping.contains(&member) && text.contains(STARTING) {
             self.stopping.remove(&member);
         }
+        if text.contains(KEYS_RESTORED) {
+            self.old_backends.insert(member, false);
+        } else if let Some(is_closing) = self.old_backends.get_mut(&member) {
+            *is_closing |= text.contains(BACKEND_CLOSING);
+            if text.contains(AUTH_RESTORED) || text.contains(STARTING) {
+                self.old_backends.remove(&member);
+            }
+        }
     }
 
     /// The kind of anomaly of a line that shows a known bug.
     pub(super) fn recognise(&self, member: MemberIndex, at: Option<Nanos>, line: &Line<'_>, text: &str) -> Option<&'static AnomalyKind> {
         if text.starts_with(NIL_POINTER) && self.stopping.contains(&member) {
             return Some(&PANIC_WHILE_STOPPING);
+        }
+        if text.starts_with(NIL_POINTER) && self.old_backends.get(&member) == Some(&true) {
+            return Some(&PANIC_ON_OLD_BACKEND);
         }
         // The receiver of a snapshot asserts the same as its sender, so the kill may have hit another member.
         if is_snapshot_behind(text) && self.kills.values().any(|killed| at.is_some_and(|at| *killed < at)) {

@@ -175,6 +175,20 @@ fn a_nil_pointer_is_a_known_bug_only_while_the_member_shuts_down() {
     assert_eq!(kinds(&[started, removed, "panic: close of closed channel"]), ["panic"]);
 }
 
+#[test]
+fn a_nil_pointer_during_a_snapshot_is_a_known_bug_only_while_the_auth_store_has_a_closed_backend() {
+    let kinds = |messages: &[&str]| {
+        let lines: Vec<_> =
+            messages.iter().map(|text| format!(r#"{{"level":"info","ts":"2026-05-01T20:00:10Z","msg":"{text}"}}"#)).collect();
+        kinds_after(&format!("{}\npanic: runtime error: invalid memory address or nil pointer dereference", lines.join("\n")), |_| {})
+    };
+    let (keys, closing, auth) = ("restored mvcc store", "closing old backend file", "restored auth store");
+    assert_eq!(kinds(&[keys, closing]), ["panic_on_old_backend"]);
+    for messages in [&[keys][..], &[keys, closing, auth], &[keys, auth, closing], &[keys, closing, "starting an etcd server"]] {
+        assert_eq!(kinds(messages), ["panic"], "{messages:?}");
+    }
+}
+
 /// 3.6 and 3.7 log nothing when an alarm is raised; every member shows it.
 #[test]
 fn an_alarm_of_corrupt_data_is_reported_once() {
