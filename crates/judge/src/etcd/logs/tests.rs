@@ -178,6 +178,7 @@ fn a_nil_pointer_is_a_known_bug_only_while_the_member_shuts_down() {
 #[test]
 fn a_nil_pointer_during_a_snapshot_is_a_known_bug_only_while_the_auth_store_has_a_closed_backend() {
     let kinds = |messages: &[&str]| {
+        let messages = [&["starting an etcd server"], messages].concat();
         let lines: Vec<_> =
             messages.iter().map(|text| format!(r#"{{"level":"info","ts":"2026-05-01T20:00:10Z","msg":"{text}"}}"#)).collect();
         kinds_after(&format!("{}\npanic: runtime error: invalid memory address or nil pointer dereference", lines.join("\n")), |_| {})
