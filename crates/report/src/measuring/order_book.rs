@@ -29,9 +29,9 @@ pub(crate) struct Order {
     pub(crate) placement: Option<Placement>,
     /// None if the history ends before the order does.
     pub(crate) result: Option<OrderResult>,
-    /// What the buyer was told that it cost.
+    /// The amount on the buyer's receipt.
     pub(crate) receipt: Option<Cents>,
-    /// The revision that first wrote it, or else the revision that the buyer was told.
+    /// The revision that first wrote the order. If that is unknown, the revision in the buyer's response.
     pub(crate) revision: Option<Revision>,
     /// How often etcd holds it in the end, and what those records add up to.
     pub(crate) records: i64,
@@ -110,7 +110,7 @@ impl<'run> OrderBook<'run> {
     }
 
     pub(crate) fn observe(&mut self, events: &[Event]) {
-        // A restore takes back the records, but not what the buyers were told.
+        // A restore rolls back the purchase records, but the buyers keep their receipts.
         events.iter().for_each(|event| self.observe_buyers(event));
         let surviving = self.surviving.as_mut().map(|timeline| timeline.rewrite(events));
         for event in surviving.as_deref().unwrap_or(events) {

@@ -1,4 +1,4 @@
-//! The files of a matrix: its page, `summary.md` and `junit.xml`. Those of a verification have its verdict and coverage instead of a
+//! The files of a matrix: its page, `summary.md` and `junit.xml`. For `verify`, they show the verdict and coverage instead of a
 //! choice between variants.
 
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! The page of a comparison, which is also that of a matrix: the answer, and the curves of the variants over each other.
+//! The HTML page for a comparison or a matrix. It shows the answer, and draws the variants' curves in shared charts.
 
 use askama::Template;
 use itertools::Itertools as _;

@@ -128,7 +128,7 @@ impl Strategy {
         self.settings().into_iter().filter(|(key, value)| defaults.get(key) != Some(value)).collect()
     }
 
-    /// Those of its changed settings that the strategy with this name has too.
+    /// The changed settings that the named strategy also accepts.
     pub fn settings_shared_with(&self, name: &str) -> Map<String, Value> {
         let is_accepted = |(key, value): &(String, Value)| serde_json::from_value::<Self>(json!({ name: { key: value } })).is_ok();
         self.changed_settings().into_iter().filter(is_accepted).collect()

@@ -51,7 +51,7 @@ pub async fn exists(keys: &Keyspace, caller: &mut RecordingClient, named: Named,
     Ok(!ask(caller, range).await?.is_empty())
 }
 
-/// Whether there is an event under the prefix, or the marker of a load that has begun. Other keys may be those of a longer prefix.
+/// Whether there is an event under the prefix, or the marker of a load that has begun. Other keys may belong to a longer prefix.
 pub async fn has_shop(keys: &Keyspace, caller: &mut RecordingClient) -> Result<bool, QueryError> {
     Ok(!names(keys, caller, Named::Event, "", 1).await?.is_empty() || !ask(caller, get(keys.meta("dataset"))).await?.is_empty())
 }
