@@ -17,6 +17,8 @@ pub const CORRUPTION_WORDS: [&str; 9] = [
 /// A member shuts down because it was removed, or for a signal.
 pub const STOPPING: [&str; 2] = [r#""msg":"server error""#, r#""msg":"received signal; shutting down""#];
 pub const STARTING: &str = r#""msg":"starting an etcd server""#;
+/// A member has replaced its database with a snapshot (`applySnapshot` in `etcdserver/server.go`).
+pub const BACKEND_CLOSING: &str = r#""msg":"closing old backend file""#;
 
 /// A defragmentation whose end is missing from the log would count as interrupted.
 const DEFRAGMENTATION: &str = "defragment";
@@ -27,6 +29,6 @@ const ROUTINE_LEVELS: [&str; 4] = ["debug", "info", "warn", "error"];
 /// Whether a line is certain to mean nothing to the checks. A line in any format but etcd's JSON, such as a stack trace, may matter.
 pub fn is_routine(line: &str) -> bool {
     let level = line.strip_prefix(r#"{"level":""#).and_then(|rest| rest.split_once('"'));
-    let mut notable = CORRUPTION_WORDS.iter().chain(&STOPPING).chain(&[STARTING, DEFRAGMENTATION]);
+    let mut notable = CORRUPTION_WORDS.iter().chain(&STOPPING).chain(&[STARTING, BACKEND_CLOSING, DEFRAGMENTATION]);
     level.is_some_and(|(level, _)| ROUTINE_LEVELS.contains(&level)) && line.ends_with('}') && !notable.any(|words| line.contains(words))
 }

@@ -16,8 +16,10 @@ mod tests;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, BufRead, BufReader, Read as _};
+use std::iter::from_fn;
 
 use chrono::{DateTime, Utc};
+use itertools::{Itertools as _, MultiPeek};
 use serde::Deserialize;
 
 use self::precursors::Precursors;
@@ -30,7 +32,7 @@ use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};
 use ticketcd_history::fault::FaultEffect;
 use ticketcd_history::member::LOG_CUT;
-use ticketcd_history::member_log::{CORRUPTION_WORDS, is_routine};
+use ticketcd_history::member_log::{CORRUPTION_WORDS, STARTING, is_routine};
 use ticketcd_history::run_file::{self, MEMBER_LOG_BYTES_MAX};
 use ticketcd_history::run_info::MemberInfo;
 use ticketcd_history::{MemberIndex, Nanos, Revision};
@@ -103,6 +105,9 @@ static CORRUPTION: AnomalyKind =
 
 /// Lines are read up to this many bytes; the rest of a longer one is skipped.
 const LINE_BYTES_MAX: usize = 64 * 1024;
+
+/// How many lines after a panic are searched for its stack trace. Go prints two for each frame.
+const STACK_LINES_MAX: usize = 80;
 
 /// How many lines are shown of a member that exited or did not start.
 const LAST_LINES: usize = 3;
@@ -204,12 +209,10 @@ pub(super) fn machine_trouble(end: &End<'_>) -> BTreeMap<MemberIndex, String> {
 /// The last lines that a member logged until a moment, without Go's stack traces. There are none if its log cannot be read.
 pub(super) fn last_lines(end: &End<'_>, member: MemberIndex, until: Nanos) -> VecDeque<LogLine> {
     let mut last = VecDeque::new();
-    let Some(Ok(mut log)) = end.info.members.get(member.index()).map(|info| open(end, info)) else { return last };
-    let (mut line, mut number, mut is_in_trace) = (Vec::new(), 0, false);
+    let Some(Ok(log)) = end.info.members.get(member.index()).map(|info| open(end, info)) else { return last };
+    let mut is_in_trace = false;
     let began = end.info.started.parse().ok();
-    while let Ok(1..) = read_line(&mut log, &mut line) {
-        number += 1;
-        let text = String::from_utf8_lossy(&line);
+    for (number, (text, _)) in (1..).zip(read_lines(log).map_while(Result::ok)) {
         let parsed: Line<'_> = serde_json::from_str(&text).unwrap_or_default();
         if moment(began, parsed.ts).is_some_and(|at| at > until) {
             break;
@@ -286,13 +289,12 @@ impl<'run> Scan<'run> {
     }
 
     /// Scans one member's log; gives the number of lines.
-    fn file(&mut self, member: MemberIndex, mut log: impl BufRead) -> io::Result<u64> {
-        let mut line = Vec::new();
+    fn file(&mut self, member: MemberIndex, log: impl BufRead) -> io::Result<u64> {
+        let mut log = read_lines(log).multipeek();
         let (mut lines, mut bytes, mut at, mut trace, mut is_cut) = (0u64, 0u64, None, false, false);
         let mut last_panic: Option<Nanos> = None;
-        while let read @ 1.. = read_line(&mut log, &mut line)? {
+        while let Some((text, read)) = log.next().transpose()? {
             (lines, bytes) = (lines + 1, bytes + read);
-            let text = String::from_utf8_lossy(&line);
             if text.starts_with(LOG_CUT) {
                 // There are two such lines for one cut, and a member may be started again.
                 if !is_cut {
@@ -304,7 +306,7 @@ impl<'run> Scan<'run> {
             // etcd flattens nested quotes; only fields at the top of a line are needed, so borrowed text does.
             let parsed: Line<'_> = serde_json::from_str(&text).unwrap_or_default();
             at = moment(self.began, parsed.ts).or(at);
-            self.precursors.logged(member, &text);
+            self.precursors.logged(member, at, &text);
             let Some(kind) = classify_line(&parsed, &text).filter(|_| !self.is_torn_snapshot(member, at, &parsed, &text)) else {
                 trace &= parsed.level.is_empty();
                 continue;
@@ -316,7 +318,8 @@ impl<'run> Scan<'run> {
             let reported_already = trace && parsed.level.is_empty() || is_again;
             (trace, last_panic) = (true, at);
             if !reported_already {
-                let kind = self.precursors.recognise(member, at, &parsed, &text).unwrap_or(kind);
+                let stack = if parsed.level.is_empty() { peek_stack(&mut log) } else { String::new() };
+                let kind = self.precursors.recognise(member, at, &parsed, &text, &stack).unwrap_or(kind);
                 self.add(kind, member, at, lines, &text);
             }
         }
@@ -373,14 +376,25 @@ fn classify_line(line: &Line<'_>, text: &str) -> Option<&'static AnomalyKind> {
     }
 }
 
-/// Reads a line without its end into `line`, at most [`LINE_BYTES_MAX`] of it; gives the bytes consumed, 0 at the end.
-fn read_line(log: &mut impl BufRead, line: &mut Vec<u8>) -> io::Result<u64> {
-    line.clear();
-    let read = log.by_ref().take(LINE_BYTES_MAX as u64).read_until(b'\n', line)?;
-    let is_whole = read < LINE_BYTES_MAX || line.ends_with(b"\n");
-    let skipped = if is_whole { 0 } else { log.skip_until(b'\n')? };
-    line.pop_if(|last| *last == b'\n');
-    Ok((read + skipped) as u64)
+/// Each line without its end and cut to [`LINE_BYTES_MAX`], with the number of bytes that it takes in the log.
+fn read_lines(mut log: impl BufRead) -> impl Iterator<Item = io::Result<(String, u64)>> {
+    let mut line = Vec::new();
+    let mut read_line = move || {
+        line.clear();
+        let read = log.by_ref().take(LINE_BYTES_MAX as u64).read_until(b'\n', &mut line)?;
+        let is_whole = read < LINE_BYTES_MAX || line.ends_with(b"\n");
+        let skipped = if is_whole { 0 } else { log.skip_until(b'\n')? };
+        line.pop_if(|last| *last == b'\n');
+        Ok((read > 0).then(|| (String::from_utf8_lossy(&line).into_owned(), (read + skipped) as u64)))
+    };
+    from_fn(move || read_line().transpose())
+}
+
+/// The frames of the goroutine that has just panicked. Other goroutines may still log between them.
+fn peek_stack(log: &mut MultiPeek<impl Iterator<Item = io::Result<(String, u64)>>>) -> String {
+    let following = from_fn(|| Some(log.peek()?.as_ref().ok()?.0.clone())).take(STACK_LINES_MAX);
+    let of_go = following.take_while(|text| !text.contains(STARTING)).filter(|text| !text.starts_with('{'));
+    of_go.skip_while(|text| !text.starts_with("goroutine ")).take_while(|text| !text.is_empty()).join("\n")
 }
 
 /// What a line says: the message and the error of a zap line, or else the whole line.

@@ -7,7 +7,7 @@ use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::key_space::KeyRange;
 use ticketcd_history::event::{MemberChange, MemberEvent};
 use ticketcd_history::member::ProcessExit;
-use ticketcd_history::member_log::{STARTING, STOPPING};
+use ticketcd_history::member_log::{BACKEND_CLOSING, STARTING, STOPPING};
 use ticketcd_history::request::{Request, Response, ResponseBody, TxnOp, executed};
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
@@ -22,10 +22,8 @@ const SNAPSHOT_ASSERTION: &str = "isn't equal to snapshot index";
 
 const NIL_POINTER: &str = "panic: runtime error: invalid memory address or nil pointer dereference";
 
-/// Messages of `applySnapshot` in etcd's `etcdserver/server.go`. Another goroutine closes the backend, so that message may come last.
-const KEYS_RESTORED: &str = "restored mvcc store";
-const BACKEND_CLOSING: &str = "closing old backend file";
-const AUTH_RESTORED: &str = "restored auth store";
+/// How long after a member has begun to close its old backend a request may still be using it. Closing takes one commit.
+const BACKEND_CLOSES_WITHIN: Nanos = 5_000_000_000;
 
 const SIGKILL: i32 = 9;
 /// A container reports 128 and the signal.
@@ -39,8 +37,9 @@ pub(super) struct Precursors {
     kills: BTreeMap<MemberIndex, Nanos>,
     /// The members that are shutting down, at the line of their log that was read last.
     stopping: BTreeSet<MemberIndex>,
-    /// The members whose auth store still uses the backend that a snapshot has replaced, and whether that backend is being closed.
-    old_backends: BTreeMap<MemberIndex, bool>,
+    /// When each member began to close the backend that a snapshot had replaced, unless it has restarted since.
+    backend_closings: BTreeMap<MemberIndex, Nanos>,
+    has_panicked_on_old_backend: bool,
 }
 
 impl Precursors {
@@ -64,28 +63,36 @@ impl Precursors {
         }
     }
 
-    pub(super) fn logged(&mut self, member: MemberIndex, text: &str) {
+    pub(super) fn logged(&mut self, member: MemberIndex, at: Option<Nanos>, text: &str) {
         if STOPPING.iter().any(|message| text.contains(message)) {
             self.stopping.insert(member);
         } else if self.stopping.contains(&member) && text.contains(STARTING) {
             self.stopping.remove(&member);
         }
-        if text.contains(KEYS_RESTORED) {
-            self.old_backends.insert(member, false);
-        } else if let Some(is_closing) = self.old_backends.get_mut(&member) {
-            *is_closing |= text.contains(BACKEND_CLOSING);
-            if text.contains(AUTH_RESTORED) || text.contains(STARTING) {
-                self.old_backends.remove(&member);
-            }
+        if text.contains(BACKEND_CLOSING) {
+            self.backend_closings.extend(at.map(|at| (member, at)));
+        } else if text.contains(STARTING) {
+            self.backend_closings.remove(&member);
         }
     }
 
-    /// The kind of anomaly of a line that shows a known bug.
-    pub(super) fn recognise(&self, member: MemberIndex, at: Option<Nanos>, line: &Line<'_>, text: &str) -> Option<&'static AnomalyKind> {
+    /// The kind of anomaly of a line that shows a known bug. `stack` is the trace that Go printed after the line, if any.
+    pub(super) fn recognise(
+        &mut self,
+        member: MemberIndex,
+        at: Option<Nanos>,
+        line: &Line<'_>,
+        text: &str,
+        stack: &str,
+    ) -> Option<&'static AnomalyKind> {
         if text.starts_with(NIL_POINTER) && self.stopping.contains(&member) {
             return Some(&PANIC_WHILE_STOPPING);
         }
-        if text.starts_with(NIL_POINTER) && self.old_backends.get(&member) == Some(&true) {
+        let is_closing =
+            self.backend_closings.get(&member).zip(at).is_some_and(|(began, at)| at.saturating_sub(*began) <= BACKEND_CLOSES_WITHIN);
+        // The race is rare. A build that panics twice in a run more likely never gives its auth store the new backend.
+        if text.starts_with(NIL_POINTER) && is_closing && is_permission_check(stack) && !self.has_panicked_on_old_backend {
+            self.has_panicked_on_old_backend = true;
             return Some(&PANIC_ON_OLD_BACKEND);
         }
         // The receiver of a snapshot asserts the same as its sender, so the kill may have hit another member.
@@ -101,6 +108,11 @@ impl Precursors {
         let was_killed = self.kills.get(&member).zip(at).is_some_and(|(killed, at)| *killed < at);
         (was_killed && text.contains(AHEAD_OF_COMMIT)).then_some(&COMMIT_INDEX_BEHIND)
     }
+}
+
+/// Whether the auth store was reading the database for a client's request. The apply loop cannot race with a snapshot that it applies itself.
+fn is_permission_check(stack: &str) -> bool {
+    stack.contains("go.etcd.io/bbolt.") && stack.contains("auth.(*authStore).") && !stack.contains("(*EtcdServer).apply")
 }
 
 /// Whether the assertion failed with a database that is ahead of its snapshot. One that is behind lacks entries, which is a new bug.

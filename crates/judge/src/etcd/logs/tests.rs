@@ -176,18 +176,24 @@ fn a_nil_pointer_is_a_known_bug_only_while_the_member_shuts_down() {
 }
 
 #[test]
-fn a_nil_pointer_during_a_snapshot_is_a_known_bug_only_while_the_auth_store_has_a_closed_backend() {
-    let kinds = |messages: &[&str]| {
-        let messages = [&["starting an etcd server"], messages].concat();
-        let lines: Vec<_> =
-            messages.iter().map(|text| format!(r#"{{"level":"info","ts":"2026-05-01T20:00:10Z","msg":"{text}"}}"#)).collect();
-        kinds_after(&format!("{}\npanic: runtime error: invalid memory address or nil pointer dereference", lines.join("\n")), |_| {})
-    };
-    let (keys, closing, auth) = ("restored mvcc store", "closing old backend file", "restored auth store");
-    assert_eq!(kinds(&[keys, closing]), ["panic_on_old_backend"]);
-    for messages in [&[keys][..], &[keys, closing, auth], &[keys, auth, closing], &[keys, closing, "starting an etcd server"]] {
-        assert_eq!(kinds(messages), ["panic"], "{messages:?}");
-    }
+fn a_nil_pointer_during_a_snapshot_is_a_known_bug_only_once_and_in_a_permission_check() {
+    let logged = |second: u8, text: &str| format!(r#"{{"level":"info","ts":"2026-05-01T20:00:{second}Z","msg":"{text}"}}"#);
+    let [started, closing, restored] =
+        &["starting an etcd server", "closing old backend file", "restored auth store"].map(|text| logged(10, text));
+    let panic = "panic: runtime error: invalid memory address or nil pointer dereference\n\ngoroutine 7 [running]:\ngo.etcd.io/bbolt.(*Tx).Bucket(...)";
+    let check = "go.etcd.io/etcd/server/v3/auth.(*authStore).isOpPermitted(0x0)";
+    let kinds = |lines: &[&str]| kinds_after(&format!("{started}\n{}", lines.join("\n")), |_| {});
+
+    assert_eq!(kinds(&[closing, panic, check]), ["panic_on_old_backend"]);
+    assert_eq!(kinds(&[closing, restored, panic, check]), ["panic_on_old_backend"], "the request had waited for the last commit");
+    assert_eq!(kinds(&[closing, panic, restored, check]), ["panic_on_old_backend"]);
+
+    assert_eq!(kinds(&[panic, check]), ["panic"]);
+    assert_eq!(kinds(&[closing, started, panic, check]), ["panic"]);
+    assert_eq!(kinds(&[closing, &logged(20, "much later"), panic, check]), ["panic"]);
+    assert_eq!(kinds(&[closing, panic, "", "goroutine 8 [select]:", check]), ["panic"]);
+    assert_eq!(kinds(&[closing, panic, check, "go.etcd.io/etcd/server/v3/etcdserver.(*EtcdServer).applyAll(0x0)"]), ["panic"]);
+    assert!(kinds(&[closing, panic, check, started, closing, panic, check]).iter().any(|kind| kind == "panic"));
 }
 
 /// 3.6 and 3.7 log nothing when an alarm is raised; every member shows it.
