@@ -294,3 +294,16 @@ fn a_catalogue_reaches_the_drivers_and_another_machine() {
     fs::write(other.at("run/inputs/events.csv"), catalogue.replace("200", "300")).unwrap();
     other.assert_refuses(&[], "was changed after the run");
 }
+
+#[test]
+fn an_identical_script_in_another_directory_does_not_run_unasked() {
+    let machine = after_a_sale_with_a_script();
+    // The user's own run has come back from someone else, with a module that the script imports.
+    fs::copy(machine.at("buy.py"), machine.at("run/buy.py")).unwrap();
+    fs::write(machine.at("run/json.py"), "open('imported', 'w')").unwrap();
+    let rerun = |out| machine.command(&["rerun", ".", "--out", out]).current_dir(machine.at("run")).run();
+    rerun("../with-original").expect_code(0);
+    fs::remove_file(machine.at("buy.py")).unwrap();
+    rerun("../without-original").expect_code(64).expect_unwrapped("use buy.py in place of");
+    assert!(!machine.at("run/imported").exists());
+}

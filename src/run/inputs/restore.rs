@@ -188,7 +188,8 @@ impl Restorer {
     /// Where a file of the run is on this machine. `None` for a word of a command that stays as it is.
     fn find_file(&mut self, run: &Recording<'_>, role: Role, named: &str) -> Result<Option<String>, InputError> {
         let recorded = run.inputs.files.iter().find(|file| file.named == named);
-        if recorded.is_none() && matches!(role, Role::Program | Role::Script | Role::Argument) {
+        let is_word_of_command = matches!(role, Role::Program | Role::Script | Role::Argument);
+        if recorded.is_none() && is_word_of_command {
             let is_missing_program = role == Role::Program && !Path::new(named).exists();
             return Ok(references::installed_name(named).filter(|_| is_missing_program).map(str::to_owned));
         }
@@ -204,7 +205,12 @@ impl Restorer {
             places.filter(|place| Path::new(place).exists()).unique().collect_vec()
         };
         let is_same = |place: &String| sha256.is_some() && sha256_of(Path::new(place)).as_ref() == sha256;
-        if let Some(same) = existing([named, original]).into_iter().find(is_same) {
+        let is_moved = |place: &String| !std::path::absolute(place).is_ok_and(|place| place == Path::new(original));
+        if let Some(same) = existing([named, original]).into_iter().filter(is_same).min_by_key(|place| run.is_own && is_moved(place)) {
+            // An identical script in another directory would load the modules that lie beside it there.
+            if is_word_of_command && is_moved(&same) {
+                self.actions.push(format!("use {same} in place of {original}"));
+            }
             return Ok(Some(same));
         }
         // As with etcd, a user who has edited their own script wants to test the new one.
