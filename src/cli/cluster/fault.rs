@@ -89,25 +89,23 @@ fn named_member(text: &str) -> Result<Target, &'static str> {
         .ok_or("not a member's name: use a name such as m1, or `heal` to bring back every member")
 }
 
-impl Member {
-    /// The member that has this name, or this role at the moment.
-    async fn find(self, testbed: &Testbed) -> Result<MemberIndex, Box<dyn Error + Send + Sync>> {
-        if let Target::Member(index) = self.member {
-            return Ok(MemberIndex(index));
-        }
-        let clients = testbed.clients(Route::Harness, 1).await?;
-        let leader =
-            find_leader(&clients, STATUS_TIMEOUT).await.ok_or("the cluster has no leader at the moment: name a member, such as m1")?;
-        if self.member == Target::Leader {
-            return Ok(leader);
-        }
-        for (member, client) in testbed.members().zip(&clients).filter(|(member, _)| *member != leader) {
-            if client.status(STATUS_TIMEOUT).await.is_ok_and(|status| status.leader_id != 0) {
-                return Ok(member);
-            }
-        }
-        Err("the leader has no follower at the moment".into())
+/// The member that has this name, or this role at the moment.
+async fn find(target: Target, testbed: &Testbed) -> Result<MemberIndex, Box<dyn Error + Send + Sync>> {
+    if let Target::Member(index) = target {
+        testbed.member(MemberIndex(index))?;
+        return Ok(MemberIndex(index));
     }
+    let clients = testbed.clients(Route::Harness, 1).await?;
+    let leader = find_leader(&clients, STATUS_TIMEOUT).await.ok_or("the cluster has no leader at the moment: name a member, such as m1")?;
+    if target == Target::Leader {
+        return Ok(leader);
+    }
+    for (member, client) in testbed.members().zip(&clients).filter(|(member, _)| *member != leader) {
+        if client.status(STATUS_TIMEOUT).await.is_ok_and(|status| status.leader_id != 0) {
+            return Ok(member);
+        }
+    }
+    Err("the leader has no follower at the moment".into())
 }
 
 pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
@@ -230,26 +228,37 @@ async fn respond(mut stream: UnixStream, testbed: Arc<Testbed>) {
 
 /// Carries out an action, and returns what was done.
 async fn apply(action: Action, testbed: &Testbed) -> Result<String, Box<dyn Error + Send + Sync>> {
-    let member = match action {
-        Action::Kill(member) | Action::Pause(member) | Action::Partition(member) => member,
-        Action::Start(NamedMember { member }) | Action::Resume(NamedMember { member }) => Member { member },
-        Action::Heal => {
-            heal(testbed).await?;
-            return Ok("every link is open, and every member runs".to_owned());
+    let (member, done) = match action {
+        Action::Kill(Member { member }) => {
+            let member = find(member, testbed).await?;
+            testbed.member(member)?.kill().await?;
+            (member, "was killed")
         }
-    };
-    let member = member.find(testbed).await?;
-    let control = testbed.member(member)?;
-    let done = match action {
-        Action::Kill(_) => control.kill().await.map(|()| "was killed")?,
-        Action::Start(_) => control.start().await.map(|()| "was started")?,
-        Action::Pause(_) => control.pause().await.map(|()| "is paused")?,
-        Action::Resume(_) => control.resume().await.map(|()| "continues")?,
-        _ => {
+        Action::Start(NamedMember { member }) => {
+            let member = find(member, testbed).await?;
+            testbed.member(member)?.start().await?;
+            (member, "was started")
+        }
+        Action::Pause(Member { member }) => {
+            let member = find(member, testbed).await?;
+            testbed.member(member)?.pause().await?;
+            (member, "is paused")
+        }
+        Action::Resume(NamedMember { member }) => {
+            let member = find(member, testbed).await?;
+            testbed.member(member)?.resume().await?;
+            (member, "continues")
+        }
+        Action::Partition(Member { member }) => {
+            let member = find(member, testbed).await?;
             for link in isolating(&[member], testbed.size()) {
                 testbed.links().set(link, LinkState::of(Flow::Lost));
             }
-            "is cut off from the other members"
+            (member, "is cut off from the other members")
+        }
+        Action::Heal => {
+            heal(testbed).await?;
+            return Ok("every link is open, and every member runs".to_owned());
         }
     };
     Ok(format!("{} {done}", member.name()))
