@@ -57,7 +57,7 @@ const ONLY_LOCAL: &str = "Availability, other configurations, crash points, reco
 /// disaster recovery, and checks that every kind of valid request succeeds afterwards. Each run gets a seeded configuration (members,
 /// authentication, TLS, size limits, the JSON gateway and feature gates), turns on etcd's own assertions, and checks Raft and the
 /// WAL. The suite takes about five minutes on two cores and stops at the first violation. On a slow or busy machine, all of its times are
-/// stretched by a measured factor, so that it tests the same and takes longer.
+/// stretched by a measured factor. It then takes longer, and may cover fewer crash points.
 ///
 /// A run that ends without a verdict is repeated once, at half the pace. A known bug does not fail the suite if no patch release of the
 /// same minor version fixes it, but only the findings that this bug has caused are waived.

@@ -69,14 +69,19 @@ fn a_member_crashes_after_each_kind_of_change_and_shows_what_it_has_kept() {
     let flags = "cluster.flags=['--strict-reconfig-check=false','--bcrypt-cost=4']";
     // Without writes of the load, no change has to be given up.
     let result = run(at, &["load.ends_with_faults=true", "load.workload.kv.put=0", flags, crash]).expect_code(0).json();
-    assert_eq!(covered(&result, "a series of changes").len(), 20);
-    assert_eq!(logged(at, "starting an etcd server"), 2 * 3 + 20);
+    assert_eq!(covered(&result, "a series of changes").len(), 22);
+    assert_eq!(logged(at, "starting an etcd server"), 2 * 3 + 22);
     // One for each crash, two in each audit, and one for each member across the restart.
-    assert_eq!(find_check(&result, "replicas")["evidence"]["auth_comparisons"], 20 + 2 * 2 + 3);
+    assert_eq!(find_check(&result, "replicas")["evidence"]["auth_comparisons"], 22 + 2 * 2 + 3);
     let read = ticketcd(&["history", "cat", "run", "--kind", "admissions"]).current_dir(at).run();
     let readings_with = |text: &str| read.expect_code(0).stdout.lines().filter(|line| line.contains(text)).count();
     // The permission exists from the second change of its series to the fifth.
     assert_eq!([readings_with("no_space"), readings_with(r#""access":"read""#)], [1, 4], "{read}");
+    assert_eq!(readings_with("unix://absent:"), 2, "after MemberAdd and after MemberUpdate: {read}");
+    let invoked = ticketcd(&["history", "cat", "run", "--kind", "invoke"]).current_dir(at).run();
+    let events: Vec<Value> = invoked.expect_code(0).stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let revisions_of = |kind| events.iter().filter_map(move |event| event["invoke"]["request"][kind]["revision"].as_i64());
+    assert!(revisions_of("Range").any(|read| revisions_of("Compact").any(|compacted| read == compacted - 1)));
 }
 
 #[test]

@@ -106,7 +106,7 @@ pub struct AuditFacts {
 
 recorded!(AuditFacts { before, after, leases; read_at, members });
 
-/// The users, roles and alarms that members had at one moment. A member that did not tell is left out.
+/// The users, roles, alarms and member lists that members had at one moment. A member that did not tell is left out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Admissions {
     pub at: Nanos,
@@ -127,7 +127,7 @@ pub enum Occasion {
 
 recorded!(enum Occasion { 0 => Audit(value), 1 => Crash(value) });
 
-/// What a member consults before it applies a request: its users, roles and alarms. Every list is sorted.
+/// What a member consults before it applies a request: its users, roles, alarms and member list. Every list is sorted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Admission {
     /// It counts the changes to users and roles. etcd 3.4 does not report it.
@@ -137,9 +137,22 @@ pub struct Admission {
     /// Each role with its permissions. Only the first roles of a long list have theirs.
     pub roles: Vec<(String, Vec<Permission>)>,
     pub alarms: Vec<Alarm>,
+    /// The member list, which includes the member itself. Earlier builds did not record it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub peers: Vec<Peer>,
 }
 
-recorded!(Admission { auth_revision, users, roles, alarms });
+recorded!(Admission { auth_revision, users, roles, alarms; peers });
+
+/// The parts of an entry in the member list that membership changes set.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Peer {
+    pub id: u64,
+    pub is_learner: bool,
+    pub urls: Vec<String>,
+}
+
+recorded!(Peer { id, is_learner, urls });
 
 /// The ids of a cluster's members, in order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -69,6 +69,11 @@ impl FaultExecutor {
         Self { fault, ..self.clone() }
     }
 
+    /// One of ticketcd's own times, multiplied by the run's `time_scale`.
+    pub(super) fn stretched(&self, time: Duration) -> Duration {
+        self.maintainer.as_ref().map_or(time, |maintainer| maintainer.sink.stretched(time))
+    }
+
     /// Chooses what the fault hits, and claims it. `cause` is the member that triggered it: that one is preferred, and counts as responding.
     pub(super) fn resolve(&self, aim: Aim<'_>, view: &View, cause: Option<MemberIndex>) -> Result<ResolvedTarget, NoTarget> {
         let mut order = target::order(self.testbed.size(), self.seed, self.fault);

@@ -421,7 +421,7 @@ impl Injector {
                 None => None,
             };
             // Bounded, so that the waits of many faults do not add up on a cluster that has no leader any more.
-            let patience = TARGET_WAIT + self.executor.testbed.loading_time();
+            let patience = self.sink.stretched(TARGET_WAIT) + self.executor.testbed.loading_time();
             let turn = if planned.is_exclusive { timeout(patience, self.turn.lock()).await.ok() } else { None };
             let cause = fired.as_ref().map(|fired| fired.member);
             let resolve = |view: &View| self.executor.of_fault(fault).resolve(planned.inject.aim(), view, cause);

@@ -66,7 +66,7 @@ impl Fault for MoveLeader {
         Box::pin(async move {
             // The settings were checked: it is one.
             let member = target.members[0];
-            let moved = hand_over(&executor.testbed, member).await;
+            let moved = hand_over(&executor, member).await;
             let actions = vec![action(member, MembershipChange::Lead, &moved)];
             if moved.is_ok() { Ok(Injection::over(target.members, actions, Vec::new())) } else { Err(actions) }
         })
@@ -75,15 +75,16 @@ impl Fault for MoveLeader {
 
 /// Asks the current leader to hand over to a member. Only the leader has to respond: a member that is behind in applying entries can win
 /// the election long before it would report its own id.
-pub(super) async fn hand_over(testbed: &Testbed, to: MemberIndex) -> Result<(), ActionFailure> {
+pub(super) async fn hand_over(executor: &FaultExecutor, to: MemberIndex) -> Result<(), ActionFailure> {
     let refused = |detail: &str| ActionFailure::Refused { detail: detail.to_owned() };
-    let mut clients = clients(testbed, &[]).await;
+    let timeout = executor.stretched(REQUEST_TIMEOUT);
+    let mut clients = clients(&executor.testbed, &[]).await;
     clients.sort_by_key(|(member, _)| *member == to);
     for (_, client) in clients {
-        if client.status(REQUEST_TIMEOUT).await.is_ok_and(|status| status.leader_id == status.member_id) {
-            let listed = client.member_list(REQUEST_TIMEOUT).await.map_err(|error| refused(&error.to_string()))?;
+        if client.status(timeout).await.is_ok_and(|status| status.leader_id == status.member_id) {
+            let listed = client.member_list(timeout).await.map_err(|error| refused(&error.to_string()))?;
             let next = listed.iter().find(|listed| listed.name == to.name()).ok_or_else(|| refused("it is not a member"))?;
-            return client.move_leader(next.id, REQUEST_TIMEOUT).await.map_err(|error| refused(&error.to_string()));
+            return client.move_leader(next.id, timeout).await.map_err(|error| refused(&error.to_string()));
         }
     }
     Err(refused("there is no leader"))

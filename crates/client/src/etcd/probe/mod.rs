@@ -20,7 +20,7 @@ use ticketcd_history::{Blob, MemberIndex, Revision};
 use ticketcd_model::Keyspace;
 use tokio::time::sleep;
 
-pub use self::requests::{ABSENT_LEARNER, add_absent_learner, add_and_remove_learner, no_op_write};
+pub use self::requests::{ABSENT_LEARNER, add_absent_learner, add_and_remove_learner, no_op_write, readdress_absent_learner};
 use super::{CallError, Client, ClientError, RecordingClient, ask_all, member_at};
 use crate::record::Sink;
 

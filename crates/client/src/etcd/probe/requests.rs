@@ -42,8 +42,18 @@ pub async fn add_and_remove_learner(client: &Client, timeout: Duration) -> Resul
 
 /// Adds a learner that never starts, unless there is one already. Returns its id.
 pub async fn add_absent_learner(client: &Client, timeout: Duration) -> Result<u64, ClientError> {
-    // etcd derives a member's id from its URL and the current second, and rejects the id of a removed member.
-    add_learner(client, &format!("{ABSENT_LEARNER}{}", rand::random_range(1..=u16::MAX)), timeout).await
+    add_learner(client, &absent_url(), timeout).await
+}
+
+/// Gives the learner that never starts another peer URL.
+pub async fn readdress_absent_learner(client: &Client, timeout: Duration) -> Result<(), ClientError> {
+    let id = add_absent_learner(client, timeout).await?;
+    change_members(client, timeout, || client.readdress(id, vec![absent_url()], timeout)).await
+}
+
+/// It is random because etcd derives a member's id from its URL and the current second, and rejects the id of a removed member.
+fn absent_url() -> String {
+    format!("{ABSENT_LEARNER}{}", rand::random_range(1..=u16::MAX))
 }
 
 /// Adds a learner, unless there is one already: the response to an earlier request may have been lost.

@@ -1,4 +1,5 @@
-//! Compares the members' users, roles and alarms with each other, and each member's users and roles before and after all were restarted.
+//! Compares the members' users, roles, alarms and member lists with each other, and each member's users and roles before and after all
+//! were restarted.
 //!
 //! They were read through Raft, so it does not matter how far behind a member was.
 
@@ -7,11 +8,11 @@ use std::iter::once;
 
 use itertools::Itertools as _;
 use ticketcd_history::MemberIndex;
-use ticketcd_history::audit::{Admission, Admissions, AuditStage, Occasion};
+use ticketcd_history::audit::{Admission, Admissions, AuditStage, Occasion, Peer};
 use ticketcd_history::auth::{Access, Permission};
 use ticketcd_history::maintenance::{Alarm, AlarmKind};
 
-use super::{DIFFERENT_ALARMS, DIFFERENT_AUTH, LOST_AFTER_RESTART};
+use super::{DIFFERENT_ALARMS, DIFFERENT_AUTH, DIFFERENT_MEMBERS, LOST_AFTER_RESTART};
 use crate::core::anomalies::Anomalies;
 use crate::core::audits::stage_name;
 use crate::core::excerpt::excerpt;
@@ -27,17 +28,23 @@ type Sides<'readings> = [(String, &'readings Admission); 2];
 pub(super) struct AdmissionComparer {
     /// How many pairs of readings were compared.
     pub(super) count: u64,
-    before_restart: BTreeMap<MemberIndex, Admission>,
+    audited: BTreeMap<AuditStage, BTreeMap<MemberIndex, Admission>>,
 }
 
 impl AdmissionComparer {
     pub(super) fn observe(&mut self, read: &Admissions, anomalies: &mut Anomalies) {
         self.compare_members(read, anomalies);
-        match read.occasion {
-            Occasion::Audit(AuditStage::Healed) => self.before_restart = read.members.iter().cloned().collect(),
-            Occasion::Audit(AuditStage::Restarted) => self.compare_restarts(read, anomalies),
-            Occasion::Crash(_) => {}
+        let Occasion::Audit(stage) = read.occasion else { return };
+        if stage == AuditStage::Restarted {
+            self.compare_restarts(read, anomalies);
         }
+        self.audited.insert(stage, read.members.iter().cloned().collect());
+    }
+
+    /// A reason for an unknown verdict, if an audit tried to read this member and failed. Old runs have no readings at all.
+    pub(super) fn unread(&self, stage: AuditStage, member: MemberIndex) -> Option<String> {
+        let is_unread = !self.audited.get(&stage)?.contains_key(&member);
+        is_unread.then(|| format!("The users, roles and alarms of {} could not be read {}.", member.name(), stage_name(stage)))
     }
 
     fn compare_members(&mut self, Admissions { at, occasion, members }: &Admissions, anomalies: &mut Anomalies) {
@@ -50,7 +57,11 @@ impl AdmissionComparer {
             self.count += 1;
             let sides = [first, other].map(|(member, admission)| (member.name(), admission));
             let [(one, _), (two, _)] = &sides;
-            for (kind, differences) in [(&DIFFERENT_AUTH, auth_differences(&sides)), (&DIFFERENT_ALARMS, alarm_differences(&sides))] {
+            for (kind, differences) in [
+                (&DIFFERENT_AUTH, auth_differences(&sides)),
+                (&DIFFERENT_ALARMS, alarm_differences(&sides)),
+                (&DIFFERENT_MEMBERS, peer_differences(&sides)),
+            ] {
                 if !differences.is_empty() {
                     let explanation = once(format!("{one} and {two} differ {when}.")).chain(differences).collect();
                     anomalies.add(kind, *at, Anomaly { members: vec![one.clone(), two.clone()], explanation, ..Anomaly::default() });
@@ -63,7 +74,9 @@ impl AdmissionComparer {
         for (member, new) in members {
             // A higher auth revision means that users or roles were changed in between.
             let is_unchanged = |old: &&Admission| old.auth_revision.zip(new.auth_revision).is_some_and(|(old, new)| new <= old);
-            let Some(old) = self.before_restart.get(member).filter(is_unchanged) else { continue };
+            let Some(old) = self.audited.get(&AuditStage::Healed).and_then(|healed| healed.get(member)).filter(is_unchanged) else {
+                continue;
+            };
             self.count += 1;
             let name = member.name();
             let differences = auth_differences(&[(format!("{name} before"), old), (format!("{name} afterwards"), new)]);
@@ -96,6 +109,17 @@ fn alarm_differences([(one, ours), (two, theirs)]: &Sides<'_>) -> Vec<String> {
     }
     let [here, there] = [ours, theirs].map(|admission| admission.alarms.iter().map(alarm).join(", "));
     vec![format!("{one} has the alarms [{here}] and {two} has [{there}].")]
+}
+
+fn peer_differences([ours, theirs]: &Sides<'_>) -> Vec<String> {
+    let mut sentences = Vec::new();
+    for ((name, listing), (_, other)) in [(ours, theirs), (theirs, ours)] {
+        for Peer { id, is_learner, urls } in listing.peers.iter().filter(|peer| !other.peers.contains(peer)).take(NAMED_MAX) {
+            let role = if *is_learner { "learner" } else { "voter" };
+            sentences.push(format!("Only {name} lists {id:x} as a {role} at {}.", urls.iter().map(|url| quoted(url)).join(", ")));
+        }
+    }
+    sentences
 }
 
 /// The first names whose items differ between the two lists, each with what both lists say about it.

@@ -68,7 +68,7 @@ static DIFFERENT_REVISION: AnomalyKind =
         .undetectable_if_shared("other clients write during the audit, so that no member is quiescent");
 static DIFFERENT_LEASES: AnomalyKind = AnomalyKind::new("different_leases", "Idle members have different leases.")
     .undetectable_if_shared("leases of other clients are granted and expire during the audit");
-static DIFFERENT_MEMBERS: AnomalyKind = AnomalyKind::new("different_members", "Idle members have different member lists.")
+static DIFFERENT_MEMBERS: AnomalyKind = AnomalyKind::new("different_members", "Members have different member lists.")
     .undetectable_if_shared("the membership may change during the audit");
 static DIFFERENT_AUTH: AnomalyKind = AnomalyKind::new("different_auth", "Members have different users, roles or auth revisions.")
     .undetectable_if_shared("users and roles belong to other clients, and are not read");
@@ -161,6 +161,7 @@ impl Check for Replicas {
         for stage in [AuditStage::Healed, AuditStage::Restarted] {
             if self.audits.any(stage) {
                 found.reasons.extend(self.audits.missing(stage, end.info));
+                found.reasons.extend(self.readings(stage).filter_map(|reading| self.admissions.unread(stage, reading.member)));
                 self.compare_members(stage, &mut found);
             } else if stage == AuditStage::Healed || end.info.testbed.restarts_for_audit {
                 found.reasons.push(format!("No member was read {}.", stage_name(stage)));

@@ -3,7 +3,9 @@ use crate::core::engine::Judge;
 use crate::core::verdict::{AnomalyGroup, Finding, Verdict};
 use crate::testing::{Record, RequestOutcome, Shape, Simulation};
 use ticketcd_history::MemberIndex;
-use ticketcd_history::audit::{Admission, Admissions, AuditClosed, AuditFacts, AuditFailure, AuditPage, AuditStage, MemberList, Occasion};
+use ticketcd_history::audit::{
+    Admission, Admissions, AuditClosed, AuditFacts, AuditFailure, AuditPage, AuditStage, MemberList, Occasion, Peer,
+};
 use ticketcd_history::auth::Permission;
 use ticketcd_history::event::Event;
 use ticketcd_history::maintenance::{Alarm, AlarmKind};
@@ -251,7 +253,13 @@ fn one_reading_of_one_member_is_compared_with_nothing() {
 fn admission() -> Admission {
     let permission = Permission { key: "a".into(), ..Permission::default() };
     let (users, roles) = (vec![("ann".to_owned(), vec!["clerk".to_owned()])], vec![("clerk".to_owned(), vec![permission])]);
-    Admission { auth_revision: Some(5), users, roles, alarms: Vec::new() }
+    Admission {
+        auth_revision: Some(5),
+        users,
+        roles,
+        alarms: Vec::new(),
+        peers: vec![Peer { id: 0xa1, is_learner: true, urls: vec!["unix://m4:1".to_owned()] }],
+    }
 }
 
 /// The findings when these members had an edited admission at these stages, and the same one otherwise.
@@ -270,7 +278,7 @@ fn judge_admissions(stages: &[AuditStage], members: &[u8], edit: impl Fn(&mut Ad
 }
 
 #[test]
-fn members_with_other_users_roles_or_alarms_differ() {
+fn members_with_other_users_roles_alarms_or_peers_differ() {
     let kinds = |edit: fn(&mut Admission)| {
         let finding = judge_admissions(&[Healed, Restarted], &[1], edit);
         verdict(&finding).1.join(" ")
@@ -282,6 +290,21 @@ fn members_with_other_users_roles_or_alarms_differ() {
     assert_eq!(kinds(|admission| admission.users[0].1.clear()), "different_auth");
     assert_eq!(kinds(|admission| admission.roles[0].1.clear()), "different_auth");
     assert_eq!(kinds(|admission| admission.alarms.push(Alarm { member_id: 1, kind: AlarmKind::NoSpace })), "different_alarms");
+    assert_eq!(kinds(|admission| admission.peers.clear()), "different_members");
+    assert_eq!(kinds(|admission| admission.peers[0].is_learner = false), "different_members");
+    assert_eq!(kinds(|admission| admission.peers[0].urls[0].push('0')), "different_members");
+}
+
+#[test]
+fn a_member_whose_users_could_not_be_read_leaves_the_verdict_unknown() {
+    let with_readings_of = |count: u8| {
+        let mut audited = record(3);
+        let members = (0..count).map(|member| (MemberIndex(member), admission())).collect();
+        let last = audited.events.len() - 1;
+        audited.events.insert(last, Event::Admissions(Admissions { at: 0, occasion: Occasion::Audit(Healed), members }));
+        judge(&audited).verdict
+    };
+    assert_eq!([0, 2, 3].map(with_readings_of), [Verdict::Unknown, Verdict::Unknown, Verdict::Pass]);
 }
 
 #[test]

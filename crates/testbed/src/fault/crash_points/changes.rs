@@ -5,27 +5,31 @@
 
 use std::time::{Duration, Instant};
 
+use itertools::Itertools as _;
 use ticketcd_client::etcd::Client;
-use ticketcd_client::etcd::probe::{add_absent_learner, add_and_remove_learner};
+use ticketcd_client::etcd::probe::{add_absent_learner, add_and_remove_learner, readdress_absent_learner};
 use ticketcd_history::Revision;
+use ticketcd_history::api_error::ApiError;
 use ticketcd_history::auth::{Access, AuthRequest, Permission};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::fault::FaultEffect;
 use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceRequest};
-use ticketcd_history::request::{Put, Request, Txn, TxnOp, delete, get};
+use ticketcd_history::request::{Put, Range, Request, Txn, TxnOp, delete, get};
 use tokio::time::sleep;
 
 use super::operation::{Execution, START_TIMEOUT};
 
 /// How often a change is made before its crash is given up, because a write of the load came after it each time.
 const ATTEMPTS: u32 = 8;
+/// A request that fails may have waited for its timeout, so only this many attempts may end like that.
+const FAILURES_MAX: u32 = 2;
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// Long enough that a lease which wrongly survives its revocation is still there in the audit.
 const LEASE_TTL_SECONDS: i64 = 3_600;
 /// No member has this id, so the alarm can't be mistaken for a real one. The `auth` workload uses id 1 for its own alarm.
 const ALARM_MEMBER_ID: u64 = 2;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Change {
     Put,
     Txn,
@@ -33,6 +37,7 @@ pub(super) enum Change {
     Compact,
     LeaseGrant,
     LeaseAttach,
+    LeaseDetach,
     LeaseRevoke,
     RoleAdd,
     RoleGrantPermission,
@@ -46,18 +51,21 @@ pub(super) enum Change {
     AlarmRaise,
     AlarmDisarm,
     MemberAdd,
+    MemberUpdate,
     MemberRemove,
 }
 
 /// Each change needs those before it in its series, and a whole series leaves nothing behind.
-const SERIES: [&[Change]; 5] = {
+const SERIES: [&[Change]; 6] = {
     use Change::{
-        AlarmDisarm, AlarmRaise, Compact, Delete, LeaseAttach, LeaseGrant, LeaseRevoke, MemberAdd, MemberRemove, Put, RoleAdd, RoleDelete,
-        RoleGrantPermission, RoleRevokePermission, Txn, UserAdd, UserChangePassword, UserDelete, UserGrantRole, UserRevokeRole,
+        AlarmDisarm, AlarmRaise, Compact, Delete, LeaseAttach, LeaseDetach, LeaseGrant, LeaseRevoke, MemberAdd, MemberRemove, MemberUpdate,
+        Put, RoleAdd, RoleDelete, RoleGrantPermission, RoleRevokePermission, Txn, UserAdd, UserChangePassword, UserDelete, UserGrantRole,
+        UserRevokeRole,
     };
     [
         &[Put, Txn, Delete, Compact],
         &[LeaseGrant, LeaseAttach, LeaseRevoke],
+        &[LeaseGrant, LeaseAttach, LeaseDetach, LeaseRevoke, Put, Delete],
         &[
             RoleAdd,
             RoleGrantPermission,
@@ -70,13 +78,13 @@ const SERIES: [&[Change]; 5] = {
             UserDelete,
         ],
         &[AlarmRaise, AlarmDisarm],
-        &[MemberAdd, MemberRemove],
+        &[MemberAdd, MemberUpdate, MemberRemove],
     ]
 };
 
 impl Change {
     pub(super) fn all() -> impl Iterator<Item = Self> {
-        SERIES.into_iter().flatten().copied()
+        SERIES.into_iter().flatten().copied().unique()
     }
 
     pub(super) fn name(self) -> &'static str {
@@ -87,6 +95,7 @@ impl Change {
             Self::Compact => "a compaction",
             Self::LeaseGrant => "a LeaseGrant",
             Self::LeaseAttach => "a put with a lease",
+            Self::LeaseDetach => "a put that detaches a lease",
             Self::LeaseRevoke => "a LeaseRevoke",
             Self::RoleAdd => "a RoleAdd",
             Self::RoleGrantPermission => "a RoleGrantPermission",
@@ -100,6 +109,7 @@ impl Change {
             Self::AlarmRaise => "the raising of an alarm",
             Self::AlarmDisarm => "the disarming of an alarm",
             Self::MemberAdd => "a MemberAdd",
+            Self::MemberUpdate => "a MemberUpdate",
             Self::MemberRemove => "a MemberRemove",
         }
     }
@@ -116,6 +126,7 @@ pub(super) struct Series {
 /// Makes `change`, and has the member commit its database before any other write. Returns the unfinished series of that change.
 pub(super) async fn make_last(change: Change, execution: &Execution) -> Option<Series> {
     let changes = SERIES.into_iter().find(|series| series.contains(&change))?;
+    let mut failures = 0;
     for _ in 0..ATTEMPTS {
         let mut series = Series { execution: execution.clone(), id: execution.maintainer.sink.now().cast_signed(), remaining: changes };
         let changed_at = series.make_up_to(change).await;
@@ -123,8 +134,10 @@ pub(super) async fn make_last(change: Change, execution: &Execution) -> Option<S
             return Some(series);
         }
         series.finish().await;
-        // A request that fails may have waited for its timeout, and the next one would do the same.
-        changed_at?;
+        failures += u32::from(changed_at.is_none());
+        if failures == FAILURES_MAX {
+            break;
+        }
     }
     None
 }
@@ -153,24 +166,35 @@ impl Series {
         }
     }
 
-    /// Compares the restarted member with another. The rest of the series comes in between, because it fails on a member that has lost the
-    /// change, which then shows in the hash.
+    /// Compares the restarted member with another. The hashes come after the rest of the series, because a lost change to a lease only
+    /// shows in what then happens to its key.
     pub(super) async fn audit_and_finish(self) -> Option<FaultEffect> {
         let execution = self.execution.clone();
         // `/health` would fail while the alarm is raised.
-        let is_serving = retry(|| self.read(execution.client(execution.member))).await;
-        if is_serving {
-            execution.record_admissions().await;
+        if !self.retry(|| self.read(execution.client(execution.member))).await {
+            self.finish().await;
+            return None;
         }
+        let has_admissions = execution.record_admissions().await;
+        let has_responded = self.read_compacted_revision().await;
         self.finish().await;
-        if is_serving { execution.compare_hashes().await } else { None }
+        execution.compare_hashes(has_admissions && has_responded).await
+    }
+
+    /// The check `compaction` reports the member if it serves this read. Its hash could not show a forgotten compaction, because that only
+    /// makes hashes incomparable. Returns false if the read had no clear outcome.
+    async fn read_compacted_revision(&self) -> bool {
+        let Self { execution, .. } = self;
+        let revision @ 1.. = execution.maintainer.collected.compacted() - 1 else { return true };
+        let outcome = execution.outcome_of(execution.member, Request::Range(Range { revision, ..get(execution.key("")) })).await;
+        matches!(outcome, CallOutcome::Ok(_)) || outcome.api_error() == Some(ApiError::Compacted)
     }
 
     /// Makes the remaining changes. It insists on those without which the cluster would stay blocked or keep a learner.
     pub(super) async fn finish(self) {
         for &change in self.remaining {
             match change {
-                Change::AlarmDisarm | Change::MemberRemove => drop(retry(|| self.make(change)).await),
+                Change::AlarmDisarm | Change::MemberRemove => drop(self.retry(|| self.make(change)).await),
                 _ => drop(self.make(change).await),
             }
         }
@@ -188,7 +212,7 @@ impl Series {
             Request::Maintenance(MaintenanceRequest::Alarm(AlarmRequest { action, alarm }))
         };
         let request = match change {
-            Change::Put => Request::Put(put),
+            Change::Put | Change::LeaseDetach => Request::Put(put),
             Change::Txn => Request::Txn(Txn { success: vec![TxnOp::Put(put)], ..Txn::default() }),
             Change::Delete => Request::Delete(delete(get(key))),
             Change::LeaseGrant => Request::LeaseGrant { id, ttl: LEASE_TTL_SECONDS },
@@ -220,6 +244,10 @@ impl Series {
                 let before = self.read(client).await?;
                 return add_absent_learner(client, self.execution.timeout()).await.ok().map(|_| before);
             }
+            Change::MemberUpdate => {
+                let before = self.read(client).await?;
+                return readdress_absent_learner(client, self.execution.timeout()).await.ok().map(|()| before);
+            }
             Change::MemberRemove => {
                 let before = self.read(client).await?;
                 // It takes over the learner that is there.
@@ -233,16 +261,16 @@ impl Series {
     async fn read(&self, client: &Client) -> Option<Revision> {
         Some(client.range(&get(self.execution.key("")), self.execution.timeout()).await.ok()?.revision)
     }
-}
 
-/// Returns whether an attempt succeeded within the time that a member may need to start.
-async fn retry<Attempt: Future<Output = Option<Revision>>>(attempt: impl Fn() -> Attempt) -> bool {
-    let began = Instant::now();
-    while attempt().await.is_none() {
-        if began.elapsed() > START_TIMEOUT {
-            return false;
+    /// Returns whether an attempt succeeded within the time that a member may need to start.
+    async fn retry<Attempt: Future<Output = Option<Revision>>>(&self, attempt: impl Fn() -> Attempt) -> bool {
+        let began = Instant::now();
+        while attempt().await.is_none() {
+            if began.elapsed() > self.execution.executor.stretched(START_TIMEOUT) {
+                return false;
+            }
+            sleep(RETRY_PAUSE).await;
         }
-        sleep(RETRY_PAUSE).await;
+        true
     }
-    true
 }

@@ -13,6 +13,7 @@ use ticketcd_client::etcd::watch::record_past_events;
 use ticketcd_client::etcd::{CallError, Client, RecordingClient, member_at};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::audit::Occasion;
+use ticketcd_history::call::CallOutcome;
 use ticketcd_history::fault::{ActionFailure, FaultEffect, ProcessOperation};
 use ticketcd_history::request::{Compact, Put, Request, Txn, TxnOp, delete, get, put, scan};
 use ticketcd_history::{Blob, MemberIndex, Revision};
@@ -208,7 +209,7 @@ impl Execution {
         match self.operation {
             DiskOperation::InstallSnapshot => {
                 // Without the transfer there is an election, which only takes longer.
-                let _ = hand_over(&self.executor.testbed, self.other).await;
+                let _ = hand_over(&self.executor, self.other).await;
                 self.executor.clone().apply(self.member, ProcessOperation::Kill).await;
                 self.append_entries().await;
             }
@@ -260,7 +261,7 @@ impl Execution {
         if !crashed.is_cancelled() && !self.operation.ends_with_response() {
             // The member may be behind the one that responded.
             crashed.run_until_cancelled(self.await_serving()).await;
-            crashed.run_until_cancelled(sleep(LAST_STEPS)).await;
+            crashed.run_until_cancelled(sleep(self.executor.stretched(LAST_STEPS))).await;
         }
     }
 
@@ -287,25 +288,29 @@ impl Execution {
             self.executor.clone().apply(self.member, ProcessOperation::Start).await;
             self.await_serving().await.then_some(())?;
         }
-        self.record_admissions().await;
-        self.compare_hashes().await
+        let has_admissions = self.record_admissions().await;
+        self.compare_hashes(has_admissions).await
     }
 
-    pub(super) async fn record_admissions(&self) {
+    /// Returns false if one of the two members could not be read.
+    pub(super) async fn record_admissions(&self) -> bool {
         // The users and roles of a cluster that began from a snapshot are the user's own, and don't belong in the history.
         if !self.executor.testbed.capabilities().owns_key_space {
-            return;
+            return true;
         }
         let Maintainer { clients, sink, .. } = &self.maintainer;
-        record_admissions(Occasion::Crash(self.member), clients, |member| [self.member, self.other].contains(&member), sink).await;
+        let pair = [self.member, self.other];
+        record_admissions(Occasion::Crash(self.member), clients, |member| pair.contains(&member), sink).await == pair.len()
     }
 
-    pub(super) async fn compare_hashes(&self) -> Option<FaultEffect> {
-        match self.try_to_compare_hashes().await {
+    /// Equal hashes make the crash point count as covered, so they are withheld if the rest of the audit has failed.
+    pub(super) async fn compare_hashes(&self, is_rest_audited: bool) -> Option<FaultEffect> {
+        let compared = match self.try_to_compare_hashes().await {
             // An election or a compaction may have got in the way.
             None => self.try_to_compare_hashes().await,
             compared => compared,
-        }
+        };
+        compared.filter(|compared| is_rest_audited || matches!(compared, FaultEffect::HashCompared { is_equal: false, .. }))
     }
 
     /// `None` if a request fails, or if a compaction makes the hashes incomparable.
@@ -345,10 +350,14 @@ impl Execution {
 
     /// Sends a request and records it. Returns the revision of its response.
     pub(super) async fn call(&self, member: MemberIndex, request: Request) -> Option<Revision> {
+        CallError::response(self.outcome_of(member, request).await).ok().map(|response| response.revision)
+    }
+
+    pub(super) async fn outcome_of(&self, member: MemberIndex, request: Request) -> CallOutcome {
         let mut client = RecordingClient::new(self.maintainer.clients.clone(), member, self.timeout(), self.maintainer.sink.clone());
-        let response = CallError::response(client.call(Purpose::Settle, &[], request).await);
+        let outcome = client.call(Purpose::Settle, &[], request).await;
         client.close().await;
-        response.ok().map(|response| response.revision)
+        outcome
     }
 
     /// Adds enough entries to the Raft log for a snapshot. They change nothing, so they need not be in the history.
@@ -364,18 +373,18 @@ impl Execution {
     async fn fill_wal_segment(&self, crashed: &CancellationToken) {
         let (filler, began) = (no_op_write(FILLER_BYTES), Instant::now());
         let is_full = || crashed.is_cancelled() || !self.disk.steps().is_empty();
-        for _ in (0..FILLERS_MAX).take_while(|_| !is_full() && began.elapsed() < self.maintainer.sink.stretched(FILLING_TIMEOUT)) {
+        for _ in (0..FILLERS_MAX).take_while(|_| !is_full() && began.elapsed() < self.executor.stretched(FILLING_TIMEOUT)) {
             self.client(self.other).call(&filler, self.timeout()).await;
         }
     }
 
     async fn await_serving(&self) -> bool {
-        self.executor.testbed.await_member_healthy(self.member, START_TIMEOUT).await.is_ok()
+        self.executor.testbed.await_member_healthy(self.member, self.executor.stretched(START_TIMEOUT)).await.is_ok()
     }
 
     /// How long a request may take.
     pub(super) fn timeout(&self) -> Duration {
-        self.maintainer.sink.stretched(REQUEST_TIMEOUT)
+        self.executor.stretched(REQUEST_TIMEOUT)
     }
 
     pub(super) fn client(&self, member: MemberIndex) -> &Client {
