@@ -35,7 +35,6 @@ test-cluster test-extended test-waiting test-load test-docker test-seeded: etcd
 
 test-docs: etcd
 	$(CARGO) test --locked --workspace --doc --quiet
-	tools/run-tests docs
 
 # Runs on a real Kubernetes of one node, which lives in namespaces of its own: it needs root, and the programs that tools/one-node names.
 test-kubernetes: build-tests

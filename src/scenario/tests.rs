@@ -354,6 +354,7 @@ fn a_key_in_the_wrong_place_is_named_with_the_right_one() {
 #[test]
 fn the_resolved_form_names_every_key_and_is_the_same_scenario() {
     use super::keys::{Kind, sections};
+    let sections = sections();
     for embedded in library() {
         let scenario = parse(embedded.name, embedded.text).unwrap();
         let text = scenario.to_resolved_toml();
@@ -363,10 +364,10 @@ fn the_resolved_form_names_every_key_and_is_the_same_scenario() {
         let unset = |key: &str| text.lines().any(|line| line.starts_with(&format!("# {key} is not set: ")));
         let set = |key: &str| text.lines().any(|line| line.starts_with(&format!("{key} = ")));
         // Of a choice only the chosen one is there.
-        let is_chosen = |path: &str| sections().iter().all(|section| !section.is_choice || !path.starts_with(&section.path));
+        let is_chosen = |path: &str| sections.iter().all(|section| !section.is_choice || !path.starts_with(&section.path));
         // A table that is not set has no keys.
         let is_there = |path: &str| is_chosen(path) && !path.contains('[') && !path.split('.').any(unset);
-        for section in sections().iter().filter(|section| !section.is_choice && is_there(&section.path)) {
+        for section in sections.iter().filter(|section| !section.is_choice && is_there(&section.path)) {
             for key in section.keys.iter().filter(|key| matches!(key.kind, Kind::Plain(_))) {
                 assert!(set(&key.name) || unset(&key.name), "{}: `{}` is missing in\n{text}", embedded.name, key.path);
             }
