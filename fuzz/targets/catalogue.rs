@@ -11,7 +11,7 @@ use ticketcd_shop::dataset::{Dataset, listing};
 fuzz_target!(|bytes: &[u8]| {
     let listing = match listing::parse(bytes.to_vec()) {
         Ok(listing) => listing,
-        Err(error) => return assert!(!error.to_string().contains(printable::is_hidden)),
+        Err(error) => return assert!(!error.to_string().contains(printable::is_always_escaped)),
     };
     let catalogue = Some(CatalogueFile { path: "fuzzed.csv".into(), listing: Some(listing.into()) });
     let keys = Keyspace::default();

@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 
 use libfuzzer_sys::fuzz_target;
 use ring::signature::Ed25519KeyPair;
-use ticketcd_base::printable::is_hidden;
+use ticketcd_base::printable::is_always_escaped;
 use ticketcd_client::etcd::CertificateFault;
 use ticketcd_fuzz::split;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
@@ -35,7 +35,7 @@ fuzz_target!(|input: &[u8]| {
             let without_trust = CertificateFault::check_chain(Vec::new(), server, &chain[1..], &name, NOW);
             assert!(without_trust.is_err(), "a chain was accepted although nothing is trusted");
         }
-        Err(fault) => assert!(!fault.to_string().chars().any(is_hidden), "{fault:?}"),
+        Err(fault) => assert!(!fault.to_string().chars().any(is_always_escaped), "{fault:?}"),
     }
 });
 

@@ -146,6 +146,6 @@ async fn ask(what: u8, client: &Client) {
 fn said<T>(result: Result<T, ticketcd_shop::shop::queries::QueryError>) {
     if let Err(error) = result {
         let text = error.to_string();
-        assert!(text.len() < 4_000 && !text.chars().any(ticketcd_base::printable::is_hidden), "{text:?}");
+        assert!(text.len() < 4_000 && !text.chars().any(ticketcd_base::printable::is_always_escaped), "{text:?}");
     }
 }

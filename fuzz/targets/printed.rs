@@ -2,14 +2,14 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use ticketcd_base::printable::{CELL_CHARACTERS_MAX, cell, is_hidden, json, lines, text};
+use ticketcd_base::printable::{CELL_CHARACTERS_MAX, cell, is_always_escaped, is_hidden, json, lines, text};
 use ticketcd_base::terminal::{Screen, Table};
 
 fuzz_target!(|original: &str| {
-    assert!(!text(original).chars().any(is_hidden));
-    assert!(!lines(original).chars().any(|letter| letter != '\n' && is_hidden(letter)));
+    assert!(!text(original).chars().any(is_always_escaped));
+    assert!(!lines(original).chars().any(|letter| letter != '\n' && is_always_escaped(letter)));
     let cell = cell(original);
-    assert!(!cell.chars().any(is_hidden) && cell.chars().count() <= CELL_CHARACTERS_MAX);
+    assert!(!cell.chars().any(is_always_escaped) && cell.chars().count() <= CELL_CHARACTERS_MAX);
     let written = format!("{original:?}");
     let safe = json(&written);
     assert!(!safe.chars().any(|letter| !matches!(letter, '\n' | '\r' | '\t') && is_hidden(letter)));
@@ -18,7 +18,7 @@ fuzz_target!(|original: &str| {
     table.row(["x".to_owned(), original.to_owned()]);
     for screen in [Screen::none(), Screen::plain(20), Screen::plain(80)] {
         let shown = table.render(screen);
-        assert!(!shown.chars().any(|letter| letter != '\n' && is_hidden(letter)), "{shown:?}");
+        assert!(!shown.chars().any(|letter| letter != '\n' && is_always_escaped(letter)), "{shown:?}");
         let message = screen.message(original);
         assert!(message.len() >= original.trim().len().min(1) || original.trim().is_empty());
     }

@@ -2,7 +2,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use ticketcd_base::printable::is_hidden;
+use ticketcd_base::printable::is_always_escaped;
 
 fuzz_target!(|text: &str| {
     match ticketcd::scenario::parse("fuzz.toml", text) {
@@ -16,7 +16,7 @@ fuzz_target!(|text: &str| {
             let text = error.to_string();
             assert!(!text.is_empty());
             let shown = error.render(true);
-            assert!(!shown.chars().any(|letter| letter != '\n' && letter != '\u{1b}' && is_hidden(letter)), "{shown:?}");
+            assert!(!shown.chars().any(|letter| letter != '\n' && letter != '\u{1b}' && is_always_escaped(letter)), "{shown:?}");
         }
     }
 });

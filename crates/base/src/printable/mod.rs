@@ -27,14 +27,27 @@ pub const fn is_hidden(letter: char) -> bool {
         | '\u{1bca0}'..='\u{1bca3}' | '\u{1d173}'..='\u{1d17a}' | '\u{e0000}'..='\u{e0fff}')
 }
 
+/// Whether a character is escaped wherever it stands. The zero-width joiner and non-joiner are not, because emoji and the spelling of
+/// Persian and Indic words need them.
+pub const fn is_always_escaped(letter: char) -> bool {
+    is_hidden(letter) && !matches!(letter, '\u{200c}' | '\u{200d}')
+}
+
+/// Whether the character at this position must not be shown as it is. Among ASCII letters, a joiner can only disguise a word.
+fn is_unsafe_at(text: &str, position: usize, letter: char) -> bool {
+    let may_join = |neighbour: char| !neighbour.is_ascii() && !neighbour.is_whitespace() && !is_hidden(neighbour);
+    let joins = || text[..position].ends_with(may_join) || text[position + letter.len_utf8()..].starts_with(may_join);
+    is_hidden(letter) && (is_always_escaped(letter) || !joins())
+}
+
 /// One value in one line.
 pub fn text(text: &str) -> Cow<'_, str> {
-    escaped(text, is_hidden, escape)
+    escaped(text, |position, letter| is_unsafe_at(text, position, letter), escape)
 }
 
 /// Several lines, such as an error that quotes a file: line breaks stay.
 pub fn lines(text: &str) -> Cow<'_, str> {
-    escaped(text, |letter| letter != '\n' && is_hidden(letter), escape)
+    escaped(text, |position, letter| letter != '\n' && is_unsafe_at(text, position, letter), escape)
 }
 
 /// A table's cell: one line of limited length.
@@ -79,7 +92,7 @@ pub fn json(text: &str) -> Cow<'_, str> {
             let _ = write!(safe, "\\u{unit:04x}");
         }
     };
-    escaped(text, |letter| !is_layout(letter) && is_hidden(letter), escape)
+    escaped(text, |_, letter| !is_layout(letter) && is_hidden(letter), escape)
 }
 
 fn escape(letter: char, shown: &mut String) {
@@ -89,13 +102,13 @@ fn escape(letter: char, shown: &mut String) {
     }
 }
 
-fn escaped(text: &str, is_escaped: impl Fn(char) -> bool, escape: fn(char, &mut String)) -> Cow<'_, str> {
-    if !text.chars().any(&is_escaped) {
+fn escaped(text: &str, is_escaped: impl Fn(usize, char) -> bool, escape: fn(char, &mut String)) -> Cow<'_, str> {
+    if !text.char_indices().any(|(position, letter)| is_escaped(position, letter)) {
         return Cow::Borrowed(text);
     }
     let mut shown = String::with_capacity(text.len());
-    for letter in text.chars() {
-        match is_escaped(letter) {
+    for (position, letter) in text.char_indices() {
+        match is_escaped(position, letter) {
             true => escape(letter, &mut shown),
             false => shown.push(letter),
         }
@@ -125,6 +138,16 @@ mod tests {
     }
 
     #[test]
+    fn a_joiner_stays_only_where_it_can_be_part_of_the_spelling() {
+        for name in ["می\u{200c}خواهم", "CD\u{200c}ها", "👩\u{200d}🎤", "🏳\u{fe0f}\u{200d}🌈", "അവന്\u{200d}"] {
+            assert_eq!([text(name), lines(name), cell(name).into()], [name; 3]);
+        }
+        for disguised in ["pass\u{200d}word", "a\u{200c}\u{200d}\u{200c}b", "\u{200d}", "é\u{202e}é"] {
+            assert!(!text(disguised).contains(is_hidden), "{disguised:?}");
+        }
+    }
+
+    #[test]
     fn a_long_cell_is_cut() {
         let cell = cell(&"x".repeat(1 << 20));
         assert_eq!((cell.chars().count(), cell.chars().last()), (CELL_CHARACTERS_MAX, Some('…')));
@@ -136,9 +159,9 @@ mod tests {
         #[test]
         fn nothing_hidden_is_left_and_json_keeps_its_meaning(original in any::<String>(), attack in prop::sample::select(&ATTACKS[..])) {
             let original = format!("{original}{attack}");
-            prop_assert!(!text(&original).chars().any(is_hidden));
-            prop_assert!(!cell(&original).chars().any(is_hidden));
-            prop_assert!(!lines(&original).chars().any(|letter| letter != '\n' && is_hidden(letter)));
+            prop_assert!(!text(&original).chars().any(is_always_escaped));
+            prop_assert!(!cell(&original).chars().any(is_always_escaped));
+            prop_assert!(!lines(&original).chars().any(|letter| letter != '\n' && is_always_escaped(letter)));
             let written = serde_json::to_string(&original).unwrap();
             let safe = json(&written);
             prop_assert!(!safe.chars().any(is_hidden));

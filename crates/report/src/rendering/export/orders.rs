@@ -142,4 +142,10 @@ mod tests {
         assert_eq!(["=1+1", " @SUM(A1)", "-2", "+x", "Jay-Z"].map(text), ["'=1+1", "' @SUM(A1)", "'-2", "'+x", "Jay-Z"]);
         assert!(!text("a\r\n=1\t=2\u{1b}").contains(char::is_control));
     }
+
+    #[test]
+    fn a_name_keeps_the_joiners_of_its_spelling() {
+        let name = "شب\u{200c}ها 👩\u{200d}🎤";
+        assert_eq!(text(name), name);
+    }
 }
