@@ -26,9 +26,20 @@ const DEFRAGMENTATION: &str = "defragment";
 /// The levels of messages after which a member carries on.
 const ROUTINE_LEVELS: [&str; 4] = ["debug", "info", "warn", "error"];
 
-/// Whether a line is certain to mean nothing to the checks. A line in any format but etcd's JSON, such as a stack trace, may matter.
-pub fn is_routine(line: &str) -> bool {
+/// Whether a line is certain to report no failure. A line in any format but etcd's JSON, such as a stack trace, may report one.
+pub fn is_harmless(line: &str) -> bool {
     let level = line.strip_prefix(r#"{"level":""#).and_then(|rest| rest.split_once('"'));
-    let mut notable = CORRUPTION_WORDS.iter().chain(&STOPPING).chain(&[STARTING, BACKEND_CLOSING, DEFRAGMENTATION]);
-    level.is_some_and(|(level, _)| ROUTINE_LEVELS.contains(&level)) && line.ends_with('}') && !notable.any(|words| line.contains(words))
+    level.is_some_and(|(level, _)| ROUTINE_LEVELS.contains(&level))
+        && line.ends_with('}')
+        && !CORRUPTION_WORDS.iter().any(|words| line.contains(words))
+}
+
+/// Whether a line marks a step in a healthy member's life that the checks need to know of.
+pub fn is_milestone(line: &str) -> bool {
+    STOPPING.iter().chain(&[STARTING, BACKEND_CLOSING, DEFRAGMENTATION]).any(|words| line.contains(words))
+}
+
+/// Whether a line is certain to mean nothing to the checks.
+pub fn is_routine(line: &str) -> bool {
+    is_harmless(line) && !is_milestone(line)
 }
