@@ -97,6 +97,11 @@ impl Span {
         Self(Duration::from_secs(count))
     }
 
+    /// The TTL of a lease that lasts at least this long. etcd counts whole seconds, and a time scale can produce fractions.
+    pub fn lease_seconds(self) -> i64 {
+        self.0.as_secs_f64().ceil() as i64
+    }
+
     /// The number of whole milliseconds in it; the largest number when there are more.
     pub fn whole_milliseconds(self) -> u64 {
         u64::try_from(self.0.as_millis()).unwrap_or(u64::MAX)

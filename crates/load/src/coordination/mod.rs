@@ -11,6 +11,7 @@ use std::time::Duration;
 use rand_chacha::ChaCha8Rng;
 use ticketcd_base::settings::generator::Generator;
 use ticketcd_base::settings::streams::stream;
+use ticketcd_base::settings::units::Span;
 use ticketcd_client::etcd::RecordingClient;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
@@ -123,7 +124,7 @@ impl Participant {
         }
         self.resigned_key = None;
         self.lease = None;
-        let grant = Request::LeaseGrant { id: ANY_LEASE_ID, ttl: self.shared.lease_ttl.as_secs_f64().ceil() as i64 };
+        let grant = Request::LeaseGrant { id: ANY_LEASE_ID, ttl: Span(self.shared.lease_ttl).lease_seconds() };
         let ResponseBody::Lease { id, .. } = self.send(Purpose::Lease, grant).await? else { return None };
         self.lease = Some(id);
         // The deletion of this key shows the checks when the lease ended.

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use ticketcd_base::settings::limits;
+use ticketcd_base::settings::units::Span;
 use ticketcd_client::etcd::{CallError, RecordingClient};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::api_error::ApiError;
@@ -69,7 +70,7 @@ pub(super) struct Lease {
 
 impl Lease {
     pub(super) fn request(terms: LeaseTerms) -> Request {
-        Request::LeaseGrant { id: ANY_LEASE_ID, ttl: terms.ttl.as_secs().cast_signed() }
+        Request::LeaseGrant { id: ANY_LEASE_ID, ttl: Span(terms.ttl).lease_seconds() }
     }
 
     /// The lease in the response to a grant that was sent at `requested_at`.
@@ -381,5 +382,13 @@ mod tests {
             awaited.add(Lease { id, ttl: Duration::from_secs(if id == count - 7 { 9 } else { 2 }), requested_at: id.unsigned_abs() });
         }
         assert_eq!((awaited.leases.len(), awaited.leases.back().unwrap().id), (AWAITED_MAX, count - 7));
+    }
+
+    #[test]
+    fn a_scaled_ttl_is_rounded_up() {
+        for (milliseconds, ttl) in [(3_000, 3), (3_250, 4)] {
+            let terms = LeaseTerms { ttl: Duration::from_millis(milliseconds), is_renewed: false };
+            assert_eq!(Lease::request(terms), Request::LeaseGrant { id: ANY_LEASE_ID, ttl });
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use ticketcd_base::settings::units::Span;
 use ticketcd_client::etcd::errors::{self, Cause};
 use ticketcd_client::etcd::{CallError, RecordingClient};
 use ticketcd_history::annotation::{OrderOutcome, Purpose, RejectionCause};
@@ -24,10 +25,10 @@ pub(super) struct Lease {
 }
 
 impl Lease {
-    /// Requests a lease with a time to live in whole seconds.
+    /// Requests a lease with at least this time to live.
     pub(super) async fn grant(caller: &mut RecordingClient, ttl: Duration) -> Result<Self, OrderOutcome> {
         let renewed = Instant::now();
-        let request = Request::LeaseGrant { id: 0, ttl: ttl.as_secs() as i64 };
+        let request = Request::LeaseGrant { id: 0, ttl: Span(ttl).lease_seconds() };
         match CallError::response(caller.call(Purpose::Purchase, &[], request).await).map(|response| response.body) {
             Ok(ResponseBody::Lease { id, ttl: ttl @ 0.. }) => Ok(Self { id, ttl: Duration::from_secs(ttl as u64), renewed }),
             Ok(_) => Err(rejected(RejectionCause::NoLock, "the response to a lease request has no lease")),

@@ -168,7 +168,7 @@ impl ActiveStrategy for Hold {
 
 impl Hold {
     fn new(settings: HoldSettings) -> Self {
-        Self { ttl_max: AtomicU64::new(settings.ttl.0.as_secs()), settings }
+        Self { ttl_max: AtomicU64::new(settings.ttl.lease_seconds().unsigned_abs()), settings }
     }
 
     async fn purchase(&self, checkout: &mut Checkout<'_>) -> Result<Sale, OrderOutcome> {
