@@ -65,7 +65,8 @@ async fn a_small_snapshot_is_saved_for_a_rerun_unless_it_contains_a_private_key(
         ["cluster.members=1", "cluster.election_timeout=100ms", "cluster.heartbeat_interval=10ms", "load.duration=1s", "load.warm_up=0s"];
     for name in ["small", "secret"] {
         let run = ticketcd(&["run", "kv", "--clients", "2", "--out", name]).set(&settings).set(&[&format!("cluster.snapshot='{name}.db'")]);
-        run.current_dir(&directory).run().expect_code(0);
+        let printed = run.current_dir(&directory).run().expect_code(0).unwrapped();
+        assert_eq!(printed.contains("the snapshot is saved with the run"), name == "small", "{printed}");
         fs::remove_file(at(&format!("{name}.db"))).unwrap();
     }
     assert!(!at("secret/inputs").exists());

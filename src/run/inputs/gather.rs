@@ -8,10 +8,11 @@ use std::path::Path;
 use itertools::Itertools as _;
 use sha2::{Digest, Sha256};
 use ticketcd_base::settings::types::Dataset;
+use ticketcd_base::terminal::announce_once;
 use ticketcd_history::blob::to_hex;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::run_info::EtcdInfo;
-use ticketcd_testbed::release;
+use ticketcd_testbed::{release, snapshot};
 
 use super::references::{self, Role};
 use super::{COPY_BYTES_MAX, EtcdInput, FileInput, Inputs, SNAPSHOT_BYTES_MAX, sha256_of};
@@ -66,8 +67,15 @@ impl Gathered {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let (sha256, copy) = match role {
             Role::Secret => (None, None),
-            Role::Snapshot => match read_small(&path, SNAPSHOT_BYTES_MAX).filter(|content| !has_key_marker(content)) {
-                Some(content) => (Some(to_hex(&Sha256::digest(&content))), Some(self.add_copy(&name, content))),
+            Role::Snapshot => match read_small(&path, SNAPSHOT_BYTES_MAX).filter(|content| is_like_a_fixture(content)) {
+                Some(content) => {
+                    let (sha256, copy) = (to_hex(&Sha256::digest(&content)), self.add_copy(&name, content));
+                    announce_once(&format!(
+                        "note: the snapshot is saved with the run as {copy}, with all its values. If they are confidential, delete \
+                         that file before you share the run"
+                    ));
+                    (Some(sha256), Some(copy))
+                }
                 None => (sha256_of(&path), None),
             },
             Role::Certificate => (sha256_of(&path), None),
@@ -135,6 +143,11 @@ fn read_small(path: &Path, bytes_max: u64) -> Option<Vec<u8>> {
     path.metadata().ok().filter(|file| file.is_file() && file.len() <= bytes_max).and_then(|_| fs::read(path).ok())
 }
 
+/// Compression hides both the size of a backup and the private keys in it, so the unpacked database decides.
+fn is_like_a_fixture(file: &[u8]) -> bool {
+    snapshot::bare_database(file, SNAPSHOT_BYTES_MAX).is_some_and(|database| !has_key_marker(&database))
+}
+
 fn is_named_like_a_secret(name: &str) -> bool {
     let name = name.to_lowercase();
     !references::has_script_extension(&name) && SECRET_NAMES.iter().any(|part| name.contains(part))
@@ -153,4 +166,39 @@ fn has_private_key(content: &[u8]) -> bool {
 
 fn has_key_marker(content: &[u8]) -> bool {
     String::from_utf8_lossy(content).contains("PRIVATE KEY-----")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read as _;
+
+    use super::*;
+
+    fn is_saved(content: &[u8]) -> bool {
+        let (file, mut gathered) = (tempfile::NamedTempFile::new().unwrap(), Gathered::default());
+        fs::write(&file, content).unwrap();
+        gathered.add_file(Role::Snapshot, file.path().display().to_string());
+        !gathered.copies.is_empty()
+    }
+
+    fn gzip(content: &[u8]) -> Vec<u8> {
+        let mut packed = Vec::new();
+        flate2::read::GzEncoder::new(content, flate2::Compression::fast()).read_to_end(&mut packed).unwrap();
+        packed
+    }
+
+    #[test]
+    fn compression_hides_neither_the_size_of_a_snapshot_nor_a_private_key() {
+        // A database is recognised by the magic number behind its first page header.
+        let header = [&[0; 16][..], &0xed0c_daed_u32.to_le_bytes()].concat();
+        for (more, expected) in [(Vec::new(), true), (vec![0; 1 << 20], false), (b"-----BEGIN PRIVATE KEY-----".to_vec(), false)] {
+            let database = [header.clone(), more].concat();
+            assert!(!is_saved(&gzip(&gzip(&database))));
+            for file in [gzip(&database), zstd::encode_all(&database[..], 1).unwrap(), database] {
+                assert_eq!(is_saved(&file), expected);
+            }
+        }
+        let tar = [&[0; 257][..], b"ustar", &[0; 250], &header].concat();
+        assert!(!is_saved(&tar) && !is_saved(&gzip(&tar)));
+    }
 }

@@ -32,8 +32,8 @@ const MANIFEST: &str = "inputs.json";
 /// The largest file that is saved with a run. A matrix has a copy in each of its runs.
 const COPY_BYTES_MAX: u64 = 16 << 20;
 
-/// The largest snapshot that is saved with a run. A snapshot contains the user's data, and run directories get shared, so the limit is
-/// meant to admit a test fixture and to exclude a production backup.
+/// The largest snapshot that is saved with a run, when unpacked. A snapshot contains the user's data, and run directories get shared, so
+/// the limit is meant to admit a test fixture and to exclude a production backup.
 const SNAPSHOT_BYTES_MAX: u64 = 1 << 20;
 
 /// The content of `inputs.json`.

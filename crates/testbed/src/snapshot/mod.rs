@@ -29,6 +29,7 @@ use ticketcd_history::run_info::Restored;
 pub use blockers::Blocker;
 pub(crate) use database::has_valid_hash;
 pub use error::{Problem, SnapshotError};
+pub use files::bare_database;
 pub(crate) use revisions::Revisions;
 
 use ticketcd_base::platform;
