@@ -12,6 +12,8 @@ use itertools::Itertools as _;
 use saphyr_parser::{Event, Parser, ScanError};
 use ticketcd_base::settings::nearest;
 use ticketcd_history::io_reason;
+use ticketcd_testbed::release::Version;
+use ticketcd_testbed::release::flags::translate;
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
 const ALIAS_BYTES_MAX: usize = 256;
@@ -199,7 +201,25 @@ impl EtcdConfig {
             nearest(key, names).map_or_else(|| key.clone(), |name| format!("{key} (did you mean {name}?)"))
         };
         let ignored = self.ignored.iter().map(with_hint).join(", ");
-        [used].into_iter().chain((!ignored.is_empty()).then(|| format!("ignored, because only tuning settings are taken: {ignored}")))
+        let ignored = (!ignored.is_empty()).then(|| format!("ignored, because only tuning settings are taken: {ignored}"));
+        // etcd 3.6 reads both the old and the new names.
+        let renamed = [
+            self.note_on_renamed(&Version::new(3, 5, 0), "3.5 and earlier"),
+            self.note_on_renamed(&Version::new(3, 7, 0), "3.7 and later"),
+        ];
+        [Some(used), ignored].into_iter().chain(renamed).flatten()
+    }
+
+    /// etcd skips the keys that it does not know without a warning (`configFromFile`), whereas we translate them. The note does not depend
+    /// on the release under test, because the file may belong to a member that runs another one.
+    fn note_on_renamed(&self, release: &Version, releases: &str) -> Option<String> {
+        let is_renamed = |(name, value): &(&String, &String)| {
+            let flag = format!("--{name}=");
+            translate(&[format!("{flag}{value}")], release).iter().any(|translated| !translated.starts_with(&flag))
+        };
+        let names = self.tuning.iter().filter(is_renamed).map(|(name, _)| name).join(", ");
+        (!names.is_empty())
+            .then(|| format!("etcd {releases} would ignore these keys of the file, but ticketcd translates and applies them: {names}"))
     }
 }
 
@@ -274,6 +294,21 @@ mod tests {
         ] {
             let found = EtcdConfig::parse(text).unwrap_err().to_string();
             assert!(found.contains(error), "{text}: {found}");
+        }
+    }
+
+    #[test]
+    fn keys_that_a_release_would_ignore_are_pointed_out() {
+        let notes = |text: &str| EtcdConfig::parse(&format!("max-wals: 3\n{text}")).unwrap().notes().skip(1).collect_vec();
+        assert!(notes("").is_empty());
+        for (key, value, release) in [
+            ("experimental-compaction-batch-limit", "5", "etcd 3.7"),
+            ("experimental-initial-corrupt-check", "true", "etcd 3.7"),
+            ("compaction-batch-limit", "5", "etcd 3.5"),
+            ("feature-gates", "InitialCorruptCheck=true", "etcd 3.5"),
+        ] {
+            let notes = notes(&format!("{key}: {value}"));
+            assert!(matches!(&notes[..], [note] if note.starts_with(release) && note.ends_with(&format!(": {key}"))), "{notes:?}");
         }
     }
 }
