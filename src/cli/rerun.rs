@@ -15,6 +15,8 @@ use super::recorded::{self, Consent};
 use super::run::run_once;
 use super::run_flags::{LiveFlags, RunFlags};
 use super::{Exit, Failure, matrix, note_wrapped, verify};
+use crate::scenario::Scenario;
+use crate::scenario::types::TimeScale;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -27,6 +29,9 @@ pub(super) struct Args {
     /// etcd version, or the path of an etcd binary, to use instead of the recorded one [default: the recorded binary, or else its version]
     #[arg(long, value_name = "VERSION|PATH", value_hint = ValueHint::FilePath)]
     etcd: Option<String>,
+    /// Multiply all times by this factor, from 1 to 10, or measure this machine with "auto" [default: the recorded factor]
+    #[arg(long, value_name = "FACTOR")]
+    time_scale: Option<TimeScale>,
     #[command(flatten)]
     consent: Consent,
     /// Stop the load as soon as a violation is found
@@ -40,13 +45,24 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let directory = &args.run_dir;
     let run = RunDir::new(directory);
     let flags = RunFlags { out: args.out, fail_fast: args.fail_fast, ..RunFlags::default() };
+    let rescale = |scenario: &mut Scenario| {
+        let rescaled = args.time_scale.map_or(Ok(()), |scale| scenario.set_time_scale(scale));
+        rescaled.map_err(|error| Failure::Usage(format!("--time-scale: {error}")))
+    };
     // The repeated runs of a variant are numbered, so the variant itself has no directory.
     let (matrix, variant) = match (directory.parent(), directory.file_name().and_then(|name| name.to_str())) {
         (Some(parent), Some(variant)) if !directory.exists() => (parent, Some(variant)),
         _ => (directory.as_path(), None),
     };
     if !run.run_info().exists() && matrix.join(MATRIX).exists() {
-        let (recorded, runs) = matrix::replan(matrix, variant, args.etcd, args.consent).await?;
+        let (mut recorded, mut runs) = matrix::replan(matrix, variant, args.etcd, args.consent).await?;
+        for run in &mut runs {
+            // The series adds the note again, with the factor that it uses.
+            if let Some((verification, outdated)) = recorded.verification.as_mut().zip(run.scenario.time_scale_note()) {
+                verification.notes.retain(|note| *note != outdated);
+            }
+            rescale(&mut run.scenario)?;
+        }
         // The runs of one variant are not the whole suite, so they cannot verify a build.
         return match recorded.verification.filter(|_| variant.is_none()) {
             Some(verification) => {
@@ -73,7 +89,8 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
         )));
     }
     let seed = info.seed;
-    let scenario = recorded::scenario(directory, info, args.etcd, args.consent).await?;
+    let mut scenario = recorded::scenario(directory, info, args.etcd, args.consent).await?;
+    rescale(&mut scenario)?;
     scenario.advice().iter().for_each(|sentence| note_wrapped(&format!("note: {sentence}")));
     run_once(flags.options(scenario, seed), LiveFlags::default(), &args.judged).await
 }

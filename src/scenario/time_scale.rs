@@ -6,6 +6,7 @@
 
 use std::borrow::Cow;
 use std::fmt;
+use std::str::FromStr;
 use std::sync::LazyLock;
 use std::time::Duration;
 
@@ -20,6 +21,7 @@ use ticketcd_testbed::testbed::{Backend, Cluster};
 use toml::Value;
 
 use super::Scenario;
+use super::validate::validate;
 
 static SCHEMA: LazyLock<SchemaNode> = LazyLock::new(super::schema);
 
@@ -29,6 +31,27 @@ pub enum TimeScale {
     /// The factor is measured before the run, and the run records it in place of this.
     Auto,
     Fixed(Factor),
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum TimeScaleError {
+    #[error("it must be \"auto\" or a number from 1 to {}", Factor::MAX)]
+    Malformed,
+    #[error("\"auto\" does not apply to a run with objectives, a rate search, timeouts in etcd's flags or a remote cluster; give a number")]
+    NotMeasurable,
+    #[error("{0}")]
+    Invalid(String),
+}
+
+impl FromStr for TimeScale {
+    type Err = TimeScaleError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text {
+            "auto" => Ok(Self::Auto),
+            number => number.parse().ok().and_then(Factor::new).map(Self::Fixed).ok_or(TimeScaleError::Malformed),
+        }
+    }
 }
 
 /// A number from 1 to [`Factor::MAX`].
@@ -89,6 +112,18 @@ impl Scenario {
             && !matches!(self.load.arrivals, Arrivals::Search(_))
             && self.objectives.is_empty()
             && ["--election-timeout", "--heartbeat-interval"].iter().all(|flag| self.cluster.flag::<String>(flag).is_none())
+    }
+
+    /// Replaces the factor that a run has recorded.
+    ///
+    /// # Errors
+    /// When the factor makes a time too long, or is to be measured for a scenario that does not adapt to the machine.
+    pub fn set_time_scale(&mut self, scale: TimeScale) -> Result<(), TimeScaleError> {
+        self.time_scale = Some(scale);
+        if scale == TimeScale::Auto && !self.adapts_to_machine() {
+            return Err(TimeScaleError::NotMeasurable);
+        }
+        validate(self).map_err(|problem| TimeScaleError::Invalid(problem.message))
     }
 
     /// What its times are multiplied by, as far as that is known.
@@ -329,5 +364,14 @@ mod tests {
         }
         let error = load("api", &["time_scale=10".to_owned(), "load.duration=1d".to_owned()]).unwrap_err().to_string();
         assert!(error.contains("load.duration"), "{error}");
+    }
+
+    #[test]
+    fn a_recorded_factor_is_replaced_only_with_one_that_works() {
+        let set = |setting, scale: &str| with("api", &["time_scale=2", setting]).set_time_scale(scale.parse()?);
+        assert!(set("load.duration=1d", "3").is_ok() && set("load.duration=1d", "auto").is_ok());
+        assert!(matches!(set("load.duration=1d", "10"), Err(TimeScaleError::Invalid(_))));
+        assert!(matches!(set("load.duration=1d", "nan"), Err(TimeScaleError::Malformed)));
+        assert!(matches!(set("cluster.flags=['--election-timeout=2000']", "auto"), Err(TimeScaleError::NotMeasurable)));
     }
 }

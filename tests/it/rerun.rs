@@ -137,6 +137,7 @@ fn another_etcd_binary_is_pointed_out_and_a_recorded_path_needs_consent() {
     ci.record("kv", &["--etcd", "./patched"]).expect_code(0);
     let laptop = ci.share();
     laptop.assert_refuses(&[], "patched as etcd");
+    laptop.assert_refuses(&["--time-scale", "auto"], "patched as etcd");
 
     laptop.patched_etcd("mine");
     laptop.script("other", "exit 1");
@@ -146,7 +147,8 @@ fn another_etcd_binary_is_pointed_out_and_a_recorded_path_needs_consent() {
     assert!(!output.unwrapped().contains("differs"), "it is the same build: {output}");
 
     drop(ci);
-    laptop.rerun(&[]).expect_code(0).expect_unwrapped("the etcd binary differs from the recorded one");
+    laptop.rerun(&["--time-scale", "1.5"]).expect_code(0).expect_unwrapped("the etcd binary differs from the recorded one");
+    assert!(fs::read_to_string(laptop.at("again/members/m1.log")).unwrap().contains(r#""election-timeout":"150ms""#));
 }
 
 #[test]
