@@ -12,10 +12,15 @@ use super::{Guard, free_bytes, leases, size};
 
 /// A member catches up at most this many watches at a time, so with more of them behind, other clients' watches can starve.
 const UNSYNCED_WATCHES_MAX: u64 = 512;
-/// Responses that need less of a member's memory than this, all together, are not worth a line.
-const READ_BYTES_NOTABLE: u64 = 16 << 20;
+/// Anything that needs less of a member's memory than this is not worth a line.
+const MEMORY_BYTES_NOTABLE: u64 = 16 << 20;
 /// The leader revokes this many expired leases in a second.
 const REVOCATIONS_PER_SECOND: f64 = 1_000.0;
+/// A new leader with more leases than it can revoke in a second spreads their deadlines to this many a second (`Promote` in etcd's
+/// `lease/lessor.go`).
+const DEADLINES_PER_SECOND: f64 = 750.0;
+/// A member keeps at least this many Raft entries in memory for slow followers (`DefaultSnapshotCatchUpEntries` in etcd).
+const RAFT_ENTRIES_KEPT: u64 = 5_000;
 
 impl Guard {
     /// One line for each resource that the run uses, with its label. The load runs for `length`, at up to `rate` operations a second.
@@ -51,6 +56,7 @@ impl Guard {
         lines.extend(self.describe_leases(operations, rate > rate_max).into_iter().map(|text| ("leases", text)));
         lines.extend(self.describe_watches().map(|text| ("watches", text)));
         lines.extend(self.describe_reads().map(|text| ("reads", text)));
+        lines.extend(self.describe_writes(growth).map(|text| ("writes", text)));
         lines.extend(self.describe_blocking().map(|text| ("blocks", text)));
         lines
     }
@@ -68,6 +74,9 @@ impl Guard {
         } else if is_slowed || self.load.leases.expiring.initial > leases::RATE_MAX {
             let (rate, reason) = (leases::RATE_MAX, "so that other clients' leases expire on time");
             lines.push(format!("granted at no more than {rate}/s, {reason}; this slows the run down unless you pass --allow leases"));
+        }
+        if expiring + renewed > DEADLINES_PER_SECOND {
+            lines.push(format!("after a leader election, other clients' leases may last 1 s longer for every {DEADLINES_PER_SECOND} leases that the run has then"));
         }
         if renewed > REVOCATIONS_PER_SECOND {
             lines.push(
@@ -91,8 +100,20 @@ impl Guard {
     fn describe_reads(&self) -> Option<String> {
         let per_member = self.load.read_bytes * u64::from(self.clients).div_ceil(self.members.len() as u64);
         let (one, all) = (size(self.load.read_bytes), size(per_member));
-        (per_member >= READ_BYTES_NOTABLE).then(|| {
+        (per_member >= MEMORY_BYTES_NOTABLE).then(|| {
             format!("up to {one} in one response, so a member may need {all} of extra memory; fewer clients or smaller pages need less")
+        })
+    }
+
+    fn describe_writes(&self, growth: u64) -> Option<String> {
+        let space = self.load.space;
+        let kept = (space.request_bytes * RAFT_ENTRIES_KEPT).min(growth.saturating_add(space.bytes.initial as u64));
+        let (entries, all) = (count(RAFT_ENTRIES_KEPT), size(kept));
+        (kept >= MEMORY_BYTES_NOTABLE).then(|| {
+            format!(
+                "each member keeps the last {entries} in memory, even after the run, and may need {all} for them; \
+                 before etcd 3.6 it keeps up to --snapshot-count more"
+            )
         })
     }
 

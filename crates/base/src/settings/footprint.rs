@@ -32,6 +32,8 @@ pub struct Space {
     pub bytes: Amount,
     /// The most bytes that a single operation adds.
     pub operation_bytes_max: u64,
+    /// The size of the largest write request that is sent regularly. Members keep recent requests in memory.
+    pub request_bytes: u64,
     /// The keys that are created. Removing a key adds a tombstone to the database, so this is what the clean-up costs.
     pub keys: Amount,
     /// The usual length of a key, without the run's prefix.
@@ -39,7 +41,7 @@ pub struct Space {
 }
 
 impl Space {
-    pub const NONE: Self = Self { bytes: Amount::NONE, operation_bytes_max: 0, keys: Amount::NONE, key_bytes: 0 };
+    pub const NONE: Self = Self { bytes: Amount::NONE, operation_bytes_max: 0, request_bytes: 0, keys: Amount::NONE, key_bytes: 0 };
 }
 
 /// The use of the leader's queue of expiring leases. Leases that an operation revokes before it ends don't count.

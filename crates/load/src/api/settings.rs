@@ -140,6 +140,7 @@ impl WorkloadSettings for ApiSettings {
                 bytes: Amount::growing(f64::from(self.keys) * write_bytes, writes * write_bytes),
                 // One put operation every few seconds writes all the large values.
                 operation_bytes_max: operation_bytes_max(large_bytes, self.large_value_size.into()),
+                request_bytes: 2 * write_bytes as u64,
                 keys: Amount::growing(self.keys.into(), fraction(self.lease))
                     .adding_at_most(f64::from(plan.clients) * LEASED_KEYS_PER_CLIENT),
                 key_bytes: KEY_BYTES,

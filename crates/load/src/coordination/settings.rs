@@ -72,6 +72,7 @@ impl WorkloadSettings for CoordinationSettings {
                 bytes: Amount::growing(0.0, operation_bytes_max as f64),
                 operation_bytes_max,
                 // Each client has a session key and a place in one queue, and each lock protects one key.
+                request_bytes: operation_bytes_max,
                 keys: Amount::growing(0.0, 2.0).adding_at_most((2 * plan.clients + self.names).into()),
                 key_bytes: KEY_BYTES,
             },

@@ -133,6 +133,7 @@ impl WorkloadSettings for KubernetesSettings {
             space: Space {
                 bytes: Amount::growing(f64::from(self.objects) * object_bytes as f64, writes * object_bytes as f64),
                 operation_bytes_max: operation_bytes_max(object_bytes, object_bytes),
+                request_bytes: object_bytes,
                 keys: Amount::growing(self.objects.into(), fraction(self.create + self.event)),
                 key_bytes: KEY_BYTES,
             },

@@ -390,6 +390,7 @@ impl WorkloadSettings for KvSettings {
             space: Space {
                 bytes: Amount::growing(initial_keys * write_bytes as f64, writes * write_bytes as f64),
                 operation_bytes_max: operation_bytes_max(u64::from(writes_max) * write_bytes, write_bytes),
+                request_bytes: u64::from(writes_max.max(1)) * write_bytes,
                 keys: Amount::growing(initial_keys, writes).adding_at_most(new_keys_max),
                 key_bytes,
             },

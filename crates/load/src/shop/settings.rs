@@ -124,6 +124,7 @@ impl WorkloadSettings for ShopSettings<'_> {
             space: Space {
                 bytes: Amount::growing(bytes as f64, orders * PURCHASE_BYTES as f64).adding_at_most((tickets * PURCHASE_BYTES) as f64),
                 operation_bytes_max: operation_bytes_max(PURCHASE_BYTES * u64::from(self.types_max), largest_value),
+                request_bytes: PURCHASE_BYTES,
                 keys: Amount::growing(dataset.entries.len() as f64, orders).adding_at_most(purchase_keys as f64),
                 key_bytes: KEY_BYTES,
             },
@@ -147,6 +148,7 @@ impl WorkloadSettings for ShopSettings<'_> {
         Space {
             bytes: Amount::growing(keys * ENTRY_BYTES, orders * purchase_bytes).adding_at_most(tickets * purchase_bytes),
             operation_bytes_max: PURCHASE_BYTES,
+            request_bytes: PURCHASE_BYTES,
             keys: Amount::growing(keys, orders).adding_at_most(tickets.min(users * events)),
             key_bytes: KEY_BYTES,
         }
