@@ -5,7 +5,9 @@ use std::time::Duration;
 use ticketcd::scenario::types;
 use ticketcd_client::record::Sink;
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::{Put, Range, Request, ResponseBody};
+use ticketcd_history::driver::DriverIndex;
+use ticketcd_history::event::Event;
+use ticketcd_history::request::{Put, Range, Request, Response, ResponseBody, Txn, TxnOp};
 use ticketcd_model::Keyspace;
 use ticketcd_shop::dataset::{Dataset, DatasetError, LoadOptions, RETRY_TIMEOUT, Target, clean, load, verify};
 use tokio_util::sync::CancellationToken;
@@ -204,4 +206,29 @@ async fn a_dataset_that_is_removed_while_it_is_written_is_not_reported_as_writte
         Ok(_) => assert!(verify(&dataset, &target, |_| ()).await.is_err()),
         Err(error) => panic!("{error}"),
     }
+}
+
+#[tokio::test]
+async fn a_clean_up_makes_etcd_count_each_key_only_a_few_times() {
+    const KEYS: usize = 60_000;
+    let member = Member::start(&["--max-txn-ops=2000"]).await;
+    let (sink, mut events) = Sink::of_driver(DriverIndex { position: 0 }, Sink::discarding().clock());
+    let target = Target { sink, ..target(&member).await };
+    for batch in 0..KEYS / 2_000 {
+        let put = |number| TxnOp::Put(Put { key: format!("p/{batch:02}/{number}").into(), ..Put::default() });
+        let txn = Request::Txn(Txn { success: (0..2_000).map(put).collect(), ..Txn::default() });
+        assert!(matches!(target.clients[0].call(&txn, TIMEOUT).await, CallOutcome::Ok(_)));
+    }
+    assert_eq!(clean(&Keyspace::new("p/"), &target, |_| ()).await, Ok(KEYS));
+    assert!(everything(&target).await.is_empty());
+    let mut counted = 0;
+    while let Ok(event) = events.try_recv() {
+        if let Event::Return(returned) = event
+            && let CallOutcome::Ok(Response { body: ResponseBody::Range(page), .. }) = &returned.outcome
+        {
+            counted += page.count as usize;
+        }
+    }
+    // Asking for all remaining keys with every page would make it 30 times.
+    assert!((KEYS..15 * KEYS).contains(&counted), "{counted}");
 }

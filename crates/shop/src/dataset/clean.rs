@@ -1,19 +1,19 @@
 //! Removing the keys under a prefix and the leases that ticketcd granted for them, and nothing else.
 
 use std::fmt;
+use std::ops::RangeInclusive;
 
 use ticketcd_client::etcd::InvalidResponse;
-use ticketcd_client::etcd::audit::successor;
+use ticketcd_client::etcd::audit::{Cursor, successor};
 use ticketcd_client::etcd::quota::{Room, tombstone_bytes};
 use ticketcd_history::quantity::keys_and_leases;
 use ticketcd_history::request::{Delete, KeyValue, Range, Request, Response, ResponseBody, Txn, TxnOp};
+use ticketcd_history::{Blob, Revision};
 use ticketcd_model::Keyspace;
 
 use super::revoke::Revoker;
 use super::{DatasetError, Progress, READ, Seeder, Target};
 
-/// Keys in a page: one deletion each, so that no single request holds the cluster up.
-const PAGE_KEYS: i64 = 1000;
 const REMOVE: &str = "remove a page of keys";
 
 /// Removes every key that begins with the prefix, and the leases of the prefix. Returns how many keys there were.
@@ -79,54 +79,74 @@ impl<'a> CleanUp<'a> {
         outcome
     }
 
+    /// Goes through the prefix until it is empty. A further pass finds the keys that were skipped, or were written behind the cursor.
     async fn walk(&mut self, seeder: &mut Seeder, removes_keys: bool, progress: &mut impl FnMut(Progress)) -> Result<(), DatasetError> {
-        let mut page = Range { limit: PAGE_KEYS, keys_only: true, ..self.keys.everything() };
-        let mut revoker = None;
-        // The last key that was deleted, and the revision of that: until then, whatever is there was written later.
-        let mut deleted_to = None;
+        let everything = Range { keys_only: true, ..self.keys.everything() };
+        let (mut revoker, mut total) = (None, 0);
         loop {
-            let (read_at, found) = seeder.range(page.clone()).await?;
-            if let Some((key, revision)) = &deleted_to
-                && found.kvs.iter().any(|kv| kv.key <= *key && kv.mod_revision <= *revision)
-            {
-                return Err(DatasetError::Malformed { what: REMOVE, invalid: InvalidResponse::NotDeleted });
-            }
-            let total = self.removed.keys.saturating_add(count(READ, found.count)?);
-            let revoker = match &mut revoker {
-                Some(revoker) => revoker,
-                None => revoker.insert(Revoker::new(self.keys, self.target).await),
-            };
-            // Leases go first, because a key may be the only trace of its lease.
-            let leases = revoker.leases_of(seeder, &found.kvs).await?;
-            if !leases.is_empty() {
+            let mut cursor = Cursor::of_small(everything.clone());
+            // The first keys that this pass deleted, and the revision at which they were read.
+            let mut first_deleted: Option<(RangeInclusive<Blob>, Revision)> = None;
+            while let Some(page) = cursor.request() {
+                let is_whole_prefix = page.key == everything.key;
+                let (read_at, found) = seeder.range(page).await?;
+                if let Some((keys, revision)) = &first_deleted
+                    && found.kvs.iter().any(|kv| keys.contains(&kv.key) && kv.mod_revision <= *revision)
+                {
+                    return Err(DatasetError::Malformed { what: REMOVE, invalid: InvalidResponse::NotDeleted });
+                }
+                total = self.removed.keys.saturating_add(count(READ, found.count)?).max(total);
+                let revoker = match &mut revoker {
+                    Some(revoker) => revoker,
+                    None => revoker.insert(Revoker::new(self.keys, self.target).await),
+                };
+                // Leases go first, because a key may be the only trace of its lease.
+                let leases = revoker.leases_of(seeder, &found.kvs).await?;
                 revoker.revoke(&leases, &mut self.room, &mut self.removed, |done| progress(Progress { done, total })).await?;
-            }
-            let Some(last) = found.kvs.last().filter(|_| !self.target.stop.is_cancelled()) else {
-                let is_done = found.kvs.is_empty() && !self.target.stop.is_cancelled();
-                return if is_done { Ok(()) } else { Err(DatasetError::Interrupted { done: self.removed.keys, total }) };
-            };
-            if !leases.is_empty() {
-                // Keys of this page may be gone now.
-                continue;
+                if self.target.stop.is_cancelled() {
+                    return Err(DatasetError::Interrupted { done: self.removed.keys, total });
+                }
+                if (is_whole_prefix && found.kvs.is_empty()) || !(removes_keys || revoker.needs_keys()) {
+                    return Ok(());
+                }
+                // After a revocation, some keys of this page may be gone. The next pass finds the others.
+                if removes_keys
+                    && leases.is_empty()
+                    && let Some((first, last)) = found.kvs.first().zip(found.kvs.last())
+                {
+                    self.delete(seeder, &found.kvs).await?;
+                    progress(Progress { done: self.removed.keys, total });
+                    if first_deleted.is_none() {
+                        // Read this page again, because a store that only pretends to delete would keep us here for ever.
+                        first_deleted = Some((first.key.clone()..=last.key.clone(), read_at));
+                        continue;
+                    }
+                }
+                cursor.advance(&found);
             }
             if !removes_keys {
-                page.key = successor(&last.key);
-                if found.more && revoker.needs_keys() { continue } else { return Ok(()) }
+                return Ok(());
             }
-            let costs: Vec<u64> = found.kvs.iter().map(|kv| tombstone_bytes(kv.key.len())).collect();
-            let fitting = &found.kvs[..self.room.take(&costs).await?];
+        }
+    }
+
+    /// Deletes one page of keys, so that no single request holds the cluster up.
+    async fn delete(&mut self, seeder: &mut Seeder, mut page: &[KeyValue]) -> Result<(), DatasetError> {
+        while !page.is_empty() {
+            let costs: Vec<u64> = page.iter().map(|kv| tombstone_bytes(kv.key.len())).collect();
+            let (fitting, rest) = page.split_at(self.room.take(&costs).await?);
             let (first, last) = (&fitting[0], &fitting[fitting.len() - 1]);
             let delete = Delete { key: first.key.clone(), range_end: successor(&last.key), ..Delete::default() };
-            let (deleted, revision) = match seeder.request(REMOVE, &Request::Delete(delete)).await {
-                Ok(Response { body: ResponseBody::Delete { deleted, .. }, revision, .. }) => (count(REMOVE, deleted)?, revision),
+            let deleted = match seeder.request(REMOVE, &Request::Delete(delete)).await {
+                Ok(Response { body: ResponseBody::Delete { deleted, .. }, .. }) => count(REMOVE, deleted)?,
                 Ok(_) => return Err(DatasetError::Malformed { what: REMOVE, invalid: InvalidResponse::Kind }),
-                Err(DatasetError::Unsupported { .. }) => (delete_each(seeder, fitting).await?, read_at),
+                Err(DatasetError::Unsupported { .. }) => delete_each(seeder, fitting).await?,
                 Err(error) => return Err(error),
             };
             self.removed.keys = self.removed.keys.saturating_add(deleted);
-            deleted_to = Some((last.key.clone(), revision));
-            progress(Progress { done: self.removed.keys, total });
+            page = rest;
         }
+        Ok(())
     }
 }
 
@@ -135,7 +155,7 @@ fn count(what: &'static str, keys: i64) -> Result<usize, DatasetError> {
 }
 
 /// Deletes keys as a Kubernetes API server does, for a store without `DeleteRange`. Returns how many it deleted: a key that was written
-/// meanwhile stays for the next page.
+/// meanwhile stays for the next pass.
 async fn delete_each(seeder: &mut Seeder, found: &[KeyValue]) -> Result<usize, DatasetError> {
     let mut deleted = 0;
     for KeyValue { key, mod_revision, .. } in found {

@@ -1,14 +1,12 @@
 //! Reading a dataset back and comparing it, key by key, at one revision.
 
-use ticketcd_client::etcd::audit::successor;
+use ticketcd_client::etcd::audit::Cursor;
 use ticketcd_client::etcd::fit;
 use ticketcd_history::Revision;
 use ticketcd_history::request::{KeyValue, Range};
 use ticketcd_model::{Keyspace, ShopKey};
 
 use super::{Dataset, DatasetError, Entry, Progress, READ, Seeder, Target};
-
-const PAGE_KEYS: i64 = 1000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Verified {
@@ -28,26 +26,22 @@ pub async fn verify(dataset: &Dataset, target: &Target, mut progress: impl FnMut
     let comparing = async {
         let total = dataset.entries.len();
         let mut comparison = Comparison::new(&dataset.keys, &dataset.entries);
-        let mut page = Range { limit: PAGE_KEYS, ..dataset.keys.everything() };
+        let (mut cursor, mut revision) = (Cursor::of_small(dataset.keys.everything()), 0);
         let mut pages = fit::Pages::default();
-        loop {
+        while let Some(page) = cursor.request() {
             if target.stop.is_cancelled() {
                 return Err(DatasetError::Interrupted { done: comparison.done, total });
             }
-            let (revision, found) = seeder.range(page.clone()).await?;
+            let (read_at, found) = seeder.range(Range { revision, ..page }).await?;
             pages.take(&found).map_err(|invalid| DatasetError::Malformed { what: READ, invalid })?;
-            if page.revision == 0 {
+            if revision == 0 {
                 // The first page sets the revision of all others.
-                page.revision = revision;
+                revision = read_at;
             }
             found.kvs.iter().for_each(|kv| comparison.take(kv));
             progress(Progress { done: comparison.done, total });
-            match found.kvs.last() {
-                Some(last) if found.more => page.key = successor(&last.key),
-                _ => break,
-            }
+            cursor.advance(&found);
         }
-        let revision = page.revision;
         comparison.finish().map(|()| Verified { keys: total, revision })
     };
     let verified = comparing.await;

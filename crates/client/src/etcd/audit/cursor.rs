@@ -20,7 +20,8 @@ const EXPECTED_PAGE_BYTES: usize = 2 << 20;
 /// The size of a page if all its values are as large as the largest known one.
 const PAGE_BYTES_MAX: usize = 16 << 20;
 
-pub(super) struct Cursor {
+/// The position in a range that is read page by page.
+pub struct Cursor {
     /// What is still to be read; `None` after the last page.
     rest: Option<Range>,
     /// The prefixes that the range is narrowed to, longest last.
@@ -44,21 +45,21 @@ impl Cursor {
         Self { rest: Some(Range { limit: FIRST_PAGE_KEYS.min(limit_max), ..range }), prefixes: Vec::new(), limit_max }
     }
 
-    /// For a range that is known to fit in a response, so that the first page can be a full one.
-    pub(super) fn of_small(range: Range) -> Self {
+    /// For a range with small values or none, so that the first page can be a full one.
+    pub fn of_small(range: Range) -> Self {
         let limit = PAGE_KEYS as i64;
         Self { rest: Some(Range { limit, ..range }), prefixes: Vec::new(), limit_max: limit }
     }
 
     /// The request for the next page; `None` after the last.
-    pub(super) fn request(&self) -> Option<Range> {
+    pub fn request(&self) -> Option<Range> {
         let rest = self.rest.as_ref()?;
         let range_end = self.prefixes.last().map_or(&rest.range_end, |prefix| &prefix.end).clone();
         Some(Range { range_end, ..rest.clone() })
     }
 
     /// Moves past the response to [`Self::request`].
-    pub(super) fn advance(&mut self, page: &RangeResponse) {
+    pub fn advance(&mut self, page: &RangeResponse) {
         let Some(rest) = &mut self.rest else { return };
         if let Some(last) = page.kvs.last() {
             let largest = page.kvs.iter().map(bytes_of).max().unwrap_or(0);
@@ -67,7 +68,7 @@ impl Cursor {
             if page.more && page.count > COUNTED_KEYS_MAX {
                 // If the last prefix excluded nothing, the keys may have a long start in common.
                 let outer = self.prefixes.last();
-                let step = outer.filter(|outer| outer.left_before == page.count).map_or(1, |outer| 2 * outer.step);
+                let step = outer.filter(|outer| outer.left_before == page.count).map_or(1, |outer| outer.step.min(last.key.len()) * 2);
                 let length = (outer.map_or(0, |outer| outer.length) + step).min(last.key.len());
                 let end = earlier_end(prefix_end(&last.key.as_bytes()[..length]), &rest.range_end);
                 self.prefixes.push(Prefix { length, step, end, left_before: page.count - page.kvs.len() as i64 });
