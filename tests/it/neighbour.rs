@@ -347,3 +347,28 @@ async fn no_defragmentation_starts_while_a_member_may_be_blocked() {
     assert_eq!(defragment(0).await, Ok(()));
     assert_eq!(defragment(1).await, Err(DefragmentationSkipped::Unfinished(MemberIndex(0))));
 }
+
+/// This cluster has no neighbour during the run, because each lease that expires would force a commit.
+#[tokio::test]
+async fn the_brake_waits_for_a_member_that_rarely_commits() {
+    let member = Member::start(&[&format!("--quota-backend-bytes={QUOTA}"), "--backend-batch-interval=2s"]).await;
+    let run = ticketcd(&["run", "kv", "--endpoints", &member.endpoint().to_string(), "--clients", "16", "--duration", "4s"]);
+    let run = run.set(&["load.workload.kv={put=1,range=0,txn=0,val_size=100000,key_space_size=10}", "load.warm_up='0s'"]);
+    let output = run.current_dir(member.directory()).env("TICKETCD_CACHE", member.directory().join("cache")).run_within(PATIENCE).await;
+    let mut client = ticketcd_client::etcd::client::open(&member.endpoint(), &Security::default()).await.unwrap();
+    // This forces a commit.
+    client.hash().await.unwrap();
+    assert!((QUOTA / 8..QUOTA).contains(&client.status().await.unwrap().db_size()), "{output}");
+    client.put("/app/last", "1", None).await.expect("another client can still write");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_plan_warns_of_large_writes_and_of_many_leases() {
+    let cluster = Neighbourhood::start().await;
+    let large = "load.workload.kv={put=1,range=9,val_size=100000,key_space_size=10}";
+    for (load, expected) in [(large, [true, false]), (LONG_LEASES, [false, true])] {
+        let output = cluster.run(&[load, "load.duration='1h'"]).arg("--dry-run").run_async().await;
+        let plan = output.expect_code(0).unwrapped();
+        assert_eq!(["may need 478 MiB", "1 s longer for every 750 leases"].map(|part| plan.contains(part)), expected, "{output}");
+    }
+}

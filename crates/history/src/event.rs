@@ -217,15 +217,25 @@ pub struct MemberStatus {
     /// Its versions. Records of earlier builds of the tool lack them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub versions: Option<Box<MemberVersions>>,
-    /// The term in which `leader_id` leads, read together with it from the member's Raft state. None where the member does not
+    /// The term in which `leader_id` leads, read together with it from the member's Raft state. 0 where the member does not
     /// publish that state, and in records of earlier builds of the tool.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub leader_term: Option<u64>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub leader_term: u64,
+    /// The part of its database file that is not free, in bytes; 0 in records of earlier builds of the tool.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub database_in_use_bytes: i64,
 }
 
-recorded!(MemberStatus { member_id, leader_id, raft_term, applied_index, revision, database_bytes, errors; versions, leader_term });
+recorded!(MemberStatus {
+    member_id, leader_id, raft_term, applied_index, revision, database_bytes, errors; versions, leader_term, database_in_use_bytes
+});
 
 impl MemberStatus {
+    /// The term of its leader, or else that of the last entry that it applied.
+    pub fn term(&self) -> u64 {
+        if self.leader_term == 0 { self.raft_term } else { self.leader_term }
+    }
+
     /// Whether it is of a store without Raft: every member of etcd has an id, also while it has no leader.
     pub fn lacks_raft(&self) -> bool {
         (self.member_id, self.leader_id, self.raft_term) == (0, 0, 0)

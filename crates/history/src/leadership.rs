@@ -50,8 +50,8 @@ impl LeaderTracker {
         self.reports[member.index()] = status.map(|status| Report {
             member_id: status.member_id,
             leader_id: status.leader_id,
-            term: status.leader_term.unwrap_or(status.raft_term),
-            is_term_certain: status.leader_term.is_some(),
+            term: status.term(),
+            is_term_certain: status.leader_term != 0,
             lacks_raft: status.lacks_raft(),
         });
         self.leaders.extend(self.current().map(|leader| (leader.term, leader.member)));
@@ -92,7 +92,13 @@ mod tests {
     fn report(tracker: &mut LeaderTracker, leader: u64, applied_term: u64, leader_term: Option<u64>) -> Option<(String, u64)> {
         for index in 0..3 {
             let member_id = u64::from(index) + 1;
-            let status = MemberStatus { member_id, leader_id: leader, raft_term: applied_term, leader_term, ..MemberStatus::default() };
+            let status = MemberStatus {
+                member_id,
+                leader_id: leader,
+                raft_term: applied_term,
+                leader_term: leader_term.unwrap_or(0),
+                ..MemberStatus::default()
+            };
             tracker.observe(MemberIndex(index), Some(&status));
         }
         tracker.current().map(|leadership| (leadership.member.name(), leadership.term))

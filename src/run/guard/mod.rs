@@ -5,6 +5,7 @@
 //! rejects a run that does not fit, sets the pace of the load (`space`, `leases`), and accounts for what remains (`clean_up`).
 
 mod clean_up;
+mod commit;
 mod description;
 mod leases;
 mod space;

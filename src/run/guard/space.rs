@@ -18,6 +18,7 @@ use ticketcd_history::{MemberIndex, Nanos, nanos};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use super::commit::Commit;
 use super::{Guard, size};
 
 /// An operation is assumed to take up to this many times its expected bytes, because a large value can leave half of its pages empty.
@@ -33,7 +34,7 @@ struct Reading {
     quota: Quota,
     at: Nanos,
     database_bytes: u64,
-    /// The operations whose writes are certain to be included in the size.
+    /// The operations whose writes are included in the size.
     operations: u64,
     /// How much the database grew with each operation since the previous reading. Values that grow make this more than was declared.
     bytes_per_operation: f64,
@@ -45,6 +46,7 @@ pub(super) struct Brake {
     clock: Clock,
     /// By member id, because the address of a load balancer leads to several members.
     readings: BTreeMap<u64, Reading>,
+    commits: BTreeMap<u64, Commit>,
     /// How many operations had ended at recent moments, the oldest first.
     ended: VecDeque<(Nanos, u64)>,
     /// The run's keys when they were last counted, and the operations that had ended by then.
@@ -68,6 +70,7 @@ impl Brake {
             clients,
             clock,
             readings,
+            commits: BTreeMap::new(),
             ended: VecDeque::new(),
             counted_keys: space.keys.initial,
             counted_after: 0,
@@ -102,8 +105,8 @@ impl Brake {
     }
 
     fn read(&mut self, view: &View) {
-        let now = self.clock.now();
-        self.ended.push_back((now, self.guard.counts().ended));
+        let (now, ended, space) = (self.clock.now(), self.guard.counts().ended, self.guard.load.space);
+        self.ended.push_back((now, ended));
         while self.ended.get(1).is_some_and(|(at, _)| now - at > nanos(READING_AGE_MAX)) {
             self.ended.pop_front();
         }
@@ -114,8 +117,12 @@ impl Brake {
                 continue;
             }
             let included_until = at.saturating_sub(nanos(size_lag(status)));
-            let operations = self.ended.iter().rfind(|(at, _)| *at <= included_until).map_or(0, |(_, ended)| *ended);
-            let database_bytes = status.database_bytes.unsigned_abs();
+            let old_enough = self.ended.iter().rfind(|(at, _)| *at <= included_until).map_or(0, |(_, ended)| *ended);
+            let commit = self.commits.entry(status.member_id).or_insert_with(|| Commit::new(status, at, 0));
+            let operations = commit.observe(status, at, ended, &space).min(old_enough);
+            // The initial keys may be waiting for a commit too.
+            let bytes_min = if commit.operations == 0 { found.database_bytes + space.bytes.initial as u64 } else { 0 };
+            let database_bytes = status.database_bytes.unsigned_abs().max(bytes_min);
             // Before the first operation, the growth comes from the initial keys.
             let bytes_per_operation = previous.filter(|previous| previous.operations > 0).map_or(0.0, |previous| {
                 match operations.saturating_sub(previous.operations) {

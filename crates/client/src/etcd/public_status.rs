@@ -22,7 +22,7 @@ pub(super) const SIZE_AGE_MAX: Duration = Duration::from_secs(1);
 pub(super) struct PublicStatus {
     /// Whether the member has refused to show its status.
     pub(super) is_needed: AtomicBool,
-    size: Mutex<Option<(Instant, i64)>>,
+    size: Mutex<Option<(Instant, [i64; 2])>>,
 }
 
 impl PublicStatus {
@@ -34,28 +34,31 @@ impl PublicStatus {
         let key = if readable.is_empty() { "\0" } else { readable }.into();
         let range = Range { key, serializable: true, count_only: true, ..Range::default() };
         let both = async { tokio::join!(RaftState::read(client), client.range(&range, limit), self.database_bytes(client)) };
-        let (raft, response, database_bytes) = timeout(limit, both).await.ok()?;
+        let (raft, response, [database_bytes, in_use_bytes]) = timeout(limit, both).await.ok()?;
         let (raft, response) = (raft?, response.ok()?);
         Some(MemberStatus {
             member_id: response.member_id,
             leader_id: raft.leader_id,
             raft_term: raft.term,
-            leader_term: Some(raft.term),
+            leader_term: raft.term,
             applied_index: raft.applied_index,
             revision: response.revision,
             database_bytes,
+            database_in_use_bytes: in_use_bytes,
             // Alarms are in the status alone; a write reports that of a full database.
             errors: Vec::new(),
             versions: None,
         })
     }
 
-    async fn database_bytes(&self, client: &Client) -> i64 {
+    /// The size of the database, and the part of it that is in use.
+    async fn database_bytes(&self, client: &Client) -> [i64; 2] {
         if let Some((_, bytes)) = self.size.lock().filter(|(read, _)| read.elapsed() < SIZE_AGE_MAX) {
             return bytes;
         }
         let metrics = metrics::read(client.endpoint(), client.security()).await;
-        let bytes = metrics.and_then(|metrics| i64::try_from(metrics.database_bytes).ok()).unwrap_or_default();
+        let bytes = metrics.map_or([0; 2], |metrics| [metrics.database_bytes, metrics.database_in_use_bytes]);
+        let bytes = bytes.map(|bytes| i64::try_from(bytes).unwrap_or_default());
         *self.size.lock() = Some((Instant::now(), bytes));
         bytes
     }

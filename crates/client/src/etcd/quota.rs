@@ -3,8 +3,10 @@
 //! A deletion adds a tombstone to the database, and etcd does not check deletions against the quota. If they take the database over the
 //! quota, the next put by any client raises the `NOSPACE` alarm, and the cluster rejects all writes until an operator steps in.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use ticketcd_history::MemberIndex;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::MemberStatus;
 use ticketcd_history::maintenance::{MaintenanceRequest, MaintenanceResponse};
@@ -19,8 +21,12 @@ pub const NO_QUOTA: u64 = u64::MAX;
 /// etcd's own default, in bytes.
 const DEFAULT_QUOTA: u64 = 2 << 30;
 
-/// etcd commits its database every 100 ms, and a write counts towards the size only from then on.
+/// By default, etcd commits its database every 100 ms, and a write counts towards the size only from then on.
 const COMMIT_LAG: Duration = Duration::from_millis(150);
+/// The longest `--backend-batch-interval` that is provided for. After this time, a write counts as committed even if no size has changed.
+pub const COMMIT_INTERVAL_MAX: Duration = Duration::from_secs(30);
+/// Fewer bytes than this may fit into the pages that are in use already, so their commit may never show.
+const NOTICEABLE_BYTES: u64 = 64 << 10;
 /// How long [`Room`] relies on one reading of the sizes. Other clients write too.
 const READING_AGE_MAX: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -50,10 +56,14 @@ impl Quota {
 /// The bytes that removing a key of this length adds to the database, at most. A tombstone consists of the key and 37 bytes, and the
 /// database's pages are not filled completely.
 pub fn tombstone_bytes(key_bytes: usize) -> u64 {
-    (key_bytes as u64 + 40) * 3 / 2
+    with_margin(key_bytes as u64 + 40)
 }
 
-/// How long it can take until a write counts towards the database size in a status of this kind.
+fn with_margin(bytes: u64) -> u64 {
+    bytes.saturating_add(bytes / 2)
+}
+
+/// How long it can take until a write counts towards the database size in a status of this kind, with etcd's default settings.
 pub fn size_lag(status: &MemberStatus) -> Duration {
     // A status without versions was put together from the member's public pages.
     if status.versions.is_some() { COMMIT_LAG } else { COMMIT_LAG + SIZE_AGE_MAX }
@@ -79,11 +89,14 @@ pub struct Room {
     /// The bytes that are left, and the member that has the fewest. `None` if nothing limits them, or no member has reported its size.
     left: Option<(u64, NearQuota)>,
     read_at: Option<Instant>,
+    /// The bytes that have been handed out in all.
+    taken: u64,
+    accounts: BTreeMap<MemberIndex, Account>,
 }
 
 impl Room {
     pub fn new(clients: &[Client], named_quota: Option<u64>) -> Self {
-        Self { clients: clients.to_vec(), named_quota, left: None, read_at: None }
+        Self { clients: clients.to_vec(), named_quota, left: None, read_at: None, taken: 0, accounts: BTreeMap::new() }
     }
 
     /// Takes the room for as many of these writes as fit, in their order, and returns their number. `costs` are in bytes.
@@ -95,8 +108,15 @@ impl Room {
         if is_short || self.read_at.is_none_or(|at| at.elapsed() > READING_AGE_MAX) {
             self.read().await;
         }
+        // The costs are upper bounds, so the next commit may show that there is more room.
+        while self.left.zip(costs.first()).is_some_and(|((left, _), cost)| left < *cost)
+            && self.accounts.values().any(Account::expects_commit)
+        {
+            self.read().await;
+        }
         let Some((left, fullest)) = &mut self.left else { return Ok(costs.len()) };
         let fitting = costs.iter().map_while(|cost| left.checked_sub(*cost).map(|rest| *left = rest)).count();
+        self.taken += costs[..fitting].iter().sum::<u64>();
         if fitting == 0 && !costs.is_empty() { Err(*fullest) } else { Ok(fitting) }
     }
 
@@ -106,14 +126,57 @@ impl Room {
         }
         let named_quota = self.named_quota;
         let readings = ask_all(&self.clients, |_, client| async move { Usage::read(&client, named_quota).await }).await;
-        let readings: Vec<Usage> = readings.into_iter().filter_map(|(_, usage)| usage).collect();
+        let update = |(member, usage): (MemberIndex, Option<Usage>)| {
+            let usage = usage?;
+            let account = self.accounts.entry(member).or_insert_with(|| Account::new(usage));
+            account.update(usage, self.taken);
+            Some(*account)
+        };
+        let readings: Vec<Account> = readings.into_iter().filter_map(update).collect();
         self.read_at = Some(Instant::now());
         // Deleting keys is the first step of the recovery from a full database, and can do no further harm.
-        if readings.iter().any(Usage::is_full) {
+        if readings.iter().any(|account| account.usage.is_full()) {
             self.left = None;
         } else if !readings.is_empty() {
-            self.left = readings.iter().filter_map(Usage::room).min_by_key(|(left, _)| *left);
+            self.left = readings.iter().filter_map(Account::room).min_by_key(|(left, _)| *left);
         }
+    }
+}
+
+/// A member's last reading, and how much of the room that was handed out is missing from it.
+#[derive(Clone, Copy)]
+struct Account {
+    usage: Usage,
+    /// The bytes that had been handed out at that reading.
+    taken: u64,
+    uncommitted: u64,
+    committed_at: Instant,
+}
+
+impl Account {
+    fn new(usage: Usage) -> Self {
+        Self { usage, taken: 0, uncommitted: 0, committed_at: Instant::now() }
+    }
+
+    fn update(&mut self, usage: Usage, taken: u64) {
+        let recent = taken - self.taken;
+        self.uncommitted += recent;
+        if usage.in_use_bytes() != self.usage.in_use_bytes() || self.committed_at.elapsed() > COMMIT_INTERVAL_MAX {
+            // The commit includes everything before the last reading, and as much of the rest as the growth accounts for.
+            let growth = usage.in_use_bytes().saturating_sub(self.usage.in_use_bytes());
+            self.uncommitted = self.uncommitted.saturating_sub(with_margin(growth)).min(recent);
+            self.committed_at = Instant::now();
+        }
+        (self.usage, self.taken) = (usage, taken);
+    }
+
+    fn expects_commit(&self) -> bool {
+        self.uncommitted >= NOTICEABLE_BYTES && self.committed_at.elapsed() <= COMMIT_INTERVAL_MAX
+    }
+
+    fn room(&self) -> Option<(u64, NearQuota)> {
+        let (quota, database_bytes) = (self.usage.quota?, self.usage.database_bytes);
+        Some((self.usage.room_below(quota.hard_max()).saturating_sub(self.uncommitted), NearQuota { database_bytes, quota }))
     }
 }
 
@@ -159,8 +222,23 @@ impl Usage {
         size_max.saturating_sub(self.database_bytes).saturating_add(self.free_bytes / 2)
     }
 
-    fn room(&self) -> Option<(u64, NearQuota)> {
-        let quota = self.quota?;
-        Some((self.room_below(quota.hard_max()), NearQuota { database_bytes: self.database_bytes, quota }))
+    fn in_use_bytes(&self) -> u64 {
+        self.database_bytes - self.free_bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn room_is_not_handed_out_again_before_the_size_includes_it() {
+        let usage = |database_bytes| Usage { database_bytes, free_bytes: 0, quota: Some(Quota(1_000)), has_alarm: false };
+        let mut account = Account::new(usage(500));
+        let rooms = [(500, 150), (500, 150), (600, 300), (700, 300), (800, 450)].map(|(size, taken)| {
+            account.update(usage(size), taken);
+            account.room().unwrap().0
+        });
+        assert_eq!(rooms, [300, 300, 200, 250, 150]);
     }
 }

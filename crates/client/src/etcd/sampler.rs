@@ -112,19 +112,19 @@ async fn poll(
 struct LeaderTerms {
     /// The leader and the applied term of the last status.
     reported: (u64, u64),
-    leader_term: Option<u64>,
+    leader_term: u64,
 }
 
 impl LeaderTerms {
     async fn add_leader_term(&mut self, status: &mut MemberStatus, client: &Client) {
-        if status.leader_term.is_some() {
+        if status.leader_term != 0 {
             return;
         }
         if self.reported != (status.leader_id, status.raft_term) {
             let state = if status.leader_id == 0 { None } else { timeout(TIMEOUT, RaftState::read(client)).await.ok().flatten() };
             // The leader may have changed again between the two requests.
             status.leader_id = state.map_or(status.leader_id, |state| state.leader_id);
-            *self = Self { reported: (status.leader_id, status.raft_term), leader_term: state.map(|state| state.term) };
+            *self = Self { reported: (status.leader_id, status.raft_term), leader_term: state.map_or(0, |state| state.term) };
         }
         status.leader_term = self.leader_term;
     }
@@ -263,7 +263,7 @@ impl View {
         let reported = |member: &MemberView| match (member.current(), &member.status) {
             (Some(status), _) if status.leader_id == 0 => ReportedLeader::None { term: status.raft_term },
             (Some(status), _) => {
-                let term = status.leader_term.unwrap_or(status.raft_term);
+                let term = status.term();
                 match self.index_of(status.leader_id) {
                     Some(leader) => ReportedLeader::Member(Leadership { member: leader, term }),
                     None => ReportedLeader::Unknown { member_id: status.leader_id, term },
