@@ -6,10 +6,20 @@ use std::path::PathBuf;
 use clap::ValueHint;
 
 use ticketcd_base::printable::shell;
-use ticketcd_report::comparison::{self, Mismatch};
+use ticketcd_base::settings::metric::{Metric, UnknownMetric};
+use ticketcd_report::comparison::{self, GateRule, Mismatch};
 
+use super::exit::CodeMeaning;
 use super::vary::full_key;
 use super::{Exit, Failure, cannot_write, print_as, shown};
+
+pub(super) const EXIT_CODES: [CodeMeaning; 5] = [
+    (0, "passed", "the gate passed, or there was no --gate"),
+    (1, "violation", "the gate failed: a candidate run had a violation"),
+    (2, "undecided", "the gate could not decide"),
+    (3, "failed", "the gate failed: a metric regressed, or a candidate run missed an objective or its program failed"),
+    (64, "usage", "invalid command line, or the runs are not comparable"),
+];
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -23,12 +33,18 @@ pub(super) struct Args {
     /// --snapshot-count. Any other difference is still rejected. The variants of a matrix don't need this flag
     #[arg(long, alias = "varied", value_name = "KEY", allow_hyphen_values = true)]
     vary: Vec<String>,
-    /// Compare the runs even if they differ in other ways, or were disturbed by other programs
+    /// Compare the runs even if they differ in other ways or were disturbed
     #[arg(long)]
     force: bool,
-    /// Exit with code 3 if a metric regressed. With a value, such as --gate=5%, it must have regressed by more than that
+    /// Exit with 0 only if the candidate passed and no metric regressed. With a value, such as --gate=5%, a metric may get that much worse
     #[arg(long, value_name = "PERCENT", num_args = 0..=1, require_equals = true, default_missing_value = "0%", value_parser = percentage)]
     gate: Option<f64>,
+    /// Limit the gate to these metrics, separated by commas. An example is purchase.response.p99, and --verbose lists all names
+    #[arg(long, value_name = "NAME", requires = "gate", value_delimiter = ',', value_parser = metric_name)]
+    metric: Vec<String>,
+    /// Also write the gate's decision as JUnit XML
+    #[arg(long, value_name = "FILE", requires = "gate", value_hint = ValueHint::FilePath)]
+    junit: Option<PathBuf>,
     /// Also list the inconclusive metrics
     #[arg(long, short)]
     verbose: bool,
@@ -49,6 +65,12 @@ fn percentage(text: &str) -> Result<f64, &'static str> {
     percent.map(|percent| percent / 100.0).ok_or("expected a percentage that is not negative, such as 5%")
 }
 
+/// The name of a metric, which may be that of one fault: `outage.write.max during fault 2`.
+fn metric_name(text: &str) -> Result<String, UnknownMetric> {
+    let name = text.trim();
+    name.split_once(" during fault ").map_or(name, |(metric, _)| metric).parse::<Metric>().map(|_| name.to_owned())
+}
+
 pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     if let Some(flag) = args.candidate.iter().find(|path| path.to_string_lossy().starts_with('-')) {
         let flag = flag.display();
@@ -57,18 +79,21 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     let baseline = comparison::read(&args.baseline).map_err(Failure::usage)?;
     let candidate = comparison::read(&args.candidate).map_err(Failure::usage)?;
     let varied = varied_keys(&args.vary);
-    let comparison = comparison::compare_varied(&baseline, &candidate, &varied, args.force).map_err(|reasons| refusal(&reasons))?;
+    let rule = args.gate.map(|threshold| GateRule { threshold, metrics: args.metric.clone() });
+    let comparison =
+        comparison::compare_gated(&baseline, &candidate, &varied, args.force, rule.as_ref()).map_err(|reasons| refusal(&reasons))?;
     // What others wrote into the runs is made safe to print; JSON stays exact.
     let shown = shown(&comparison)?;
     if let Some(path) = &args.html {
         let page = comparison::page(&shown, &baseline, &candidate).map_err(|error| Failure::Internal(error.to_string()))?;
         fs::write(path, page).map_err(cannot_write(path))?;
     }
+    if let Some((path, junit)) = args.junit.as_ref().zip(comparison::junit(&shown)) {
+        fs::write(path, junit).map_err(cannot_write(path))?;
+    }
     let render = |screen| if args.markdown { comparison::markdown(&shown) } else { comparison::render(&shown, args.verbose, screen) };
     let exit = print_as(args.json, &comparison, |_, screen| render(screen))?;
-    // Whether a metric certainly became worse by more than is accepted.
-    let is_missed = |gate| comparison.metrics.iter().any(|metric| metric.regressed_by(gate));
-    Ok(if args.gate.is_some_and(is_missed) { Exit::OBJECTIVE_MISSED } else { exit })
+    Ok(comparison.gate.map_or(exit, |gate| Exit(gate.exit_code)))
 }
 
 /// The keys in the arguments of `--vary`. An argument that was copied from `run --vary` may keep its values.

@@ -11,7 +11,7 @@ use ticketcd_testbed::testbed::TestbedError;
 use ticketcd_testbed::testbed::kubernetes::KubernetesError;
 use tokio::task::JoinError;
 
-use super::buy;
+use super::{buy, compare};
 use crate::run::RunError;
 use crate::scenario::ScenarioError;
 
@@ -64,6 +64,7 @@ const JUDGING: [&str; 9] = ["verify", "run", "exec", "capacity", "rehearse", "re
 pub(super) fn of_command(name: &str) -> Option<&'static [CodeMeaning]> {
     match name {
         "buy" => Some(&buy::EXIT_CODES),
+        "compare" => Some(&compare::EXIT_CODES),
         name if name == "ticketcd" || JUDGING.contains(&name) => Some(&VERDICTS),
         _ => None,
     }

@@ -112,3 +112,17 @@ fn runs_are_not_compared_with_flags_behind_the_separator() {
         .expect_stderr("--gate=5% is read as a run directory: flags come before the `--`");
     ticketcd(&["compare", "run", "--", "run"]).current_dir(directory.path()).run().expect_code(64).expect_stderr("run is given twice");
 }
+
+#[test]
+fn a_gate_fails_a_candidate_with_a_violation_and_rejects_a_misspelt_metric() {
+    let (directory, _) = page();
+    let gate = |metric| {
+        let arguments = ["compare", "--force", "--gate=1000%", "--metric", metric, "--junit", "gate.xml", "run", "--", "run"];
+        ticketcd(&arguments).current_dir(directory.path()).run()
+    };
+    gate("purchase.respons.p99").expect_code(64).expect_stderr("purchase.response.p99");
+    let (output, line) = (gate("purchase.response.p99"), "Gate failed: the candidate run run had a violation.");
+    output.expect_code(1);
+    assert_eq!(output.stdout.lines().next(), Some(line));
+    assert!(fs::read_to_string(directory.path().join("gate.xml")).unwrap().contains(&format!("{line}</failure>")));
+}

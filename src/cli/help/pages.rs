@@ -125,7 +125,10 @@ const EXAMPLES: &[(&str, &[Example])] = &[
         &[
             ("Compare two runs, or two series made with `run --runs 6`", "ticketcd compare reports/before -- reports/after"),
             ("Compare runs that differ in a setting", "ticketcd compare --vary load.buyers reports/few -- reports/many"),
-            ("Fail if a metric got more than 5% worse", "ticketcd compare --gate=5% reports/before -- reports/after"),
+            (
+                "Fail if the p99 of purchases got more than 30% worse",
+                "ticketcd compare --gate=30% --metric purchase.response.p99 before -- after",
+            ),
         ],
     ),
     (

@@ -102,7 +102,7 @@ fn verdict_on_terminal(word: &str, tone: Tone, sentences: &[String], screen: Scr
 }
 
 pub(crate) fn markdown(blocks: Vec<Block>) -> String {
-    let paragraph = |text: &String| format!("{}\n\n", plain(text));
+    let paragraph = |text: &String| format!("{}\n\n", code_tags(text, plain));
     let mut document = String::new();
     for block in blocks {
         // A list and small print do not end with an empty line, because they often end the document.
@@ -117,9 +117,9 @@ pub(crate) fn markdown(blocks: Vec<Block>) -> String {
             Block::Heading(_) | Block::Gap => String::new(),
             Block::Section(label, text) | Block::Labelled(label, text) => format!("**{label}:** {}", paragraph(&text)),
             Block::Paragraph(text) | Block::Line { text, .. } => paragraph(&text),
-            Block::Aside(text) => plain(&text) + "\n",
+            Block::Aside(text) => code_tags(&text, plain) + "\n",
             Block::Command(command) => format!("    {}\n\n", printable::text(&command)),
-            Block::List(items) | Block::Notes(items) => items.iter().map(|item| format!("- {}\n", plain(item))).collect(),
+            Block::List(items) | Block::Notes(items) => items.iter().map(|item| format!("- {}\n", code_tags(item, plain))).collect(),
             Block::Table(table, _) => table.markdown(),
             Block::Folded { summary, blocks, .. } => format!("<details><summary>{summary}</summary>\n\n{}</details>\n\n", markdown(blocks)),
             Block::Verbatim(text) => text,
@@ -140,7 +140,7 @@ pub(crate) fn html(blocks: Vec<Block>) -> String {
             let (headline, rest) = (with_code(&headline), sentences.iter().map(|text| format!("\n<p>{}</p>", with_code(text))).join(""));
             format!("<section class=\"verdict {class}\" aria-label=\"Answer\">\n<p class=\"headline\">{headline}</p>{rest}\n</section>")
         }
-        Block::Notes(notes) => notes.iter().map(|note| format!("\n<p class=\"note\">{}</p>", escape_html(note))).join(""),
+        Block::Notes(notes) => notes.iter().map(|note| format!("\n<p class=\"note\">{}</p>", with_code(note))).join(""),
         Block::Heading(title) => format!("\n\n<h2>{title}</h2>"),
         Block::Section(title, text) => format!("\n<h2 id=\"{}\">{title}</h2>{}", title.to_lowercase(), paragraph(&(text + "."))),
         Block::Paragraph(text) | Block::Line { text, .. } => paragraph(&text),

@@ -22,9 +22,9 @@ use crate::rendering::program;
 use crate::rendering::summary::verdict_word;
 
 /// The elements that say why a test case did not pass.
-const FAILURE: &str = "failure";
-const ERROR: &str = "error";
-const SKIPPED: &str = "skipped";
+pub(super) const FAILURE: &str = "failure";
+pub(super) const ERROR: &str = "error";
+pub(super) const SKIPPED: &str = "skipped";
 
 /// The content of the file.
 #[derive(Template)]
@@ -36,18 +36,18 @@ pub(crate) struct JUnit<'run> {
 /// The test cases of one run.
 struct Suite<'run> {
     name: &'run str,
-    /// None if the run was not made.
+    /// None if the run was not made, or if the cases are not those of a run.
     result: Option<&'run RunResult>,
     cases: Vec<Case>,
 }
 
-struct Case {
-    class: &'static str,
-    name: String,
-    problem: Option<Problem>,
+pub(super) struct Case {
+    pub(super) class: &'static str,
+    pub(super) name: String,
+    pub(super) problem: Option<Problem>,
 }
 
-struct Problem {
+pub(super) struct Problem {
     element: &'static str,
     kind: String,
     message: String,
@@ -62,6 +62,11 @@ impl<'run> JUnit<'run> {
     /// Runs by their names. One without a result is an error: a suite that ended early must not look like a pass.
     pub(crate) fn of_several(runs: impl IntoIterator<Item = (&'run str, Option<&'run RunResult>)>) -> Self {
         Self { suites: runs.into_iter().map(|(name, result)| Suite::of(name, result)).collect() }
+    }
+
+    /// One suite that does not belong to a single run.
+    pub(super) fn of_cases(name: &'run str, cases: Vec<Case>) -> Self {
+        Self { suites: vec![Suite { name, result: None, cases }] }
     }
 
     fn tests(&self) -> usize {
@@ -162,7 +167,7 @@ fn run(result: &RunResult) -> Case {
 }
 
 impl Problem {
-    fn new(element: &'static str, kind: &str, sentence: &str) -> Self {
+    pub(super) fn new(element: &'static str, kind: &str, sentence: &str) -> Self {
         Self { element, kind: kind.to_owned(), message: sentence.to_owned(), text: sentence.to_owned() }
     }
 }

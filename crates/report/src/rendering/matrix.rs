@@ -1,6 +1,6 @@
 //! Several runs of one plan, side by side: one table for people, one file for programs.
 
-mod answer;
+pub(crate) mod answer;
 pub(crate) mod choice;
 pub(crate) mod columns;
 pub(crate) mod curves;
@@ -20,6 +20,7 @@ use ticketcd_judge::explain::Explain;
 
 use self::choice::Choice;
 use self::variants::variants;
+use crate::deciding::objectives::ObjectiveResult;
 use crate::deciding::result::{RunResult, RunVerdict, causes};
 use crate::deciding::spread::{MetricSpread, figures, lower_bounds, spreads};
 use crate::deciding::verification::Verification;
@@ -131,6 +132,12 @@ pub struct MatrixRow {
     /// Whether the load was stopped early because the run was short of a resource. Such a run has no `figures`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stopped_early: bool,
+    /// Whether ticketcd held operations back to protect an existing cluster.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_slowed: bool,
+    /// The run's objectives, and what was measured.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub objectives: Vec<ObjectiveResult>,
     /// Operations of the counted load that were completed.
     #[serde(default)]
     pub operations: u64,
@@ -333,7 +340,9 @@ impl MatrixRow {
             seed: result.seed,
             verdict: result.verdict,
             exit_code: result.exit_code,
-            stopped_early: result.stopped_early,
+            stopped_early: result.was_cut_short(),
+            was_slowed: result.was_slowed(),
+            objectives: result.objectives.clone(),
             operations: result.load.achieved,
             faults: result.coverage.faults.clone(),
             sold: result.load.sold,

@@ -76,8 +76,8 @@ const QUANTILES: [(Statistic, f64); 3] = [(Statistic::P50, 0.5), (Statistic::P95
 /// What a figure is computed from in each second, whose length is given.
 type Part = fn(&SecondResult, f64) -> Interval;
 
-/// The figures that both sides have.
-pub(super) fn measures(baseline: &Side, candidate: &Side) -> Vec<Measure> {
+/// The figures that both sides have. One that only repeats another is left out, unless it is `named`.
+pub(super) fn measures(baseline: &Side, candidate: &Side, named: &[String]) -> Vec<Measure> {
     let runs = || baseline.iter().chain(candidate);
     let measure = |metric: Metric, quantile: f64, of: &dyn Fn(&Run) -> Option<Vec<Interval>>| {
         let intervals = |run: &Run| of(run).filter(|intervals| !intervals.is_empty()).map(|intervals| merged(&intervals));
@@ -114,8 +114,8 @@ pub(super) fn measures(baseline: &Side, candidate: &Side) -> Vec<Measure> {
         parts.into_iter().filter_map(|(metric, part)| measure(metric, 0.0, &|run| Some(quotients(run, part)))).collect();
     // Where every purchase that was timed was sold, the latencies of the sold ones are those of all.
     let [all, sold] = [Timed::All(Purpose::Purchase), Timed::SoldPurchase].map(|operation| tag(operation, Clock::Response));
-    let has_sold_all = runs().all(|run| run.latency.get(&all) == run.latency.get(&sold));
-    for operation in Metric::OPERATIONS.into_iter().filter(|operation| *operation != Timed::SoldPurchase || !has_sold_all) {
+    let skips_sold = !named.iter().any(|name| name.starts_with(&sold)) && runs().all(|run| run.latency.get(&all) == run.latency.get(&sold));
+    for operation in Metric::OPERATIONS.into_iter().filter(|operation| *operation != Timed::SoldPurchase || !skips_sold) {
         let tag = tag(operation, Clock::Response);
         let interval = |latencies| Interval { latencies, ..Interval::default() };
         let latencies = |run: &Run| Some(run.latency.get(&tag)?.values().cloned().map(interval).collect::<Vec<_>>());

@@ -88,6 +88,12 @@ pub enum Mismatch {
         /// The run's directory.
         directory: String,
     },
+    /// ticketcd held operations back to protect an existing cluster.
+    #[error("{directory} was slowed down to protect the cluster: its figures show ticketcd's limit, not the cluster's")]
+    Slowed {
+        /// The run's directory.
+        directory: String,
+    },
     /// Other programs took a large share of the machine's processor time meanwhile.
     #[error("{directory} was disturbed: other programs took {} of the CPU time", percent(*.share))]
     Disturbed {
@@ -102,6 +108,16 @@ pub enum Mismatch {
         /// The run's directory.
         directory: String,
     },
+}
+
+impl Mismatch {
+    /// Whether the wrong runs were put side by side, as opposed to something going wrong during a run.
+    pub(super) fn is_in_setup(&self) -> bool {
+        match self {
+            Self::SidesDiffer(_) | Self::RunsOfOneSideDiffer { .. } | Self::Repeated { .. } => true,
+            Self::Invalid { .. } | Self::Interrupted { .. } | Self::Slowed { .. } | Self::Disturbed { .. } => false,
+        }
+    }
 }
 
 /// Keys of a scenario that change nothing about a run: what it is called, and what is expected of it.
@@ -170,6 +186,7 @@ pub(super) fn examine(baseline: &Side, candidate: &Side, is_intended: impl Fn(&D
         let is_repeated = runs().take(place).any(|other| other.identity() == run.identity());
         mismatches.extend((run.result.verdict == RunVerdict::Invalid).then(|| Mismatch::Invalid { directory: directory() }));
         mismatches.extend((run.result.interrupted || run.result.stopped_early).then(|| Mismatch::Interrupted { directory: directory() }));
+        mismatches.extend(run.result.was_slowed().then(|| Mismatch::Slowed { directory: directory() }));
         mismatches.extend(disturbed.map(|share| Mismatch::Disturbed { directory: directory(), share }));
         mismatches.extend(is_repeated.then(|| Mismatch::Repeated { directory: directory() }));
     }

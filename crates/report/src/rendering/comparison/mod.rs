@@ -4,7 +4,10 @@
 //! Everything is read from `result.json`, `latency.hlog` and `scenario.toml` of the run directories: nothing is judged again.
 
 mod bootstrap;
+mod change_text;
 mod comparable;
+mod gate;
+mod gate_text;
 mod intended;
 mod page;
 mod side;
@@ -18,6 +21,8 @@ use crate::rendering::matrix::ranking::{REPETITIONS_MIN, SPREAD_OF_RUNS, repetit
 use crate::table::{BAD, DOUBTFUL, GOOD, Outcome};
 
 pub use comparable::{Difference, Mismatch, Subject};
+pub use gate::{Gate, GateCheck, GateOutcome, GateReason, GateRule, GateSubject};
+pub use gate_text::junit;
 pub use intended::{etcd_flag, settings_to_accept};
 pub use page::page;
 pub(crate) use page::{Page, charts, run_table};
@@ -51,6 +56,20 @@ pub struct Comparison {
     pub smallest_change: f64,
     /// The figures.
     pub metrics: Vec<MetricChange>,
+    /// The decision of `--gate`, if that was given.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gate: Option<Gate>,
+}
+
+impl Comparison {
+    fn change(&self, name: &str) -> Option<&MetricChange> {
+        self.metrics.iter().find(|change| change.metric == name)
+    }
+}
+
+/// The metric in a name such as `outage.write.max during fault 1`.
+fn metric_of(name: &str) -> Option<Metric> {
+    name.split(' ').next()?.parse().ok()
 }
 
 /// One figure on both sides.
@@ -112,7 +131,7 @@ impl ChangeOutcome {
 impl MetricChange {
     /// Its metric, without the fault that it is of.
     fn of(&self) -> Option<Metric> {
-        self.metric.split(' ').next()?.parse().ok()
+        metric_of(&self.metric)
     }
 
     /// Whether the figure certainly became worse by more than this share.
@@ -153,16 +172,30 @@ pub fn compare(baseline: &Side, candidate: &Side, is_forced: bool) -> Result<Com
 /// # Errors
 /// As for [`compare`].
 pub fn compare_varied(baseline: &Side, candidate: &Side, varied: &[String], is_forced: bool) -> Result<Comparison, Vec<Mismatch>> {
+    compare_gated(baseline, candidate, varied, is_forced, None)
+}
+
+/// Like [`compare_varied`], and also decides a gate if there is a `rule`.
+///
+/// # Errors
+/// As for [`compare`]. With a gate, a run that went wrong is not an error, because the gate reports it.
+pub fn compare_gated(
+    baseline: &Side,
+    candidate: &Side,
+    varied: &[String],
+    is_forced: bool,
+    rule: Option<&GateRule>,
+) -> Result<Comparison, Vec<Mismatch>> {
     let [of_baseline, of_candidate] = [baseline, candidate].map(|side| side.first().map(side::Run::varied_keys).unwrap_or_default());
     let varied: Vec<&String> = of_baseline.iter().filter(|key| of_candidate.contains(key)).chain(varied).collect();
     let is_intended = |difference: &Difference| varied.iter().any(|key| intended::explains(key, difference));
     let (differences, mismatches) = comparable::examine(baseline, candidate, is_intended);
-    if !mismatches.is_empty() && !is_forced {
+    if !is_forced && mismatches.iter().any(|mismatch| rule.is_none() || mismatch.is_in_setup()) {
         return Err(mismatches);
     }
     let runs_min = baseline.len().min(candidate.len());
     let smallest_change = if runs_min < REPETITIONS_MIN { SPREAD_OF_RUNS } else { 0.0 };
-    let measures = bootstrap::measures(baseline, candidate);
+    let measures = bootstrap::measures(baseline, candidate, rule.map_or(&[], |rule| &rule.metrics));
     let is_decided = |metric: Metric| runs_min >= repetitions_min(metric);
     // Each interval that decides something may be wrong with its part of the whole error only.
     let level = 1.0 - (1.0 - CONFIDENCE) / measures.iter().filter(|measure| is_decided(measure.metric)).count().max(1) as f64;
@@ -178,17 +211,21 @@ pub fn compare_varied(baseline: &Side, candidate: &Side, varied: &[String], is_f
         }
         metrics.push(change);
     }
-    let [baseline, candidate] = [baseline, candidate].map(|side| side.iter().map(|run| run.described.clone()).collect());
-    Ok(Comparison {
+    let described = |side: &Side| side.iter().map(|run| run.described.clone()).collect();
+    let mut comparison = Comparison {
         schema_version: SCHEMA_VERSION,
-        baseline,
-        candidate,
+        baseline: described(baseline),
+        candidate: described(candidate),
         differences,
         mismatches,
         confidence: CONFIDENCE,
         smallest_change,
         metrics,
-    })
+        gate: None,
+    };
+    let decided = rule.map(|rule| gate::decide(rule, &comparison, baseline, candidate, is_forced));
+    comparison.gate = decided.map(|gate| Gate { summary: gate_text::summary(&gate, &comparison), ..gate });
+    Ok(comparison)
 }
 
 pub fn comparison_schema() -> serde_json::Value {

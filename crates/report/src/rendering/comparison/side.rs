@@ -57,6 +57,8 @@ pub struct Run {
     pub(super) settings: BTreeMap<String, String>,
     /// The latencies of each second, by tag: `purchase.response`.
     pub(super) latency: SecondLatencies,
+    /// The matrix or variant through which the run was given, if that lacks some of its planned runs.
+    pub(super) incomplete_matrix: Option<String>,
 }
 
 /// The latencies of a second: microseconds with how often each was measured, in ascending order.
@@ -94,24 +96,35 @@ pub struct SideError {
 /// # Errors
 /// When a file is missing or malformed.
 pub fn read(directories: &[PathBuf]) -> Result<Vec<Run>, SideError> {
-    directories.iter().flat_map(|path| runs_of(path)).map(|directory| Run::read(&directory)).collect()
+    let mut runs = Vec::new();
+    for path in directories {
+        let (found, planned) = runs_of(path);
+        let incomplete_matrix = (found.len() < planned).then(|| path.display().to_string());
+        for directory in found {
+            runs.push(Run { incomplete_matrix: incomplete_matrix.clone(), ..Run::read(&directory)? });
+        }
+    }
+    Ok(runs)
 }
 
 /// The run directories that a path stands for: its own, all of a matrix, or those of a variant of the matrix that it would lie in,
 /// such as `reports/MATRIX/optimistic` for `optimistic-1`, `optimistic-2`, …
-fn runs_of(path: &Path) -> Vec<PathBuf> {
-    let rows = |matrix: &Path, is_wanted: &dyn Fn(&MatrixRow) -> bool| {
+/// The number says how many runs were planned.
+fn runs_of(path: &Path) -> (Vec<PathBuf>, usize) {
+    let rows = |directory: &Path, variant: Option<&str>| {
+        let matrix = read_matrix(directory)?;
+        let planned = if variant.is_some() { matrix.repetitions as usize } else { matrix.rows.len() + matrix.not_run.len() };
         // A matrix of someone else may name any directory.
-        let rows = read_matrix(matrix).into_iter().flat_map(|matrix| matrix.rows).filter(|row| is_plain_name(&row.directory));
-        rows.filter(|row| is_wanted(row)).map(|row| matrix.join(row.directory)).collect::<Vec<_>>()
+        let rows = matrix.rows.iter().filter(|row| is_plain_name(&row.directory) && variant.is_none_or(|variant| row.variant == variant));
+        Some((rows.map(|row| directory.join(&row.directory)).collect::<Vec<_>>(), planned))
     };
     let runs = match (path.parent(), path.file_name().and_then(|name| name.to_str())) {
-        _ if path.join("result.json").exists() => Vec::new(),
-        (Some(parent), Some(variant)) if !path.exists() => rows(parent, &|row| row.variant == variant),
-        _ => rows(path, &|_| true),
+        _ if path.join("result.json").exists() => None,
+        (Some(parent), Some(variant)) if !path.exists() => rows(parent, Some(variant)),
+        _ => rows(path, None),
     };
     // What is neither is read as a run, and named in the error.
-    if runs.is_empty() { vec![path.to_owned()] } else { runs }
+    runs.filter(|(runs, _)| !runs.is_empty()).unwrap_or_else(|| (vec![path.to_owned()], 1))
 }
 
 impl Run {
@@ -159,7 +172,7 @@ impl Run {
             rejected_operations: result.rejected_operations(),
             stall_caveat: result.load.stall_caveat().filter(|_| !result.faults.is_empty()).map(str::to_owned),
         };
-        Ok(Self { described, result, directory: directory.to_owned(), settings, latency })
+        Ok(Self { described, result, directory: directory.to_owned(), settings, latency, incomplete_matrix: None })
     }
 }
 
@@ -235,7 +248,7 @@ mod tests {
         }
         std::fs::write(directory.path().join("matrix.json"), serde_json::to_vec(&matrix).unwrap()).unwrap();
         let names = |path: &Path| {
-            runs_of(path).iter().map(|run| run.strip_prefix(directory.path()).unwrap().display().to_string()).collect::<Vec<_>>()
+            runs_of(path).0.iter().map(|run| run.strip_prefix(directory.path()).unwrap().display().to_string()).collect::<Vec<_>>()
         };
         assert_eq!(names(directory.path()), ["lock-1", "hold-1", "lock-2"]);
         assert_eq!(names(&directory.path().join("lock")), ["lock-1", "lock-2"]);

@@ -1,3 +1,5 @@
+mod gate;
+
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
@@ -22,6 +24,7 @@ const SECOND: u64 = 1_000_000_000;
 const SECONDS: u64 = 20;
 
 /// A run of twenty seconds, as it is read back.
+#[derive(Clone)]
 struct Made {
     /// Milliseconds that a purchase takes; a hundred of them are made in each second.
     milliseconds: u64,
@@ -59,8 +62,9 @@ impl Made {
             let due = number * SECOND / 100;
             Sample::new(Purpose::Purchase, due, due, due + (self.milliseconds * 1_000_000) + (number % 7) * 100_000, true)
         };
-        let samples: Vec<Sample> = (0..SECONDS * 100).map(sample).collect();
-        let load = Window { name: "steady".to_owned(), from: 0, until: SECONDS * SECOND, ..Window::default() };
+        let seconds = self.result.load.seconds as u64;
+        let samples: Vec<Sample> = (0..seconds * 100).map(sample).collect();
+        let load = Window { name: "steady".to_owned(), from: 0, until: seconds * SECOND, ..Window::default() };
         let mut result = self.result.clone();
         result.load.sold = result.series.iter().map(|second| second.sold).sum();
         result.load.purchases_per_second = result.load.sold as f64 / result.load.seconds;
@@ -108,6 +112,16 @@ fn runs_of_a_development_build_are_compared_with_a_warning() {
         text.contains("in 1 of 2 runs, the load comes from a development build")
     };
     assert_eq!([Profile::Dev, Profile::Release].map(warning), [true, false]);
+}
+
+#[test]
+fn code_in_a_note_is_set_as_code() {
+    let mut candidate = Made::new(2);
+    candidate.result.tool_profile = Some(Profile::Dev);
+    let (comparison, page) = compared(&[Made::new(1)], &[candidate], false).unwrap();
+    for text in [markdown(&comparison), page] {
+        assert!(text.contains("<code>make install</code>"), "{text}");
+    }
 }
 
 #[test]
@@ -162,17 +176,20 @@ fn a_small_change_counts_only_when_the_spread_of_runs_is_known() {
     assert_eq!(outcome(&several(1..4, &slower), &several(4..7, &Made::new)), ChangeOutcome::Improved);
 }
 
+/// A rate search that found this capacity.
+fn searched(number: u64, per_second: f64, is_lower_bound: bool) -> Made {
+    let capacity = serde_json::json!({
+        "per_second": per_second, "missed_at_per_second": null, "is_confirmed": true, "is_lower_bound": is_lower_bound,
+        "missed": [], "limited_by": LimitResult::default(), "steps": [],
+    });
+    let mut made = Made::new(number);
+    made.result.capacity = Some(serde_json::from_value(capacity).unwrap());
+    made
+}
+
 #[test]
 fn searches_are_compared_by_what_they_found() {
-    let found = |number, per_second: f64| {
-        let capacity = serde_json::json!({
-            "per_second": per_second, "missed_at_per_second": null, "is_confirmed": true, "is_lower_bound": false,
-            "missed": [], "limited_by": LimitResult::default(), "steps": [],
-        });
-        let mut made = Made::new(number);
-        made.result.capacity = Some(serde_json::from_value(capacity).unwrap());
-        made
-    };
+    let found = |number, per_second| searched(number, per_second, false);
     let several = |numbers: std::ops::Range<u64>, per_second| numbers.map(|number| found(number, per_second)).collect::<Vec<_>>();
     let (comparison, _) = compared(&several(1..4, 1_000.0), &several(4..7, 800.0), false).unwrap();
     assert_eq!(outcomes(&comparison), [("capacity_per_second", ChangeOutcome::Regressed)]);
@@ -307,7 +324,10 @@ fn the_notes_say_what_the_latencies_leave_out() {
     candidate.result.load.model = Some(crate::measuring::statistics::LoadModel::ClosedLoop);
     candidate.result.faults = vec![FaultResult::default()];
     let text = render(&compared(&[Made::new(1)], &[candidate], false).unwrap().0, false, Screen::plain(200));
-    assert!(text.contains("rejected operations: 1 with candidate") && text.contains("closed-loop load cannot measure a stall"), "{text}");
+    assert!(
+        text.contains("leave out 1 rejected operation of `candidate`") && text.contains("closed-loop load cannot measure a stall"),
+        "{text}"
+    );
 }
 
 const TUNED: &str = "[cluster]\nflags = [\"--pre-vote\", \"--snapshot-count=50\"]\n[load]\nbuyers = 20\n";

@@ -1,16 +1,19 @@
 //! A comparison for people: the choice between its two sides, and then how sure each change is.
 
 use itertools::Itertools as _;
-use ticketcd_base::settings::metric::{Clock, Metric, Unit};
+use ticketcd_base::settings::metric::Metric;
 use ticketcd_base::terminal::Screen;
 use ticketcd_history::run_info::Profile;
 
-use super::{ChangeOutcome, ComparedRun, Comparison, Difference, MetricChange, Mismatch, REPETITIONS_MIN, SPREAD_OF_RUNS, Subject};
+use super::change_text::{difference, explain_lower_bound, figures, interval};
+use super::{
+    ChangeOutcome, ComparedRun, Comparison, Difference, MetricChange, Mismatch, REPETITIONS_MIN, SPREAD_OF_RUNS, Subject, gate_text,
+};
 use crate::deciding::result::DEVELOPMENT_BUILD;
-use crate::measuring::figure::Figure;
-use crate::numbers::{count, counted, counted_were, milliseconds, percent, tenths};
+use crate::numbers::{counted, counted_were, percent};
 use crate::rendering::document::{self, Block, Format};
 use crate::rendering::matrix::VariedSetting;
+use crate::rendering::matrix::answer::disturbance;
 use crate::rendering::matrix::choice::Choice;
 use crate::rendering::matrix::columns::title;
 use crate::rendering::matrix::variants::Variant;
@@ -60,11 +63,19 @@ pub(super) fn blocks(comparison: &Comparison, format: Format, screen: Screen, sh
     // The tables of changes take the place of the further figures.
     choice.more.clear();
     choice.tone = with_outcome(comparison, ChangeOutcome::Regressed).next().map_or(choice.tone, |_| BAD);
-    // The answer mentions all disturbed runs in one sentence.
-    let mismatches = comparison.mismatches.iter().filter(|mismatch| !matches!(mismatch, Mismatch::Disturbed { .. }));
-    choice.sentences.extend(mismatches.map(|mismatch| format!("Warning: {mismatch}.")));
-
-    let mut blocks = choice.blocks(format, screen);
+    let warning = |mismatch| format!("Warning: {mismatch}.");
+    let mut blocks = Vec::new();
+    if let Some(gate) = &comparison.gate {
+        // The gate's decision replaces the answer, which ranks the sides by a metric of its own choice.
+        choice.sentences.clear();
+        let warnings = comparison.mismatches.iter().filter(|mismatch| mismatch.is_in_setup()).map(warning);
+        blocks = gate_text::blocks(gate, comparison, warnings.chain(disturbance(&sides)).collect(), format, screen);
+    } else {
+        // The answer has one sentence for all disturbed runs, and one for all slowed runs.
+        let is_in_answer = |mismatch: &Mismatch| matches!(mismatch, Mismatch::Disturbed { .. } | Mismatch::Slowed { .. });
+        choice.sentences.extend(comparison.mismatches.iter().filter(|mismatch| !is_in_answer(mismatch)).map(warning));
+    }
+    blocks.extend(choice.blocks(format, screen));
     let text = format!("From {} to {}, {}.", sides[0].label(), sides[1].label(), tally(comparison));
     blocks.extend([Block::Notes(choice.notes()), Block::Heading("Changes"), Block::Gap, Block::Line { lead: String::new(), text }]);
     let changes = changes(comparison, unconfirmed);
@@ -121,62 +132,11 @@ fn all_metrics(comparison: &Comparison) -> Table {
     let mut table = Table::new(&["metric", "#baseline", "#candidate", "#change", "#interval", "!outcome"]);
     for metric in conclusive(comparison).chain(inconclusive(comparison)) {
         let Outcome(outcome, tone) = metric.outcome.shown();
-        let figure = |value: f64, is_lower_bound| Figure::exact(value, metric.unit).at_least_if(is_lower_bound).in_cell();
-        let baseline = figure(metric.baseline, metric.baseline_is_lower_bound);
-        let candidate = figure(metric.candidate, metric.candidate_is_lower_bound);
+        let [baseline, candidate] = figures(metric);
         let cells = [metric.metric.clone(), baseline, candidate, difference(metric), interval(metric, comparison), outcome.to_owned()];
         table.row(tone.class, String::new(), cells);
     }
     table
-}
-
-fn difference(metric: &MetricChange) -> String {
-    let difference = change_of(metric, metric.change, false);
-    match (metric.baseline_is_lower_bound, metric.candidate_is_lower_bound) {
-        (false, false) => difference,
-        (false, true) => format!("≥{difference}"),
-        (true, false) => format!("≤{difference}"),
-        (true, true) => "unknown".to_owned(),
-    }
-}
-
-/// The confidence interval of a change. One without width would claim a certainty that the runs do not give.
-fn interval(metric: &MetricChange, comparison: &Comparison) -> String {
-    let runs = comparison.baseline.len().min(comparison.candidate.len());
-    if let Some(needed) = metric.runs_needed {
-        return format!("needs {needed} runs");
-    }
-    if metric.baseline_is_lower_bound && metric.candidate_is_lower_bound {
-        return "-".to_owned();
-    }
-    let ends = |is_precise| [metric.low, metric.high].map(|end| change_of(metric, end, is_precise));
-    match [false, true].map(ends).into_iter().find(|[low, high]| low != high) {
-        Some([low, _]) if metric.candidate_is_lower_bound => format!("{low} or more"),
-        Some([_, high]) if metric.baseline_is_lower_bound => format!("{high} or less"),
-        Some([low, high]) => format!("{low} to {high}"),
-        None if runs < REPETITIONS_MIN && metric.outcome == ChangeOutcome::Inconclusive => format!("needs {REPETITIONS_MIN} runs"),
-        None => "no spread".to_owned(),
-    }
-}
-
-/// A change of this metric. An outage that the baseline did not have grows by a time, because no percentage of zero describes it.
-fn change_of(metric: &MetricChange, change: f64, is_precise: bool) -> String {
-    if metric.unit == Unit::Milliseconds && metric.baseline == 0.0 && change > 0.0 {
-        return format!("+{}", milliseconds(change));
-    }
-    format_change(change, metric.unit, is_precise)
-}
-
-/// A change: `+3.4%`, `-12%`, `+1,730%`, `0%`. A share changes by percentage points: `+12 pp`.
-fn format_change(share: f64, unit: Unit, is_precise: bool) -> String {
-    let size = (share * 100.0).abs();
-    let sign = if share < 0.0 { "-" } else { "+" };
-    let unit = if unit == Unit::Share { " pp" } else { "%" };
-    match size {
-        _ if size < 0.05 => format!("0{unit}"),
-        _ if size < 9.95 || is_precise => format!("{sign}{}{unit}", tenths(size)),
-        _ => format!("{sign}{}{unit}", count(size.round() as u64)),
-    }
 }
 
 /// `2 of 11 metrics regressed and 1 improved`.
@@ -219,22 +179,6 @@ fn notes(comparison: &Comparison, shows_all: bool) -> Vec<String> {
     notes
 }
 
-/// Why a figure is only a lower bound, and how to measure it exactly.
-fn explain_lower_bound(metric: &MetricChange) -> &'static str {
-    match metric.of() {
-        Some(Metric::Outage(_) | Metric::LeaderOutage) => {
-            "Some outages are only lower bounds (≥), because they had not ended when the load did. To compare them exactly, raise \
-             load.duration."
-        }
-        Some(Metric::Capacity) => "A capacity is only a lower bound (≥), because the search did not reach the cluster's limit.",
-        Some(Metric::Latency { clock: Clock::Response, .. }) => {
-            "Some latencies are only lower bounds (≥), because operations timed out or were shed. To compare them exactly, raise \
-             load.timeout or add clients (load.buyers)."
-        }
-        _ => "A figure marked ≥ is only a lower bound: its true value may be higher.",
-    }
-}
-
 /// How the table of all metrics was computed.
 fn method(comparison: &Comparison) -> Vec<String> {
     let method = format!(
@@ -252,15 +196,4 @@ fn side(runs: &[ComparedRun]) -> String {
     let count = counted(runs.len() as u64, "run");
     let names = [&first.scenario, &first.strategy].into_iter().dedup().join(", ");
     format!("{names}, etcd {}, {count}: {directories}", first.etcd_version)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn changes_have_a_sign_and_as_many_digits_as_they_need() {
-        let shown = [0.0, 0.034, -0.12, 17.3, -0.0001].map(|share| format_change(share, Unit::PerSecond, false));
-        assert_eq!(shown, ["0%", "+3.4%", "-12%", "+1,730%", "0%"]);
-    }
 }

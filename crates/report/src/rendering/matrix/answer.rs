@@ -54,7 +54,7 @@ pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested) -> Answer
     let mut doubts: Vec<String> = winners.clone().filter_map(|entry| unserved(entry.variant)).collect();
     let lucky = ranked.iter().flat_map(|variant| &variant.runs).filter(|row| row.is_unsafe);
     doubts.extend(lucky.map(|row| format!("`{}` passed here, but it is unsafe by design.", row.strategy)).unique());
-    doubts.extend(verdicts(variants).into_iter().chain(disturbance(variants)).chain(shared_machine(variants)));
+    doubts.extend(verdicts(variants).into_iter().chain(disturbance(variants)).chain(slowdown(variants)).chain(shared_machine(variants)));
     doubts.extend(ranking.as_ref().filter(|_| ranked.len() > 1).and_then(next_step));
     let is_clear = doubts.is_empty() && (winners.count() == 1 || variants.len() == 1);
     let tone = match all_runs(variants).any(|row| row.verdict.tone() == BAD) {
@@ -158,7 +158,13 @@ fn verdicts(variants: &[Variant]) -> Vec<String> {
     variants.iter().filter_map(flaw).unique().map(|what| format!("{} {what}.", names(&what))).collect()
 }
 
-fn disturbance(variants: &[Variant]) -> Option<String> {
+fn slowdown(variants: &[Variant]) -> Option<String> {
+    let slowed = all_runs(variants).filter(|row| row.was_slowed).count() as u64;
+    let runs = counted(slowed, "run");
+    (slowed > 0).then(|| format!("ticketcd slowed down {runs} to protect the cluster, so the figures don't show what the cluster can do."))
+}
+
+pub(crate) fn disturbance(variants: &[Variant]) -> Option<String> {
     let shares = all_runs(variants).filter_map(|row| row.disturbed_share);
     let (disturbed, all) = (shares.clone().count(), counted(all_runs(variants).count() as u64, "run"));
     let most = percent(shares.reduce(f64::max)?);

@@ -9,10 +9,11 @@ use super::columns::{FSYNC, metrics, title};
 use super::link;
 use super::ranking::Tested;
 use super::variants::{Variant, all_runs};
+use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
 use crate::deciding::result::RunVerdict;
 use crate::measuring::bottleneck::LimitKind;
 use crate::measuring::figure::Figure;
-use crate::numbers::{count, list, with_unit};
+use crate::numbers::{count, counted, list, with_unit};
 use crate::rendering::document::{Block, Format};
 use crate::rendering::summary::verdict_word;
 use crate::table::{Table, Tone, capitalized};
@@ -117,7 +118,7 @@ impl<'a> Choice<'a> {
             let row = variant.worst_run().filter(|row| row.verdict != RunVerdict::Pass)?;
             Some(format!("{} ({}): {}", variant.label(), verdict_word(row.verdict), row.reason.as_ref()?))
         };
-        let mut notes = self.variants.iter().filter_map(reason).collect_vec();
+        let mut notes = self.variants.iter().filter_map(reason).chain(objectives(self.variants)).collect_vec();
         let runs =
             self.variants.iter().map(|variant| variant.measured().count() as u64).filter(|runs| *runs > 0).sorted().dedup().collect_vec();
         notes.extend(runs.iter().any(|runs| *runs > 1).then(|| {
@@ -129,8 +130,8 @@ impl<'a> Choice<'a> {
         let shown = [&self.main[..], &self.more].concat();
         let meanings = [
             (Metric::ConflictShare, "gave up: the share of orders whose buyers stopped retrying, or stopped waiting for a lock"),
-            (Metric::AttemptsPerSuccess, "attempts: the transactions that were sent for each one whose compares held"),
-            (FSYNC, "fsync p99: the upper end of a bucket in the slowest member's histogram"),
+            (Metric::AttemptsPerSuccess, "attempts: transactions sent per successful one; above 1, clients had to try again"),
+            (FSYNC, "fsync p99: taken from the slowest member's histogram, and only as exact as its buckets"),
         ];
         notes.extend(meanings.into_iter().filter(|(metric, _)| shown.contains(metric)).map(|(_, meaning)| meaning.to_owned()));
         let medians = self.variants.iter().cartesian_product(&shown).filter_map(|(variant, metric)| variant.median(*metric)).collect_vec();
@@ -139,10 +140,11 @@ impl<'a> Choice<'a> {
         notes.extend(all_runs(self.variants).any(|row| row.sold_late > 0 && !row.figures.is_empty()).then(|| SOLD_LATE.to_owned()));
         let rejected = |variant: &Variant| {
             let sum = variant.measured().map(|row| row.rejected_operations).fold(0, u64::saturating_add);
-            (sum > 0).then(|| format!("{} with {}", count(sum), variant.label()))
+            let whose = if self.variants.len() > 1 { format!(" of {}", variant.name()) } else { String::new() };
+            (sum > 0).then(|| counted(sum, "rejected operation") + &whose)
         };
         let rejected = list(self.variants.iter().filter_map(rejected), "and");
-        notes.extend((!rejected.is_empty()).then(|| format!("The latencies leave out rejected operations: {rejected}.")));
+        notes.extend((!rejected.is_empty()).then(|| format!("The latencies leave out {rejected}.")));
         let caveats = all_runs(self.variants).filter_map(|row| row.stall_caveat.as_deref());
         notes.extend(caveats.unique().map(|caveat| format!("{}.", capitalized(caveat))));
         notes
@@ -172,6 +174,21 @@ impl Column {
             Self::Bottleneck => bottleneck(variant)?.to_owned(),
         })
     }
+}
+
+/// A sentence for each objective, with the number of runs that met it.
+fn objectives(variants: &[Variant]) -> Vec<String> {
+    let name = |ObjectiveResult { metric, phase, below, above, .. }: &ObjectiveResult| {
+        let bound = below.iter().map(|bound| format!("below {bound}")).chain(above.iter().map(|bound| format!("above {bound}"))).join(" ");
+        if phase == "steady" { format!("`{metric} {bound}`") } else { format!("`{metric} {bound}` ({phase})") }
+    };
+    let all = || all_runs(variants).flat_map(|row| &row.objectives);
+    let sentence = |named: String| {
+        let results = all().filter(|objective| name(objective) == named).collect_vec();
+        let met = results.iter().filter(|objective| objective.outcome == ObjectiveOutcome::Met).count();
+        format!("The objective {named} was met in {met} of {}.", counted(results.len() as u64, "run"))
+    };
+    all().map(name).unique().map(sentence).collect()
 }
 
 /// What limited most of a variant's runs.

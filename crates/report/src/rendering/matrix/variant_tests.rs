@@ -212,3 +212,17 @@ fn the_flaws_of_a_winner_are_part_of_the_answer() {
         &["with `batched`, 30% of the operations failed", "unsafe by design", "settings of batched: attempts=3"],
     );
 }
+
+#[test]
+fn repeated_runs_report_their_objectives_and_a_slowed_load() {
+    let mut matrix = planned(&[], &[], 3);
+    for outcome in ["met", "unknown", "met"] {
+        let objectives = serde_json::json!([{
+            "metric": "outage.write.max", "phase": "steady", "below": "5s", "unit": "milliseconds", "outcome": outcome, "sentence": "",
+        }]);
+        let objectives = serde_json::from_value(objectives).unwrap();
+        matrix.add(MatrixRow { objectives, was_slowed: outcome == "unknown", ..run("run", &[("operations_per_second", 100.0)]) });
+    }
+    let text = render(&matrix, Screen::plain(200));
+    assert!(text.contains("`outage.write.max below 5s` was met in 2 of 3 runs") && text.contains("slowed down 1 run"), "{text}");
+}

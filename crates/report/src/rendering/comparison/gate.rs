@@ -1,0 +1,216 @@
+//! The decision of `compare --gate`: whether a candidate passes, fails, or cannot be judged. `gate_text.rs` puts it into words.
+//!
+//! Each run and each gated metric gets a check. One failed check fails the gate. A pass needs at least one judged metric and no
+//! undecided check.
+
+use itertools::Itertools as _;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::metric::Metric;
+
+use super::side::{Run, Side};
+use super::{ChangeOutcome, Comparison, MetricChange, REPETITIONS_MIN, metric_of};
+use crate::deciding::result::RunVerdict;
+use crate::deciding::spread::figure;
+use crate::measuring::bottleneck::disturbance;
+use crate::measuring::latency::line_of;
+
+/// What a gate demands of a candidate.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct GateRule {
+    /// The share by which a metric may become worse.
+    pub threshold: f64,
+    /// The names of the gated metrics. If there are none, every metric is gated.
+    pub metrics: Vec<String>,
+}
+
+/// What a gate decided, and why.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Gate {
+    /// The decision.
+    pub outcome: GateOutcome,
+    /// 0 if the gate passed, and 2 if it is undecided. If it failed, 1 for a candidate with a violation and 3 otherwise.
+    pub exit_code: u8,
+    /// The decision and its main reason in a sentence, which is the first line of the other outputs.
+    pub summary: String,
+    /// What was demanded.
+    pub rule: GateRule,
+    /// A check for each run and each gated metric, the most serious first.
+    pub checks: Vec<GateCheck>,
+}
+
+/// The outcome of a gate or of one of its checks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum GateOutcome {
+    /// The candidate is wrong or worse.
+    Failed,
+    /// The runs cannot show whether the candidate is acceptable.
+    Undecided,
+    /// The candidate is acceptable.
+    Passed,
+}
+
+/// What a gate found for one run or one metric.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct GateCheck {
+    /// What was checked.
+    pub subject: GateSubject,
+    /// The run's directory or the metric's name.
+    pub name: String,
+    /// None for a metric that could not be judged, but gives no reason to hold the candidate back.
+    pub outcome: Option<GateOutcome>,
+    /// Why.
+    pub reason: GateReason,
+}
+
+/// What a check is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum GateSubject {
+    /// A run or a matrix of the candidate.
+    Candidate,
+    /// A run of the baseline.
+    Baseline,
+    /// A metric.
+    Metric,
+}
+
+/// The reason for a check's outcome.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case", tag = "kind", content = "value")]
+pub enum GateReason {
+    /// The run's own verdict.
+    Verdict(RunVerdict),
+    /// The run was interrupted or stopped early.
+    CutShort,
+    /// ticketcd slowed the run's load down.
+    Slowed,
+    /// Other programs disturbed the run.
+    Disturbed,
+    /// The matrix lacks some of its runs.
+    RunsMissing,
+    /// The metric's change is within the threshold.
+    Within,
+    /// The metric's whole interval is beyond the threshold.
+    Regressed,
+    /// The metric's change is beyond the threshold, but part of its interval is not.
+    Unconfirmed,
+    /// Each side needs this many runs before the metric can be judged.
+    RunsNeeded(usize),
+    /// The outcome depends on a figure that is only a lower bound.
+    LowerBound,
+    /// The latency leaves out most operations of a run, because they failed.
+    MostlyFailed,
+    /// A run of the candidate has no figure for the metric.
+    NotInCandidate,
+    /// A run of the baseline has no figure for the metric.
+    NotInBaseline,
+    /// The metric is not one of those by which these runs are compared.
+    NotCompared,
+}
+
+/// Decides a gate, and leaves its `summary` empty. `is_forced` accepts disturbed runs, but no run that did not pass or did not finish.
+pub(super) fn decide(rule: &GateRule, comparison: &Comparison, baseline: &Side, candidate: &Side, is_forced: bool) -> Gate {
+    let mut checks = candidate.iter().map(|run| check_run(run, GateSubject::Candidate, is_forced)).collect_vec();
+    checks.extend(candidate.iter().filter_map(|run| run.incomplete_matrix.clone()).unique().map(|name| GateCheck {
+        subject: GateSubject::Candidate,
+        name,
+        outcome: Some(GateOutcome::Undecided),
+        reason: GateReason::RunsMissing,
+    }));
+    checks.extend(baseline.iter().map(|run| check_run(run, GateSubject::Baseline, is_forced)));
+    // The figures of runs that are not comparable must not accuse the candidate either.
+    if is_forced || comparison.mismatches.is_empty() {
+        checks.extend(check_metrics(rule, comparison, baseline, candidate));
+    }
+    let is_violation =
+        |check: &GateCheck| check.subject == GateSubject::Candidate && check.reason == GateReason::Verdict(RunVerdict::Violation);
+    checks.sort_by_key(|check| (!is_violation(check), check.outcome.is_none(), check.outcome));
+    let has_metrics = checks.iter().any(|check| check.subject == GateSubject::Metric);
+    let (outcome, verdict) = match checks.first().and_then(|check| check.outcome) {
+        Some(GateOutcome::Failed) if checks.iter().any(is_violation) => (GateOutcome::Failed, RunVerdict::Violation),
+        Some(GateOutcome::Failed) => (GateOutcome::Failed, RunVerdict::ObjectiveMissed),
+        Some(GateOutcome::Passed) if has_metrics => (GateOutcome::Passed, RunVerdict::Pass),
+        _ => (GateOutcome::Undecided, RunVerdict::Unknown),
+    };
+    Gate { outcome, exit_code: verdict.exit_code(), summary: String::new(), rule: rule.clone(), checks }
+}
+
+fn check_run(run: &Run, subject: GateSubject, is_forced: bool) -> GateCheck {
+    use RunVerdict::{Invalid, ObjectiveMissed, Pass, ProgramFailed, Unknown, Violation};
+    let result = &run.result;
+    let verdict = GateReason::Verdict(result.verdict);
+    let (outcome, reason) = match result.verdict {
+        Violation | ObjectiveMissed | ProgramFailed if subject == GateSubject::Candidate => (GateOutcome::Failed, verdict),
+        _ if result.interrupted || result.stopped_early => (GateOutcome::Undecided, GateReason::CutShort),
+        _ if result.was_slowed() => (GateOutcome::Undecided, GateReason::Slowed),
+        Unknown | Invalid | ProgramFailed => (GateOutcome::Undecided, verdict),
+        _ if !is_forced && disturbance(&result.resources, result.members.len()).is_some() => {
+            (GateOutcome::Undecided, GateReason::Disturbed)
+        }
+        // A baseline with a bug was still measured in full, and the change that fixes the bug must be able to pass.
+        Pass | Violation | ObjectiveMissed => (GateOutcome::Passed, verdict),
+    };
+    GateCheck { subject, name: run.described.directory.clone(), outcome: Some(outcome), reason }
+}
+
+fn check_metrics(rule: &GateRule, comparison: &Comparison, baseline: &Side, candidate: &Side) -> Vec<GateCheck> {
+    let runs = || baseline.iter().chain(candidate);
+    let (mut required, mut others) = (rule.metrics.clone(), Vec::new());
+    if required.is_empty() {
+        // A rate search is about its capacity, so it cannot pass on the members' memory alone.
+        required.extend(runs().any(|run| run.result.capacity.is_some()).then(|| Metric::Capacity.to_string()));
+        // The first line reports one check, which should be the largest change.
+        let largest_first = comparison.metrics.iter().sorted_by(|one, other| other.change.abs().total_cmp(&one.change.abs()));
+        others.extend(largest_first.map(|change| &change.metric));
+    }
+    let check = |name: &String| {
+        let (metric, is_required) = (metric_of(name), required.contains(name));
+        let lacks = |side: &Side| metric.is_some_and(|metric| side.iter().any(|run| figure(metric, &run.result).is_err()));
+        let undecided = Some(GateOutcome::Undecided);
+        let (outcome, reason) = match comparison.change(name) {
+            Some(change) if change.regressed_by(rule.threshold) => (Some(GateOutcome::Failed), GateReason::Regressed),
+            Some(_) if runs().any(|run| has_mostly_failed(run, metric)) => (undecided.filter(|_| is_required), GateReason::MostlyFailed),
+            Some(change) => judge(change, rule, is_required),
+            None if lacks(candidate) => (undecided, GateReason::NotInCandidate),
+            None if lacks(baseline) => (undecided, GateReason::NotInBaseline),
+            None => (undecided, GateReason::NotCompared),
+        };
+        GateCheck { subject: GateSubject::Metric, name: name.clone(), outcome, reason }
+    };
+    let mut checks = required.iter().chain(others).unique().map(check).collect_vec();
+    if checks.iter().all(|check| check.outcome.is_none()) {
+        checks.iter_mut().for_each(|check| check.outcome = Some(GateOutcome::Undecided));
+    }
+    checks
+}
+
+/// Judges a metric that was not shown to have regressed beyond the threshold.
+fn judge(change: &MetricChange, rule: &GateRule, is_required: bool) -> (Option<GateOutcome>, GateReason) {
+    let is_beyond = |share: f64| if change.more_is_better { -share > rule.threshold } else { share > rule.threshold };
+    let looks_worse = is_beyond(change.change);
+    let bounds = (change.baseline_is_lower_bound, change.candidate_is_lower_bound);
+    let (may_be_worse, may_be_better) = if change.more_is_better { bounds } else { (bounds.1, bounds.0) };
+    let (passed, undecided) = (Some(GateOutcome::Passed), Some(GateOutcome::Undecided));
+    match change.runs_needed {
+        Some(runs) if looks_worse => (undecided, GateReason::RunsNeeded(runs)),
+        _ if looks_worse && may_be_better => (undecided, GateReason::LowerBound),
+        // Under faults, some latencies usually include timeouts on both sides. That alone must not block every candidate.
+        _ if may_be_worse => (undecided.filter(|_| is_required || !may_be_better), GateReason::LowerBound),
+        Some(runs) => (None, GateReason::RunsNeeded(runs)),
+        None if !looks_worse => (passed, GateReason::Within),
+        // The whole interval is beyond the threshold, so only the unknown spread between runs kept this from being a regression.
+        None if is_beyond(change.least_change()) => (undecided, GateReason::RunsNeeded(REPETITIONS_MIN)),
+        // A metric that the user singled out is certainly worse, and probably by too much.
+        None if !rule.metrics.is_empty() && change.outcome == ChangeOutcome::Regressed => (undecided, GateReason::Unconfirmed),
+        None => (passed, GateReason::Unconfirmed),
+    }
+}
+
+/// Whether a latency leaves out more failed operations than it includes. Failing fast is a cheap way to look fast.
+fn has_mostly_failed(run: &Run, metric: Option<Metric>) -> bool {
+    let Some(Metric::Latency { operation, clock, .. }) = metric else { return false };
+    let line = line_of(&run.result.latency, operation, "steady", clock);
+    line.is_some_and(|line| line.unmeasured.rejected.saturating_sub(line.unmeasured.declined) > line.count)
+}

@@ -1,0 +1,139 @@
+//! A gate's decision in words. Every output takes its sentences from here, so that they all agree.
+
+use itertools::Itertools as _;
+use ticketcd_base::terminal::{Screen, TITLE};
+
+use super::Comparison;
+use super::change_text::{difference, explain_lower_bound, figures, interval};
+use super::gate::{Gate, GateCheck, GateOutcome, GateReason, GateSubject};
+use crate::deciding::result::RunVerdict;
+use crate::numbers::{counted, list};
+use crate::rendering::document::{Block, Format};
+use crate::rendering::junit::{Case, ERROR, FAILURE, JUnit, Problem, SKIPPED};
+use crate::rendering::summary::verdict_word;
+use crate::table::{BAD, DOUBTFUL, GOOD, Outcome, Table};
+
+/// The first line: the decision and its main reason.
+pub(super) fn summary(gate: &Gate, comparison: &Comparison) -> String {
+    let deciding = gate.checks.first().filter(|check| check.outcome == Some(gate.outcome));
+    let why = || deciding.map_or_else(|| "the runs have no metric in common".to_owned(), |check| explain(check, gate, comparison));
+    match gate.outcome {
+        GateOutcome::Failed => format!("Gate failed: {}.", why()),
+        GateOutcome::Undecided => format!("Gate could not decide: {}.", why()),
+        GateOutcome::Passed => {
+            let (judged, skipped): (Vec<_>, Vec<_>) = metrics(gate).partition(|check| check.outcome.is_some());
+            let names = |checks: &[&GateCheck], conjunction| match gate.rule.metrics.is_empty() {
+                true => counted(checks.len() as u64, "metric"),
+                false => list(checks.iter().map(|check| &check.name), conjunction),
+            };
+            let confirmed = if judged.iter().any(|check| check.reason == GateReason::Unconfirmed) { "confirmed " } else { "" };
+            let beyond = if gate.rule.threshold > 0.0 { format!(" beyond {}", threshold(gate)) } else { String::new() };
+            let skipped = if skipped.is_empty() { String::new() } else { format!("; {} could not be judged", names(&skipped, "and")) };
+            format!("Gate passed: no {confirmed}regression{beyond} in {}{skipped}.", names(&judged, "or"))
+        }
+    }
+}
+
+fn metrics(gate: &Gate) -> impl Iterator<Item = &GateCheck> {
+    gate.checks.iter().filter(|check| check.subject == GateSubject::Metric)
+}
+
+/// The threshold with the digits that the user gave it.
+fn threshold(gate: &Gate) -> String {
+    format!("{}%", (gate.rule.threshold * 1e8).round() / 1e6)
+}
+
+fn subject(check: &GateCheck) -> &'static str {
+    match check.subject {
+        GateSubject::Candidate => "candidate",
+        GateSubject::Baseline => "baseline",
+        GateSubject::Metric => "metric",
+    }
+}
+
+/// What a check found, without a full stop.
+fn explain(check: &GateCheck, gate: &Gate, comparison: &Comparison) -> String {
+    let (name, threshold) = (&check.name, threshold(gate));
+    let run = format!("the {} run {name}", subject(check));
+    let went = comparison.change(name).map_or_else(String::new, |change| {
+        let [before, after] = figures(change);
+        let is_unknown = change.baseline_is_lower_bound && change.candidate_is_lower_bound;
+        format!("{name} went from {before} to {after}{}", if is_unknown { String::new() } else { format!(" ({})", difference(change)) })
+    });
+    match check.reason {
+        GateReason::Verdict(RunVerdict::Violation) => format!("{run} had a violation"),
+        GateReason::Verdict(RunVerdict::ObjectiveMissed) => format!("{run} missed an objective"),
+        GateReason::Verdict(verdict) => format!("{run} has the verdict \"{}\"", verdict_word(verdict)),
+        GateReason::CutShort => format!("{run} was interrupted or stopped early"),
+        GateReason::Slowed => format!("ticketcd slowed {run} down to protect the cluster; repeat it with a lighter load"),
+        GateReason::Disturbed => format!("{run} was disturbed by other programs; use an idle machine, or pass --force"),
+        GateReason::RunsMissing => format!("the candidate {name} lacks some of its planned runs"),
+        GateReason::Within => went,
+        GateReason::Regressed => format!("{went}, beyond the threshold of {threshold}"),
+        GateReason::Unconfirmed => format!("{went}, but it takes more or longer runs to confirm a regression beyond {threshold}"),
+        GateReason::RunsNeeded(runs) => format!("{went}, but judging it needs {runs} runs on each side"),
+        GateReason::LowerBound => format!("{went}, and a figure marked ≥ may be any amount higher"),
+        GateReason::MostlyFailed => format!("{name} leaves out most operations of a run, because they failed"),
+        GateReason::NotInCandidate => format!("a candidate run did not measure {name}"),
+        GateReason::NotInBaseline => format!("a baseline run did not measure {name}"),
+        GateReason::NotCompared => format!("these runs cannot be compared by {name}; --verbose lists the metrics that you can gate on"),
+    }
+}
+
+/// The decision, the further reasons and `warnings`, and a table of the metrics that were named or did not plainly pass.
+pub(super) fn blocks(gate: &Gate, comparison: &Comparison, warnings: Vec<String>, format: Format, screen: Screen) -> Vec<Block> {
+    let is_plain = |check: &GateCheck| matches!(check.reason, GateReason::Within | GateReason::Verdict(RunVerdict::Pass));
+    let remarkable = gate.checks.iter().filter(|check| check.outcome.is_some() && !is_plain(check));
+    // One example of each reason is enough, and the first line already has one unless the gate passed.
+    let examples = remarkable.clone().dedup_by(|one, other| (one.subject, one.reason) == (other.subject, other.reason));
+    let further = examples.skip(usize::from(gate.outcome != GateOutcome::Passed));
+    let mut sentences = further.map(|check| format!("Note: {}.", explain(check, gate, comparison))).collect_vec();
+    let bounds = remarkable.filter(|check| check.reason == GateReason::LowerBound).filter_map(|check| comparison.change(&check.name));
+    sentences.extend(bounds.map(explain_lower_bound).unique().map(str::to_owned).chain(warnings));
+
+    let mut blocks = Vec::new();
+    if format == Format::Terminal {
+        // The first line is never wrapped, so that a script or a search of the log gets all of it.
+        blocks.push(Block::Verbatim(format!("{}\n", screen.paint(TITLE, &gate.summary))));
+        blocks.extend(sentences.into_iter().map(|text| Block::Line { lead: String::new(), text }));
+    } else {
+        blocks.push(Block::Answer { headline: gate.summary.clone(), tone: shown(Some(gate.outcome)).1, sentences });
+    }
+    let mut table = Table::new(&["metric", "#baseline", "#candidate", "#change", "!gate"]);
+    for check in metrics(gate).filter(|check| !gate.rule.metrics.is_empty() || !is_plain(check)) {
+        let (Outcome(outcome, tone), change) = (shown(check.outcome), comparison.change(&check.name));
+        let [before, after] = change.map_or_else(|| ["-"; 2].map(str::to_owned), figures);
+        let interval = change.map_or_else(|| "-".to_owned(), |change| interval(change, comparison));
+        table.row(tone.class, String::new(), [check.name.clone(), before, after, interval, outcome.to_owned()]);
+    }
+    blocks.extend((!table.is_empty()).then_some([Block::Gap, Block::Table(table, 0)]).into_iter().flatten());
+    let text = "For reference, here are the runs' own verdicts and all changes, whether or not they count for the gate.".to_owned();
+    blocks.extend([Block::Gap, Block::Line { lead: String::new(), text }]);
+    blocks
+}
+
+fn shown(outcome: Option<GateOutcome>) -> Outcome {
+    match outcome {
+        Some(GateOutcome::Passed) => Outcome("passed", GOOD),
+        Some(GateOutcome::Failed) => Outcome("failed", BAD),
+        Some(GateOutcome::Undecided) => Outcome("undecided", DOUBTFUL),
+        None => Outcome("not judged", DOUBTFUL),
+    }
+}
+
+/// The gate as JUnit XML, with a test case for the decision and one for each check. None if the comparison has no gate.
+pub fn junit(comparison: &Comparison) -> Option<String> {
+    let gate = comparison.gate.as_ref()?;
+    let case = |class, name: &str, outcome, sentence: &str| {
+        let problem = match outcome {
+            Some(GateOutcome::Passed) => None,
+            Some(GateOutcome::Failed) => Some(Problem::new(FAILURE, "failed", sentence)),
+            Some(GateOutcome::Undecided) => Some(Problem::new(ERROR, "undecided", sentence)),
+            None => Some(Problem::new(SKIPPED, "", sentence)),
+        };
+        Case { class, name: name.to_owned(), problem }
+    };
+    let checks = gate.checks.iter().map(|check| case(subject(check), &check.name, check.outcome, &explain(check, gate, comparison)));
+    let cases = [case("gate", "decision", Some(gate.outcome), &gate.summary)].into_iter().chain(checks).collect();
+    Some(JUnit::of_cases("regression gate", cases).to_string())
+}
