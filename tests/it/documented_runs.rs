@@ -85,6 +85,9 @@ const REPEATED: &str = "it takes several runs; tests/it/workloads.rs makes, comp
 /// Scenarios whose point is their faults or the size of their load, which a shorter run would remove.
 const OPERATOR_EXAMPLES: &str = "docs/examples/operators/";
 
+/// The scenario of the regression gate. Its figures need an idle machine, so the gate gets copies of another run.
+const GATE_EXAMPLE: &str = "gate.toml";
+
 /// What a shorter run leaves out. The scenarios with their faults are run in full by other tests.
 const SHORTER: &str = "--set load.warm_up=0s --set fault=[]";
 
@@ -208,7 +211,7 @@ fn is_only_validated(command: &str) -> bool {
     let has_dry_run = ["ticketcd run ", "ticketcd exec ", "ticketcd capacity "].iter().any(|beginning| command.starts_with(*beginning));
     let stands_alone =
         command.starts_with("ticketcd run ") && !command.contains(" --out ") && !command.contains(" --endpoints ") && !runs_script(command);
-    stands_alone || (has_dry_run && (command.contains(" --vary") || command.contains(OPERATOR_EXAMPLES)))
+    stands_alone || (has_dry_run && [" --vary", OPERATOR_EXAMPLES, GATE_EXAMPLE].iter().any(|part| command.contains(part)))
 }
 
 /// The command as a dry run. What follows ` -- ` belongs to the program under `exec`, so the flag goes before it.
@@ -280,9 +283,9 @@ fn shortened(command: &str) -> String {
     format!("{command} --set load.duration={seconds}s {SHORTER} {objectives} {more} {scarce}")
 }
 
-/// Six run directories with the names of `docs/guides/ci.md`: what a pipeline has kept. They are copies of one run that began at different
+/// The runs of the baseline and the candidate in `docs/guides/ci.md`. They are copies of one run that began at different
 /// times, because runs of one plan differ in no more for a comparison.
-fn copy_for_comparison(directory: &Path, names: &[String]) {
+fn copy_for_comparison(directory: &Path, names: &[&str]) {
     for (index, name) in names.iter().enumerate() {
         let (from, to) = (directory.join("reports/optimistic"), directory.join(name));
         fs::create_dir(&to).unwrap();
@@ -358,8 +361,9 @@ fn every_documented_command_works() {
             continue;
         }
         if command.starts_with("ticketcd compare --gate") {
-            let names: Vec<String> = words(command).into_iter().skip(2).filter(|word| !word.starts_with("--")).collect();
-            copy_for_comparison(at, &names);
+            copy_for_comparison(at, &["baseline-1", "baseline-2", "baseline-3", "candidate-1", "candidate-2", "candidate-3"]);
+            assert_works(at, command, &command.replace("baseline -- candidate", "baseline-? -- candidate-?"), &endpoints);
+            continue;
         }
         assert_works(at, command, &shortened(command), &endpoints);
     }
