@@ -23,6 +23,7 @@ const EVIDENCE_NAMES: [[&str; 3]; 3] = [
     ["extended", "extended_median_ms", "extended_max_ms"],
     ["overdue", "overdue_median_ms", "overdue_max_ms"],
 ];
+const UNTIMED: &str = "expired_untimed";
 
 /// How late leases with keys expired, counted from the end of their TTL.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -33,6 +34,9 @@ pub struct LeaseExpiry {
     pub expired_after_leader_change: Option<Lateness>,
     /// The leases that still existed more than 1 s after their TTL, and were not seen to expire. Their lateness is a lower bound.
     pub overdue: Option<Lateness>,
+    /// How many leases expired after a failed keep-alive. It is not known when they were due, so they have no lateness.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expired_untimed: Option<u64>,
 }
 
 /// The lateness of a group of leases.
@@ -52,6 +56,7 @@ pub(super) struct Delays {
     expired: Histogram,
     extended: Histogram,
     overdue: Histogram,
+    untimed: u64,
 }
 
 /// The number of leases for each millisecond of lateness.
@@ -93,7 +98,10 @@ impl Review<'_> {
         };
         let renewals = lease.uses.iter().filter(|used| used.may_renew() && used.sent < expired);
         // After a keep-alive without a response, it is not known when the lease was due.
-        let Some(last) = renewals.max_by_key(|used| used.done).filter(|last| last.result != UseResult::MaybeRenewed) else { return };
+        let Some(last) = renewals.max_by_key(|used| used.done).filter(|last| last.result != UseResult::MaybeRenewed) else {
+            self.lateness.untimed += 1;
+            return;
+        };
         let is_extended = self.conditions.has_election_within(last.done, expired);
         let group = if is_extended { &mut self.lateness.extended } else { &mut self.lateness.expired };
         group.add(expired.saturating_sub(last.done.saturating_add(ttl_nanos(ttl))));
@@ -102,7 +110,7 @@ impl Review<'_> {
 
 impl Delays {
     pub(super) fn evidence(&self) -> BTreeMap<String, u64> {
-        let mut evidence = BTreeMap::new();
+        let mut evidence = BTreeMap::from_iter((self.untimed > 0).then(|| (UNTIMED.to_owned(), self.untimed)));
         for (names, delays) in EVIDENCE_NAMES.into_iter().zip([&self.expired, &self.extended, &self.overdue]) {
             let Some(figures) = delays.figures() else { continue };
             evidence.extend(names.map(str::to_owned).into_iter().zip(figures));
@@ -125,7 +133,8 @@ impl LeaseExpiry {
             let [count, median_ms, max_ms] = names.map(|name| evidence.remove(name));
             Some(Lateness { count: count?, median_ms: median_ms?, max_ms: max_ms? })
         });
-        Some(Self { expired, expired_after_leader_change, overdue }).filter(|expiry| *expiry != Self::default())
+        Some(Self { expired, expired_after_leader_change, overdue, expired_untimed: evidence.remove(UNTIMED) })
+            .filter(|expiry| *expiry != Self::default())
     }
 
     /// `4,091 leases expired, a median of 3.8 s and at worst 8.1 s late.`, and a sentence for each other group.
@@ -141,7 +150,10 @@ impl LeaseExpiry {
                 _ => format!("{} overdue leases were not seen to expire; the worst was at least {late} late.", count(leases)),
             }
         });
-        itertools::join([expired, extended, overdue].into_iter().flatten(), " ")
+        let untimed = self
+            .expired_untimed
+            .map(|leases| format!("{} expired after a failed keep-alive, so it is not known how late.", counted(leases, "lease")));
+        itertools::join([expired, extended, untimed, overdue].into_iter().flatten(), " ")
     }
 }
 

@@ -5,6 +5,7 @@ use crate::core::engine::Judge;
 use crate::core::verdict::{Finding, Verdict};
 use crate::testing::{Etcd, Record, RequestOutcome, Shape, Simulation, anomalies_of};
 use ticketcd_history::annotation::Purpose;
+use ticketcd_history::call::CallOutcome;
 use ticketcd_history::election::{ElectionRequest, LeaderKey};
 use ticketcd_history::event::Event;
 use ticketcd_history::fault::{FaultEvent, FaultStage, FaultTarget, TargetRole};
@@ -430,4 +431,20 @@ fn a_queue_of_leases_excuses_two_milliseconds_for_each() {
     };
     assert_eq!(kinds_after(0), ["late_expiry"]);
     assert_eq!(kinds_after(1_000), [""; 0]);
+}
+
+#[test]
+fn a_lease_that_expires_after_a_keep_alive_without_response_is_counted_but_not_timed() {
+    let mut shop = Simulation::new(&Shape::default());
+    let lease = locked(&mut shop);
+    shop.wait(11 * SECOND);
+    shop.expire(lease);
+    let mut record = shop.finish();
+    let is_keep_alive = |event: &Event| matches!(event, Event::Invoke(invoke) if matches!(invoke.request, Request::LeaseKeepAlive { .. }));
+    let mut later = record.events.iter_mut().skip_while(|event| !is_keep_alive(event));
+    let returned = later.find_map(|event| if let Event::Return(returned) = event { Some(returned) } else { None }).unwrap();
+    returned.outcome = CallOutcome::Unknown { code: "timeout".to_owned(), message: String::new() };
+    let expiry = LeaseExpiry::extract(&mut [judge(&record).unwrap()]).unwrap();
+    assert_eq!(expiry.sentence(), "1 lease expired after a failed keep-alive, so it is not known how late.");
+    assert_eq!(expiry.worst(), None);
 }
