@@ -1,17 +1,20 @@
 //! How long writes take to reach watches: from when a write was sent until each member's collector received its revision.
 //!
+//! A collector stays with its member even while that is down, whereas a client would move on. So what it catches up on afterwards is left
+//! out of the cluster's latency, unless no other member had delivered it.
+//!
 //! If the workload `kv` has watchers, they are measured instead of the collectors, because they are the subject of that load.
 
 use std::collections::BTreeSet;
 
 use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
-use ticketcd_history::MemberIndex;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
 use ticketcd_history::request::Request;
 use ticketcd_history::run_info::{RunInfo, WorkloadKind};
-use ticketcd_history::watch::{WatchBody, WatchRole};
+use ticketcd_history::watch::{WatchBody, WatchClosed, WatchEnd, WatchRole};
+use ticketcd_history::{MemberIndex, Revision};
 
 use crate::measuring::latency::{LatencyLine, per_second};
 use crate::measuring::ranked::empty_histogram;
@@ -27,6 +30,10 @@ pub(crate) struct Deliveries {
     /// The member of each collector's subscription.
     collectors: FxHashMap<u32, MemberIndex>,
     members: BTreeSet<MemberIndex>,
+    /// The members whose collector has lost its connection.
+    disconnected: BTreeSet<MemberIndex>,
+    /// The newest revision that any collector has received.
+    newest: Revision,
     matcher: WriteMatcher,
 }
 
@@ -54,14 +61,25 @@ impl Deliveries {
                     if let CallOutcome::Ok(response) = &returned.outcome { response.wrote().then_some(response.revision) } else { None };
                 self.matcher.end_call(returned.id.worker, written);
             }
-            Event::Fault(_) if event.restore().is_some() => self.matcher.forget_revisions(),
+            Event::Fault(_) if event.restore().is_some() => {
+                self.newest = 0;
+                self.matcher.forget_revisions();
+            }
+            Event::WatchClosed(WatchClosed { subscription, end: WatchEnd::Failed { .. } | WatchEnd::EndedByMember, .. }) => {
+                self.disconnected.extend(self.collectors.get(subscription));
+            }
             Event::WatchOpened(opened) if opened.role == WatchRole::Collector => {
                 self.collectors.insert(opened.subscription, opened.member);
                 self.members.insert(opened.member);
             }
             Event::WatchBatch(batch) => {
-                if let (WatchBody::Events(events), Some(member)) = (&batch.body, self.collectors.get(&batch.subscription).copied()) {
+                let Some(&member) = self.collectors.get(&batch.subscription) else { return };
+                if self.disconnected.remove(&member) {
+                    self.matcher.note_return(member, self.newest);
+                }
+                if let WatchBody::Events(events) = &batch.body {
                     for revision in events.iter().map(|event| event.kv.mod_revision).dedup() {
+                        self.newest = self.newest.max(revision);
                         self.matcher.deliver(revision, member, batch.at);
                     }
                 }
@@ -91,7 +109,7 @@ mod tests {
     use ticketcd_history::event::{Phase, PhaseBegan};
     use ticketcd_history::request::{KeyValue, Put, Response, ResponseBody};
     use ticketcd_history::watch::{WatchBatch, WatchEvent, WatchOpened, WatchOptions};
-    use ticketcd_history::{Blob, Nanos, Revision};
+    use ticketcd_history::{Blob, Nanos};
 
     use super::*;
     use crate::measuring::latency::Statistic;
@@ -166,5 +184,27 @@ mod tests {
         assert_eq!(shown, expected.map(|(name, count, ms)| (name.to_owned(), count, ms)));
         assert!(deliveries.matcher.undelivered().next().is_none(), "nothing waits for ever");
         assert!(deliveries.lines(0.0).iter().all(|line| line.per_second == 0.0), "an empty window has no rate");
+    }
+
+    #[test]
+    fn what_a_member_repeats_after_it_was_down_counts_only_for_that_member() {
+        let maxima = |end, first_delivery| {
+            let (mut deliveries, mut traffic) = (Deliveries::default(), Traffic::default());
+            let mut events = vec![
+                opened(1, 0, WatchRole::Collector),
+                opened(2, 1, WatchRole::Collector),
+                Event::Phase(PhaseBegan { at: 0, phase: Phase::Measurement }),
+                Event::WatchClosed(WatchClosed { subscription: 2, at: 0, read_until: 0, end }),
+                write(1, 0),
+                responded(1, 2),
+            ];
+            events.extend(Option::map(first_delivery, |at| delivered(1, 2, at)));
+            events.extend([opened(3, 1, WatchRole::Collector), delivered(3, 2, 40 * MS)]);
+            events.iter().for_each(|event| deliveries.observe(event, traffic.classify(event)));
+            deliveries.lines(1.0).iter().map(|line| line.max_ms.round()).collect_vec()
+        };
+        assert_eq!(maxima(WatchEnd::EndedByMember, Some(2 * MS)), [2.0, 2.0, 40.0]);
+        assert_eq!(maxima(WatchEnd::EndedByMember, None), [40.0, 40.0], "every client had to wait");
+        assert_eq!(maxima(WatchEnd::Silent, Some(2 * MS)), [40.0, 2.0, 40.0], "a client would have stayed with a silent member");
     }
 }

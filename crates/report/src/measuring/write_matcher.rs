@@ -39,6 +39,10 @@ pub(crate) struct WriteMatcher {
     arrived_overdue: Spool<(u64, u64)>,
     /// In microseconds.
     latencies: BTreeMap<MemberIndex, Histogram<u64>>,
+    /// The revision up to which each member only repeats what others delivered while it could not be reached.
+    catching_up_to: BTreeMap<MemberIndex, Revision>,
+    /// The latencies of those events. No client that can fail over waits for them, so they count only for their own member.
+    caught_up: BTreeMap<MemberIndex, Histogram<u64>>,
 }
 
 impl WriteMatcher {
@@ -63,7 +67,8 @@ impl WriteMatcher {
 
     pub(crate) fn deliver(&mut self, revision: Revision, member: MemberIndex, at: Nanos) {
         if let Some(sent) = self.claim(revision) {
-            self.time(member, sent, at);
+            let is_repeated = self.catching_up_to.get(&member).is_some_and(|last| revision <= *last);
+            add_latency(if is_repeated { &mut self.caught_up } else { &mut self.latencies }, member, sent, at);
         } else if !self.in_flight.is_empty() {
             self.sweep(at);
             self.early.entry(revision).or_default().push((member, at));
@@ -71,7 +76,12 @@ impl WriteMatcher {
     }
 
     pub(crate) fn time(&mut self, member: MemberIndex, sent: Nanos, arrived: Nanos) {
-        record(self.latencies.entry(member).or_insert_with(empty_histogram), arrived.saturating_sub(sent) / 1_000, 1);
+        add_latency(&mut self.latencies, member, sent, arrived);
+    }
+
+    /// A member can be reached again. The others have delivered everything up to `revision` meanwhile.
+    pub(crate) fn note_return(&mut self, member: MemberIndex, revision: Revision) {
+        self.catching_up_to.insert(member, revision);
     }
 
     /// Counts an event of an acknowledged write, and returns when that was sent.
@@ -96,7 +106,7 @@ impl WriteMatcher {
 
     /// After a restore, the events of lost writes are not owed any more, and their revisions will be used again.
     pub(crate) fn forget_revisions(&mut self) {
-        (self.early, self.waiting, self.overdue, self.arrived_overdue) = Default::default();
+        (self.early, self.waiting, self.overdue, self.arrived_overdue, self.catching_up_to) = Default::default();
     }
 
     /// The acknowledged writes that are still owed events.
@@ -119,11 +129,19 @@ impl WriteMatcher {
     /// A line for all members together, which adds to the latencies in `all`, and one for each member. They have no rates.
     pub(crate) fn lines(&self, mut all: Histogram<u64>) -> Vec<LatencyLine> {
         all += &self.delivered(None);
+        let mut by_member = self.latencies.clone();
+        for (member, latencies) in &self.caught_up {
+            *by_member.entry(*member).or_insert_with(empty_histogram) += latencies;
+        }
         // Members beyond those that metrics are named for are in the first line only.
-        let members = self.latencies.range(..MemberIndex(*limits::MEMBERS.end())).map(|(member, latencies)| (Some(*member), latencies));
+        let members = by_member.range(..MemberIndex(*limits::MEMBERS.end())).map(|(member, latencies)| (Some(*member), latencies));
         let groups = std::iter::once((None, &all)).chain(members).filter(|(_, latencies)| !latencies.is_empty());
         groups.map(|(member, latencies)| line(Timed::Delivery(member), "steady", Clock::Service, latencies)).collect()
     }
+}
+
+fn add_latency(latencies: &mut BTreeMap<MemberIndex, Histogram<u64>>, member: MemberIndex, sent: Nanos, arrived: Nanos) {
+    record(latencies.entry(member).or_insert_with(empty_histogram), arrived.saturating_sub(sent) / 1_000, 1);
 }
 
 #[cfg(test)]

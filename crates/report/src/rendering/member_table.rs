@@ -1,14 +1,16 @@
 //! A row for each member, and the remarks about members, for the terminal, Markdown and the page.
 
+use itertools::Itertools as _;
 use ticketcd_base::settings::metric::DiskWrite;
 
 use crate::deciding::result::RunResult;
 use crate::measuring::figure::{Figure, Measured, NotMeasured};
-use crate::measuring::latency::{Clock, LatencyLine, Statistic, line_of};
+use crate::measuring::latency::{Clock, LatencyLine, Statistic, Timed, line_of};
 use crate::measuring::member_figures::MemberFigures;
+use crate::measuring::member_outages::OutageState;
 use crate::measuring::member_remarks::RemarkKind;
 use crate::measuring::resources::MemberResources;
-use crate::numbers::{count, counted, size};
+use crate::numbers::{count, counted, list, size};
 use crate::rendering::operation_table::{explain_marks, operation_title};
 use crate::table::Table;
 
@@ -71,6 +73,29 @@ pub(crate) fn remarks(result: &RunResult) -> Vec<(&'static str, String)> {
         RemarkKind::MemoryGrowth => "Memory",
     };
     result.member_remarks.iter().map(|remark| (label(remark.kind), remark.sentence.clone())).collect()
+}
+
+/// How members that were out of service affect the watch latency, if that comes from the collectors.
+pub(crate) fn watch_caveats(result: &RunResult) -> Vec<String> {
+    if result.watchers.is_some() || !result.latency.iter().any(|line| line.operation == Timed::Delivery(None)) {
+        return Vec::new();
+    }
+    let members_in = |state| result.member_outages.iter().filter(move |outage| outage.state == state).map(|outage| &outage.member).unique();
+    let down = list(members_in(OutageState::Down), "or");
+    let down = (!down.is_empty() && result.members.len() > 1)
+        .then(|| format!("The overall watch latency leaves out what {down} caught up on after it was down."));
+    // A member is also unresponsive for a moment around each of the other states.
+    let has_other_state =
+        |member: &String| result.member_outages.iter().any(|outage| outage.member == *member && outage.state != OutageState::Unresponsive);
+    let silent = [
+        (list(members_in(OutageState::Paused), "or"), "includes", "paused"),
+        (list(members_in(OutageState::Partitioned), "or"), "includes", "partitioned"),
+        (list(members_in(OutageState::Unresponsive).filter(|member| !has_other_state(member)), "or"), "may include", "unresponsive"),
+    ];
+    let silent = silent.into_iter().filter(|(members, ..)| !members.is_empty());
+    let silent = silent
+        .map(|(members, includes, state)| format!("Watch latency {includes} a watch that stayed with {members} while it was {state}."));
+    down.into_iter().chain(silent).collect()
 }
 
 fn resources<'run>(result: &'run RunResult, member: &MemberFigures) -> Option<&'run MemberResources> {

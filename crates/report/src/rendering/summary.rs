@@ -137,7 +137,7 @@ pub fn last_line(result: &RunResult, directory: &Path, screen: Screen) -> String
     let directory = printable::text(&directory);
     let ending = if result.interrupted {
         ", interrupted"
-    } else if result.stopped_early {
+    } else if result.was_cut_short() {
         ", stopped early"
     } else {
         ""
@@ -371,7 +371,11 @@ impl<'run> Summary<'run> {
     fn operations_and_members(&mut self) {
         let result = self.result;
         self.blocks.extend([operation_table(result), member_table(result)].into_iter().flat_map(spaced_table));
-        let legend: Vec<String> = member_table::legend(result).into_iter().chain(operation_table::legend(result)).unique().collect();
+        let legend: Vec<String> = [member_table::legend(result), operation_table::legend(result), member_table::watch_caveats(result)]
+            .into_iter()
+            .flatten()
+            .unique()
+            .collect();
         self.blocks.extend((!legend.is_empty()).then_some(Block::Gap));
         self.blocks.extend(legend.into_iter().map(Block::Paragraph));
     }

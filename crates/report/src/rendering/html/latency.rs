@@ -7,6 +7,7 @@ use crate::measuring::latency::{Clock, PercentileDistribution, Statistic, clock_
 use crate::measuring::rate_search::{CapacityResult, CapacityStep};
 use crate::numbers::count;
 use crate::rendering::fault_table::fault_name;
+use crate::rendering::member_table::watch_caveats;
 use crate::rendering::operation_table::{legend, operation_title};
 use crate::table::{Table, capitalized};
 
@@ -28,7 +29,7 @@ pub(super) fn all_phases(result: &RunResult) -> Table {
 pub(super) fn caveats(result: &RunResult) -> Vec<String> {
     let has_faults = faults::injected(result).next().is_some();
     let stalls = result.load.stall_caveat().filter(|_| has_faults).map(|caveat| format!("{}.", capitalized(caveat)));
-    legend(result).into_iter().chain(stalls).collect()
+    legend(result).into_iter().chain(watch_caveats(result)).chain(stalls).collect()
 }
 
 /// The latency from which on the points of a spectrum are only lower bounds.
