@@ -68,8 +68,9 @@ impl MemberOutages {
                 let is_silent = sample.status.is_none();
                 let has_changed =
                     if is_silent { self.unresponsive.insert(sample.member) } else { self.unresponsive.remove(&sample.member) };
-                self.changes
-                    .extend(has_changed.then_some((sample.at, Change::Member(sample.member, OutageState::Unresponsive, is_silent))));
+                // A member that lets the request time out has been silent since it was asked.
+                let at = if is_silent { sample.at.saturating_sub(sample.took) } else { sample.at };
+                self.changes.extend(has_changed.then_some((at, Change::Member(sample.member, OutageState::Unresponsive, is_silent))));
             }
             Event::Fault(FaultEvent { fault, at, stage }) => match stage {
                 FaultStage::Planned { kind, .. } if kind == SLOW_CPU => drop(self.slow_cpu_faults.insert(*fault)),

@@ -1,5 +1,7 @@
 //! The sale and the load of a run, line by line, in the words of every output: an overview, and the details.
 
+pub(crate) mod incidents;
+
 use itertools::Itertools as _;
 use ticketcd_base::settings::types::Pinning;
 use ticketcd_judge::core::verdict::Finding;
@@ -36,7 +38,9 @@ pub(crate) fn overview(result: &RunResult) -> Vec<Line> {
         lines.push(("Clocks", Vec::from_iter(placement::clocks(&result.drivers))));
         lines.push(("Bottleneck", Vec::from_iter(result.limited_by.shown().map(str::to_owned))));
         lines.push(("Disturbed", Vec::from_iter(disturbed(result))));
-        let has_faults = result.faults.iter().any(|fault| fault.start_seconds.is_some());
+        let incidents = incidents::lines(result);
+        let has_faults = !incidents.is_empty() || result.faults.iter().any(|fault| fault.start_seconds.is_some());
+        lines.extend(incidents.into_iter().map(|(label, sentence)| (label, vec![sentence])));
         lines.push(("Caveat", Vec::from_iter(load.stall_caveat().filter(|_| has_faults).map(str::to_owned))));
     } else if result.kind() != RunKind::Program {
         lines.push(("Load", vec![stopped_before_load(&result.checks)]));
@@ -47,10 +51,10 @@ pub(crate) fn overview(result: &RunResult) -> Vec<Line> {
     lines
 }
 
-/// How many leases the workload `kv` had, for a run in which none expired.
+/// How many leases the workload `kv` had, for a run in which none was seen to expire.
 fn leases_held(result: &RunResult) -> Option<String> {
     let granted = *result.finding("leases").filter(|_| result.strategy == "kv")?.evidence.get("leases")?;
-    Some(format!("{} granted, and none expired during the run", count(granted)))
+    Some(format!("{} granted, and none was seen to expire during the run", count(granted)))
 }
 
 /// What follows the overview in a verbose output.
@@ -78,8 +82,8 @@ pub(crate) fn details(result: &RunResult) -> Vec<Line> {
     lines.push(("Causes", Vec::from_iter((!rejections.is_empty()).then(|| format!("of failed or declined orders: {rejections}")))));
     lines.extend((load.unknown > 0).then(|| ("No response", vec![without_response(load.unknown, checks)])));
     lines.extend(load.members.map(|mode| ("Clients", vec![clients(mode).to_owned()])));
-    let availability = result.availability.as_ref().filter(|_| !result.was_slowed());
-    lines.extend(availability.map(|availability| ("Outage", vec![availability.sentence()])));
+    // After an incident, the overview shows the outage.
+    lines.push(("Outage", Vec::from_iter(outage(result).filter(|_| incidents::lines(result).is_empty()))));
     lines.extend(load.start_lateness.as_ref().map(|lateness| ("Starts", vec![lateness.sentence()])));
     lines.push(("Warm-up", Vec::from_iter(warm_up(&load.warm_up))));
     lines.push(("Buyers", Vec::from_iter(fairness(load))));
@@ -88,6 +92,11 @@ pub(crate) fn details(result: &RunResult) -> Vec<Line> {
     lines.extend(placement::lines(result));
     lines.retain(|(_, parts)| !parts.is_empty());
     lines
+}
+
+/// Nothing if ticketcd slowed the load down, because the gaps may then be its own.
+fn outage(result: &RunResult) -> Option<String> {
+    result.availability.as_ref().filter(|_| !result.was_slowed()).map(|availability| availability.sentence())
 }
 
 /// The overview and the details.

@@ -55,7 +55,7 @@ impl<'run> Page<'run> {
     /// What qualifies the headline figures. A disturbance comes first, because it may be the cause of the remarks about members.
     fn warnings(&self) -> Vec<(&'static str, String)> {
         let disturbed = load_lines::disturbed(self.result).map(|sentence| ("Disturbed", sentence));
-        disturbed.into_iter().chain(member_table::remarks(self.result)).collect()
+        disturbed.into_iter().chain(load_lines::incidents::lines(self.result)).chain(member_table::remarks(self.result)).collect()
     }
 
     fn bottleneck(&self) -> Option<&str> {
