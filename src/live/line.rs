@@ -4,14 +4,15 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use itertools::Itertools as _;
 use ticketcd_base::printable;
 use ticketcd_base::terminal::{Screen, note};
 use ticketcd_client::record::Reader;
 use ticketcd_history::event::{Event, Phase};
-use ticketcd_history::{Nanos, nanos, seconds};
+use ticketcd_history::{MemberIndex, Nanos, nanos, seconds};
 use ticketcd_report::operations::{EndedOperation, Operations, OutcomeCounts};
 
-use super::state::State;
+use super::state::{MemberState, State};
 use super::totals::{AuditProgress, Totals};
 use crate::scenario::Scenario;
 
@@ -39,6 +40,7 @@ pub struct Progress {
     clock: (Nanos, Instant),
     /// When the count of sales began: with the first load, and again with the measurement window.
     counting_since: Option<Nanos>,
+    is_draining: bool,
     operations: Operations,
     outcomes: OutcomeCounts,
     state: State,
@@ -61,6 +63,7 @@ impl Default for Progress {
             latest: 0,
             clock: (0, now),
             counting_since: None,
+            is_draining: false,
             operations: Operations::default(),
             outcomes: OutcomeCounts::default(),
             state: State::default(),
@@ -122,6 +125,9 @@ impl Progress {
         if let Some(ended) = ended.filter(|ended| ended.is_counted && ended.sample.is_load()) {
             self.outcomes.add(ended.sample.outcome);
         }
+        if let Event::Phase(began) = event {
+            self.is_draining = matches!(began.phase, Phase::LoadOver | Phase::Drain);
+        }
         match event {
             Event::Phase(began) if began.phase == Phase::Measurement => {
                 (self.counting_since, self.outcomes) = (Some(began.at), OutcomeCounts::default())
@@ -148,6 +154,9 @@ impl Progress {
 
     /// What the state says, and the operations of the measurement window that did not succeed.
     fn describe(&self, now: Nanos) -> Vec<String> {
+        if let Some(awaited) = self.awaited_members() {
+            return vec![awaited];
+        }
         let elapsed = seconds(now.saturating_sub(self.counting_since.unwrap_or(now)));
         let mut parts = self.state.describe(if elapsed > 0.0 { self.state.orders().sold as f64 / elapsed } else { 0.0 });
         if let Some(total) = self.totals.describe(now) {
@@ -156,6 +165,13 @@ impl Progress {
         let unsuccessful = OutcomeCounts { succeeded: 0, ..self.outcomes }.parts().join(", ");
         parts.extend((!unsuccessful.is_empty()).then(|| format!("all operations: {unsuccessful}")));
         parts
+    }
+
+    /// The members that hold the drain up.
+    fn awaited_members(&self) -> Option<String> {
+        let silent = (0..=u8::MAX).map(MemberIndex).zip(self.state.members()).filter(|(_, state)| *state == MemberState::Unresponsive);
+        let names = silent.map(|(member, _)| member.name()).join(", ");
+        (self.is_draining && !names.is_empty()).then(|| format!("waiting for {names} to respond: the audit needs every member"))
     }
 
     fn print_event(&self, at: Nanos, text: &str) {

@@ -9,6 +9,7 @@ use ticketcd_client::etcd::Client;
 use ticketcd_client::etcd::audit::{Paging, audit, audit_under_prefix};
 use ticketcd_client::etcd::barrier::barrier;
 use ticketcd_client::etcd::maintainer::Maintainer;
+use ticketcd_client::etcd::roll_call::{LOST_AFTER, await_loss, is_any_lost, is_majority_lost};
 use ticketcd_client::record::outstanding::{GivenUp, LastWrite};
 use ticketcd_history::audit::AuditStage;
 use ticketcd_history::event::Phase;
@@ -61,6 +62,7 @@ pub(super) struct OpenShop {
 pub(super) async fn drain_and_audit(context: &RunContext<'_>, opened: Option<&OpenShop>) -> Result<(), InvalidReason> {
     context.enter(Phase::Drain).await;
     context.testbed.links().heal_all();
+    context.begin_roll_call();
     if context.scenario.cluster.check_availability {
         // The probes use the time in which the load's last requests time out.
         tokio::join!(outlast_outstanding(context), probe(context));
@@ -81,7 +83,7 @@ async fn settle_and_audit(context: &RunContext<'_>, opened: Option<&OpenShop>) -
         warn("the stock was not restored to the tickets", restore_stock(context, opened).await);
         outlast_outstanding(context).await;
     }
-    warn("after healing all faults", settle(context).await);
+    warn("before the audit", settle(context).await);
     // Those that are still open without a barrier that holds. All members are about to be stopped.
     context.close_watches(0, Duration::ZERO).await;
     context.enter(Phase::Audit).await;
@@ -160,11 +162,16 @@ async fn make_room(context: &RunContext<'_>) -> Result<bool, NotAtRest> {
 
 /// Brings the stock back to the tickets, also while a member is down.
 async fn restore_stock(context: &RunContext<'_>, opened: &OpenShop) -> Result<(), NotAtRest> {
-    warn("before restoring the stock", worth_waiting(context, await_all_healthy(context)).await);
+    // If the cluster stays unhealthy, the next step reports that.
+    let _ = worth_waiting(context, await_all_healthy(context)).await;
     let mut caller = context.caller(SETTLE_TIMEOUT);
+    if let Some(member) = context.testbed.members().find(|member| !context.direct[member.index()].is_lost()) {
+        caller.move_to(member);
+    }
     let settled = tokio::select! {
         biased;
         settled = opened.shop.restore(&mut caller, &opened.events) => settled,
+        () = await_loss(&context.direct, is_majority_lost) => Err("the cluster has lost its majority".into()),
         () = after_interrupt(context) => Err(OUT_OF_TIME.into()),
     };
     caller.close().await;
@@ -208,8 +215,8 @@ async fn catch_up(context: &RunContext<'_>) -> Result<(), NotAtRest> {
     Ok(())
 }
 
-/// Waits for something that needs every member: not for long after Ctrl-C, and not at all once a member is down, which is
-/// not started again.
+/// Waits for something that needs every member: not for long after Ctrl-C, and not at all once a member is lost or down,
+/// because it is not started again.
 ///
 /// # Errors
 /// Why the cluster is not at rest.
@@ -219,8 +226,18 @@ async fn worth_waiting<T, E: Into<NotAtRest>>(context: &RunContext<'_>, wait: im
         biased;
         done = wait => done.map_err(Into::into),
         member = context.testbed.await_any_exit() => Err(format!("{} is not running", member.name()).into()),
+        () = await_loss(&context.direct, is_any_lost) => Err(describe_loss(context).into()),
         () = after_interrupt(context) => Err(OUT_OF_TIME.into()),
     }
+}
+
+fn describe_loss(context: &RunContext<'_>) -> String {
+    let lost = context.testbed.members().filter(|member| context.direct[member.index()].is_lost()).map(MemberIndex::name).join(", ");
+    format!(
+        "gave up on {lost} after {} s without a response. For a pass, every member must be back by then. A member that is only paused \
+         may still apply this run's writes when it resumes, even after the clean-up",
+        LOST_AFTER.as_secs()
+    )
 }
 
 /// Waits until Ctrl-C was pressed, and then for as long as its user can be asked to wait.

@@ -11,13 +11,16 @@ use std::time::Duration;
 use etcd_client::{Client, GetOptions, Permission, Txn, TxnOp};
 use tempfile::TempDir;
 use ticketcd_client::etcd::Endpoint;
-use ticketcd_client::record::Recorder;
+use ticketcd_client::etcd::roll_call::{RollCall, await_loss, is_any_lost};
+use ticketcd_client::etcd::sampler::await_view;
+use ticketcd_client::record::{Recorder, Sink};
 use ticketcd_history::MemberIndex;
 use ticketcd_testbed::testbed::local::{self, LocalOptions};
 use ticketcd_testbed::testbed::{Access, Route, Testbed};
 use tokio::task::JoinHandle;
 
-use crate::support::{Output, Ticketcd, local_options, read_json, start_testbed, ticketcd};
+use crate::member::Member;
+use crate::support::{Output, Ticketcd, eventually, local_options, read_json, start_testbed, ticketcd};
 
 /// The user of the runs, and a role that may use one prefix only.
 const USER: &str = "shop";
@@ -374,4 +377,76 @@ async fn a_quota_that_others_reach_during_a_run_ends_it_with_the_reason() {
     output.expect_text("Stopping the load");
     assert_eq!(cluster.keys_below_prefix().await, 0, "keys are removed all the same");
     cluster.testbed.stop().await;
+}
+
+/// Runs a short sale on a cluster whose owner disrupts it for good, given the leader.
+async fn disrupted_by_owner(disrupt: impl AsyncFnOnce(&Testbed, MemberIndex)) -> (Output, MemberIndex) {
+    let cluster = Cluster::start(None, "root", &["--bcrypt-cost=4"]).await;
+    let scenario = SCENARIO.replace("500ms", "0s").replace("buyers = 24", "buyers = 4\nmembers = \"failover\"");
+    fs::write(cluster.directory.path().join("shared.toml"), scenario).unwrap();
+    let sampler = cluster.testbed.sampler(Sink::discarding()).await.unwrap();
+    let mut root = cluster.root().await;
+    let disrupting = async {
+        let has_sold = async || {
+            let found = root.get(PREFIX, Some(GetOptions::new().with_prefix().with_keys_only())).await.unwrap();
+            found.kvs().iter().any(|kv| kv.key_str().unwrap().contains("purchase:"))
+        };
+        eventually("the run sells", has_sold).await;
+        let leader = await_view(&mut sampler.view(), PATIENCE, |view| view.leader().ok_or(())).await.unwrap();
+        disrupt(&cluster.testbed, leader).await;
+        leader
+    };
+    let ended = tokio::join!(ended(cluster.command(&["run", "shared.toml", "--out", "disrupted"])), disrupting);
+    assert!(fs::read_to_string(cluster.directory.path().join("disrupted/report.html")).unwrap().contains("Lost member"), "{}", ended.0);
+    cluster.testbed.stop().await;
+    ended
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lost_leader_is_reported_and_given_up() {
+    let (output, leader) = disrupted_by_owner(async |testbed, leader| testbed.member(leader).unwrap().kill().await.unwrap()).await;
+    output.expect_code(2);
+    let text = output.unwrapped().replace(&leader.name(), "mX");
+    let progress = ["waiting for mX to respond", "gave up on mX"];
+    let summary = [
+        "Lost member",
+        "mX, the leader, did not respond",
+        "took over from mX",
+        "Outage longest: writes",
+        "No key or lease of this run is left",
+    ];
+    for part in progress.into_iter().chain(summary) {
+        assert!(text.contains(part), "{part}: {output}");
+    }
+    assert_eq!(text.matches("Member mX could not be read").count(), 1, "{output}");
+    assert!(!text.contains("Pass the client URLs"), "{output}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lost_majority_ends_the_run_with_the_command_that_cleans_up() {
+    let pause_followers = async |testbed: &Testbed, leader| {
+        for member in testbed.members().filter(|member| *member != leader) {
+            testbed.member(member).unwrap().pause().await.unwrap();
+        }
+    };
+    let (output, _) = disrupted_by_owner(pause_followers).await;
+    output.expect_code(2);
+    for part in ["gave up on", "no leader for", "(tried for 2s)", "Remove them with:"] {
+        assert!(output.unwrapped().contains(part), "{part}: {output}");
+    }
+}
+
+#[tokio::test]
+async fn a_lost_member_is_told_from_one_that_responds_only_now_and_then() {
+    let (frozen, slow) = tokio::join!(Member::start(&[]), Member::start(&[]));
+    let clients = [frozen.client().await, slow.client().await];
+    tokio::join!(frozen.pause(), slow.pause());
+    let _roll_call = RollCall::start(&clients);
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    slow.resume();
+    clients[1].status(PATIENCE).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    slow.pause().await;
+    tokio::time::timeout(PATIENCE, await_loss(&clients, is_any_lost)).await.unwrap();
+    assert_eq!(clients.map(|client| client.is_lost()), [true, false]);
 }

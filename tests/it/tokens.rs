@@ -9,12 +9,16 @@ use etcd_client::{ConnectOptions, GetOptions};
 use serde_json::Value;
 use tempfile::TempDir;
 use ticketcd::scenario::types::Watchers;
+use ticketcd_client::etcd::audit::{Paging, audit};
 use ticketcd_client::etcd::watches::{Start, WatchRequest, Watches};
 use ticketcd_client::etcd::{Client, Collectors, Endpoint, Security};
 use ticketcd_history::MemberIndex;
+use ticketcd_history::audit::AuditStage;
 use ticketcd_history::call::CallOutcome;
+use ticketcd_history::event::Event;
 use ticketcd_history::maintenance::MaintenanceRequest;
 use ticketcd_history::request::{Compact, Delete, Put, Range, Request, Response, ResponseBody, Txn, TxnOp};
+use ticketcd_history::watch::WatchBody;
 use tokio::task::JoinHandle;
 
 use crate::certificates::{fixture, reserved_port};
@@ -35,7 +39,7 @@ enum Tokens {
 
 /// A member whose tokens are of one kind.
 struct Etcd {
-    _member: Member,
+    member: Member,
     tokens: Tokens,
     endpoint: Endpoint,
     directory: TempDir,
@@ -57,7 +61,7 @@ impl Etcd {
         let listen = format!("--listen-client-urls=unix://client:1,http://{address}");
         let advertise = format!("--advertise-client-urls=http://{address}");
         let member = Member::start_binary(binary, &[&kind, &listen, &advertise, "--bcrypt-cost=4"]).await;
-        Self { _member: member, tokens, endpoint: Endpoint::Url(format!("http://{address}")), directory }
+        Self { member, tokens, endpoint: Endpoint::Url(format!("http://{address}")), directory }
     }
 
     async fn start(binary: PathBuf, tokens: Tokens, lifetime_seconds: u64) -> Self {
@@ -220,6 +224,62 @@ async fn a_new_password_is_reported_and_leaves_a_lock_unknown() {
     // Its first attempt may have put its key.
     let lock = client.call(&Request::Lock { name: "name".into(), lease: 1 }, PATIENCE).await;
     assert!(matches!(&lock, CallOutcome::Unknown { message, .. } if message.contains("authentication failed")), "{lock:?}");
+}
+
+#[tokio::test]
+async fn a_collector_that_resumes_on_an_idle_member_does_not_keep_logging_in() {
+    let mut etcd = Etcd::start_without_users(etcd_binary(), Tokens::Simple, LONG).await;
+    let clients = [etcd.client().await];
+    let (kept, sink, _recorder) = Kept::start();
+    let collectors = Collectors::start(&clients, &sink, 1);
+    let written = response(&clients[0], Request::Put(Put { key: "key".into(), ..Put::default() })).await;
+    collectors.await_revision(written.revision, PATIENCE).await.unwrap();
+    let received = |body| kept.events().iter().filter(|event| matches!(event, Event::WatchBatch(batch) if batch.body == body)).count();
+    eventually("a bookmark arrives", async || received(WatchBody::Progress) > 0).await;
+    etcd.member.kill();
+    let created = received(WatchBody::Created);
+    etcd.member.restart().await;
+    eventually("the watch is resumed", async || received(WatchBody::Created) > created).await;
+    etcd.client().await.enable_authentication("root", PASSWORD, PATIENCE).await.unwrap();
+
+    let client = etcd.client().await;
+    // A member may respond to the login before its status shows the entry, but not to a linearizable read.
+    response(&client, Request::Range(key())).await;
+    let before = client.status(PATIENCE).await.unwrap().applied_index;
+    // Longer than a collector puts up with a silent watch.
+    tokio::time::sleep(Duration::from_secs(6)).await;
+    assert_eq!(client.status(PATIENCE).await.unwrap().applied_index, before);
+}
+
+#[tokio::test]
+async fn a_login_during_an_audit_does_not_make_it_read_the_keys_again() {
+    const KEYS: u64 = 3_000;
+    let etcd = Etcd::start(etcd_binary(), Tokens::Simple, LONG).await;
+    let clients = [etcd.client().await];
+    for first in (0..KEYS).step_by(100) {
+        let puts = (first..first + 100).map(|key| TxnOp::Put(Put { key: key.to_string().into(), ..Put::default() }));
+        response(&clients[0], Request::Txn(Txn { success: puts.collect(), ..Txn::default() })).await;
+    }
+    let (kept, sink, recorder) = Kept::start();
+    // Expecting large values makes the pages small, and the reading long.
+    let paging = Paging::new(1 << 20);
+    let logging_in = async {
+        loop {
+            if paging.progress().0 % KEYS > 0 {
+                etcd.client().await;
+            }
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    };
+    tokio::select! {
+        () = audit(AuditStage::Healed, &clients, &paging, &sink) => {}
+        () = logging_in => {}
+    }
+    drop(sink);
+    recorder.finish().unwrap();
+    let Some(Event::AuditClosed(closed)) = kept.events().pop() else { panic!("the audit is not recorded") };
+    let facts = closed.outcome.unwrap();
+    assert_eq!((&facts.before, paging.progress()), (&facts.after, (KEYS, KEYS)));
 }
 
 /// The timeouts are for a busy machine.

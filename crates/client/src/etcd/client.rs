@@ -123,6 +123,15 @@ impl Client {
         &self.remote.endpoint
     }
 
+    /// Whether a [`RollCall`](super::roll_call::RollCall) has given the member up.
+    pub fn is_lost(&self) -> bool {
+        self.remote.is_lost.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn mark_lost(&self) {
+        self.remote.is_lost.store(true, Ordering::Relaxed);
+    }
+
     /// How many tokens the member no longer accepted, so that they were renewed, since this was asked last.
     pub(super) fn take_renewed_tokens(&self) -> u32 {
         let renewed = &self.remote.tokens;
@@ -263,10 +272,11 @@ impl Client {
             member_id: header.member_id(),
             leader_id: response.leader(),
             raft_term: response.raft_term(),
-            leader_term: None,
+            leader_term: 0,
             applied_index: response.raft_applied_index(),
             revision: header.revision(),
             database_bytes: response.db_size(),
+            database_in_use_bytes: response.raft_used_db_size(),
             errors: response.errors().to_vec(),
             versions: Some(Box::new(MemberVersions {
                 etcd: response.version().to_owned(),

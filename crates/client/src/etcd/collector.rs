@@ -157,16 +157,14 @@ impl Collectors {
         let collected = collected.into();
         let stop = CancellationToken::new();
         let largest_bytes = Arc::<AtomicUsize>::default();
-        let (mut collectors, mut tasks, compacted) = (Vec::new(), Vec::new(), Arc::<AtomicI64>::default());
-        for (member, client) in (0..).map(MemberIndex).zip(clients.iter().cloned()) {
-            let progress = watch::Sender::new(0);
-            collectors.push(progress.subscribe());
-            let (remaining, compacted) = (collected.clone(), Arc::clone(&compacted));
-            let largest_bytes = Arc::clone(&largest_bytes);
-            let worker = Worker { client, sink: sink.clone(), remaining, responds_to_progress: false, progress, compacted, largest_bytes };
+        let MirroredProgress { collectors, progress: all } = MirroredProgress::new(clients.len());
+        let mut tasks = Vec::new();
+        for ((member, client), progress) in (0..).map(MemberIndex).zip(clients.iter().cloned()).zip(collectors) {
+            let (remaining, all, largest_bytes) = (collected.clone(), all.clone(), Arc::clone(&largest_bytes));
+            let worker = Worker { client, sink: sink.clone(), remaining, responds_to_progress: false, progress, all, largest_bytes };
             tasks.push(tokio::spawn(worker.collect(member, sink.restores(), stop.clone())));
         }
-        Self { progress: CollectorProgress { collectors, compacted }, tasks, stop: stop.drop_guard(), largest_bytes }
+        Self { progress: all, tasks, stop: stop.drop_guard(), largest_bytes }
     }
 
     pub fn collector_progress(&self) -> CollectorProgress {
@@ -223,8 +221,8 @@ struct Worker {
     /// then noticed by its keep-alive.
     responds_to_progress: bool,
     progress: watch::Sender<Revision>,
-    /// The revision of the last compaction, which a restore changes too.
-    compacted: Arc<AtomicI64>,
+    /// The progress of all collectors.
+    all: CollectorProgress,
     largest_bytes: Arc<AtomicUsize>,
 }
 
@@ -265,10 +263,10 @@ impl Worker {
         let next_revision = &mut self.remaining.watched.start_revision;
         if restore.is_bumped() {
             *next_revision = restore.resumed + 1;
-            self.compacted.store(restore.resumed, Ordering::Release);
+            self.all.compacted.store(restore.resumed, Ordering::Release);
         } else {
             *next_revision = (restore.kept + 1).min(*next_revision);
-            self.compacted.fetch_min(restore.kept, Ordering::AcqRel);
+            self.all.compacted.fetch_min(restore.kept, Ordering::AcqRel);
         }
         self.progress.send_replace(*next_revision - 1);
     }
@@ -283,16 +281,26 @@ impl Worker {
         let silence_max = self.sink.stretched(SILENCE_MAX);
         // Postponing a timer is much cheaper than registering one for each message.
         let mut silence = pin!(tokio::time::sleep(silence_max));
+        let (start_revision, mut starts_in_future) = (watched.start_revision, false);
         loop {
             let (revision, body) = tokio::select! {
                 message = watch.message() => message?,
-                () = &mut silence, if self.responds_to_progress => return Err(WatchEnd::Silent),
+                () = &mut silence, if self.responds_to_progress => {
+                    // etcd sends no bookmark to a watch that starts in the future, as one does that resumes on an idle cluster.
+                    // Reopening it would not help, and would add a login to the Raft log while the members are audited.
+                    if !starts_in_future || self.all.newest() >= start_revision {
+                        return Err(WatchEnd::Silent);
+                    }
+                    silence.as_mut().reset(Instant::now() + silence_max);
+                    continue;
+                }
                 _ = ticks.tick() => {
                     watch.request_progress();
                     continue;
                 }
             };
             let at = self.sink.now();
+            starts_in_future = body == WatchBody::Created && revision < start_revision;
             let is_cancelled = matches!(body, WatchBody::Cancelled { .. });
             let next_revision = &mut self.remaining.watched.start_revision;
             let mut last_event = 0;

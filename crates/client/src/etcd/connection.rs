@@ -65,6 +65,8 @@ pub(super) struct Remote {
     /// The id of its cluster; 0 until it is known.
     pub(super) cluster: AtomicU64,
     pub(super) public_status: PublicStatus,
+    /// Whether a roll call has given its member up.
+    pub(super) is_lost: AtomicBool,
     keep_alive: KeepAlive,
     /// The HTTP/2 flow-control window of each stream, in bytes.
     stream_window: u32,
@@ -102,6 +104,7 @@ impl Remote {
             turn: AtomicUsize::new(0),
             cluster: AtomicU64::new(0),
             public_status: PublicStatus::default(),
+            is_lost: AtomicBool::new(false),
             keep_alive: KEEP_ALIVE,
             stream_window: transport::STREAM_WINDOW_BYTES,
             tcp_user_timeout: None,

@@ -26,6 +26,7 @@ mod raft_state;
 mod readiness;
 pub mod recording_client;
 pub mod remains;
+pub mod roll_call;
 pub mod sampler;
 pub mod seeding;
 mod services;

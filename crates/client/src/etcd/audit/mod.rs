@@ -21,7 +21,7 @@ use tokio::time::Instant;
 
 pub use self::content::Paging;
 use self::content::{PageReader, at_revision, read_content};
-use self::cursor::Cursor;
+pub use self::cursor::Cursor;
 use self::patience::{Patience, ReadError};
 use super::admission::record_admissions;
 use super::ask_all;
@@ -29,6 +29,7 @@ use super::client::Client;
 use super::client_error::ClientError;
 use super::collector::range_of;
 use super::errors::Cause;
+use super::roll_call::unless_lost;
 use crate::record::Sink;
 
 const PAGE_KEYS: usize = 1000;
@@ -55,32 +56,82 @@ type Reading = (MemberIndex, (Nanos, Result<(AuditFacts, Spool), AuditFailure>))
 /// be audited is recorded with the reason.
 pub async fn audit(stage: AuditStage, clients: &[Client], paging: &Paging, sink: &Sink) {
     let clock = sink.clock();
-    let read_all = || {
-        ask_all(clients, |member, client| {
+    let read_all = || async {
+        let readings = ask_all(clients, |member, client| {
             let audited = Audited { stage, member, client, paging: paging.clone() };
             async move {
                 let outcome = audited.facts().await;
                 (clock.now(), outcome)
             }
-        })
+        });
+        at_rest(readings.await, clients, sink).await
     };
     // These requests go through Raft, so they must be over before a member can be at rest.
     record_admissions(Occasion::Audit(stage), clients, |_| true, sink).await;
     record(stage, at_one_index(read_all).await, sink).await;
 }
 
-/// Reads all members again while they are at different applied indexes. The audit itself can cause that: each token that it needs is an
-/// entry in the log.
+/// Brings the readings to one applied index without reading the keys again, which may take longer than the log ever stands still: each
+/// token that any of our clients renews is an entry. Such an entry leaves the revision as it is, so the keys and their hash stay valid.
+async fn at_rest(mut readings: Vec<Reading>, clients: &[Client], sink: &Sink) -> Vec<Reading> {
+    let began = Instant::now();
+    'attempts: for attempt in 0..ATTEMPTS {
+        let all = readings.iter().filter_map(|(_, (_, read))| read.as_ref().ok());
+        let is_at_rest = all.flat_map(|(facts, _)| [facts.before.applied_index, facts.after.applied_index]).all_equal();
+        if is_at_rest || (attempt >= ATTEMPTS_MIN && began.elapsed() > ATTEMPTING_MAX) {
+            break;
+        }
+        tokio::time::sleep(PAUSE).await;
+        let updates = ask_all(clients, |member, client| {
+            let hashed = readings[member.index()].1.1.as_ref().ok().map(|(facts, _)| facts.after.clone());
+            async move { facts_again(&client, hashed?).await }
+        });
+        let updates = updates.await;
+        for ((_, (at, read)), (_, update)) in readings.iter_mut().zip(updates) {
+            let Ok((facts, _)) = read else { continue };
+            let Some(update) = update else { break 'attempts };
+            (*at, *facts) = (sink.now(), update);
+        }
+    }
+    readings
+}
+
+/// A member's current facts with the hash that was read earlier. `None` if its revision has changed since, or if it does not respond.
+async fn facts_again(client: &Client, hashed: AuditStatus) -> Option<AuditFacts> {
+    let unchanged =
+        |now: AuditStatus| (now.revision == hashed.revision).then_some(AuditStatus { applied_index: now.applied_index, ..hashed });
+    let before = unchanged(position(client).await.ok()?)?;
+    let (leases, members) = leases_and_members(client).await.ok()?;
+    let after = unchanged(position(client).await.ok()?)?;
+    Some(AuditFacts { before, after, leases, read_at: None, members: Some(members) })
+}
+
+async fn leases_and_members(client: &Client) -> Result<(Vec<i64>, MemberList), ClientError> {
+    let leases = client.leases(RESPONSE_TIMEOUT).await?;
+    let listed = client.member_list(RESPONSE_TIMEOUT).await?;
+    let ids = |is_learner| listed.iter().filter(|member| member.is_learner == is_learner).map(|member| member.id).sorted().collect();
+    Ok((leases, MemberList { voters: ids(false), learners: ids(true) }))
+}
+
+/// Reads all members again while they are at different applied indexes. The reading of a member that never stood still becomes a failure.
 async fn at_one_index<Readings: Future<Output = Vec<Reading>>>(read_all: impl Fn() -> Readings) -> Vec<Reading> {
     let mut readings = read_all().await;
     for _ in 1..ROUNDS {
-        let indexes: Option<Vec<u64>> = readings.iter().map(|(_, (_, read))| Some(read.as_ref().ok()?.0.after.applied_index)).collect();
+        let indexes = |(facts, _): &(AuditFacts, Spool)| [facts.before.applied_index, facts.after.applied_index];
+        let indexes: Option<Vec<_>> = readings.iter().map(|(_, (_, read))| read.as_ref().ok().map(indexes)).collect();
         // A member that could not be read has used up its attempts.
-        if indexes.is_none_or(|indexes| indexes.iter().all_equal()) {
+        if indexes.is_none_or(|indexes| indexes.iter().flatten().all_equal()) {
             break;
         }
         drop(readings);
         readings = read_all().await;
+    }
+    for (_, (_, read)) in &mut readings {
+        if let Ok((AuditFacts { before, after, .. }, _)) = read
+            && before != after
+        {
+            *read = Err(AuditFailure::NotAtRest { before: before.clone(), after: after.clone() });
+        }
     }
     readings
 }
@@ -91,10 +142,14 @@ async fn at_one_index<Readings: Future<Output = Vec<Reading>>>(read_all: impl Fn
 pub async fn audit_under_prefix(prefix: &str, clients: &[Client], paging: &Paging, sink: &Sink) {
     let mut attempts = 1;
     let readings = loop {
-        let statuses = ask_all(clients, |_, client| async move { client.status(RESPONSE_TIMEOUT).await });
-        let newest = statuses.await.into_iter().filter_map(|(_, status)| Some(status.ok()?.revision)).max().unwrap_or(0);
+        let statuses = ask_all(clients, |_, client| async move { unless_lost(&client, client.status(RESPONSE_TIMEOUT)).await });
+        let newest = statuses.await.into_iter().filter_map(|(_, status)| Some(status.ok()?.ok()?.revision)).max().unwrap_or(0);
         let audited = |member, client| Audited { stage: AuditStage::Healed, member, client, paging: paging.clone() };
-        let readings = ask_all(clients, |member, client| audited(member, client).facts_at(range_of(prefix), newest)).await;
+        let readings = ask_all(clients, |member, client| {
+            let reading = audited(member, client.clone()).facts_at(range_of(prefix), newest);
+            async move { unless_lost(&client, reading).await? }
+        });
+        let readings = readings.await;
         // When the revision was compacted meanwhile, every member must be read at a newer one.
         if attempts >= ATTEMPTS || !readings.iter().any(|(_, read)| read.as_ref().is_err_and(is_compacted)) {
             break readings;
@@ -107,7 +162,12 @@ pub async fn audit_under_prefix(prefix: &str, clients: &[Client], paging: &Pagin
 }
 
 fn no_response(error: &ReadError) -> AuditFailure {
-    AuditFailure::NoResponse { detail: error.to_string() }
+    let detail = match error {
+        // The error's advice is for a first connection, but this address has worked before.
+        ReadError::Request(ClientError::NotConnected { endpoint, failure }) => format!("cannot connect to {endpoint}: {failure}"),
+        error => error.to_string(),
+    };
+    AuditFailure::NoResponse { detail }
 }
 
 fn is_compacted(error: &ReadError) -> bool {
@@ -148,13 +208,14 @@ struct Audited {
 }
 
 impl Audited {
-    /// Repeats until a member was at rest during an attempt. Pages of an attempt that failed are not kept: they would be
+    /// Repeats until a member's keys were unchanged during an attempt. Pages of an attempt that failed are not kept: they would be
     /// evidence of a state that never existed.
     async fn facts(&self) -> Result<(AuditFacts, Spool), AuditFailure> {
         let (began, mut attempts) = (Instant::now(), 0);
+        let content = |status: &AuditStatus| (status.revision, status.hash, status.compact_revision);
         loop {
             let failure = match self.attempt_facts().await {
-                Ok((facts, pages)) if facts.before == facts.after => return Ok((facts, pages)),
+                Ok((facts, pages)) if content(&facts.before) == content(&facts.after) => return Ok((facts, pages)),
                 Ok((AuditFacts { before, after, .. }, _)) => AuditFailure::NotAtRest { before, after },
                 Err(error) => no_response(&error),
             };
@@ -171,12 +232,9 @@ impl Audited {
         let client = &self.client;
         let before = status(client).await?;
         let pages = self.content(range_of(""), before.revision, Duration::ZERO).await?;
-        let leases = client.leases(RESPONSE_TIMEOUT).await?;
-        let listed = client.member_list(RESPONSE_TIMEOUT).await?;
-        let ids = |is_learner| listed.iter().filter(|member| member.is_learner == is_learner).map(|member| member.id).sorted().collect();
-        let members = Some(MemberList { voters: ids(false), learners: ids(true) });
+        let (leases, members) = leases_and_members(client).await?;
         let after = status(client).await?;
-        Ok((AuditFacts { before, after, leases, read_at: None, members }, pages))
+        Ok((AuditFacts { before, after, leases, read_at: None, members: Some(members) }, pages))
     }
 
     /// What the member has in a range at a revision. Failed requests are repeated: what is between it and this machine may cut a

@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use super::RESPONSE_TIMEOUT;
+use crate::etcd::roll_call::Lost;
 use crate::etcd::{Client, ClientError};
 
 const SLOWEST_BYTES_PER_SECOND: u64 = 2 << 20;
@@ -18,6 +19,8 @@ const WAIT_MAX: Duration = Duration::from_secs(2 * 60 * 60);
 pub(super) enum ReadError {
     #[error(transparent)]
     Request(#[from] ClientError),
+    #[error(transparent)]
+    Lost(#[from] Lost),
     #[error("it did not respond to {request} within {} s, with a database of {} MiB", waited.as_secs(), database_bytes.div_ceil(1 << 20))]
     TooSlow { request: &'static str, waited: Duration, database_bytes: u64 },
 }

@@ -108,7 +108,8 @@ impl Check for Replicas {
     }
 
     fn applies(&self) -> bool {
-        !self.is_alone
+        // A single reading is compared with nothing, but a run must not pass if even that one failed.
+        !self.is_alone || (self.audits.any(AuditStage::Healed) && self.audits.complete(AuditStage::Healed) == 0)
     }
 
     fn observes(&self, kind: ObservationKind) -> bool {

@@ -250,6 +250,18 @@ fn one_reading_of_one_member_is_compared_with_nothing() {
     assert!(!applies(1, false, None) && !applies(1, false, Some(Gateway::Balancer)));
 }
 
+#[test]
+fn a_single_member_that_could_not_be_read_leaves_it_unknown() {
+    let mut info = record(3).info;
+    info.members.truncate(1);
+    info.testbed.restarts_for_audit = false;
+    let mut judge = Judge::new(&info, vec![Box::new(Replicas::new(&info))]);
+    let outcome = Err(AuditFailure::NoResponse { detail: "connection refused".to_owned() });
+    judge.observe(&Event::AuditClosed(AuditClosed { stage: Healed, member: MemberIndex(0), at: 1, outcome }));
+    let finding = judge.finish(None).findings.into_iter().find(|finding| finding.name == "replicas").unwrap();
+    assert!(finding.verdict == Verdict::Unknown && finding.reason.unwrap().contains("connection refused"));
+}
+
 fn admission() -> Admission {
     let permission = Permission { key: "a".into(), ..Permission::default() };
     let (users, roles) = (vec![("ann".to_owned(), vec!["clerk".to_owned()])], vec![("clerk".to_owned(), vec![permission])]);
