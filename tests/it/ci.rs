@@ -218,13 +218,22 @@ fn must_pass(command: &str) -> (Option<i32>, usize, usize) {
 }
 
 #[test]
-fn a_run_on_a_release_gets_a_second_attempt_only_if_it_was_unknown_or_invalid() {
-    // The exit codes of the two attempts, that of the tool, and the number of attempts.
-    for (first, second, code, attempts) in
-        [(0, 1, 0, 1), (1, 0, 1, 1), (6, 0, 6, 1), (2, 0, 0, 2), (4, 0, 0, 2), (2, 2, 2, 2), (4, 4, 4, 2)]
-    {
-        let run = format!("if mkdir tried 2>/dev/null; then exit {first}; else exit {second}; fi");
-        assert_eq!(must_pass(&run), (Some(code), attempts, attempts - 1), "{first}, then {second}");
+fn a_run_on_a_release_gets_a_second_attempt_only_if_the_machine_was_too_busy() {
+    let (busy, idle_fault) = ("give the run more time or a less busy machine", "Fault 1 affected nothing");
+    // The reasons of the first attempt, the exit codes of both attempts and of the tool, and the number of attempts.
+    for (reasons, first, second, code, attempts) in [
+        (&[][..], 0, 1, 0, 1),
+        (&[busy], 1, 0, 1, 1),
+        (&[], 6, 0, 6, 1),
+        (&["The check `replicas` is inconclusive"], 2, 0, 2, 1),
+        (&[idle_fault], 4, 0, 4, 1),
+        (&[busy, idle_fault], 4, 0, 4, 1),
+        (&[busy], 4, 0, 0, 2),
+        (&[busy], 4, 4, 4, 2),
+    ] {
+        let result = serde_json::json!({ "reasons": reasons });
+        let run = format!("mkdir out 2>/dev/null || exit {second}; echo '{result:#}' >out/result.json; exit {first}");
+        assert_eq!(must_pass(&run), (Some(code), attempts, attempts - 1), "{reasons:?}: {first}, then {second}");
     }
 }
 
@@ -240,12 +249,13 @@ fn a_suite_gets_no_second_attempt_and_may_repeat_only_a_few_runs() {
 /// A test program whose tests behave as their names say.
 const TEST_PROGRAM: &str = r#"#!/bin/sh
 [ -z "$LISTS_NOTHING" ] || exit 0
-[ "$1" != --list ] || exec printf '%s: test\n' passes skips fails hangs retries starves accuses varies
+[ "$1" != --list ] || exec printf '%s: test\n' passes skips fails hangs retries starves accuses both varies
 case $2 in
 skips) echo 'SKIPPED skips: it needs Go.' ;;
 fails) echo 'the assertion' && exit 101 ;;
-starves | varies) ! mkdir once ;;
-accuses) echo 'exit code 1' && ! mkdir once ;;
+starves | varies) printf 'thread panicked at x\nENVIRONMENT busy\n' && ! mkdir once ;;
+accuses) printf 'thread panicked at x\nleft: 51, right: 50\n' && ! mkdir once ;;
+both) printf 'thread panicked at x\n%s\n' 'ENVIRONMENT busy' 'left: 51, right: 50' && ! mkdir once ;;
 hangs) exec sleep 600 ;;
 retries) printf 'RETRY %s\n' first second ;;
 esac
@@ -256,6 +266,7 @@ fake::hangs stuck 1 alone
 fake::retries flaky 60
 fake::starves crowded 60
 fake::accuses unsound 60
+fake::both mixed 60
 fake::varies quick 60
 * good 60
 ";
@@ -300,10 +311,11 @@ fn a_stage_fails_for_a_failed_test_for_one_that_hangs_and_without_any() {
     for (stages, code, part, counts) in [
         ("good", 0, "SKIPPED skips: it needs Go.", "1 passed, 0 failed, 1 skipped, 0 retries"),
         ("flaky", 0, "RETRY fake::retries: second", "1 passed, 0 failed, 0 skipped, 2 retries"),
-        ("good,bad", 1, "the assertion", "1 passed, 1 failed, 1 skipped, 1 retry"),
-        // Each of these three fails only the first time.
+        ("good,bad", 1, "the assertion", "1 passed, 1 failed, 1 skipped, 0 retries"),
+        // Each of these four fails only the first time.
         ("crowded", 0, "FLAKY", "1 passed, 0 failed, 0 skipped, 1 retry"),
         ("unsound", 1, "FAIL", "0 passed, 1 failed, 0 skipped, 0 retries"),
+        ("mixed", 1, "FAIL", "0 passed, 1 failed, 0 skipped, 0 retries"),
         ("quick", 1, "FAIL", "0 passed, 1 failed, 0 skipped, 0 retries"),
         ("stuck", 1, "TIMEOUT", "0 passed, 1 failed, 0 skipped, 0 retries"),
         ("misspelt", 1, "", "0 passed, 0 failed, 0 skipped, 0 retries"),

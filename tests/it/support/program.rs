@@ -173,8 +173,15 @@ impl Output {
 
     #[track_caller]
     pub fn expect_code(&self, code: i32) -> &Self {
-        assert!(self.code == Some(code), "expected exit code {code}\n{self}");
+        assert!(self.code == Some(code), "{}expected exit code {code}\n{self}", if self.blames_machine() { "ENVIRONMENT " } else { "" });
         self
+    }
+
+    /// Whether the run was invalid because the machine was too busy for it. `tools/run-tests` repeats only such a failure.
+    fn blames_machine(&self) -> bool {
+        let text = self.unwrapped();
+        let blames_fault = ["affected nothing", "from reaching a majority"].iter().any(|phrase| text.contains(phrase));
+        self.code == Some(4) && !blames_fault && include_str!("../../environmental").lines().any(|phrase| text.contains(phrase))
     }
 
     #[track_caller]
