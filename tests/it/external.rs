@@ -450,3 +450,15 @@ async fn a_lost_member_is_told_from_one_that_responds_only_now_and_then() {
     tokio::time::timeout(PATIENCE, await_loss(&clients, is_any_lost)).await.unwrap();
     assert_eq!(clients.map(|client| client.is_lost()), [true, false]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_is_started_again_after_a_hook_that_killed_it_and_then_failed() {
+    let cluster = Cluster::start(None, "root", &["--bcrypt-cost=4"]).await;
+    let faults = FAULTS.replacen("done", "done; exit 255", 1);
+    fs::write(cluster.directory.path().join("shared.toml"), format!("{SCENARIO}{faults}")).unwrap();
+    ended(cluster.command(&["run", "shared.toml", "--rate", "10", "--out", "run"])).await.expect_code(4).expect_unwrapped("could not kill");
+    let starts: u32 = cluster.testbed.members().map(|member| cluster.testbed.member(member).unwrap().incarnation()).sum();
+    assert_eq!(starts, 4);
+    cluster.testbed.await_healthy(PATIENCE).await.unwrap();
+    cluster.testbed.stop().await;
+}

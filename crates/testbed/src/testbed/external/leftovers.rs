@@ -99,7 +99,7 @@ pub fn broken_at(endpoints: &[Endpoint]) -> Vec<Leftover> {
 
 fn broken(run: &OpenRun) -> Vec<Leftover> {
     let directory = shell::word(&run.directory.to_string_lossy());
-    let broken = |member| Leftover(format!("a run that was killed left {member} broken: heal it with `ticketcd heal {directory}`"));
+    let broken = |member| Leftover(format!("an earlier run may have left {member} broken: heal it with `ticketcd heal {directory}`"));
     heal::read(&run.directory).unwrap_or_default().into_iter().map(|heal| broken(heal.member)).collect()
 }
 

@@ -43,6 +43,29 @@ impl ExternalMember {
         self.client.status(RESPONSE_TIMEOUT).await.is_ok()
     }
 
+    /// Whether the member is in the state that a command should have put it in.
+    async fn shows(&self, kind: HookKind) -> bool {
+        match kind {
+            HookKind::Start | HookKind::Resume => self.responds().await,
+            HookKind::Pause => !self.responds().await,
+            // One missing response may only mean that it is slow. A port without a process refuses at once, so asking again costs no time.
+            HookKind::Kill | HookKind::Terminate => !self.responds().await && !self.responds().await && !self.responds().await,
+        }
+    }
+
+    /// Runs a command that breaks the member. A command can fail after it has done its work, as when an ssh connection drops. No fault
+    /// would then heal the member, and the next fault could take the majority, so it is healed here.
+    async fn disrupt(&self, kind: HookKind) -> Result<(), TestbedError> {
+        let Err(failure) = self.run(kind).await else { return Ok(()) };
+        tokio::time::sleep(RESPONSE_TIMEOUT).await;
+        if !self.responds().await
+            && let Err(error) = self.run(kind.healer()).await
+        {
+            tracing::error!("{error}; heal it by hand, or with `ticketcd heal RUN_DIR`");
+        }
+        Err(failure)
+    }
+
     /// Runs a command. One that heals counts only when the member responds afterwards, and one that breaks when it does not.
     async fn run(&self, kind: HookKind) -> Result<(), TestbedError> {
         let (index, timeout, healer) = (self.found.index, self.hooks.timeout, kind.healer());
@@ -59,7 +82,7 @@ impl ExternalMember {
         hooks::run(kind, &command(kind)?, timeout).await.map_err(of_member)?;
         drop(turn);
         let deadline = Instant::now() + timeout.0;
-        while self.responds().await != is_healing {
+        while !self.shows(kind).await {
             if Instant::now() >= deadline {
                 let state = if is_healing { "does not respond" } else { "still responds" };
                 return Err(of_member(ExternalError(format!("the {} command succeeded, but the member {state}", kind.name()))).into());
@@ -86,7 +109,7 @@ impl MemberRunner for ExternalMember {
     /// Ends it as this signal does; returns when it does not respond any more.
     async fn end(&self, signal: Signal, lifecycle: &Lifecycle) -> Result<(), TestbedError> {
         let kind = if signal == Signal::SIGKILL { HookKind::Kill } else { HookKind::Terminate };
-        self.run(kind).await?;
+        self.disrupt(kind).await?;
         // The command does not tell more.
         lifecycle.clone().exited(ProcessExit::Unknown).await;
         Ok(())
@@ -94,7 +117,7 @@ impl MemberRunner for ExternalMember {
 
     /// Pauses it; returns when it does not respond any more.
     async fn pause(&self, _: &Lifecycle) -> Result<(), TestbedError> {
-        self.run(HookKind::Pause).await
+        self.disrupt(HookKind::Pause).await
     }
 
     /// Lets it continue; returns when it responds. Nothing happens to one that is not paused.
