@@ -255,7 +255,12 @@ impl Outages {
         // A normal pause between two requests doesn't count as an outage, even if the last request then hangs at one member. If the
         // cluster has no leader, even a short gap counts.
         let lacks_leader = self.leaderless_times(end, timeline, disruptions).into_iter().flatten().any(|gap| gap.ended >= until);
-        let has_begun = lacks_leader || last.length() >= TICK.max(usual.saturating_mul(UNUSUAL_FACTOR));
+        // So does one that began with a fault which can stop every request.
+        let follows_fault = timeline.active(until, until).any(|(_, fault)| {
+            let stops_all = fault.can_stop_quorum || fault.members.len() == timeline.leadership.members();
+            stops_all && !fault.only_slows() && fault.from.is_some_and(|from| last.began <= from.saturating_add(TICK))
+        });
+        let has_begun = lacks_leader || follows_fault || last.length() >= TICK.max(usual.saturating_mul(UNUSUAL_FACTOR));
         // The last requests of the load show how an outage went on, whoever caused it.
         if let Some(served) = service.served_after(until, disruptions).filter(|_| has_begun) {
             return (Gap { ended: served, ..last }, false);

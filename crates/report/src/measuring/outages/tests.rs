@@ -357,3 +357,12 @@ fn a_wait_that_was_given_up_on_purpose_is_no_failed_request() {
         assert_eq!(figures(&load.statistics(), "steady").2, failed, "{responded:?}");
     }
 }
+
+#[test]
+fn an_outage_that_a_fault_begins_just_before_the_end_of_the_load_is_followed_to_its_end() {
+    let mut load = Load::default();
+    load.serve(put, 10, 9_950);
+    load.fault(9_955, 11_500);
+    load.call(put(), (9_960, 11_450), ok(), false);
+    assert_eq!(figures(&load.statistics(), "steady").0, Some(1_500));
+}
