@@ -265,6 +265,8 @@ impl PlannedRun {
     /// Why its result shows less than it was meant to, if it does.
     fn lack_of_evidence(&self, result: &RunResult) -> Option<String> {
         match result.verdict {
+            // A slow machine cannot cause that, so a second try could only hide it.
+            _ if result.write_without_majority.is_some() => None,
             RunVerdict::Invalid | RunVerdict::Unknown => Some(result.reasons.join(" ")),
             RunVerdict::Pass => {
                 let bug = cut_short_by(&result.known).filter(|bug| !self.is_canary_of(bug))?;

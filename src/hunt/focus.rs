@@ -197,5 +197,6 @@ pub fn break_in_turn(scenario: &mut Scenario, faults: Vec<Inject>) {
 pub fn break_often(scenario: &mut Scenario, pool: Vec<Inject>, every_min: Span, overlap: bool) {
     let (from, calm_before_end) = (Span::milliseconds(200), Span::seconds(1));
     scenario.faults.clear();
-    scenario.random_faults = Some(RandomFaults { every_min, every_max: Span(every_min.0 * 2), pool, from, calm_before_end, overlap });
+    scenario.random_faults =
+        Some(RandomFaults { every_min, every_max: Span(every_min.0 * 2), pool, from, calm_before_end, overlap, may_miss: true });
 }

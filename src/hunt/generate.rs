@@ -74,6 +74,8 @@ pub fn generate(hunt_seed: u64, index: u32) -> Result<GeneratedScenario, Scenari
     scenario.cluster.flags.extend(catch_up(hunt_seed, index));
     concentrate(&mut scenario, &mut Generator::new(&mut stream(hunt_seed, "hunt focus", index)));
     keep_from_starving(&mut scenario);
+    // Nobody chose these faults, so some hit idle links or disks. The hunt then does not count them.
+    scenario.faults.iter_mut().for_each(|fault| fault.may_miss = true);
     if scenario.load.workload_settings().manages_users() {
         scenario.cluster.auth = true;
         // The default cost would make checking passwords most of the load.

@@ -146,6 +146,7 @@ impl Record {
         if result.load.sold_out > 0 {
             self.features.insert(features::SOLD_OUT.to_owned());
         }
+        self.faults.retain(|kind| result.coverage.faults.contains(kind));
         self.coverage_points.clone_from(&result.coverage.coverage_points);
         self.findings = findings(result, scenario);
         self.outcome = outcome(result);
@@ -165,7 +166,7 @@ fn outcome(result: &RunResult) -> Outcome {
         // Where members differ, other checks lack evidence: that follows from what is known.
         RunVerdict::Unknown if waivers::is_divergence_waived(&result.known) => Outcome::Waived,
         RunVerdict::Unknown => Outcome::Unknown,
-        _ if result.stopped_early => Outcome::Unknown,
+        _ if result.was_cut_short() => Outcome::Unknown,
         // No objective is generated, so that none can be missed.
         RunVerdict::Pass | RunVerdict::ObjectiveMissed if has_waived => Outcome::Waived,
         RunVerdict::Pass | RunVerdict::ObjectiveMissed => Outcome::Pass,

@@ -235,7 +235,11 @@ fn with_timetable(mut scenario: Scenario, seed: u64) -> Scenario {
     // One that waits for another has no moment of its own.
     if scenario.random_faults.is_some() && scenario.faults.iter().all(|fault| !fault.after_previous) {
         let plan = scenario.fault_plan(seed);
-        scenario.faults = plan.faults.into_iter().map(|fault| ScheduledFault::at(Span(fault.due), fault.inject)).collect();
+        scenario.faults = plan
+            .faults
+            .into_iter()
+            .map(|fault| ScheduledFault { may_miss: true, ..ScheduledFault::at(Span(fault.due), fault.inject) })
+            .collect();
         scenario.random_faults = None;
     }
     scenario

@@ -20,7 +20,7 @@ use ticketcd_report::{RunResult, headline};
 use ticketcd_shop::dataset::Catalogue;
 use ticketcd_testbed::fault::settings::check_fault;
 use ticketcd_testbed::fault::{Inject, Intervention, Plan};
-use ticketcd_testbed::testbed::{Capabilities, MissingCapability};
+use ticketcd_testbed::testbed::{Capabilities, Capability, MissingCapability};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -96,6 +96,8 @@ pub(super) enum InterventionError {
     Unavailable(#[from] MissingCapability),
     #[error("{}", .0.in_words())]
     NoTarget(NoTarget),
+    #[error("the members were started on ordinary disks, because the scenario has no disk fault of its own")]
+    NoDisks,
     #[error("the load has not begun")]
     NotBegun,
     #[error("the load is over")]
@@ -232,7 +234,10 @@ impl Page {
         let inject: Inject = serde_json::from_slice(fault)?;
         let controls = self.controls()?;
         check_fault("inject", &inject, controls.members).map_err(InterventionError::Invalid)?;
-        inject.available(&controls.capabilities)?;
+        inject.available(&controls.capabilities).map_err(|missing| match missing.0 {
+            Capability::StorageFaults => InterventionError::NoDisks,
+            _ => missing.into(),
+        })?;
         let lasts = inject.lasts();
         let (response, responded) = oneshot::channel();
         controls.send(Intervention::Inject { inject, response })?;

@@ -212,7 +212,7 @@ impl Painter {
                     fault.actions.clone_from(actions);
                 }
             }
-            FaultStage::Effect(_) => {}
+            FaultStage::Effect(_) | FaultStage::Assessed(_) => {}
             FaultStage::NotInjected(_) | FaultStage::Healed { .. } | FaultStage::NotRecovered { .. } => {
                 self.faults.remove(&number);
             }

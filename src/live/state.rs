@@ -289,7 +289,8 @@ fn name(phase: Phase) -> &'static str {
 
 fn describe_stage(stage: &FaultStage) -> Option<String> {
     Some(match stage {
-        FaultStage::Planned { .. } => return None,
+        FaultStage::Assessed(assessment) if !assessment.had_effect => "→ no effect was observed".to_owned(),
+        FaultStage::Planned { .. } | FaultStage::Assessed(_) => return None,
         FaultStage::NotInjected(reason) => format!("not injected: {}", reason.in_words()),
         FaultStage::Injected { members, actions, leader } => explain::applied(actions, members, *leader),
         FaultStage::Effect(effect) => format!("→ {}", effect.in_words()),

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use ticketcd_client::etcd::audit::read_snapshot;
@@ -10,6 +10,7 @@ use ticketcd_client::etcd::collector::Collectors;
 use ticketcd_client::etcd::maintainer::Maintainer;
 use ticketcd_client::etcd::metrics::{MetricsReader, Source};
 use ticketcd_client::etcd::probe::Prober;
+use ticketcd_client::etcd::roll_call::{RollCall, is_majority_lost};
 use ticketcd_client::etcd::sampler::{NotInTime, Sampler, View};
 use ticketcd_client::etcd::{Client, ClientError, CollectedRange, RecordingClient, Watches};
 use ticketcd_client::record::{DriverQueue, Sink};
@@ -42,6 +43,9 @@ pub(super) const HEALTH_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long one request may take that writes keys before the load, or removes them at the end.
 pub(super) const SEED_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// How long the removal of keys is tried without a majority. It can succeed only if the cluster has members that the run does not know.
+const NO_MAJORITY_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// How long the keys of a snapshot are still read once the run is stopped.
 const STOPPED_READING_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -64,6 +68,7 @@ pub(super) struct RunContext<'run> {
     pub(super) sampler: Sampler,
     pub(super) collectors: Collectors,
     metrics: MetricsReader,
+    roll_call: OnceLock<RollCall>,
     /// Samples this machine.
     host: AbortOnDropHandle<()>,
     _database_sizes: AbortOnDropHandle<()>,
@@ -97,8 +102,13 @@ pub(super) fn unless_stopped<T>(seeded: Result<T, SeedError>) -> Result<Option<T
     }
 }
 
-/// Where keys are written before the load, or removed at the end.
-pub(super) fn target(clients: Vec<Client>, sink: Sink, stop: CancellationToken) -> Target {
+/// Where keys are written before the load, or removed at the end. Lost members are left out, because each request would wait for them.
+pub(super) fn target(mut clients: Vec<Client>, sink: Sink, stop: CancellationToken) -> Target {
+    if is_majority_lost(&clients) {
+        let clients = Vec::from_iter(clients.into_iter().min_by_key(Client::is_lost));
+        return Target { clients, sink, timeout: NO_MAJORITY_TIMEOUT, retry_timeout: NO_MAJORITY_TIMEOUT, stop };
+    }
+    clients.retain(|client| !client.is_lost());
     Target { clients, sink, timeout: SEED_TIMEOUT, retry_timeout: RETRY_TIMEOUT, stop }
 }
 
@@ -119,11 +129,13 @@ pub(super) async fn start_testbed<'run>(
     drivers: Option<Arc<Drivers>>,
     stop: CancellationToken,
 ) -> Result<RunContext<'run>, InvalidReason> {
+    // The live page can ask for a fault of any link. On an existing cluster its buttons need no proxy, and one would slow the load down.
+    let is_live = setup.options.page.is_some() && !setup.options.scenario.cluster.exists();
     let mut options = StartOptions {
         log_directory: Some(RunDir::new(&setup.directory).members()),
         awaited_log_texts: setup.plan.awaited_log_texts(),
-        shape_peers: setup.plan.shapes_peers(),
-        shape_clients: setup.plan.shapes_clients(),
+        shape_peers: is_live || setup.plan.shapes_peers(),
+        shape_clients: is_live || setup.plan.shapes_clients(),
         shape_disks: setup.plan.shapes_disks(),
         run_directory: Some(setup.directory.clone()),
         ..StartOptions::new(setup.supervisor.clone())
@@ -213,6 +225,7 @@ async fn observe<'run>(
         sampler,
         collectors,
         metrics,
+        roll_call: OnceLock::new(),
         host,
         _database_sizes: database_sizes,
         watches,
@@ -263,6 +276,14 @@ impl RunContext<'_> {
     /// Records that a phase begins.
     pub(super) async fn enter(&self, phase: Phase) {
         self.sink.record(Event::Phase(PhaseBegan { at: self.sink.now(), phase })).await;
+    }
+
+    /// Begins to give up on the members of an existing cluster that don't respond. The run's own faults must be over, because the
+    /// recovery from them gets more time.
+    pub(super) fn begin_roll_call(&self) {
+        if !self.testbed.capabilities().owns_key_space {
+            self.roll_call.get_or_init(|| RollCall::start(&self.direct));
+        }
     }
 
     /// Returns once the run should end as soon as it can. A run that has shortened its own load takes the time to reach a verdict,

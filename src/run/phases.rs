@@ -71,6 +71,7 @@ async fn run_load(
         load_over.cancel();
     };
     tokio::join!(ending, context.control.host(faults), housekeeping.run_until(&load_over), generating);
+    context.begin_roll_call();
     source.close().await
 }
 
@@ -105,7 +106,7 @@ async fn end_load(
     };
     let minimum = match context.stop.run_until_cancelled(ended).await {
         Some(()) => settings.minimum_operations(),
-        None if context.is_hurried() => None,
+        None if context.is_hurried() && context.setup.guard.as_ref().is_none_or(|guard| guard.stopped().is_none()) => None,
         // Even an open loop lacks operations when the run has shortened it.
         None => settings.operations_min.map(u64::from),
     };

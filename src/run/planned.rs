@@ -61,7 +61,15 @@ impl PlannedRun {
 
     /// Checks that a testbed can inject the run's faults.
     pub(super) fn check_faults(&self, testbed: &Capabilities) -> Result<(), RunError> {
-        let has_pods = self.options.scenario.cluster.selector().is_some();
+        let scenario = &self.options.scenario;
+        if scenario.random_faults.as_ref().is_some_and(|random| !random.may_miss && random.fitting(scenario.load.duration).is_empty()) {
+            return Err(RunError::Refused(format!(
+                "no fault of random_faults.pool fits between `from` and `calm_before_end` in a load of {}; use a longer load or shorter \
+                 faults, or pass --no-faults",
+                scenario.load.duration
+            )));
+        }
+        let has_pods = scenario.cluster.selector().is_some();
         self.plan.check(testbed).map_err(|fault| RunError::Unavailable { fault, has_pods })
     }
 

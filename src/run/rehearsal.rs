@@ -69,5 +69,6 @@ fn faults_meanwhile(members: u8) -> RandomFaults {
         from: Span::seconds(1),
         calm_before_end: Span::default(),
         overlap: false,
+        may_miss: false,
     }
 }

@@ -141,6 +141,7 @@ impl Setup {
         let recorded = options.scenario.to_toml();
         let Span(extension_max) = options.scenario.time_factor().times(EXTENSION_MAX);
         let time_factor = options.scenario.time_factor().into();
+        let skipped = std::mem::take(&mut options.scenario.skipped.0);
         options.scenario = options.scenario.scaled();
         let scenario = &options.scenario;
         let capabilities = prepared.capabilities();
@@ -189,6 +190,7 @@ impl Setup {
             drivers: DriverInfo::sharing(scenario.load.buyers, scenario.load.drivers.unwrap_or(0)),
             pods: in_pod.as_ref().map(|in_pod| in_pod.pods.clone()).unwrap_or_default(),
             program: None,
+            skipped,
         };
         if let LoadOrigin::Program(exec) = &load {
             exec.describe(scenario, &mut info);

@@ -2,6 +2,7 @@
 
 use ticketcd_base::settings::limits;
 use ticketcd_base::settings::units::Span;
+use ticketcd_history::run_info::RequestKind;
 use ticketcd_testbed::fault::settings::check_fault;
 use ticketcd_testbed::fault::{Inject, trigger_available};
 use ticketcd_testbed::protocol::trigger::Trigger;
@@ -20,8 +21,8 @@ enum Scope {
 }
 
 impl Scenario {
-    /// Leaves out every fault that a testbed with these capabilities and the scenario's number of members cannot inject, and every objective about faults
-    /// when their numbers change by that. Returns the names of the faults, each with the reason.
+    /// Leaves out every fault that a testbed with these capabilities and the scenario's number of members cannot inject, and the
+    /// objectives about those faults. Returns the names of the faults, each with the reason.
     pub fn leave_out_unavailable(&mut self, testbed: &Capabilities) -> Vec<(&'static str, Unavailable)> {
         let members = self.cluster.members;
         self.leave_out(Scope::All, |inject, when| available(inject, when, testbed).and_then(|()| fits(inject, members)))
@@ -60,7 +61,9 @@ impl Scenario {
         for (name, every, needed) in maintenance {
             if !every.0.is_zero() && !testbed.has(needed) {
                 *every = Span::default();
-                left_out.push((name, "--allow does not include it".to_owned()));
+                let reason = "--allow does not include it";
+                self.skipped.add(RequestKind::Load, &format!("periodic {name}"), reason);
+                left_out.push((name, reason.to_owned()));
             }
         }
         left_out
@@ -69,7 +72,7 @@ impl Scenario {
     /// Removes all faults, and the objectives about them. Returns how many objectives were removed.
     pub fn remove_faults(&mut self) -> usize {
         let objectives = self.objectives.len();
-        self.leave_out(Scope::All, |_, _| Err(Unavailable::new()));
+        self.leave_out(Scope::All, |_, _| Err("faults were switched off".to_owned()));
         objectives - self.objectives.len()
     }
 
@@ -78,25 +81,21 @@ impl Scenario {
         scope: Scope,
         check: impl Fn(&Inject, Option<&Trigger>) -> Result<(), Unavailable>,
     ) -> Vec<(&'static str, Unavailable)> {
-        let mut left_out = Vec::new();
-        let mut is_available = |inject: &Inject, when: Option<&Trigger>| {
-            let Err(why) = check(inject, when) else { return true };
-            left_out.push((inject.name(), why));
-            false
-        };
-        self.faults.retain(|fault| (scope == Scope::Optional && !fault.optional) || is_available(&fault.inject, fault.when.as_ref()));
+        let skipped =
+            self.skip_faults(|fault| check(&fault.inject, fault.when.as_ref()).err().filter(|_| scope == Scope::All || fault.optional));
+        let mut left_out: Vec<_> = skipped.into_iter().map(|(fault, why)| (fault.inject.name(), why)).collect();
         if let (Scope::All, Some(random)) = (scope, &mut self.random_faults) {
-            random.pool.retain(|inject| is_available(inject, None));
-        }
-        self.random_faults = self.random_faults.take().filter(|random| !random.pool.is_empty());
-        self.load.ends_with_faults &= !self.faults.is_empty();
-        if !left_out.is_empty() {
-            self.objectives.retain(|objective| !objective.phase.contains(" fault "));
-            if let Some(first) = self.faults.first_mut() {
-                // It may have followed one of those.
-                first.after_previous = false;
+            random.pool.retain(|inject| {
+                let Err(why) = check(inject, None) else { return true };
+                self.skipped.add(RequestKind::Fault, &inject.name().replace('_', " "), &why);
+                left_out.push((inject.name(), why));
+                false
+            });
+            if let Some((_, why)) = left_out.last().filter(|_| random.pool.is_empty()) {
+                self.skip_random_faults(why);
             }
         }
+        self.load.ends_with_faults &= !self.faults.is_empty();
         left_out
     }
 }

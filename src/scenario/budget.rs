@@ -5,6 +5,7 @@ use std::time::Duration;
 use itertools::Itertools;
 use ticketcd_base::settings::problem::Problem;
 use ticketcd_base::settings::units::Span;
+use ticketcd_history::run_info::RequestKind;
 use ticketcd_report::numbers::counted;
 use ticketcd_testbed::fault::settings::ScheduledFault;
 
@@ -77,17 +78,20 @@ impl Scenario {
             None => format!("the load is shortened from {} to {}", time(self.load.duration), time(to)),
         };
         self.load.duration = to;
+        let reason = format!("the run had to fit a budget of {}", time(budget));
+        if self.load.total.is_none() && !self.load.arrivals.is_search() {
+            self.skipped.add(RequestKind::Load, &format!("the load beyond {}", time(to)), &reason);
+        }
+        let all_objectives = self.objectives.len();
 
         // All that are due after the first that does not fit are left out too: faults are numbered by when they are due.
         let too_late = self.faults.iter().filter(|fault| fault.at.0 + fault.inject.lasts() + RECOVERY > to.0);
         if let Some(first) = too_late.map(|fault| fault.at).min() {
-            let named = |fault: ScheduledFault| format!("{} at {}", fault.inject.name().replace('_', " "), time(fault.at));
-            lost.push_str(&format!("; skipped: {}", self.faults.extract_if(.., |fault| fault.at >= first).map(named).join(", ")));
+            let named = |(fault, _): (ScheduledFault, _)| format!("{} at {}", fault.inject.name().replace('_', " "), time(fault.at));
+            let skipped = self.skip_faults(|fault| (fault.at >= first).then(|| reason.clone()));
+            lost.push_str(&format!("; skipped: {}", skipped.into_iter().map(named).join(", ")));
         }
-        // Parts of the run are named after the faults. Those of random faults are known only later.
-        let fault_of = |phase: &str| phase.rsplit_once(" fault ").and_then(|(_, number)| number.parse::<usize>().ok());
-        let is_left_out = |number| self.random_faults.is_none() && number > self.faults.len();
-        let objectives = self.objectives.extract_if(.., |objective| fault_of(&objective.phase).is_some_and(is_left_out)).count();
+        let objectives = all_objectives - self.objectives.len();
         if objectives > 0 {
             lost.push_str(&format!("; {} about them", counted(objectives as u64, "objective")));
         }

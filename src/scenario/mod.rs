@@ -27,6 +27,7 @@ mod read;
 mod reference;
 mod resolved;
 mod run_time;
+mod skipping;
 mod source;
 mod suggestions;
 pub mod suite;
@@ -41,7 +42,7 @@ use std::sync::LazyLock;
 
 use sha2::{Digest, Sha256};
 use ticketcd_history::blob::to_hex;
-use ticketcd_report::terms::{ProgramTerms, Terms};
+use ticketcd_report::terms::{Amounts, ProgramTerms, Terms};
 
 pub use abort_if::ConditionError;
 pub use available::Unavailable;
@@ -130,8 +131,14 @@ pub const HUNT_PREFIX: &str = "hunt-";
 pub fn terms(origin: &str, text: &str) -> Result<Terms, ScenarioError> {
     let recorded = parse(origin, text)?;
     let scenario = recorded.scaled();
+    let load = &scenario.load;
     Ok(Terms {
-        total: scenario.load.total,
+        amounts: Amounts {
+            total: load.total,
+            duration: (load.total.is_none() && !load.ends_with_faults && !load.arrivals.is_search()).then_some(load.duration.0),
+            needs_random_fault: scenario.random_faults.as_ref().is_some_and(|random| !random.may_miss),
+            may_abort: scenario.objectives.iter().any(|objective| objective.abort),
+        },
         scenario_sha256: fingerprint(text),
         advice: recorded.time_scale_note().into_iter().chain(recorded.advice()).collect(),
         is_to_sell: scenario.load.is_to_sell(),

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use ticketcd_model::Keyspace;
 
 pub use super::program::Program;
+pub use super::skipping::SkippedParts;
 pub use super::suite_role::{Needed, RunsOn, SuiteRole};
 pub use super::time_scale::{Factor, TimeScale};
 pub use ticketcd_base::settings::types::*;
@@ -75,6 +76,9 @@ pub struct Scenario {
     /// Random faults, generated from the seed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub random_faults: Option<RandomFaults>,
+    /// What was taken out of it. This is not a key of the file: a run records it in `run.json`.
+    #[serde(skip)]
+    pub skipped: SkippedParts,
 }
 
 impl Scenario {

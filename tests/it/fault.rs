@@ -10,7 +10,7 @@ use ticketcd_client::record::{Reader, Recorder, Sink};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::{Event, FaultStage, MemberChange};
-use ticketcd_history::fault::{FaultEffect, NoTarget, NotInjected};
+use ticketcd_history::fault::{FaultEffect, Miss, NoTarget, NotInjected};
 use ticketcd_history::member::ProcessExit;
 use ticketcd_history::request::{Put, Request};
 use ticketcd_testbed::fault::{
@@ -118,7 +118,10 @@ impl Bench {
     pub async fn inject(&self, faults: Vec<Inject>, cancel: &CancellationToken) {
         let (due, count) = (Duration::ZERO, u32::try_from(faults.len()).unwrap());
         let plan = Plan {
-            faults: faults.into_iter().map(|inject| PlannedFault { due, follows: None, when: None, is_exclusive: false, inject }).collect(),
+            faults: faults
+                .into_iter()
+                .map(|inject| PlannedFault { due, follows: None, when: None, is_exclusive: false, miss: Miss::Forbidden, inject })
+                .collect(),
             accompanying: 0,
             late: 0,
         };
@@ -198,7 +201,7 @@ async fn exclusive_faults_that_are_due_together_take_turns() {
     let lasts = Span::milliseconds(500);
     let pause = |member| {
         let inject = Inject::Pause(Pause { target: Target::Member(member), lasts });
-        PlannedFault { due: Duration::ZERO, follows: None, when: None, is_exclusive: true, inject }
+        PlannedFault { due: Duration::ZERO, follows: None, when: None, is_exclusive: true, miss: Miss::Forbidden, inject }
     };
     let plan = Plan { faults: vec![pause(0), pause(1)], accompanying: 0, late: 0 };
     Injector::new(1, &bench.testbed, bench.sampler.view(), &bench.sink, bench.sink.now(), Ends::default()).run(&plan).await.finish().await;

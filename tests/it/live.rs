@@ -116,13 +116,22 @@ fn a_viewer_sees_sales_rise_kills_the_leader_and_sees_the_next_one_and_the_verdi
     assert_eq!(page.evaluate("document.querySelectorAll('#cluster .partitioned').length"), 1, "the others still have a quorum");
     assert_eq!(page.evaluate("document.querySelector('#load .rate') !== null"), true, "the chart has a scale");
     keep(&mut page, "partitioned.png");
+    page.evaluate(&format!("document.getElementById('cut-off-m{}').click()", (killed + 1) % 3 + 1));
+    // Without a majority, the counter must stand still for two seconds.
+    page.evaluate(&format!("var last, since; setInterval(() => {{ if ({sold} !== last) [last, since] = [{sold}, Date.now()]; }}, 50)"));
+    page.wait_for("Date.now() - since > 2000 && document.querySelectorAll('#cluster .partitioned').length === 3");
+    keep(&mut page, "no-majority.png");
+    let stopped_at = page.evaluate(sold).as_f64().unwrap();
+    page.evaluate("document.getElementById('heal').click()");
+    page.wait_for(&format!("{sold} > {stopped_at}"));
     run.interrupt();
     // The report takes the place of the page, and stays when the program has ended.
     page.wait_for("document.querySelector('.verdict strong') !== null && document.getElementById('throughput') !== null");
     let log = run.end(130);
     assert!(page.evaluate("document.body.innerText").as_str().unwrap().contains("kill"), "the fault is part of the report");
     let result = read_json(&out.join("result.json"));
-    assert_eq!(result["faults"].as_array().unwrap().len(), 2, "{:#}", result["faults"]);
+    assert_eq!(result["faults"].as_array().unwrap().len(), 3, "{:#}", result["faults"]);
+    assert!(result["write_without_majority"].is_null(), "{}", result["reasons"]);
     let verdict = page.evaluate("document.querySelector('.verdict strong').textContent");
     assert_eq!(verdict.as_str().unwrap(), result["verdict"].as_str().unwrap().replace('_', " "), "{log}");
 }

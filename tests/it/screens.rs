@@ -148,6 +148,7 @@ fn whole_run() -> RunResult {
         availability: Some(cost.clone()),
         in_flight: Some(InFlight { orders: 1_890, transactions: 1_204, requests: 1_777 }),
         requests_met: Some(3_410),
+        untested: None,
         types_sold_out: 2,
         recovered_after_seconds: None,
         recovery: None,

@@ -265,7 +265,7 @@ async fn a_login_during_an_audit_does_not_make_it_read_the_keys_again() {
     let paging = Paging::new(1 << 20);
     let logging_in = async {
         loop {
-            if paging.progress().0 % KEYS > 0 {
+            if !paging.progress().0.is_multiple_of(KEYS) {
                 etcd.client().await;
             }
             tokio::time::sleep(Duration::from_millis(1)).await;

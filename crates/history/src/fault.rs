@@ -42,12 +42,41 @@ pub enum FaultStage {
     Healed { actions: Vec<FaultAction>, recovered_after: Nanos },
     /// It was healed as far as possible, and the cluster did not come back within the time it is given.
     NotRecovered { actions: Vec<FaultAction>, reason: NotRecovered },
+    /// Its healing is done, and its effects were examined. The recovery follows. Older histories lack this stage.
+    Assessed(Assessment),
 }
 
 recorded!(enum FaultStage {
     0 => Planned { kind, target, due, survivable }, 1 => NotInjected(value), 2 => Injected { members, actions; leader }, 3 => Effect(value),
-    4 => Healed { actions, recovered_after }, 5 => NotRecovered { actions, reason },
+    4 => Healed { actions, recovered_after }, 5 => NotRecovered { actions, reason }, 6 => Assessed(value),
 });
+
+/// When a fault was fully in force, and whether it was seen to do anything.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Assessment {
+    /// When its injection was complete.
+    pub from: Nanos,
+    /// When its healing began.
+    pub until: Nanos,
+    pub had_effect: bool,
+    pub miss: Miss,
+}
+
+recorded!(Assessment { from, until, had_effect, miss });
+
+/// Whether a run may pass although a fault had no effect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Miss {
+    /// The user scheduled or clicked this very fault.
+    Forbidden,
+    /// It is a random fault, so it is enough that another random fault had an effect.
+    AmongRandom,
+    /// The scenario says `may_miss`, or the fault repeats an earlier one.
+    Allowed,
+}
+
+recorded!(number Miss { 0 => Forbidden, 1 => AmongRandom, 2 => Allowed });
 
 /// Members, as a scenario names them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -493,6 +522,20 @@ pub enum FaultEffect {
     Restored(crate::restore::Restore),
     /// The hash of a member that had crashed was compared with another member's, at the same revision and the same compacted revision.
     HashCompared { member: MemberIndex, other: MemberIndex, revision: Revision, is_equal: bool },
+    /// Traffic on the links of the fault was queued, to be delivered late.
+    TrafficDelayed { bytes: u64 },
+    /// A member that was off its network did not respond to a request.
+    Unreachable { member: MemberIndex },
+    /// The leader confirmed that another member had taken over from it.
+    LeaderMoved { from: MemberIndex, to: MemberIndex },
+    /// Every member reports the new cluster version.
+    VersionReached,
+    /// The operating system showed an instance of the program stopped.
+    InstancePaused { instance: Instance },
+    /// The processes of an instance of the program were gone.
+    InstanceEnded { instance: Instance },
+    /// Watch streams of the program ended with their connections.
+    WatchesBroken { streams: u64 },
 }
 
 recorded!(enum FaultEffect {
@@ -506,6 +549,8 @@ recorded!(enum FaultEffect {
     21 => HistoryCompacted { revision, took, bytes_before, bytes_after }, 22 => NothingToCompact,
     23 => Defragmented { member, took, bytes_before, bytes_after }, 24 => AlarmDisarmed { took },
     25 => SnapshotSaved { revision, bytes, took }, 26 => Restored(value), 27 => HashCompared { member, other, revision, is_equal },
+    28 => TrafficDelayed { bytes }, 29 => Unreachable { member }, 30 => LeaderMoved { from, to }, 31 => VersionReached,
+    32 => InstancePaused { instance }, 33 => InstanceEnded { instance }, 34 => WatchesBroken { streams },
 });
 
 /// Why a fault was not injected.

@@ -34,7 +34,7 @@ pub enum InvalidReason {
     ForeignProcess { member: MemberIndex, pid: u32 },
     /// A member's container was removed, by someone else, while the run used it.
     ContainerRemoved { member: MemberIndex, container: String },
-    /// A fault was in force and touched nothing, so that the run does not show what it was to show.
+    /// A fault touched nothing. Only older histories have this: newer ones have an [`Assessment`](crate::fault::Assessment) of each fault.
     FaultWithoutEffect { fault: u32, kind: String },
     /// The program sent no request with which the load begins: any, or with `key` a put of a key with that prefix.
     ProgramIdle { key: String },

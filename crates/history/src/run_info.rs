@@ -59,6 +59,30 @@ pub struct RunInfo {
     /// Where its parts ran, on Kubernetes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pods: Vec<PodInfo>,
+    /// What was taken out of the scenario before the run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub skipped: Vec<Skipped>,
+}
+
+/// A part of a scenario that was left out, because a flag or the key `optional` allowed that.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Skipped {
+    pub kind: RequestKind,
+    pub name: String,
+    /// A clause that can follow "because".
+    pub reason: String,
+}
+
+/// What a scenario can ask a run to test.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum RequestKind {
+    /// A fault or a maintenance step.
+    Fault,
+    /// An objective.
+    Objective,
+    /// An amount of load, or its housekeeping.
+    Load,
 }
 
 /// A pod that took part in a run.

@@ -91,7 +91,7 @@ impl Connection {
     async fn pass(&self, from: Side, bytes: &[u8], writing: &mut (impl AsyncWrite + Unpin)) -> Result<(), Side> {
         let to = if from == Side::Program { Side::Member } else { Side::Program };
         if from == Side::Member {
-            self.wait_at_gate().await.ok_or(from)?;
+            self.wait_at_gate(bytes).await.ok_or(from)?;
         }
         let mut tap = self.tap.lock().await;
         tap.read(from, bytes);
@@ -100,7 +100,7 @@ impl Connection {
             return Err(Side::Member);
         }
         drop(tap);
-        let was_held = from == Side::Program && self.wait_at_gate().await.ok_or(to)?;
+        let was_held = from == Side::Program && self.wait_at_gate(bytes).await.ok_or(to)?;
         let written = async {
             writing.write_all(bytes).await?;
             writing.flush().await
@@ -113,11 +113,11 @@ impl Connection {
     }
 
     /// Whether it was closed; none if the connection is cut meanwhile.
-    async fn wait_at_gate(&self) -> Option<bool> {
+    async fn wait_at_gate(&self, bytes: &[u8]) -> Option<bool> {
         if !self.gate.is_closed() {
             return Some(false);
         }
-        self.cut.run_until_cancelled(self.gate.opened()).await.map(|()| true)
+        self.cut.run_until_cancelled(self.gate.hold(bytes.len())).await.map(|()| true)
     }
 
     fn end(&self, by: Side) {

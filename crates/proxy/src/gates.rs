@@ -38,6 +38,14 @@ pub(crate) struct Gate {
     losing: AtomicU32,
     last_loss: Mutex<Option<Instant>>,
     lost: AtomicU64,
+    /// The bytes that had to wait at it, and the watch streams that failed.
+    stopped: Mutex<Stopped>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Stopped {
+    bytes: u64,
+    watch_streams: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -50,7 +58,10 @@ pub struct GrantedLease {
 
 /// No byte of an instance passes, in either direction, until this is dropped.
 #[derive(Debug)]
-pub struct Closed(Arc<Gate>);
+pub struct Closed {
+    gate: Arc<Gate>,
+    before: Stopped,
+}
 
 /// Responses to the writes of an instance are lost until this is dropped.
 #[derive(Debug)]
@@ -69,6 +80,7 @@ impl Gates {
                 losing: AtomicU32::new(0),
                 last_loss: Mutex::default(),
                 lost: AtomicU64::new(0),
+                stopped: Mutex::default(),
             })
         };
         Arc::new(Self { gates: (0..instances.max(1)).map(gate).collect(), awaited_write: Mutex::default(), leases: Mutex::default() })
@@ -80,8 +92,9 @@ impl Gates {
 
     pub fn close(&self, instance: Instance) -> Closed {
         let gate = self.of(instance);
+        let before = *gate.stopped.lock();
         gate.closures.send_modify(|closures| *closures += 1);
-        Closed(Arc::clone(gate))
+        Closed { gate: Arc::clone(gate), before }
     }
 
     /// Closes the gate of the next instance that writes a key without a lease, in front of that write. A later call supersedes this one.
@@ -141,7 +154,13 @@ impl Gate {
         *self.closures.borrow() > 0
     }
 
-    pub(crate) async fn opened(&self) {
+    pub(crate) fn count_broken_watch_stream(&self) {
+        self.stopped.lock().watch_streams += 1;
+    }
+
+    /// Keeps a number of bytes waiting until the gate is open.
+    pub(crate) async fn hold(&self, bytes: usize) {
+        self.stopped.lock().bytes += bytes as u64;
         // The sender is this gate's own.
         let _ = self.closures.subscribe().wait_for(|closures| *closures == 0).await;
     }
@@ -168,13 +187,23 @@ impl Gate {
 
 impl Closed {
     pub fn instance(&self) -> Instance {
-        self.0.instance
+        self.gate.instance
+    }
+
+    /// How many bytes have had to wait so far.
+    pub fn held_bytes(&self) -> u64 {
+        self.gate.stopped.lock().bytes - self.before.bytes
+    }
+
+    /// How many watch streams have failed since the gate was closed.
+    pub fn broken_watch_streams(&self) -> u64 {
+        self.gate.stopped.lock().watch_streams - self.before.watch_streams
     }
 }
 
 impl Drop for Closed {
     fn drop(&mut self) {
-        self.0.closures.send_modify(|closures| *closures -= 1);
+        self.gate.closures.send_modify(|closures| *closures -= 1);
     }
 }
 

@@ -105,6 +105,9 @@ impl Watches {
     }
 
     pub(crate) fn close(self, journal: &mut Journal, end: &WatchEnd) {
+        if matches!(end, WatchEnd::Failed { .. }) {
+            journal.gate().count_broken_watch_stream();
+        }
         for watch in &self.unconfirmed {
             journal.finish_watch(watch.requested, false);
         }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use itertools::Itertools as _;
+use ticketcd_base::platform::Process;
 use ticketcd_client::etcd::RecordingClient;
 use ticketcd_client::etcd::maintainer::Maintainer;
 use ticketcd_history::annotation::Purpose;
@@ -25,6 +26,9 @@ use super::instances::Instances;
 /// How long a fault waits for an instance to hold something, and then for a write of that one.
 const HOLDER_WAIT: Duration = Duration::from_secs(5);
 const WRITE_WAIT: Duration = Duration::from_secs(2);
+
+/// How long a process may take to stop after SIGSTOP.
+const STOP_WAIT: Duration = Duration::from_secs(2);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
@@ -49,7 +53,8 @@ impl fmt::Debug for InstanceFaults {
 /// What a fault has to undo for one instance.
 enum Undo {
     Resume(Instance),
-    Revive(Instance),
+    /// With the processes that were to die.
+    Revive(Instance, Vec<Process>),
     Open(Closed),
     Deliver(Losing),
 }
@@ -58,16 +63,23 @@ impl fault::Instances for InstanceFaults {
     fn inject(&self, operation: InstanceOperation, on: OnInstances, random: u64) -> Pending<'_, Injection> {
         Box::pin(async move {
             let (targets, closed) = self.choose(on.target.0, operation, random).await;
-            let mut undo = Vec::new();
-            for instance in &targets {
-                undo.push(self.apply(operation, *instance).await);
+            let mut undo = Vec::from_iter(closed.map(Undo::Open));
+            if undo.is_empty() {
+                for instance in &targets {
+                    undo.push(self.apply(operation, *instance).await);
+                }
             }
-            drop(closed);
+            let mut effects = Vec::new();
+            if operation == InstanceOperation::Pause {
+                for instance in &targets {
+                    effects.extend(timeout(STOP_WAIT, self.await_paused(*instance)).await.ok().flatten());
+                }
+            }
             let leases = self.gates.leases().into_iter().filter(|lease| on.plus_lease_ttl && targets.contains(&lease.instance));
             let extension = leases.map(|lease| lease.ttl).filter(|ttl| *ttl <= OnInstances::LEASE_TTL_MAX).max().unwrap_or_default();
             let actions = |operation| targets.iter().map(|instance| FaultAction::Instance { instance: *instance, operation }).collect();
             let heal = Box::pin(self.clone().heal(operation, undo, actions(InstanceOperation::Restore)));
-            Injection { extension, ..Injection::new(Vec::new(), actions(operation), Vec::new(), heal) }
+            Injection { extension, ..Injection::new(Vec::new(), actions(operation), effects, heal) }
         })
     }
 }
@@ -150,6 +162,14 @@ impl InstanceFaults {
         None
     }
 
+    /// Waits until the operating system shows an instance stopped. `None` if it does not run.
+    async fn await_paused(&self, instance: Instance) -> Option<FaultEffect> {
+        while !self.instances.processes(instance).await?.alive().iter().any(|process| process.state == 'T') {
+            sleep(POLL_INTERVAL).await;
+        }
+        Some(FaultEffect::InstancePaused { instance })
+    }
+
     async fn apply(&self, operation: InstanceOperation, instance: Instance) -> Undo {
         match operation {
             InstanceOperation::Pause => {
@@ -157,8 +177,9 @@ impl InstanceFaults {
                 Undo::Resume(instance)
             }
             InstanceOperation::Kill => {
+                let processes = self.instances.processes(instance).await.map(Processes::alive).unwrap_or_default();
                 self.instances.kill(instance).await;
-                Undo::Revive(instance)
+                Undo::Revive(instance, processes)
             }
             InstanceOperation::LoseResponses => Undo::Deliver(self.gates.lose_responses(instance)),
             InstanceOperation::BreakWatches => {
@@ -175,16 +196,23 @@ impl InstanceFaults {
         if operation == InstanceOperation::BreakWatches {
             effects.extend(self.compact().await.map(|revision| FaultEffect::Compacted { revision }));
         }
-        let mut responses = 0;
+        let (mut responses, mut bytes, mut streams) = (0, 0, 0);
         for step in undo {
             match step {
                 Undo::Resume(instance) => self.instances.processes(instance).await.into_iter().for_each(Processes::resume),
-                Undo::Revive(instance) => self.instances.revive(instance),
-                Undo::Open(closed) => drop(closed),
+                Undo::Revive(instance, processes) => {
+                    let has_ended = processes.iter().any(|process| !process.still_runs());
+                    effects.extend(has_ended.then_some(FaultEffect::InstanceEnded { instance }));
+                    self.instances.revive(instance);
+                }
+                Undo::Open(closed) if operation == InstanceOperation::BreakWatches => streams += closed.broken_watch_streams(),
+                Undo::Open(closed) => bytes += closed.held_bytes(),
                 Undo::Deliver(losing) => responses += losing.lost(),
             }
         }
         effects.extend((responses > 0).then_some(FaultEffect::ResponsesLost { responses }));
+        effects.extend((bytes > 0).then_some(FaultEffect::TrafficStopped { bytes }));
+        effects.extend((streams > 0).then_some(FaultEffect::WatchesBroken { streams }));
         Healing { actions, effects }
     }
 

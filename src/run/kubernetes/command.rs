@@ -200,6 +200,7 @@ impl Launch {
         Ok(Order {
             scenario: scenario.to_toml(),
             listed_events: scenario.listed_events(),
+            skipped: scenario.skipped.0.clone(),
             seed,
             skip_unavailable_faults,
             fail_fast,

@@ -22,6 +22,7 @@ pub(super) struct Order {
     /// In TOML.
     pub(super) scenario: String,
     pub(super) listed_events: Vec<ListedEvent>,
+    pub(super) skipped: Vec<ticketcd_history::run_info::Skipped>,
     pub(super) seed: u64,
     pub(super) skip_unavailable_faults: bool,
     pub(super) fail_fast: bool,

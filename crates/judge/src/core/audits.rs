@@ -116,12 +116,14 @@ impl Audits {
     /// One sentence for each member that has no usable audit, which says why.
     pub fn missing(&self, stage: AuditStage, info: &RunInfo) -> Vec<String> {
         let members = (0..=u8::MAX).map(MemberIndex).take(info.members.len());
+        // The run may have had no fault, and the member may be missing precisely because nobody healed it.
+        let when = if stage == AuditStage::Healed { "after the load" } else { stage_name(stage) };
         let why = |member: MemberIndex| {
             let problem = match self.audits.get(&(stage, member)).map(|audit| (audit, &audit.outcome)) {
-                None => format!("was not read {}", stage_name(stage)),
-                Some((_, None)) => format!("was not read to the end {}", stage_name(stage)),
-                Some((_, Some(Err(failure)))) => format!("could not be read {}: {failure}", stage_name(stage)),
-                Some((audit, Some(Ok(facts)))) => format!("{} {}", audit.why_unusable(facts)?, stage_name(stage)),
+                None => format!("was not read {when}"),
+                Some((_, None)) => format!("was not read to the end {when}"),
+                Some((_, Some(Err(failure)))) => format!("could not be read {when}: {failure}"),
+                Some((audit, Some(Ok(facts)))) => format!("{} {when}", audit.why_unusable(facts)?),
             };
             Some(format!("Member {} {problem}.", member.name()))
         };

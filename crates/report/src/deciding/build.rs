@@ -5,7 +5,7 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use ticketcd_history::call::{CallOutcome, Return};
-use ticketcd_history::event::{Event, LoadStopped};
+use ticketcd_history::event::Event;
 use ticketcd_history::read_ahead::ReadAhead;
 use ticketcd_history::reader::{HistoryError, HistoryReader};
 use ticketcd_history::releases::ReleasePeriod;
@@ -21,20 +21,21 @@ use ticketcd_judge::etcd::leases::lateness::LeaseExpiry;
 use ticketcd_judge::etcd::protocol::walkthrough::Walkthroughs;
 use ticketcd_judge::explain;
 
-use crate::deciding::decide::decide;
+use crate::deciding::decide::decide_for;
 use crate::deciding::program::ProgramRecord;
 use crate::deciding::result::{MemberResult, ReleaseResult, RunKind, RunResult, RunVerdict, SCHEMA_VERSION, TicketsResult};
 use crate::deciding::rollback::Revisions;
 use crate::deciding::statement::notes::Note;
 use crate::deciding::terms::Terms;
 use crate::deciding::waivers::{WaiverResult, WaiverState};
-use crate::deciding::{capacity, flaws, long_run, objectives};
+use crate::deciding::{account, capacity, flaws, long_run, objectives};
 use crate::measuring::bottleneck::{self, Demand, Pressure, Slowdown};
 use crate::measuring::coverage_points::CoveragePoints;
 use crate::measuring::delivery::Deliveries;
 use crate::measuring::latency::{self, Clock, Order};
 use crate::measuring::list_sizes::ListSizes;
-use crate::measuring::member_outages::MemberOutages;
+use crate::measuring::majority::Majority;
+use crate::measuring::member_outages::{MemberOutages, OutageState};
 use crate::measuring::member_remarks::Evidence;
 use crate::measuring::resources::ResourcesResult;
 use crate::measuring::restores::RestoreResult;
@@ -101,8 +102,10 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     let model = terms.map(|terms| if terms.arrivals.is_closed() { LoadModel::ClosedLoop } else { LoadModel::OpenLoop });
     statistics.model = if kind == RunKind::Program { Some(LoadModel::Program) } else { model };
     statistics.deliveries = Deliveries::new(&info);
+    let mut majority = Majority::new(&info);
     let (mut judgement, restores) = judge_history(directory, &info, |event| {
         statistics.observe(event);
+        majority.observe(event, &statistics.timeline);
         coverage_points.observe(event);
         list_sizes.observe(event);
         member_outages.observe(event);
@@ -137,7 +140,17 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
 
     let record_lacks = flaws::sentence(&judgement.flaws, statistics.ended);
     result.program = program.map(|program| program.finish(&result.checks, &result.known, &judgement.faults, record_lacks.is_none()));
-    decide(&mut result, &statistics, kind == RunKind::Sale, record_lacks.as_deref(), scenario.as_ref().err().map(String::as_str));
+    result.write_without_majority = majority.finish(&statistics.timeline);
+    let amounts = terms.map(|terms| terms.amounts).unwrap_or_default();
+    account::record(&mut result, &statistics, amounts);
+    decide_for(
+        amounts,
+        &mut result,
+        &statistics,
+        kind == RunKind::Sale,
+        record_lacks.as_deref(),
+        scenario.as_ref().err().map(String::as_str),
+    );
     if Revisions::may_explain(&result) {
         read_again(directory, &mut |events| events.iter().for_each(|event| revisions.observe(event)))?;
         revisions.explain(&mut result);
@@ -188,7 +201,12 @@ fn notes_on_history(info: &RunInfo, judgement: &Judgement, list_sizes: &ListSize
         statistics.stopped.as_ref().map(Note::StoppedEarly),
         (statistics.tokens_renewed > 0).then_some(Note::TokensRenewed(statistics.tokens_renewed)),
     ];
-    let notes = judgement.left_out.iter().map(|check| Note::LeftOut(check)).chain(notes.into_iter().flatten());
+    let notes = judgement
+        .left_out
+        .iter()
+        .map(|check| Note::LeftOut(check))
+        .chain(notes.into_iter().flatten())
+        .chain(Note::of_skipped(&info.skipped));
     explain::store(&info.etcd).into_iter().chain(notes.map(|note| note.to_string())).collect()
 }
 
@@ -207,7 +225,6 @@ fn add_findings(result: &mut RunResult, mut findings: Vec<Finding>, sales: Optio
 fn add_measurements(result: &mut RunResult, statistics: &Statistics, kind: RunKind) {
     let timeline = &statistics.timeline;
     result.interrupted = statistics.interrupted;
-    result.stopped_early = matches!(statistics.stopped, Some(LoadStopped::Shortage(_)));
     result.impact.clone_from(&statistics.impact);
     result.load = statistics.load();
     result.load.in_flight_peak = timeline.load().map(|load| statistics.in_flight.peak(&load));
@@ -235,7 +252,7 @@ fn add_member_figures(result: &mut RunResult, statistics: &Statistics) {
     result.member_figures = member_figures::measure(statistics, result.members.len(), &result.member_outages, &result.leadership);
     let members = Evidence {
         statistics,
-        resources: &evidence(statistics),
+        resources: &evidence(result, statistics),
         outages: &result.member_outages,
         operation: result.measured_main(Clock::Service).map(|line| line.operation),
     };
@@ -243,8 +260,11 @@ fn add_member_figures(result: &mut RunResult, statistics: &Statistics) {
 }
 
 /// What the diagnoses of the whole load may rest on.
-fn evidence(Statistics { timeline, resources, .. }: &Statistics) -> ResourcesResult {
-    timeline.load().map(|load| resources.as_evidence(&load, timeline)).unwrap_or_default()
+fn evidence(result: &RunResult, Statistics { timeline, resources, .. }: &Statistics) -> ResourcesResult {
+    // The owner of an existing cluster may have frozen a member that stopped responding.
+    let silent = result.member_outages.iter().filter(|outage| result.impact.is_some() && outage.state == OutageState::Unresponsive);
+    let silent: Vec<_> = silent.map(|outage| outage.member.clone()).collect();
+    timeline.load().map(|load| resources.as_evidence(&load, timeline).without_disks_of(&silent)).unwrap_or_default()
 }
 
 /// Adds the figures that are known only if ticketcd generated the load itself.
@@ -257,12 +277,12 @@ fn add_own_load(result: &mut RunResult, statistics: &mut Statistics, terms: Opti
         result.load.start_lateness = statistics.start_lateness();
     }
     result.load.members = terms.map(|terms| terms.members);
-    result.limited_by = bottleneck::decide(&evidence(statistics), &pressure(result, statistics, terms, members_on_this_host));
+    result.limited_by = bottleneck::decide(&evidence(result, statistics), &pressure(result, statistics, terms, members_on_this_host));
 }
 
 /// Compares the run with what its scenario demands: the objectives, the waivers and the minimum concurrency.
 fn apply_terms(result: &mut RunResult, statistics: &mut Statistics, terms: &Terms, kind: RunKind) {
-    result.objectives = objectives::judge(&capacity::of_the_run(terms), statistics, &result.latency);
+    result.objectives = objectives::judge_for(terms.amounts, &capacity::of_the_run(terms), statistics, &result.latency);
     result.known = WaiverResult::all(&terms.known, &result.checks, result.etcd.release(), &result.started);
     if !terms.may_oversell {
         result.known = std::mem::take(&mut result.known).into_iter().map(WaiverResult::without_oversell).collect();
@@ -273,7 +293,7 @@ fn apply_terms(result: &mut RunResult, statistics: &mut Statistics, terms: &Term
     if kind != RunKind::Program {
         result.notes.extend(terms.advice.iter().cloned());
         let offered = result.load.offered;
-        let missed = terms.total.map(u64::from).filter(|total| offered < *total);
+        let missed = terms.amounts.total.map(u64::from).filter(|total| offered < *total);
         result.notes.extend(missed.map(|total| Note::TotalMissed { offered, total }.to_string()));
     }
     result.notes.extend(result.known.iter().filter(|waiver| waiver.state == WaiverState::Unused).map(WaiverResult::sentence));
@@ -308,6 +328,7 @@ pub fn describe(info: RunInfo) -> RunResult {
         etcd: info.etcd,
         host: info.host,
         pods: info.pods,
+        requested: info.skipped.into_iter().map(Into::into).collect(),
         ..RunResult::default()
     }
 }

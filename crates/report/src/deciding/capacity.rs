@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use ticketcd_base::settings::metric::{Metric, Unit};
 use ticketcd_base::settings::types::Objective;
+use ticketcd_history::annotation::Purpose;
 use ticketcd_history::event::RateStep;
 
 use crate::deciding::objectives::{self, ObjectiveOutcome};
@@ -16,7 +17,7 @@ use crate::measuring::bottleneck::{self, Demand, LimitKind, Pressure, Slowdown};
 use crate::measuring::figure::{Figure, Measured, NotMeasured};
 use crate::measuring::latency::{self, Clock, LatencyLine, Statistic, main_line, per_second, succeeded_in};
 use crate::measuring::metrics;
-use crate::measuring::operations::OutcomeCounts;
+use crate::measuring::operations::{Outcome, OutcomeCounts};
 use crate::measuring::rate_search::{CapacityResult, CapacityStep, Search, StepOutcome};
 use crate::measuring::statistics::Statistics;
 use crate::measuring::windows::Window;
@@ -79,7 +80,13 @@ pub fn judge_last(objectives: &[Objective], statistics: &Statistics) -> Option<S
 fn judge_step(window: Window, step: &RateStep, objectives: &[Objective], statistics: &Statistics, lines: &[LatencyLine]) -> CapacityStep {
     let share = |part: u64, all: u64| part as f64 / all.max(1) as f64;
     let mut outcomes = OutcomeCounts::default();
-    statistics.samples.due(window.due()).filter(|sample| sample.is_load()).for_each(|sample| outcomes.add(sample.outcome));
+    let (mut sold, mut unsold) = (0, 0);
+    for sample in statistics.samples.due(window.due()).filter(|sample| sample.is_load()) {
+        outcomes.add(sample.outcome);
+        if sample.purpose == Purpose::Purchase && matches!(sample.outcome, Outcome::Succeeded | Outcome::GaveUp) {
+            *if sample.sold { &mut sold } else { &mut unsold } += 1;
+        }
+    }
     // The step's own count includes the operations that were held back.
     let is_slowed = step.shed > outcomes.shed && statistics.was_slowed();
     // An older record has the shed operations of a step only in the step's own count.
@@ -107,7 +114,7 @@ fn judge_step(window: Window, step: &RateStep, objectives: &[Objective], statist
             Metric::OperationsPerSecond => Ok(Figure::exact(succeeded_per_second, Unit::PerSecond).based_on(succeeded)),
             _ => metrics::measure(metric, &window.name, statistics, lines),
         };
-        let judged = objectives::judge_one(&Objective { operations_min: None, ..objective.clone() }, &measured, false);
+        let judged = objectives::judge_one(&Objective { operations_min: None, ..objective.clone() }, &measured, false, None);
         if judged.outcome != ObjectiveOutcome::Met {
             let value = judged.value().unwrap_or_else(|| "not measured".to_owned());
             missed.push(format!("{metric} {}{value}", if judged.is_lower_bound && judged.bucket.is_none() { "at least " } else { "" }));
@@ -122,6 +129,8 @@ fn judge_step(window: Window, step: &RateStep, objectives: &[Objective], statist
         at_least: main.map(|line| line.at_least.clone()).unwrap_or_default(),
         failed_share,
         shed_share,
+        sold_share: share(sold, outcomes.ended()),
+        unsold_share: share(unsold, outcomes.ended()),
         missed,
         phase: window.name,
     }
@@ -146,7 +155,7 @@ pub(crate) fn result(
     let steps: Vec<CapacityStep> = steps.map(|(window, step)| judge_step(window, step, objectives, statistics, lines)).collect();
     let mut search = Search::from_first(steps.first()?.offered_per_second);
     steps.iter().for_each(|step| search.observe_at(step.offered_per_second, outcome(step)));
-    let highest_met = steps.iter().filter(|step| step.missed.is_empty()).map(|step| step.offered_per_second).reduce(f64::max);
+    let highest_met = highest_met_step(&steps).map(|step| step.offered_per_second);
     // The estimate may lie above every rate that was met, most of all after few steps. The reported capacity must be a measured rate.
     let estimate = search.quantile(0.5);
     let per_second = highest_met.map(|met| met.min(estimate));
@@ -169,16 +178,31 @@ pub(crate) fn result(
         Some(bottleneck::decide(&statistics.resources.as_evidence(&window, &statistics.timeline), &pressure))
     });
     let limited_by = limited_by.unwrap_or_default();
+    // Refusing an order takes only a read, so the refusals would make the cluster look faster than it can sell.
+    let counted =
+        |step: &CapacityStep| step.offered_per_second.min(estimate) * if has_unsold(step) { 1.0 - step.unsold_share } else { 1.0 };
+    let has_refusals = highest_met_step(&steps).is_some_and(has_unsold);
     Some(CapacityResult {
-        per_second,
-        interval_per_second: per_second.and_then(|capacity| interval(&search, &steps, capacity)),
+        per_second: steps.iter().filter(|step| step.missed.is_empty()).map(counted).reduce(f64::max),
+        interval_per_second: per_second.filter(|_| !has_refusals).and_then(|capacity| interval(&search, &steps, capacity)),
         missed_at_per_second: there.map(|(_, step)| step.offered_per_second),
         is_confirmed: search.is_over,
-        is_lower_bound: there.is_none() || is_cut_short || matches!(limited_by.by, LimitKind::OwnClient | LimitKind::OtherPrograms),
+        is_lower_bound: there.is_none()
+            || is_cut_short
+            || has_refusals
+            || matches!(limited_by.by, LimitKind::OwnClient | LimitKind::OtherPrograms),
         missed: there.map(|(_, step)| step.missed.clone()).unwrap_or_default(),
         limited_by,
         steps,
     })
+}
+
+fn highest_met_step(steps: &[CapacityStep]) -> Option<&CapacityStep> {
+    steps.iter().filter(|step| step.missed.is_empty()).max_by(|one, other| one.offered_per_second.total_cmp(&other.offered_per_second))
+}
+
+fn has_unsold(step: &CapacityStep) -> bool {
+    step.unsold_share > LOST_SHARE_MAX
 }
 
 /// The interval around the capacity, if steps bound it: above the highest rate that was missed, the search has only its assumptions.
@@ -189,6 +213,11 @@ fn interval(search: &Search, steps: &[CapacityStep], capacity: f64) -> Option<(f
 }
 
 impl CapacityResult {
+    /// The highest step that was met, if most of its orders were not sold. The search has then measured refusals.
+    pub(crate) fn mostly_unsold(&self) -> Option<&CapacityStep> {
+        highest_met_step(&self.steps).filter(|step| step.unsold_share > step.sold_share)
+    }
+
     pub(crate) fn figure(&self) -> Measured {
         Ok(Figure::exact(self.per_second.ok_or(NotMeasured::NoRateHeld)?, Unit::PerSecond).at_least_if(self.is_lower_bound))
     }
@@ -202,7 +231,9 @@ impl CapacityResult {
             .unwrap_or_default();
         let confirmed = if self.is_confirmed || self.per_second.is_none() { "" } else { " (the load ended before that was confirmed)" };
         let above = self.missed_at_per_second.map(|missed| format!("; missed at {}: {}", rate(missed), self.missed.join(", ")));
-        format!("{capacity}{interval}{confirmed}{}", above.unwrap_or_default())
+        let unsold =
+            if highest_met_step(&self.steps).is_some_and(has_unsold) { ", not counting the orders that were not sold" } else { "" };
+        format!("{capacity}{unsold}{interval}{confirmed}{}", above.unwrap_or_default())
     }
 
     /// The steps by their rates: latency and failures against what was offered.
@@ -223,8 +254,6 @@ impl CapacityResult {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_history::annotation::Purpose;
-
     use super::*;
     use crate::measuring::operations::Sample;
     use crate::measuring::windows::SECOND;
@@ -269,5 +298,25 @@ mod tests {
     fn a_finished_search_has_an_interval() {
         let capacity = searched(720.0, 30);
         assert!(capacity.is_confirmed && capacity.interval_per_second.is_some() && !capacity.is_lower_bound, "{capacity:?}");
+    }
+
+    #[test]
+    fn orders_that_were_not_sold_do_not_count_as_capacity() {
+        for (sold, is_void) in [(1_000, false), (750, false), (125, true)] {
+            let mut statistics = Statistics::default();
+            let all = 1_000;
+            statistics.timeline.steps.push(RateStep {
+                from: 0,
+                until: SECOND,
+                millihertz: all * 1_000,
+                offered: all,
+                shed: 0,
+                started: all,
+                responded: all,
+            });
+            statistics.samples.extend((0..all).map(|order| Sample::new(Purpose::Purchase, 0, 0, 1_000, order < sold)));
+            let capacity = result(&statistics, &[], &[], true).unwrap();
+            assert_eq!((capacity.per_second, capacity.mostly_unsold().is_some()), (Some(sold as f64), is_void));
+        }
     }
 }

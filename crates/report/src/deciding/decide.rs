@@ -7,11 +7,13 @@ use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, Verdict};
 use ticketcd_judge::etcd::divergence;
 use ticketcd_judge::known_bugs::{FollowOnFailures, KnownBug};
 
-use crate::deciding::long_run::FAULTS_MAX;
+use crate::deciding::account::{self, Entry};
 use crate::deciding::objectives::ObjectiveOutcome;
 use crate::deciding::program::ProgramResult;
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::deciding::statement::Statement;
+use crate::deciding::statement::requests::Subject;
+use crate::deciding::terms::Amounts;
 use crate::deciding::waivers::{WaiverResult, cut_short_by, is_waived, standing};
 use crate::measuring::in_flight::InFlight;
 use crate::measuring::statistics::{LoadModel, LoadResult, Statistics};
@@ -25,6 +27,9 @@ const FAILED_SHARE_MAX: f64 = 0.5;
 /// Checks whose lack of evidence is explained one by one. A truncated record leaves twenty of them without evidence.
 const INCONCLUSIVE_MAX: usize = 3;
 
+/// Untested faults that are explained one by one. `requested` in the result lists all of them.
+const UNTESTED_MAX: usize = 10;
+
 /// The exit code of a run that was interrupted, unless it found a violation.
 const EXIT_INTERRUPTED: u8 = 130;
 
@@ -32,26 +37,43 @@ const EXIT_INTERRUPTED: u8 = 130;
 /// purchases: without sales it has shown nothing then. What the record lacks explains why checks lack evidence, and a missing scenario
 /// why objectives are not known.
 pub fn decide(result: &mut RunResult, statistics: &Statistics, is_to_sell: bool, record_lacks: Option<&str>, no_scenario: Option<&str>) {
+    decide_for(Amounts::default(), result, statistics, is_to_sell, record_lacks, no_scenario);
+}
+
+/// The same for a scenario that asks for these amounts.
+pub(crate) fn decide_for(
+    amounts: Amounts,
+    result: &mut RunResult,
+    statistics: &Statistics,
+    is_to_sell: bool,
+    record_lacks: Option<&str>,
+    no_scenario: Option<&str>,
+) {
     record_standings(result);
+    let account = account::entries(result, statistics, amounts);
+    let (faults, others): (Vec<_>, Vec<_>) =
+        account.iter().partition(|entry| matches!(entry.subject, Subject::Fault(..) | Subject::RandomFaults));
     let (RunResult { checks: findings, objectives, known, program, .. }, load) = (&*result, &statistics.load());
     // A waived bug that ended a member or made members differ explains some lack of evidence, and no other reason for doubt.
     let waived_bug = cut_short_by(known);
     let objectives = |outcome| objectives.iter().filter(move |objective| objective.outcome == outcome);
     // The cause before what follows from it.
     let mut open = Vec::from_iter(record_lacks.map(|lack| Statement::Reported(lack.to_owned())));
-    open.extend(inconclusive(result).take(INCONCLUSIVE_MAX).map(Statement::Inconclusive));
+    let by_reason = inconclusive_by_reason(result);
+    open.extend(by_reason.iter().take(INCONCLUSIVE_MAX).cloned().map(Statement::Inconclusive));
     open.extend(program.as_ref().and_then(ProgramResult::missing_evidence).map(Statement::Reported));
-    open.extend(objectives(ObjectiveOutcome::Unknown).map(Statement::Objective));
+    open.extend(not_tested(&others, RunVerdict::Unknown));
     open.extend(no_scenario.map(Statement::ScenarioUnreadable));
     open.extend(findings.is_empty().then_some(Statement::NoCheckRan));
-    open.extend(not_reached(statistics).filter(|_| waived_bug.is_none()));
+    // The faults after the first one share its cause.
+    open.extend(not_tested(&faults, RunVerdict::Unknown).next().filter(|_| waived_bug.is_none()));
     // Sales in the warm-up happen without faults, and those after the load without load.
     let nothing_sold = is_to_sell && load.sold_in_time() == 0;
     open.extend(nothing_sold.then_some(Statement::NothingSold(load)));
     if waived_bug.is_none_or(|bug| bug.follow_on != Some(FollowOnFailures::MemberDown)) {
         open.extend(most_failed(statistics, load).or_else(|| nothing_succeeded(load).filter(|_| !nothing_sold)));
     }
-    let more = inconclusive(result).skip(INCONCLUSIVE_MAX).map(|finding| finding.name.as_str()).collect_vec();
+    let more = by_reason.iter().skip(INCONCLUSIVE_MAX).flatten().map(|finding| finding.name.as_str()).collect_vec();
     open.extend((!more.is_empty()).then_some(Statement::MoreInconclusive(more)));
     if !open.is_empty() {
         open.extend(objectives(ObjectiveOutcome::Missed).map(Statement::MissedAnyway));
@@ -59,14 +81,21 @@ pub fn decide(result: &mut RunResult, statistics: &Statistics, is_to_sell: bool,
     let by_precedence = [
         (RunVerdict::Violation, violations(result)),
         (RunVerdict::ProgramFailed, program.iter().flat_map(ProgramResult::failures).map(Statement::Reported).collect()),
-        (RunVerdict::Invalid, reasons_invalid(result, statistics, is_to_sell)),
+        (RunVerdict::Invalid, reasons_invalid(result, statistics, &faults, is_to_sell)),
         (RunVerdict::Unknown, open),
         (RunVerdict::ObjectiveMissed, objectives(ObjectiveOutcome::Missed).map(Statement::Objective).collect()),
     ];
     let (verdict, reasons) = by_precedence.into_iter().find(|(_, why)| !why.is_empty()).unwrap_or((RunVerdict::Pass, Vec::new()));
-    (result.verdict, result.reasons) = (verdict, reasons.iter().map(Statement::sentence).collect());
+    let reasons = reasons.iter().map(Statement::sentence).collect();
+    (result.verdict, result.reasons) = (verdict, reasons);
     let is_interrupted = statistics.interrupted && result.verdict != RunVerdict::Violation;
     result.exit_code = if is_interrupted { EXIT_INTERRUPTED } else { result.verdict.exit_code() };
+}
+
+/// The gaps of the account that lead to this verdict.
+fn not_tested<'run>(entries: &[&'run Entry<'run>], verdict: RunVerdict) -> impl Iterator<Item = Statement<'run>> {
+    let leading_to_it = entries.iter().filter(move |entry| entry.verdict() == Some(verdict));
+    leading_to_it.filter_map(|entry| Some(Statement::NotTested(&entry.subject, entry.gap()?)))
 }
 
 /// Writes into each group of anomalies whether it counts.
@@ -85,7 +114,7 @@ fn record_standings(RunResult { checks, known, .. }: &mut RunResult) {
 
 /// A reason for each kind of violation, and one for all checks that failed only as a consequence. A rollback that is the root cause comes
 /// first, and replaces the disagreement between members that it explains.
-pub(crate) fn violations(RunResult { checks, known, rollback, .. }: &RunResult) -> Vec<Statement<'_>> {
+pub(crate) fn violations(RunResult { checks, known, rollback, write_without_majority, .. }: &RunResult) -> Vec<Statement<'_>> {
     let is_rolled_back = rollback.as_ref().is_some_and(|rollback| rollback.is_root_cause);
     let (mut reasons, mut consequences) = (Vec::new(), Vec::new());
     for finding in checks.iter().filter(|finding| finding.verdict == Verdict::Violation && !is_waived(known, finding)) {
@@ -103,6 +132,7 @@ pub(crate) fn violations(RunResult { checks, known, rollback, .. }: &RunResult) 
         let checks = consequences.iter().filter(|(other, _)| *other == cause).map(|(_, check)| *check).collect();
         reasons.push(Statement::Consequences { cause, checks });
     }
+    reasons.extend(write_without_majority.iter().filter(|write| write.is_cut_proved).map(Statement::NoMajority));
     if let Some(rollback) = rollback {
         reasons.insert(if is_rolled_back { 0 } else { reasons.len() }, Statement::Rollback(rollback));
     }
@@ -112,6 +142,25 @@ pub(crate) fn violations(RunResult { checks, known, rollback, .. }: &RunResult) 
 /// The checks that leave the run without a verdict.
 pub(crate) fn inconclusive(RunResult { checks, known, .. }: &RunResult) -> impl Iterator<Item = &Finding> {
     checks.iter().filter(|finding| is_inconclusive(finding, known, cut_short_by(known)))
+}
+
+/// The same checks, grouped so that a reason that several of them share is given once.
+fn inconclusive_by_reason(result: &RunResult) -> Vec<Vec<&Finding>> {
+    // A check may add a sentence of its own, such as its scope.
+    let is_alike = |one: &Finding, other: &Finding| match (&one.reason, &other.reason) {
+        (Some(ours), Some(theirs)) if one.anomalies.is_empty() && other.anomalies.is_empty() => {
+            ours.starts_with(theirs) || theirs.starts_with(ours)
+        }
+        _ => false,
+    };
+    let mut groups: Vec<Vec<&Finding>> = Vec::new();
+    for finding in inconclusive(result) {
+        match groups.iter_mut().find(|group| group.iter().all(|other| is_alike(finding, other))) {
+            Some(group) => group.push(finding),
+            None => groups.push(vec![finding]),
+        }
+    }
+    groups
 }
 
 /// Whether a check leaves the run without a verdict. A lack of evidence that the `waived_bug` explains does not.
@@ -127,17 +176,22 @@ fn is_inconclusive(finding: &Finding, known: &[WaiverResult], waived_bug: Option
 }
 
 /// Why the run is invalid. A truncated record is not judged here: the checks report the missing evidence.
-fn reasons_invalid<'run>(result: &RunResult, statistics: &'run Statistics, is_sale: bool) -> Vec<Statement<'run>> {
+fn reasons_invalid<'run>(
+    result: &'run RunResult,
+    statistics: &'run Statistics,
+    faults: &[&'run Entry<'run>],
+    is_sale: bool,
+) -> Vec<Statement<'run>> {
     let load = statistics.load();
     // An environment failure comes first: it may be why a step failed or a fault was not injected.
     let environment = statistics.environment_failures.reasons().into_iter().map(Statement::Environment);
     let mut reasons = environment.chain(statistics.invalid.iter().map(Statement::Invalid)).collect_vec();
+    reasons.extend(result.write_without_majority.iter().map(Statement::NoMajority));
     if !statistics.ended || statistics.interrupted {
         return reasons;
     }
     reasons.extend(statistics.in_flight_min.and_then(|minimum| too_few_in_flight(result, minimum, is_sale)));
-    let not_injected = (1..).zip(&statistics.timeline.faults).filter(|(_, fault)| fault.not_injected).take(FAULTS_MAX);
-    reasons.extend(not_injected.map(|(number, fault)| Statement::FaultNotInjected(number, &fault.described)));
+    reasons.extend(not_tested(faults, RunVerdict::Invalid).take(UNTESTED_MAX));
     if reasons.is_empty() && load.achieved == 0 {
         reasons.push(Statement::NothingCompleted(statistics.stopped.as_ref()));
     }
@@ -156,12 +210,6 @@ fn too_few_in_flight(result: &RunResult, minimum: u32, is_sale: bool) -> Option<
     let at_peak = result.load.in_flight_peak.map(|peak| (None, number(peak)));
     let (fault, in_flight) = at_faults.min_by_key(|(_, in_flight)| *in_flight).or(at_peak)?;
     (in_flight < minimum.into()).then_some(Statement::TooFewInFlight { fault, in_flight, minimum, is_sale })
-}
-
-/// The first fault whose turn did not come: what it was to show is open.
-fn not_reached(statistics: &Statistics) -> Option<Statement<'_>> {
-    let (number, fault) = (1..).zip(&statistics.timeline.faults).find(|(_, fault)| fault.not_reached)?;
-    Some(Statement::FaultNotReached(number, &fault.described))
 }
 
 /// A throughput of 0/s shows nothing about the load, whatever caused it. A user's program has its own rules for what it must have done.

@@ -1,5 +1,6 @@
 //! What follows from checks and numbers: objectives, waivers, capacity, and the one verdict of a run.
 
+pub(crate) mod account;
 pub mod build;
 pub mod capacity;
 pub mod decide;
@@ -9,6 +10,7 @@ pub(crate) mod long_run;
 mod objective_result;
 pub mod objectives;
 pub mod program;
+pub mod requested;
 pub mod result;
 mod rollback;
 pub mod spread;

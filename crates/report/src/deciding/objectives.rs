@@ -3,7 +3,9 @@
 use ticketcd_base::settings::metric::{Metric, Unit};
 use ticketcd_base::settings::types::Objective;
 
-use crate::deciding::statement::objectives::Judged;
+use crate::deciding::account::share_of_load;
+use crate::deciding::statement::objectives::{Judged, Void};
+use crate::deciding::terms::Amounts;
 use crate::measuring::figure::{Figure, Measured, NotMeasured};
 use crate::measuring::latency::LatencyLine;
 use crate::measuring::metrics::measure;
@@ -11,19 +13,48 @@ use crate::measuring::statistics::Statistics;
 
 pub use crate::deciding::objective_result::{ObjectiveOutcome, ObjectiveResult};
 
+/// An objective about the whole load is not met by a smaller part of it than this.
+const LOAD_SHARE_MIN: f64 = 0.5;
+
+/// The two parts of a phase such as `during fault 2`: the first word, and the fault's number from 1.
+pub fn fault_of_phase(phase: &str) -> Option<(&str, usize)> {
+    let (when, number) = phase.split_once(" fault ")?;
+    Some((when, number.parse().ok().filter(|number| *number > 0)?))
+}
+
 /// Compares every objective to what was measured.
 pub fn judge(objectives: &[Objective], statistics: &Statistics, latency: &[LatencyLine]) -> Vec<ObjectiveResult> {
-    let judge = |objective: &Objective| {
+    judge_for(Amounts::default(), objectives, statistics, latency)
+}
+
+/// The same for a scenario that asks for these amounts.
+pub(crate) fn judge_for(
+    amounts: Amounts,
+    objectives: &[Objective],
+    statistics: &Statistics,
+    latency: &[LatencyLine],
+) -> Vec<ObjectiveResult> {
+    let is_mostly_missing = share_of_load(statistics, amounts).is_some_and(|share| share < LOAD_SHARE_MIN);
+    let judge = |objective: &Objective, is_mostly_missing: bool| {
         let metric = objective.metric.parse::<Metric>().map_err(NotMeasured::UnknownMetric);
-        judge_one(objective, &metric.and_then(|metric| measure(metric, &objective.phase, statistics, latency)), statistics.was_slowed())
+        let measured = metric.and_then(|metric| measure(metric, &objective.phase, statistics, latency));
+        let untested = match fault_of_phase(&objective.phase) {
+            Some((_, number)) => {
+                statistics.timeline.faults.get(number - 1).filter(|fault| !fault.was_tested()).map(|_| Void::FaultUntested)
+            }
+            None => is_mostly_missing.then_some(Void::LoadMissing),
+        };
+        judge_one(objective, &measured, statistics.was_slowed(), untested)
     };
-    objectives.iter().map(judge).collect()
+    // A load that a missed objective has stopped is as long as the user wanted it to be.
+    let is_aborted = objectives.iter().any(|objective| objective.abort && judge(objective, false).outcome == ObjectiveOutcome::Missed);
+    objectives.iter().map(|objective| judge(objective, is_mostly_missing && !is_aborted)).collect()
 }
 
 /// Compares an objective to what was measured, or says why nothing was. A load that ticketcd slowed down is not the one that the objective
 /// is about. It may meet a limit that the whole load would exceed, and miss a rate that the whole load would reach. Its pauses also look
-/// like outages.
-pub(crate) fn judge_one(objective: &Objective, measured: &Measured, was_slowed: bool) -> ObjectiveResult {
+/// like outages. An objective whose phase is `untested` can be missed, but not met.
+pub(crate) fn judge_one(objective: &Objective, measured: &Measured, was_slowed: bool, untested: Option<Void>) -> ObjectiveResult {
     let metric = objective.metric.parse::<Metric>().ok();
     let (unit, figure) = (metric.map_or(Unit::Share, Metric::unit), measured.as_ref().ok());
     // Validation guarantees a bound of the right kind.
@@ -33,12 +64,14 @@ pub(crate) fn judge_one(objective: &Objective, measured: &Measured, was_slowed: 
         (Some(figure), Some(limit), None) => compare(figure, limit, objective.below.is_some()),
         _ => ObjectiveOutcome::Unknown,
     };
-    let is_void = was_slowed
+    let is_distorted = was_slowed
         && match outcome {
             ObjectiveOutcome::Met => unit != Unit::PerSecond,
             ObjectiveOutcome::Missed => unit == Unit::PerSecond || matches!(metric, Some(Metric::Outage(_))),
             ObjectiveOutcome::Unknown => false,
         };
+    let untested = untested.or(figure.filter(|figure| figure.leaves_most_out()).map(|_| Void::MostLeftOut));
+    let void = is_distorted.then_some(Void::Slowed).or(untested.filter(|_| outcome == ObjectiveOutcome::Met));
     ObjectiveResult {
         metric: objective.metric.clone(),
         phase: objective.phase.clone(),
@@ -50,8 +83,8 @@ pub(crate) fn judge_one(objective: &Objective, measured: &Measured, was_slowed: 
         is_lower_bound: figure.is_some_and(Figure::is_lower_bound),
         operations: figure.and_then(|figure| figure.samples),
         unit,
-        outcome: if is_void { ObjectiveOutcome::Unknown } else { outcome },
-        sentence: Judged { objective, measured, unit, limit, samples_lacking, outcome, is_void }.to_string(),
+        outcome: if void.is_some() { ObjectiveOutcome::Unknown } else { outcome },
+        sentence: Judged { objective, measured, unit, limit, samples_lacking, outcome, void }.to_string(),
     }
 }
 

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::printable;
 use ticketcd_history::impact::Impact;
-use ticketcd_history::run_info::{EtcdInfo, HostInfo, PodInfo, Profile, StockLayout};
+use ticketcd_history::run_info::{EtcdInfo, HostInfo, PodInfo, Profile, RequestKind, StockLayout};
 use ticketcd_judge::checks::check_infos;
 use ticketcd_judge::core::anomaly_kind::AnomalyKind;
 use ticketcd_judge::core::verdict::{AnomalyGroup, EventStock, Finding, RevenueRow, Verdict};
@@ -18,6 +18,7 @@ use ticketcd_judge::program::WARNINGS;
 
 use crate::deciding::objective_result::ObjectiveResult;
 use crate::deciding::program::ProgramResult;
+use crate::deciding::requested::{RequestStatus, Requested};
 use crate::deciding::waivers::{WaiverResult, standing};
 use crate::measuring::availability::LoadAvailability;
 use crate::measuring::bottleneck::LimitResult;
@@ -27,6 +28,7 @@ use crate::measuring::drivers::DriverResult;
 use crate::measuring::fault_kinds::FaultKindResult;
 use crate::measuring::latency::{Clock, LatencyLine, PercentileDistribution, main_line};
 use crate::measuring::leadership::LeaderPeriod;
+use crate::measuring::majority::WriteWithoutMajority;
 use crate::measuring::member_figures::MemberFigures;
 use crate::measuring::member_outages::MemberOutage;
 use crate::measuring::member_remarks::MemberRemark;
@@ -60,7 +62,7 @@ pub struct RunResult {
     pub exit_code: u8,
     /// Whether the run was interrupted by Ctrl-C.
     pub interrupted: bool,
-    /// Whether the load was stopped early because the run was short of a resource, such as memory, disk space or time.
+    /// Whether the load ended before its duration or total, whatever stopped it. `requested` has the reason.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stopped_early: bool,
     /// The seed of the plan. It reproduces what was meant to happen, not how the machine scheduled it.
@@ -167,6 +169,12 @@ pub struct RunResult {
     /// The parts of the verdict, where the load was a user's program.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub program: Option<ProgramResult>,
+    /// Every fault, objective and amount of load that was requested, and whether it was tested. Results of earlier versions lack it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub requested: Vec<Requested>,
+    /// The first write that was acknowledged while faults separated its member from the majority.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub write_without_majority: Option<WriteWithoutMajority>,
     /// What was checked.
     pub checks: Vec<Finding>,
     /// Which guarantees the run exercised under which faults, and which it did not.
@@ -199,7 +207,7 @@ pub struct RunResult {
 /// How many of the later entries are missing from the lists of a long run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Omitted {
-    /// From `faults`. Their phases are missing from `latency` and `spectra` too.
+    /// From `faults` and `requested`. Their phases are missing from `latency` and `spectra` too.
     pub faults: u64,
     /// From `leadership`.
     pub leadership: u64,
@@ -214,6 +222,12 @@ impl Omitted {
 }
 
 impl RunResult {
+    /// Whether the load stopped early although nobody asked for that, as `--fail-fast` and `--abort-if` do.
+    pub fn was_cut_short(&self) -> bool {
+        let load = self.requested.iter().find(|requested| requested.kind == RequestKind::Load);
+        self.stopped_early && load.is_none_or(|load| load.status == RequestStatus::NotTested)
+    }
+
     /// The time that each entry of `series` covers.
     pub(crate) fn interval_seconds(&self) -> u64 {
         self.series.get(1).map_or(1, |interval| interval.second.max(1))

@@ -1,5 +1,7 @@
 //! What a run owes by its scenario.
 
+use std::time::Duration;
+
 use ticketcd_base::settings::types::{Arrivals, Known, Objective, Pinning};
 use ticketcd_judge::program::Acceptance;
 
@@ -12,8 +14,7 @@ pub struct Terms {
     pub known: Vec<Known>,
     pub arrivals: Arrivals,
     pub buyers: u32,
-    /// The number of operations after which the load was to end.
-    pub total: Option<u32>,
+    pub amounts: Amounts,
     /// The concurrency below which the run is invalid.
     pub in_flight_min: Option<u32>,
     pub members: Pinning,
@@ -24,6 +25,19 @@ pub struct Terms {
     /// What the author of the scenario probably did not intend, in sentences.
     pub advice: Vec<String>,
     pub program: ProgramTerms,
+}
+
+/// How much a scenario asks for, where the history alone does not say.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Amounts {
+    /// The number of operations after which the load was to end.
+    pub total: Option<u32>,
+    /// How long the load was to last, unless something else was to end it.
+    pub duration: Option<Duration>,
+    /// Whether at least one random fault was to take effect.
+    pub needs_random_fault: bool,
+    /// Whether a missed objective was to stop the load.
+    pub may_abort: bool,
 }
 
 /// What fails a run whose load is a user's program, besides an exit with an error.

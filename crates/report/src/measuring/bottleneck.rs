@@ -225,7 +225,8 @@ impl Demand {
         let (due, overdue) = (outcomes.due(), succeeded_late + outcomes.timed_out + outcomes.unfinished);
         let exceeds = |part: u64, share: f64, all: u64| part as f64 > share * all as f64;
         match undisturbed {
-            _ if due == 0 => Self::NotKnown,
+            // Failing quickly is not keeping up.
+            _ if due == 0 || outcomes.errors > due / 2 => Self::NotKnown,
             _ if !exceeds(outcomes.shed, SHED_SHARE, due) && !exceeds(overdue, OVERDUE_SHARE, due) => {
                 Self::KeptUp { offered: due, shed: outcomes.shed, excludes_faults: false }
             }

@@ -121,9 +121,9 @@ pub struct Coverage {
     /// Of these, the guarantees that the load relied on, but whose check could not run or reached no verdict.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub used_but_unchecked: Vec<Guarantee>,
-    /// The kinds of faults that were injected: `kill`, `partition`, …
+    /// The kinds of faults that took effect during the load: `kill`, `partition`, …
     pub faults: BTreeSet<String>,
-    /// Those of `kill`, `pause`, `partition` and `power_loss` that were not.
+    /// Those of `kill`, `pause`, `partition` and `power_loss` that did not.
     pub faults_not_injected: Vec<String>,
     /// The situations that the history or the members' logs prove.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -264,7 +264,7 @@ impl Reliance {
             let until = fault.ended.map_or(Nanos::MAX, |ended| ended.saturating_add(SECOND));
             Some((fault.described.kind.clone(), self.between(fault.from?.saturating_sub(SECOND), until) | throughout))
         };
-        let injected: Vec<(String, Guarantees)> = faults.iter().filter_map(around).collect();
+        let injected: Vec<(String, Guarantees)> = faults.iter().filter(|fault| fault.was_tested()).filter_map(around).collect();
         let ever = self.between(0, Nanos::MAX) | throughout;
         let mut exercised = BTreeMap::new();
         for guarantee in Guarantee::all() {

@@ -41,6 +41,8 @@ pub(crate) enum Precision {
     },
     /// A latency, which depends on what the operations without one would have taken.
     Operations {
+        /// How many operations have a latency, or a lower bound of it.
+        timed: u64,
         unmeasured: Unmeasured,
         /// The value if they had never ended. It may be infinite.
         at_most: f64,
@@ -168,6 +170,11 @@ impl Figure {
             Precision::Undelivered { at_most } => at_most > self.value,
             Precision::Operations { is_lower_bound, .. } => is_lower_bound,
         }
+    }
+
+    /// Whether it is a latency that says nothing about most of its operations, because they failed.
+    pub(crate) fn leaves_most_out(&self) -> bool {
+        matches!(self.precision, Precision::Operations { timed, unmeasured, .. } if unmeasured.rejected.saturating_sub(unmeasured.declined) > timed)
     }
 
     pub(crate) fn bucket(&self) -> Option<BucketBounds> {

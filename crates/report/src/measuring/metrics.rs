@@ -40,6 +40,8 @@ pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, late
         Metric::Capacity => exact(statistics.capacity.as_ref().ok_or(NotMeasured::NoSearch)?.per_second.unwrap_or(0.0), load.achieved),
         Metric::Outage(access) => Ok(availability()
             .outage(access)
+            // A program that was idle throughout never waited, which does not show that the cluster was up.
+            .filter(|outage| outage.seconds > 0.0 || outages.requests(Some(access), window) > 0)
             .ok_or(NotMeasured::NoRequestOf(access))?
             .figure()
             .based_on(outages.requests(Some(access), window))),
@@ -128,6 +130,7 @@ impl Latencies<'_> {
             return Err(if is_of_sales || self.samples().next().is_none() { NotMeasured::NoLatency } else { NotMeasured::NothingTimed });
         }
         let precision = Precision::Operations {
+            timed: latencies.count(),
             unmeasured: latencies.unmeasured,
             at_most: latencies.at_most(statistic),
             is_lower_bound: latencies.is_lower_bound(statistic),
@@ -150,8 +153,10 @@ impl Latencies<'_> {
             latencies.at_most(statistic)
         };
         let value = latencies.at_least(statistic);
+        let of_all = Distribution::collect(self.samples(), self.clock);
         let precision = Precision::Operations {
-            unmeasured: Distribution::collect(self.samples(), self.clock).unmeasured,
+            timed: of_all.count(),
+            unmeasured: of_all.unmeasured,
             at_most: timed().map(|(_, latencies)| at_most(latencies)).fold(value, f64::max),
             is_lower_bound: timed().any(|(_, latencies)| latencies.is_lower_bound(statistic)),
             timeout: self.timeout(),

@@ -37,6 +37,7 @@ pub(crate) mod intervals;
 pub mod latency;
 pub mod leadership;
 pub(crate) mod list_sizes;
+pub mod majority;
 pub mod member_figures;
 pub mod member_outages;
 pub mod member_remarks;

@@ -41,7 +41,7 @@ const STEPS_MAX: u32 = 14;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct CapacityResult {
     /// The highest rate at which everything is met in nine of ten steps, operations a second, and never more than a step met; none
-    /// when no step met everything.
+    /// when no step met everything. Orders that ended without a sale are not counted.
     pub per_second: Option<f64>,
     /// Where the steps of this search place it, with a probability of 90%. The interval does not cover how much one search differs from the
     /// next. None unless a rate above the interval was tried and missed.
@@ -82,8 +82,20 @@ pub struct CapacityStep {
     pub failed_share: f64,
     /// Operations that were not made because every buyer was busy, from 0 to 1.
     pub shed_share: f64,
+    /// Operations that were orders and were sold, from 0 to 1.
+    #[serde(default)]
+    pub sold_share: f64,
+    /// Operations that were orders, and were refused as sold out or given up after conflicts, from 0 to 1.
+    #[serde(default)]
+    pub unsold_share: f64,
     /// What was missed; nothing where the cluster held the rate.
     pub missed: Vec<String>,
+}
+
+impl CapacityStep {
+    pub(crate) fn unsold_share_of_orders(&self) -> f64 {
+        if self.unsold_share > 0.0 { self.unsold_share / (self.unsold_share + self.sold_share) } else { 0.0 }
+    }
 }
 
 /// How a cluster held a rate.

@@ -28,7 +28,7 @@ impl Recovery {
                 reason: NotRecovered::Unhealthy { waited, .. } | NotRecovered::ClusterVersion { waited, .. },
                 ..
             } => (*waited, true),
-            FaultStage::Injected { .. } | FaultStage::Effect(_) | FaultStage::NotRecovered { .. } => (0, true),
+            FaultStage::Injected { .. } | FaultStage::Effect(_) | FaultStage::Assessed(_) | FaultStage::NotRecovered { .. } => (0, true),
         };
         Some(Self { seconds: seconds(took), is_lower_bound })
     }

@@ -40,6 +40,15 @@ pub struct ResourcesResult {
 }
 
 impl ResourcesResult {
+    /// The same without the disk figures of these members. A process that is frozen during an fsync counts the whole pause as that fsync.
+    pub(crate) fn without_disks_of(mut self, frozen: &[String]) -> Self {
+        for member in self.members.iter_mut().filter(|member| frozen.contains(&member.name)) {
+            (member.fsync, member.fsync_ms, member.fsync_share) = (None, None, 0.0);
+            (member.backend_commit, member.backend_commit_ms, member.backend_commit_share) = (None, None, 0.0);
+        }
+        self
+    }
+
     /// What the member needed that needed most: bytes, processors or milliseconds. For a percentile of disk writes, that is the upper
     /// bound of its bucket. None when no member has the figure.
     pub fn most(&self, resource: Resource) -> Option<f64> {
@@ -344,12 +353,7 @@ impl Samples {
             FaultAction::Process(ProcessAction { member, operation: ProcessOperation::Pause, .. }) => Some(*member),
             _ => None,
         });
-        let (paused, mut resources) = (paused.unique().map(MemberIndex::name).collect_vec(), self.during(window));
-        for member in resources.members.iter_mut().filter(|member| paused.contains(&member.name)) {
-            (member.fsync, member.fsync_ms, member.fsync_share) = (None, None, 0.0);
-            (member.backend_commit, member.backend_commit_ms, member.backend_commit_share) = (None, None, 0.0);
-        }
-        resources
+        self.during(window).without_disks_of(&paused.unique().map(MemberIndex::name).collect_vec())
     }
 
     /// Entries that the cluster applied a second. Nothing while it applied none.

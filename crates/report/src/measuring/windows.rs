@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::event::{Event, FaultStage, MemberChange, MemberEvent, Phase, RateStep};
 use ticketcd_history::fault::{
-    DiskChange, FaultAction, FaultEffect, FaultTarget, Leadership, Link, LinkChange, MaintenanceStep, NotInjected, TargetRole,
+    Assessment, DiskChange, FaultAction, FaultEffect, FaultTarget, Leadership, Link, LinkChange, MaintenanceStep, NotInjected, TargetRole,
 };
 use ticketcd_history::program::Instance;
 use ticketcd_history::{MemberIndex, Nanos};
@@ -81,6 +81,9 @@ pub struct FaultResult {
     pub effects: Vec<String>,
     /// Why it was not injected, or what did not recover.
     pub trouble: Option<String>,
+    /// Why it tested nothing although it was injected. It is then left out of the coverage.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub untested: Option<String>,
     /// What it achieved, if it is a maintenance step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<StepResult>,
@@ -91,7 +94,12 @@ impl FaultResult {
     pub(crate) fn remarks(&self) -> impl Iterator<Item = &str> {
         let idle = (self.requests_met == Some(0) && self.instances.is_empty() && self.step.is_none())
             .then_some("it met no request, so only the recovery from it was tested");
-        self.step.iter().map(|step| step.summary.as_str()).filter(|summary| !summary.is_empty()).chain(self.trouble.as_deref()).chain(idle)
+        self.step
+            .iter()
+            .map(|step| step.summary.as_str())
+            .filter(|summary| !summary.is_empty())
+            .chain(self.trouble.as_deref())
+            .chain(self.untested.as_deref().or(idle))
     }
 
     /// The longest time without a leader that this fault caused, if it caused any.
@@ -160,6 +168,10 @@ pub struct FaultHistory {
     pub not_injected: bool,
     /// Whether its turn did not come: the fault before it was not recovered from, or the load ended.
     pub not_reached: bool,
+    /// Whether it was injected only after the load had ended.
+    pub is_after_load: bool,
+    /// `None` until it is healed, and in older histories.
+    pub assessment: Option<Assessment>,
 }
 
 /// When things happened: phases and faults.
@@ -240,6 +252,9 @@ impl Timeline {
 
                 let at_seconds = self.seconds(fault.at);
                 self.change_fault(index, |history| history.observe(fault.at, at_seconds, &fault.stage));
+                if matches!(fault.stage, FaultStage::Injected { .. }) {
+                    self.faults[index].is_after_load = self.began(Phase::LoadOver).is_some_and(|over| over <= fault.at);
+                }
                 if matches!(fault.stage, FaultStage::Injected { .. } | FaultStage::Effect(FaultEffect::LeaderElected(_))) {
                     self.mark_faults_that_can_stop_quorum();
                 }
@@ -379,6 +394,21 @@ impl Timeline {
 }
 
 impl FaultHistory {
+    /// Whether it was injected during the load and had an effect. Older histories record only the absence of an effect, as an invalid run.
+    pub(crate) fn was_tested(&self) -> bool {
+        self.from.is_some() && !self.is_after_load && self.assessment.is_none_or(|assessment| assessment.had_effect)
+    }
+
+    /// Whether it is a maintenance step of which a part failed.
+    pub(crate) fn is_failed_step(&self) -> bool {
+        self.actions.iter().any(|action| matches!(action, FaultAction::MaintenanceFailed { .. }))
+    }
+
+    /// The links that it acted on.
+    pub(crate) fn links(&self) -> &[Link] {
+        if let Some(FaultAction::Links { links, .. }) = self.actions.first() { links } else { &[] }
+    }
+
     /// From its injection to its healing, which may never come.
     pub(crate) fn span(&self) -> Option<(Nanos, Nanos)> {
         Some((self.from?, self.until.unwrap_or(Nanos::MAX)))
@@ -455,6 +485,7 @@ impl FaultHistory {
                 add_event(&text);
                 described.effects.push(text);
             }
+            FaultStage::Assessed(assessment) => self.assessment = Some(*assessment),
             FaultStage::Healed { actions, recovered_after } => {
                 (self.until, self.ended) = (Some(at), Some(at));
                 self.actions.extend_from_slice(actions);

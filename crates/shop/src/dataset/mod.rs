@@ -184,7 +184,7 @@ impl Seeder {
                 return Err(DatasetError::Unreachable { what, message: error.to_string() });
             }
             if Instant::now() >= deadline {
-                let next = "Are the members running? A full disk ends them, and their logs say so. The same command resumes";
+                let next = "Check that the members are running and have disk space, and then try again";
                 let message = format!("{error} (tried for {:?}). {next}", self.retry_timeout);
                 return Err(DatasetError::Unreachable { what, message });
             }

@@ -62,14 +62,12 @@ pub trait Fault: Send + Sync {
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected>;
 
-    /// Whether the effects that were recorded when it was healed show that it did something. Otherwise the run is invalid.
-    fn had_effect(&self, _effects: &[FaultEffect]) -> bool {
-        true
-    }
+    /// Whether an observed effect shows that the fault did what it is for. Without such an effect, the fault has tested nothing.
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool;
 
-    /// Waits for what it was injected for, beyond the time that it lasts. It may be dropped at any moment.
-    fn settle(&self, _executor: FaultExecutor) -> Pending<'_, Result<(), NotRecovered>> {
-        Box::pin(std::future::ready(Ok(())))
+    /// Waits for what it was injected for, beyond the time that it lasts, and returns what it saw. It may be dropped at any moment.
+    fn settle(&self, _executor: FaultExecutor) -> Pending<'_, Result<Option<FaultEffect>, NotRecovered>> {
+        Box::pin(std::future::ready(Ok(None)))
     }
 }
 

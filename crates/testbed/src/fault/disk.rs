@@ -124,8 +124,10 @@ impl Fault for Disk {
         Box::pin(std::future::ready(Ok(Injection::new(members, actions, Vec::new(), heal))))
     }
 
-    /// A lack of space matters only to a member that needs more.
-    fn had_effect(&self, effects: &[FaultEffect]) -> bool {
-        matches!(self.trouble, DiskTrouble::NearlyFull | DiskTrouble::Full) || !effects.is_empty()
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+        match self.trouble {
+            DiskTrouble::SlowSync(_) | DiskTrouble::SlowDatabase(_) => matches!(effect, FaultEffect::SyncsDelayed { .. }),
+            DiskTrouble::NearlyFull | DiskTrouble::Full | DiskTrouble::IoErrors => matches!(effect, FaultEffect::WritesRefused { .. }),
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! The operations that faults are made of, on one testbed. Faults overlap, so operations know for which fault they act.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -12,9 +13,10 @@ use ticketcd_model::Keyspace;
 use tokio::task::JoinSet;
 
 use super::Instances;
-use super::links::Links;
+use super::links::{Links, both_ways};
 use super::ownership::FaultOwnership;
 use super::target::{self, Aim, Claim, ClusterState, MemberHealth, ResolvedTarget};
+use crate::net::LinkState;
 use crate::release::EtcdBinary;
 use crate::testbed::{Termination, Testbed, TestbedError};
 
@@ -28,6 +30,8 @@ const OPERATOR_GRACE: Duration = Duration::from_secs(15);
 #[derive(Clone, Debug)]
 pub struct FaultExecutor {
     pub(super) fault: u32,
+    /// Whether the scenario accepts that the fault has no effect.
+    pub(super) may_miss: bool,
     /// The seed of the run.
     pub(super) seed: u64,
     pub(super) testbed: Arc<Testbed>,
@@ -43,6 +47,7 @@ pub struct FaultExecutor {
     member_locks: Arc<[tokio::sync::Mutex<()>]>,
     /// The fault that is rebuilding the cluster, if one is. No other fault may choose or start a member meanwhile.
     recovering: Arc<Mutex<Option<u32>>>,
+    has_replaced: Arc<AtomicBool>,
 }
 
 impl FaultExecutor {
@@ -52,6 +57,7 @@ impl FaultExecutor {
         let member_locks = testbed.members().map(|_| tokio::sync::Mutex::default()).collect();
         Self {
             fault: 0,
+            may_miss: false,
             seed: 0,
             testbed: Arc::clone(testbed),
             links,
@@ -61,6 +67,7 @@ impl FaultExecutor {
             ownership: Arc::default(),
             member_locks,
             recovering: Arc::default(),
+            has_replaced: Arc::default(),
         }
     }
 
@@ -179,11 +186,25 @@ impl FaultExecutor {
     pub async fn replace(&self, member: MemberIndex, etcd: &EtcdBinary) -> ProcessAction {
         let replaced = async {
             let termination = self.testbed.member(member)?.replace(etcd, OPERATOR_GRACE).await?;
+            self.has_replaced.store(true, Ordering::Relaxed);
             Ok(self.ended(member, termination, OPERATOR_GRACE))
         };
         let action = self.operate(member, ProcessOperation::Replace, replaced).await;
         let pid = self.testbed.member(member).ok().and_then(|control| control.pid());
         ProcessAction { pid, etcd: Some(etcd.version.to_string()), ..action }
+    }
+
+    /// Whether any fault has given a member another etcd.
+    pub(super) fn has_replaced(&self) -> bool {
+        self.has_replaced.load(Ordering::Relaxed)
+    }
+
+    /// Whether a member runs, and no fault affects it or its links with `peer`.
+    pub(super) fn is_undisturbed(&self, member: MemberIndex, peer: MemberIndex) -> bool {
+        let links = both_ways(&[member], &[peer], self.testbed.size());
+        let is_running = self.testbed.member(member).is_ok_and(|control| control.is_running());
+        self.ownership.lock().health(member, is_running, true) == MemberHealth::Up
+            && links.into_iter().all(|link| self.testbed.links().state(link) == LinkState::default())
     }
 
     /// Starts a member on an empty disk, as a new one of a cluster of these members.

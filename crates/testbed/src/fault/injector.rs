@@ -9,7 +9,7 @@ use ticketcd_client::etcd::maintainer::Maintainer;
 use ticketcd_client::etcd::sampler::{NotInTime, View, await_view};
 use ticketcd_client::record::Sink;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, Invalid};
-use ticketcd_history::fault::{FaultEffect, NoTarget, NotInjected, NotRecovered};
+use ticketcd_history::fault::{Assessment, FaultEffect, Miss, NoTarget, NotInjected, NotRecovered};
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::{MemberIndex, Nanos, nanos};
 use ticketcd_model::Keyspace;
@@ -119,11 +119,12 @@ struct Ready<'injector> {
     arose: Option<Nanos>,
     /// What to inject, unless this is the fault's first injection.
     repetition: Option<Box<dyn Repetition>>,
+    miss: Miss,
 }
 
 impl Ready<'_> {
     fn new(target: ResolvedTarget) -> Self {
-        Self { target, fired: None, turn: None, arose: None, repetition: None }
+        Self { target, fired: None, turn: None, arose: None, repetition: None, miss: Miss::Forbidden }
     }
 }
 
@@ -288,7 +289,7 @@ impl Injector {
         while let Some(repetition) = previous.next.filter(|next| next.is_wanted() && !self.ends.load_over.is_cancelled()) {
             let Some(Ok(arose)) = self.ends.cancel.run_until_cancelled(self.await_state(inject)).await else { break };
             let Ok((fault, target)) = self.add(inject, first, arose.unwrap_or_else(|| self.sink.now())).await else { break };
-            let ready = Ready { arose, repetition: Some(repetition), ..Ready::new(target) };
+            let ready = Ready { arose, repetition: Some(repetition), miss: Miss::Allowed, ..Ready::new(target) };
             let Some(recovered) = self.inject(fault, inject, ready, &self.ends.load_over).await else { return false };
             previous = recovered;
         }
@@ -427,7 +428,7 @@ impl Injector {
             let resolve = |view: &View| self.executor.of_fault(fault).resolve(planned.inject.aim(), view, cause);
             let late = |late: NotInTime<_>| NotInjected::NoTarget { reason: late.missing, waited: nanos(late.after) };
             let target = await_view(&mut self.view.clone(), patience, resolve).await.map_err(late)?;
-            Ok(Ready { fired, turn, arose, ..Ready::new(target) })
+            Ok(Ready { fired, turn, arose, miss: planned.miss, ..Ready::new(target) })
         };
         let resolved = tokio::select! {
             // In this order nothing is injected after an interruption, and no claim is forgotten.
@@ -450,8 +451,9 @@ impl Injector {
 
     /// The same from its injection on. `over` heals it before its time, like an interruption and somebody who heals everything.
     async fn inject(&self, fault: u32, inject: &Inject, ready: Ready<'_>, over: &CancellationToken) -> Option<Recovered> {
-        let Ready { target, fired, turn, arose, repetition } = ready;
-        let executor = self.executor.of_fault(fault);
+        let Ready { target, fired, turn, arose, repetition, miss } = ready;
+        let mut executor = self.executor.of_fault(fault);
+        executor.may_miss = miss == Miss::Allowed;
         let mut heal = self.heal.subscribe();
         let before = self.view.borrow().clone();
         self.in_force.send_modify(|count| *count += 1);
@@ -470,13 +472,15 @@ impl Injector {
                 return None;
             }
         };
+        let from = self.sink.now();
         // An instance is hit when it has been chosen, which may take a while.
-        let at = if matches!(inject.aim(), Aim::Instances(_)) { self.sink.now() } else { at };
+        let at = if matches!(inject.aim(), Aim::Instances(_)) { from } else { at };
         // The event that triggered it goes on.
         drop(fired);
         let members = injection.members;
         let injected = FaultStage::Injected { members: members.clone(), actions: injection.actions, leader: before.leadership() };
         self.record(fault, at, injected).await;
+        let had_effect_at_once = injection.effects.iter().any(|effect| inject.is_proved_by(effect));
         self.record_effects(fault, injection.effects).await;
 
         let mut effects = Effects::new(&before, &members, at);
@@ -487,15 +491,16 @@ impl Injector {
             };
             tokio::select! {
                 settled = settled => settled,
-                () = self.ends.cancel.cancelled() => Ok(()),
-                () = over.cancelled() => Ok(()),
+                () = self.ends.cancel.cancelled() => Ok(None),
+                () = over.cancelled() => Ok(None),
                 // The sender is this injector's own.
-                _ = heal.changed() => Ok(()),
+                _ = heal.changed() => Ok(None),
             }
         };
         let settled = self.watch_until(end, fault, &mut effects).await;
 
-        let healing =
+        let until = self.sink.now();
+        let mut healing =
             if injection.works_while_healing { self.watch_until(injection.heal, fault, &mut effects).await } else { injection.heal.await };
         let was_alone = began_alone && others.has_changed().is_ok_and(|has_changed| !has_changed);
         drop(in_force);
@@ -506,12 +511,12 @@ impl Injector {
             let reason = InvalidReason::FaultAborted { detail: format!("{detail} (fault {}, {})", fault + 1, inject.name()) };
             self.sink.record(Event::Invalid(Invalid { at: self.sink.now(), reason })).await;
         }
-        // One that was cut short may not have come to anything.
-        if !inject.had_effect(&healing.effects) && !self.ends.cancel.is_cancelled() {
-            let reason = InvalidReason::FaultWithoutEffect { fault, kind: inject.name().to_owned() };
-            self.sink.record(Event::Invalid(Invalid { at: self.sink.now(), reason })).await;
-        }
+        let settled = settled.map(|seen| healing.effects.extend(seen));
+        let had_effect = had_effect_at_once || healing.effects.iter().any(|effect| inject.is_proved_by(effect));
+        // A restore is already in the history, because it must be there before any client reaches the new cluster.
+        healing.effects.retain(|effect| !matches!(effect, FaultEffect::Restored(_)));
         self.record_effects(fault, healing.effects).await;
+        self.record(fault, self.sink.now(), FaultStage::Assessed(Assessment { from, until, had_effect, miss })).await;
         let healed = self.sink.now();
         let recovery = self.watch_until(self.recovery(&members, healed), fault, &mut effects).await;
         self.has_given_up.fetch_or(recovery.is_err(), Ordering::Relaxed);

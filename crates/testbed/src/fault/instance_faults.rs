@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::problem::Checked;
 use ticketcd_base::settings::units::Span;
-use ticketcd_history::fault::{InstanceOperation, InstanceRole};
+use ticketcd_history::fault::{FaultEffect, InstanceOperation, InstanceRole};
 use ticketcd_history::program::Instance;
 
 use super::{Aim, Facts, Fault, FaultExecutor, Injected, Injection, Pending, ResolvedTarget, Scope};
@@ -73,9 +73,9 @@ impl From<InstanceTarget> for String {
     }
 }
 
-/// Declares faults that differ only in their operation.
+/// Declares faults that differ only in their operation, and in the effect that proves it.
 macro_rules! instance_faults {
-    ($($(#[doc = $doc:literal])* $fault:ident => $operation:ident,)*) => {$(
+    ($($(#[doc = $doc:literal])* $fault:ident => $operation:ident proved by $effect:ident,)*) => {$(
         $(#[doc = $doc])*
         #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
         #[serde(transparent)]
@@ -93,21 +93,25 @@ macro_rules! instance_faults {
             fn inject(&self, executor: FaultExecutor, _: ResolvedTarget) -> Pending<'_, Injected> {
                 Box::pin(inject(executor, InstanceOperation::$operation, self.0))
             }
+
+            fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+                matches!(effect, FaultEffect::$effect { .. })
+            }
         }
     )*};
 }
 
 instance_faults! {
     /// Freezes all processes of a program instance (SIGSTOP), and resumes them later (SIGCONT).
-    PauseInstance => Pause,
+    PauseInstance => Pause proved by InstancePaused,
     /// Kills all processes of a program instance (SIGKILL), and restarts the instance later.
-    KillInstance => Kill,
+    KillInstance => Kill proved by InstanceEnded,
     /// Holds back a program instance's traffic. The holder is cut off just before its next write, so that write arrives late.
-    CutInstance => CutOff,
+    CutInstance => CutOff proved by TrafficStopped,
     /// Once per second, lets a program instance's write commit but closes the connection before the response.
-    LoseResponses => LoseResponses,
+    LoseResponses => LoseResponses proved by ResponsesLost,
     /// Disconnects a program instance, and compacts the revisions that its watches would resume from.
-    BreakWatches => BreakWatches,
+    BreakWatches => BreakWatches proved by WatchesBroken,
 }
 
 async fn inject(executor: FaultExecutor, operation: InstanceOperation, on: OnInstances) -> Injected {

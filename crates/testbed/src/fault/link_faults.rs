@@ -52,6 +52,10 @@ impl Fault for Latency {
         let change = LinkChange::Delaying { delay: nanos(self.delay.0), jitter: nanos(self.jitter.0) };
         Box::pin(shape(executor, target, state, change))
     }
+
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+        matches!(effect, FaultEffect::TrafficDelayed { .. })
+    }
 }
 
 /// Holds all traffic on links while their connections stay open.
@@ -77,6 +81,10 @@ impl Fault for BlackHole {
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
         Box::pin(shape(executor, target, LinkState::of(Flow::Held), LinkChange::Holding))
+    }
+
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+        matches!(effect, FaultEffect::TrafficStopped { .. })
     }
 }
 
@@ -124,8 +132,8 @@ impl Fault for Congestion {
         Box::pin(shape(executor, target, state, change))
     }
 
-    fn had_effect(&self, effects: &[FaultEffect]) -> bool {
-        effects.iter().any(|effect| matches!(effect, FaultEffect::TrafficStalled { .. }))
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+        matches!(effect, FaultEffect::TrafficStalled { .. })
     }
 }
 
@@ -171,9 +179,10 @@ impl Fault for HoldMessages {
         Box::pin(shape(executor, target, state, change))
     }
 
-    /// Some types are rare: a cluster at rest elects nobody. Where all are held there are heartbeats, at least.
-    fn had_effect(&self, effects: &[FaultEffect]) -> bool {
-        !self.types.is_empty() || effects.iter().any(|effect| matches!(effect, FaultEffect::MessagesHeld { .. }))
+    /// Appends have a stream of their own, which is held as a whole.
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+        let holds_appends = self.types.is_empty() || self.types.contains(&RaftMessage::Append);
+        matches!(effect, FaultEffect::MessagesHeld { .. }) || holds_appends && matches!(effect, FaultEffect::TrafficStopped { .. })
     }
 }
 
@@ -200,15 +209,20 @@ impl Fault for Reset {
         let actions = vec![FaultAction::Links { links: target.links, change: LinkChange::Reset }];
         Box::pin(std::future::ready(Ok(Injection::over(target.members, actions, effects))))
     }
+
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+        matches!(effect, FaultEffect::ConnectionsCut { .. })
+    }
 }
 
 type Count = fn(&LinkTable, Link) -> u64;
 type Effect = fn(u64) -> FaultEffect;
 
 /// What is counted on a link, and the effect that it shows.
-const COUNTED: [(Count, Effect); 4] = [
+const COUNTED: [(Count, Effect); 5] = [
     (LinkTable::stopped_bytes, |bytes| FaultEffect::TrafficStopped { bytes }),
     (LinkTable::carried_bytes, |bytes| FaultEffect::TrafficDelivered { bytes }),
+    (LinkTable::delayed_bytes, |bytes| FaultEffect::TrafficDelayed { bytes }),
     (LinkTable::stalls, |stalls| FaultEffect::TrafficStalled { stalls }),
     (LinkTable::held_messages, |messages| FaultEffect::MessagesHeld { messages }),
 ];
@@ -224,8 +238,8 @@ pub(super) async fn shape(executor: FaultExecutor, target: ResolvedTarget, state
     executor.links.demand(executor.fault, &links, state);
     let actions = vec![FaultAction::Links { links: links.clone(), change }];
     let heal = Box::pin(async move {
-        executor.links.withdraw(executor.fault);
         let since = counts(&executor, &links).into_iter().zip(before).map(|(after, before)| after.saturating_sub(before));
+        executor.links.withdraw(executor.fault);
         let effects = COUNTED.iter().zip(since).filter(|(_, count)| *count > 0).map(|((_, effect), count)| effect(count)).collect();
         Healing { actions: vec![FaultAction::Links { links, change: LinkChange::Restored }], effects }
     });

@@ -11,7 +11,7 @@ use ticketcd_base::settings::problem::Checked;
 use ticketcd_base::settings::units::{Span, Target};
 use ticketcd_client::etcd::maintainer::{Maintainer, StepOutcome};
 use ticketcd_client::etcd::sampler::View;
-use ticketcd_history::fault::{FaultAction, MaintenanceStep, NotInjected};
+use ticketcd_history::fault::{FaultAction, FaultEffect, MaintenanceStep, NotInjected};
 use ticketcd_history::{MemberIndex, Nanos};
 use tokio::sync::watch;
 
@@ -50,6 +50,10 @@ impl Fault for Compact {
             maintainer.compact(keep_revisions, physical).await
         })
     }
+
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+        matches!(effect, FaultEffect::HistoryCompacted { .. })
+    }
 }
 
 /// Defragments members, like `etcdctl defrag`. Several members are defragmented one after the other, and the leader last.
@@ -78,6 +82,10 @@ impl Fault for Defragment {
         let members = target.members.clone();
         step(executor, target.members, MaintenanceStep::Defragment, |maintainer| async move { maintainer.defragment(members).await })
     }
+
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+        matches!(effect, FaultEffect::Defragmented { .. })
+    }
 }
 
 /// Waits for the `NOSPACE` alarm, and then compacts, defragments every member and disarms the alarm. The step is repeated whenever the
@@ -104,6 +112,10 @@ impl Fault for RecoverNospace {
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
         Box::new(self.clone()).repeat(executor, target)
+    }
+
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+        matches!(effect, FaultEffect::AlarmDisarmed { .. })
     }
 }
 

@@ -36,7 +36,8 @@ const LAGGING_MAX: Duration = Duration::from_secs(10);
 /// Pause between two requests.
 const INTERVAL: Duration = Duration::from_millis(100);
 
-/// Asks etcd to transfer leadership.
+/// Asks etcd to transfer leadership. If the new leader already leads, it first hands over to another member, so that a transfer is tested in
+/// every run. With `may_miss`, it just stays the leader.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MoveLeader {
@@ -66,25 +67,44 @@ impl Fault for MoveLeader {
         Box::pin(async move {
             // The settings were checked: it is one.
             let member = target.members[0];
-            let moved = hand_over(&executor, member).await;
+            let moved = transfer(&executor, member).await;
             let actions = vec![action(member, MembershipChange::Lead, &moved)];
-            if moved.is_ok() { Ok(Injection::over(target.members, actions, Vec::new())) } else { Err(actions) }
+            let Ok(effects) = moved else { return Err(actions) };
+            Ok(Injection::over(target.members, actions, effects))
         })
+    }
+
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+        matches!(effect, FaultEffect::LeaderMoved { .. })
     }
 }
 
+/// Makes a member the leader, by way of another member if it already leads. Returns the transfers that took place.
+async fn transfer(executor: &FaultExecutor, to: MemberIndex) -> Result<Vec<FaultEffect>, ActionFailure> {
+    let mut moves = vec![(hand_over(executor, to).await?, to)];
+    if moves == [(to, to)]
+        && !executor.may_miss
+        && let Some(other) = executor.testbed.members().find(|other| *other != to && executor.is_undisturbed(*other, to))
+    {
+        for next in [other, to] {
+            moves.push((hand_over(executor, next).await?, next));
+        }
+    }
+    Ok(moves.into_iter().filter(|(from, to)| from != to).map(|(from, to)| FaultEffect::LeaderMoved { from, to }).collect())
+}
+
 /// Asks the current leader to hand over to a member. Only the leader has to respond: a member that is behind in applying entries can win
-/// the election long before it would report its own id.
-pub(super) async fn hand_over(executor: &FaultExecutor, to: MemberIndex) -> Result<(), ActionFailure> {
+/// the election long before it would report its own id. Returns the member that led before.
+pub(super) async fn hand_over(executor: &FaultExecutor, to: MemberIndex) -> Result<MemberIndex, ActionFailure> {
     let refused = |detail: &str| ActionFailure::Refused { detail: detail.to_owned() };
     let timeout = executor.stretched(REQUEST_TIMEOUT);
     let mut clients = clients(&executor.testbed, &[]).await;
     clients.sort_by_key(|(member, _)| *member == to);
-    for (_, client) in clients {
+    for (member, client) in clients {
         if client.status(timeout).await.is_ok_and(|status| status.leader_id == status.member_id) {
             let listed = client.member_list(timeout).await.map_err(|error| refused(&error.to_string()))?;
             let next = listed.iter().find(|listed| listed.name == to.name()).ok_or_else(|| refused("it is not a member"))?;
-            return client.move_leader(next.id, timeout).await.map_err(|error| refused(&error.to_string()));
+            return client.move_leader(next.id, timeout).await.map(|()| member).map_err(|error| refused(&error.to_string()));
         }
     }
     Err(refused("there is no leader"))
@@ -158,6 +178,10 @@ impl Fault for NewDisk {
             });
             Ok(injection)
         })
+    }
+
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+        matches!(effect, FaultEffect::MemberReplaced { .. })
     }
 }
 

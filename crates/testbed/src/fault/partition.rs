@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::problem::{Checked, Problem};
 use ticketcd_base::settings::units::{Span, Target};
-use ticketcd_history::fault::LinkChange;
+use ticketcd_history::fault::{FaultEffect, LinkChange};
 
 use super::link_faults::shape;
 use super::{Aim, Direction, Facts, Fault, FaultExecutor, Injected, Pair, Pending, ResolvedTarget, Scope};
@@ -62,6 +62,10 @@ impl Fault for Partition {
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
         Box::pin(shape(executor, target, LinkState::of(Flow::Lost), LinkChange::Dropping))
+    }
+
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+        matches!(effect, FaultEffect::TrafficStopped { .. })
     }
 }
 

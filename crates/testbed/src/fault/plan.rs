@@ -6,7 +6,7 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use ticketcd_base::settings::streams::stream;
 use ticketcd_base::settings::units::Span;
-use ticketcd_history::fault::InstanceRole;
+use ticketcd_history::fault::{InstanceRole, Miss};
 
 use super::settings::{RandomFaults, ScheduledFault};
 use super::{Aim, Inject};
@@ -45,6 +45,7 @@ pub struct PlannedFault {
     pub when: Option<Trigger>,
     /// Whether it waits until the other exclusive faults that were due before it are healed.
     pub is_exclusive: bool,
+    pub miss: Miss,
     pub inject: Inject,
 }
 
@@ -81,6 +82,11 @@ impl Plan {
         let mut faults = sorted(&in_sequence(timetable));
         faults.extend(random.iter().flat_map(|random| generate_random(random, load, seed)));
         Self { accompanying: faults.len() - timetable.len(), late: 0, faults }
+    }
+
+    /// When each fault of a timetable is due, in the order of the timetable.
+    pub fn due_times(timetable: &[ScheduledFault]) -> Vec<Duration> {
+        in_sequence(timetable).iter().map(|fault| fault.due).collect()
     }
 
     /// Whether every fault can be injected on a testbed.
@@ -154,7 +160,8 @@ fn in_sequence(timetable: &[ScheduledFault]) -> Vec<PlannedFault> {
         let previous = faults.last().filter(|_| fault.after_previous);
         let due = previous.map(PlannedFault::heal_due).unwrap_or_default().saturating_add(fault.at.0);
         let follows = previous.map(|_| Follows { fault: faults.len() - 1, after: fault.at.0 });
-        faults.push(PlannedFault { due, follows, when: fault.when.clone(), is_exclusive: false, inject: fault.inject.clone() });
+        let miss = if fault.may_miss { Miss::Allowed } else { Miss::Forbidden };
+        faults.push(PlannedFault { due, follows, when: fault.when.clone(), is_exclusive: false, miss, inject: fault.inject.clone() });
     }
     faults
 }
@@ -184,11 +191,15 @@ pub struct UnavailableFault {
 }
 
 /// The first comes within `every_min` of `from`, each further one `every_min..=every_max` after the one before. One
-/// that could not be healed in time is left out; a shorter one may still follow.
+/// that could not be healed in time is left out; a shorter one may still follow. If that leaves none, one fault that fits
+/// is placed anywhere in the load.
 fn generate_random(random: &RandomFaults, load: Span, seed: u64) -> Vec<PlannedFault> {
     let mut generator = stream(seed, "fault plan", 0);
     let last_heal = load.0.saturating_sub(random.calm_before_end.0);
     let mut faults = Vec::new();
+    let miss = if random.may_miss { Miss::Allowed } else { Miss::AmongRandom };
+    let planned =
+        |due, inject: &Inject| PlannedFault { due, follows: None, when: None, is_exclusive: !random.overlap, miss, inject: inject.clone() };
     let mut free_from = Duration::ZERO;
     let mut previous = None;
     while let Some(inject) = random.pool.choose(&mut generator) {
@@ -201,7 +212,7 @@ fn generate_random(random: &RandomFaults, load: Span, seed: u64) -> Vec<PlannedF
         if due > last_heal {
             break;
         }
-        let fault = PlannedFault { due, follows: None, when: None, is_exclusive: !random.overlap, inject: inject.clone() };
+        let fault = planned(due, inject);
         previous = Some(due);
         if fault.heal_due() > last_heal {
             continue;
@@ -210,6 +221,12 @@ fn generate_random(random: &RandomFaults, load: Span, seed: u64) -> Vec<PlannedF
             free_from = fault.heal_due() + RECOVERY_MARGIN;
         }
         faults.push(fault);
+    }
+    if faults.is_empty()
+        && let Some((inject, latest)) = random.fitting(load).choose(&mut generator)
+    {
+        let room = Span(*latest - random.from.0).whole_milliseconds();
+        faults.push(planned(random.from.0 + Duration::from_millis(generator.random_range(0..=room)), inject));
     }
     faults
 }
@@ -243,6 +260,7 @@ mod tests {
             from: Span::seconds(3),
             calm_before_end: Span::seconds(5),
             overlap,
+            may_miss: false,
         }
     }
 
@@ -347,6 +365,7 @@ mod tests {
             from: none,
             calm_before_end: none,
             overlap: false,
+            may_miss: false,
         };
         let required = |timetable: &[ScheduledFault]| {
             let plan = Plan::generate(timetable, Some(&random), Span::seconds(86_400), 1);
@@ -355,5 +374,14 @@ mod tests {
         assert_eq!((required(&[]), required(&[ScheduledFault::at(Span::seconds(200), kill)])), (6, 21));
         let plan = Plan::generate(&[], Some(&RandomFaults { from: Span::seconds(3_600), ..random }), Span::seconds(86_400), 1);
         assert_eq!(plan.faults.len() - plan.late, 1);
+    }
+
+    #[test]
+    fn a_load_that_is_shorter_than_the_gaps_still_gets_a_fault_that_is_healed_in_time() {
+        for seed in 0..100 {
+            let plan = Plan::generate(&[], Some(&random(60_000, 90_000, false)), Span::seconds(10), seed);
+            let [fault] = &plan.faults[..] else { panic!("{plan:?}") };
+            assert!(fault.due >= Duration::from_secs(3) && fault.heal_due() <= Duration::from_secs(5), "{fault:?}");
+        }
     }
 }

@@ -83,6 +83,11 @@ impl Fault for PowerLoss {
             Ok(Injection::new(members, actions, effects, Box::pin(restart(executor, cuts))))
         })
     }
+
+    /// A member that had synced everything loses nothing, and that is a valid outcome.
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+        matches!(effect, FaultEffect::ProcessEnded { .. })
+    }
 }
 
 impl Cut {

@@ -13,15 +13,17 @@ use ticketcd_base::settings::footprint::Footprint;
 use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, between, span};
 use ticketcd_base::settings::units::{Span, Target};
-use ticketcd_history::fault::{FaultAction, FaultEffect, ProcessAction, ProcessOperation};
+use ticketcd_client::etcd::Client;
+use ticketcd_history::fault::{ActionOutcome, ActionResult, FaultAction, FaultEffect, ProcessAction, ProcessOperation};
 use ticketcd_history::{MemberIndex, Nanos, nanos};
+use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::settings::{Scope, one_second};
 use super::{Aim, Facts, Fault, FaultExecutor, Healing, Injected, Injection, Pending, ResolvedTarget};
-use crate::testbed::Capability;
+use crate::testbed::{Capability, Route};
 
 /// With `slow_cpu` the process runs once in each period. It is as long as etcd's default heartbeat interval.
 const PERIOD: Duration = Duration::from_millis(100);
@@ -55,6 +57,10 @@ impl Fault for Kill {
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
         Box::pin(take_down(executor, target.members, ProcessOperation::Kill))
     }
+
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+        matches!(effect, FaultEffect::ProcessEnded { .. })
+    }
 }
 
 /// Shuts members down gracefully (SIGTERM, then SIGKILL if they do not exit), and restarts them later.
@@ -86,6 +92,10 @@ impl Fault for Terminate {
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
         Box::pin(take_down(executor, target.members, ProcessOperation::Terminate))
     }
+
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+        matches!(effect, FaultEffect::ProcessEnded { .. })
+    }
 }
 
 /// Shuts members down gracefully (SIGTERM), and restarts them immediately.
@@ -112,6 +122,10 @@ impl Fault for Restart {
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
         Box::pin(take_down(executor, target.members, ProcessOperation::Terminate))
+    }
+
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+        matches!(effect, FaultEffect::ProcessEnded { .. })
     }
 }
 
@@ -153,6 +167,10 @@ impl Fault for CrashLoop {
             Ok(Injection { heal, ..injection })
         })
     }
+
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+        matches!(effect, FaultEffect::ProcessEnded { .. })
+    }
 }
 
 /// Freezes members (SIGSTOP), and resumes them later (SIGCONT).
@@ -184,6 +202,10 @@ impl Fault for Pause {
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
         // One pause, which ends when the fault is healed.
         Box::pin(pause(executor, target.members, Duration::MAX, Duration::ZERO))
+    }
+
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+        matches!(effect, FaultEffect::Paused { .. })
     }
 }
 
@@ -221,6 +243,10 @@ impl Fault for SlowCpu {
         let running = PERIOD * u32::from(self.share_percent) / 100;
         Box::pin(pause(executor, target.members, PERIOD.saturating_sub(running), running))
     }
+
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+        matches!(effect, FaultEffect::Paused { .. })
+    }
 }
 
 /// Detaches containers from their network, and reconnects them later.
@@ -249,9 +275,28 @@ impl Fault for Disconnect {
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
         Box::pin(async move {
             let injection = injection_from_actions(&executor, executor.each(&target.members, ProcessOperation::Disconnect).await)?;
-            Ok(Injection { heal: Box::pin(undo(executor, injection.members.clone(), ProcessOperation::Reconnect)), ..injection })
+            let members = injection.members.clone();
+            let heal = spawn_until_healed(|stop| async move {
+                let probes: JoinSet<_> = members.iter().map(|member| probe_until(executor.clone(), *member, stop.clone())).collect();
+                stop.cancelled().await;
+                let effects = probes.join_all().await.into_iter().flatten().collect();
+                Healing { effects, ..undo(executor, members, ProcessOperation::Reconnect).await }
+            });
+            Ok(Injection { heal, ..injection })
         })
     }
+
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+        matches!(effect, FaultEffect::Unreachable { .. })
+    }
+}
+
+/// Asks a member for its status, and reports it as unreachable unless it has responded by the time of `stop`.
+async fn probe_until(executor: FaultExecutor, member: MemberIndex, stop: CancellationToken) -> Option<FaultEffect> {
+    let access = executor.testbed.access(member, Route::Harness).ok()?;
+    let client = Client::connect_lazily(&access.endpoint, &access.security).await.ok()?;
+    let status = stop.run_until_cancelled(client.status(limits::TIMEOUT_MAX)).await;
+    status.is_none_or(|status| status.is_err()).then_some(FaultEffect::Unreachable { member })
 }
 
 fn needs_to_kill(target: Target) -> &'static [Capability] {
@@ -271,9 +316,22 @@ fn needs_to_terminate(target: Target) -> &'static [Capability] {
 /// Ends the processes of members; healing starts them again.
 pub(super) async fn take_down(executor: FaultExecutor, members: Vec<MemberIndex>, end: ProcessOperation) -> Injected {
     let Injection { members, actions, .. } = injection_from_actions(&executor, executor.all(&members, end).await)?;
-    let effects = members.iter().map(|member| FaultEffect::ProcessEnded { member: *member, times: 1 }).collect();
+    let effects = ended_by(&actions);
     let heal = Box::pin(undo(executor, members.clone(), ProcessOperation::Start));
     Ok(Injection::new(members, actions, effects, heal))
+}
+
+/// The exits that these kills or shutdowns caused. Such an action succeeds only once the process is gone.
+pub(super) fn ended_by(actions: &[FaultAction]) -> Vec<FaultEffect> {
+    let ended = |action: &FaultAction| match action {
+        FaultAction::Process(ProcessAction {
+            member,
+            result: ActionResult::Succeeded(ActionOutcome::Done | ActionOutcome::KilledAfter { .. }),
+            ..
+        }) => Some(FaultEffect::ProcessEnded { member: *member, times: 1 }),
+        _ => None,
+    };
+    actions.iter().filter_map(ended).collect()
 }
 
 /// Heals members by an operation, and gives up the claim on each. They are healed at the same time, because a member of an existing
@@ -333,15 +391,24 @@ async fn pause(executor: FaultExecutor, members: Vec<MemberIndex>, paused: Durat
         let mut shown: BTreeMap<MemberIndex, (u32, Nanos)> = BTreeMap::new();
         loop {
             let since = Instant::now();
-            let is_over = stop.run_until_cancelled(sleep(paused)).await.is_none();
-            for member in &members {
-                if let Ok(control) = executor.testbed.member(*member)
-                    && control.is_paused().await == Some(true)
-                {
-                    let (times, total) = shown.entry(*member).or_default();
-                    *times += 1;
-                    *total += nanos(since.elapsed());
+            // Another fault may kill a member before its pause is over, so the look at the end is not enough.
+            let mut seen_paused = BTreeMap::new();
+            let mut is_over = false;
+            while !is_over && since.elapsed() < paused {
+                let until_next_look = since.elapsed().max(PERIOD).min(paused.saturating_sub(since.elapsed()));
+                is_over = stop.run_until_cancelled(sleep(until_next_look)).await.is_none();
+                for member in &members {
+                    if let Ok(control) = executor.testbed.member(*member)
+                        && control.is_paused().await == Some(true)
+                    {
+                        seen_paused.insert(*member, nanos(since.elapsed()));
+                    }
                 }
+            }
+            for (member, length) in seen_paused {
+                let (times, total) = shown.entry(member).or_default();
+                *times += 1;
+                *total += length;
             }
             let resumed = executor.all(&members, ProcessOperation::Resume).await;
             if is_over || stop.run_until_cancelled(sleep(running)).await.is_none() {

@@ -16,6 +16,7 @@ use ticketcd_history::fault::{
 use ticketcd_history::{MemberIndex, nanos, restore};
 
 use super::membership::join;
+use super::process_faults::ended_by;
 use super::settings::{Scope, one_second};
 use super::{Aim, Facts, Fault, FaultExecutor, Healing, Inject, Injected, Injection, Pending, Plan, PlannedFault, ResolvedTarget};
 use crate::release::{self, Etcdutl, ReleaseError, Version};
@@ -62,6 +63,10 @@ impl Fault for SaveSnapshot {
             Ok(Injection::over(target.members, actions, vec![saved]))
         })
     }
+
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+        matches!(effect, FaultEffect::SnapshotSaved { .. })
+    }
 }
 
 /// Kills all members (SIGKILL) and restores each from the last `save_snapshot`, with `etcdutl snapshot restore`. Later writes are lost.
@@ -107,6 +112,10 @@ impl Fault for Restore {
             Ok(Injection::new(target.members, actions, effects, heal))
         })
     }
+
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+        matches!(effect, FaultEffect::Restored(_))
+    }
 }
 
 async fn restore_all(
@@ -123,6 +132,7 @@ async fn restore_all(
         restored?;
     }
     executor.testbed.announce_restore(executor.fault, restore).await;
+    healing.effects.push(FaultEffect::Restored(restore));
     healing.actions.extend(executor.all(members, ProcessOperation::Start).await.into_iter().map(FaultAction::Process));
     Ok(())
 }
@@ -192,6 +202,10 @@ impl Fault for ForceNewCluster {
             Ok(Injection::new(members, actions, effects, heal))
         })
     }
+
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+        matches!(effect, FaultEffect::Restored(_))
+    }
 }
 
 async fn rebuild_from(
@@ -211,6 +225,7 @@ async fn rebuild_from(
     // A newer snapshot would bring back writes that are reported as lost now.
     executor.testbed.backup.lock().await.take_if(|backup| backup.revisions.current > kept);
     executor.testbed.announce_restore(executor.fault, restore::Restore::to(kept)).await;
+    healing.effects.push(FaultEffect::Restored(restore::Restore::to(kept)));
     healing.actions.push(FaultAction::Process(executor.clone().apply(survivor, ProcessOperation::Start).await));
     for member in lost {
         join(executor, *member, false, healing).await?;
@@ -228,11 +243,7 @@ async fn lose(
         return Err(not_begun(step, "another recovery is still in progress"));
     }
     let actions = of_running(executor.all(members, ProcessOperation::Kill).await);
-    let ended = |action: &FaultAction| match action {
-        FaultAction::Process(action) if action.result.is_ok() => Some(FaultEffect::ProcessEnded { member: action.member, times: 1 }),
-        _ => None,
-    };
-    let effects = actions.iter().filter_map(ended).collect();
+    let effects = ended_by(&actions);
     Ok((actions, effects))
 }
 

@@ -1,5 +1,7 @@
 //! When faults come: the timetable, and what is generated from the seed; and whether their settings make sense.
 
+use std::time::Duration;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::limits;
@@ -27,6 +29,10 @@ pub struct ScheduledFault {
     /// run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub optional: bool,
+    /// Let the run pass even if the fault finds nothing to act on, as `break_watches` does in a program without watches, or if it comes
+    /// after the load. The fault is then left out of the coverage. By default, a fault without an effect makes the run invalid.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_miss: bool,
     /// An event to wait for, starting at `at`; the run is invalid if it never occurs. Every event but a log line requires
     /// `cluster.record_protocol`. A target such as `"any"` prefers the member that caused the event.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -38,7 +44,7 @@ pub struct ScheduledFault {
 impl ScheduledFault {
     /// A fault at a moment of the steady phase.
     pub fn at(at: Span, inject: Inject) -> Self {
-        Self { at, after_previous: false, optional: false, when: None, inject }
+        Self { at, after_previous: false, optional: false, may_miss: false, when: None, inject }
     }
 
     /// A fault that comes so long after the recovery from the one before it.
@@ -66,6 +72,17 @@ pub struct RandomFaults {
     /// Allow a fault to begin before the previous one has healed.
     #[serde(default)]
     pub overlap: bool,
+    /// Let the run pass even if none of these faults has an effect. By default, at least one must have.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_miss: bool,
+}
+
+impl RandomFaults {
+    /// The faults of the pool that can be healed in time in a load of this length, each with the latest moment for it.
+    pub fn fitting(&self, load: Span) -> Vec<(&Inject, Duration)> {
+        let latest = |inject: &Inject| load.0.checked_sub(self.calm_before_end.0 + inject.lasts()).filter(|latest| *latest >= self.from.0);
+        self.pool.iter().filter_map(|inject| Some((inject, latest(inject)?))).collect()
+    }
 }
 
 pub(super) fn one_second() -> Span {

@@ -16,7 +16,7 @@ use ticketcd_history::fault::{ActionFailure, FaultAction, FaultEffect, NotRecove
 use ticketcd_history::{MemberIndex, nanos};
 use tokio::time::Instant;
 
-use super::process_faults::injection_from_actions;
+use super::process_faults::{ended_by, injection_from_actions};
 use super::{Aim, Facts, Fault, FaultExecutor, Injected, Injection, Pending, ResolvedTarget, Scope};
 use crate::release;
 use crate::release::versions::DOWNGRADES_FROM;
@@ -79,9 +79,13 @@ impl Fault for Replace {
                 actions.push(action);
             }
             let Injection { members, actions, .. } = injection_from_actions(&executor, actions)?;
-            let effects = members.iter().map(|member| FaultEffect::ProcessEnded { member: *member, times: 1 }).collect();
+            let effects = ended_by(&actions);
             Ok(Injection::over(members, actions, effects))
         })
+    }
+
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+        matches!(effect, FaultEffect::ProcessEnded { .. })
     }
 }
 
@@ -114,17 +118,24 @@ impl Fault for ClusterVersion {
         Box::pin(std::future::ready(Ok(Injection::over(target.members, actions, Vec::new()))))
     }
 
-    fn settle(&self, executor: FaultExecutor) -> Pending<'_, Result<(), NotRecovered>> {
+    fn settle(&self, executor: FaultExecutor) -> Pending<'_, Result<Option<FaultEffect>, NotRecovered>> {
         Box::pin(async move {
             let began = Instant::now();
+            // After an upgrade, the leader may have raised the version before this step began.
+            let mut has_changed = executor.has_replaced();
             while let Err(missing) = self.advance(&executor.testbed).await {
+                has_changed |= matches!(missing, VersionNotReached::Other { .. } | VersionNotReached::Client(_));
                 if began.elapsed() > VERSION_TIMEOUT {
                     return Err(NotRecovered::ClusterVersion { missing: missing.to_string(), waited: nanos(VERSION_TIMEOUT) });
                 }
                 tokio::time::sleep(INTERVAL).await;
             }
-            Ok(())
+            Ok(has_changed.then_some(FaultEffect::VersionReached))
         })
+    }
+
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+        matches!(effect, FaultEffect::VersionReached)
     }
 }
 

@@ -173,6 +173,7 @@ struct Table {
 pub(super) struct Counters {
     pub(super) carried_bytes: AtomicU64,
     pub(super) stopped_bytes: AtomicU64,
+    pub(super) delayed_bytes: AtomicU64,
     pub(super) stalls: AtomicU64,
     pub(super) held_messages: AtomicU64,
 }
@@ -313,6 +314,11 @@ impl LinkTable {
         self.counters(link).stopped_bytes.load(Ordering::Relaxed)
     }
 
+    /// Bytes that were queued because of the link's latency, so far.
+    pub fn delayed_bytes(&self, link: Link) -> u64 {
+        self.counters(link).delayed_bytes.load(Ordering::Relaxed)
+    }
+
     /// How often traffic of the link had to wait for lost packets or for its turn, so far.
     pub fn stalls(&self, link: Link) -> u64 {
         self.counters(link).stalls.load(Ordering::Relaxed)
@@ -332,6 +338,11 @@ impl LinkTable {
     pub fn advertise(&self, authority: String, member: MemberIndex) {
         self.table.lock().members_by_authority.insert(authority, member);
         self.announce();
+    }
+
+    /// Whether the other members reach this one through a proxy that obeys this table.
+    pub(crate) fn has_peer_proxy(&self, member: MemberIndex) -> bool {
+        self.table.lock().members_by_authority.values().any(|proxied| *proxied == member)
     }
 
     /// A member has this id. Connections that named it before count as that member's from now on.

@@ -141,7 +141,7 @@ async fn carry(dialer: &mut TcpStream, route: &Route, cut: &CancellationToken) -
         tap = Some(PeerTap::new(route.member, &first, route.links.observer().is_some()));
     }
     let connection = route.links.register(Connection::new(route.member, who, tap, cut.clone()));
-    await_handshake(&route.links, &connection, first.len()).await?;
+    await_handshake(&route.links, &connection, dialer, first.len()).await?;
     let mut upstream = route.upstream.subscribe();
     let mut while_dialing = upstream.clone();
     let address = upstream.borrow().address.clone();
@@ -196,7 +196,8 @@ async fn read_header(dialer: &mut TcpStream) -> io::Result<Vec<u8>> {
 ///
 /// # Errors
 /// When one of them dropped traffic meanwhile: the dialer waited in vain.
-async fn await_handshake(links: &LinkTable, connection: &Connection, mut uncounted_bytes: usize) -> Result<(), Cut> {
+async fn await_handshake(links: &LinkTable, connection: &Connection, dialer: &TcpStream, bytes_read: usize) -> Result<(), Cut> {
+    let mut is_counted = false;
     let mut changes = links.changes();
     loop {
         let ports = Direction::BOTH.map(|direction| links.port(connection, direction));
@@ -211,8 +212,16 @@ async fn await_handshake(links: &LinkTable, connection: &Connection, mut uncount
             return Ok(());
         }
         let [forward, _] = &ports;
-        forward.counters.stopped_bytes.fetch_add(std::mem::take(&mut uncounted_bytes) as u64, Ordering::Relaxed);
-        // The link table is borrowed here, so its channel cannot close.
-        let _ = changes.changed().await;
+        // Nothing has been read from a client yet, so its first bytes wait in the socket.
+        let waiting = async { if bytes_read > 0 { bytes_read } else { dialer.peek(&mut [0; 1024]).await.unwrap_or(0) } };
+        tokio::select! {
+            biased;
+            bytes = waiting, if !is_counted => {
+                forward.counters.stopped_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+                is_counted = true;
+            }
+            // The link table is borrowed here, so its channel cannot close.
+            _ = changes.changed() => {}
+        }
     }
 }

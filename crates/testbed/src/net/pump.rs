@@ -351,7 +351,11 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
         if sent > now {
             self.port.counters.stalls.fetch_add(1, Ordering::Relaxed);
         }
-        sent + state.delay + jitter
+        let latency = state.delay + jitter;
+        if !latency.is_zero() {
+            self.port.counters.delayed_bytes.fetch_add(length as u64, Ordering::Relaxed);
+        }
+        sent + latency
     }
 
     /// The extra time that `length` bytes take because packets are lost. A loss that later packets reveal is repaired without a pause.

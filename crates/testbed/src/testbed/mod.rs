@@ -102,8 +102,15 @@ impl Access {
 }
 
 impl Testbed {
-    /// Members that nothing else belongs to.
-    fn new(members: Vec<MemberControl>, links: LinkTable, capabilities: Capabilities) -> Self {
+    /// Members that nothing else belongs to. Of what is `possible` on their backend, the testbed can do what they were started with.
+    fn new(members: Vec<MemberControl>, links: LinkTable, possible: Capabilities) -> Self {
+        let started = [
+            (Capability::ShapePeerLinks, members.iter().all(|member| links.has_peer_proxy(member.index()))),
+            (Capability::ShapeClientLinks, members.iter().all(|member| member.load.endpoint != member.harness.endpoint)),
+            (Capability::StorageFaults, members.iter().all(|member| member.disk().is_ok())),
+        ];
+        let missing = started.into_iter().filter(|(_, is_started)| !is_started);
+        let capabilities = missing.fold(possible, |capabilities, (capability, _)| capabilities.with(capability, false));
         Self {
             members,
             links,

@@ -84,7 +84,7 @@ impl StartOptions {
 }
 
 impl Prepared {
-    /// What may be done on it once it is started.
+    /// What may be done on it, if it is started with the proxies and disks that this needs.
     pub fn capabilities(&self) -> Capabilities {
         self.capabilities
     }

@@ -214,7 +214,7 @@ impl ReplayState {
                     window.until = Some(at);
                 }
             }
-            FaultStage::NotInjected(_) | FaultStage::Effect(_) | FaultStage::NotRecovered { .. } => {}
+            FaultStage::NotInjected(_) | FaultStage::Effect(_) | FaultStage::Assessed(_) | FaultStage::NotRecovered { .. } => {}
         }
     }
 }

@@ -8,6 +8,7 @@ mod diagnoses;
 mod drift;
 pub(crate) mod notes;
 pub(crate) mod objectives;
+pub(crate) mod requests;
 mod waivers;
 
 use std::fmt;
@@ -21,15 +22,16 @@ use ticketcd_judge::core::anomaly_kind::AnomalyKind;
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding};
 use ticketcd_judge::explain::Explain as _;
 
+use self::requests::{Gap, Subject};
 use crate::deciding::objective_result::ObjectiveResult;
 use crate::deciding::result::kind_of;
 use crate::deciding::waivers::{WaiverResult, WaiverState};
 use crate::measuring::environment_failures::{EnvironmentFailure, Stopped};
 use crate::measuring::failure_causes::{FailureCause, REQUESTED_ALARM};
+use crate::measuring::majority::WriteWithoutMajority;
 use crate::measuring::rollback::Rollback;
 use crate::measuring::statistics::LoadResult;
-use crate::measuring::windows::FaultResult;
-use crate::numbers::{count, counted, nonzero_counts, rate, times};
+use crate::numbers::{count, counted, list, nonzero_counts, rate, times};
 use crate::table::capitalized;
 
 /// A reason for a verdict. Faults are numbered from 1.
@@ -46,7 +48,8 @@ pub(crate) enum Statement<'run> {
         checks: Vec<&'run str>,
     },
     Rollback(&'run Rollback),
-    Inconclusive(&'run Finding),
+    /// Checks that are inconclusive for the same reason. The longest of their reasons contains the others.
+    Inconclusive(Vec<&'run Finding>),
     /// The names of further inconclusive checks, which are not explained one by one.
     MoreInconclusive(Vec<&'run str>),
     NoCheckRan,
@@ -54,9 +57,8 @@ pub(crate) enum Statement<'run> {
     /// A missed objective of a run whose verdict is unknown: more evidence would not make it pass.
     MissedAnyway(&'run ObjectiveResult),
     ScenarioUnreadable(&'run str),
-    FaultNotInjected(usize, &'run FaultResult),
-    /// The first fault whose turn did not come.
-    FaultNotReached(usize, &'run FaultResult),
+    NotTested(&'run Subject<'run>, &'run Gap<'run>),
+    NoMajority(&'run WriteWithoutMajority),
     NothingCompleted(Option<&'run LoadStopped>),
     NothingSucceeded(&'run LoadResult),
     NothingSold(&'run LoadResult),
@@ -94,7 +96,6 @@ impl Statement<'_> {
 
 impl fmt::Display for Statement<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let trouble = |fault: &FaultResult| fault.trouble.clone().unwrap_or_else(|| "no reason recorded".to_owned());
         match self {
             Self::Violation { finding, group, known } => {
                 let kind = kind_of(finding, group);
@@ -117,8 +118,13 @@ impl fmt::Display for Statement<'_> {
             Self::CheckFailed(finding) => write!(out, "The check `{}` found a violation.", finding.name),
             Self::Consequences { cause, checks } => write!(out, "More checks failed as a consequence of {cause} ({}).", checks.join(", ")),
             Self::Rollback(rollback) => out.write_str(&rollback.sentence()),
-            Self::Inconclusive(finding) => {
-                write!(out, "The check `{}` is inconclusive.", finding.name)?;
+            Self::Inconclusive(findings) => {
+                let Some(finding) = findings.iter().max_by_key(|finding| finding.reason.as_ref().map(String::len)) else { return Ok(()) };
+                let names = list(findings.iter().map(|finding| format!("`{}`", finding.name)), "and");
+                match findings.len() {
+                    1 => write!(out, "The check {names} is inconclusive.")?,
+                    _ => write!(out, "The checks {names} are inconclusive.")?,
+                }
                 match (finding.anomalies.iter().find_map(|group| group.consequence_of.as_ref()), &finding.reason) {
                     (Some(cause), _) => write!(out, " What it found may be a consequence of {cause}."),
                     (None, Some(reason)) => write!(out, " {reason}"),
@@ -132,19 +138,19 @@ impl fmt::Display for Statement<'_> {
             Self::ScenarioUnreadable(reason) => {
                 write!(out, "The objectives were not checked, because the scenario cannot be read: {reason}")
             }
-            Self::FaultNotInjected(number, fault) => write!(
+            Self::NotTested(subject, gap) => requests::write_reason(subject, gap, out),
+            Self::NoMajority(write) => write!(
                 out,
-                "Fault {number}, {} ({}), was not injected: {}. Change the fault's target or time, or remove it from the scenario.",
-                fault.kind,
-                fault.target,
-                trouble(fault)
-            ),
-            Self::FaultNotReached(number, fault) => write!(
-                out,
-                "Fault {number}, {} ({}), and the faults after it were not injected: {}. Try a longer load.duration.",
-                fault.kind.replace('_', " "),
-                fault.target,
-                trouble(fault)
+                "{} acknowledged a write at revision {} while {} should have kept it from reaching a majority. {}",
+                write.member,
+                count(write.revision.unsigned_abs()),
+                list(write.faults.iter().map(|number| format!("fault {number}")), "and"),
+                if write.is_cut_proved {
+                    "The link proxies delivered nothing on the cut links, so etcd acknowledged a write that no majority had stored."
+                } else {
+                    "Either a fault did not hold, or etcd commits without a majority. Check that nothing else restarts the members or \
+                     connects them."
+                }
             ),
             Self::NothingCompleted(stopped) => {
                 let advice: &str = match stopped {
@@ -216,7 +222,7 @@ impl fmt::Display for Stopped<'_> {
                 "The database reached its quota",
                 "raise --quota-backend-bytes or write less. To rehearse the recovery instead, add a fault with \
                  `inject.recover_nospace = {}`. If this is your own cluster, it rejects writes until you compact, \
-                 defragment and run `etcdctl alarm disarm`. Next time, pass its quota with --quota so that the load stops in time",
+                 defragment and run `etcdctl alarm disarm`. If it does not report its quota, pass --quota next time",
             ),
             EnvironmentFailure::OpenFiles => {
                 ("ticketcd reached the limit of open files", "raise the hard limit (ulimit -Hn), or use fewer connections (load.channels)")

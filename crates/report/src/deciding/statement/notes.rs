@@ -2,14 +2,15 @@
 
 use std::fmt;
 
+use itertools::Itertools as _;
 use ticketcd_history::event::LoadStopped;
-use ticketcd_history::run_info::{Gateway, Restored, WorkloadKind};
+use ticketcd_history::run_info::{Gateway, RequestKind, Restored, Skipped, WorkloadKind};
 use ticketcd_judge::core::check::CheckInfo;
 
 use crate::deciding::result::{DEVELOPMENT_BUILD, RunResult};
 use crate::measuring::list_sizes::Lists;
 use crate::measuring::upgrade::UpgradeChange;
-use crate::numbers::{MIB, count, counted, mebibytes, size};
+use crate::numbers::{MIB, count, counted, list, mebibytes, size};
 use crate::table::capitalized;
 
 pub(crate) enum Note<'run> {
@@ -22,6 +23,11 @@ pub(crate) enum Note<'run> {
     TotalMissed {
         offered: u64,
         total: u64,
+    },
+    /// Parts of the scenario that were skipped for the same reason.
+    Skipped {
+        parts: Vec<&'run Skipped>,
+        reason: &'run str,
     },
     TokensRenewed(u64),
     ScenarioModified,
@@ -36,6 +42,12 @@ pub(crate) enum Note<'run> {
 }
 
 impl Note<'_> {
+    /// One note for each reason for which something was skipped.
+    pub(crate) fn of_skipped(skipped: &[Skipped]) -> impl Iterator<Item = Note<'_>> {
+        let reasons = skipped.iter().map(|part| part.reason.as_str()).unique();
+        reasons.map(|reason| Note::Skipped { parts: skipped.iter().filter(|part| part.reason == reason).collect(), reason })
+    }
+
     /// The notes of a run whose members began with a snapshot or a data directory.
     pub(crate) fn of_restored(restored: Restored, result: &RunResult) -> impl Iterator<Item = Note<'static>> + use<> {
         let reaches_3_6 = |change: &UpgradeChange| matches!(change, UpgradeChange::Member { to: Some(to), .. } if to.starts_with("3.6."));
@@ -72,6 +84,14 @@ impl fmt::Display for Note<'_> {
             ),
             Self::TotalMissed { offered, total } => {
                 write!(out, "The load ended after only {} of {} (load.total).", count(*offered), counted(*total, "operation"))
+            }
+            Self::Skipped { parts, reason } => {
+                let name = |part: &&Skipped| match part.kind {
+                    RequestKind::Fault => format!("the {} fault", part.name),
+                    RequestKind::Objective => format!("the objective {}", part.name),
+                    RequestKind::Load => part.name.clone(),
+                };
+                write!(out, "The run skipped {}, because {}.", list(parts.iter().map(name).unique(), "and"), reason.trim_end_matches('.'))
             }
             Self::Lists(lists) => write_lists(lists, out),
             Self::StoppedEarly(LoadStopped::NearQuota { member, database_bytes, quota_bytes }) => {

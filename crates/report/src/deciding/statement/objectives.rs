@@ -21,8 +21,16 @@ pub(crate) struct Judged<'run> {
     pub(crate) samples_lacking: Option<u64>,
     /// The outcome by the figure alone.
     pub(crate) outcome: ObjectiveOutcome,
-    /// Whether that outcome does not count, because ticketcd slowed the load down.
-    pub(crate) is_void: bool,
+    pub(crate) void: Option<Void>,
+}
+
+/// Why the outcome of an objective does not count.
+#[derive(Clone, Copy)]
+pub(crate) enum Void {
+    Slowed,
+    MostLeftOut,
+    LoadMissing,
+    FaultUntested,
 }
 
 /// `put.response.p99 during fault 1`.
@@ -47,8 +55,14 @@ impl fmt::Display for Judged<'_> {
         let remarks =
             self.doubt(figure).into_iter().chain(figure.unmeasured().left_out()).chain(figure.stall_caveat.map(str::to_owned)).join("; ");
         let remarks = if remarks.is_empty() { remarks } else { format!(" ({remarks})") };
-        let slowed = if self.is_void { ", but ticketcd slowed the load down to protect the cluster's other clients" } else { "" };
-        write!(out, "{name} was {value}{place}; required: {wanted}{remarks}{slowed}")
+        let void = match self.void {
+            Some(Void::Slowed) => ", but ticketcd slowed the load down to protect the cluster's other clients",
+            Some(Void::MostLeftOut) => ", but most operations failed and have no latency; to limit an outage, use outage.write.max",
+            Some(Void::LoadMissing) => ", but less than half of the requested load ran",
+            Some(Void::FaultUntested) => ", but that fault had no effect during the load",
+            None => "",
+        };
+        write!(out, "{name} was {value}{place}; required: {wanted}{remarks}{void}")
     }
 }
 
@@ -79,7 +93,7 @@ impl fmt::Display for NotMeasured {
             Self::NoSearch => "the load has not searched for it (load.arrivals.search)",
             Self::NoRequest => "the load sent no write and no linearizable read in that phase",
             Self::NoLeaderReported => "none of the members that were sampled reported itself as the leader",
-            Self::NoExpiry => "no lease was seen to expire under one leader, on a cluster that ticketcd started",
+            Self::NoExpiry => "no lease expiry could be timed under one leader, on a cluster that ticketcd started",
             Self::NoMemberMetrics => "the metrics of no member could be read twice in that phase",
             Self::NoMemberLatency => "no such operation in that phase is known to have been served by a member",
             Self::NoSwap => "no compare-and-swap transaction of the load succeeded",

@@ -42,10 +42,13 @@ pub(super) fn interval(metric: &MetricChange, comparison: &Comparison) -> String
     }
 }
 
-/// A change of this metric. An outage that the baseline did not have grows by a time, because no percentage of zero describes it.
+/// A change of this metric. An outage or a count that the baseline did not have grows by an amount, because no percentage of zero describes it.
 fn change_of(metric: &MetricChange, change: f64, is_precise: bool) -> String {
     if metric.unit == Unit::Milliseconds && metric.baseline == 0.0 && change > 0.0 {
         return format!("+{}", milliseconds(change));
+    }
+    if metric.unit == Unit::Count && metric.baseline == 0.0 && change > 0.0 {
+        return format!("+{}", count(change.ceil() as u64));
     }
     format_change(change, metric.unit, is_precise)
 }

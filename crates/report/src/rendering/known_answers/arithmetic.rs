@@ -261,3 +261,14 @@ fn a_stall_at_the_start_does_not_excuse_one_at_the_end() {
     }
     assert_eq!(history.into_run().report.result.load.operations_per_second, 70.0);
 }
+
+#[test]
+fn a_latency_objective_is_not_met_by_the_few_operations_that_succeeded() {
+    for (rejected, outcome) in [(50, Met), (51, Unknown)] {
+        let mut history = History::lasting(1_000 * MS);
+        for operation in 0..100 {
+            history.query(Purpose::Put, operation * MS, (operation + 5) * MS, &Vec::from_iter((operation < rejected).then(refusal)));
+        }
+        assert_eq!(history.into_run().decide("put.response.p99 below 1s").outcome, outcome);
+    }
+}

@@ -130,7 +130,7 @@ impl History {
 
 fn terms(_: &str, arrivals: &str) -> Result<Terms, toml::de::Error> {
     Ok(Terms {
-        total: None,
+        amounts: Default::default(),
         scenario_sha256: String::new(),
         objectives: Vec::new(),
         known: Vec::new(),

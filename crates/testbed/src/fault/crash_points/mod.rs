@@ -19,7 +19,7 @@ use ticketcd_base::settings::problem::{Checked, Problem, span};
 use ticketcd_base::settings::streams::stream;
 use ticketcd_base::settings::units::{Span, Target};
 use ticketcd_history::MemberIndex;
-use ticketcd_history::fault::{ActionFailure, ActionResult, FaultAction, ProcessAction, ProcessOperation};
+use ticketcd_history::fault::{ActionFailure, ActionResult, FaultAction, FaultEffect, ProcessAction, ProcessOperation};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -97,6 +97,10 @@ impl Fault for CrashPoints {
             let agenda = self.agenda(&executor).await.map_err(not_crashed)?;
             Box::new(agenda).repeat(executor, target).await
         })
+    }
+
+    fn is_proved_by(&self, effect: &FaultEffect) -> bool {
+        matches!(effect, FaultEffect::ProcessEnded { .. })
     }
 }
 

@@ -38,6 +38,11 @@ impl Processes {
         self.0.alive().iter().map(|process| process.pid).collect()
     }
 
+    /// Those that are alive, with their current states.
+    pub fn alive(self) -> Vec<Process> {
+        self.0.alive()
+    }
+
     pub fn pause(self) {
         self.0.signal(Signal::SIGSTOP);
     }

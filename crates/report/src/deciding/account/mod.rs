@@ -1,0 +1,139 @@
+//! The account of a run: each fault, objective and amount of load that was requested ends as tested, skipped or not tested.
+//!
+//! The checks say whether etcd was right. This says whether the test took place, and what it means for the verdict if a part did not.
+
+mod faults;
+#[cfg(test)]
+mod tests;
+
+use ticketcd_history::event::{LoadStopped, Phase};
+use ticketcd_history::run_info::RequestKind;
+use ticketcd_judge::core::verdict::Verdict;
+
+use crate::deciding::long_run::listed_faults;
+use crate::deciding::objective_result::{ObjectiveOutcome, ObjectiveResult};
+use crate::deciding::requested::{RequestStatus, Requested};
+use crate::deciding::result::{RunResult, RunVerdict};
+use crate::deciding::statement::requests::{Gap, Subject};
+use crate::deciding::terms::Amounts;
+use crate::measuring::statistics::{LoadModel, Statistics};
+
+/// A load may be this much shorter than its duration, because its last operation can be due a little before the end.
+const DURATION_TOLERANCE: f64 = 0.02;
+
+/// One request, and what became of it.
+pub(crate) struct Entry<'run> {
+    pub(crate) subject: Subject<'run>,
+    pub(crate) outcome: Outcome<'run>,
+}
+
+pub(crate) enum Outcome<'run> {
+    Tested,
+    /// A flag or the scenario allows this gap.
+    Skipped(Gap<'run>),
+    /// With the verdict that the gap leads to. It has none if the run is only marked, or if something else reports the same cause.
+    NotTested(Gap<'run>, Option<RunVerdict>),
+}
+
+impl Entry<'_> {
+    pub(crate) fn gap(&self) -> Option<&Gap<'_>> {
+        match &self.outcome {
+            Outcome::Tested => None,
+            Outcome::Skipped(gap) | Outcome::NotTested(gap, _) => Some(gap),
+        }
+    }
+
+    pub(crate) fn verdict(&self) -> Option<RunVerdict> {
+        if let Outcome::NotTested(_, verdict) = self.outcome { verdict } else { None }
+    }
+
+    fn to_result(&self) -> Requested {
+        Requested {
+            kind: match self.subject {
+                Subject::Fault(..) | Subject::RandomFaults => RequestKind::Fault,
+                Subject::Objective(_) | Subject::Capacity => RequestKind::Objective,
+                Subject::Load(_) => RequestKind::Load,
+            },
+            name: self.subject.to_string(),
+            status: match self.outcome {
+                Outcome::Tested => RequestStatus::Tested,
+                Outcome::Skipped(_) => RequestStatus::Skipped,
+                Outcome::NotTested(..) => RequestStatus::NotTested,
+            },
+            reason: self.gap().map(Gap::to_string),
+        }
+    }
+}
+
+/// Everything that the run itself was to test. What was skipped before it began is in `run.json`.
+pub(crate) fn entries<'run>(result: &'run RunResult, statistics: &'run Statistics, amounts: Amounts) -> Vec<Entry<'run>> {
+    let mut entries = vec![Entry { subject: Subject::Load(amounts), outcome: load(result, statistics, amounts) }];
+    entries.extend(result.objectives.iter().map(objective));
+    entries.extend(result.capacity.iter().map(|capacity| Entry {
+        subject: Subject::Capacity,
+        outcome: match capacity.mostly_unsold() {
+            Some(step) => Outcome::NotTested(Gap::MostlyUnsold(step), Some(RunVerdict::Unknown)),
+            None => Outcome::Tested,
+        },
+    }));
+    entries.extend(faults::entries(statistics, amounts));
+    entries
+}
+
+/// Writes the account into the result, in front of what was skipped before the run.
+pub(crate) fn record(result: &mut RunResult, statistics: &Statistics, amounts: Amounts) {
+    let (mut requested, mut untested, mut stopped_early) = (Vec::new(), Vec::new(), false);
+    for entry in entries(result, statistics, amounts) {
+        match (&entry.subject, entry.gap()) {
+            (Subject::Load(_), Some(gap)) => stopped_early = !matches!(gap, Gap::NeverBegan | Gap::HistoryEnds),
+            (Subject::Fault(number, fault), Some(gap)) if fault.from.is_some() => untested.push((number - 1, gap.to_string())),
+            _ => {}
+        }
+        if !matches!(entry.subject, Subject::Fault(number, _) if number > listed_faults(result)) {
+            requested.push(entry.to_result());
+        }
+    }
+    result.requested.splice(0..0, requested);
+    result.stopped_early = stopped_early;
+    for (index, reason) in untested {
+        result.faults[index].untested = Some(reason);
+    }
+}
+
+fn objective(objective: &ObjectiveResult) -> Entry<'_> {
+    let outcome = match objective.outcome {
+        ObjectiveOutcome::Met | ObjectiveOutcome::Missed => Outcome::Tested,
+        ObjectiveOutcome::Unknown => Outcome::NotTested(Gap::Undecided(objective), Some(RunVerdict::Unknown)),
+    };
+    Entry { subject: Subject::Objective(objective), outcome }
+}
+
+fn load<'run>(result: &RunResult, statistics: &'run Statistics, amounts: Amounts) -> Outcome<'run> {
+    let is_short =
+        share_of_load(statistics, amounts).is_some_and(|share| share < 1.0 - amounts.duration.map_or(0.0, |_| DURATION_TOLERANCE));
+    // A load with a total also ends when its time is up, and then nobody has asked for the stop.
+    let is_out_of_time = amounts.total.is_some();
+    let has_violation = result.checks.iter().any(|finding| finding.verdict == Verdict::Violation);
+    let is_aborted = amounts.may_abort && result.objectives.iter().any(|objective| objective.outcome == ObjectiveOutcome::Missed);
+    match &statistics.stopped {
+        Some(LoadStopped::NearQuota { .. }) => Outcome::NotTested(Gap::NearQuota, None),
+        Some(LoadStopped::Shortage(shortage)) => Outcome::NotTested(Gap::Shortage(shortage), None),
+        None if statistics.timeline.load().is_none() => Outcome::NotTested(Gap::NeverBegan, None),
+        None if statistics.interrupted && (is_short || share_of_load(statistics, amounts).is_none()) => {
+            Outcome::NotTested(Gap::Interrupted, None)
+        }
+        None if !statistics.ended && statistics.timeline.began(Phase::Drain).is_none() => Outcome::NotTested(Gap::HistoryEnds, None),
+        None if !is_short => Outcome::Tested,
+        None if !is_out_of_time && (has_violation || is_aborted) => Outcome::Skipped(Gap::StoppedAtFailure),
+        None => Outcome::NotTested(Gap::Short { seconds: result.load.seconds, operations: result.load.offered }, None),
+    }
+}
+
+/// How much of the requested load ran, from 0 to 1 or a little more. `None` if no amount was requested, or if its end was not recorded.
+pub(crate) fn share_of_load(statistics: &Statistics, amounts: Amounts) -> Option<f64> {
+    // A user's program decides for itself when it is done.
+    statistics.timeline.began(Phase::LoadOver).filter(|_| statistics.model != Some(LoadModel::Program))?;
+    let load = statistics.load();
+    let of_total = amounts.total.map(|total| load.offered as f64 / f64::from(total));
+    of_total.or_else(|| Some(load.seconds / amounts.duration?.as_secs_f64()))
+}
