@@ -141,7 +141,7 @@ pub struct MatrixRow {
     /// Operations of the counted load that were completed.
     #[serde(default)]
     pub operations: u64,
-    /// The kinds of faults that were injected.
+    /// The kinds of faults that took effect during the load.
     #[serde(default)]
     pub faults: BTreeSet<String>,
     /// Orders sold.

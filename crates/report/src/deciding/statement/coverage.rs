@@ -44,7 +44,7 @@ impl Coverage {
         let faults = list(self.faults_not_injected.iter().map(|kind| fault_plural(kind)), "or");
         let untested = [
             (!guarantees.is_empty()).then(|| format!("The verdict does not cover {guarantees}.")),
-            (!faults.is_empty()).then(|| format!("No {faults} were injected.")),
+            (!faults.is_empty()).then(|| format!("No {faults} were tested.")),
         ];
         let or = |text: String, instead: &str| if text.is_empty() { instead.to_owned() } else { text };
         [
