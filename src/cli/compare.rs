@@ -65,7 +65,7 @@ fn percentage(text: &str) -> Result<f64, &'static str> {
     percent.map(|percent| percent / 100.0).ok_or("expected a percentage that is not negative, such as 5%")
 }
 
-/// The name of a metric, which may be that of one fault: `outage.write.max during fault 2`.
+/// Parses a metric name. The name may refer to a single fault, as in `outage.write.max during fault 2`.
 fn metric_name(text: &str) -> Result<String, UnknownMetric> {
     let name = text.trim();
     name.split_once(" during fault ").map_or(name, |(metric, _)| metric).parse::<Metric>().map(|_| name.to_owned())

@@ -231,7 +231,7 @@ recorded!(MemberStatus {
 });
 
 impl MemberStatus {
-    /// The term of its leader, or else that of the last entry that it applied.
+    /// The leader's term. If the member doesn't publish it, this falls back to the term of the last applied entry.
     pub fn term(&self) -> u64 {
         if self.leader_term == 0 { self.raft_term } else { self.leader_term }
     }

@@ -40,7 +40,7 @@ pub fn decide(result: &mut RunResult, statistics: &Statistics, is_to_sell: bool,
     decide_for(Amounts::default(), result, statistics, is_to_sell, record_lacks, no_scenario);
 }
 
-/// The same for a scenario that asks for these amounts.
+/// Like [`decide`], but also checks that the run delivered the requested `amounts`.
 pub(crate) fn decide_for(
     amounts: Amounts,
     result: &mut RunResult,

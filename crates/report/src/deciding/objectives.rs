@@ -27,7 +27,7 @@ pub fn judge(objectives: &[Objective], statistics: &Statistics, latency: &[Laten
     judge_for(Amounts::default(), objectives, statistics, latency)
 }
 
-/// The same for a scenario that asks for these amounts.
+/// Like [`judge`], but also takes into account how much of the requested load ran.
 pub(crate) fn judge_for(
     amounts: Amounts,
     objectives: &[Objective],

@@ -36,7 +36,7 @@ pub(crate) struct JUnit<'run> {
 /// The test cases of one run.
 struct Suite<'run> {
     name: &'run str,
-    /// None if the run was not made, or if the cases are not those of a run.
+    /// None if the run never started, or if the suite reports on a regression gate.
     result: Option<&'run RunResult>,
     cases: Vec<Case>,
 }
