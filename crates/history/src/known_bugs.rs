@@ -164,7 +164,7 @@ const EXITS: &[&str] = &["logs", "recovery"];
 /// A member starts with a database that is older than the last snapshot in its log.
 const DATABASE_TOO_OLD: &str = "failed to recover v3 backend from snapshot";
 
-pub const KNOWN_BUGS: [KnownBug; 48] = [
+pub const KNOWN_BUGS: [KnownBug; 49] = [
     bug("etcd#13766", "members differ after a crash under load", REAPPLIED, &[(5, 3), (6, 0)])
         .since(&[(5, 0)])
         .serious(Severity::LosesData),
@@ -387,6 +387,11 @@ pub const KNOWN_BUGS: [KnownBug; 48] = [
     // `checkRange` of etcdserver/txn/range.go.
     bug("etcd#13871", "a transaction that reads a negative revision fails as compacted", &["errors"], &[])
         .recognised_by("negative_revision_rejected"),
+    // `rangeStream` of etcdserver/v3_server.go pins only revision 0; see docs/findings/range-stream-negative-revision.md.
+    bug("etcd/stream-unpinned", "a RangeStream with a negative revision reads each chunk at another revision", &["reads"], &[])
+        .since(&[(7, 0)])
+        .recognised_by("stream_not_pinned")
+        .without_canary("it shows in few runs"),
     bug("etcd#18055", "a member panics after two snapshots in short order", EXITS, &[]).without_canary("no scenario has shown it yet"),
     // `IsLocalMemberLearner` of etcd's membership/cluster.go, which a request for the member's status reaches while it is being removed.
     bug("etcd#21966", "a member panics when it is asked for its status while it is removed", &["logs"], &[])

@@ -39,6 +39,7 @@ const WITHOUT_EXAMPLE: [(&str, &str); 64] = [
     ("durability", "snapshot_before_commit"),
     ("durability", "wal_released_early"),
     ("reads", "wrong_prev_kv"),
+    ("reads", "stream_not_pinned"),
     ("watch", "unrequested_event"),
     ("watch", "cancelled_without_cause"),
     ("leases", "late_expiry"),

@@ -16,7 +16,7 @@ mod response;
 #[cfg(test)]
 mod tests;
 
-use response::{Mismatch, View, mismatch, previous_mismatch};
+use response::{Mismatch, View, is_unpinned_stream, mismatch, previous_mismatch};
 
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
@@ -36,7 +36,7 @@ pub static CHECK: CheckInfo = CheckInfo {
     name: "reads",
     promise: "A read returns the data as it was at the revision in its response header.",
     source: "etcd's API (`ResponseHeader.revision`)",
-    kinds: &[&WRONG_VALUE, &MISSING_KEY, &PHANTOM_KEY, &TORN_READ, &WRONG_COUNT, &WRONG_ORDER, &WRONG_PREV_KV],
+    kinds: &[&WRONG_VALUE, &MISSING_KEY, &PHANTOM_KEY, &TORN_READ, &WRONG_COUNT, &WRONG_ORDER, &WRONG_PREV_KV, &STREAM_NOT_PINNED],
     basis: Basis::Log,
     view: None,
     online: false,
@@ -57,6 +57,11 @@ static WRONG_PREV_KV: AnomalyKind = AnomalyKind::new(
     "wrong_prev_kv",
     "A put or delete omitted a previous value that was requested, or returned one that was not requested or did not exist.",
 );
+static STREAM_NOT_PINNED: AnomalyKind = AnomalyKind::new(
+    "stream_not_pinned",
+    "A RangeStream with a negative revision began at the revision in its response header, and did not stay there.",
+)
+.describing_its_bug("This is etcd/stream-unpinned. You can waive it in a scenario under that name.");
 
 #[derive(Default)]
 pub struct Reads {
@@ -188,7 +193,9 @@ impl Reads {
         self.ranges += 1;
         self.keys += found.kvs.len() as u64;
         self.serializable += u64::from(range.serializable);
-        mismatch(range, found, view, call.versions)
+        let mismatch = mismatch(range, found, view, call.versions)?;
+        let kind = if is_unpinned_stream(range, found, view, call.versions) { &STREAM_NOT_PINNED } else { mismatch.kind };
+        Some(Mismatch { kind, ..mismatch })
     }
 
     fn put(&mut self, call: &ReplayedCall<'_>, put: &Put, prev_kv: Option<&KeyValue>, before: View<'_>) {

@@ -14,6 +14,9 @@ use ticketcd_history::program::is_hashed;
 use ticketcd_history::request::{KeyValue, Range, RangeResponse, RevisionFilter, Sort, SortOrder, SortTarget, TxnOp, TxnResponse};
 use ticketcd_history::{Blob, Revision};
 
+/// `initialStreamChunkLimit` of etcd.
+const FIRST_CHUNK_KEYS: usize = 10;
+
 /// The state that a range reads.
 #[derive(Clone, Copy)]
 pub(super) struct View<'call> {
@@ -130,6 +133,22 @@ fn mismatch_with<'key>(
     }
     let count = found.kvs.len() + expected.count();
     wrong_count(range, found, count, !range.count_only && count > limit)
+}
+
+/// Whether a wrong response is one that etcd/stream-unpinned can produce: the first chunk is right and does not finish the range, and
+/// every key after it is either right or newer than the header.
+pub(super) fn is_unpinned_stream(range: &Range, found: &RangeResponse, view: View<'_>, versions: &Versions) -> bool {
+    if !range.stream || range.revision >= 0 || range.count_only {
+        return false;
+    }
+    let chunk_keys = usize::try_from(range.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX).min(FIRST_CHUNK_KEYS);
+    let Some((first, later)) = found.kvs.split_at_checked(chunk_keys) else { return false };
+    let mut expected = view.range(KeyRange::new(&range.key, &range.range_end), versions);
+    let is_right = |kv: &KeyValue, right: Option<&KeyValue>| right.is_some_and(|right| kv.key == right.key && same(kv, right, range.keys_only));
+    first.iter().all(|kv| is_right(kv, expected.next()))
+        && expected.next().is_some()
+        && found.kvs.is_sorted_by(|one, next| one.key < next.key)
+        && later.iter().all(|kv| kv.mod_revision > view.revision || is_right(kv, view.get(&kv.key, versions)))
 }
 
 /// The first difference between the previous values that a write returned and the keys that it replaced.

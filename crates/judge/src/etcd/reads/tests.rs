@@ -292,3 +292,18 @@ fn a_deletion_counts_what_was_there() {
 fn without_a_read_nothing_is_judged() {
     assert_eq!(kinds(&judge(&shelf().finish())), (Verdict::Unknown, vec![]));
 }
+
+#[test]
+fn only_a_newer_key_after_the_first_chunk_of_a_stream_with_a_negative_revision_is_the_known_bug() {
+    let kind = |stream, revision, position: usize, mod_revision| {
+        let mut etcd = Etcd::default();
+        for key in 'a'..='l' {
+            etcd.call(1, Request::Put(put(&key.to_string(), "1")));
+        }
+        etcd.call(1, Request::Range(Range { stream, revision, ..range("a", "z") }));
+        etcd.edit_response(|response| found(response).kvs[position].mod_revision = mod_revision);
+        judge(&etcd.finish()).anomalies.remove(0).kind
+    };
+    assert_eq!(kind(true, -1, 10, 14), "stream_not_pinned");
+    assert_eq!([kind(false, -1, 10, 14), kind(true, 0, 10, 14), kind(true, -1, 9, 14), kind(true, -1, 10, 3)], ["wrong_value"; 4]);
+}
