@@ -13,6 +13,7 @@ fuzz_target!(|bytes: &[u8]| {
         Ok(listing) => listing,
         Err(error) => return assert!(!error.to_string().contains(printable::is_always_escaped)),
     };
+    assert!(!listing.remarks.iter().chain(&listing.first_rows).any(|line| line.contains(printable::is_always_escaped)));
     let catalogue = Some(CatalogueFile { path: "fuzzed.csv".into(), listing: Some(listing.into()) });
     let keys = Keyspace::default();
     let shop = Dataset::generate(&types::Dataset { users: 1, catalogue, ..types::Dataset::default() }, 1, &keys).expect("a shop");

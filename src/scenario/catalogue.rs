@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ticketcd_base::printable;
-use ticketcd_base::settings::catalogue::{ListedEvent, Listing};
+use ticketcd_base::settings::catalogue::{ColumnNames, ListedEvent, Listing};
 use ticketcd_report::numbers::{counted, money};
 use ticketcd_shop::dataset::listing::{self, ListingError};
 
@@ -19,15 +19,7 @@ const REPLACED: [&str; 4] = ["dataset.events", "dataset.ticket_types", "dataset.
 /// # Errors
 /// When there is no such file, or it is not a usable catalogue.
 pub fn read_catalogue(path: &Path) -> Result<Arc<Listing>, ScenarioError> {
-    listing::read(path).map(Arc::new).map_err(|error| {
-        let shown = |path: &Path| printable::text(&path.to_string_lossy()).into_owned();
-        let is_missing = matches!(&error, ListingError::Unreadable(error) if error.kind() == ErrorKind::NotFound);
-        let help = is_missing.then(|| match similar_file(path) {
-            Some(similar) => format!("did you mean {}?", shown(&similar)),
-            None => "a relative path starts at the current directory; pass the right path with --catalogue".to_owned(),
-        });
-        ScenarioError::new(format!("cannot use the catalogue {}: {error}", shown(path))).help(help)
-    })
+    Scenario::read_catalogue_with(path, &ColumnNames::default())
 }
 
 /// The totals of a catalogue, which the user can compare with those in their spreadsheet.
@@ -38,14 +30,35 @@ pub fn describe_catalogue(listing: &Listing) -> String {
 }
 
 impl Scenario {
+    /// Reads a catalogue that has the user's own headings.
+    ///
+    /// # Errors
+    /// As for [`read_catalogue`].
+    pub fn read_catalogue_with(path: &Path, names: &ColumnNames) -> Result<Arc<Listing>, ScenarioError> {
+        listing::read_with(path, names).map(Arc::new).map_err(|error| {
+            let shown = |path: &Path| printable::text(&path.to_string_lossy()).into_owned();
+            let is_missing = matches!(&error, ListingError::Unreadable(error) if error.kind() == ErrorKind::NotFound);
+            let help = is_missing.then(|| match similar_file(path) {
+                Some(similar) => format!("did you mean {}?", shown(&similar)),
+                None => "a relative path starts at the current directory; pass the right path with --catalogue".to_owned(),
+            });
+            ScenarioError::new(format!("cannot use the catalogue {}: {error}", shown(path))).help(help)
+        })
+    }
+
     /// Reads the catalogue, if there is one. It replaces the scenario's own events, but must not silently defeat a flag.
     pub(super) fn with_catalogue_read(mut self, name_or_path: &str, overrides: &[Override]) -> Result<Self, ScenarioError> {
-        let Some(file) = &mut self.dataset.catalogue else { return Ok(self) };
+        let names = self.dataset.column_names();
+        let Some(file) = &mut self.dataset.catalogue else {
+            let Some(flag) = overrides.iter().find(|flag| flag.is_typed_for("dataset.columns")) else { return Ok(self) };
+            let error = ScenarioError::new(format!("{flag} would have no effect, because there is no catalogue"));
+            return Err(error.help(Some("pass the file with --catalogue".to_owned())));
+        };
         let beside = Path::new(name_or_path).with_file_name("").join(&file.path);
         if !file.path.exists() && beside.exists() && !overrides.iter().any(|flag| flag.is_typed_for("dataset.catalogue")) {
             file.path = beside;
         }
-        let listing = read_catalogue(&file.path)?;
+        let listing = Self::read_catalogue_with(&file.path, &names)?;
         let mut replaced = REPLACED.into_iter().chain(listing.has_popularity().then_some("dataset.popularity"));
         if let Some(flag) = replaced.find_map(|key| overrides.iter().find(|flag| flag.is_typed_for(key))) {
             let error = ScenarioError::new(format!("{flag} would have no effect, because the catalogue replaces this setting"));
@@ -71,7 +84,7 @@ impl Scenario {
     /// Completes the scenario in that other process.
     #[must_use]
     pub fn with_listed_events(self, events: Vec<ListedEvent>) -> Self {
-        self.with_listing(Some(Arc::new(Listing { events, remarks: Vec::new(), bytes: Vec::new() })))
+        self.with_listing(Some(Arc::new(Listing { events, ..Listing::default() })))
     }
 
     /// Checks a scenario that the program has changed, as if it were read from a file.

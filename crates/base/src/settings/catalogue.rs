@@ -1,8 +1,9 @@
-//! A user's own events and tickets, as plain data. The shop reads them from a CSV file.
+//! A user's own events and tickets, as plain data. The shop reads them from a CSV or `.xlsx` file.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The file that `dataset.catalogue` refers to. A scenario's text has only the path.
@@ -23,11 +24,49 @@ impl PartialEq for CatalogueFile {
     }
 }
 
+/// Your own headings for the columns of the catalogue. Letter case does not matter.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct ColumnNames {
+    /// Heading of the column with the event's name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub event: Option<String>,
+    /// Heading of the column with the ticket type.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ticket_type: Option<String>,
+    /// Heading of the column with the price.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub price: Option<String>,
+    /// Heading of the column with the number of tickets.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub quantity: Option<String>,
+    /// Heading of the column with the location.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub location: Option<String>,
+    /// Heading of the column with the kind of event.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kind: Option<String>,
+    /// Heading of the column with the date.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub date: Option<String>,
+    /// Heading of the column with the time of day.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time: Option<String>,
+    /// Heading of the column with the event's weight.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub popularity: Option<String>,
+    /// Heading of the column with the currency.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub currency: Option<String>,
+}
+
 /// The content of a catalogue file.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Listing {
     /// In the order of their first rows.
     pub events: Vec<ListedEvent>,
+    /// The first rows as they were understood, for the dry run.
+    pub first_rows: Vec<String>,
     /// What the reader guessed or left out, for the user to see.
     pub remarks: Vec<String>,
     /// The file as it was read, for the copy in the run directory. It is empty in the run's other processes.

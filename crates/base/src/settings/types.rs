@@ -6,7 +6,7 @@ use std::sync::Arc;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::catalogue::{CatalogueFile, Listing};
+use super::catalogue::{CatalogueFile, ColumnNames, Listing};
 use super::limits;
 use super::problem::{Checked, Problem};
 pub use super::ranges::{Prices, Stock, price_in_cents};
@@ -23,11 +23,14 @@ pub const BACK_OFF: Span = Span::milliseconds(2);
 pub struct Dataset {
     /// Number of users.
     pub users: u32,
-    /// Path of a CSV file with your own events, ticket types, prices and quantities. It replaces `events`, `ticket_types`, `stock` and
-    /// `price`, and also `popularity` if it has such a column.
+    /// Path of a CSV or .xlsx file with your own events, ticket types, prices and quantities. It replaces `events`, `ticket_types`, `stock`
+    /// and `price`, and also `popularity` if it has such a column.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub catalogue: Option<CatalogueFile>,
+    /// Headings of the catalogue's columns, for those that ticketcd does not recognise.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub columns: Option<Box<ColumnNames>>,
     /// Number of events.
     pub events: u32,
     /// Number of ticket types per event.
@@ -46,6 +49,7 @@ impl Default for Dataset {
         Self {
             users: 1000,
             catalogue: None,
+            columns: None,
             events: 50,
             ticket_types: 3,
             stock: Stock { min: 50, max: 500 },
@@ -56,6 +60,11 @@ impl Default for Dataset {
 }
 
 impl Dataset {
+    /// The headings that the user has set, which may be none.
+    pub fn column_names(&self) -> ColumnNames {
+        self.columns.as_deref().cloned().unwrap_or_default()
+    }
+
     /// The content of the catalogue file, if there is one and it has been read.
     pub fn listing(&self) -> Option<&Arc<Listing>> {
         self.catalogue.as_ref()?.listing.as_ref()

@@ -5,10 +5,11 @@ use std::fmt;
 
 use itertools::Itertools as _;
 use ticketcd_base::printable;
+use ticketcd_base::settings::catalogue::ColumnNames;
 
-use super::RowProblem;
 use super::numbers::currency;
-use super::sheet::folded;
+use super::sheet::{folded, tidy};
+use super::{RowProblem, synonyms};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Column {
@@ -26,8 +27,36 @@ pub enum Column {
 }
 
 impl Column {
-    pub(super) const REQUIRED: [Self; 4] = [Self::Event, Self::TicketType, Self::Price, Self::Quantity];
-    const OPTIONAL: [Self; 6] = [Self::Location, Self::Kind, Self::Date, Self::Time, Self::Popularity, Self::Currency];
+    pub(super) const REQUIRED: [Self; 3] = [Self::Event, Self::Price, Self::Quantity];
+    /// If the file has these columns, every row must fill them in.
+    pub(super) const MAIN: [Self; 4] = [Self::Event, Self::TicketType, Self::Price, Self::Quantity];
+    const OPTIONAL: [Self; 7] = [Self::TicketType, Self::Location, Self::Kind, Self::Date, Self::Time, Self::Popularity, Self::Currency];
+
+    fn all() -> impl Iterator<Item = Self> {
+        Self::REQUIRED.into_iter().chain(Self::OPTIONAL)
+    }
+
+    /// The scenario key that sets its heading.
+    pub(super) fn setting(self) -> String {
+        format!("dataset.columns.{self}").replace(' ', "_")
+    }
+
+    /// The heading that the user has set for it.
+    fn mapped(self, names: &ColumnNames) -> Option<&str> {
+        let heading = match self {
+            Self::Event => &names.event,
+            Self::TicketType => &names.ticket_type,
+            Self::Price => &names.price,
+            Self::Quantity => &names.quantity,
+            Self::Location => &names.location,
+            Self::Kind => &names.kind,
+            Self::Date => &names.date,
+            Self::Time => &names.time,
+            Self::Popularity => &names.popularity,
+            Self::Currency => &names.currency,
+        };
+        heading.as_deref()
+    }
 
     /// Its headings in groups, beginning with its own name. A group counts only if the header has no heading of an earlier group.
     fn headings(self) -> &'static [&'static [&'static str]] {
@@ -61,30 +90,101 @@ pub(super) struct Header {
     pub(super) positions: BTreeMap<Column, usize>,
 }
 
-impl Header {
-    /// How many of the required columns a row names.
-    pub(super) fn likeness(cells: &[String]) -> usize {
+/// How much a row looks like the header. The fields are in the order of their importance.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Likeness {
+    required_columns: usize,
+    has_ticket_type: bool,
+    is_english: bool,
+}
+
+impl Likeness {
+    pub(super) fn is_complete(self) -> bool {
+        self.required_columns == Column::REQUIRED.len()
+    }
+}
+
+/// The cells of a row, in the forms in which they are compared with known headings.
+struct Headings<'row> {
+    cells: &'row [String],
+    keys: Vec<String>,
+    /// `None` if all main columns have their usual English headings. An extra column such as "data" or "local" is then unlikely to be
+    /// Portuguese, and reading it would change the events of recorded runs.
+    synonym_keys: Option<Vec<String>>,
+}
+
+impl<'row> Headings<'row> {
+    fn new(cells: &'row [String]) -> Self {
         let keys = cells.iter().map(|cell| key(cell)).collect_vec();
-        let is_named = |column: &&Column| column.headings().iter().any(|group| keys.iter().any(|key| is_one_of(key, group)));
-        Column::REQUIRED.iter().filter(is_named).count()
+        let is_named = |column: &Column| column.headings().iter().any(|group| keys.iter().any(|key| is_one_of(key, group)));
+        let synonym_keys = (!Column::MAIN.iter().all(is_named)).then(|| cells.iter().map(|cell| synonyms::key(cell)).collect());
+        Self { cells, keys, synonym_keys }
     }
 
-    pub(super) fn new(cells: Vec<String>) -> Result<Self, RowProblem> {
-        let mut keys = cells.iter().map(|cell| key(cell)).collect_vec();
-        let mut positions = BTreeMap::new();
-        for column in Column::REQUIRED.into_iter().chain(Column::OPTIONAL) {
-            let mut groups = column.headings().iter().map(|group| keys.iter().positions(|key| is_one_of(key, group)).collect_vec());
-            match groups.find(|found| !found.is_empty()).unwrap_or_default()[..] {
-                [position] => {
+    /// The positions that fit a column best. Only the user can assign a position that is already taken.
+    fn find(&self, column: Column, names: &ColumnNames, taken: &BTreeMap<Column, usize>) -> Vec<usize> {
+        if let Some(heading) = column.mapped(names).map(|heading| folded(&tidy(heading))) {
+            return self.cells.iter().positions(|cell| !cell.is_empty() && folded(cell) == heading).collect();
+        }
+        let english = column.headings().iter().map(|group| self.keys.iter().positions(|key| is_one_of(key, group)).collect_vec());
+        let others = synonyms::groups(column).iter().map(|group| {
+            self.synonym_keys.iter().flatten().positions(|key| !key.is_empty() && group.split(' ').contains(key.as_str())).collect_vec()
+        });
+        // Alternating lets a specific heading such as "Veranstaltung" win over a vague one such as "Name".
+        let mut free = english.interleave(others).update(|found| found.retain(|position| !taken.values().contains(position)));
+        free.find(|found| !found.is_empty()).unwrap_or_default()
+    }
+}
+
+impl Header {
+    pub(super) fn likeness(cells: &[String], names: &ColumnNames) -> Likeness {
+        let headings = Headings::new(cells);
+        let has = |column: &Column| !headings.find(*column, names, &BTreeMap::new()).is_empty();
+        Likeness {
+            required_columns: Column::REQUIRED.into_iter().filter(has).count(),
+            has_ticket_type: has(&Column::TicketType),
+            is_english: headings.synonym_keys.is_none(),
+        }
+    }
+
+    pub(super) fn new(cells: Vec<String>, names: &ColumnNames) -> Result<Self, RowProblem> {
+        let headings = Headings::new(&cells);
+        let (mut positions, mut missing) = (BTreeMap::new(), Vec::new());
+        for column in Column::all().sorted_by_key(|column| column.mapped(names).is_none()) {
+            match (&headings.find(column, names, &positions)[..], column.mapped(names)) {
+                (&[position], _) => {
+                    if let Some((&other, _)) = positions.iter().find(|(_, taken)| **taken == position) {
+                        return Err(RowProblem::MappedTwice { one: other, other: column, heading: cells[position].clone() });
+                    }
                     positions.insert(column, position);
-                    keys[position].clear();
                 }
-                [one, other, ..] => return Err(RowProblem::RivalColumns { column, one: cells[one].clone(), other: cells[other].clone() }),
-                [] if Column::REQUIRED.contains(&column) => return Err(RowProblem::MissingColumn { column, found: cells.join(", ") }),
-                [] => {}
+                (&[one, other, ..], _) => {
+                    return Err(RowProblem::RivalColumns { column, one: cells[one].clone(), other: cells[other].clone() });
+                }
+                ([], None) if !Column::REQUIRED.contains(&column) => {}
+                ([], heading) => missing.push((column, heading.map(str::to_owned))),
             }
         }
-        Ok(Self { cells, positions })
+        let header = Self { cells, positions };
+        if missing.is_empty() { Ok(header) } else { Err(header.lacks(missing)) }
+    }
+
+    fn lacks(&self, missing: Vec<(Column, Option<String>)>) -> RowProblem {
+        let prices = self.unused().filter(|cell| synonyms::mentions_price(cell)).collect_vec();
+        if prices.len() > 1 && missing.contains(&(Column::Price, None)) {
+            return RowProblem::PricePerTier { missing, prices: prices.iter().join(", ") };
+        }
+        RowProblem::MissingColumns { missing, found: self.cells.iter().filter(|cell| !cell.is_empty()).join(", ") }
+    }
+
+    fn unused(&self) -> impl Iterator<Item = &String> {
+        let cells = self.cells.iter().enumerate();
+        cells.filter(|(position, cell)| !cell.is_empty() && !self.positions.values().contains(position)).map(|(_, cell)| cell)
+    }
+
+    /// The columns that every row must fill in.
+    pub(super) fn main_columns(&self) -> impl Iterator<Item = Column> {
+        Column::MAIN.into_iter().filter(|column| self.positions.contains_key(column))
     }
 
     /// The currencies that the heading of the price allows, one bit for each.
@@ -95,9 +195,7 @@ impl Header {
 
     /// Lists the columns that are not read, because one of them may be misspelled.
     pub(super) fn remark(&self) -> Option<String> {
-        let ignored =
-            self.cells.iter().enumerate().filter(|(position, cell)| !cell.is_empty() && !self.positions.values().contains(position));
-        let ignored = ignored.map(|(_, cell)| cell).join(", ");
+        let ignored = self.unused().join(", ");
         (!ignored.is_empty()).then(|| format!("these columns of the catalogue are ignored: {}", printable::cell(&ignored)))
     }
 }

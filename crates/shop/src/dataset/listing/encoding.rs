@@ -1,32 +1,43 @@
 //! From the bytes of a catalogue to its text.
 
 use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
-use encoding_rs::{Encoding, WINDOWS_1252};
+use encoding_rs::{Encoding, MACINTOSH, WINDOWS_1252};
 use itertools::Itertools as _;
 use ticketcd_history::text;
 
-use super::ListingError;
+use super::{ListingError, mac_roman};
 
-/// How `.xlsx` and `.ods` files begin, and how `.xls` files do.
-const WORKBOOKS: [&[u8]; 2] = [b"PK\x03\x04", b"\xD0\xCF\x11\xE0"];
+/// How `.xls` files and workbooks with a password begin.
+const BINARY_WORKBOOK: &[u8] = b"\xD0\xCF\x11\xE0";
 
-/// The text, with `\n` at the end of each line, and the name of its encoding if that had to be guessed.
-pub(super) fn decode(bytes: &[u8]) -> Result<(String, Option<&'static str>), ListingError> {
-    if WORKBOOKS.iter().any(|start| bytes.starts_with(start)) {
-        return Err(ListingError::Workbook);
-    }
-    let (text, guessed) = match String::from_utf8(text::decode(bytes)?) {
-        Ok(text) => (text, None),
-        Err(legacy) => {
-            let encoding = guess(legacy.as_bytes())?;
-            (encoding.decode_without_bom_handling(legacy.as_bytes()).0.into_owned(), Some(encoding.name()))
-        }
-    };
-    Ok((with_line_feeds(&text), guessed))
+pub(super) enum Decoded {
+    /// The text, with `\n` at the end of each line.
+    Unicode(String),
+    /// A few accents are little to guess from, and a wrong guess garbles currency signs, so there are other encodings to try.
+    Legacy { bytes: Vec<u8>, likeliest: &'static Encoding, others: Vec<&'static Encoding> },
 }
 
-pub(super) fn decode_western(bytes: &[u8]) -> String {
-    with_line_feeds(&WINDOWS_1252.decode_without_bom_handling(bytes).0)
+pub(super) fn decode(bytes: &[u8]) -> Result<Decoded, ListingError> {
+    if bytes.starts_with(BINARY_WORKBOOK) {
+        return Err(ListingError::Workbook);
+    }
+    let bytes = match String::from_utf8(text::decode(bytes)?) {
+        Ok(text) => return Ok(Decoded::Unicode(with_line_feeds(&text))),
+        Err(legacy) => legacy.into_bytes(),
+    };
+    let guessed = guess(&bytes)?;
+    let mac = mac_roman::is_plausible(&bytes).then_some(MACINTOSH);
+    let likeliest = mac.filter(|_| mac_roman::is_garbled_by(guessed, &bytes)).unwrap_or(guessed);
+    let others = [guessed, WINDOWS_1252].into_iter().chain(mac).dedup().filter(|other| *other != likeliest).collect();
+    Ok(Decoded::Legacy { bytes, likeliest, others })
+}
+
+pub(super) fn decode_as(encoding: &'static Encoding, bytes: &[u8]) -> String {
+    with_line_feeds(&encoding.decode_without_bom_handling(bytes).0)
+}
+
+pub(super) fn name(encoding: &'static Encoding) -> &'static str {
+    if encoding == MACINTOSH { "Mac Roman" } else { encoding.name() }
 }
 
 fn with_line_feeds(text: &str) -> String {

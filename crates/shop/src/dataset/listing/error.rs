@@ -2,30 +2,41 @@
 
 use std::io;
 
+use itertools::Itertools as _;
 use ticketcd_base::printable::cell;
 use ticketcd_base::settings::limits::{PRICE_MAX, STOCK_MAX};
 use ticketcd_history::io_reason;
 use ticketcd_history::quantity::count;
 
+use super::workbook::{CELLS_MAX, PARTS_MAX, SHEETS_MAX, UNPACKED_BYTES_MAX};
 use super::{CELL_CHARACTERS_MAX, Column, EVENTS_MAX, FILE_BYTES_MAX, TICKET_TYPES_MAX};
 
 const HEADER: &str = "event,ticket type,price,quantity";
+const SAVE_AGAIN: &str = "open it in your spreadsheet program, and save it as CSV or as .xlsx without a password";
 
 #[derive(Debug, thiserror::Error)]
 pub enum ListingError {
     #[error("{}", io_reason(.0))]
     Unreadable(#[from] io::Error),
-    #[error("it is not a regular file; pass the path of a CSV file")]
+    #[error("it is not a regular file; pass the path of a CSV or .xlsx file")]
     NotAFile,
     #[error("it is larger than the limit of {} MiB; remove some rows, or the columns that ticketcd does not read", FILE_BYTES_MAX >> 20)]
     TooLarge,
-    #[error("it is a workbook or an archive; open it in your spreadsheet program, and save it as CSV")]
+    #[error("it is a kind of workbook or archive that ticketcd cannot read; {SAVE_AGAIN}")]
     Workbook,
+    #[error(transparent)]
+    Xlsx(#[from] WorkbookProblem),
+    #[error("sheet \"{}\": {error}", cell(sheet))]
+    InSheet { error: Box<ListingError>, sheet: String },
     #[error("line {line} is not UTF-8, although the rest of the file is; type the accents and symbols in that line again")]
     MixedEncodings { line: usize },
     #[error("it is empty; begin it with the header `{HEADER}`, and add one row for each ticket type")]
     Empty,
-    #[error("it has no header that ticketcd recognises; name the columns in row 1, as in `{HEADER}`")]
+    #[error(
+        "it has no header that ticketcd recognises; name the columns `event`, `price` and `quantity` in row 1, or map your own \
+         headings with {}",
+        flags(Column::REQUIRED)
+    )]
     NoHeader,
     #[error("it has no tickets to sell; add one row for each ticket type below the header, with a quantity above 0")]
     NoTickets,
@@ -41,10 +52,56 @@ pub enum ListingError {
 }
 
 #[derive(Debug, thiserror::Error)]
+pub enum WorkbookProblem {
+    #[error("it is damaged ({}); {SAVE_AGAIN}", cell(&.0.to_string()))]
+    Zip(#[from] rawzip::Error),
+    #[error("it cannot be unpacked ({}); {SAVE_AGAIN}", cell(&.0.to_string()))]
+    Part(#[from] io::Error),
+    #[error("it is not a valid .xlsx workbook ({}); {SAVE_AGAIN}", cell(&.0.to_string()))]
+    Content(#[from] calamine::XlsxError),
+    #[error(
+        "it exceeds a limit for workbooks ({} MiB unpacked, {} cells, {SHEETS_MAX} sheets or {} zip entries); save the catalogue's sheet \
+         as CSV",
+        UNPACKED_BYTES_MAX >> 20, count(CELLS_MAX as u64), count(PARTS_MAX as u64)
+    )]
+    TooLarge,
+    #[error("several sheets could be the catalogue ({}); merge them, or hide all but one", cell(.0))]
+    SeveralSheets(String),
+    #[error("its sheets are empty or hidden; unhide the catalogue, or begin a sheet with the columns `{HEADER}`")]
+    NothingVisible,
+}
+
+/// A column that was not found, and the heading that the user has set for it.
+type Missing = (Column, Option<String>);
+
+fn absences(missing: &[Missing]) -> String {
+    let absence = |(column, heading): &Missing| match heading {
+        Some(heading) => format!("no column \"{}\" for the {column}", cell(heading)),
+        None => format!("no column `{column}`"),
+    };
+    missing.iter().map(absence).join(" and ")
+}
+
+fn flags(columns: impl IntoIterator<Item = Column>) -> String {
+    columns.into_iter().map(|column| format!("--set {}=HEADING", column.setting())).join(" ")
+}
+
+#[derive(Debug, thiserror::Error)]
 pub enum RowProblem {
-    #[error("the header has no column `{column}`; add it, or rename one of these: {}", cell(found))]
-    MissingColumn { column: Column, found: String },
-    #[error("both \"{}\" and \"{}\" could be the {column}; name one of them `{column}`, and rename the other", cell(one), cell(other))]
+    #[error(
+        "the header has {}; add what is missing, or pass {}, where HEADING is one of these: {}",
+        absences(missing), flags(missing.iter().map(|(column, _)| *column)), cell(found)
+    )]
+    MissingColumns { missing: Vec<Missing>, found: String },
+    #[error(
+        "the header has {}, but several prices ({}); give each tier its own row under the header `{HEADER}`, as in `Gala,VIP,80,100` and \
+         `Gala,Standing,30,900`, or sell at just one of the prices with {}",
+        absences(missing), cell(prices), flags(missing.iter().map(|(column, _)| *column))
+    )]
+    PricePerTier { missing: Vec<Missing>, prices: String },
+    #[error("both {} and {} are set to \"{}\"; give each its own column", one.setting(), other.setting(), cell(heading))]
+    MappedTwice { one: Column, other: Column, heading: String },
+    #[error("both \"{}\" and \"{}\" could be the {column}; rename one, or choose with {}", cell(one), cell(other), flags([*column]))]
     RivalColumns { column: Column, one: String, other: String },
     #[error(
         "it has {cells} cells, but the header has {columns}; put quotation marks directly around each value that contains {separator:?}"
@@ -92,6 +149,13 @@ pub enum CellProblem {
     Differs(usize),
     #[error("is already listed for this event in row {0}; merge the two rows, or rename one")]
     Repeated(usize),
+    #[error(
+        "is already listed in row {}; merge the two rows, or tell them apart with a column `ticket type` or with {}",
+        .0, flags([Column::TicketType])
+    )]
+    RepeatedEvent(usize),
+    #[error("is a formula that has failed or was never calculated; correct it in your spreadsheet program, and save the workbook again")]
+    NoResult,
     #[error("looks like the sum of other rows; delete the row, or use another name")]
     Subtotal,
     #[error("has more than {TICKET_TYPES_MAX} ticket types; split it into several events")]

@@ -6,9 +6,10 @@ use std::collections::HashMap;
 use itertools::{Itertools as _, izip};
 use ticketcd_base::settings::catalogue::{ListedEvent, ListedTicket};
 
-use super::numbers::{self, Numbers};
-use super::sheet::{Row, Sheet, folded};
-use super::{CellProblem, Column, EVENTS_MAX, ListingError, RowProblem, TICKET_TYPES_MAX, dates};
+use super::dates::Date;
+use super::numbers::Numbers;
+use super::sheet::{Row, folded};
+use super::{CellProblem, Column, EVENTS_MAX, ListingError, RowProblem, TICKET_TYPES_MAX};
 
 /// A row with its values.
 struct Offer<'sheet> {
@@ -17,13 +18,11 @@ struct Offer<'sheet> {
     numbers: Numbers,
 }
 
-pub(super) fn collect(sheet: &Sheet) -> Result<Vec<ListedEvent>, ListingError> {
-    let rows = sheet.rows.as_slice();
-    let (numbers, dates) = (numbers::read(sheet)?, dates::read(rows)?);
+pub(super) fn collect(rows: &[Row], numbers: Vec<Numbers>, dates: &[Date]) -> Result<Vec<ListedEvent>, ListingError> {
     let has_popularity = numbers.iter().any(|numbers| numbers.popularity.is_some());
     let [names, locations, kinds] = [Column::Event, Column::Location, Column::Kind].map(|column| usual_spellings(rows, column));
     let locations = fill_gaps(rows, &names, Column::Location, &locations)?;
-    let dates = fill_gaps(rows, &names, Column::Date, &dates.iter().map(String::as_str).collect_vec())?;
+    let dates = fill_gaps(rows, &names, Column::Date, &dates.iter().map(Date::stored).collect_vec())?;
     let times = fill_gaps(rows, &names, Column::Time, &usual_spellings(rows, Column::Time))?;
     let dates = izip!(dates, times).map(|(date, time)| format!("{date} {time}"));
     let offers = izip!(rows, kinds, numbers).map(|(row, kind, numbers)| Offer { row, kind, numbers });
@@ -91,8 +90,9 @@ fn shared<T: PartialEq>(offers: &[Offer<'_>], column: Column, value: impl Fn(&Of
 fn tickets(offers: &[Offer<'_>]) -> Result<Vec<ListedTicket>, ListingError> {
     let mut rows_by_type = HashMap::new();
     let tickets = offers.iter().map(|Offer { row, numbers, .. }| {
-        let kind = row.text(Column::TicketType);
+        let kind = row.ticket_type();
         match rows_by_type.insert(folded(kind), row.number) {
+            Some(earlier) if row.text(Column::TicketType).is_empty() => Err(row.error(Column::Event, CellProblem::RepeatedEvent(earlier))),
             Some(earlier) => Err(row.error(Column::TicketType, CellProblem::Repeated(earlier))),
             None if rows_by_type.len() > TICKET_TYPES_MAX => Err(row.error(Column::Event, CellProblem::TooManyTypes)),
             None => Ok(ListedTicket { kind: kind.to_owned(), price_cents: numbers.price_cents, quantity: numbers.quantity }),

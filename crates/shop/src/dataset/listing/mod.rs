@@ -1,4 +1,4 @@
-//! Reading a user's catalogue from a CSV file, as spreadsheets save it.
+//! Reading a user's catalogue from a CSV file or an `.xlsx` workbook.
 //!
 //! Whatever has only one sensible reading is accepted. Everything else is rejected with its row, because a wrong price or quantity would
 //! go unnoticed: all checks would pass on it.
@@ -8,18 +8,24 @@ mod dates;
 mod encoding;
 mod error;
 mod events;
+mod mac_roman;
 mod numbers;
+mod preview;
 mod sheet;
+mod synonyms;
+#[cfg(test)]
+mod tests;
+mod workbook;
 
 use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
-use encoding_rs::WINDOWS_1252;
-use ticketcd_base::settings::catalogue::Listing;
+use ticketcd_base::settings::catalogue::{ColumnNames, Listing};
 
 pub use columns::Column;
-pub use error::{CellProblem, ListingError, RowProblem};
+use encoding::Decoded;
+pub use error::{CellProblem, ListingError, RowProblem, WorkbookProblem};
 use sheet::Sheet;
 
 const FILE_BYTES_MAX: usize = 4 << 20;
@@ -35,13 +41,21 @@ const CELL_CHARACTERS_MAX: usize = 200;
 /// # Errors
 /// When the file cannot be read, and as for [`parse`].
 pub fn read(path: &Path) -> Result<Listing, ListingError> {
+    read_with(path, &ColumnNames::default())
+}
+
+/// Reads the catalogue in a file that has the user's own headings.
+///
+/// # Errors
+/// As for [`read`].
+pub fn read_with(path: &Path, names: &ColumnNames) -> Result<Listing, ListingError> {
     // Opening a pipe could block for ever.
     if !path.metadata()?.is_file() {
         return Err(ListingError::NotAFile);
     }
     let mut bytes = Vec::new();
     File::open(path)?.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
-    parse(bytes)
+    parse_with(bytes, names)
 }
 
 /// Reads the catalogue in the content of a file.
@@ -49,22 +63,41 @@ pub fn read(path: &Path) -> Result<Listing, ListingError> {
 /// # Errors
 /// When it is too large, is not a catalogue, or could be read in more than one way.
 pub fn parse(bytes: Vec<u8>) -> Result<Listing, ListingError> {
+    parse_with(bytes, &ColumnNames::default())
+}
+
+/// Reads the catalogue in the content of a file that has the user's own headings.
+///
+/// # Errors
+/// As for [`parse`].
+pub fn parse_with(bytes: Vec<u8>, names: &ColumnNames) -> Result<Listing, ListingError> {
     if bytes.len() > FILE_BYTES_MAX {
         return Err(ListingError::TooLarge);
     }
-    let (text, guessed) = encoding::decode(&bytes)?;
-    let listing = parse_text(&text, guessed).or_else(|error| {
-        let Some(encoding) = guessed else { return Err(error) };
-        // A few accents are little to guess from, and a wrong guess garbles currency signs.
-        parse_text(&encoding::decode_western(&bytes), Some(WINDOWS_1252.name()))
-            .map_err(|_| ListingError::InGuessedEncoding { error: Box::new(error), encoding })
-    })?;
+    let listing = if bytes.starts_with(workbook::SIGNATURE) { workbook::parse(&bytes, names)? } else { parse_csv(&bytes, names)? };
     Ok(Listing { bytes, ..listing })
 }
 
-fn parse_text(text: &str, guessed: Option<&str>) -> Result<Listing, ListingError> {
-    let sheet = Sheet::parse(text)?;
-    let events = events::collect(&sheet)?;
-    let guess = guessed.map(|encoding| format!("the catalogue was read as {encoding}; if names look wrong, save it as UTF-8"));
-    Ok(Listing { events, remarks: guess.into_iter().chain(sheet.header.remark()).chain(sheet.remark()).collect(), bytes: Vec::new() })
+fn parse_csv(bytes: &[u8], names: &ColumnNames) -> Result<Listing, ListingError> {
+    let (bytes, likeliest, others) = match encoding::decode(bytes)? {
+        Decoded::Unicode(text) => return listing_of(&Sheet::parse(&text, names)?),
+        Decoded::Legacy { bytes, likeliest, others } => (bytes, likeliest, others),
+    };
+    let parse_as = |guess| {
+        let mut listing = listing_of(&Sheet::parse(&encoding::decode_as(guess, &bytes), names)?)?;
+        listing.remarks.insert(0, format!("the catalogue was read as {}; if names look wrong, save it as UTF-8", encoding::name(guess)));
+        Ok(listing)
+    };
+    parse_as(likeliest).or_else(|error| {
+        let listing = others.into_iter().find_map(|other| parse_as(other).ok());
+        listing.ok_or_else(|| ListingError::InGuessedEncoding { error: Box::new(error), encoding: encoding::name(likeliest) })
+    })
+}
+
+fn listing_of(sheet: &Sheet) -> Result<Listing, ListingError> {
+    let (numbers, dates) = (numbers::read(sheet)?, dates::read(&sheet.rows)?);
+    let first_rows = preview::first_rows(&sheet.rows, &numbers, &dates);
+    let events = events::collect(&sheet.rows, numbers, &dates)?;
+    let remarks = [sheet.header.remark(), sheet.remark(), sheet.remark_on_sums()].into_iter().flatten();
+    Ok(Listing { events, first_rows, remarks: remarks.chain(dates::remarks(&sheet.rows, &dates)).collect(), bytes: Vec::new() })
 }

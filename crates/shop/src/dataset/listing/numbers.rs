@@ -88,7 +88,7 @@ pub(super) fn read(sheet: &Sheet) -> Result<Vec<Numbers>, ListingError> {
 
 /// What the whole file shows about how it writes numbers.
 struct Notation {
-    separator: u8,
+    separator: Option<u8>,
     decimal_marks: BTreeSet<char>,
     /// Whether every quantity looks like `25.000`, as in the export of a column with three decimals.
     may_pad_quantities: bool,
@@ -102,10 +102,10 @@ impl Notation {
         };
         // Spreadsheets separate cells with semicolons where the comma is the decimal mark, and no known currency has three decimals.
         let is_formatted = match (column, self.separator, mark) {
-            (Column::Price, b',', ',') | (Column::Price, b';', '.') => {
+            (Column::Price, Some(b','), ',') | (Column::Price, Some(b';'), '.') => {
                 split(&folded(row.text(column))).is_some_and(|(_, units)| units != ["", ""])
             }
-            (Column::Quantity, b',', ',') => true,
+            (Column::Quantity, Some(b','), ',') => true,
             _ => false,
         };
         match self.decimal_marks.iter().at_most_one() {

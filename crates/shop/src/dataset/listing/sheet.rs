@@ -5,21 +5,25 @@ use std::collections::BTreeMap;
 
 use csv::{ReaderBuilder, StringRecord};
 use itertools::Itertools as _;
+use ticketcd_base::settings::catalogue::ColumnNames;
 use unicode_normalization::UnicodeNormalization as _;
 
-use super::columns::Header;
+use super::columns::{Header, Likeness};
 use super::numbers::currency;
 use super::{CELL_CHARACTERS_MAX, CellProblem, Column, ListingError, RowProblem};
 
 const SEPARATORS: [u8; 4] = *b",;\t|";
 /// How far the header is searched for.
 const TITLE_BYTES_MAX: usize = 64 << 10;
-const TITLE_ROWS_MAX: usize = 100;
+pub(super) const TITLE_ROWS_MAX: usize = 100;
 const SKIPPED_ROWS_SHOWN: usize = 30;
 const TOTALS: [&str; 7] = ["total", "totals", "subtotal", "grand total", "sum", "summe", "gesamt"];
+const OTHER_TOTALS: [&str; 8] = ["gesamtsumme", "zwischensumme", "insgesamt", "totaux", "somme", "suma", "totales", "soma"];
+const DEFAULT_TICKET_TYPE: &str = "Standard";
 
 pub(super) struct Sheet {
-    pub(super) separator: u8,
+    /// `None` in a workbook.
+    pub(super) separator: Option<u8>,
     pub(super) header: Header,
     pub(super) header_row: usize,
     /// Each has a value in every required column.
@@ -34,39 +38,73 @@ pub(super) struct Row {
 }
 
 /// A row of the file, before its columns are known.
-struct Record<'text> {
-    number: usize,
-    cells: Vec<String>,
-    written: &'text str,
+#[derive(Clone)]
+pub(super) struct Record<'text> {
+    pub(super) number: usize,
+    pub(super) cells: Vec<String>,
+    /// Empty in a workbook.
+    pub(super) written: &'text str,
+    /// The positions of a workbook's error cells, and of its formulas without a result.
+    pub(super) broken: Vec<usize>,
 }
 
 impl Sheet {
-    pub(super) fn parse(text: &str) -> Result<Self, ListingError> {
-        let (separator, Record { number: header_row, cells, .. }) = find_header(text)?;
-        let header = Header::new(cells).map_err(|problem| problem.at(header_row))?;
+    pub(super) fn parse(text: &str, names: &ColumnNames) -> Result<Self, ListingError> {
+        let top = &text[..text.floor_char_boundary(TITLE_BYTES_MAX)];
+        let candidates = SEPARATORS
+            .into_iter()
+            .flat_map(|separator| records(top, separator).take(TITLE_ROWS_MAX).map(move |row| (Some(separator), row)));
+        let Some((Some(separator), header)) = best_header(candidates, names) else { return Err(ListingError::Empty) };
+        Self::new(Some(separator), header, records(text, separator), names)
+    }
+
+    pub(super) fn new<'text>(
+        separator: Option<u8>,
+        header: Record<'_>,
+        records: impl Iterator<Item = Record<'text>>,
+        names: &ColumnNames,
+    ) -> Result<Self, ListingError> {
+        if Header::likeness(&header.cells, names) == Likeness::default() {
+            return Err(ListingError::NoHeader);
+        }
+        let header_row = header.number;
+        let header = Header::new(header.cells, names).map_err(|problem| problem.at(header_row))?;
         let (mut rows, mut kept, mut skipped) = (Vec::new(), Vec::new(), Vec::new());
-        for record in records(text, separator).filter(|record| record.number != header_row) {
+        for record in records.filter(|record| record.number != header_row) {
             if record.number < header_row || record.cells == header.cells {
                 skipped.push(record.number);
                 continue;
             }
-            record.check_shape(header.cells.len(), separator.into()).map_err(|problem| problem.at(record.number))?;
+            if let Some(separator) = separator {
+                record.check_shape(&header, separator.into()).map_err(|problem| problem.at(record.number))?;
+            }
             let cells = header.positions.iter().filter_map(|(column, position)| Some((*column, record.cells.get(*position)?.clone())));
             let row = Row { number: record.number, cells: cells.collect() };
-            if record.is_comment() || row.is_decoration() {
+            if record.is_comment() || row.is_decoration(&header) {
                 skipped.push(row.number);
             } else if record.written.strip_prefix('#').is_some_and(|rest| !rest.starts_with(char::is_numeric)) {
                 return Err(RowProblem::CommentedOut.at(row.number));
+            } else if let Some((column, _)) = header.positions.iter().find(|(_, position)| record.broken.contains(position)) {
+                return Err(row.error(*column, CellProblem::NoResult));
             } else {
-                row.check()?;
+                row.check(&header)?;
                 rows.push(row);
                 kept.push(record);
             }
         }
-        if separator == b',' {
+        if separator == Some(b',') {
             check_split_numbers(&header, &kept)?;
         }
         Ok(Self { separator, header, header_row, rows, skipped })
+    }
+
+    /// An empty ticket type normally gives a sum away. Without that column, "Jazz Total" could as well be the name of an event.
+    pub(super) fn remark_on_sums(&self) -> Option<String> {
+        let is_total = |word: &str| TOTALS.contains(&word) || OTHER_TOTALS.contains(&word);
+        let untyped = self.rows.iter().filter(|row| row.text(Column::TicketType).is_empty());
+        let sums = untyped.filter(|row| folded(row.text(Column::Event)).split([' ', ':', '-']).any(is_total));
+        let shown = sums.map(|row| row.number).take(SKIPPED_ROWS_SHOWN).join(", ");
+        (!shown.is_empty()).then(|| format!("these rows of the catalogue are sold as events, so delete them if they are sums: {shown}"))
     }
 
     /// Lists the skipped rows, because one of them may have been meant for sale.
@@ -92,7 +130,7 @@ fn check_split_numbers(header: &Header, records: &[Record<'_>]) -> Result<(), Li
         Some((column, _)) => matches!(column, Column::Location | Column::Kind | Column::Currency),
         None => records.iter().any(|record| record.cells.get(next).is_none_or(|cell| cell.contains(char::is_alphabetic))),
     };
-    for Record { number, cells, written } in records.iter().filter(|_| holds_text) {
+    for Record { number, cells, written, .. } in records.iter().filter(|_| holds_text) {
         let digits = |at: usize| cells.get(at).filter(|cell| cell.bytes().all(|byte| byte.is_ascii_digit())).map_or(0, String::len);
         let splits_price = !cells[price].contains(['.', ',']) && (1..=3).contains(&digits(price + 1));
         let splits_quantity = (1..=3).contains(&digits(quantity)) && digits(quantity + 1) == 3;
@@ -104,12 +142,11 @@ fn check_split_numbers(header: &Header, records: &[Record<'_>]) -> Result<(), Li
 }
 
 /// The row and the separator that yield most of the required columns.
-fn find_header(text: &str) -> Result<(u8, Record<'_>), ListingError> {
-    let top = &text[..text.floor_char_boundary(TITLE_BYTES_MAX)];
-    let candidates =
-        SEPARATORS.into_iter().flat_map(|separator| records(top, separator).take(TITLE_ROWS_MAX).map(move |row| (separator, row)));
-    let best = candidates.min_by_key(|(_, row)| (Reverse(Header::likeness(&row.cells)), row.number)).ok_or(ListingError::Empty)?;
-    if Header::likeness(&best.1.cells) == 0 { Err(ListingError::NoHeader) } else { Ok(best) }
+pub(super) fn best_header<'text>(
+    candidates: impl Iterator<Item = (Option<u8>, Record<'text>)>,
+    names: &ColumnNames,
+) -> Option<(Option<u8>, Record<'text>)> {
+    candidates.min_by_key(|(_, row)| (Reverse(Header::likeness(&row.cells, names)), row.number))
 }
 
 /// The rows that are not empty.
@@ -124,13 +161,13 @@ fn records(text: &str, separator: u8) -> impl Iterator<Item = Record<'_>> {
         // The reader skips empty lines, but a spreadsheet counts them.
         let written = consumed.trim_start_matches('\n');
         number += consumed.len() - written.len() + 1;
-        Some(Record { number, cells: record.iter().map(tidy).collect(), written })
+        Some(Record { number, cells: record.iter().map(tidy).collect(), written, broken: Vec::new() })
     });
     all.filter(|record| record.cells.iter().any(|cell| !cell.is_empty()))
 }
 
 /// A cell without the differences that nobody can see in a spreadsheet.
-fn tidy(cell: &str) -> String {
+pub(super) fn tidy(cell: &str) -> String {
     // To the reader, a quotation mark after a space is ordinary text.
     let unquoted = cell.strip_prefix(' ').and_then(|rest| rest.trim().strip_prefix('"')?.strip_suffix('"')).unwrap_or(cell);
     let text = unquoted.replace(['\0', '\u{1a}', '\u{200b}', '\u{200e}', '\u{200f}', '\u{feff}'], "").split_whitespace().join(" ");
@@ -145,7 +182,8 @@ pub(super) fn folded(text: &str) -> String {
 
 impl Record<'_> {
     /// Rejects a row whose cells may have slipped into other columns, or that may have swallowed other rows.
-    fn check_shape(&self, columns: usize, separator: char) -> Result<(), RowProblem> {
+    fn check_shape(&self, header: &Header, separator: char) -> Result<(), RowProblem> {
+        let columns = header.cells.len();
         let is_number = |cell: &&str| cell.contains(|letter: char| letter.is_ascii_digit()) && !cell.contains(char::is_alphabetic);
         let is_like_a_row = |line: &str| line.split(separator).count() >= columns && line.split(separator).filter(is_number).count() >= 2;
         let lines = self.written.lines();
@@ -156,7 +194,7 @@ impl Record<'_> {
             return Err(RowProblem::OpenQuote);
         }
         // A decimal comma without quotation marks can push an empty optional cell out of the table.
-        let may_have_slipped = separator == ',' && columns > Column::REQUIRED.len();
+        let may_have_slipped = separator == ',' && columns > header.main_columns().count();
         if self.cells.iter().skip(columns).any(|extra| may_have_slipped || !extra.is_empty()) {
             return Err(RowProblem::TooManyCells { cells: self.cells.len(), columns, separator });
         }
@@ -175,6 +213,10 @@ impl Row {
         self.cells.get(&column).map_or("", String::as_str)
     }
 
+    pub(super) fn ticket_type(&self) -> &str {
+        self.cells.get(&Column::TicketType).map_or(DEFAULT_TICKET_TYPE, String::as_str)
+    }
+
     pub(super) fn error(&self, column: Column, problem: CellProblem) -> ListingError {
         ListingError::Cell { row: self.number, column, text: self.text(column).to_owned(), problem }
     }
@@ -184,22 +226,24 @@ impl Row {
     }
 
     /// Whether it is a row of units, notes or totals.
-    fn is_decoration(&self) -> bool {
+    fn is_decoration(&self, header: &Header) -> bool {
         let is_blank = |text: &str| !text.contains(char::is_alphanumeric);
-        match Column::REQUIRED.map(|column| self.text(column)) {
+        match Column::MAIN.map(|column| self.text(column)) {
             ["", "", "", _] => true,
             ["", "", price, quantity] => (is_blank(price) || currency(&folded(price)).is_some()) && is_blank(quantity),
             [_, kind, ..] if self.says_total(Column::Event) => !kind.contains(char::is_alphabetic),
             // A row with another separator also has only one cell.
-            [note, "", "", ""] => SEPARATORS.iter().all(|separator| note.split(char::from(*separator)).count() < Column::REQUIRED.len()),
+            [note, "", "", ""] => {
+                SEPARATORS.iter().all(|separator| note.split(char::from(*separator)).count() < header.main_columns().count())
+            }
             [label, "", "", _] => folded(label).split([' ', ':']).any(|word| TOTALS.contains(&word)),
             ["", ..] | [_, _, "", _] => self.says_total(Column::TicketType),
             _ => false,
         }
     }
 
-    fn check(&self) -> Result<(), ListingError> {
-        if let Some(column) = Column::REQUIRED.into_iter().find(|column| self.text(*column).is_empty()) {
+    fn check(&self, header: &Header) -> Result<(), ListingError> {
+        if let Some(column) = header.main_columns().find(|column| self.text(*column).is_empty()) {
             return Err(RowProblem::Empty(column).at(self.number));
         }
         if let Some((column, _)) = self.cells.iter().find(|(_, text)| text.chars().count() > CELL_CHARACTERS_MAX) {
