@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Value, json};
 use ticketcd_base::printable;
-use ticketcd_base::settings::catalogue::CatalogueFile;
+use ticketcd_base::settings::catalogue::{CatalogueFile, ColumnNames};
 use ticketcd_base::settings::types;
 use ticketcd_base::settings::units::{Bound, Span};
 use ticketcd_base::terminal::note;
@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::connection::{Access, Connection};
 use super::{Exit, Failure, interruptible, note_wrapped, print_as};
-use crate::scenario::{describe_catalogue, read_catalogue};
+use crate::scenario::{Scenario, describe_catalogue};
 
 /// How long a request may take: longer than etcd itself waits for an election.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -71,9 +71,13 @@ pub struct Shop {
     #[arg(long, default_value_t = types::Dataset::default().users)]
     users: u32,
 
-    /// Take the events from this CSV file, which has the columns event, ticket type, price and quantity
+    /// Take the events from this CSV or .xlsx file, which has the columns event, price, quantity and optionally ticket type
     #[arg(long, alias = "catalog", value_name = "FILE", conflicts_with_all = ["events", "ticket_types", "stock", "price"])]
     catalogue: Option<PathBuf>,
+
+    /// Map a column of the catalogue to your own heading, as in dataset.columns.quantity=tickets_left. Can be repeated
+    #[arg(long = "set", value_name = "KEY=HEADING", requires = "catalogue", value_parser = column_heading)]
+    columns: Vec<(String, String)>,
 
     /// Number of events
     #[arg(long, default_value_t = types::Dataset::default().events)]
@@ -99,12 +103,27 @@ pub struct Shop {
 impl Shop {
     fn generate(&self, keys: &Keyspace) -> Result<Dataset, Failure> {
         let Self { users, events, ticket_types, stock, price, seed, .. } = *self;
-        let listing = self.catalogue.as_deref().map(read_catalogue).transpose()?;
+        // `column_heading` has already rejected unknown columns.
+        let names = column_names(&self.columns).unwrap_or_default();
+        let listing = self.catalogue.as_deref().map(|path| Scenario::read_catalogue_with(path, &names)).transpose()?;
         listing.iter().flat_map(|listing| &listing.remarks).for_each(|remark| note_wrapped(&format!("note: {remark}")));
         let catalogue = self.catalogue.clone().map(|path| CatalogueFile { path, listing });
         let spec = types::Dataset { users, catalogue, events, ticket_types, stock, price, ..types::Dataset::default() };
         Dataset::generate(&spec, seed, keys).map_err(failure)
     }
+}
+
+/// The flag is spelled as for `run`, so that the advice in a catalogue's errors fits both commands.
+fn column_heading(text: &str) -> Result<(String, String), String> {
+    let setting = text.strip_prefix("dataset.columns.").and_then(|rest| rest.split_once('='));
+    let (column, heading) = setting.ok_or("this command can only set columns, as in dataset.columns.quantity=tickets_left")?;
+    let pair = (column.trim().to_owned(), heading.trim().trim_matches('"').to_owned());
+    column_names(std::slice::from_ref(&pair)).map_err(|error| printable::text(&error.to_string()).into_owned())?;
+    Ok(pair)
+}
+
+fn column_names(headings: &[(String, String)]) -> serde_json::Result<ColumnNames> {
+    serde_json::from_value(headings.iter().cloned().collect::<Value>())
 }
 
 fn stock(text: &str) -> Result<types::Stock, String> {

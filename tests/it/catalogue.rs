@@ -190,6 +190,18 @@ fn a_catalogue_is_found_beside_its_scenario() {
 }
 
 #[test]
+fn a_scenario_maps_headings_and_keeps_them_for_a_rerun() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("sale.toml");
+    std::fs::write(&file, "name = 'sale'\ndataset.catalogue = 'own.csv'").unwrap();
+    std::fs::write(directory.path().join("own.csv"), "event,price,left\nGala,1,7").unwrap();
+    let flags = ticketcd::scenario::Override::parse_all(&["dataset.columns.quantity=left".to_owned()]).unwrap();
+    let scenario = ticketcd::scenario::load(file.to_str().unwrap(), &flags).unwrap();
+    assert_eq!(scenario.dataset.listing().unwrap().ticket_count(), 7);
+    assert_eq!(scenario.reparsed("saved").unwrap().dataset.column_names().quantity.as_deref(), Some("left"));
+}
+
+#[test]
 fn the_limits_are_enforced() {
     assert_rejected(&" ".repeat((4 << 20) + 1), "4 MiB");
     assert_rejected(&with_rows(&vec!["1;1"; 10_001].join("|")), "row 10002: a catalogue can have at most 10,000 events");

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use itertools::Itertools as _;
 use sha2::{Digest, Sha256};
 use tempfile::NamedTempFile;
-use ticketcd_base::settings::catalogue::Listing;
+use ticketcd_base::settings::catalogue::{ColumnNames, Listing};
 use ticketcd_history::blob::to_hex;
 use ticketcd_history::run_file::{self, RunFileError};
 use ticketcd_history::run_info::{EtcdInfo, RunInfo};
@@ -94,12 +94,13 @@ impl Restorer {
         }
         references::visit_files(&mut scenario, &mut |role, named| moved.get(&key(role, named)).cloned());
         self.find_builds(&run, &info.etcd, &mut scenario)?;
-        let listing = scenario.dataset.catalogue.as_ref().map(|file| self.saved_catalogue(&run, &file.path)).transpose()?;
+        let names = scenario.dataset.column_names();
+        let listing = scenario.dataset.catalogue.as_ref().map(|file| self.saved_catalogue(&run, &file.path, &names)).transpose()?;
         Ok(scenario.with_listing(listing))
     }
 
     /// The catalogue is part of the experiment, like the scenario, so it always comes from the run directory. It needs no consent.
-    fn saved_catalogue(&mut self, run: &Recording<'_>, named: &Path) -> Result<Arc<Listing>, InputError> {
+    fn saved_catalogue(&mut self, run: &Recording<'_>, named: &Path, names: &ColumnNames) -> Result<Arc<Listing>, InputError> {
         let recorded = run.inputs.files.iter().find(|file| Path::new(&file.named) == named);
         let is_saved = |file: &&FileInput| file.copy.as_ref().is_some_and(|copy| run.directory.join(copy).exists());
         let Some(FileInput { path, sha256: Some(sha256), copy: Some(copy), .. }) = recorded.filter(is_saved) else {
@@ -109,7 +110,7 @@ impl Restorer {
             self.notes.push(format!("{path} has changed since the run, so the saved copy of the catalogue is used"));
         }
         let bytes = SavedFile { run_directory: run.directory.to_owned(), name: copy.clone(), sha256: sha256.clone() }.read()?;
-        listing::parse(bytes).map(Arc::new).map_err(|error| InputError::Catalogue { path: run.directory.join(copy), error })
+        listing::parse_with(bytes, names).map(Arc::new).map_err(|error| InputError::Catalogue { path: run.directory.join(copy), error })
     }
 
     /// What the runs would do that needs the user's consent. Each entry continues the sentence "it would…".
