@@ -81,7 +81,7 @@ impl Scenario {
         };
         let users = counted(self.dataset.users.into(), "user");
         let totals = format!("{users}, {}, from {}", super::describe_catalogue(listing), file.path.display());
-        [totals].into_iter().chain(listing.remarks.clone()).collect()
+        [totals].into_iter().chain(listing.first_rows.clone()).chain(listing.remarks.clone()).collect()
     }
 
     fn generated_dataset(&self) -> String {
