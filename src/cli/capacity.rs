@@ -60,6 +60,9 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
         Override::new("load.arrivals.search", toml::Table::new()),
         Override::new("load.buyers", load.buyers.max(BUYERS_MIN)),
         Override::new("load.duration", duration),
+        Override::unset("load.ends_sold_out"),
+        Override::unset("dataset.scarce_events"),
+        Override::unset("reaches"),
     ];
     flags.presets = shop.chain(search).collect();
     // There are no faults; this leaves out the maintenance that an existing cluster does not allow.
@@ -85,6 +88,9 @@ pub(super) fn lasting_shop(name: &str, description: &str) -> impl Iterator<Item 
         Override::new("dataset.popularity", "uniform"),
         Override::new("dataset.stock.min", 4_000),
         Override::new("dataset.stock.max", 16_000),
+        Override::unset("dataset.scarce_events"),
+        Override::unset("reaches"),
+        Override::new("load.warm_up", "1s"),
     ];
     overrides.into_iter()
 }

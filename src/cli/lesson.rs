@@ -4,7 +4,9 @@ use std::io::IsTerminal;
 use std::path::PathBuf;
 
 use clap::ValueHint;
+use ticketcd_base::settings::limits::STOCK_MAX;
 use ticketcd_base::settings::types::Lesson;
+use ticketcd_base::settings::units::Span;
 use ticketcd_base::terminal::{GOOD, Screen, TITLE, WARNING};
 use ticketcd_report::decide::unmet;
 use ticketcd_report::expectation::Expectation;
@@ -15,7 +17,7 @@ use super::scenario::list;
 use super::{Exit, Failure, offered, print};
 use crate::live::Page;
 use crate::run::{self, RunOptions};
-use crate::scenario::{self, Scenario};
+use crate::scenario::{self, Override, Scenario};
 use crate::tasks::blocking;
 
 /// Asks a question, waits for a guess, runs a scenario that shows the answer, and explains what happened from the record of that run. A class
@@ -28,6 +30,9 @@ pub(super) struct Args {
     /// Ask, and go on without waiting for a guess
     #[arg(long)]
     no_wait: bool,
+    /// Keep the sale running for this long, such as 5m, so that a class can try the buttons of --live. Ctrl-C ends it and shows the answer
+    #[arg(long, value_name = "TIME")]
+    duration: Option<Span>,
     /// Seed of the plan
     #[arg(long, default_value_t = 1)]
     seed: u64,
@@ -44,11 +49,26 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let Some(name) = &args.lesson else {
         return print(&format!("{}\nBegin with `ticketcd lesson oversell`.\n", list(scenario::LESSONS)?));
     };
-    let scenario = scenario::load_with(&scenario_of(name), &args.cluster.overrides())?;
+    let mut scenario = scenario::load_with(&scenario_of(name), &args.cluster.overrides())?;
+    if let Some(duration) = args.duration {
+        scenario = scenario::load_with(&scenario_of(name), &[args.cluster.overrides(), prolonging(&scenario, duration)].concat())?;
+    }
     let Some(lesson) = scenario.lesson.clone() else {
         return Err(Failure::Usage(format!("{name} has no [lesson] table: `ticketcd run` runs it")));
     };
     args.live.show(async |page| teach(&scenario, &lesson, &args, page).await).await
+}
+
+/// The changes that make a lesson last this long. Its stock grows with it, so that the buttons still have a sale to hit.
+fn prolonging(scenario: &Scenario, duration: Span) -> Vec<Override> {
+    let mut overrides =
+        vec![Override::from_flag("--duration", "load.duration", &duration.to_string()), Override::new("load.ends_with_faults", false)];
+    if scenario.load.is_to_sell() {
+        let (stock, factor) = (scenario.dataset.stock, duration.0.div_duration_f64(scenario.load.duration.0).max(1.0));
+        let grown = |key, tickets: u32| Override::new(key, ((f64::from(tickets) * factor) as u32).min(STOCK_MAX));
+        overrides.extend([grown("dataset.stock.min", stock.min), grown("dataset.stock.max", stock.max)]);
+    }
+    overrides
 }
 
 /// Asks, runs and explains. Returns the directory of the run, too.
@@ -72,12 +92,13 @@ async fn teach(scenario: &Scenario, lesson: &Lesson, args: &Args, page: Option<P
         _ => None,
     };
     print(&format!("\n{}", summary::story(&result, screen)))?;
-    if result.interrupted {
+    let difference = unmet(&expected, result.verdict, &result.checks);
+    if result.interrupted && (args.duration.is_none() || difference.is_some()) {
         return Ok((Exit::INTERRUPTED, finished.directory));
     }
     print(&drawing::draw(&finished.directory, &result, check, screen))?;
     let last_line = summary::last_line(&result, &finished.directory, screen);
-    if let Some(difference) = unmet(&expected, result.verdict, &result.checks) {
+    if let Some(difference) = difference {
         let sentence = format!("This run did not show the answer ({difference}). Try again with --seed {}", args.seed + 1);
         print(&format!("\n{}\n{last_line}\n", screen.wrapped("  ", &screen.paint(WARNING, &sentence))))?;
         return Ok((Exit::UNEXPECTED, finished.directory));

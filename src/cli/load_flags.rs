@@ -33,7 +33,16 @@ pub(super) struct LoadFlags {
     /// Send every operation to the member that is the leader when the load starts. Short for --set load.members=leader
     #[arg(long)]
     target_leader: bool,
-    /// Sell the tickets in this CSV file, which has the columns event, ticket type, price and quantity
+    /// Number of etcd members to start. Short for --set cluster.members=N
+    #[arg(long, value_name = "N", allow_negative_numbers = true)]
+    pub members: Option<String>,
+    /// Tickets of each type, such as 5000 or 50..500. The scenario `concert` has only one type, so this is its whole stock
+    #[arg(long, value_name = "N", allow_negative_numbers = true)]
+    stock: Option<String>,
+    /// Price of a ticket, such as 49.90 or 20..80
+    #[arg(long, allow_negative_numbers = true)]
+    price: Option<String>,
+    /// Sell the tickets in this CSV or .xlsx file, which has the columns event, price and quantity
     #[arg(long, alias = "catalog", value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     catalogue: Option<String>,
     /// Run the scenario without its faults. Objectives about those faults are dropped too
@@ -59,8 +68,11 @@ impl LoadFlags {
             ("--buyers", "load.buyers", &self.buyers),
             ("--duration", "load.duration", &self.duration),
             ("--total", "load.total", &self.total),
+            ("--members", "cluster.members", &self.members),
         ];
         let plain = plain.into_iter().filter_map(|(flag, key, text)| Some(Override::from_flag(flag, key, text.as_deref()?)));
+        let ranges = [("stock", &self.stock), ("price", &self.price)];
+        let plain = plain.chain(ranges.into_iter().filter_map(|(name, typed)| Some(dataset_range(name, typed.as_deref()?))));
         let leader = self.target_leader.then(|| Override::new("load.members", "leader").typed_as("--target-leader".to_owned()));
         // The scenario's own duration must not cut the total short. A duration on the command line comes later, and wins.
         let unlimited =
@@ -94,6 +106,12 @@ impl LoadFlags {
     fn sets(&self, key: &str) -> bool {
         self.set.iter().any(|text| text.split_once('=').is_some_and(|(path, _)| path.trim() == key))
     }
+}
+
+/// The override of `--stock` or `--price`, which take a number or `MIN..MAX` as they do in `dataset load`.
+fn dataset_range(name: &str, typed: &str) -> Override {
+    let value = typed.split_once("..").map_or_else(|| typed.to_owned(), |(min, max)| format!("{{ min = {min}, max = {max} }}"));
+    Override::from_flag(name, &format!("dataset.{name}"), &value).typed_as(format!("--{name} {typed}"))
 }
 
 /// Hides a shared flag on a command where it makes no sense, and rejects it there with the reason.

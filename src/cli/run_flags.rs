@@ -238,6 +238,11 @@ impl RunFlags {
                 "--etcd-config is for members that ticketcd starts; omit it, because an existing cluster keeps its settings",
             ));
         }
+        if self.changes.load.members.is_some() && !self.external.overrides()?.is_empty() {
+            return Err(Failure::usage(
+                "--members is for a cluster that ticketcd starts; omit it, because an existing cluster keeps its members",
+            ));
+        }
         // Flags are shorthands for keys, so that they are checked like keys and end up in the resolved scenario.
         let set = self.changes.overrides()?;
         let mut overrides =

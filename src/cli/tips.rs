@@ -12,7 +12,8 @@ use ticketcd_base::settings::nearest;
 use crate::scenario::{Source, key_called, lesson_names};
 
 /// Flags of other tools, with ours for the same purpose. The first of ours that the command has is suggested.
-const FLAG_SYNONYMS: [(&[&str], &[&str]); 19] = [
+const FLAG_SYNONYMS: [(&[&str], &[&str]); 20] = [
+    (&["tickets", "seats", "quantity"], &["stock"]),
     (
         &["c", "concurrency", "parallel", "parallelism", "workers", "threads", "vus", "users", "num-clients"],
         &["clients", "buyers", "instances", "jobs"],
@@ -38,7 +39,8 @@ const FLAG_SYNONYMS: [(&[&str], &[&str]); 19] = [
 ];
 
 /// Commands that people expect, with how to do the same.
-const COMMAND_SYNONYMS: [(&[&str], &str); 7] = [
+const COMMAND_SYNONYMS: [(&[&str], &str); 8] = [
+    (&["sell", "sale"], "to sell out a concert while members fail, run `ticketcd run concert --stock 5000 --buyers 3000`"),
     (&["validate", "lint", "plan", "dry-run"], "to validate a scenario, run `ticketcd run SCENARIO --dry-run`"),
     (&["bench", "benchmark", "load", "perf"], "to benchmark a cluster, run `ticketcd run kv`; `ticketcd capacity` finds its highest rate"),
     (&["test", "start"], "`ticketcd run quickstart` runs one scenario, and `ticketcd verify` runs the whole test suite"),
@@ -252,7 +254,7 @@ impl<'a> CommandLine<'a> {
         match name {
             "scenario" | "config" | "file" | "f" | "name" => Some(format!("pass the scenario as an argument: `{} SCENARIO`", self.path())),
             "fault" | "faults" | "nemesis" | "kill" => {
-                Some("faults are `[[fault]]` tables in a scenario file; `ticketcd scenario show quickstart` prints an example".to_owned())
+                Some("faults are `[[fault]]` tables in a scenario file; `ticketcd scenario show concert` prints one that kills the leader".to_owned())
             }
             "conns" | "connections" => Some(
                 "use --set load.channels=N. It counts the connections to each member, so divide by the number of members unless you pass --target-leader".to_owned(),

@@ -147,7 +147,7 @@ impl Record {
             self.features.insert(features::SOLD_OUT.to_owned());
         }
         self.faults.retain(|kind| result.coverage.faults.contains(kind));
-        self.coverage_points.clone_from(&result.coverage.coverage_points);
+        self.coverage_points = result.coverage.coverage_points.iter().copied().filter(|point| !point.is_of_sale()).collect();
         self.findings = findings(result, scenario);
         self.outcome = outcome(result);
         self.reasons.clone_from(&result.reasons);

@@ -75,7 +75,7 @@ impl Steering {
 /// The coverage points for which a run has the settings and the faults.
 pub(super) fn allowed_by(GeneratedScenario { scenario, seed }: &GeneratedScenario) -> CoveragePoints {
     let plan = scenario.fault_plan(*seed);
-    CoveragePoint::all().filter(|coverage_point| allows(scenario, &plan, *coverage_point)).collect()
+    CoveragePoint::of_etcd().filter(|coverage_point| allows(scenario, &plan, *coverage_point)).collect()
 }
 
 fn allows(scenario: &Scenario, plan: &Plan, coverage_point: CoveragePoint) -> bool {
@@ -121,6 +121,8 @@ fn allows(scenario: &Scenario, plan: &Plan, coverage_point: CoveragePoint) -> bo
         CoveragePoint::Learner => injects(|inject| matches!(inject, Inject::NewDisk(_))),
         CoveragePoint::RemovedWhileRunning => injects(|inject| matches!(inject, Inject::NewDisk(new) if new.remove_running)),
         CoveragePoint::WaiterGaveUp => behaviours.abandons_waits,
+        // A hunt looks for bugs in etcd, so the situations of a sale don't steer it.
+        _ => false,
     }
 }
 
@@ -157,6 +159,6 @@ mod tests {
     fn every_coverage_point_that_needs_no_directed_faults_is_allowed_by_some_generated_scenario() {
         let allowed: CoveragePoints = (1..=500).flat_map(|run| allowed_by(&generate(1, run).unwrap())).collect();
         let directed = [CoveragePoint::SnapshotWithMembers, CoveragePoint::VoterRestarted];
-        assert_eq!(allowed, CoveragePoint::all().filter(|coverage_point| !directed.contains(coverage_point)).collect());
+        assert_eq!(allowed, CoveragePoint::of_etcd().filter(|coverage_point| !directed.contains(coverage_point)).collect());
     }
 }

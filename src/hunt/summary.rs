@@ -234,7 +234,9 @@ impl Coverage {
             pairs,
             pairs_seen: pairs - pairs_never.iter().map(|never| never.faults.len() as u64).sum::<u64>(),
             pairs_never,
-            coverage_points: CoveragePoint::all().map(|one| count(one.name(), &|record| record.coverage_points.contains(&one))).collect(),
+            coverage_points: CoveragePoint::of_etcd()
+                .map(|one| count(one.name(), &|record| record.coverage_points.contains(&one)))
+                .collect(),
             coverage_point_pairs: records.iter().flat_map(|record| steering::pairs(&record.coverage_points)).sorted().dedup().count()
                 as u64,
         }

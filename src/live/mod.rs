@@ -2,6 +2,7 @@
 //! what somebody breaks on the page becomes a fault of the run.
 
 mod checking;
+mod double_charges;
 mod line;
 mod metrics;
 mod page;

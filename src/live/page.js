@@ -49,7 +49,7 @@ function place(index, count) {
   return count === 1 ? [230, 150] : [230 + 160 * Math.cos(angle), 184 + 118 * Math.sin(angle)];
 }
 
-function showCluster({ members, disturbed, partitioned }) {
+function showCluster({ members, disturbed, partitioned, is_lesson, activity }) {
   const places = members.map((_, index) => place(index, members.length));
   const isDisturbed = (one, other) => disturbed.some(([from, to]) => from === one && to === other);
   const links = places.flatMap(([x1, y1], one) =>
@@ -65,8 +65,22 @@ function showCluster({ members, disturbed, partitioned }) {
     const name = element("text", { x, y: y + 2 }, `m${index + 1}`);
     return element("g", { class: state }, element("circle", { cx: x, cy: y, r: 62 }), name, element("text", { x, y: y + 27, class: "state" }, STATES[state]));
   });
-  const nothing = members.length === 0 ? [element("text", { x: 230, y: 170, class: "state" }, "The cluster is starting")] : [];
+  const waiting = is_lesson && !activity ? "Vote now. Enter in the terminal starts the run." : "The cluster is starting";
+  const nothing = members.length === 0 ? [element("text", { x: 230, y: 170, class: "state" }, waiting)] : [];
   byId("cluster").replaceChildren(...links, ...drawn, ...nothing);
+}
+
+/** Says whether enough members can reach each other, and why that matters. */
+function showMajority({ members, partitioned, is_open, is_shop }) {
+  const connected = members.filter((state, index) => ["leads", "follows"].includes(state) && !partitioned.includes(index)).length;
+  const needed = Math.floor(members.length / 2) + 1;
+  const danger = is_shop ? "sell the same ticket" : "accept conflicting writes";
+  const text =
+    connected >= needed
+      ? `${connected} of ${members.length} members are connected. A write needs a majority of ${needed}.`
+      : `No majority: a write needs ${needed} connected members. With fewer, two separate groups could ${danger}.`;
+  byId("majority").textContent = is_open && members.length > 1 ? text : "";
+  byId("majority").className = connected >= needed ? "" : "lost";
 }
 
 /** Buttons are made once for each number of members, so that none is replaced under the pointer. */
@@ -87,7 +101,9 @@ function showButtons({ members, is_open }) {
   for (const button of document.querySelectorAll("button")) button.disabled = !is_open;
 }
 
-function showLoad({ load, orders, is_shop }) {
+function showLoad({ load, orders, is_shop, charged_twice }) {
+  byId("twice").hidden = charged_twice === 0;
+  byId("twice").lastElementChild.textContent = charged_twice.toLocaleString("en");
   const last = load.at(-1) ?? { answered: 0, tail: 0 };
   const answered = load.reduce((sum, second) => sum + second.answered, 0);
   byId("sold-name").textContent = is_shop ? "Orders sold" : "Succeeded, last minute";
@@ -139,7 +155,8 @@ function showTickets({ sale, tickets }) {
 }
 
 function showFaults({ faults, news }) {
-  const fault = ({ name, in_force, left }) => {
+  const fault = ({ name, in_force, left, at_sold }) => {
+    if (at_sold && !in_force) return element("li", { class: "due" }, `${name} will start at ${at_sold} of the sale`);
     const [countdown, overdue] = in_force ? ["will be healed", "is over, and the cluster is recovering"] : ["will start", "is about to start"];
     const text = `${name} ${left > 0 ? `${countdown} in ${Math.ceil(left)} s` : overdue}`;
     return element("li", { class: in_force ? "in-force" : "due" }, text);
@@ -178,8 +195,10 @@ async function update() {
   byId("title").textContent = picture.title;
   byId("description").textContent = picture.description;
   byId("activity").textContent = picture.is_over ? "The run is over" : picture.activity && `${picture.activity} · ${Math.floor(picture.at)} s`;
+  document.body.classList.toggle("answered", picture.is_lesson && picture.verdict !== null);
   showBanner(picture);
   showCluster(picture);
+  showMajority(picture);
   showButtons(picture);
   showLoad(picture);
   showTickets(picture);

@@ -57,6 +57,8 @@ struct PageState {
     /// The chart of the sale, as HTML.
     sale: Option<String>,
     on_sale: Vec<OnSale>,
+    /// The orders that were stored more than once.
+    charged_twice: u64,
     /// How long each fault lasts, by its number.
     lasts: BTreeMap<u32, Duration>,
     violation: Option<String>,
@@ -141,7 +143,7 @@ impl Page {
         self.introduce(scenario);
         self.state.lock().is_shop = is_shop;
         self.state.lock().lasts = (0..).zip(&plan.faults).map(|(number, planned)| (number, planned.inject.lasts())).collect();
-        Viewer { painter: Painter::default(), began: Instant::now(), drawn: Instant::now(), page: self.clone() }
+        Viewer { painter: Painter::new(plan), began: Instant::now(), drawn: Instant::now(), page: self.clone() }
     }
 
     /// Shows what is on sale.
@@ -149,8 +151,9 @@ impl Page {
         self.state.lock().on_sale = OnSale::all_of(catalogue);
     }
 
-    pub(super) fn show_sale(&self, chart: Option<String>) {
-        self.state.lock().sale = chart;
+    pub(super) fn show_sale(&self, chart: Option<String>, charged_twice: u64) {
+        let mut state = self.state.lock();
+        (state.sale, state.charged_twice) = (chart, charged_twice);
     }
 
     /// Shows a violation that was found while the load runs.
@@ -202,6 +205,7 @@ impl Page {
             "description": state.description,
             "picture": state.picture,
             "sale": state.sale,
+            "charged_twice": state.charged_twice,
             "violation": state.violation,
             "verdict": state.verdict,
             // Whether faults can be injected now.

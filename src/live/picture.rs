@@ -8,6 +8,7 @@ use rustc_hash::FxHashMap;
 use serde::Serialize;
 use ticketcd_base::printable;
 use ticketcd_base::settings::metric::Clock;
+use ticketcd_base::settings::units::Share;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::event::{Event, FaultStage};
 use ticketcd_history::fault::{FaultAction, Link, LinkChange};
@@ -16,6 +17,7 @@ use ticketcd_judge::explain::{Explain, fault_name};
 use ticketcd_report::member_outages::is_partitioned;
 use ticketcd_report::operations::{Operations, Sample};
 use ticketcd_shop::dataset::Catalogue;
+use ticketcd_testbed::fault::Plan;
 
 use super::state::{MemberState, Orders, State};
 
@@ -67,6 +69,8 @@ pub(super) struct FaultPicture {
     pub(super) in_force: bool,
     /// Seconds until it is injected, or healed.
     left: f64,
+    /// The share of the tickets that it waits for, if any.
+    at_sold: Option<Share>,
 }
 
 /// Something that happened.
@@ -128,10 +132,15 @@ pub(super) struct Painter {
     response_times: Vec<Nanos>,
     load: VecDeque<Second>,
     faults: BTreeMap<u32, LiveFault>,
+    sale_points: BTreeMap<u32, Share>,
     news: VecDeque<News>,
 }
 
 impl Painter {
+    pub(super) fn new(plan: &Plan) -> Self {
+        Self { sale_points: plan.sale_points().collect(), ..Self::default() }
+    }
+
     pub(super) fn observe(&mut self, event: &Event) {
         let ended = self.operations.observe(event);
         if let Some((at, text)) = self.state.observe(event, ended.as_ref()) {
@@ -231,7 +240,12 @@ impl Painter {
                 Some(injected) => injected + lasts.get(number).map_or(0, |lasts| nanos(*lasts)),
                 None => self.state.counted_from? + fault.due,
             };
-            Some(FaultPicture { name: fault.name.clone(), in_force: fault.injected.is_some(), left: left(until).max(0.0) })
+            Some(FaultPicture {
+                name: fault.name.clone(),
+                in_force: fault.injected.is_some(),
+                left: left(until).max(0.0),
+                at_sold: self.sale_points.get(number).copied(),
+            })
         });
         let members: Vec<MemberState> = self.state.members().collect();
         let actions = || self.faults.values().flat_map(|fault| &fault.actions);

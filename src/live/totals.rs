@@ -44,11 +44,10 @@ pub(super) struct Totals {
 impl Totals {
     pub(super) fn new(scenario: &Scenario, audit: AuditProgress) -> Self {
         let load = &scenario.load;
-        let is_open_ended = load.ends_with_faults || load.total.is_some() || load.arrivals.is_search();
         Self {
             initial_keys: scenario.estimated_space().keys.initial as u64,
             warm_up: load.warm_up.0,
-            load: if is_open_ended { Duration::ZERO } else { load.duration.0 },
+            load: if load.is_open_ended() { Duration::ZERO } else { load.duration.0 },
             audit,
             ..Self::default()
         }

@@ -1,7 +1,10 @@
 //! A run from the first process to the last event: the record and the testbed around its phases, and the cleanup after them.
 
+use std::sync::Arc;
+
 use ticketcd_base::terminal::{Screen, note};
 use ticketcd_client::etcd::Client;
+use ticketcd_client::record::sale::SaleProgress;
 use ticketcd_client::record::{Recorder, Sink};
 use ticketcd_history::event::{Ended, Event, Invalid, LoadStopped};
 use ticketcd_history::impact::Obstacle;
@@ -15,6 +18,7 @@ use super::context::{failed, start_drivers, start_testbed};
 use super::control_plane::ControlPlane;
 use super::guard::Guard;
 use super::phases::run_phases;
+use super::sale::TicketCounter;
 use super::setup::{LoadOrigin, RunError, Setup};
 use super::{capacity, interrupt, readers};
 use crate::live::Progress;
@@ -31,7 +35,12 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, watches_ctrl_c: bool)
     let (steps, outcomes) = capacity::step_judge(&setup.options.scenario);
     let mut readers = readers::readers(setup, progress, &stop).map_err(unrecordable)?;
     readers.extend(steps);
+    let sale = setup.options.scenario.follows_sale().then(|| Arc::new(SaleProgress::new(setup.plan.sale_points())));
+    readers.extend(sale.clone().map(|sale| Box::new(TicketCounter::new(&setup.info, sale)) as _));
     let (sink, queues, recorder) = Recorder::with_drivers(readers, setup.info.drivers.len()).map_err(unrecordable)?;
+    if let Some(sale) = sale {
+        sink.follow_sale(sale);
+    }
     // The guard of an existing cluster needs frequent samples to brake in time.
     if setup.guard.is_none() {
         sink.stretch_by(setup.time_factor);

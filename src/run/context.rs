@@ -320,8 +320,11 @@ impl RunContext<'_> {
         target(self.direct.clone(), self.sink.clone(), self.stop.clone())
     }
 
-    /// Shows what is on sale on the live page, if there is one.
-    pub(super) fn show_catalogue(&self, catalogue: &Catalogue) {
+    /// Tells the faults that wait for the sale, and the live page, what is on sale.
+    pub(super) fn open_sale(&self, catalogue: &Catalogue) {
+        if let Some(sale) = self.sink.sale() {
+            sale.open(catalogue.stock());
+        }
         if let Some(page) = &self.setup.options.page {
             page.sells(catalogue);
         }

@@ -27,6 +27,7 @@ mod planned;
 mod preflight;
 mod readers;
 pub mod rehearsal;
+mod sale;
 mod setup;
 mod speed;
 pub mod suite;

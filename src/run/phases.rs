@@ -29,6 +29,9 @@ const COUNT_INTERVAL: Duration = Duration::from_millis(100);
 /// How often a load with a total is asked whether it is complete. The wait counts towards the measurement window, so it is short.
 const TOTAL_INTERVAL: Duration = Duration::from_millis(1);
 
+/// How long a load goes on after the sell-out, so that the last buyers get their responses and some orders come too late.
+const AFTER_SELL_OUT: Duration = Duration::from_millis(250);
+
 pub(super) async fn run_phases(context: &RunContext<'_>, outcomes: Outcomes) -> Result<(), InvalidReason> {
     context.read_snapshot(SnapshotStage::Before).await.map_err(failed(RunStep::ReadSnapshot))?;
     let clients = context.connect().await?;
@@ -92,9 +95,15 @@ async fn end_load(
     };
     let ended = async {
         let deadline = context.sink.instant(began) + settings.duration.0;
-        match generator.as_deref().zip(settings.total) {
-            Some((generator, total)) => await_total(generator, total.into(), deadline).await,
-            None => drop(time_up.run_until_cancelled(sleep_until(deadline.into())).await),
+        let planned_end = async {
+            match generator.as_deref().zip(settings.total) {
+                Some((generator, total)) => await_total(generator, total.into(), deadline).await,
+                None => drop(time_up.run_until_cancelled(sleep_until(deadline.into())).await),
+            }
+        };
+        tokio::select! {
+            () = planned_end => {}
+            () = await_sell_out(context) => {}
         }
         let extended = Instant::now();
         while lacking(settings.minimum_operations()).is_some()
@@ -115,6 +124,13 @@ async fn end_load(
     }
     context.enter(Phase::LoadOver).await;
     load_over.cancel();
+}
+
+/// Never returns unless the load is to end when everything is sold.
+async fn await_sell_out(context: &RunContext<'_>) {
+    let Some(sale) = context.sink.sale().filter(|_| context.scenario.load.ends_sold_out) else { return std::future::pending().await };
+    sale.sold_out().await;
+    sleep(context.sink.stretched(AFTER_SELL_OUT)).await;
 }
 
 /// Waits until `total` more operations have ended or were shed, but not beyond the deadline. Call it before the first one is due.

@@ -2,7 +2,7 @@
 
 use ticketcd_base::settings::types::Housekeeping;
 use ticketcd_history::fault::InstanceRole;
-use ticketcd_testbed::fault::Plan;
+use ticketcd_testbed::fault::{Aim, Inject, Plan};
 use ticketcd_testbed::testbed::{Capabilities, Capability};
 
 use super::{RunError, RunOptions, launcher};
@@ -34,13 +34,27 @@ impl PlannedRun {
         skipped
     }
 
+    /// The first fault that only a user's program can take.
+    pub(super) fn fault_for_program(&self) -> Option<&Inject> {
+        let mut faults = self.plan.faults.iter().map(|fault| &fault.inject);
+        faults.find(|inject| matches!(inject.aim(), Aim::Instances(_)) && !self.options.scenario.can_hit_buyers(inject))
+    }
+
     /// Checks that a user's program can run where the scenario says, and that every fault of a program's instance has its target.
     pub(super) fn check_program(&self) -> Result<(), RunError> {
         let scenario = &self.options.scenario;
         let mut instance_faults = self.plan.of_instances();
         let problem = match self.options.kind {
-            RunKind::Workload => {
-                instance_faults.next().map(|(name, _)| format!("the fault {name} hits a program; run this scenario with `ticketcd exec`"))
+            RunKind::Workload => self.fault_for_program().map(|inject| match inject {
+                Inject::LoseResponses(_) if scenario.load.is_to_sell() => {
+                    "to hit the buyers, the fault lose_responses needs target = \"all\" and a load without drivers; to hit a program, run \
+                     this scenario with `ticketcd exec`"
+                        .to_owned()
+                }
+                _ => format!("the fault {} hits a program; run this scenario with `ticketcd exec`", inject.name()),
+            }),
+            RunKind::Program { .. } if scenario.follows_sale() && !scenario.program_sells() => {
+                Some("this scenario waits for tickets to be sold, but gives the program no shop; set program.sells = true".to_owned())
             }
             RunKind::Program { .. } if !launcher::is_local(scenario) || scenario.load.drivers.is_some() => {
                 Some("exec runs one program on this machine; remove load.drivers and the backend \"kubernetes\"".to_owned())

@@ -94,7 +94,7 @@ impl OnlineJudge {
         let checks = online_checks(info).into_iter().filter(|check| is_run(check.info().name)).collect();
         let shows_waived_bug = scenario.canary.as_ref().is_some_and(|canary| scenario.known.iter().any(|known| known.issue == canary.bug));
         let is_news = only_online_checks.is_none() && !shows_waived_bug;
-        let sale = page.clone().filter(|_| info.workload == WorkloadKind::Shop).map(LiveSale::new);
+        let sale = page.clone().filter(|_| info.workload == WorkloadKind::Shop).map(|page| LiveSale::new(page, info));
         Some(Self { judge: Some(Judge::new(info, checks)), has_found_violation: false, sale, stop, is_news, page: page.clone() })
     }
 }

@@ -49,6 +49,7 @@ pub fn rehearse(scenario: &mut Scenario, path: &UpgradePath, with_faults: bool) 
     let step_seconds = if scenario.cluster.snapshot.is_some() { STEP_SECONDS_MAX_ON_SNAPSHOT } else { STEP_SECONDS_MAX };
     scenario.load.duration = Span(Span::seconds(step_seconds * (steps.len() as u64 + 1)).0.min(SPAN_MAX));
     scenario.load.ends_with_faults = true;
+    scenario.load.ends_sold_out = false;
     scenario.random_faults = with_faults.then(|| scenario.random_faults.take().unwrap_or_else(|| faults_meanwhile(members)));
     let (before, between) = if with_faults { (BEFORE_WITH_FAULTS, BETWEEN_WITH_FAULTS) } else { (BEFORE, BETWEEN) };
     let mut steps = steps.into_iter();

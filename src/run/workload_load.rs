@@ -15,6 +15,7 @@ use ticketcd_load::workload::{ActiveWorkload, Started, WorkloadContext};
 use ticketcd_load::{Load, LoadGenerator, Share, ShopWorkload, Workers, balancer};
 use ticketcd_shop::dataset::Catalogue;
 use ticketcd_shop::shop::{Shop, Supervision};
+use ticketcd_testbed::fault::Instances;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -22,8 +23,12 @@ use super::capacity::{self, Outcomes};
 use super::context::{RunContext, failed, unless_stopped};
 use super::drain_and_audit::OpenShop;
 use super::load_source::LoadSource;
+use super::sale::Buyers;
 use super::setup::purchase_date;
 use crate::tasks::spawn;
+
+/// How long queued orders are still served after the load.
+const QUEUE_GRACE: Duration = Duration::from_secs(2);
 
 pub(super) struct WorkloadLoad<'run> {
     settings: &'run LoadSettings,
@@ -40,6 +45,7 @@ pub(super) struct WorkloadLoad<'run> {
 /// A shop under load, and the task that releases its expired reservations.
 struct Sale {
     shop: OpenShop,
+    buyers: Arc<Buyers>,
     sweeper: AbortOnDropHandle<()>,
     over: CancellationToken,
 }
@@ -71,6 +77,14 @@ impl<'run> WorkloadLoad<'run> {
 
 #[async_trait]
 impl LoadSource for WorkloadLoad<'_> {
+    fn may_end_early(&self) -> bool {
+        self.settings.ends_sold_out
+    }
+
+    fn instances(&self) -> Option<Arc<dyn Instances>> {
+        self.sale.as_ref().map(|sale| Arc::clone(&sale.buyers) as _)
+    }
+
     fn measurement_began(&self) -> Nanos {
         self.measurement_began
     }
@@ -80,6 +94,7 @@ impl LoadSource for WorkloadLoad<'_> {
     }
 
     async fn generate(&mut self, over: &CancellationToken) {
+        let _closing = self.sale.as_ref().map(|sale| sale.close_after(over.clone()));
         if let Arrivals::Search(search) = &self.settings.arrivals {
             capacity::search(&mut self.load, self.base_rate, search.step.0, &mut self.outcomes, over).await;
         } else {
@@ -98,9 +113,19 @@ impl LoadSource for WorkloadLoad<'_> {
 }
 
 impl Sale {
+    /// A slow script could need minutes for the orders that are queued when the load ends.
+    fn close_after(&self, over: CancellationToken) -> AbortOnDropHandle<()> {
+        let strategy = Arc::clone(&self.shop.shop.strategy);
+        AbortOnDropHandle::new(spawn(async move {
+            over.cancelled().await;
+            tokio::time::sleep(QUEUE_GRACE).await;
+            strategy.turn_queue_away();
+        }))
+    }
+
     fn open(context: &RunContext<'_>, clients: &[Client], shop: Shop, catalogue: &Catalogue) -> Self {
         let settings = &context.scenario.load;
-        context.show_catalogue(catalogue);
+        context.open_sale(catalogue);
         let client = RecordingClient::new(clients.to_vec(), MemberIndex(0), settings.timeout.0, context.sink.clone());
         let client = client.through(balancer(settings, clients));
         let over = context.stop.child_token();
@@ -110,7 +135,12 @@ impl Sale {
             async move { shop.sweep_expired(client, over).await }
         });
         let events = catalogue.events.iter().map(|event| event.id.clone()).collect();
-        Self { shop: OpenShop { shop, events }, sweeper: AbortOnDropHandle::new(sweeper), over }
+        Self {
+            shop: OpenShop { shop, events },
+            buyers: Arc::new(Buyers(context.sink.clone())),
+            sweeper: AbortOnDropHandle::new(sweeper),
+            over,
+        }
     }
 }
 

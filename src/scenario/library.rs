@@ -105,6 +105,7 @@ const LIBRARY: &[Embedded] = embed!(
     "",
     [
         "quickstart",
+        "concert",
         "rush",
         "flash-sale",
         "box-office",
@@ -112,6 +113,7 @@ const LIBRARY: &[Embedded] = embed!(
         "holds",
         "contention",
         "naive-oversell",
+        "grade",
         "kv",
         "kubernetes",
         "api",

@@ -27,6 +27,7 @@ mod read;
 mod reference;
 mod resolved;
 mod run_time;
+mod sale;
 mod skipping;
 mod source;
 mod suggestions;
@@ -88,6 +89,10 @@ pub fn load_with(name_or_path: &str, overrides: &[Override]) -> Result<Scenario,
 /// # Errors
 /// As for [`load`].
 pub fn load_adjusted(name_or_path: &str, overrides: &[Override], adjust: impl FnOnce(&mut Scenario)) -> Result<Scenario, ScenarioError> {
+    let adjust = |scenario: &mut Scenario| {
+        adjust(scenario);
+        scenario.drop_unfitting_extras(overrides);
+    };
     overrides::load(&Source::find(name_or_path)?, overrides, adjust)?.with_catalogue_read(name_or_path, overrides)
 }
 
@@ -135,7 +140,9 @@ pub fn terms(origin: &str, text: &str) -> Result<Terms, ScenarioError> {
     Ok(Terms {
         amounts: Amounts {
             total: load.total,
-            duration: (load.total.is_none() && !load.ends_with_faults && !load.arrivals.is_search()).then_some(load.duration.0),
+            duration: (!load.is_open_ended()).then_some(load.duration.0),
+            ends_sold_out: load.ends_sold_out,
+            warm_up: load.warm_up.0,
             needs_random_fault: scenario.random_faults.as_ref().is_some_and(|random| !random.may_miss),
             may_abort: scenario.objectives.iter().any(|objective| objective.abort),
         },
@@ -151,6 +158,7 @@ pub fn terms(origin: &str, text: &str) -> Result<Terms, ScenarioError> {
         },
         objectives: scenario.objectives,
         known: scenario.known,
+        reaches: scenario.reaches,
         arrivals: scenario.load.arrivals,
         buyers: scenario.load.buyers,
         in_flight_min: scenario.load.in_flight_min,

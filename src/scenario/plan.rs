@@ -14,6 +14,7 @@ use ticketcd_history::nanos;
 use ticketcd_load::table::Workload;
 use ticketcd_report::numbers::{count, counted, duration, money, seconds};
 use ticketcd_testbed::fault::{Plan, PlannedFault};
+use ticketcd_testbed::protocol::trigger::Trigger;
 use ticketcd_testbed::testbed::Backend;
 
 use super::{RunKind, Scenario};
@@ -90,8 +91,12 @@ impl Scenario {
             format!(" at {}", [*cents.start(), *cents.end()].into_iter().dedup().map(|cents| money(cents.into())).join(" to "))
         });
         let (least, most) = (count(dataset.stock.min.into()), count(dataset.stock.max.into()));
+        let scarce = match dataset.scarce().events {
+            0 => String::new(),
+            events => format!("; also {} with only a few tickets", counted(events.into(), "event")),
+        };
         format!(
-            "{}, {}, {} per event, {} tickets per type{prices}",
+            "{}, {}, {} per event, {} tickets per type{prices}{scarce}",
             counted(dataset.users.into(), "user"),
             counted(dataset.events.into(), "event"),
             counted(dataset.ticket_types.into(), "ticket type"),
@@ -124,6 +129,9 @@ impl Scenario {
             let limit = if self.load.duration.0 < SPAN_MAX { format!(" (at most {length})") } else { String::new() };
             return format!("for {}{limit}", counted(total.into(), "operation"));
         }
+        if self.load.ends_sold_out {
+            return format!("until every ticket is sold (at most {length})");
+        }
         if self.load.ends_with_faults { format!("until the last fault is over (at most {length})") } else { format!("for {length}") }
     }
 
@@ -145,6 +153,9 @@ pub(crate) fn time(span: Duration) -> String {
 }
 
 fn start_time(fault: &PlannedFault) -> String {
+    if let Some(share) = fault.when.as_ref().and_then(Trigger::sold) {
+        return format!("just before {share} of the tickets are sold");
+    }
     let due = match fault.follows {
         Some(follows) => format!("{} after recovery from fault {}", time(follows.after), follows.fault + 1),
         None => format!("at {}", time(fault.due)),

@@ -9,6 +9,7 @@ use toml::de::{DeTable, DeValue};
 use super::deserializer::deserialize;
 use super::{Scenario, ScenarioError, Source, describe_problem};
 
+const SCHEDULE_FAULT: &str = "give it a time such as at = \"3s\", or a share of the sale such as when.event.sold = \"50%\"";
 const QUOTE_TEXT: &str = "put text, times and percentages in quotation marks, such as \"10s\"";
 
 impl Source {
@@ -20,7 +21,14 @@ impl Source {
             let help = help.or_else(|| error.message().contains("must be quoted").then(|| QUOTE_TEXT.to_owned()));
             self.point(format!("invalid TOML: {}", error.message()), help, &span)
         })?;
-        deserialize(document.get_ref()).map_err(|mistake| self.point(mistake.message(), mistake.help(), &mistake.span_in(&self.text)))
+        let scenario = deserialize(document.get_ref())
+            .map_err(|mistake| self.point(mistake.message(), mistake.help(), &mistake.span_in(&self.text)))?;
+        // The types cannot say that one of two keys is required.
+        let mut faults = document.get_ref().get("fault").and_then(|faults| faults.get_ref().as_array()).into_iter().flatten();
+        match faults.find(|fault| ["at", "when"].iter().all(|key| fault.get_ref().get(*key).is_none())) {
+            Some(fault) => Err(self.point("this fault is missing the key `at`".to_owned(), Some(SCHEDULE_FAULT.to_owned()), &fault.span())),
+            None => Ok(scenario),
+        }
     }
 
     /// Adds its place to a problem with the values of a scenario.

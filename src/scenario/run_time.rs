@@ -1,6 +1,7 @@
 //! How long a run takes from its start to its verdict, which for a short load is several times `load.duration`.
 
 use std::fmt;
+use std::time::Duration;
 
 use ticketcd_report::numbers::{MIB, time_left};
 
@@ -29,7 +30,10 @@ impl Scenario {
         let (load, space) = (&self.load, self.estimated_space());
         let seconds_if = |applies: bool, seconds: f64| if applies { seconds } else { 0.0 };
         let rate = self.fixed_rate().unwrap_or(ASSUMED_RATE);
-        let duration = load.duration_at(rate);
+        // A sell-out needs about one order for each key that the load adds, and stands still during its faults.
+        let faults: f64 = self.faults.iter().map(|fault| fault.inject.lasts().as_secs_f64()).sum();
+        let sell_out = Duration::try_from_secs_f64(space.keys.added_max / rate + faults).ok().filter(|_| load.ends_sold_out);
+        let duration = load.duration_at(rate).min(sell_out.unwrap_or(Duration::MAX));
         let (length, calibrates) = (load.warm_up.0 + duration, load.arrivals.has_share());
         let seeding = space.keys.initial / KEYS_PER_SECOND + space.bytes.initial / BYTES_PER_SECOND;
         let finishing = self.volume(rate, length).finishing_time();

@@ -35,7 +35,8 @@ pub struct Scenario {
     /// and shown, but only the `--expect` flag changes the exit code, so a violation never exits with 0 unless you ask for that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expect: Option<String>,
-    /// The situations (coverage targets) that the scenario is meant to reach. `ticketcd verify` lists any that none of its runs reached.
+    /// The situations (coverage targets) that the scenario is meant to reach. A sale's summary lists the ones about purchases
+    /// that it missed, and `ticketcd verify` lists any that none of its runs reached.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reaches: Vec<CoveragePoint>,
     /// Multiplies every time in the scenario and divides every rate, for a machine that is too slow for them as written. `auto` measures the

@@ -196,7 +196,7 @@ fn a_scenario_maps_headings_and_keeps_them_for_a_rerun() {
     std::fs::write(&file, "name = 'sale'\ndataset.catalogue = 'own.csv'").unwrap();
     std::fs::write(directory.path().join("own.csv"), "event,price,left\nGala,1,7").unwrap();
     let flags = ticketcd::scenario::Override::parse_all(&["dataset.columns.quantity=left".to_owned()]).unwrap();
-    let scenario = ticketcd::scenario::load(file.to_str().unwrap(), &flags).unwrap();
+    let scenario = ticketcd::scenario::load_with(file.to_str().unwrap(), &flags).unwrap();
     assert_eq!(scenario.dataset.listing().unwrap().ticket_count(), 7);
     assert_eq!(scenario.reparsed("saved").unwrap().dataset.column_names().quantity.as_deref(), Some("left"));
 }

@@ -267,6 +267,7 @@ pub fn parent(pid: u32) -> i32 {
 pub fn catalogue(users: impl Iterator<Item = String>) -> Catalogue {
     let kinds = vec![CatalogueTicket { kind: "pink".to_owned(), total: 0, price: Cents(4990) }];
     Catalogue {
+        scarce: 0,
         events: vec![CatalogueEvent { id: "e1".to_owned(), listed_name: None, kinds }],
         weights: Vec::new(),
         users: users.collect(),

@@ -121,11 +121,13 @@ pub enum FaultTarget {
     Between { one: TargetRole, other: TargetRole },
     /// The whole cluster, which is rebuilt from this member.
     Survivor(TargetRole),
+    /// ticketcd's own buyers, whether a strategy or a script serves them.
+    Buyers,
 }
 
 recorded!(enum FaultTarget {
     0 => Members(value), 1 => Isolate(value), 2 => Split(value), 3 => OneWay { from, to }, 4 => PeersOf(value), 5 => ClientsOf(value),
-    6 => Instances(value), 7 => Between { one, other }, 8 => Survivor(value),
+    6 => Instances(value), 7 => Between { one, other }, 8 => Survivor(value), 9 => Buyers,
 });
 
 /// Instances of a program, as a scenario names them.
@@ -205,13 +207,15 @@ pub enum FaultAction {
     Recovery { member: MemberIndex, step: RecoveryStep, result: ActionResult },
     /// A member was stopped before one of the `steps` that an operation takes on its disk, so that it crashes there.
     CrashPoint { member: MemberIndex, operation: String, step: String, steps: Vec<String> },
+    /// Some of the buyers' requests end without a response from now on, or no longer do.
+    LoseResponses { is_on: bool },
 }
 
 recorded!(enum FaultAction {
     0 => Process(value), 1 => Links { links, change }, 2 => ClusterVersion { to }, 3 => Disk { member, change },
     4 => Membership { member, change, result }, 5 => Instance { instance, operation },
     6 => Maintenance(value), 7 => MaintenanceFailed { step, detail },
-    8 => Recovery { member, step, result }, 9 => CrashPoint { member, operation, step, steps },
+    8 => Recovery { member, step, result }, 9 => CrashPoint { member, operation, step, steps }, 10 => LoseResponses { is_on },
 });
 
 /// A step from etcd's maintenance guide.
@@ -504,7 +508,7 @@ pub enum FaultEffect {
     NameChangesLost { member: MemberIndex, changes: u64 },
     /// A learner was promoted before it had started.
     PromotedUnstarted { member: MemberIndex },
-    /// Writes of a program were applied, and their responses dropped.
+    /// Writes were applied, and their responses dropped.
     ResponsesLost { responses: u64 },
     /// The revisions before this one were compacted.
     Compacted { revision: Revision },
@@ -536,6 +540,10 @@ pub enum FaultEffect {
     InstanceEnded { instance: Instance },
     /// Watch streams of the program ended with their connections.
     WatchesBroken { streams: u64 },
+    /// Requests of the buyers were dropped before they reached etcd.
+    RequestsLost { reads: u64, writes: u64 },
+    /// The sale had come this far when it triggered the fault, and purchases were then held for this long.
+    SaleReached { sold: u64, stock: u64, held: Nanos },
 }
 
 recorded!(enum FaultEffect {
@@ -551,6 +559,7 @@ recorded!(enum FaultEffect {
     25 => SnapshotSaved { revision, bytes, took }, 26 => Restored(value), 27 => HashCompared { member, other, revision, is_equal },
     28 => TrafficDelayed { bytes }, 29 => Unreachable { member }, 30 => LeaderMoved { from, to }, 31 => VersionReached,
     32 => InstancePaused { instance }, 33 => InstanceEnded { instance }, 34 => WatchesBroken { streams },
+    35 => RequestsLost { reads, writes }, 36 => SaleReached { sold, stock, held },
 });
 
 /// Why a fault was not injected.
@@ -571,11 +580,13 @@ pub enum NotInjected {
     NotTriggered { occurred: u32, needed: u32 },
     /// The load ended without the NOSPACE alarm that the fault waited for. The leader's database had this size by then.
     NoAlarm { database_bytes: u64 },
+    /// The load ended before the sale reached the ticket that the fault waited for.
+    SaleTooSlow { sold: u64, needed: u64 },
 }
 
 recorded!(enum NotInjected {
     0 => Interrupted, 1 => NoTarget { reason, waited }, 2 => Failed { actions }, 3 => PreviousFailed, 4 => LoadOver,
-    5 => NotTriggered { occurred, needed }, 6 => NoAlarm { database_bytes },
+    5 => NotTriggered { occurred, needed }, 6 => NoAlarm { database_bytes }, 7 => SaleTooSlow { sold, needed },
 });
 
 /// Why a target names no members, or no links.

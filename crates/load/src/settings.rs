@@ -50,6 +50,9 @@ pub struct Load {
     /// faults stop when the fault schedule ends.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub ends_with_faults: bool,
+    /// End the load when every ticket is sold. `duration` then becomes an upper limit.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub ends_sold_out: bool,
     /// How long the load runs before the measurement window starts.
     pub warm_up: Span,
     /// The arrival model, which determines when operations start.
@@ -93,6 +96,7 @@ impl Default for Load {
             duration: Span::seconds(10),
             total: None,
             ends_with_faults: false,
+            ends_sold_out: false,
             warm_up: Span::seconds(1),
             arrivals: Arrivals::Closed(Closed { think: Span::milliseconds(0) }),
             mix: Mix::default(),
@@ -117,6 +121,11 @@ impl Load {
             Workload::Shop => self.strategy.name(),
             other => other.name(),
         }
+    }
+
+    /// Whether `duration` is only an upper limit, because something else ends the load.
+    pub fn is_open_ended(&self) -> bool {
+        self.total.is_some() || self.ends_with_faults || self.ends_sold_out || self.arrivals.is_search()
     }
 
     /// The minimum number of operations, if the load has one and can be extended to reach it.

@@ -6,13 +6,16 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
+use ticketcd_client::record::losses::Countdown;
 use ticketcd_history::program::Instance;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 /// A retry gets its response: one is lost in this time, at most.
-const LOSS_INTERVAL: Duration = Duration::from_secs(1);
+const LOSS_INTERVAL: Duration = Duration::from_millis(500);
+/// After that time, the seed picks one of this many writes. Taking the first would fall into step with the program's loop.
+const LOSS_GAP_MAX: u32 = 4;
 
 /// Leases that are remembered, at most; and how long one is after its last renewal, beyond its TTL, since an election extends it.
 const LEASES_MAX: usize = 256;
@@ -34,12 +37,19 @@ pub(crate) struct Gate {
     closures: watch::Sender<u32>,
     /// Cancelled and replaced by a reset.
     connections: Mutex<CancellationToken>,
-    /// How many faults lose its responses, when the last was lost, and how many were.
+    /// How many faults lose its responses, which one is next, and how many were lost.
     losing: AtomicU32,
-    last_loss: Mutex<Option<Instant>>,
+    next_loss: Mutex<Option<NextLoss>>,
     lost: AtomicU64,
     /// The bytes that had to wait at it, and the watch streams that failed.
     stopped: Mutex<Stopped>,
+}
+
+#[derive(Debug)]
+struct NextLoss {
+    /// `None` before a fault's first loss. That one hits the first write, because a program may write rarely.
+    not_before: Option<Instant>,
+    countdown: Countdown,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -78,7 +88,7 @@ impl Gates {
                 closures: watch::Sender::new(0),
                 connections: Mutex::default(),
                 losing: AtomicU32::new(0),
-                last_loss: Mutex::default(),
+                next_loss: Mutex::default(),
                 lost: AtomicU64::new(0),
                 stopped: Mutex::default(),
             })
@@ -109,8 +119,9 @@ impl Gates {
         std::mem::take(&mut *self.of(instance).connections.lock()).cancel();
     }
 
-    pub fn lose_responses(&self, instance: Instance) -> Losing {
+    pub fn lose_responses(&self, instance: Instance, seed: u64) -> Losing {
         let gate = Arc::clone(self.of(instance));
+        *gate.next_loss.lock() = Some(NextLoss { not_before: None, countdown: Countdown::new(seed, LOSS_GAP_MAX) });
         gate.losing.fetch_add(1, Ordering::Relaxed);
         Losing { before: gate.lost.load(Ordering::Relaxed), gate }
     }
@@ -175,10 +186,10 @@ impl Gate {
         if self.losing.load(Ordering::Relaxed) == 0 {
             return false;
         }
-        let mut last = self.last_loss.lock();
-        let is_due = last.is_none_or(|last| last.elapsed() >= LOSS_INTERVAL);
+        let Some(NextLoss { not_before, countdown }) = &mut *self.next_loss.lock() else { return false };
+        let is_due = not_before.is_none_or(|moment| Instant::now() >= moment && countdown.picks());
         if is_due {
-            *last = Some(Instant::now());
+            *not_before = Some(Instant::now() + LOSS_INTERVAL);
             self.lost.fetch_add(1, Ordering::Relaxed);
         }
         is_due

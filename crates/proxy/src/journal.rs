@@ -209,7 +209,7 @@ impl Journal {
             CallOutcome::Ok(Response { body: ResponseBody::Lease { id, ttl }, .. }) => self.traffic.gates.lease(self.instance, *id, *ttl),
             CallOutcome::Ok(response) if response.wrote() && self.traffic.gates.of(self.instance).loses_response() => {
                 self.has_lost_response = true;
-                outcome = CallOutcome::Unknown { code: "Unavailable".to_owned(), message: "a fault dropped the response".to_owned() };
+                outcome = CallOutcome::lost();
             }
             _ => {}
         }

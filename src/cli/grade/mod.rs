@@ -44,7 +44,7 @@ pub(super) struct Args {
     #[arg(value_hint = ValueHint::AnyPath)]
     folder: PathBuf,
     /// Built-in scenario or scenario file
-    #[arg(long, value_parser = offered::scenario(), hide_possible_values = true, default_value = "naive-oversell")]
+    #[arg(long, value_parser = offered::scenario(), hide_possible_values = true, default_value = "grade")]
     scenario: String,
     /// Run every script once with each of these seeds
     #[arg(long, value_name = "SEED", value_delimiter = ',', default_values_t = [1, 2, 3])]
@@ -174,6 +174,13 @@ fn rank(row: &MatrixRow) -> Option<usize> {
     RANKS.iter().position(|verdict| *verdict == row.verdict)
 }
 
+/// The situations that no run of a script reached. Its pass says nothing about them.
+fn untested(rows: &[&MatrixRow]) -> Option<String> {
+    let missed = rows.first()?.missed_situations.iter().filter(|point| rows.iter().all(|row| row.missed_situations.contains(point)));
+    let names = missed.map(|point| point.name()).join(", ");
+    (!names.is_empty()).then(|| format!("None, but no run reached: {names}."))
+}
+
 /// The scripts in a table: those with the best verdicts first, and of these the ones that sold most; then those that were not run.
 fn render(matrix: &MatrixResult, submissions: &[Submission], screen: Screen) -> String {
     let runs = matrix.rows.iter().into_group_map_by(|row| row.variant.as_str());
@@ -192,7 +199,7 @@ fn render(matrix: &MatrixResult, submissions: &[Submission], screen: Screen) -> 
             count(rate.round().max(0.0) as u64),
             count(rows.iter().map(|row| row.oversold).sum()),
             count(rows.iter().map(|row| row.lost_or_duplicated).sum()),
-            worst.reason.unwrap_or_default(),
+            worst.reason.or_else(|| untested(&rows)).unwrap_or_default(),
         ]);
     }
     for Submission { name, command, .. } in submissions {

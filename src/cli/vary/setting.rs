@@ -8,7 +8,10 @@ use crate::scenario::keys::{Kind, sections};
 use crate::scenario::{Override, Scenario};
 
 /// Other names for scenario keys: ticketcd's own flags, and the etcd flags that ticketcd derives from a key.
-const SHORT_NAMES: [(&str, &str); 9] = [
+const SHORT_NAMES: [(&str, &str); 12] = [
+    ("members", "cluster.members"),
+    ("stock", "dataset.stock"),
+    ("price", "dataset.price"),
     ("clients", "load.buyers"),
     ("buyers", "load.buyers"),
     ("load.clients", "load.buyers"),

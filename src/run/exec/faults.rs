@@ -66,7 +66,7 @@ impl fault::Instances for InstanceFaults {
             let mut undo = Vec::from_iter(closed.map(Undo::Open));
             if undo.is_empty() {
                 for instance in &targets {
-                    undo.push(self.apply(operation, *instance).await);
+                    undo.push(self.apply(operation, *instance, random).await);
                 }
             }
             let mut effects = Vec::new();
@@ -170,7 +170,7 @@ impl InstanceFaults {
         Some(FaultEffect::InstancePaused { instance })
     }
 
-    async fn apply(&self, operation: InstanceOperation, instance: Instance) -> Undo {
+    async fn apply(&self, operation: InstanceOperation, instance: Instance, random: u64) -> Undo {
         match operation {
             InstanceOperation::Pause => {
                 self.instances.processes(instance).await.into_iter().for_each(Processes::pause);
@@ -181,7 +181,7 @@ impl InstanceFaults {
                 self.instances.kill(instance).await;
                 Undo::Revive(instance, processes)
             }
-            InstanceOperation::LoseResponses => Undo::Deliver(self.gates.lose_responses(instance)),
+            InstanceOperation::LoseResponses => Undo::Deliver(self.gates.lose_responses(instance, random)),
             InstanceOperation::BreakWatches => {
                 let closed = self.gates.close(instance);
                 self.gates.reset(instance);

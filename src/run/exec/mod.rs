@@ -109,7 +109,7 @@ impl<'context> ProgramLoad<'context> {
         if context.scenario.program_sells() {
             context.enter(Phase::Seed).await;
             if let Some(catalogue) = unless_stopped(write_dataset(&context.workload_plan(), &context.seed_target()).await)? {
-                context.show_catalogue(&catalogue);
+                context.open_sale(&catalogue);
             }
         }
         if context.stop.is_cancelled() {

@@ -28,6 +28,7 @@ pub(super) fn validate(scenario: &Scenario) -> Checked {
     dataset(&scenario.dataset)?;
     load::load(scenario)?;
     load::total(scenario)?;
+    super::sale::check(scenario)?;
     time_scale(scenario)?;
     scenario.program.check()?;
     objectives::objectives(scenario)?;
@@ -57,7 +58,7 @@ fn faults(scenario: &Scenario, members: u8) -> Checked {
     check_timetable(&scenario.faults, load, members)?;
     // The logs of local members can be read in any case.
     let is_local = scenario.cluster.backend == Backend::Local;
-    let needs_protocol = |trigger: &Trigger| !(is_local && matches!(trigger.event, TriggerEvent::Log(_)));
+    let needs_protocol = |trigger: &Trigger| trigger.sold().is_none() && !(is_local && matches!(trigger.event, TriggerEvent::Log(_)));
     let waiting = scenario.faults.iter().position(|fault| fault.when.as_ref().is_some_and(needs_protocol));
     if let Some(index) = waiting.filter(|_| !scenario.cluster.record_protocol) {
         let problem = Problem::new(format!("fault.{index}.when"), "a fault can only wait for an event if the Raft protocol is recorded");
@@ -98,6 +99,7 @@ fn name(name: &str) -> Checked {
 fn dataset(dataset: &Dataset) -> Checked {
     between("dataset.users", dataset.users, 1, limits::USERS_MAX)?;
     between("dataset.events", dataset.events, 1, limits::EVENTS_MAX)?;
+    between("dataset.scarce_events", dataset.scarce_events.unwrap_or(0), 0, limits::EVENTS_MAX - dataset.events)?;
     between("dataset.ticket_types", dataset.ticket_types.into(), 1, limits::TICKET_TYPES_MAX.into())?;
     between("dataset.stock.max", dataset.stock.max, 1, limits::STOCK_MAX)?;
     if dataset.stock.min > dataset.stock.max {

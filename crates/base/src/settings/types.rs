@@ -42,6 +42,11 @@ pub struct Dataset {
     pub price: Option<Prices>,
     /// How orders are distributed over the events.
     pub popularity: Popularity,
+    /// Number of extra events with two ticket types of 3 to 12 tickets each. They go on sale one by one during the load, and each draws a
+    /// crowd that orders more than there is, which provokes the mistakes of purchase code. A catalogue replaces them, and so does setting
+    /// `events`, `ticket_types` or `stock` on the command line.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub scarce_events: Option<u32>,
 }
 
 impl Default for Dataset {
@@ -55,6 +60,7 @@ impl Default for Dataset {
             stock: Stock { min: 50, max: 500 },
             price: None,
             popularity: Popularity::Zipf(1.1),
+            scarce_events: None,
         }
     }
 }
@@ -63,6 +69,13 @@ impl Dataset {
     /// The headings that the user has set, which may be none.
     pub fn column_names(&self) -> ColumnNames {
         self.columns.as_deref().cloned().unwrap_or_default()
+    }
+
+    /// The scarce events, described as a shop of their own. It has no events if a catalogue replaces them.
+    #[must_use]
+    pub fn scarce(&self) -> Self {
+        let events = self.scarce_events.filter(|_| self.catalogue.is_none()).unwrap_or(0);
+        Self { events, ticket_types: 2, stock: Stock { min: 3, max: 12 }, price: self.price, ..Self::default() }
     }
 
     /// The content of the catalogue file, if there is one and it has been read.

@@ -41,6 +41,7 @@ impl UnitError {
 
 const SPAN: &str = "a span of time such as \"250ms\", \"8s\" or \"1m30s\"";
 const RATE: &str = "a rate such as 500 (per second) or \"60%\" (of the calibrated rate)";
+const SHARE: &str = "a share above 0% and up to 100%, such as \"40%\"";
 const SIZE: &str = "a size such as \"500MB\" or \"4GiB\"";
 const LINE: &str = "a release line of etcd such as \"3.6\"";
 const BOUND: &str = "a time such as \"250ms\", a share such as \"5%\", a size such as \"500MB\", or a number such as 1000";
@@ -185,6 +186,36 @@ impl fmt::Display for Rate {
             Self::Share(share) => Bound::Share(*share),
         };
         write!(formatter, "{bound}")
+    }
+}
+
+/// A part of a whole, written `40%`. It is a whole number of millionths, so that 70% of 10 is exactly 7.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Share(u32);
+
+impl Share {
+    const WHOLE: u32 = 1_000_000;
+
+    /// This share of a number, rounded up.
+    pub fn of(self, all: u64) -> u64 {
+        (u128::from(all) * u128::from(self.0)).div_ceil(Self::WHOLE.into()) as u64
+    }
+}
+
+impl FromStr for Share {
+    type Err = UnitError;
+
+    fn from_str(text: &str) -> Result<Self, UnitError> {
+        match text.parse() {
+            Ok(Bound::Share(share)) if share > 0.0 && share <= 1.0 => Ok(Self(((share * f64::from(Self::WHOLE)).round() as u32).max(1))),
+            _ => Err(UnitError::malformed(text, SHARE)),
+        }
+    }
+}
+
+impl fmt::Display for Share {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}%", f64::from(self.0) / f64::from(Self::WHOLE / 100))
     }
 }
 
@@ -419,6 +450,11 @@ written_as_text!(Rate, "Rate", RATE, deserialize_any, {
 written_as_text!(Bound, "Bound", BOUND, deserialize_any, {
     "type": ["number", "string"],
     "description": "A time, a share, a size or a number: \"250ms\", \"5%\", \"500MB\", 1000."
+});
+written_as_text!(Share, "Share", SHARE, deserialize_str, {
+    "type": "string",
+    "description": "A percentage above 0 and up to 100: \"40%\".",
+    "pattern": r"^\s*[0-9.]+\s*%\s*$"
 });
 written_as_text!(ReleaseLine, "ReleaseLine", LINE, deserialize_str, {
     "type": "string",

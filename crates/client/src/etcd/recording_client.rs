@@ -16,6 +16,7 @@ use super::balancer::Balancer;
 use super::client::Client;
 use super::errors;
 use crate::record::Sink;
+use crate::record::losses::{Loss, NOTICED_AFTER};
 
 /// One worker: it makes one call after another, and all are recorded. It has a client for each member and sends to one member
 /// at a time, or leaves the choice to a balancer.
@@ -134,15 +135,36 @@ impl RecordingClient {
         if let (Request::LeaseGrant { id: id @ 0, .. }, Some(guest)) = (&mut request, self.sink.guest()) {
             *id = guest.next_lease_id();
         }
-        if let Some(balancer) = self.balancer.clone() {
-            return self.call_through(&balancer, timeout, purpose, orders, request).await;
+        let sale = self.sink.sale().cloned();
+        let admitted = match (&sale, &request) {
+            (Some(sale), Request::Txn(txn)) if !orders.is_empty() => Some(sale.admit(orders, txn).await),
+            _ => None,
+        };
+        let outcome = match self.balancer.clone() {
+            _ if self.may_lose(purpose, &request)
+                && self.sink.losses().hits(if request.may_write() { Loss::Write } else { Loss::Read }) =>
+            {
+                self.record_unsent(self.member(), purpose, orders, &request, CallOutcome::lost()).await
+            }
+            Some(balancer) => self.call_through(&balancer, timeout, purpose, orders, request).await,
+            None => {
+                let id = self.record_invoke(self.member, purpose, orders, &request).await;
+                let client = &self.clients[self.member.index()];
+                let outcome = client.call(&request, timeout).await;
+                self.record_return(self.member, client, purpose, &request, Return { id, done: self.sink.now(), outcome, retried: false })
+                    .await
+            }
+        };
+        if let Some(admitted) = admitted {
+            admitted.end(&outcome);
         }
-        let id = self.record_invoke(self.member, purpose, orders, &request).await;
-        let client = &self.clients[self.member.index()];
-        let outcome = client.call(&request, timeout).await;
-        let returned = Return { id, done: self.sink.now(), outcome: outcome.clone(), retried: false };
-        self.record_return(self.member, client, &request, returned).await;
         outcome
+    }
+
+    /// Whether the fault `lose_responses` is active and applies to this request.
+    fn may_lose(&self, purpose: Purpose, request: &Request) -> bool {
+        self.sink.losses().is_active()
+            && matches!((purpose, request), (Purpose::Purchase | Purpose::Cancel, Request::Range(_) | Request::Txn(_)))
     }
 
     /// Makes a call with failover. Each attempt is recorded as a call; the timeout is that of all together.
@@ -164,16 +186,27 @@ impl RecordingClient {
             let outcome = client.call_until(&request, deadline).await.unwrap_or_else(|| errors::timed_out(timeout));
             let done = self.sink.now();
             let pause = balancer.retry_after(attempts, &request, &outcome).filter(|pause| Instant::now() + *pause < deadline);
-            self.record_return(member, client, &request, Return { id, done, outcome: outcome.clone(), retried: pause.is_some() }).await;
+            let outcome =
+                self.record_return(member, client, purpose, &request, Return { id, done, outcome, retried: pause.is_some() }).await;
             match pause {
                 None => return outcome,
                 Some(Duration::ZERO) => {}
                 Some(pause) => sleep(pause).await,
             }
         }
-        // The application sees a request that failed, although none was sent.
-        let outcome = balancer.no_member(timeout);
-        let id = self.record_invoke(self.member, purpose, orders, &request).await;
+        self.record_unsent(self.member, purpose, orders, &request, balancer.no_member(timeout)).await
+    }
+
+    /// The application sees a request that failed, although none was sent.
+    async fn record_unsent(
+        &mut self,
+        member: MemberIndex,
+        purpose: Purpose,
+        orders: &[OrderKey],
+        request: &Request,
+        outcome: CallOutcome,
+    ) -> CallOutcome {
+        let id = self.record_invoke(member, purpose, orders, request).await;
         self.sink.record(Event::Return(Return { id, done: self.sink.now(), outcome: outcome.clone(), retried: false })).await;
         outcome
     }
@@ -191,15 +224,30 @@ impl RecordingClient {
         id
     }
 
-    async fn record_return(&self, member: MemberIndex, client: &Client, request: &Request, returned: Return) {
-        if matches!(returned.outcome, CallOutcome::Unknown { .. }) {
-            self.sink.outstanding().add(request, returned.done);
+    /// Returns the outcome that was recorded, which is the one that the application gets.
+    async fn record_return(
+        &self,
+        member: MemberIndex,
+        client: &Client,
+        purpose: Purpose,
+        request: &Request,
+        mut returned: Return,
+    ) -> CallOutcome {
+        match &returned.outcome {
+            CallOutcome::Unknown { .. } => self.sink.outstanding().add(request, returned.done),
+            CallOutcome::Ok(response) if self.may_lose(purpose, request) && response.wrote() && self.sink.losses().hits(Loss::Response) => {
+                sleep(NOTICED_AFTER).await;
+                (returned.outcome, returned.done) = (CallOutcome::lost(), self.sink.now());
+            }
+            _ => {}
         }
         let tokens = client.take_renewed_tokens();
         if tokens > 0 {
             self.sink.record(Event::TokensRenewed(TokensRenewed { at: returned.done, member, tokens })).await;
         }
+        let outcome = returned.outcome.clone();
         self.sink.record(Event::Return(returned)).await;
+        outcome
     }
 
     /// Records that everything this worker sent is in the record.

@@ -16,8 +16,10 @@ use tokio::sync::{mpsc, watch};
 mod backlog;
 pub mod clock;
 mod guest;
+pub mod losses;
 pub mod outstanding;
 mod recorder;
+pub mod sale;
 
 pub use clock::Clock;
 pub use guest::{Guest, LeaseTag};
@@ -55,6 +57,8 @@ struct Shared {
     backlog: backlog::Backlog,
     outstanding: OutstandingCalls,
     guest: OnceLock<Guest>,
+    losses: losses::Losses,
+    sale: OnceLock<Arc<sale::SaleProgress>>,
     /// The scenario's `time_scale`.
     time_factor: OnceLock<f64>,
     /// Whether the events are merged with those of other processes.
@@ -226,6 +230,21 @@ impl Sink {
     /// `None` unless the cluster is an existing one.
     pub fn guest(&self) -> Option<&Guest> {
         self.shared.guest.get()
+    }
+
+    /// Makes this process's buyers report to `sale`, and wait where it says. Call it before the first order.
+    pub fn follow_sale(&self, sale: Arc<sale::SaleProgress>) {
+        self.shared.sale.get_or_init(|| sale);
+    }
+
+    /// `None` unless a fault or the end of the load depends on the sale.
+    pub fn sale(&self) -> Option<&Arc<sale::SaleProgress>> {
+        self.shared.sale.get()
+    }
+
+    /// What the fault `lose_responses` does to this process's buyers.
+    pub fn losses(&self) -> &losses::Losses {
+        &self.shared.losses
     }
 
     /// Tells this process that the cluster was restored.

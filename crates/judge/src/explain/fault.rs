@@ -88,6 +88,7 @@ impl Explain for FaultTarget {
             Self::PeersOf(role) => format!("peers of {}", role.in_words()),
             Self::ClientsOf(role) => format!("clients of {}", role.in_words()),
             Self::Instances(role) => role.in_words(),
+            Self::Buyers => "to buyers".to_owned(),
             Self::Survivor(role) => format!("from {}", role.in_words()),
         }
     }
@@ -129,6 +130,8 @@ impl Explain for FaultAction {
                 };
                 format!("{done} {}", instance.name())
             }
+            Self::LoseResponses { is_on: true } => "dropping some of the buyers' requests and responses".to_owned(),
+            Self::LoseResponses { is_on: false } => "the buyers get every response again".to_owned(),
             Self::Maintenance(MaintenanceStep::Compact) => "compacting the history".to_owned(),
             Self::Maintenance(MaintenanceStep::Defragment) => "defragmenting".to_owned(),
             Self::Maintenance(MaintenanceStep::RecoverNospace) => "etcd raised the NOSPACE alarm".to_owned(),
@@ -302,6 +305,13 @@ impl Explain for FaultEffect {
             Self::TrafficStalled { stalls } => format!("{} on these links", counted(*stalls, "stall")),
             Self::MemberReplaced { member, id } => format!("{} joined with the new id {id:x}", member.name()),
             Self::ResponsesLost { responses } => format!("{} lost", counted(*responses, "response")),
+            Self::RequestsLost { reads, writes } => {
+                format!("{} and {} never reached etcd", counted(*reads, "read"), counted(*writes, "write"))
+            }
+            Self::SaleReached { sold, stock, held } => {
+                let held = if *held > 0 { format!(", and purchases waited {} for it", duration(*held)) } else { String::new() };
+                format!("it began with {} of {} sold{held}", count(*sold), counted(*stock, "ticket"))
+            }
             Self::Compacted { revision } => format!("compacted at revision {revision}"),
             Self::HistoryCompacted { revision, took, bytes_before, bytes_after } => {
                 let (took, before, after) = (duration(*took), size(*bytes_before), size(*bytes_after));
@@ -340,6 +350,9 @@ impl Explain for NotInjected {
                 format!("it waited for {needed} events, and {occurred} occurred before the load ended")
             }
             Self::NoTarget { reason, waited } => format!("{} (waited {})", reason.in_words(), duration(*waited)),
+            Self::SaleTooSlow { sold, needed } => {
+                format!("it waited for ticket {}, and the load ended with {} sold", count(*needed), count(*sold))
+            }
             Self::NoAlarm { database_bytes } => format!(
                 "etcd raised no NOSPACE alarm before the load ended, because the database grew only to {} (set a lower \
                  --quota-backend-bytes in cluster.flags, or write more)",

@@ -1,5 +1,6 @@
 //! The shop workload: buyers who purchase and cancel tickets, run queries and open watches.
 
+mod crowds;
 mod order_generator;
 mod settings;
 mod watch_workload;
@@ -25,6 +26,7 @@ pub use ticketcd_shop::shop::purchase::{Alternatives, OptimisticSettings, Strate
 use ticketcd_shop::shop::{Cancel, Cancelling, Order, PurchaseResult, RetryPolicy, Shop, StockCache, queries};
 pub use watch_workload::WatchWorkload;
 
+use self::crowds::{CrowdOrder, Crowds};
 use super::choice::{Weights, random_index};
 use super::worker::{Pending, Worker, call_etcd, record_operation_end};
 use super::workload::ActiveWorkload;
@@ -32,13 +34,14 @@ use super::workload::ActiveWorkload;
 /// The number of recent orders that a buyer remembers and may cancel.
 const CANCELLABLE_MAX: usize = 64;
 
-/// What all the buyers of a shop share. None of it changes during the load.
+/// What all the buyers of a shop share.
 pub struct ShopWorkload {
     seed: u64,
     shop: Shop,
     cancelling: Cancelling,
     has_cancellations: bool,
     order_generator: OrderGenerator,
+    crowds: Option<Crowds>,
     mix: Weights,
     purchase_reads: ReadMode,
     query_reads: ReadMode,
@@ -61,6 +64,7 @@ impl ShopWorkload {
             cancelling: Cancelling(RetryPolicy::new(cancellations.attempts, cancellations.back_off)),
             has_cancellations: mix.cancel > 0,
             order_generator,
+            crowds: None,
             mix: operation_weights(mix),
             purchase_reads: strategy.read(),
             query_reads: queries.read,
@@ -163,17 +167,34 @@ impl Buyer {
 
     /// Generates an order, buys it with the scenario's strategy, and records its start and its outcome. Returns whether it got a response.
     async fn purchase(&mut self, shared: &ShopWorkload, due: Nanos) -> bool {
-        let Some((event, items)) = shared.order_generator.generate_order(&mut self.rng) else { return false };
-        let key = self.next_order_key();
-        let user = shared.order_generator.user_of_order(self.number, key.sequence).to_owned();
-        let order = Order { key, user, event: event.to_owned(), items, due };
+        let Some(order) = self.next_order(shared, due) else { return false };
+        let key = order.key;
         let sink = self.client.sink().clone();
         sink.record(Event::OrderPlaced(order.placed(sink.now()))).await;
+        if let Some(sale) = sink.sale() {
+            sale.order_placed(key, order.items.iter().map(|(_, quantity)| quantity.unsigned_abs()).sum());
+        }
         let result = shared.shop.buy(&mut self.client, &mut self.cache, &order).await;
+        if let Some(sale) = sink.sale() {
+            sale.order_closed(key);
+        }
         if shared.has_cancellations && matches!(result.outcome, OrderOutcome::Sold { .. }) {
             self.cancellable.add(order);
         }
         self.record_order_end(key, result).await
+    }
+
+    /// The next order of the current crowd, or else an ordinary order. `None` if there is nothing to buy.
+    fn next_order(&mut self, shared: &ShopWorkload, due: Nanos) -> Option<Order> {
+        if let Some(CrowdOrder { user, event, items }) =
+            shared.crowds.as_ref().and_then(|crowds| crowds.next_order(shared.catalogue(), due))
+        {
+            return Some(Order { key: self.next_order_key(), user, event, items, due });
+        }
+        let (event, items) = shared.order_generator.generate_order(&mut self.rng)?;
+        let key = self.next_order_key();
+        let user = shared.order_generator.user_of_order(self.number, key.sequence).to_owned();
+        Some(Order { key, user, event: event.to_owned(), items, due })
     }
 
     /// Cancels one of this buyer's earlier orders, or buys tickets if there is nothing to cancel. Returns whether it got a response.

@@ -33,7 +33,7 @@ impl OrderGenerator {
         let settings = settings.into();
         Self {
             catalogue: catalogue.clone(),
-            event_popularity: Popularity::new(popularity, catalogue.events.len()),
+            event_popularity: Popularity::new(popularity, catalogue.ordinary_and_scarce().0.len()),
             event_weights: WeightedIndex::new(&catalogue.weights).ok(),
             buyers: settings.buyers.max(1) as usize,
             quantity_max: settings.quantity_max.max(1),

@@ -10,7 +10,7 @@ use ticketcd_history::store::Feature;
 use ticketcd_shop::dataset::{self, Catalogue, Dataset, DatasetError, LoadOptions};
 use ticketcd_shop::shop::{Shop, StrategyContext};
 
-use super::{OrderGenerator, ShopWorkload, Strategy, WatchWorkload};
+use super::{Crowds, OrderGenerator, ShopWorkload, Strategy, WatchWorkload};
 use crate::worker::Pending;
 use crate::workload::{
     ActiveWorkload, Amount, Behaviours, Blocked, Footprint, Leases, OVERHEAD_BYTES, SeedError, Space, Started, WorkloadContext,
@@ -68,7 +68,8 @@ impl ShopSettings<'_> {
     fn new_workload(&self, context: &WorkloadContext<'_>, shop: Shop, catalogue: &Catalogue) -> Box<dyn ActiveWorkload> {
         let order_generator = OrderGenerator::new(*self, context.plan.dataset.popularity, catalogue);
         let watches = context.watches.clone().map(|watches| WatchWorkload::new(watches, context.plan.housekeeping));
-        Box::new(ShopWorkload::new(*self, context.plan.seed, shop, order_generator, watches))
+        let crowds = Crowds::new(catalogue, context.plan.seed, self.buyers, context.plan.duration);
+        Box::new(ShopWorkload { crowds, ..ShopWorkload::new(*self, context.plan.seed, shop, order_generator, watches) })
     }
 }
 
@@ -114,7 +115,7 @@ impl WorkloadSettings for ShopSettings<'_> {
         let orders = self.order_share();
         let dataset = generate_dataset(plan)?;
         let bytes: u64 = dataset.entries.iter().map(|entry| (entry.key.len() + entry.value.len()) as u64 + OVERHEAD_BYTES).sum();
-        let tickets: u64 = dataset.catalogue.events.iter().flat_map(|event| &event.kinds).map(|kind| kind.total.unsigned_abs()).sum();
+        let tickets = dataset.catalogue.stock();
         let largest_value = dataset.entries.iter().map(|entry| entry.value.len() as u64).fold(PURCHASE_BYTES, u64::max);
         // There cannot be more purchases than tickets, and each user has one key for each event.
         let purchase_keys = tickets.min(u64::from(plan.dataset.users) * dataset.catalogue.events.len() as u64);
@@ -143,7 +144,8 @@ impl WorkloadSettings for ShopSettings<'_> {
             Some(listing) => (listing.events.len() as f64, listing.ticket_types().count() as f64, listing.ticket_count() as f64),
             None => (events, events * types, events * types * f64::midpoint(dataset.stock.min.into(), dataset.stock.max.into())),
         };
-        let keys = users + 2.0 * events + all_types;
+        let scarce = dataset.scarce();
+        let keys = users + 2.0 * events + all_types + f64::from(scarce.events) * (2.0 + f64::from(scarce.ticket_types));
         let (orders, purchase_bytes) = (self.order_share(), PURCHASE_BYTES as f64);
         Space {
             bytes: Amount::growing(keys * ENTRY_BYTES, orders * purchase_bytes).adding_at_most(tickets * purchase_bytes),

@@ -30,7 +30,7 @@ use crate::deciding::terms::Terms;
 use crate::deciding::waivers::{WaiverResult, WaiverState};
 use crate::deciding::{account, capacity, flaws, long_run, objectives};
 use crate::measuring::bottleneck::{self, Demand, Pressure, Slowdown};
-use crate::measuring::coverage_points::CoveragePoints;
+use crate::measuring::coverage_points::{CoveragePoint, CoveragePoints};
 use crate::measuring::delivery::Deliveries;
 use crate::measuring::latency::{self, Clock, Order};
 use crate::measuring::list_sizes::ListSizes;
@@ -39,6 +39,7 @@ use crate::measuring::member_outages::{MemberOutages, OutageState};
 use crate::measuring::member_remarks::Evidence;
 use crate::measuring::resources::ResourcesResult;
 use crate::measuring::restores::RestoreResult;
+use crate::measuring::sale_points::SalePoints;
 use crate::measuring::statistics::{LoadModel, Statistics};
 use crate::measuring::windows::{FaultHistory, FaultResult, Timeline};
 use crate::measuring::{drift, member_figures, series, upgrade};
@@ -102,12 +103,13 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     let model = terms.map(|terms| if terms.arrivals.is_closed() { LoadModel::ClosedLoop } else { LoadModel::OpenLoop });
     statistics.model = if kind == RunKind::Program { Some(LoadModel::Program) } else { model };
     statistics.deliveries = Deliveries::new(&info);
-    let mut majority = Majority::new(&info);
+    let (mut majority, mut sale_points) = (Majority::new(&info), SalePoints::new(&info));
     let (mut judgement, restores) = judge_history(directory, &info, |event| {
         statistics.observe(event);
         majority.observe(event, &statistics.timeline);
         coverage_points.observe(event);
         list_sizes.observe(event);
+        sale_points.observe(event);
         member_outages.observe(event);
         walkthroughs.observe(event);
         program.iter_mut().for_each(|program| program.observe(event));
@@ -122,12 +124,19 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     let is_partial = !judgement.complete || judgement.missing_revisions > 0;
     let notes = notes_on_history(&info, &judgement, &list_sizes, &statistics);
     let drivers = statistics.resources.drivers.results(&info.drivers, statistics.timeline.load().as_ref());
+    let sales = judgement.findings.iter_mut().find_map(|finding| finding.sales.take());
+    // A restore takes the later sales out of the log, so the sale would seem to have ended early.
+    if let Some(sales) = sales.as_ref().filter(|_| restores.is_empty()) {
+        sale_points.mark_late_faults(sales, &mut statistics.timeline);
+    }
     let coverage = statistics.reliance.conclude(&info, &mut judgement.findings, &statistics.timeline.faults);
     let mut result = RunResult { drivers, coverage, notes, walkthroughs: walkthroughs.finish(), ..describe(info) };
     result.restores = losses.iter().map(RestoreResult::new).collect();
     result.coverage.coverage_points = coverage_points.into_reached();
-    let sales = judgement.findings.iter_mut().find_map(|finding| finding.sales.take());
     add_findings(&mut result, judgement.findings, sales.as_ref(), &mut statistics);
+    if let Some(sales) = &sales {
+        result.coverage.coverage_points.extend(sale_points.into_reached(sales, &result.checks, &statistics));
+    }
     result.member_outages = statistics.timeline.load().map(|load| member_outages.finish(result.members.len(), &load)).unwrap_or_default();
     add_measurements(&mut result, &statistics, kind);
     // What limits a user's program is mostly the program, of which nothing is measured.
@@ -289,9 +298,12 @@ fn apply_terms(result: &mut RunResult, statistics: &mut Statistics, terms: &Term
     }
     statistics.in_flight_min = terms.in_flight_min;
     result.notes.extend((terms.scenario_sha256 != result.scenario_sha256).then(|| Note::ScenarioModified.to_string()));
+    let is_missed = |point: &&CoveragePoint| point.is_of_sale() && !result.coverage.coverage_points.contains(point);
+    result.coverage.missed_situations = terms.reaches.iter().filter(is_missed).copied().collect();
     // The advice is about ticketcd's own clients.
     if kind != RunKind::Program {
         result.notes.extend(terms.advice.iter().cloned());
+        result.notes.extend(Note::of_warm_up(&statistics.timeline, terms.amounts.warm_up).map(|note| note.to_string()));
         let offered = result.load.offered;
         let missed = terms.amounts.total.map(u64::from).filter(|total| offered < *total);
         result.notes.extend(missed.map(|total| Note::TotalMissed { offered, total }.to_string()));

@@ -26,7 +26,8 @@ pub enum RequestStatus {
     Tested,
     /// It was not tested, and a flag or the scenario allowed that.
     Skipped,
-    /// It was not tested. For a fault or an objective, the run then does not pass. For the load, the run is marked as stopped early.
+    /// It was not tested. For a fault or an objective, the run then does not pass, unless the fault came after the sale and another one
+    /// met it. For the load, the run is marked as stopped early.
     NotTested,
 }
 

@@ -5,6 +5,8 @@ use std::time::Duration;
 use ticketcd_base::settings::types::{Arrivals, Known, Objective, Pinning};
 use ticketcd_judge::program::Acceptance;
 
+use crate::measuring::coverage_points::CoveragePoint;
+
 /// What a run owes by its scenario: all that a report needs of it.
 #[derive(Clone, Debug)]
 pub struct Terms {
@@ -12,6 +14,8 @@ pub struct Terms {
     pub scenario_sha256: String,
     pub objectives: Vec<Objective>,
     pub known: Vec<Known>,
+    /// The situations that the scenario is meant to reach.
+    pub reaches: Vec<CoveragePoint>,
     pub arrivals: Arrivals,
     pub buyers: u32,
     pub amounts: Amounts,
@@ -34,6 +38,9 @@ pub struct Amounts {
     pub total: Option<u32>,
     /// How long the load was to last, unless something else was to end it.
     pub duration: Option<Duration>,
+    /// Whether the load was to last until every ticket was sold.
+    pub ends_sold_out: bool,
+    pub warm_up: Duration,
     /// Whether at least one random fault was to take effect.
     pub needs_random_fault: bool,
     /// Whether a missed objective was to stop the load.

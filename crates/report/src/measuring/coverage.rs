@@ -129,6 +129,9 @@ pub struct Coverage {
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[serde(rename = "situations")]
     pub coverage_points: BTreeSet<CoveragePoint>,
+    /// The situations of a sale that the scenario lists under `reaches`, and that this run did not reach.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub missed_situations: BTreeSet<CoveragePoint>,
     /// The crash points of each operation that the fault `crash_points` interrupted.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub crash_points: BTreeMap<String, CrashPoints>,
@@ -262,7 +265,8 @@ impl Reliance {
         let throughout = Guarantee::Replicas.bit() | Guarantee::Raft.bit() | Guarantee::Wal.bit();
         let around = |fault: &FaultHistory| {
             let until = fault.ended.map_or(Nanos::MAX, |ended| ended.saturating_add(SECOND));
-            Some((fault.described.kind.clone(), self.between(fault.from?.saturating_sub(SECOND), until) | throughout))
+            let over = if fault.is_after_sale { Guarantee::TicketSale.bit() } else { 0 };
+            Some((fault.described.kind.clone(), (self.between(fault.from?.saturating_sub(SECOND), until) | throughout) & !over))
         };
         let injected: Vec<(String, Guarantees)> = faults.iter().filter(|fault| fault.was_tested()).filter_map(around).collect();
         let ever = self.between(0, Nanos::MAX) | throughout;

@@ -1,4 +1,5 @@
-//! Coverage points: states in which etcd takes another code path. A run has reached one only if its history or a member's log proves it.
+//! Coverage points: states in which etcd or the purchase code takes another path. A run has reached one only if its history or a member's
+//! log proves it. This file finds etcd's, and `sale_points` finds the sale's.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead as _, BufReader, Read as _};
@@ -22,7 +23,7 @@ use ticketcd_history::{MemberIndex, Nanos, Revision};
 const WATCH_BATCH_REVISIONS: Revision = 1_000;
 const DEFRAGMENTATION_BATCH: usize = 10_000;
 
-/// A state in which etcd takes another code path.
+/// A state in which etcd or the purchase code takes another path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "Situation")]
@@ -81,6 +82,28 @@ pub enum CoveragePoint {
     RemovedWhileRunning,
     /// A client gave up waiting for a lock or an election.
     WaiterGaveUp,
+    /// Several buyers wanted the last ticket of a type at once.
+    LastTicketContested,
+    /// An order took exactly the tickets that were left of a type.
+    ExactlyWhatIsLeft,
+    /// An order asked for more tickets of a type than the few that were left.
+    MoreThanIsLeft,
+    /// An order found a ticket type sold out.
+    AfterSellOut,
+    /// An order had several ticket types, of which one was sold out and another was not.
+    OneTypeSoldOut,
+    /// One user had two orders for an event at once.
+    UserOrdersTwiceAtOnce,
+    /// A user's purchases for an event were written a second time.
+    UserBuysAgain,
+    /// A read of the purchase code failed.
+    ReadFailed,
+    /// A purchase was applied, and its response was lost.
+    AppliedWithoutResponse,
+    /// A purchase got no response, and was not applied.
+    UnappliedWithoutResponse,
+    /// A fault began while orders were in flight and tickets remained.
+    FaultInMidSale,
 }
 
 /// The messages with which members log that they have reached a coverage point.
@@ -124,7 +147,27 @@ impl CoveragePoint {
         Learner => "learner",
         RemovedWhileRunning => "member removed while running",
         WaiterGaveUp => "waiter gave up",
+        LastTicketContested => "race for the last ticket",
+        ExactlyWhatIsLeft => "order for exactly what is left",
+        MoreThanIsLeft => "order for more than is left",
+        AfterSellOut => "order after the sell-out",
+        OneTypeSoldOut => "order with one of its types sold out",
+        UserOrdersTwiceAtOnce => "two orders of one user at once",
+        UserBuysAgain => "user buys again",
+        ReadFailed => "failed read",
+        AppliedWithoutResponse => "purchase applied without a response",
+        UnappliedWithoutResponse => "purchase lost without a response",
+        FaultInMidSale => "fault in mid-sale",
     });
+
+    /// Whether it tests the purchase code rather than etcd. These are declared last.
+    pub fn is_of_sale(self) -> bool {
+        self >= Self::LastTicketContested
+    }
+
+    pub fn of_etcd() -> impl Iterator<Item = Self> {
+        Self::all().filter(|point| !point.is_of_sale())
+    }
 }
 
 /// Finds the coverage points of a run.

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::code::Code;
 use ticketcd_history::error_table::{self, Cause};
-use ticketcd_history::fault::{DiskChange, FaultAction, Link, MaintenanceStep, ProcessAction, ProcessOperation};
+use ticketcd_history::fault::{DiskChange, FaultAction, FaultTarget, Link, MaintenanceStep, ProcessAction, ProcessOperation};
 use ticketcd_history::{MemberIndex, Nanos};
 
 use crate::measuring::spool::{Record, Spool};
@@ -169,6 +169,7 @@ impl FailedAttempt {
         let keeps_connections = only_hits_peer_links || fault.only_slows() || fault.maintenance().is_some();
         let fills_disk = |action: &FaultAction| matches!(action, FaultAction::Disk { change: DiskChange::Full, .. });
         match self.cause {
+            cause if fault.target == Some(FaultTarget::Buyers) => cause == FailureCause::Connection,
             FailureCause::NoSpace => fault.maintenance() == Some(MaintenanceStep::RecoverNospace) || fault.actions.iter().any(fills_disk),
             // No other fault sends requests that change alarms.
             FailureCause::RequestedAlarm => matches!(fault.actions.first(), Some(FaultAction::CrashPoint { .. })),

@@ -53,6 +53,7 @@ pub mod recovery;
 pub mod resources;
 pub mod restores;
 pub mod rollback;
+pub(crate) mod sale_points;
 pub mod series;
 pub(crate) mod space_alarm;
 pub(crate) mod spans;

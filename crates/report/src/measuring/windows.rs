@@ -84,6 +84,9 @@ pub struct FaultResult {
     /// Why it tested nothing although it was injected. It is then left out of the coverage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub untested: Option<String>,
+    /// How far the sale had come, in words, if the fault waited for it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sale_point: Option<String>,
     /// What it achieved, if it is a maintenance step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<StepResult>,
@@ -98,6 +101,7 @@ impl FaultResult {
             .iter()
             .map(|step| step.summary.as_str())
             .filter(|summary| !summary.is_empty())
+            .chain(self.sale_point.as_deref())
             .chain(self.trouble.as_deref())
             .chain(self.untested.as_deref().or(idle))
     }
@@ -110,7 +114,7 @@ impl FaultResult {
 
 /// A target with the members that it turned out to be, unless that is obvious: `leader m2`, `m1`, `majority (m1, m3)`, `all`.
 fn aim(target: &FaultTarget, members: &[MemberIndex]) -> String {
-    use FaultTarget::{Between, ClientsOf, Instances, Isolate, Members, OneWay, PeersOf, Split, Survivor};
+    use FaultTarget::{Between, Buyers, ClientsOf, Instances, Isolate, Members, OneWay, PeersOf, Split, Survivor};
     // A partition of one target can only isolate it.
     let mut target = if let Isolate(role) = target { Members(*role) } else { target.clone() };
     if let (Members(role @ TargetRole::Any) | PeersOf(role @ TargetRole::Any) | ClientsOf(role @ TargetRole::Any), [only]) =
@@ -120,7 +124,7 @@ fn aim(target: &FaultTarget, members: &[MemberIndex]) -> String {
     }
     let roles = match &target {
         // A forced new cluster affects every member, and its target is the one that survives.
-        Survivor(_) | Instances(_) => return target.in_words(),
+        Survivor(_) | Instances(_) | Buyers => return target.in_words(),
         Members(role) | Isolate(role) | PeersOf(role) | ClientsOf(role) => vec![*role],
         OneWay { from: one, to: other } | Between { one, other } => vec![*one, *other],
         Split(groups) => groups.concat(),
@@ -168,8 +172,12 @@ pub struct FaultHistory {
     pub not_injected: bool,
     /// Whether its turn did not come: the fault before it was not recovered from, or the load ended.
     pub not_reached: bool,
-    /// Whether it was injected only after the load had ended.
+    /// Whether the load ended before its turn came, whether or not it was still injected.
     pub is_after_load: bool,
+    /// Whether the sale was over before its turn came.
+    pub is_after_sale: bool,
+    /// Whether the sale never reached the share that it waited for.
+    pub missed_sale: bool,
     /// `None` until it is healed, and in older histories.
     pub assessment: Option<Assessment>,
 }
@@ -423,6 +431,7 @@ impl FaultHistory {
     pub(crate) fn only_hits_clients(&self) -> bool {
         self.has_only(|action| match action {
             FaultAction::Links { links, .. } => !links.iter().any(|link| matches!(link, Link::Peer { .. })),
+            FaultAction::LoseResponses { .. } => true,
             action => action.instance().is_some(),
         })
     }
@@ -462,6 +471,8 @@ impl FaultHistory {
             FaultStage::NotInjected(reason) => {
                 self.not_reached = matches!(reason, NotInjected::PreviousFailed | NotInjected::LoadOver);
                 self.not_injected = !self.not_reached;
+                self.is_after_load = *reason == NotInjected::LoadOver;
+                self.missed_sale = matches!(reason, NotInjected::SaleTooSlow { .. });
                 described.trouble = Some(reason.in_words().to_string());
             }
             FaultStage::Injected { members, actions, leader } => {
@@ -483,6 +494,9 @@ impl FaultHistory {
                 self.effects.push(*effect);
                 let text = effect.in_words().to_string();
                 add_event(&text);
+                if matches!(effect, FaultEffect::SaleReached { .. }) {
+                    described.sale_point = Some(text.clone());
+                }
                 described.effects.push(text);
             }
             FaultStage::Assessed(assessment) => self.assessment = Some(*assessment),

@@ -10,7 +10,7 @@ use crate::deciding::result::RunResult;
 use crate::numbers::{count, milliseconds};
 use crate::rendering::conclusion::conclusion;
 use crate::rendering::sequence::{caption, diagram};
-use crate::rendering::surroundings::{CallFact, CallKind, Surroundings, Swimlane, gather};
+use crate::rendering::surroundings::{CallEnd, CallFact, CallKind, Surroundings, Swimlane, gather};
 
 /// Columns before a swimlane, for the name of its buyer.
 const NAME_COLUMNS: usize = 22;
@@ -47,8 +47,10 @@ fn swimlanes(around: &Surroundings, screen: Screen) -> String {
     let (from, until) = around.span();
     let columns = screen.columns().saturating_sub(NAME_COLUMNS + 2).max(20);
     let column = |at: Nanos| ((at - from) as f64 / (until - from) as f64 * (columns - 1) as f64) as usize;
+    let mut shown = around.swimlanes().take(SWIMLANES_MAX).flat_map(|swimlane| swimlane.calls);
+    let lost = if shown.any(|call| call.end == CallEnd::Unknown) { ", ? gets no response" } else { "" };
     let mut text = format!(
-        "\n  The same requests over time, within {} (r reads the stock, W writes it):\n",
+        "\n  The same requests over time, within {} (r reads the stock, W writes it{lost}):\n",
         milliseconds((until - from) as f64 / 1e6)
     );
     for Swimlane { name, calls } in around.swimlanes().take(SWIMLANES_MAX) {
@@ -60,6 +62,9 @@ fn swimlanes(around: &Surroundings, screen: Screen) -> String {
             draw(first, last, '·');
         }
         calls.iter().for_each(|call| draw(call, call, if call.kind == CallKind::Write { 'W' } else { 'r' }));
+        for call in calls.iter().filter(|call| call.end == CallEnd::Unknown) {
+            swimlane.get_mut(column(call.ended())).into_iter().for_each(|place| *place = '?');
+        }
         text.push_str(&format!("  {name:<NAME_COLUMNS$}{}\n", swimlane.into_iter().collect::<String>().trim_end()));
     }
     text

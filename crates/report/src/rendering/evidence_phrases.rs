@@ -1,6 +1,7 @@
 //! The evidence of the checks in words. `result.json` has it by name.
 
 use ticketcd_judge::core::verdict::Finding;
+use ticketcd_judge::shop::refusal;
 
 use crate::numbers::{counted, counted_of};
 
@@ -57,6 +58,10 @@ const PHRASES: &[(&str, &str, &str)] = &[
     ("recovery", "samples", "polls of member status"),
     ("recovery", "samples_unanswered", "polls without response"),
     ("refusal", "refused", "orders refused as sold out"),
+    ("refusal", refusal::LOST_LAST_TICKET, "orders beaten to the last ticket"),
+    ("refusal", refusal::TOO_FEW_LEFT, "orders for more than was left"),
+    ("refusal", refusal::NONE_LEFT, "orders for a sold-out type"),
+    ("refusal", refusal::ONE_TYPE_GONE, "orders that also had an available type"),
     ("refusal", "judged", "refusals checked against the stock"),
     ("refusal", "of_unknown_tickets", "refusals of unknown tickets"),
     ("refusal", "beyond_log", "refusals beyond the end of the log"),

@@ -121,12 +121,12 @@ fn has_recovered_slowly(fault: &FaultResult, result: &RunResult) -> bool {
 }
 
 pub(crate) fn in_flight_heading(result: &RunResult) -> &'static str {
-    if result.kind() == RunKind::Sale { "#purchases in flight" } else { "#requests in flight" }
+    if result.kind() == RunKind::Sale { "#orders in flight" } else { "#requests in flight" }
 }
 
-/// How many purchases of a sale, or requests of any other load, were in flight when the fault began.
+/// How many orders of a sale, or requests of any other load, were in flight when the fault began.
 pub(crate) fn in_flight_cell(fault: &FaultResult, result: &RunResult) -> Option<String> {
-    fault.in_flight.map(|in_flight| count(if result.kind() == RunKind::Sale { in_flight.transactions } else { in_flight.requests }))
+    fault.in_flight.map(|in_flight| count(if result.kind() == RunKind::Sale { in_flight.orders } else { in_flight.requests }))
 }
 
 /// `kill leader m2`, `partition m1`, `kill majority (m1, m3)`.

@@ -140,6 +140,9 @@ fn tickets(result: &RunResult) -> Option<String> {
 
 /// `412 of 9,000 ticket types sold out, 131 during faults`; none if no type sold out.
 pub(crate) fn sold_out(tickets: &TicketsResult) -> Option<String> {
+    if (tickets.types, tickets.types_sold_out) == (1, 1) {
+        return Some(if tickets.types_sold_out_in_faults > 0 { "sold out during a fault" } else { "sold out" }.to_owned());
+    }
     let in_faults = match tickets.types_sold_out_in_faults {
         0 => String::new(),
         types => format!(", {} of them during faults", count(types)),
@@ -216,7 +219,11 @@ fn attempts(load: &LoadResult) -> Option<String> {
 }
 
 fn concurrency(load: &LoadResult) -> Option<String> {
-    load.in_flight_peak.map(|peak| format!("up to {} in flight", peak.in_words()))
+    let buyers = match load.fairness.buyers_tried {
+        0 => String::new(),
+        buyers => format!("{}, with ", counted(buyers, "buyer")),
+    };
+    load.in_flight_peak.map(|peak| format!("{buyers}up to {} in flight", peak.in_words()))
 }
 
 pub(crate) fn disturbed(result: &RunResult) -> Option<String> {

@@ -25,6 +25,7 @@ use crate::deciding::result::{RunResult, RunVerdict, causes};
 use crate::deciding::spread::{MetricSpread, figures, lower_bounds, spreads};
 use crate::deciding::verification::Verification;
 use crate::measuring::bottleneck::{LimitKind, disturbance};
+use crate::measuring::coverage_points::CoveragePoint;
 use crate::measuring::latency::{Clock, Statistic};
 use crate::measuring::statistics::LoadModel;
 use crate::numbers::count;
@@ -144,6 +145,9 @@ pub struct MatrixRow {
     /// The kinds of faults that took effect during the load.
     #[serde(default)]
     pub faults: BTreeSet<String>,
+    /// The situations that the scenario is meant to reach, and that this run did not.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub missed_situations: BTreeSet<CoveragePoint>,
     /// Orders sold.
     pub sold: u64,
     /// Of these, the orders that were sold after the load had ended, and so are in no rate.
@@ -346,6 +350,7 @@ impl MatrixRow {
             operations: result.load.achieved,
             faults: result.coverage.faults.clone(),
             sold: result.load.sold,
+            missed_situations: result.coverage.missed_situations.clone(),
             sold_late: result.load.sold_late().unwrap_or(0),
             purchases_per_second: result.load.purchases_per_second,
             conflict: result.load.conflict,

@@ -50,7 +50,7 @@ pub enum CallKind {
     Lease,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallEnd {
     /// It is known to have written this revision.
     Wrote(Revision),

@@ -56,6 +56,8 @@ pub struct Catalogue {
     pub events: Vec<CatalogueEvent>,
     /// The popularity of each event, if the user has given it.
     pub weights: Vec<f64>,
+    /// How many of the last events are scarce ones, which only their crowds order from.
+    pub scarce: usize,
     pub users: Vec<String>,
     /// Types of events that occur, in order.
     pub types: Vec<String>,
@@ -63,6 +65,18 @@ pub struct Catalogue {
     pub locations: Vec<String>,
     /// Words that find an event, in order.
     pub words: Vec<String>,
+}
+
+impl Catalogue {
+    /// The tickets of all events together.
+    pub fn stock(&self) -> u64 {
+        self.events.iter().flat_map(|event| &event.kinds).map(|kind| kind.total.unsigned_abs()).sum()
+    }
+
+    /// The ordinary events, and the scarce ones.
+    pub fn ordinary_and_scarce(&self) -> (&[CatalogueEvent], &[CatalogueEvent]) {
+        self.events.split_at(self.events.len() - self.scarce)
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -92,7 +106,7 @@ impl Dataset {
         check(spec)?;
         let mut entries = Vec::new();
         let weights = spec.listing().into_iter().flat_map(|listing| &listing.events).filter_map(|event| event.popularity).collect();
-        let mut catalogue = Catalogue { weights, ..Catalogue::default() };
+        let mut catalogue = Catalogue { weights, scarce: spec.scarce().events as usize, ..Catalogue::default() };
         let words = if spec.catalogue.is_some() { words_as_typed } else { words };
         for index in 0..spec.users {
             let (name, user) = user(seed, index);
@@ -172,7 +186,9 @@ fn events(seed: u64, spec: &types::Dataset) -> Result<Vec<(CatalogueEvent, Event
         return Ok((0..).zip(&spec.listing().ok_or_else(unread)?.events).map(|(index, event)| listed_event(seed, index, event)).collect());
     }
     let prices = spec.price.map(types::Prices::in_cents).transpose().map_err(|problem| DatasetError::Unsuitable(problem.message))?;
-    Ok((0..spec.events).map(|index| generated_event(seed, index, spec, prices.as_ref())).collect())
+    let scarce = spec.scarce();
+    let event = |index| generated_event(seed, index, if index < spec.events { spec } else { &scarce }, prices.as_ref());
+    Ok((0..spec.events + scarce.events).map(event).collect())
 }
 
 fn event_id(random: &mut ChaCha8Rng) -> String {

@@ -157,7 +157,7 @@ impl Healing {
             FaultAction::Process(action) => action.result.is_ok(),
             // A failed compaction or defragmentation leaves the cluster as it was, but an alarm that stays does not.
             FaultAction::MaintenanceFailed { step, .. } => *step != MaintenanceStep::RecoverNospace,
-            FaultAction::Maintenance(_) | FaultAction::CrashPoint { .. } => true,
+            FaultAction::Maintenance(_) | FaultAction::CrashPoint { .. } | FaultAction::LoseResponses { .. } => true,
             FaultAction::Membership { result, .. } | FaultAction::Recovery { result, .. } => result.is_ok(),
             FaultAction::Links { .. } | FaultAction::ClusterVersion { .. } | FaultAction::Disk { .. } | FaultAction::Instance { .. } => {
                 true

@@ -8,6 +8,7 @@ use std::time::Duration;
 use ticketcd_client::etcd::maintainer::Maintainer;
 use ticketcd_client::etcd::sampler::{NotInTime, View, await_view};
 use ticketcd_client::record::Sink;
+use ticketcd_client::record::sale::SalePoint;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, Invalid};
 use ticketcd_history::fault::{Assessment, FaultEffect, Miss, NoTarget, NotInjected, NotRecovered};
 use ticketcd_history::invalid::InvalidReason;
@@ -39,6 +40,9 @@ const SHORT_RECOVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long after the load a fault's trigger is still awaited, because no sample may have shown the effect of the last writes yet.
 const LAST_STATE_WAIT: Duration = Duration::from_secs(1);
+
+/// How long purchases wait for a fault that is being injected. A slow one, such as a graceful shutdown, must meet a sale that is running.
+const SALE_HOLD_MAX: Duration = Duration::from_millis(250);
 
 /// What ends faults early.
 #[derive(Clone, Debug, Default)]
@@ -113,6 +117,8 @@ struct Ready<'injector> {
     target: ResolvedTarget,
     /// The event that triggered it is held until it is injected.
     fired: Option<Fired>,
+    /// Purchases are held in the same way.
+    sale_point: Option<SalePoint<'injector>>,
     /// Kept until it is healed.
     turn: Option<MutexGuard<'injector, ()>>,
     /// When the state that it responds to arose. The fault counts from then.
@@ -124,7 +130,7 @@ struct Ready<'injector> {
 
 impl Ready<'_> {
     fn new(target: ResolvedTarget) -> Self {
-        Self { target, fired: None, turn: None, arose: None, repetition: None, miss: Miss::Forbidden }
+        Self { target, fired: None, sale_point: None, turn: None, arose: None, repetition: None, miss: Miss::Forbidden }
     }
 }
 
@@ -392,7 +398,11 @@ impl Injector {
 
     async fn record_planned(&self, fault: u32, inject: &Inject, due: Duration) {
         let survivable = inject.survivable(&self.executor.testbed.capabilities());
-        let stage = FaultStage::Planned { kind: inject.name().to_owned(), target: inject.aim().recorded(), due: nanos(due), survivable };
+        let target = match (inject.aim(), &self.executor.instances) {
+            (Aim::Instances(role), Some(instances)) => instances.target(role),
+            (aim, _) => aim.recorded(),
+        };
+        let stage = FaultStage::Planned { kind: inject.name().to_owned(), target, due: nanos(due), survivable };
         self.record(fault, self.sink.now(), stage).await;
     }
 
@@ -405,7 +415,10 @@ impl Injector {
         previous: Option<(watch::Receiver<bool>, Duration)>,
         ended: &CancellationToken,
     ) -> Option<Recovered> {
-        let ends_with_load = planned.inject.trigger().is_some();
+        let sale_point = self.sink.sale().and_then(|sale| sale.point(fault));
+        // These report for themselves what they were waiting for when the load ended.
+        let notices_end = planned.inject.trigger().is_some() || sale_point.is_some();
+        let ends_with_load = planned.inject.trigger().is_some() || matches!(planned.inject, Inject::LoseResponses(_));
         let due = async {
             let due = match previous {
                 None => self.moment(planned),
@@ -417,9 +430,13 @@ impl Injector {
         let resolved = async {
             // The state may arise before the fault is due.
             let ((), arose) = tokio::try_join!(due, self.await_state(&planned.inject))?;
-            let fired = match &planned.when {
-                Some(trigger) => Some(self.triggered(trigger.generated(self.executor.seed, fault)).await?),
-                None => None,
+            let fired = match (&sale_point, &planned.when) {
+                (Some(point), _) => {
+                    self.ends.load_over.run_until_cancelled(point.reached()).await.ok_or_else(|| point.missed())?;
+                    None
+                }
+                (None, Some(trigger)) => Some(self.triggered(trigger.generated(self.executor.seed, fault)).await?),
+                (None, None) => None,
             };
             // Bounded, so that the waits of many faults do not add up on a cluster that has no leader any more.
             let patience = self.sink.stretched(TARGET_WAIT) + self.executor.testbed.loading_time();
@@ -428,7 +445,7 @@ impl Injector {
             let resolve = |view: &View| self.executor.of_fault(fault).resolve(planned.inject.aim(), view, cause);
             let late = |late: NotInTime<_>| NotInjected::NoTarget { reason: late.missing, waited: nanos(late.after) };
             let target = await_view(&mut self.view.clone(), patience, resolve).await.map_err(late)?;
-            Ok(Ready { fired, turn, arose, miss: planned.miss, ..Ready::new(target) })
+            Ok(Ready { fired, sale_point, turn, arose, miss: planned.miss, ..Ready::new(target) })
         };
         let resolved = tokio::select! {
             // In this order nothing is injected after an interruption, and no claim is forgotten.
@@ -436,7 +453,7 @@ impl Injector {
             () = self.ends.cancel.cancelled() => {
                 Err(if self.ends.shortened.is_cancelled() { NotInjected::LoadOver } else { NotInjected::Interrupted })
             }
-            () = ended.cancelled(), if !ends_with_load => Err(NotInjected::LoadOver),
+            () = ended.cancelled(), if !notices_end => Err(NotInjected::LoadOver),
             resolved = resolved => resolved,
         };
         match resolved {
@@ -451,7 +468,7 @@ impl Injector {
 
     /// The same from its injection on. `over` heals it before its time, like an interruption and somebody who heals everything.
     async fn inject(&self, fault: u32, inject: &Inject, ready: Ready<'_>, over: &CancellationToken) -> Option<Recovered> {
-        let Ready { target, fired, turn, arose, repetition, miss } = ready;
+        let Ready { target, fired, sale_point, turn, arose, repetition, miss } = ready;
         let mut executor = self.executor.of_fault(fault);
         executor.may_miss = miss == Miss::Allowed;
         let mut heal = self.heal.subscribe();
@@ -461,11 +478,14 @@ impl Injector {
         let others = self.in_force.subscribe();
         let began_alone = *others.borrow() == 1;
         let at = arose.unwrap_or_else(|| self.sink.now());
-        let injecting = match repetition {
+        let mut injecting = match repetition {
             Some(repetition) => repetition.repeat(executor.clone(), target),
             None => inject.inject(executor.clone(), target),
         };
-        let injection = match injecting.await {
+        let in_time = if sale_point.is_some() { timeout(self.sink.stretched(SALE_HOLD_MAX), &mut injecting).await.ok() } else { None };
+        let sale_reached = sale_point.map(SalePoint::release);
+        let injected = if let Some(injected) = in_time { injected } else { injecting.await };
+        let injection = match injected {
             Ok(injection) => injection,
             Err(actions) => {
                 self.record(fault, at, FaultStage::NotInjected(NotInjected::Failed { actions })).await;
@@ -481,7 +501,7 @@ impl Injector {
         let injected = FaultStage::Injected { members: members.clone(), actions: injection.actions, leader: before.leadership() };
         self.record(fault, at, injected).await;
         let had_effect_at_once = injection.effects.iter().any(|effect| inject.is_proved_by(effect));
-        self.record_effects(fault, injection.effects).await;
+        self.record_effects(fault, sale_reached.into_iter().chain(injection.effects).collect()).await;
 
         let mut effects = Effects::new(&before, &members, at);
         let end = async {

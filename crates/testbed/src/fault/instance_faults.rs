@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::footprint::Footprint;
 use ticketcd_base::settings::problem::Checked;
 use ticketcd_base::settings::units::Span;
-use ticketcd_history::fault::{FaultEffect, InstanceOperation, InstanceRole};
+use ticketcd_history::fault::{FaultEffect, FaultTarget, InstanceOperation, InstanceRole};
 use ticketcd_history::program::Instance;
 
 use super::{Aim, Facts, Fault, FaultExecutor, Injected, Injection, Pending, ResolvedTarget, Scope};
@@ -16,6 +17,11 @@ use super::{Aim, Facts, Fault, FaultExecutor, Injected, Injection, Pending, Reso
 pub trait Instances: Debug + Send + Sync {
     /// The `random` number decides where the target leaves a choice.
     fn inject(&self, operation: InstanceOperation, on: OnInstances, random: u64) -> Pending<'_, Injection>;
+
+    /// The target that the history shows for a role.
+    fn target(&self, role: InstanceRole) -> FaultTarget {
+        FaultTarget::Instances(role)
+    }
 }
 
 /// Which instances of the program a fault hits, and for how long.
@@ -87,7 +93,7 @@ macro_rules! instance_faults {
             }
 
             fn facts(&self) -> Facts<'_> {
-                Facts { aim: Aim::Instances(self.0.target.0), lasts: self.0.lasts.0, needs: &[], footprint: None }
+                Facts { aim: Aim::Instances(self.0.target.0), lasts: self.0.lasts.0, needs: &[], footprint: Some(Footprint::NONE) }
             }
 
             fn inject(&self, executor: FaultExecutor, _: ResolvedTarget) -> Pending<'_, Injected> {
@@ -108,7 +114,8 @@ instance_faults! {
     KillInstance => Kill proved by InstanceEnded,
     /// Holds back a program instance's traffic. The holder is cut off just before its next write, so that write arrives late.
     CutInstance => CutOff proved by TrafficStopped,
-    /// Once per second, lets a program instance's write commit but closes the connection before the response.
+    /// Lets some writes commit, but drops their responses. A program's instance loses its connection with the response. In a sale, use the
+    /// target `"all"`: the buyers then also lose some reads and writes before these reach etcd.
     LoseResponses => LoseResponses proved by ResponsesLost,
     /// Disconnects a program instance, and compacts the revisions that its watches would resume from.
     BreakWatches => BreakWatches proved by WatchesBroken,

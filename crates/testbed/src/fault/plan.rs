@@ -5,7 +5,7 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use ticketcd_base::settings::streams::stream;
-use ticketcd_base::settings::units::Span;
+use ticketcd_base::settings::units::{Share, Span};
 use ticketcd_history::fault::{InstanceRole, Miss};
 
 use super::settings::{RandomFaults, ScheduledFault};
@@ -114,6 +114,11 @@ impl Plan {
     pub fn awaited_log_texts(&self) -> Vec<String> {
         let triggers = self.faults.iter().filter_map(|fault| fault.when.as_ref());
         triggers.filter_map(|trigger| if let TriggerEvent::Log(text) = &trigger.event { Some(text.clone()) } else { None }).collect()
+    }
+
+    /// The number of each fault that waits for the sale, with its share of the tickets.
+    pub fn sale_points(&self) -> impl Iterator<Item = (u32, Share)> {
+        (0..).zip(&self.faults).filter_map(|(number, fault)| Some((number, fault.when.as_ref()?.sold()?)))
     }
 
     /// The name and the target of each fault of a program's instances.

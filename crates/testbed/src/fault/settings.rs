@@ -19,21 +19,22 @@ use crate::protocol::trigger::{Trigger, TriggerEvent};
 #[serde(deny_unknown_fields)]
 pub struct ScheduledFault {
     /// When to inject the fault, relative to the start of the measurement window. With `after_previous`, the time is relative to the
-    /// recovery from the previous fault.
+    /// recovery from the previous fault. It is required unless the fault has `when`.
+    #[serde(default)]
     pub at: Span,
     /// Wait until the cluster has recovered from the previous scheduled fault and every member is healthy. If that does not happen before
     /// the load ends, this fault is not injected.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub after_previous: bool,
     /// Skip the fault if it is unavailable, as a power loss is without FUSE. By default, an unavailable fault makes ticketcd reject the
-    /// run.
+    /// run. If the fault also has `may_miss`, it is skipped when the load is too short for it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub optional: bool,
     /// Let the run pass even if the fault finds nothing to act on, as `break_watches` does in a program without watches, or if it comes
     /// after the load. The fault is then left out of the coverage. By default, a fault without an effect makes the run invalid.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_miss: bool,
-    /// An event to wait for, starting at `at`; the run is invalid if it never occurs. Every event but a log line requires
+    /// An event to wait for, starting at `at`; the run is invalid if it never occurs. Messages and file operations require
     /// `cluster.record_protocol`. A target such as `"any"` prefers the member that caused the event.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub when: Option<Trigger>,
@@ -42,6 +43,10 @@ pub struct ScheduledFault {
 }
 
 impl ScheduledFault {
+    pub fn waits_for_sale(&self) -> bool {
+        self.when.as_ref().and_then(Trigger::sold).is_some()
+    }
+
     /// A fault at a moment of the steady phase.
     pub fn at(at: Span, inject: Inject) -> Self {
         Self { at, after_previous: false, optional: false, may_miss: false, when: None, inject }
@@ -109,6 +114,11 @@ pub fn check_timetable(timetable: &[ScheduledFault], load: Span, members: u8) ->
             return Err(problem.help("remove it: the first one is repeated whenever the alarm returns"));
         }
         check_restore(index, timetable)?;
+        if fault.waits_for_sale() && (fault.after_previous || !fault.at.0.is_zero()) {
+            let key = if fault.after_previous { "after_previous" } else { "at" };
+            let problem = Problem::new(format!("fault.{index}.{key}"), "is set, but a fast sale would pass the fault's share before then");
+            return Err(problem.help("omit it, and move the fault with `when.event.sold`"));
+        }
         if let Some(trigger) = &fault.when {
             check_trigger(trigger, &Scope { path: &format!("fault.{index}.when"), members })?;
         }
@@ -143,6 +153,9 @@ impl Inject {
 }
 
 fn check_trigger(trigger: &Trigger, scope: &Scope<'_>) -> Checked {
+    if trigger.sold().is_some() && !trigger.is_plain() {
+        return Err(Problem::new(scope.path, "has settings that do not apply to a share of the sale").help("keep only `event.sold`"));
+    }
     for (key, member) in [("member", trigger.member), ("to", trigger.to.unwrap_or(Target::Any))] {
         if !matches!(member, Target::Any | Target::Member(_)) {
             let problem = Problem::new(scope.at(key), format!("is the role {member}, which can change while the fault waits"));

@@ -11,7 +11,7 @@ use rand::RngExt as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::streams::stream;
-use ticketcd_base::settings::units::Target;
+use ticketcd_base::settings::units::{Share, Target};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::protocol::{Message, MessageBody};
 use tokio::sync::oneshot;
@@ -71,6 +71,8 @@ pub enum TriggerEvent {
     Rename(FileKind),
     /// The member logs a line that contains this text. A log line cannot be held, so the fault follows within a few milliseconds.
     Log(String),
+    /// The sale is about to reach this share of all tickets. With `"100%"`, the fault comes just before the last ticket is sold.
+    Sold(Share),
 }
 
 /// A type of Raft message.
@@ -125,6 +127,16 @@ impl Trigger {
 
     pub(crate) fn concerns(&self, member: MemberIndex) -> bool {
         [Target::Any, Target::Member(member.0)].contains(&self.member)
+    }
+
+    /// The share of the tickets that it waits for, if it waits for the sale.
+    pub fn sold(&self) -> Option<Share> {
+        if let TriggerEvent::Sold(share) = self.event { Some(share) } else { None }
+    }
+
+    /// Whether every setting but the event has its default.
+    pub(crate) fn is_plain(&self) -> bool {
+        (self.member, self.to, self.nth, self.nth_max, self.hold) == (any(), None, first(), None, Moment::default())
     }
 
     pub fn needs_disk(&self) -> bool {

@@ -144,7 +144,8 @@ pub(super) fn is_unpinned_stream(range: &Range, found: &RangeResponse, view: Vie
     let chunk_keys = usize::try_from(range.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX).min(FIRST_CHUNK_KEYS);
     let Some((first, later)) = found.kvs.split_at_checked(chunk_keys) else { return false };
     let mut expected = view.range(KeyRange::new(&range.key, &range.range_end), versions);
-    let is_right = |kv: &KeyValue, right: Option<&KeyValue>| right.is_some_and(|right| kv.key == right.key && same(kv, right, range.keys_only));
+    let is_right =
+        |kv: &KeyValue, right: Option<&KeyValue>| right.is_some_and(|right| kv.key == right.key && same(kv, right, range.keys_only));
     first.iter().all(|kv| is_right(kv, expected.next()))
         && expected.next().is_some()
         && found.kvs.is_sorted_by(|one, next| one.key < next.key)

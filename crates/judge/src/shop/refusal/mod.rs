@@ -16,7 +16,7 @@ mod availability;
 #[cfg(test)]
 mod tests;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use itertools::Itertools;
 use rustc_hash::FxHashMap;
@@ -49,6 +49,12 @@ static REFUSED_THOUGH_AVAILABLE: AnomalyKind = AnomalyKind::new(
     "An order was rejected as sold out although enough tickets were available throughout the attempt.",
 );
 
+/// The names of the evidence that counts true refusals by what the buyer met. One refusal can count under several.
+pub const LOST_LAST_TICKET: &str = "refused_after_losing_the_last_ticket";
+pub const TOO_FEW_LEFT: &str = "refused_with_too_few_left";
+pub const NONE_LEFT: &str = "refused_with_none_left";
+pub const ONE_TYPE_GONE: &str = "refused_with_one_type_gone";
+
 #[derive(Default)]
 pub struct Refusal {
     run_tag: Box<str>,
@@ -64,6 +70,8 @@ pub struct Refusal {
     malformed: u64,
     refused: u64,
     unlisted: u64,
+    /// The true refusals, by the name of their evidence.
+    reasons: BTreeMap<&'static str, u64>,
 }
 
 struct OpenOrder {
@@ -113,6 +121,21 @@ impl Refusal {
         }
     }
 
+    fn count_reasons(&mut self, placed: &OrderPlaced, from: Revision, until: Revision) {
+        let (mut lost_race, mut too_few, mut none, mut enough) = (false, false, false, false);
+        for (kind, quantity) in &placed.items {
+            let [before, left] = [from, until].map(|at| self.available.least(&placed.event, kind, at, at, 0));
+            lost_race |= before >= Some(*quantity) && left == Some(0);
+            too_few |= left.is_some_and(|left| (1..*quantity).contains(&left));
+            none |= left == Some(0);
+            enough |= left >= Some(*quantity);
+        }
+        let reasons = [(LOST_LAST_TICKET, lost_race), (TOO_FEW_LEFT, too_few), (NONE_LEFT, none), (ONE_TYPE_GONE, none && enough)];
+        for (name, _) in reasons.into_iter().filter(|(_, applies)| *applies) {
+            *self.reasons.entry(name).or_default() += 1;
+        }
+    }
+
     fn check_refusal(&mut self, refused: Refused) {
         let Refused { order: OpenOrder { placed, from }, until, done } = refused;
         let mut enough = Vec::new();
@@ -123,7 +146,7 @@ impl Refusal {
                 return;
             };
             if available < *quantity {
-                return;
+                return self.count_reasons(&placed, from, until);
             }
             enough.push((kind, available, available.abs_diff(*quantity)));
         }
@@ -183,13 +206,14 @@ impl Check for Refusal {
         if beyond > 0 && end.log.missing == 0 {
             reasons.push(format!("{beyond} rejections are beyond the last delivered revision {}.", self.position));
         }
-        let counts = evidence([
+        let mut counts = evidence([
             ("refused", self.refused),
             ("judged", self.refused - self.unlisted - beyond),
             ("of_unknown_tickets", self.unlisted),
             ("beyond_log", beyond),
             ("revisions", self.revisions),
         ]);
+        counts.extend(self.reasons.iter().map(|(name, count)| ((*name).to_owned(), *count)));
         let remark = (self.refused == 0).then(|| "No order was rejected as sold out.".to_owned());
         let finding = self.anomalies.into_finding(&CHECK, counts, one_reason(&reasons));
         Finding { reason: finding.reason.or(remark), ..finding }

@@ -18,10 +18,11 @@ pub(super) fn entries(statistics: &Statistics, amounts: Amounts) -> Vec<Entry<'_
     // An older history does not say which faults were random.
     let may_be_random = |fault: &&FaultHistory| fault.from.is_some() && fault.assessment.is_none_or(|held| held.miss == Miss::AmongRandom);
     let has_random_effect = faults.iter().filter(may_be_random).any(FaultHistory::was_tested);
+    let has_met_sale = faults.iter().any(|fault| fault.was_tested() && !fault.is_after_sale);
     // The numbers of random faults that were never due stay unused.
     let recorded = faults.iter().enumerate().filter(|(_, fault)| !fault.described.kind.is_empty());
     let entry = |(index, fault): (usize, _)| Entry {
-        outcome: outcome(fault, statistics, has_random_effect),
+        outcome: after_sale(fault, has_met_sale).unwrap_or_else(|| outcome(fault, statistics, has_random_effect)),
         subject: Subject::Fault(index + 1, fault),
     };
     let mut entries: Vec<_> = recorded.map(entry).collect();
@@ -29,6 +30,14 @@ pub(super) fn entries(statistics: &Statistics, amounts: Amounts) -> Vec<Entry<'_
         entries.push(Entry { subject: Subject::RandomFaults, outcome: Outcome::NotTested(Gap::NoneInjected, Some(Unknown)) });
     }
     entries
+}
+
+/// `None` unless the sale was over before this fault. A fault that could not be healed is judged as any other.
+fn after_sale(fault: &FaultHistory, has_another_met_sale: bool) -> Option<Outcome<'static>> {
+    (fault.is_after_sale && fault.from.is_some() == fault.until.is_some()).then(|| match fault.assessment {
+        Some(Assessment { miss: Miss::Allowed, .. }) => Outcome::Skipped(Gap::AfterSale),
+        _ => Outcome::NotTested(Gap::AfterSale, (!has_another_met_sale).then_some(Unknown)),
+    })
 }
 
 fn outcome<'run>(fault: &'run FaultHistory, statistics: &Statistics, has_random_effect: bool) -> Outcome<'run> {

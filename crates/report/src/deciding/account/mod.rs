@@ -115,6 +115,7 @@ fn load<'run>(result: &RunResult, statistics: &'run Statistics, amounts: Amounts
     let is_out_of_time = amounts.total.is_some();
     let has_violation = result.checks.iter().any(|finding| finding.verdict == Verdict::Violation);
     let is_aborted = amounts.may_abort && result.objectives.iter().any(|objective| objective.outcome == ObjectiveOutcome::Missed);
+    let unsold = result.tickets.as_ref().filter(|tickets| amounts.ends_sold_out && !is_out_of_time && tickets.sold < tickets.stock);
     match &statistics.stopped {
         Some(LoadStopped::NearQuota { .. }) => Outcome::NotTested(Gap::NearQuota, None),
         Some(LoadStopped::Shortage(shortage)) => Outcome::NotTested(Gap::Shortage(shortage), None),
@@ -123,6 +124,7 @@ fn load<'run>(result: &RunResult, statistics: &'run Statistics, amounts: Amounts
             Outcome::NotTested(Gap::Interrupted, None)
         }
         None if !statistics.ended && statistics.timeline.began(Phase::Drain).is_none() => Outcome::NotTested(Gap::HistoryEnds, None),
+        None if let Some(tickets) = unsold => Outcome::NotTested(Gap::NotSoldOut { sold: tickets.sold, stock: tickets.stock }, None),
         None if !is_short => Outcome::Tested,
         None if !is_out_of_time && (has_violation || is_aborted) => Outcome::Skipped(Gap::StoppedAtFailure),
         None => Outcome::NotTested(Gap::Short { seconds: result.load.seconds, operations: result.load.offered }, None),

@@ -92,7 +92,10 @@ fn sentence(claims: &[Claim], result: &RunResult) -> Option<String> {
         (only, []) => only.clone(),
         (last, others) => format!("{}, and {last}", others.join(", ")),
     };
-    Some(format!("{}.", capitalized(&text)))
+    let is_untested =
+        matches!(claims, [Claim::NoOversell, ..]) && result.tickets.as_ref().is_some_and(|tickets| tickets.types_sold_out == 0);
+    let limit = if is_untested { ", but nothing sold out, so the last ticket was never at stake" } else { "" };
+    Some(format!("{}{limit}.", capitalized(&text)))
 }
 
 #[cfg(test)]

@@ -43,6 +43,7 @@ impl Coverage {
         let guarantees = list(self.not_exercised.iter().map(|guarantee| guarantee.name()), "or");
         let faults = list(self.faults_not_injected.iter().map(|kind| fault_plural(kind)), "or");
         let untested = [
+            self.missed_line(),
             (!guarantees.is_empty()).then(|| format!("The verdict does not cover {guarantees}.")),
             (!faults.is_empty()).then(|| format!("No {faults} were tested.")),
         ];
@@ -55,8 +56,19 @@ impl Coverage {
             ),
         ]
         .into_iter()
+        .chain(self.sale_line().map(|line| ("Situations", line)))
         .chain(self.crash_point_line(true).map(|line| ("Crashes", line)))
         .collect()
+    }
+
+    fn sale_line(&self) -> Option<String> {
+        let reached = self.coverage_points.iter().filter(|point| point.is_of_sale()).map(|point| point.name()).join(", ");
+        (!reached.is_empty()).then(|| format!("The sale reached: {reached}."))
+    }
+
+    fn missed_line(&self) -> Option<String> {
+        let missed = self.missed_situations.iter().map(|point| point.name()).join(", ");
+        (!missed.is_empty()).then(|| format!("The sale did not reach these situations: {missed}."))
     }
 
     /// The main parts of etcd that were left out, for a short summary.
@@ -67,13 +79,13 @@ impl Coverage {
             [(used, "and"), (unused, "or")].map(|(some, conjunction)| list(some.into_iter().map(Guarantee::name), conjunction));
         let unused = (!unused.is_empty()).then(|| format!("This run did not exercise {unused}."));
         let used = (!used.is_empty()).then(|| format!("The load used {used}, but they could not be checked."));
-        unused.into_iter().chain(used).reduce(|first, second| format!("{first} {second}"))
+        self.missed_line().into_iter().chain(unused).chain(used).reduce(|first, second| format!("{first} {second}"))
     }
 
     /// The coverage points that were reached and those that were not, a line each with its label.
     pub(crate) fn coverage_point_lines(&self) -> Vec<(&'static str, String)> {
         let names = |is_reached: bool| {
-            CoveragePoint::all().filter(|one| self.coverage_points.contains(one) == is_reached).map(CoveragePoint::name).join(", ")
+            CoveragePoint::of_etcd().filter(|one| self.coverage_points.contains(one) == is_reached).map(CoveragePoint::name).join(", ")
         };
         [("Reached", names(true)), ("Unreached", names(false))].into_iter().filter(|(_, names)| !names.is_empty()).collect()
     }
@@ -94,6 +106,9 @@ impl Coverage {
             let tone = if covered == found { GOOD } else { DOUBTFUL };
             let share = format!("{} of {}", covered.len(), found.len());
             table.row(tone.class, String::new(), [format!("crash points in {operation}"), share, String::new()]);
+        }
+        for missed in &self.missed_situations {
+            table.row(DOUBTFUL.class, String::new(), [format!("situation: {}", missed.name()), "no".to_owned(), String::new()]);
         }
         for coverage_point in &self.coverage_points {
             table.row(GOOD.class, String::new(), [format!("situation: {}", coverage_point.name()), "yes".to_owned(), String::new()]);

@@ -8,6 +8,7 @@ mod diagnoses;
 mod drift;
 pub(crate) mod notes;
 pub(crate) mod objectives;
+pub(crate) mod remedies;
 pub(crate) mod requests;
 mod waivers;
 
@@ -174,6 +175,12 @@ impl fmt::Display for Statement<'_> {
                  the protocol. Its error output is in script.log in the run directory.",
                 count(load.rejected_because(RejectionCause::ScriptFailed)),
                 counted(load.orders(), "order")
+            ),
+            Self::NothingSold(load) if load.warm_up.sold > 0 && load.sold_out > 0 && load.sold == 0 => write!(
+                out,
+                "The warm-up sold {}, and the measurement window found the shop sold out. Use --set load.warm_up=0s, or more stock (--stock, \
+                 or a catalogue's quantities).",
+                counted(load.warm_up.sold, "order")
             ),
             Self::NothingSold(load) => {
                 let orders = [load.order_counts().unsold(), nonzero_counts(&[(load.sold, "sold later")])].concat();

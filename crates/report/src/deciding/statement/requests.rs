@@ -10,7 +10,7 @@ use crate::deciding::objective_result::ObjectiveResult;
 use crate::deciding::terms::Amounts;
 use crate::measuring::rate_search::CapacityStep;
 use crate::measuring::windows::FaultHistory;
-use crate::numbers::{counted, percent, rate, seconds};
+use crate::numbers::{count, counted, percent, rate, seconds};
 use crate::table::capitalized;
 
 /// What was requested. Faults are numbered from 1.
@@ -40,6 +40,11 @@ pub(crate) enum Gap<'run> {
     /// A fault was not injected, for the reason that the history gives.
     Trouble(Option<&'run str>),
     AfterLoad,
+    AfterSale,
+    NotSoldOut {
+        sold: u64,
+        stock: u64,
+    },
     NoEffect,
     Silenced {
         by: usize,
@@ -55,6 +60,7 @@ impl fmt::Display for Subject<'_> {
         match self {
             Self::Load(Amounts { total: Some(total), .. }) => write!(out, "a load of {}", counted((*total).into(), "operation")),
             Self::Load(Amounts { duration: Some(duration), .. }) => write!(out, "a load of {}", seconds(duration.as_secs_f64())),
+            Self::Load(Amounts { ends_sold_out: true, .. }) => out.write_str("a sale to the last ticket"),
             Self::Load(_) => out.write_str("the load"),
             Self::Objective(objective) => out.write_str(&name(&objective.metric, &objective.phase)),
             Self::Capacity => out.write_str("the search for the highest rate"),
@@ -87,6 +93,8 @@ impl fmt::Display for Gap<'_> {
             ),
             Self::Trouble(reason) => out.write_str(reason.unwrap_or("the run ended before the fault was due")),
             Self::AfterLoad => out.write_str("it came after the load had ended, so it does not count as tested"),
+            Self::AfterSale => out.write_str("the sale was already over, so no purchase met it"),
+            Self::NotSoldOut { sold, stock } => write!(out, "it ended with {} of {} sold", count(*sold), counted(*stock, "ticket")),
             Self::NoEffect => out.write_str("it had no effect, so it does not count as tested"),
             Self::Silenced { by } => write!(out, "it had no effect while fault {by} was in the way, so it does not count as tested"),
             Self::FailedUnder { fault } => write!(out, "it failed while fault {fault} was active, so only its failure was tested"),
@@ -102,6 +110,14 @@ pub(super) fn write_reason(subject: &Subject<'_>, gap: &Gap<'_>, out: &mut fmt::
         (Subject::Fault(_, fault), Gap::NoEffect) => write!(out, "{name}, affected nothing while it was active. {}", remedy(fault)),
         (Subject::Fault(..), Gap::AfterLoad) => {
             write!(out, "{name}, came after the load had ended. Schedule it earlier, or use a longer load.")
+        }
+        (Subject::Fault(..), Gap::AfterSale) => write!(
+            out,
+            "The sale was over before {subject}, and no other fault met it. Use more stock (--stock), or let the fault wait for the sale: \
+             replace its `at` with when.event.sold = \"50%\"."
+        ),
+        (Subject::Fault(_, fault), _) if fault.missed_sale => {
+            write!(out, "{name}, was not injected: {gap}. Use a longer --duration or fewer tickets.")
         }
         (Subject::Fault(_, fault), _) if fault.not_reached => {
             write!(out, "{name}, and the faults after it were not injected: {gap}. Try a longer load.duration.")
@@ -146,6 +162,7 @@ fn remedy(fault: &FaultHistory) -> &'static str {
         Some(FaultAction::Instance { operation: InstanceOperation::LoseResponses | InstanceOperation::CutOff, .. }) => {
             "Its target completed no write in that time: move the fault, make it longer, or set may_miss = true."
         }
+        Some(FaultAction::LoseResponses { .. }) => "Too few purchases were applied in that time: make the fault longer, or use more stock.",
         Some(FaultAction::Instance { .. }) => "Its target was not running: schedule the fault earlier, or set may_miss = true.",
         Some(FaultAction::Maintenance(MaintenanceStep::Compact)) => "No revision was old enough: lower keep_revisions, or write more.",
         Some(FaultAction::Membership { change: MembershipChange::Lead, .. }) => {

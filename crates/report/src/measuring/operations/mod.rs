@@ -9,7 +9,7 @@ use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::{Clock, Timed};
-use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose};
+use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose, RejectionCause};
 use ticketcd_history::event::{Event, Phase};
 use ticketcd_history::{MemberIndex, Nanos, OrderKey};
 
@@ -277,6 +277,7 @@ impl Operations {
         let (purpose, due, sent) = self.open.remove(&closed.order)?;
         let is_sold = purpose == Purpose::Purchase && matches!(closed.outcome, OrderOutcome::Sold { .. });
         let outcome = match closed.outcome {
+            OrderOutcome::Rejected { cause: RejectionCause::StrategyEnded, .. } => Outcome::Unfinished,
             OrderOutcome::Rejected { .. } => Outcome::Declined,
             // Without a transaction there was no conflict to lose: the wait for the lock ran out.
             OrderOutcome::Conflict if closed.attempts == 0 => Outcome::GaveUp,

@@ -14,7 +14,7 @@ pub use self::shop::{Oversold, oversold};
 use crate::deciding::decide::inconclusive;
 use crate::deciding::objectives::ObjectiveOutcome;
 use crate::deciding::result::{RunResult, RunVerdict, groups, kind_of};
-use crate::deciding::statement::claims;
+use crate::deciding::statement::{claims, remedies};
 use crate::deciding::waivers::{self, WaiverState};
 use crate::measuring::bottleneck::disturbance;
 use crate::numbers::{seconds, times};
@@ -87,6 +87,9 @@ pub fn conclusion(result: &RunResult) -> Conclusion<'_> {
         RunVerdict::ProgramFailed => program_failed(result),
         RunVerdict::Invalid => invalid(result),
     };
+    if result.verdict != RunVerdict::Violation {
+        conclusion.advice.splice(0..0, remedies::for_unserved_orders(result));
+    }
     conclusion.details.splice(0..0, interruption(result));
     let kind = |fault: u32| result.faults.iter().zip(1..).find(|(_, number)| *number == fault).map_or("recovery", |(fault, _)| &fault.kind);
     conclusion.details.extend(result.restores.iter().map(|restore| restore.sentence(kind(restore.fault))));

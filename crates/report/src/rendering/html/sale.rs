@@ -20,7 +20,7 @@ use crate::measuring::windows::Timeline;
 use crate::numbers::{self, LONG_SECONDS, count, counted};
 
 /// The stock is drawn once this share of it is sold. Any earlier, it would flatten the curve.
-const STOCK_DRAWN_SHARE: f64 = 0.05;
+const STOCK_DRAWN_SHARE: f64 = 0.25;
 /// The room above the highest line, for its label.
 const HEADROOM: f64 = 1.2;
 /// How long the chart goes on after the last ticket is gone, as a share of the time that the sale took.
@@ -147,6 +147,7 @@ fn time_axis<'run>([began, last_sale, ended]: [f64; 3], is_sold_out: bool, fault
 fn describe_shop(sales: &TicketSales) -> (String, Vec<String>) {
     let sold_out = match (sales.sold_out_at.len() as u64, sales.sold_out_at.first()) {
         (_, None) => "No ticket type sold out.".to_owned(),
+        (_, Some(last)) if sales.types == 1 => format!("The last ticket was sold at {}.", moment(*last)),
         (types, Some(first)) => {
             let which = if types == 1 { "" } else { ", the first" };
             format!("{} of {} sold out{which} at {}.", count(types), counted(sales.types, "ticket type"), moment(*first))

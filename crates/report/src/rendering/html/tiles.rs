@@ -146,8 +146,11 @@ fn write_outage(result: &RunResult) -> Option<Tile> {
 
 fn concurrency(result: &RunResult) -> Option<Tile> {
     let peak = result.load.in_flight_peak?;
-    let (amount, what) = if peak.transactions == 0 { (peak.requests, "requests") } else { (peak.transactions, "purchase transactions") };
-    Some(Tile::new("Peak concurrency", count(amount), format!("{what} in flight")))
+    let (buyers, transactions) = (counted(result.load.fairness.buyers_tried, "buyer"), counted(peak.transactions, "purchase transaction"));
+    Some(match peak.orders {
+        0 => Tile::new("Peak concurrency", count(peak.requests), "requests in flight".to_owned()),
+        orders => Tile::new("Peak concurrency", count(orders), format!("orders in flight, from {buyers}; up to {transactions} at once")),
+    })
 }
 
 fn watch_latency(result: &RunResult) -> Option<Tile> {

@@ -137,6 +137,7 @@ fn terms(_: &str, arrivals: &str) -> Result<Terms, toml::de::Error> {
         arrivals: toml::from_str(arrivals)?,
         buyers: 10,
         in_flight_min: None,
+        reaches: Vec::new(),
         members: Pinning::Pinned,
         is_to_sell: false,
         may_oversell: false,

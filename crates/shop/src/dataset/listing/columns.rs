@@ -196,7 +196,9 @@ impl Header {
     /// Lists the columns that are not read, because one of them may be misspelled.
     pub(super) fn remark(&self) -> Option<String> {
         let ignored = self.unused().join(", ");
-        (!ignored.is_empty()).then(|| format!("these columns of the catalogue are ignored: {}", printable::cell(&ignored)))
+        let may_have_tiers = !self.positions.contains_key(&Column::TicketType) && self.unused().any(|cell| synonyms::mentions_price(cell));
+        let advice = if may_have_tiers { "; to sell at several prices, give each ticket type a row of its own" } else { "" };
+        (!ignored.is_empty()).then(|| format!("these columns of the catalogue are ignored: {}{advice}", printable::cell(&ignored)))
     }
 }
 

@@ -122,6 +122,9 @@ pub trait ActiveStrategy: fmt::Debug + Send + Sync {
         Box::pin(caller.close())
     }
 
+    /// Declines the orders that still wait for their turn, and all later ones. Called a while after the load has ended.
+    fn turn_queue_away(&self) {}
+
     /// Stops the background tasks and processes, after the last buyer has ended.
     fn close(&self) -> Pending<'_, ()> {
         Box::pin(std::future::ready(()))

@@ -54,6 +54,7 @@ const PROCESSES_MAX: u32 = 8;
 /// Failures of scripts that are logged as warnings; all are in the record.
 const WARNINGS_MAX: u32 = 5;
 
+const NEVER_SERVED: &str = "the load ended while the order waited for a copy of the script";
 const WROTE_NOTHING: &str = "the script reports a sale, but none of its transactions wrote the order's id";
 
 /// Runs your own script, which communicates in JSON lines.
@@ -136,8 +137,7 @@ enum Reported {
 impl ActiveStrategy for Command {
     fn buy<'a>(&'a self, checkout: &'a mut Checkout<'_>) -> Buying<'a> {
         Box::pin(async move {
-            // The semaphore is never closed.
-            let _permit = self.permits.acquire().await;
+            let _permit = self.permits.acquire().await.map_err(|_| rejected(RejectionCause::StrategyEnded, NEVER_SERVED))?;
             let mut sent = Sent::default();
             let reported = self.serve(checkout, &mut sent).await.map_err(|error| self.failed(checkout, &error));
             // What was written decides, and then what the script reports.
@@ -160,6 +160,10 @@ impl ActiveStrategy for Command {
             self.idle.lock().push(script);
             Ok(())
         })
+    }
+
+    fn turn_queue_away(&self) {
+        self.permits.close();
     }
 
     /// Stops the processes.

@@ -1,0 +1,179 @@
+//! What a sale tested: the situations that the purchase code was put in, and the faults that came when the sale was over.
+//!
+//! A user's program records no orders, so its purchase transactions stand in for them. Its refusals cannot be seen.
+
+use std::collections::BTreeSet;
+use std::hash::BuildHasher as _;
+
+use rustc_hash::{FxBuildHasher, FxHashMap};
+use ticketcd_history::annotation::{OrderOutcome, Purpose};
+use ticketcd_history::call::{CallOutcome, Invoke};
+use ticketcd_history::event::Event;
+use ticketcd_history::request::{Put, Request, TxnOp};
+use ticketcd_history::run_info::{RunInfo, WorkloadKind};
+use ticketcd_history::watch::{WatchBatch, WatchBody};
+use ticketcd_history::{Blob, Nanos};
+use ticketcd_judge::core::verdict::{Finding, TicketSales};
+use ticketcd_judge::shop::refusal;
+use ticketcd_model::records::{Ticket, parse};
+use ticketcd_model::{Keyspace, ShopKey};
+
+use crate::measuring::coverage_points::CoveragePoint::{self, *};
+use crate::measuring::statistics::Statistics;
+use crate::measuring::traffic::Origin;
+use crate::measuring::windows::{FaultHistory, Timeline};
+
+#[derive(Default)]
+pub(crate) struct SalePoints {
+    keys: Keyspace,
+    is_shop: bool,
+    is_of_program: bool,
+    reached: BTreeSet<CoveragePoint>,
+    /// The purchase code's requests in flight, by worker: when each was sent, and whether it may write.
+    requests: FxHashMap<u32, (Nanos, bool)>,
+    /// When each buyer placed its current order.
+    placed: FxHashMap<u32, Nanos>,
+    users: Overlaps,
+    last_tickets: Overlaps,
+    has_unanswered_write: bool,
+    /// When the last write ended.
+    last_attempt: Nanos,
+    /// When the last order began that was refused as sold out. For a program, any successful read counts.
+    last_refusal: Nanos,
+}
+
+/// Notices when two buyers or workers want the same thing at once.
+#[derive(Default)]
+struct Overlaps {
+    /// The hash of what each one wants, and the reverse.
+    wanted_by: FxHashMap<u32, u64>,
+    wanted: FxHashMap<u64, u32>,
+    is_found: bool,
+}
+
+impl Overlaps {
+    fn begin(&mut self, who: u32, what: impl std::hash::Hash) {
+        if !self.is_found {
+            self.end(who);
+            let what = FxBuildHasher.hash_one(what);
+            self.wanted_by.insert(who, what);
+            self.is_found = self.wanted.insert(what, who).is_some();
+        }
+    }
+
+    fn end(&mut self, who: u32) {
+        if let Some(what) = self.wanted_by.remove(&who) {
+            self.wanted.remove(&what);
+        }
+    }
+}
+
+impl SalePoints {
+    pub(crate) fn new(info: &RunInfo) -> Self {
+        let (is_shop, is_of_program) = (info.workload == WorkloadKind::Shop, info.program.is_some());
+        Self { keys: Keyspace::new(info.prefix.as_str()), is_shop, is_of_program, ..Self::default() }
+    }
+
+    pub(crate) fn observe(&mut self, event: &Event) {
+        match event {
+            _ if !self.is_shop => {}
+            Event::OrderPlaced(placed) => {
+                self.placed.insert(placed.order.buyer, placed.sent);
+                self.users.begin(placed.order.buyer, (&placed.user, &placed.event));
+            }
+            Event::OrderClosed(closed) => {
+                self.users.end(closed.order.buyer);
+                if closed.outcome == OrderOutcome::SoldOut {
+                    self.last_refusal = self.last_refusal.max(self.placed.get(&closed.order.buyer).copied().unwrap_or(0));
+                }
+            }
+            Event::Invoke(invoke) => self.invoked(invoke),
+            Event::Return(returned) => {
+                let Some((sent, may_write)) = self.requests.remove(&returned.id.worker) else { return };
+                if self.is_of_program {
+                    self.users.end(returned.id.worker);
+                    self.last_tickets.end(returned.id.worker);
+                }
+                match &returned.outcome {
+                    outcome if may_write => {
+                        self.last_attempt = self.last_attempt.max(returned.done);
+                        self.has_unanswered_write |= matches!(outcome, CallOutcome::Unknown { .. });
+                    }
+                    CallOutcome::Ok(_) if self.is_of_program => self.last_refusal = self.last_refusal.max(sent),
+                    CallOutcome::Ok(_) => {}
+                    _ => self.reached.extend((!returned.retried).then_some(ReadFailed)),
+                }
+            }
+            Event::WatchBatch(WatchBatch { body: WatchBody::Events(events), .. }) if !self.reached.contains(&UserBuysAgain) => {
+                let is_again = events.iter().any(|event| event.kv.version > 1 && self.is_purchase(&event.kv.key));
+                self.reached.extend(is_again.then_some(UserBuysAgain));
+            }
+            _ => {}
+        }
+    }
+
+    fn is_purchase(&self, key: &Blob) -> bool {
+        matches!(self.keys.parse(key.as_bytes()), Some(ShopKey::Purchase { .. }))
+    }
+
+    fn invoked(&mut self, Invoke { id, sent, purpose, request, .. }: &Invoke) {
+        let is_of_purchase = if self.is_of_program { Origin::of(*purpose) == Origin::Load } else { *purpose == Purpose::Purchase };
+        if !is_of_purchase || !matches!(request, Request::Range(_) | Request::Txn(_) | Request::Put(_)) {
+            return;
+        }
+        self.requests.insert(id.worker, (*sent, request.may_write()));
+        let (Request::Txn(txn), true) = (request, self.is_of_program) else { return };
+        for operation in &txn.success {
+            let TxnOp::Put(Put { key, value, .. }) = operation else { continue };
+            match self.keys.parse(key.as_bytes()) {
+                Some(ShopKey::Purchase { .. }) => self.users.begin(id.worker, key),
+                Some(ShopKey::Ticket { .. }) if parse::<Ticket>(value.as_bytes()).is_ok_and(|ticket| ticket.current_quantity == 0) => {
+                    self.last_tickets.begin(id.worker, key);
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Marks the faults that came after the last sale, when nothing was left that the buyers wanted. A fault that itself stops the sale
+    /// for good is not one of them.
+    pub(crate) fn mark_late_faults(&self, sales: &TicketSales, timeline: &mut Timeline) {
+        let Some(last_sale) = sales.curve.last().filter(|_| sales.sold > 0).map(|point| point.at) else { return };
+        let is_sold_out = sales.sold >= sales.stock;
+        for fault in &mut timeline.faults {
+            fault.is_after_sale = match fault.from {
+                Some(from) => last_sale < from && (is_sold_out || self.last_attempt < from && from < self.last_refusal),
+                None => is_sold_out && fault.not_reached && fault.is_after_load,
+            };
+        }
+    }
+
+    pub(crate) fn into_reached(
+        self,
+        sales: &TicketSales,
+        findings: &[Finding],
+        statistics: &Statistics,
+    ) -> impl Iterator<Item = CoveragePoint> + use<> {
+        let evidence = |check: &str, name: &str| {
+            findings.iter().find(|finding| finding.name == check).and_then(|finding| finding.evidence.get(name)).copied().unwrap_or(0)
+        };
+        let refused = |name| evidence(refusal::CHECK.name, name) > 0;
+        let [unanswered, applied] = ["attempts_without_response", "resolved_attempts"].map(|name| evidence("authorship", name));
+        let meets_sale = |fault: &FaultHistory| {
+            let in_flight = fault.from.map(|from| statistics.in_flight.at(from)).unwrap_or_default();
+            fault.was_tested() && !fault.is_after_sale && if self.is_of_program { in_flight.requests > 0 } else { in_flight.orders > 0 }
+        };
+        let found = [
+            (LastTicketContested, self.last_tickets.is_found || refused(refusal::LOST_LAST_TICKET)),
+            (ExactlyWhatIsLeft, !sales.sold_out_at.is_empty()),
+            (MoreThanIsLeft, refused(refusal::TOO_FEW_LEFT)),
+            (AfterSellOut, refused(refusal::NONE_LEFT)),
+            (OneTypeSoldOut, refused(refusal::ONE_TYPE_GONE)),
+            (UserOrdersTwiceAtOnce, self.users.is_found),
+            (AppliedWithoutResponse, self.has_unanswered_write && applied > 0),
+            (UnappliedWithoutResponse, self.has_unanswered_write && unanswered > applied),
+            (FaultInMidSale, sales.sold > 0 && statistics.timeline.faults.iter().any(meets_sale)),
+        ];
+        found.into_iter().filter_map(|(point, is_reached)| is_reached.then_some(point)).chain(self.reached)
+    }
+}
