@@ -17,7 +17,7 @@ def buy(order):
     answer = ask({"txn": {"success": reads}})  # one transaction: everything is read at one revision
     for _ in range(10):
         if "error" in answer:
-            return {"rejected": answer["error"]}
+            return {"unknown": True} if answer["maybe_written"] else {"rejected": answer["error"]}
         found = {kv["key"]: kv for response in answer["responses"] for kv in response["kvs"]}
         values = {key: json.loads(found[key]["value"]) if key in found else [] for key in keys}
         lines = []

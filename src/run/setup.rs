@@ -28,6 +28,7 @@ use super::planned::PlannedRun;
 use super::{RunOptions, host};
 use crate::drivers::Placement;
 use crate::live::AuditProgress;
+use crate::scenario::types::Strategy;
 use crate::scenario::{RunKind, fingerprint};
 
 /// How long a load may be extended, before the time scale is applied.
@@ -158,6 +159,7 @@ impl Setup {
         fs::create_dir(RunDir::new(&directory).members()).map_err(unwritable)?;
         let scenario_sha256 = fingerprint(&inputs.scenario);
         inputs.write(&directory).map_err(unwritable)?;
+        let script = if let Strategy::Command(script) = &scenario.load.strategy { Some(script) } else { None };
         let mut info = RunInfo {
             format_version: FORMAT_VERSION,
             scenario: scenario.name.clone(),
@@ -168,6 +170,9 @@ impl Setup {
             strategy: scenario.load.subject().to_owned(),
             workload: WorkloadKind::named(scenario.load.workload.name()),
             layout: scenario.load.strategy.layout(),
+            reservation_nanos: script.and_then(|script| script.reserves_for).map(|span| ticketcd_history::nanos(span.0)),
+            // Each driver starts copies of its own.
+            script_copies: script.filter(|_| scenario.load.drivers.is_none()).map(|script| script.copies_for(scenario.load.buyers)),
             started: wall_time().to_rfc3339_opts(chrono::SecondsFormat::AutoSi, true),
             tool_version: env!("CARGO_PKG_VERSION").to_owned(),
             tool_profile: Some(Profile::CURRENT),

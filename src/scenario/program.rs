@@ -38,6 +38,10 @@ pub struct Program {
     /// Write the shop's dataset first, and check the program's sales. This is on by default if you set any key in `dataset`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sells: Option<bool>,
+    /// Declares that the program takes tickets from the stock before it records their sale, and that such a reservation ends within this
+    /// time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reserves_for: Option<Span>,
     /// The load and the fault schedule start when the program first puts a key with this prefix. If the prefix is empty, they start with
     /// the program's first request.
     pub begins_with_key: String,
@@ -63,6 +67,7 @@ impl Default for Program {
             restart: false,
             recovery_time: Span::seconds(5),
             sells: None,
+            reserves_for: None,
             begins_with_key: String::new(),
             start_timeout: Span::seconds(120),
             stop_timeout: Span::seconds(10),

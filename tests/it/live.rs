@@ -208,3 +208,20 @@ fn an_address_is_a_port_with_or_without_a_host() {
         ticketcd(&["run", "quickstart", &format!("--live={address}")]).env("COLUMNS", "200").run().expect_code(code).expect_stderr(part);
     }
 }
+
+#[test]
+fn the_projector_shows_the_double_charges_and_the_reason_for_a_majority() {
+    let Some(chromium) = chromium() else { return };
+    for (lesson, id, point) in [("retry", "twice", "Charged twice"), ("quorum", "majority", "sell the same ticket")] {
+        let directory = tempfile::tempdir().unwrap();
+        let run = Run::start(&["lesson", lesson, "--no-wait"], &directory.path().join("run"), None);
+        let mut page = OpenPage::open(&chromium, &run.url, SIZE, false);
+        let element = format!("document.getElementById('{id}')");
+        page.wait_for(&format!("{element}?.checkVisibility() === true && {element}.textContent.includes('{point}')"));
+        assert_eq!(page.evaluate(&format!("{element}.getBoundingClientRect().bottom <= innerHeight")), true, "{lesson}");
+        keep(&mut page, &format!("lesson-{lesson}.png"));
+        page.wait_for("document.body.classList.contains('answered')");
+        keep(&mut page, &format!("lesson-{lesson}-answered.png"));
+        run.end(0);
+    }
+}

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ticketcd::scenario::types::{self, CommandSettings, Load};
 use ticketcd_base::settings::units::Span;
-use ticketcd_history::annotation::OrderOutcome;
+use ticketcd_history::annotation::{NO_REVISION, OrderOutcome};
 use ticketcd_shop::shop::{PurchaseResult, Shop, StrategyContext, StrategyError, Supervision};
 use tokio::task::JoinSet;
 
@@ -14,8 +14,11 @@ use crate::member::Kept;
 use crate::support::{eventually, is_alive, ticketcd_binary};
 
 fn load(command: &[&str], timeout: Span) -> Load {
+    // The shell scripts serve a single order.
+    let copies = if command[0] == "sh" { 1 } else { 8 };
     let run = command.iter().map(|&word| word.to_owned()).collect();
-    let settings = CommandSettings { run, timeout, read: types::ReadMode::default(), only_shop_keys: false };
+    let settings =
+        CommandSettings { run, timeout, read: types::ReadMode::default(), only_shop_keys: false, copies: Some(copies), reserves_for: None };
     Load { strategy: types::Strategy::Command(settings), buyers: 20, ..Load::default() }
 }
 
@@ -81,9 +84,17 @@ async fn the_example_sells_out_exactly() {
 }
 
 #[tokio::test]
-async fn a_script_that_only_says_it_sold_is_not_believed() {
+async fn a_script_is_taken_at_its_word() {
     let (bought, _) = served_by(r#"while read order; do echo '{"sold": true}'; done"#).await;
-    assert!(reason(&bought).contains("none of its transactions wrote the order's id"), "{bought:?}");
+    assert_eq!(bought.outcome, OrderOutcome::Sold { revision: NO_REVISION });
+    let (bought, _) = served_by(r#"while read order; do echo '{"unknown": true}'; done"#).await;
+    assert_eq!(bought.outcome, OrderOutcome::Unknown);
+}
+
+#[tokio::test]
+async fn starting_the_interpreter_does_not_count_against_the_order() {
+    let (bought, _) = served_by(r#"sleep 2; while read order; do echo '{"conflict": true}'; done"#).await;
+    assert_eq!(bought.outcome, OrderOutcome::Conflict);
 }
 
 #[tokio::test]
@@ -133,7 +144,10 @@ async fn in_a_run_what_a_script_complains_about_is_kept_and_named() {
     let (died, opened) = served_in_a_run("read order; echo 'no such colour' >&2; exit 3", &log).await;
     opened.unwrap();
     assert!(reason(&died).contains("exit status: 3") && reason(&died).contains("script.log of the run directory"), "{died:?}");
-    eventually("its complaint is in the log", async || std::fs::read_to_string(&log).unwrap() == "1: no such colour\n").await;
+    eventually("its complaint is in the log", async || std::fs::read_to_string(&log).unwrap().contains("1: no such colour\n")).await;
+    assert!(
+        std::fs::read_to_string(&log).unwrap().lines().any(|line| line.starts_with("ticketcd: order ") && line.contains("exit status: 3"))
+    );
     let (conflict, opened) = served_in_a_run(r#"while read order; do echo '{"conflict": true}'; done"#, &log).await;
     assert_eq!(conflict.outcome, OrderOutcome::Conflict);
     opened.unwrap();

@@ -295,6 +295,25 @@ class BasketGrows(Shop):
         return list(self.basket)
 
 
+class SubtractsOne(Shop):
+    """Takes one ticket of each type from the stock, whatever the quantity."""
+
+    def counters(self, sign: int) -> Json:
+        values = super().counters(0)
+        for key in self.wanted:
+            values[key]["current_quantity"] += sign
+            values[self.event]["current_quantity"] += sign
+        return values
+
+
+class IgnoresResult(Shop):
+    """Confirms the order even if the compares failed."""
+
+    def write(self, values: Json) -> bool:
+        super().write(values)
+        return True
+
+
 class ConfirmsByReading(Shop):
     """Reads the purchase back for the receipt, and refuses the order if that read fails although the sale was written."""
 
@@ -328,6 +347,8 @@ BROKEN: dict[str, type[Shop]] = {
     "remembers-sold-out": RemembersSoldOut,
     "basket-grows": BasketGrows,
     "confirms-by-reading": ConfirmsByReading,
+    "subtracts-one": SubtractsOne,
+    "ignores-result": IgnoresResult,
 }
 
 

@@ -136,9 +136,20 @@ pub struct OrderClosed {
 
 recorded!(OrderClosed { order, done, outcome, paid_cents, attempts });
 
+/// The revision of an order that a script confirmed without a response to show for it. The script may have found the order later, or lied.
+pub const NO_REVISION: Revision = 0;
+
+impl OrderClosed {
+    /// What the buyer of a confirmed order paid, in cents, if that is known.
+    pub fn receipt(&self) -> Option<i64> {
+        let OrderOutcome::Sold { revision } = self.outcome else { return None };
+        (revision != NO_REVISION || self.paid_cents != 0).then_some(self.paid_cents)
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OrderOutcome {
-    /// Bought, by the transaction with this revision.
+    /// Confirmed to the buyer. The revision is that of the transaction that wrote it, or [`NO_REVISION`].
     Sold { revision: Revision },
     /// Not enough left.
     SoldOut,

@@ -171,7 +171,7 @@ pub const KNOWN_BUGS: [KnownBug; 49] = [
     bug(
         "etcd#14370",
         "a single member loses acknowledged writes in a crash",
-        &["ledger", "recovery", "replicas", "authorship", "real_time", "durability"],
+        &["ledger", "answers", "recovery", "replicas", "authorship", "real_time", "durability"],
         &[(4, 21), (5, 5), (6, 0)],
     )
     .needing(&[OneMember])
@@ -190,7 +190,7 @@ pub const KNOWN_BUGS: [KnownBug; 49] = [
     bug(
         "etcd#20271",
         "a member that is defragmented while it receives a snapshot goes back to its old data",
-        &["authorship", "divergence", "ledger", "logs", "real_time", "recovery", "replicas"],
+        &["authorship", "divergence", "ledger", "answers", "logs", "real_time", "recovery", "replicas"],
         &[(4, 38), (5, 23), (6, 5)],
     )
     .needing(&[SeveralMembers, Defragmentation])
@@ -217,6 +217,7 @@ pub const KNOWN_BUGS: [KnownBug; 49] = [
             "reads",
             "real_time",
             "refusal",
+            "answers",
             "replicas",
             "responses",
             "revenue",
@@ -307,6 +308,7 @@ pub const KNOWN_BUGS: [KnownBug; 49] = [
             "real_time",
             "recovery",
             "refusal",
+            "answers",
             "replicas",
             "responses",
             "revenue",

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::Nanos;
 use crate::driver::DriverInfo;
 use crate::program::ProgramInfo;
 use crate::store::{CompatibleStore, Feature};
@@ -35,6 +36,12 @@ pub struct RunInfo {
     pub workload: WorkloadKind,
     /// Where the stock is kept.
     pub layout: StockLayout,
+    /// Set if the shop takes tickets from the stock before it records their sale: how long such a reservation may last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reservation_nanos: Option<Nanos>,
+    /// How many processes of a purchase script served the buyers. Earlier versions did not record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub script_copies: Option<u32>,
     /// When the run began, RFC 3339.
     pub started: String,
     /// Version of the tool that wrote this.
@@ -119,6 +126,11 @@ impl Profile {
 }
 
 impl RunInfo {
+    /// Whether a user's purchase script served the buyers.
+    pub fn has_script(&self) -> bool {
+        self.program.is_none() && self.strategy == "command"
+    }
+
     /// Whether others used the cluster too: then the record has only what happened under the prefix.
     pub fn is_shared(&self) -> bool {
         // A history without members was not recorded by a run.

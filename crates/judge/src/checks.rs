@@ -17,32 +17,41 @@ type MakeCheck = fn(&RunInfo) -> Box<dyn Check>;
 const DELIVERY_CHECKS: [MakeCheck; 2] =
     [|_| Box::new(etcd::divergence::Divergence::default()), |_| Box::new(etcd::collectors::Collectors::default())];
 
-/// A check of the shop, and the runs that it judges.
+/// What a rule of the shop can rest on.
+#[derive(Clone, Copy)]
+enum Source {
+    /// What the buyers ordered, and what they were told.
+    Buyers,
+    /// The shop's records in etcd, whoever wrote them.
+    Store,
+    /// The keys with which ticketcd's own shop reserves, locks and searches. A user's program may use those names in its own way.
+    Conventions,
+}
+
+impl Source {
+    fn is_available(self, info: &RunInfo) -> bool {
+        info.workload == WorkloadKind::Shop && (matches!(self, Self::Store) || info.program.is_none())
+    }
+}
+
+/// A check of the shop. It judges every run that has what it needs.
 struct ShopCheck {
-    applies: fn(&RunInfo) -> bool,
+    needs: &'static [Source],
     make: MakeCheck,
 }
 
-const SHOP_CHECKS: [ShopCheck; 8] = [
-    ShopCheck { applies: has_shop_data, make: |info| Box::new(shop::oversell::Oversell::new(info)) },
-    ShopCheck { applies: has_shop_data, make: |info| Box::new(shop::conservation::Conservation::new(info)) },
-    ShopCheck { applies: has_shop_data, make: |info| Box::new(shop::revenue::Revenue::new(info)) },
-    ShopCheck { applies: runs_own_shop, make: |info| Box::new(shop::ledger::Ledger::new(info)) },
-    ShopCheck { applies: runs_own_shop, make: |info| Box::new(shop::holds::Holds::new(info)) },
-    ShopCheck { applies: runs_own_shop, make: |info| Box::new(shop::locks::Locks::new(info)) },
-    ShopCheck { applies: runs_own_shop, make: |info| Box::new(shop::refusal::Refusal::new(info)) },
-    ShopCheck { applies: runs_own_shop, make: |info| Box::new(shop::indexes::Indexes::new(info)) },
+/// `revenue` and `ledger` also compare the store with the buyers' side, if there is one.
+const SHOP_CHECKS: [ShopCheck; 9] = [
+    ShopCheck { needs: &[Source::Store], make: |info| Box::new(shop::oversell::Oversell::new(info)) },
+    ShopCheck { needs: &[Source::Store], make: |info| Box::new(shop::conservation::Conservation::new(info)) },
+    ShopCheck { needs: &[Source::Store], make: |info| Box::new(shop::revenue::Revenue::new(info)) },
+    ShopCheck { needs: &[Source::Store], make: |info| Box::new(shop::ledger::Ledger::new(info)) },
+    ShopCheck { needs: &[Source::Store, Source::Conventions], make: |info| Box::new(shop::holds::Holds::new(info)) },
+    ShopCheck { needs: &[Source::Store, Source::Conventions], make: |info| Box::new(shop::locks::Locks::new(info)) },
+    ShopCheck { needs: &[Source::Store, Source::Buyers], make: |info| Box::new(shop::refusal::Refusal::new(info)) },
+    ShopCheck { needs: &[Source::Buyers], make: |info| Box::new(shop::answers::Answers::new(info)) },
+    ShopCheck { needs: &[Source::Store, Source::Conventions], make: |info| Box::new(shop::indexes::Indexes::new(info)) },
 ];
-
-/// Whether the key space has the shop's records, whoever sells.
-fn has_shop_data(info: &RunInfo) -> bool {
-    info.workload == WorkloadKind::Shop
-}
-
-/// Whether ticketcd's own buyers sell. The orders of a user's program are not recorded.
-fn runs_own_shop(info: &RunInfo) -> bool {
-    has_shop_data(info) && info.program.is_none()
-}
 
 /// The checks of what etcd promises to any client.
 const ETCD_CHECKS: [MakeCheck; 21] = [
@@ -71,7 +80,8 @@ const ETCD_CHECKS: [MakeCheck; 21] = [
 
 /// All checks for a recorded run, root causes first.
 pub fn standard_checks(info: &RunInfo) -> Vec<Box<dyn Check>> {
-    let of_the_shop = SHOP_CHECKS.iter().filter(|check| (check.applies)(info)).map(|check| &check.make);
+    let of_the_shop =
+        SHOP_CHECKS.iter().filter(|check| check.needs.iter().all(|source| source.is_available(info))).map(|check| &check.make);
     DELIVERY_CHECKS.iter().chain(of_the_shop).chain(&ETCD_CHECKS).map(|make| make(info)).collect()
 }
 

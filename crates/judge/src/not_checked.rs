@@ -9,8 +9,11 @@ use ticketcd_history::store::Feature;
 
 use crate::checks::{check_infos, is_of_shop};
 use crate::core::check::CheckInfo;
+use crate::core::evidence::Evidence;
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Finding, Verdict};
+use crate::etcd::{alarms, divergence};
+use crate::shop::{indexes, locks, refusal};
 
 /// A check that could not have found anything.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -23,19 +26,14 @@ pub struct NotChecked {
 }
 
 /// Checks that find no fault in a run without this evidence, although they had nothing to look at.
-const NEEDED_EVIDENCE: [(&str, &str); 5] = [
-    ("divergence", "deliveries_compared"),
-    ("refusal", "refused"),
-    ("locks", "locks_granted"),
-    ("indexes", "index_keys"),
-    ("alarms", "alarms_acknowledged"),
-];
+static NEEDED_EVIDENCE: [&Evidence; 5] =
+    [&divergence::DELIVERIES_COMPARED, &refusal::REFUSED, &locks::LOCKS_GRANTED, &indexes::INDEX_KEYS, &alarms::ALARMS_ACKNOWLEDGED];
 
 /// Removes the findings that passed without evidence, and lists their checks together with those that have no finding. A load without the
 /// shop's data does not list the shop's checks.
 pub fn set_aside(info: &RunInfo, findings: &mut Vec<Finding>) -> Vec<NotChecked> {
     findings.retain(|finding| {
-        let lacks = |(check, evidence): &(&str, &str)| finding.name == *check && finding.evidence.get(*evidence) == Some(&0);
+        let lacks = |evidence: &&Evidence| finding.count(evidence) == Some(0);
         finding.verdict != Verdict::Pass || !NEEDED_EVIDENCE.iter().any(lacks)
     });
     let relevant = check_infos().into_iter().filter(|check| info.workload == WorkloadKind::Shop || !is_of_shop(check.name));
@@ -54,7 +52,8 @@ fn reason(check: &CheckInfo, info: &RunInfo) -> &'static str {
         ("raft", _) => "a single member sends no Raft messages",
         ("durability", _) => "the WAL was not recorded, because that needs FUSE",
         ("serializable", _) if gateway == Some(Gateway::Proxy) => "a grpc-proxy may serve serializable reads from its cache",
-        ("ledger" | "holds" | "locks" | "refusal" | "indexes", _) if info.program.is_some() => "it needs ticketcd's own buyers",
+        ("ledger", _) if info.program.is_some() => "no purchase record has an id",
+        ("answers" | "holds" | "locks" | "refusal" | "indexes", _) if info.program.is_some() => "it needs ticketcd's own buyers",
         (name, _) => missing_activity(name).unwrap_or("the run did nothing that it covers"),
     }
 }
@@ -62,7 +61,7 @@ fn reason(check: &CheckInfo, info: &RunInfo) -> &'static str {
 /// What a run lacks if it gave a check nothing to look at.
 fn missing_activity(check: &str) -> Option<&'static str> {
     Some(match check {
-        "oversell" | "conservation" | "revenue" | "ledger" => "nothing was bought",
+        "oversell" | "conservation" | "revenue" | "ledger" | "answers" => "nothing was bought",
         "holds" => "no ticket was reserved",
         "locks" => "no buyer acquired a lock",
         "refusal" => "no order was rejected as sold out",

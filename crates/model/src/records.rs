@@ -96,12 +96,25 @@ pub struct PurchasedTicket {
     pub price: Option<Cents>,
 }
 
-/// The value of a `purchase:` key: an array, or the single object the original sometimes wrote.
+/// The value of a `purchase:` key: an array, or the single object the original sometimes wrote. An order that was written as one entry
+/// for each of its ticket types is returned as a single entry.
 pub fn parse_purchases(value: &[u8]) -> Result<Vec<Purchase>, serde_json::Error> {
     match value.iter().find(|byte| !byte.is_ascii_whitespace()) {
         Some(b'{') => parse(value).map(|purchase| vec![purchase]),
-        _ => parse(value),
+        _ => parse(value).map(join_parts),
     }
+}
+
+fn join_parts(mut entries: Vec<Purchase>) -> Vec<Purchase> {
+    entries.dedup_by(|next, first| {
+        let is_new = |line: &PurchasedTicket| first.tickets.iter().all(|known| known.kind != line.kind);
+        let is_part = next.id.is_some() && (&next.id, &next.cancels) == (&first.id, &first.cancels) && next.tickets.iter().all(is_new);
+        if is_part {
+            first.tickets.append(&mut next.tickets);
+        }
+        is_part
+    });
+    entries
 }
 
 /// A JSON value of the shop.
@@ -126,6 +139,9 @@ fn quantity<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error>
         }
         fn visit_u64<E: serde::de::Error>(self, number: u64) -> Result<i64, E> {
             i64::try_from(number).map_err(E::custom)
+        }
+        fn visit_f64<E: serde::de::Error>(self, number: f64) -> Result<i64, E> {
+            number.to_string().parse().map_err(|_| E::invalid_value(serde::de::Unexpected::Float(number), &self))
         }
         fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<i64, E> {
             text.trim().parse().map_err(E::custom)

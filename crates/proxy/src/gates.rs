@@ -14,7 +14,8 @@ use tokio_util::sync::CancellationToken;
 
 /// A retry gets its response: one is lost in this time, at most.
 const LOSS_INTERVAL: Duration = Duration::from_millis(500);
-/// After that time, the seed picks one of this many writes. Taking the first would fall into step with the program's loop.
+const READ_LOSS_INTERVAL: Duration = Duration::from_millis(100);
+/// After that time, the seed picks one of this many responses. Taking the first would fall into step with the program's loop.
 const LOSS_GAP_MAX: u32 = 4;
 
 /// Leases that are remembered, at most; and how long one is after its last renewal, beyond its TTL, since an election extends it.
@@ -40,6 +41,7 @@ pub(crate) struct Gate {
     /// How many faults lose its responses, which one is next, and how many were lost.
     losing: AtomicU32,
     next_loss: Mutex<Option<NextLoss>>,
+    next_lost_read: Mutex<Option<NextLoss>>,
     lost: AtomicU64,
     /// The bytes that had to wait at it, and the watch streams that failed.
     stopped: Mutex<Stopped>,
@@ -50,6 +52,16 @@ struct NextLoss {
     /// `None` before a fault's first loss. That one hits the first write, because a program may write rarely.
     not_before: Option<Instant>,
     countdown: Countdown,
+}
+
+impl NextLoss {
+    fn is_due(&mut self, interval: Duration) -> bool {
+        let is_due = self.not_before.is_none_or(|moment| Instant::now() >= moment && self.countdown.picks());
+        if is_due {
+            self.not_before = Some(Instant::now() + interval);
+        }
+        is_due
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -89,6 +101,7 @@ impl Gates {
                 connections: Mutex::default(),
                 losing: AtomicU32::new(0),
                 next_loss: Mutex::default(),
+                next_lost_read: Mutex::default(),
                 lost: AtomicU64::new(0),
                 stopped: Mutex::default(),
             })
@@ -119,9 +132,12 @@ impl Gates {
         std::mem::take(&mut *self.of(instance).connections.lock()).cancel();
     }
 
-    pub fn lose_responses(&self, instance: Instance, seed: u64) -> Losing {
+    pub fn lose_responses(&self, instance: Instance, seed: u64, also_of_reads: bool) -> Losing {
         let gate = Arc::clone(self.of(instance));
         *gate.next_loss.lock() = Some(NextLoss { not_before: None, countdown: Countdown::new(seed, LOSS_GAP_MAX) });
+        // The gaps are wider, so that a slow program still gets from its reads to a write.
+        let next_read = NextLoss { not_before: Some(Instant::now()), countdown: Countdown::new(!seed, 4 * LOSS_GAP_MAX) };
+        *gate.next_lost_read.lock() = also_of_reads.then_some(next_read);
         gate.losing.fetch_add(1, Ordering::Relaxed);
         Losing { before: gate.lost.load(Ordering::Relaxed), gate }
     }
@@ -186,13 +202,14 @@ impl Gate {
         if self.losing.load(Ordering::Relaxed) == 0 {
             return false;
         }
-        let Some(NextLoss { not_before, countdown }) = &mut *self.next_loss.lock() else { return false };
-        let is_due = not_before.is_none_or(|moment| Instant::now() >= moment && countdown.picks());
-        if is_due {
-            *not_before = Some(Instant::now() + LOSS_INTERVAL);
-            self.lost.fetch_add(1, Ordering::Relaxed);
-        }
+        let is_due = self.next_loss.lock().as_mut().is_some_and(|next| next.is_due(LOSS_INTERVAL));
+        self.lost.fetch_add(is_due.into(), Ordering::Relaxed);
         is_due
+    }
+
+    /// Whether the response to a read is to be lost. That is not counted, because it does not test what the fault is for.
+    pub(crate) fn loses_read(&self) -> bool {
+        self.losing.load(Ordering::Relaxed) > 0 && self.next_lost_read.lock().as_mut().is_some_and(|next| next.is_due(READ_LOSS_INTERVAL))
     }
 }
 

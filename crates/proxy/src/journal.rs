@@ -204,10 +204,15 @@ impl Journal {
         Call { id, sent: self.now, request }
     }
 
+    fn is_lost(&self, request: &Request, response: &Response) -> bool {
+        let gate = self.traffic.gates.of(self.instance);
+        if response.wrote() { gate.loses_response() } else { matches!(request, Request::Range(_) | Request::Txn(_)) && gate.loses_read() }
+    }
+
     pub(crate) fn finish(&mut self, Call { id, sent, request }: Call, mut outcome: CallOutcome) {
         match &outcome {
             CallOutcome::Ok(Response { body: ResponseBody::Lease { id, ttl }, .. }) => self.traffic.gates.lease(self.instance, *id, *ttl),
-            CallOutcome::Ok(response) if response.wrote() && self.traffic.gates.of(self.instance).loses_response() => {
+            CallOutcome::Ok(response) if self.is_lost(&request, response) => {
                 self.has_lost_response = true;
                 outcome = CallOutcome::lost();
             }

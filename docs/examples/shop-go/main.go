@@ -75,7 +75,8 @@ func buy(etcd *clientv3.Client, user, ticketKey string, guarded bool) error {
 	ticket["current_quantity"] = ticket["current_quantity"].(float64) - 1
 	event["current_quantity"] = event["current_quantity"].(float64) - 1
 	bought := record{"type": parts[2], "quantity": 1, "price": ticket["price"]}
-	purchases = append(purchases, record{"date": time.Now().Format("02-01-2006 15:04"), "tickets": []record{bought}})
+	id := fmt.Sprintf("%016x", rand.Uint64())
+	purchases = append(purchases, record{"id": id, "date": time.Now().Format("02-01-2006 15:04"), "tickets": []record{bought}})
 	var puts []clientv3.Op
 	for i, value := range values {
 		text, err := json.Marshal(value)

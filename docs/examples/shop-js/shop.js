@@ -2,6 +2,7 @@
 // the other until the program is stopped. The two shops differ in one line: whether the transaction has compares.
 "use strict";
 
+const { randomUUID } = require("node:crypto");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { Etcd3 } = require("etcd3");
 
@@ -26,7 +27,8 @@ async function buy(user, ticketKey) {
 
   ticket.current_quantity -= 1;
   event.current_quantity -= 1;
-  purchases.push({ date: new Date().toISOString().slice(0, 10), tickets: [{ type, quantity: 1, price: ticket.price }] });
+  const id = randomUUID();
+  purchases.push({ id, date: new Date().toISOString().slice(0, 10), tickets: [{ type, quantity: 1, price: ticket.price }] });
   const values = [ticket, event, purchases].map((value) => Buffer.from(JSON.stringify(value)));
   // The mod_revision of a key that does not exist is 0.
   const unchanged = keys.map((key, i) => ({ key, target: "Mod", result: "Equal", mod_revision: found[i]?.mod_revision ?? 0 }));

@@ -65,7 +65,7 @@ impl Args {
         let strategy = [("run", Value::from(command.to_vec())), ("timeout", "2s".into()), ("only_shop_keys", true.into())];
         // The load is long enough to oversell, and leaves time for a class. A script that hangs loses two seconds for each order.
         let mut overrides = vec![
-            Override::new("load.duration", "5s"),
+            Override::new("load.duration", "8s"),
             Override::new("load.buyers", 40),
             Override::new("load.strategy.command", BTreeMap::from(strategy)),
         ];

@@ -42,6 +42,8 @@ pub(super) struct InstanceFaults {
     pub(super) gates: Arc<Gates>,
     /// Its clients go past the proxy.
     pub(super) maintainer: Maintainer,
+    /// A shop loses the responses to some reads too, as ticketcd's own buyers do.
+    pub(super) is_shop: bool,
 }
 
 impl fmt::Debug for InstanceFaults {
@@ -181,7 +183,7 @@ impl InstanceFaults {
                 self.instances.kill(instance).await;
                 Undo::Revive(instance, processes)
             }
-            InstanceOperation::LoseResponses => Undo::Deliver(self.gates.lose_responses(instance, random)),
+            InstanceOperation::LoseResponses => Undo::Deliver(self.gates.lose_responses(instance, random, self.is_shop)),
             InstanceOperation::BreakWatches => {
                 let closed = self.gates.close(instance);
                 self.gates.reset(instance);

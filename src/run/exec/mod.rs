@@ -77,6 +77,8 @@ impl Exec {
         info.strategy.clone_from(&name);
         info.workload = if scenario.program_sells() { WorkloadKind::Shop } else { WorkloadKind::Program };
         info.layout = StockLayout::Plain;
+        info.reservation_nanos = scenario.program.reserves_for.map(|span| ticketcd_history::nanos(span.0));
+        info.script_copies = None;
         // The program may compact past the proxy.
         info.testbed.records_every_compaction = false;
         info.program = Some(ProgramInfo { name, hashes_values: !scenario.program.record_values });
@@ -127,7 +129,8 @@ impl<'context> ProgramLoad<'context> {
             () = context.stop.cancelled() => {}
         }
         if let Some(measurement_began) = proxy.began() {
-            let faults = Arc::new(InstanceFaults { instances, gates, maintainer: context.maintainer() });
+            let faults =
+                Arc::new(InstanceFaults { instances, gates, maintainer: context.maintainer(), is_shop: context.scenario.program_sells() });
             return Ok(Some(Self { context, faults, running: Some((tasks, proxy)), measurement_began }));
         }
         instances.stop(ProgramStop::RunStopped).await;

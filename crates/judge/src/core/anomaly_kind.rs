@@ -9,7 +9,7 @@ pub struct AnomalyKind {
     pub name: &'static str,
     /// What is wrong, in a sentence.
     pub meaning: &'static str,
-    /// Further sentences, if any. For a warning about a user's program, they say how to fix it.
+    /// Further sentences, if any. For an anomaly of the shop or a warning about a user's program, they say how to fix it.
     pub details: &'static str,
     /// Whether the details say which known bug causes it.
     pub names_its_bug: bool,

@@ -114,6 +114,8 @@ pub type Viewed = Box<dyn Any + Send + Sync>;
 pub enum ObservationKind {
     /// [`Observation::Event`] of the beginning or end of what a client is doing: an order, a cancellation, a query.
     Annotation,
+    /// [`Observation::Event`] of a transaction that may write, when it is sent.
+    SentWrite,
     /// [`Observation::Event`] of anything else.
     Event,
     /// [`Observation::Call`] of a plain read. These are two thirds of all calls.
@@ -133,8 +135,8 @@ pub enum ObservationKind {
 /// An input of a check.
 #[derive(Clone, Copy, Debug)]
 pub enum Observation<'run> {
-    /// An event, in recorded order. Requests and responses arrive as calls instead. Only a compaction request also arrives as an event,
-    /// because it takes effect before its response.
+    /// An event, in recorded order. Requests and responses arrive as calls instead. Only compactions and transactions that may write
+    /// also arrive as events, because they take effect before their response.
     Event(&'run Event),
     /// A request together with its outcome, when the call ends. Calls that never ended come last, without an outcome.
     Call(&'run Invoke, Option<&'run Return>),
@@ -155,6 +157,7 @@ impl Observation<'_> {
             Self::Event(Event::OrderPlaced(_) | Event::OrderClosed(_) | Event::CancelPlaced(_) | Event::QueryClosed(_)) => {
                 ObservationKind::Annotation
             }
+            Self::Event(Event::Invoke(Invoke { request: Request::Txn(_), .. })) => ObservationKind::SentWrite,
             Self::Event(_) => ObservationKind::Event,
             Self::Call(Invoke { request: Request::Range(_), .. }, _) => ObservationKind::Read,
             Self::Call(..) => ObservationKind::Call,

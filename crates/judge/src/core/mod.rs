@@ -8,6 +8,7 @@ pub mod cause;
 pub mod check;
 pub(crate) mod compare;
 pub mod engine;
+pub mod evidence;
 pub(crate) mod excerpt;
 pub(crate) mod galloping;
 mod isolated_checks;

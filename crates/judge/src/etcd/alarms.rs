@@ -10,6 +10,7 @@ use super::switch::{Change, Period, Switch};
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
+use crate::core::evidence::Evidence;
 use crate::core::shared_cluster::SharedScope;
 use crate::core::spill::SpillMap;
 use crate::core::verdict::Finding;
@@ -30,6 +31,8 @@ pub static CHECK: CheckInfo = CheckInfo {
     online: false,
     if_shared: SharedScope::Full("no alarm is raised there"),
 };
+
+pub static ALARMS_ACKNOWLEDGED: Evidence = Evidence::new(&CHECK, "alarms_acknowledged");
 
 static PUT_DESPITE_ALARM: AnomalyKind = AnomalyKind::new("put_despite_alarm", "A put succeeded while the NOSPACE alarm was raised.");
 static WRONG_ALARMS: AnomalyKind =
@@ -85,7 +88,7 @@ impl Check for Alarms {
         let lacking = "An alarm was requested, but no list of alarms and no rejected put shows whether it took effect.";
         let counts = evidence([
             ("alarms_raised", self.raised),
-            ("alarms_acknowledged", self.acknowledged),
+            (ALARMS_ACKNOWLEDGED.name, self.acknowledged),
             ("lists_judged", lists),
             ("puts_rejected", self.puts_rejected),
         ]);

@@ -7,6 +7,7 @@ use itertools::Itertools;
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
+use crate::core::evidence::Evidence;
 use crate::core::excerpt::{excerpt, first_difference};
 use crate::core::revision_log::Disagreement;
 use crate::core::shared_cluster::SharedScope;
@@ -25,6 +26,8 @@ pub static CHECK: CheckInfo = CheckInfo {
     online: true,
     if_shared: SharedScope::WithinPrefix("only revisions that change a key under the prefix are delivered"),
 };
+
+pub static DELIVERIES_COMPARED: Evidence = Evidence::new(&CHECK, "deliveries_compared");
 
 static MEMBERS_DISAGREE: AnomalyKind =
     AnomalyKind::new("members_disagree", "Two members delivered different content for the same revision.");
@@ -109,7 +112,7 @@ impl Check for Divergence {
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
         self.decide_beyond(0);
         let log = end.log;
-        let counts = evidence([("revisions", log.revisions), ("deliveries_compared", log.compared)]);
+        let counts = evidence([("revisions", log.revisions), (DELIVERIES_COMPARED.name, log.compared)]);
         let lacking = match (log.revisions, log.members, log.compared) {
             (0, ..) => Some("No collector delivered a revision."),
             // One member cannot disagree with another.

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
+use super::steps::{Actor, Commits};
 use super::watches::Watches;
 use super::{Process, ProgramCall, SECOND};
 use crate::core::key_space::Versions;
@@ -32,6 +33,8 @@ pub(super) struct Holdings {
     lock_keys_by_process: FxHashMap<Process, Vec<usize>>,
     /// The keys that each process failed to create at its last attempt, because another process held them.
     refused: FxHashMap<Process, FxHashSet<Blob>>,
+    /// When each lock key was deleted without a compare and without a response.
+    unanswered_unlocks: FxHashMap<Blob, BTreeMap<Nanos, Process>>,
 }
 
 pub(super) struct Lease {
@@ -87,6 +90,8 @@ pub(super) struct LeasedKey {
     /// When it was deleted, or put again with another lease or none.
     pub(super) ended: Option<Moment>,
     is_deleted: bool,
+    /// When the previous turn with this key was unlocked without a response. Repeating that unlock releases this turn.
+    pub(super) unanswered_unlock: Option<(Nanos, Process)>,
 }
 
 impl LeasedKey {
@@ -220,6 +225,7 @@ impl Holdings {
             acquired,
             ended: None,
             is_deleted: false,
+            unanswered_unlock: None,
         });
     }
 
@@ -242,6 +248,33 @@ impl Holdings {
     pub(super) fn expiry(&self, leased: &LeasedKey) -> Option<Moment> {
         let lease = self.leases.get(&leased.lease)?;
         leased.ended.filter(|ended| leased.is_deleted && lease.revoked.is_none() && ended.at >= lease.earliest_expiry())
+    }
+
+    /// When a lock key was deleted in a way that its process may not know of: by an expiry, or by a repetition of an earlier unlock.
+    pub(super) fn loss(&self, leased: &LeasedKey) -> Option<Moment> {
+        self.expiry(leased).or(leased.ended.filter(|_| leased.is_deleted && leased.unanswered_unlock.is_some()))
+    }
+
+    pub(super) fn observe_unanswered_delete(&mut self, key: &Blob, call: ProgramCall) {
+        if self.lock_keys.contains(key) {
+            self.unanswered_unlocks.entry(key.clone()).or_default().insert(call.sent_at, call.process);
+        }
+    }
+
+    /// Sets [`LeasedKey::unanswered_unlock`], once the history has ended.
+    pub(super) fn find_repeated_unlocks(&mut self, commits: &Commits) {
+        let mut previous_turns = FxHashMap::default();
+        for leased in &mut self.leased_keys {
+            let Some(unlocks) = self.unanswered_unlocks.get(&leased.key) else { continue };
+            let previous = previous_turns.insert(leased.key.clone(), leased.created.at);
+            let unanswered = previous.and_then(|began| unlocks.range(began..leased.created.at).next_back());
+            // Only the process that got no response can repeat the unlock.
+            let is_ended_by = |sender: Process| match leased.ended.map(|ended| commits.author_of(ended.revision)) {
+                Some(Actor::Process(author)) => author == sender,
+                _ => sender == leased.process && self.leases.get(&leased.lease).is_some_and(|lease| lease.revoked.is_none()),
+            };
+            leased.unanswered_unlock = unanswered.map(|(at, sender)| (*at, *sender)).filter(|(_, sender)| is_ended_by(*sender));
+        }
     }
 
     pub(super) fn has_lock_attempts(&self) -> bool {

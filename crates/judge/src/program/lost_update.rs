@@ -19,7 +19,7 @@ use ticketcd_history::call::{CallId, CallOutcome, Return};
 use ticketcd_history::request::{Compare, KeyValue, Put, Range, RangeResponse, Relation, Request, Txn, TxnOp};
 use ticketcd_history::{Blob, Revision, seconds};
 
-pub(super) static KIND: AnomalyKind = AnomalyKind::new(
+pub static KIND: AnomalyKind = AnomalyKind::new(
     "lost_update",
     "A process read a key and wrote it back without a compare, overwriting a write that it had never seen.",
 )

@@ -8,6 +8,7 @@
 //! provoked the mistake. See [`Unchecked`].
 
 mod holdings;
+mod lease_leak;
 mod load_end;
 mod lost_update;
 mod reads;
@@ -59,8 +60,21 @@ use ticketcd_history::restore::Restore;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchEvent, WatchRole};
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
+/// The kinds of warning by name.
+pub mod kinds {
+    pub use super::lease_leak::KIND as LEASE_LEAK;
+    pub use super::lost_update::KIND as LOST_UPDATE;
+    pub use super::registration_lost::KIND as REGISTRATION_LOST;
+    pub use super::repeated_write::KIND as APPLIED_TWICE;
+    pub use super::stale_holder::KIND as STALE_HOLDER;
+    pub use super::stalled::KIND as STALLED;
+    pub use super::watch_ahead::KIND as WATCH_AHEAD;
+    pub use super::watch_gap::{AFTER_LIST as LIST_WATCH_GAP, KIND as WATCH_GAP};
+    pub use super::watch_lost::KIND as WATCH_LOST;
+}
+
 /// Every kind of warning.
-pub static WARNINGS: [&AnomalyKind; 9] = [
+pub static WARNINGS: [&AnomalyKind; 10] = [
     &lost_update::KIND,
     &repeated_write::KIND,
     &watch_gap::KIND,
@@ -70,6 +84,7 @@ pub static WARNINGS: [&AnomalyKind; 9] = [
     &registration_lost::KIND,
     &stalled::KIND,
     &watch_ahead::KIND,
+    &lease_leak::KIND,
 ];
 
 const SECOND: Nanos = 1_000_000_000;
@@ -223,6 +238,7 @@ impl Conduct {
             let not_checked = WARNINGS.iter().map(|kind| Unchecked::Unrecorded.for_warning(kind)).collect();
             return Conclusion { swimlanes, not_checked, ..Conclusion::default() };
         }
+        self.holdings.find_repeated_unlocks(&self.commits);
         let incomplete = self.unchecked();
         let unrecorded_leases = self.has_unrecorded_leases.then_some(Unchecked::UnrecordedLeases);
         let stopped_early = self.running_at_load_end.is_none().then_some(Unchecked::StoppedEarly);
@@ -248,10 +264,11 @@ impl Conduct {
         };
         let watch_gap = self.watch_gaps.why_unchecked_after_break(watches);
         let list_watch_gap = self.watch_gaps.why_unchecked_after_list(watches);
-        self.watch_gaps.add_warnings(watches, reads, commits, warnings);
+        self.watch_gaps.add_warnings(watches, reads, commits, faults, warnings);
         let watch_ahead = self.watches_ahead.add_warnings(watches, reads, versions, &load_end, warnings);
         let stale_holder = unrecorded_leases
             .or_else(|| self.stale_holders.add_warnings(holdings, &self.repeated_writes, commits, last_revision, warnings));
+        let lease_leak = unrecorded_leases.or(stopped_early).or_else(|| lease_leak::add_warnings(holdings, &load_end, warnings));
         let lost_update = self.lost_updates.add_warnings(versions, commits, warnings);
         let applied_twice = self.repeated_writes.add_warnings(versions, commits, warnings);
 
@@ -268,6 +285,7 @@ impl Conduct {
             (&registration_lost::KIND, or_missed_by_faults(registration_lost)),
             (&stalled::KIND, or_missed_by_faults(stalled)),
             (&watch_ahead::KIND, watch_ahead),
+            (&lease_leak::KIND, lease_leak),
         ] {
             warnings.mark_unchecked(kind, incomplete.or(reason));
         }
@@ -333,6 +351,9 @@ impl Conduct {
         self.repeated_writes.observe_return(call, &invoke.request, returned);
         if self.holdings.has_lock_attempts() {
             self.stale_holders.observe_return(call, &invoke.request, &returned.outcome);
+            if let (Request::Delete(delete), CallOutcome::Unknown { .. }) = (&invoke.request, &returned.outcome) {
+                self.holdings.observe_unanswered_delete(&delete.key, call);
+            }
         }
         if self.load_over.is_none() {
             self.stalls.observe_return(call, &invoke.request, returned);

@@ -18,7 +18,7 @@ use crate::core::verdict::Anomaly;
 use ticketcd_history::request::{Request, TxnOp};
 use ticketcd_history::{Blob, Nanos, Revision, seconds};
 
-pub(super) static KIND: AnomalyKind = AnomalyKind::new(
+pub static KIND: AnomalyKind = AnomalyKind::new(
     "registration_lost",
     "A lease expired while its process was keeping it alive, and the process never put the lease's key again.",
 )

@@ -25,7 +25,7 @@ use ticketcd_history::request::{CompareTarget, Put, Request, TxnOp};
 use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{Blob, Nanos, Revision, seconds};
 
-pub(super) static KIND: AnomalyKind =
+pub static KIND: AnomalyKind =
     AnomalyKind::new("applied_twice", "A process retried a write whose response was lost, and etcd applied both attempts.")
         .with_details("Add a compare that fails once the first attempt has been applied, or read the key before you retry.");
 

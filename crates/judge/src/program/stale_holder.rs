@@ -1,4 +1,5 @@
-//! Warns of a process that keeps writing as the lock holder or leader after its lease has expired and another process has taken over.
+//! Warns of a process that keeps writing as the lock holder or leader after it has lost the lock and another process has taken over.
+//! A lock is lost when its lease expires, or when an earlier unlock that got no response is repeated.
 //!
 //! The history does not show which keys a lock protects, so we infer it: the lock protects a key or directory if its holders write there
 //! and no other process does. A write is *fenced*, and therefore safe, if its transaction compares any key other than the lock's own. A
@@ -18,11 +19,11 @@ use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::verdict::Anomaly;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Request, ResponseBody, TxnOp};
-use ticketcd_history::{Blob, Revision, seconds};
+use ticketcd_history::{Blob, Nanos, Revision, seconds};
 
-pub(super) static KIND: AnomalyKind = AnomalyKind::new(
+pub static KIND: AnomalyKind = AnomalyKind::new(
     "stale_holder",
-    "A process went on writing as the lock holder or leader after its lease had expired and another process had taken over.",
+    "A process went on writing as the lock holder or leader after it had lost the lock and another process had taken over.",
 )
 .with_details(
     "Fence each write: in the same transaction, check that the lock key still has the create_revision it had when you acquired it.",
@@ -50,7 +51,7 @@ struct Write {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Role {
     Holder,
-    /// It last held or waited for the lock with a lease that has expired.
+    /// It last held or waited for the lock with a key that it has lost.
     StaleHolder,
     /// The process, or the whole program, has yet to compete for the lock. Its writes may be part of starting up.
     FutureCandidate,
@@ -102,14 +103,15 @@ impl StaleHolders {
         let lock_keys = holdings.leased_keys.iter().filter(|leased| leased.is_lock_key);
         for (name, leased_keys) in lock_keys.into_group_map_by(|leased| &leased.resource).into_iter().sorted_by_key(|(name, _)| *name) {
             let mut lock = Lock::new(name, &leased_keys, holdings, &by_key);
-            for (leased, expiry) in leased_keys.iter().filter_map(|leased| Some((leased, holdings.expiry(leased)?))) {
-                has_expired_contender |= lock.by_process.len() > 1;
+            for (leased, expiry) in leased_keys.iter().filter_map(|leased| Some((leased, holdings.loss(leased)?))) {
+                let has_expired = holdings.expiry(leased).is_some();
+                has_expired_contender |= has_expired && lock.by_process.len() > 1;
                 let own_writes = by_process.get(&leased.process).map_or(&[][..], Vec::as_slice);
                 let after_expiry = &own_writes[own_writes.partition_point(|write| write.revision <= expiry.revision)..];
                 if let Some(stale) = lock.first_stale_write(leased, expiry, after_expiry) {
                     // A delayed write may have been sent long before the expiry. It becomes stale only when it is applied.
                     let at = commits.time_of(stale.write.revision).unwrap_or(expiry.at);
-                    warnings.add(&KIND, at, stale.describe(commits));
+                    warnings.add(&KIND, at, stale.describe(leased.unanswered_unlock.filter(|_| !has_expired), commits));
                 }
             }
         }
@@ -216,7 +218,7 @@ impl<'run> Lock<'run> {
         let will_queue = || self.by_process.get(&process).is_some_and(|leased_keys| leased_keys[0].created.revision > revision);
         match self.last_turn(process, revision) {
             Some(leased) if leased.holds_at(revision) => Role::Holder,
-            Some(leased) if self.holdings.expiry(leased).is_some() => Role::StaleHolder,
+            Some(leased) if self.holdings.loss(leased).is_some() => Role::StaleHolder,
             None if revision < self.first_created || will_queue() => Role::FutureCandidate,
             _ => Role::NonParticipant,
         }
@@ -301,7 +303,7 @@ impl<'run> Lock<'run> {
 
 impl StaleWrite<'_> {
     /// Builds the warning: a table of steps from acquiring the lock to the stale write, and the same story in sentences.
-    fn describe(&self, commits: &Commits) -> Anomaly {
+    fn describe(&self, unanswered_unlock: Option<(Nanos, Process)>, commits: &Commits) -> Anomaly {
         let Self { leased, expiry, write: Write { call, revision, .. }, count, .. } = *self;
         let (process, lock, key) = (leased.process, leased.resource.to_text(), self.key.to_text());
         let held = leased.acquired.filter(|held| held.revision < expiry.revision);
@@ -314,18 +316,26 @@ impl StaleWrite<'_> {
         if was_delayed {
             steps.add_step(call.sent_at, process, format!("sends a write of {key}"));
         }
-        steps.add_commit(expiry.revision, Actor::Etcd, "expires that lease");
+        let (loss, caption) = if let Some((at, sender)) = unanswered_unlock {
+            let author = commits.author_of(expiry.revision);
+            steps.add_step(at, sender, "unlocks, and gets no response");
+            steps.add_commit(expiry.revision, author, "deletes the same key again").remark("releases the new lock");
+            ("its key was deleted", "After an unlock without a response, the next lock was released while its holder was still writing.")
+        } else {
+            steps.add_commit(expiry.revision, Actor::Etcd, "expires that lease");
+            (
+                "its lease expired",
+                "A write without a fence was applied after its author's lease had expired and another process had taken over.",
+            )
+        };
         let (rival_revision, rival) = self.rival.describe(&lock, &mut steps);
         let action = if was_delayed { "has its delayed write applied".to_owned() } else { format!("writes {key}") };
         steps.add_commit(*revision, process, action).remark("does not hold the lock");
-        let table = Some(
-            steps
-                .into_table("A write without a fence was applied after its author's lease had expired and another process had taken over."),
-        );
+        let table = Some(steps.into_table(caption));
 
         let role = if held.is_some() { "held" } else { "was waiting for" };
         let mut explanation = vec![
-            format!("{process} {role} {lock} until its lease expired at {:.3} s (revision {}).", seconds(expiry.at), expiry.revision),
+            format!("{process} {role} {lock} until {loss} at {:.3} s (revision {}).", seconds(expiry.at), expiry.revision),
             rival,
             format!(
                 "At revision {revision} {process} wrote {key} without a fence ({}, sent at {:.3} s).",
@@ -337,7 +347,7 @@ impl StaleWrite<'_> {
         if rival_revision > *revision {
             explanation.swap(1, 2);
         }
-        explanation.extend((count > 1).then(|| format!("It made {count} such writes after the expiry.")));
+        explanation.extend((count > 1).then(|| format!("It made {count} such writes after that.")));
         let anomaly = Anomaly::of_member(call.member, explanation);
         Anomaly { severity: count as u64, revision: Some(*revision), keys: vec![key], table, ..anomaly }
     }
@@ -363,7 +373,7 @@ impl Rival<'_> {
             }
             Self::Writes(HolderWrite { write: Write { call, revision, .. }, key, role }) => {
                 let key = Blob::from(key.to_vec()).to_text();
-                let as_what = if *role == Role::Holder { "as the new holder" } else { "after its own lease had expired" };
+                let as_what = if *role == Role::Holder { "as the new holder" } else { "after it had lost the lock too" };
                 steps.add_commit(*revision, call.process, format!("writes {key} {as_what}"));
                 (*revision, format!("At revision {revision} {} wrote {key} {as_what} ({}).", call.process, call.name()))
             }

@@ -17,7 +17,7 @@ use ticketcd_history::event::{FaultEvent, FaultStage};
 use ticketcd_history::request::Request;
 use ticketcd_history::{Nanos, seconds};
 
-pub(super) static KIND: AnomalyKind =
+pub static KIND: AnomalyKind =
     AnomalyKind::new("stalled", "A process stopped reading and writing during a fault and never resumed, although it kept running.")
         .with_details("Give every request a deadline, and retry or exit after an error.");
 

@@ -533,3 +533,34 @@ fn a_watch_must_not_resume_from_a_revision_that_a_restore_has_lost() {
     assert_eq!(reconnected.put(2, "a").put(2, "b").over(1, &[1]).warnings(), ["watch_ahead"], "it resumed correctly before the restore");
     History::new().watch(5).assert_unchecked("watch_ahead", Some(Unchecked::NoRestore));
 }
+
+#[test]
+fn a_watch_that_is_given_up_during_a_fault_must_be_resumed() {
+    let silent = || after(|history| history.watch(0).put(2, "a").deliver(1).put(2, "b"));
+    assert_eq!(silent().fault().end(WatchEnd::Closed).watch(5).warnings(), ["watch_gap"]);
+    assert_eq!(silent().fault().end(WatchEnd::Closed).watch(4).warnings(), NONE);
+    assert_eq!(silent().fault().end(WatchEnd::Closed).get(1).watch(5).warnings(), NONE);
+    assert_eq!(silent().fault().end(WatchEnd::Closed).wait(9).watch(5).warnings(), NONE, "it had lost interest");
+    assert_eq!(silent().wait(3).end(WatchEnd::Closed).watch(5).warnings(), NONE, "there was no fault");
+}
+
+#[test]
+fn a_repeated_unlock_makes_a_stale_holder() {
+    let unlock = || Request::Delete(ticketcd_history::request::Delete { key: "lock/1".into(), ..Default::default() });
+    let second_turn = || after(|history| history.queue(1, 1).put(1, "a").call(1, unlock(), None).change("lock/1", None).queue(1, 1));
+    assert_eq!(second_turn().change("lock/1", None).queue(2, 2).put(2, "b").put(1, "c").warnings(), ["stale_holder"]);
+    assert_eq!(second_turn().put(1, "c").change("lock/1", None).queue(2, 2).put(2, "b").warnings(), NONE);
+}
+
+#[test]
+fn leases_leak_only_if_the_old_ones_are_renewed_and_never_used_again() {
+    let warnings = |renews: bool, reuses: bool| {
+        let (mut history, granted) = (History::new(), |id| Some(ResponseBody::Lease { id, ttl: 60 }));
+        (1..=20).for_each(|id| _ = history.call(1, Request::LeaseGrant { id, ttl: 60 }, granted(id)).change("status", Some(id)));
+        (1..=20).filter(|_| reuses).for_each(|id| _ = history.change("status", Some(id)));
+        (1..=16).filter(|_| renews).for_each(|id| _ = history.call(1, Request::LeaseKeepAlive { id }, granted(id)));
+        history.over(0, &[1]).warnings()
+    };
+    assert_eq!(warnings(true, false), ["lease_leak"]);
+    assert_eq!([warnings(false, false), warnings(true, true)], [NONE; 2]);
+}

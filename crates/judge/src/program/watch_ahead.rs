@@ -19,7 +19,7 @@ use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::key_space::Versions;
 use crate::core::verdict::Anomaly;
 
-pub(super) static KIND: AnomalyKind = AnomalyKind::new(
+pub static KIND: AnomalyKind = AnomalyKind::new(
     "watch_ahead",
     "After a restore, a process resumed its watch from a revision that the restore had lost, and etcd sent nothing until it reached \
      that revision again.",

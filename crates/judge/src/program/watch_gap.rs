@@ -2,7 +2,7 @@
 //! process reopens a broken watch, or when it lists keys and then watches them.
 //!
 //! A gap is harmless if the process later reads the changed key, or if another of its watches delivers the change. A watch that the process
-//! closed on purpose is not considered to be continued by the next one.
+//! closed itself counts as broken only if it had fallen silent during a fault, and the next one followed soon.
 
 use std::collections::BTreeMap;
 
@@ -16,15 +16,16 @@ use super::warnings::Warnings;
 use super::watches::{Origin, Watch, Watches};
 use super::{SECOND, Unchecked};
 use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::check::FaultWindow;
 use crate::core::key_space::Versions;
 use crate::core::verdict::Anomaly;
 use ticketcd_history::{Nanos, Revision, seconds};
 
-pub(super) static KIND: AnomalyKind =
+pub static KIND: AnomalyKind =
     AnomalyKind::new("watch_gap", "A process reopened a broken watch at too late a revision, and missed a change.")
         .with_details("Resume from the revision of the last event plus one; if that revision is compacted, list the keys again first.");
 
-pub(super) static AFTER_LIST: AnomalyKind = AnomalyKind::new(
+pub static AFTER_LIST: AnomalyKind = AnomalyKind::new(
     "list_watch_gap",
     "A process listed keys and then watched them without a start revision, so it missed a change in between.",
 )
@@ -32,6 +33,8 @@ pub(super) static AFTER_LIST: AnomalyKind = AnomalyKind::new(
 
 /// A list that is older than this is assumed to be unrelated to a new watch.
 const LIST_AGE_MAX: Nanos = 5 * SECOND;
+
+const RECONNECTION_MAX: Nanos = 3 * SECOND;
 
 #[derive(Default)]
 pub(super) struct WatchGaps {
@@ -57,9 +60,10 @@ struct Gap {
     last_write: Option<Revision>,
 }
 
-/// What a new watch continues from: the broken watch with this index, or a list of the keys.
+/// What a new watch continues from: the broken or silent watch with this index, or a list of the keys.
 enum Predecessor {
     Watch(usize),
+    GivenUp(usize),
     List(Read),
 }
 
@@ -80,7 +84,12 @@ impl WatchGaps {
                 }
                 (Predecessor::List(list), list.revision)
             }
-            Origin::Additional => return,
+            Origin::Additional => match watch.follows {
+                Some(silent) if watch.first_revision > watches.created[silent].last_revision + 1 => {
+                    (Predecessor::GivenUp(silent), watches.created[silent].last_revision)
+                }
+                _ => return,
+            },
         };
         self.has_resumed_by_revision |= watch.opened.start_revision > 0 && watch.first_revision <= last_seen + 1;
         if watch.first_revision > last_seen + 1 {
@@ -129,7 +138,7 @@ impl WatchGaps {
     }
 
     /// Adds a warning for each gap with a change that the process never learnt of, neither from another watch nor from a read.
-    pub(super) fn add_warnings(self, watches: &Watches, reads: &Reads, commits: &Commits, warnings: &mut Warnings) {
+    pub(super) fn add_warnings(self, watches: &Watches, reads: &Reads, commits: &Commits, faults: &[FaultWindow], warnings: &mut Warnings) {
         let by_owner_and_keys = watches.created.iter().into_group_map_by(|watch| watch.owner_and_keys());
         for (gap, mut missed) in self.with_changes {
             let watch = &watches.created[gap.watch];
@@ -143,11 +152,19 @@ impl WatchGaps {
                 // watches.
                 (Predecessor::List(_), [only]) if gap.last_write == Some(only.revision) => continue,
                 (Predecessor::List(_), _) => &AFTER_LIST,
-                (Predecessor::Watch(_), _) => &KIND,
+                (Predecessor::GivenUp(silent), _) if !is_reconnection(&watches.created[*silent], watch, faults) => continue,
+                (Predecessor::Watch(_) | Predecessor::GivenUp(_), _) => &KIND,
             };
             warnings.add(kind, watch.opened.at, gap.describe(watches, &missed, commits));
         }
     }
+}
+
+/// Whether a process closed the `silent` watch because of a fault, and opened the `next` one as soon as it could.
+fn is_reconnection(silent: &Watch, next: &Watch, faults: &[FaultWindow]) -> bool {
+    let closed = silent.end.map_or(next.opened.at, |end| end.at);
+    let mut causes = faults.iter().filter(|fault| fault.is_in_force(silent.last_heard, closed));
+    causes.any(|fault| next.opened.at <= closed.max(fault.until.unwrap_or(next.opened.at)) + RECONNECTION_MAX)
 }
 
 /// Whether `other`, a watch of the same process on the same keys, can deliver what `watch` skipped. This holds if `other` was opened later
@@ -169,12 +186,13 @@ impl Gap {
         let keys = describe_watched_keys(opened);
         let mut steps = Steps::new(commits);
         let (predecessor, caption) = match self.predecessor {
-            Predecessor::Watch(index) => {
+            Predecessor::Watch(index) | Predecessor::GivenUp(index) => {
                 let broken = &watches.created[index];
+                let (loses, broke) = if broken.involuntary_end().is_some() { ("loses", "broke") } else { ("gives up", "was given up") };
                 let (at, number) = (broken.end.map_or(0, |end| end.at), broken.opened.subscription);
-                steps.add_step(at, *process, format!("loses its watch on {keys}")).at_revision(self.last_seen);
+                steps.add_step(at, *process, format!("{loses} its watch on {keys}")).at_revision(self.last_seen);
                 (
-                    format!("At {:.3} s watch {number} of {process} on {keys} broke, after revision {}.", seconds(at), self.last_seen),
+                    format!("At {:.3} s watch {number} of {process} on {keys} {broke}, after revision {}.", seconds(at), self.last_seen),
                     "A broken watch was reopened at too late a revision, so a change was never delivered.",
                 )
             }

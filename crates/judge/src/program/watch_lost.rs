@@ -18,9 +18,8 @@ use crate::core::key_space::{KeyRange, Versions};
 use crate::core::verdict::Anomaly;
 use ticketcd_history::{Blob, Nanos, Revision, seconds};
 
-pub(super) static KIND: AnomalyKind =
-    AnomalyKind::new("watch_lost", "A process never reopened a broken watch, so it missed all later changes.")
-        .with_details("Watch in a loop: after an error, resume from the last revision, and after a compaction, list the keys again first.");
+pub static KIND: AnomalyKind = AnomalyKind::new("watch_lost", "A process never reopened a broken watch, so it missed all later changes.")
+    .with_details("Watch in a loop: after an error, resume from the last revision, and after a compaction, list the keys again first.");
 
 pub(super) struct LostWatches<'run> {
     pub(super) watches: &'run Watches,

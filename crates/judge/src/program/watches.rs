@@ -7,6 +7,9 @@ use crate::core::key_space::KeyRange;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchClosed, WatchOpened};
 use ticketcd_history::{Blob, Nanos, Revision};
 
+/// A process that closes a watch sooner than this after an event has got what it was waiting for.
+const SILENCE_MIN: Nanos = super::SECOND / 2;
+
 #[derive(Default)]
 pub(super) struct Watches {
     /// The watches that etcd has confirmed, in that order. The other fields refer to them by index.
@@ -17,6 +20,8 @@ pub(super) struct Watches {
     unconfirmed: FxHashMap<u32, (Process, WatchOpened)>,
     /// For each process and range that it has watched, the watches that broke and have no successor yet.
     broken: FxHashMap<(Process, Blob, Blob), Vec<usize>>,
+    /// The same for the last watch that the process closed after it had fallen silent.
+    given_up: FxHashMap<(Process, Blob, Blob), usize>,
 }
 
 pub(super) struct Watch {
@@ -27,6 +32,10 @@ pub(super) struct Watch {
     /// The revision of its last event, or the revision before `first_revision` if it has had none.
     pub(super) last_revision: Revision,
     pub(super) origin: Origin,
+    /// The silent watch that its process closed before it opened this one.
+    pub(super) follows: Option<usize>,
+    /// When it was opened, or its last event arrived.
+    pub(super) last_heard: Nanos,
     pub(super) end: Option<WatchEnd>,
 }
 
@@ -99,6 +108,7 @@ impl Watches {
         let watch = &mut self.created[*self.open.get(&batch.subscription)?];
         match &batch.body {
             WatchBody::Events(events) => {
+                watch.last_heard = batch.at;
                 // A watch without a start revision may also receive revisions up to the one in its confirmation.
                 watch.first_revision = watch.first_revision.min(events.first()?.kv.mod_revision);
                 watch.last_revision = watch.last_revision.max(events.last()?.kv.mod_revision);
@@ -117,6 +127,8 @@ impl Watches {
         let cause = if closed.is_intended() { EndCause::ClosedByProcess } else { EndCause::Failure };
         if watch.end.get_or_insert(WatchEnd { at: closed.at, cause }).cause != EndCause::ClosedByProcess {
             self.broken.entry(watch.owner_and_keys()).or_default().push(index);
+        } else if closed.at >= watch.last_heard + SILENCE_MIN {
+            self.given_up.insert(watch.owner_and_keys(), index);
         }
     }
 
@@ -125,7 +137,17 @@ impl Watches {
     fn create(&mut self, process: Process, opened: WatchOpened, current_revision: Revision) -> usize {
         let first_revision = if opened.start_revision > 0 { opened.start_revision } else { current_revision + 1 };
         self.open.insert(opened.subscription, self.created.len());
-        let mut watch = Watch { process, opened, first_revision, last_revision: first_revision - 1, origin: Origin::First, end: None };
+        let mut watch = Watch {
+            last_heard: opened.at,
+            follows: None,
+            process,
+            opened,
+            first_revision,
+            last_revision: first_revision - 1,
+            origin: Origin::First,
+            end: None,
+        };
+        watch.follows = self.given_up.remove(&watch.owner_and_keys());
         match self.broken.get_mut(&watch.owner_and_keys()) {
             None => drop(self.broken.insert(watch.owner_and_keys(), Vec::new())),
             Some(broken) if broken.is_empty() => watch.origin = Origin::Additional,

@@ -9,30 +9,40 @@
 //! is being seeded. An imbalance persists, so it is counted when it appears and when it changes.
 
 use itertools::Itertools;
+use ticketcd_history::Nanos;
+use ticketcd_model::Keyspace;
 
 use super::stock::steps::{change_table, conflict_table, correction, counter_table};
-use super::stock::{Balance, Case, EventStock, StockBook, StockCheck, StockRule, TicketStock};
+use super::stock::{Balance, Case, EventStock, Reservations, StockBook, StockCheck, StockRule, TicketStock};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::CheckInfo;
+use crate::core::evidence::Evidence;
 use crate::core::verdict::Anomaly;
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "conservation",
     promise: "At every revision, the remaining, reserved and sold tickets add up to the total, and each event's counter equals the sum of its tickets.",
     source: "double-entry bookkeeping",
-    kinds: &[&LOST_UPDATE, &VANISHED_TICKETS, &SURPLUS_TICKETS, &EVENT_COUNTER],
+    kinds: &[&LOST_UPDATE, &VANISHED_TICKETS, &SURPLUS_TICKETS, &EVENT_COUNTER, &ABANDONED_RESERVATION],
     online: true,
     ..super::SHOP_CHECK
 };
 
-static LOST_UPDATE: AnomalyKind = AnomalyKind::new("lost_update", "A write based on an outdated stock count overwrote another write.");
-static VANISHED_TICKETS: AnomalyKind =
-    AnomalyKind::new("vanished_tickets", "Tickets were taken from the stock but are neither reserved nor sold.");
-static SURPLUS_TICKETS: AnomalyKind = AnomalyKind::new(
-    "surplus_tickets",
-    "The remaining, reserved and sold tickets add up to more than the total, although no write overwrote another.",
-);
-static EVENT_COUNTER: AnomalyKind = AnomalyKind::new("event_counter", "An event's counter differs from the sum of its tickets.");
+pub static TICKETS_STILL_RESERVED: Evidence = Evidence::new(&CHECK, "tickets_still_reserved");
+
+pub static LOST_UPDATE: AnomalyKind = AnomalyKind::new("lost_update", "A write based on an outdated stock count overwrote another write.")
+    .with_details("Write only if the key's mod_revision is unchanged since the read.");
+pub static VANISHED_TICKETS: AnomalyKind =
+    AnomalyKind::new("vanished_tickets", "Tickets were taken from the stock but are neither reserved nor sold.")
+        .with_details("Lower the stock by exactly what the purchase records, in one transaction, unless the shop declares `reserves_for`.");
+pub static SURPLUS_TICKETS: AnomalyKind =
+    AnomalyKind::new("surplus_tickets", "The remaining, reserved and sold tickets add up to more than the total.")
+        .with_details("Compute the stock from its current value, and change it by exactly what the same transaction records.");
+pub static EVENT_COUNTER: AnomalyKind = AnomalyKind::new("event_counter", "An event's counter differs from the sum of its tickets.")
+    .with_details("Read, compare and update the event's current_quantity in the same transaction as its tickets.");
+pub static ABANDONED_RESERVATION: AnomalyKind =
+    AnomalyKind::new("abandoned_reservation", "Reserved tickets were neither sold nor returned to the stock.")
+        .with_details("Confirm or release every reservation, also after an error, within the time that `reserves_for` declares.");
 
 /// The check of one run, until the first gap of the log: a sale may be in it.
 pub type Conservation = StockCheck<Balanced>;
@@ -49,10 +59,19 @@ impl StockRule for Balanced {
     }
 
     fn counts(book: &StockBook) -> Vec<(&'static str, u64)> {
-        vec![("events", book.events.len() as u64), ("judged", book.weighed)]
+        let reserved = book.reservations.as_ref().map(|reservations| (TICKETS_STILL_RESERVED.name, reservations.tickets()));
+        [("events", book.events.len() as u64), ("judged", book.weighed)].into_iter().chain(reserved).collect()
+    }
+
+    fn final_anomalies(book: &StockBook, keys: &Keyspace) -> Vec<(&'static AnomalyKind, Nanos, Anomaly)> {
+        let abandoned = book.reservations.iter().flat_map(|reservations| reservations.abandoned(keys));
+        abandoned.map(|(at, anomaly)| (&ABANDONED_RESERVATION, at, anomaly)).collect()
     }
 
     fn lacking(book: &StockBook) -> Option<String> {
+        if book.reservations.as_ref().is_some_and(Reservations::may_hide_leak) {
+            return Some("Tickets were still reserved at the end, and the run cannot tell whether they were abandoned. Let the shop end its reservations before it stops.".to_owned());
+        }
         let sold = |event: &&EventStock| event.tickets.iter().any(|ticket| ticket.sold_on_record != 0);
         let unsettled = book.events.iter().filter(sold).filter(|event| !event.settled).count();
         (unsettled > 0).then(|| {
@@ -63,6 +82,10 @@ impl StockRule for Balanced {
 
 fn judge_ticket(case: &Case<'_>, ticket: &TicketStock) -> Option<(&'static AnomalyKind, Anomaly)> {
     let Balance { before, now } = ticket.balance.newly_wrong()?;
+    // Missing tickets may be reserved until the end, but nothing explains a surplus.
+    if case.reserves && now <= before.max(0) {
+        return None;
+    }
     let (total, unsold, accounted) = (ticket.total?, unsold(ticket, ticket.available()?), ticket.accounted()?);
     let was = if before == 0 { String::new() } else { format!("; before it, the sum was {}", total.saturating_add(before)) };
     let (name, sold) = (case.name_of(ticket), ticket.sold());
@@ -79,6 +102,10 @@ fn judge_ticket(case: &Case<'_>, ticket: &TicketStock) -> Option<(&'static Anoma
         return None;
     }
     let mut anomaly = case.anomaly(ticket, now.abs_diff(before), &what, conflict);
+    if case.reserves {
+        // Open reservations hide a surplus until they end, so this write need not be the one that caused it.
+        return Some((&SURPLUS_TICKETS, anomaly));
+    }
     if conflict.is_none() {
         anomaly.explanation.extend(sales_in_words(ticket));
     }

@@ -1,11 +1,14 @@
 //! The checks of the shop's rules.
 
+pub mod answers;
 pub mod changes;
 pub mod conservation;
 pub mod holds;
 pub mod indexes;
 pub mod ledger;
 pub mod locks;
+#[cfg(test)]
+mod other_shops_tests;
 pub mod oversell;
 pub mod refusal;
 mod replay;

@@ -10,6 +10,7 @@ use super::stock::steps::change_table;
 use super::stock::{Case, Conflict, StockBook, StockCheck, StockRule, TicketStock};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::CheckInfo;
+use crate::core::evidence::Evidence;
 use crate::core::verdict::{Anomaly, TicketSales};
 
 pub static CHECK: CheckInfo = CheckInfo {
@@ -21,16 +22,24 @@ pub static CHECK: CheckInfo = CheckInfo {
     ..super::SHOP_CHECK
 };
 
-static NEGATIVE_STOCK: AnomalyKind = AnomalyKind::new("negative_stock", "A ticket's stock is below zero.");
-static STOCK_ABOVE_TOTAL: AnomalyKind = AnomalyKind::new("stock_above_total", "A ticket's stock is above its total.");
-static TOTAL_CHANGED: AnomalyKind = AnomalyKind::new("total_changed", "A ticket's total changed during the sale.");
-static OVERSOLD: AnomalyKind = AnomalyKind::new("oversold", "The purchase records show that more tickets were sold than exist.");
-static OVER_RESERVED: AnomalyKind = AnomalyKind::new("over_reserved", "Reserved and sold tickets together exceed the number that exist.");
+pub static SALES: Evidence = Evidence::new(&CHECK, "sales");
 
-/// The names of the evidence about the ticket types that are oversold at the end of a run.
-pub const TYPES_OVERSOLD: &str = "types_oversold";
-pub const TICKETS_OF_OVERSOLD_TYPES: &str = "tickets_of_oversold_types";
-pub const TICKETS_OVERSOLD: &str = "tickets_oversold";
+pub static NEGATIVE_STOCK: AnomalyKind = AnomalyKind::new("negative_stock", "A ticket's stock is below zero.")
+    .with_details("Refuse an order unless every ticket type has at least its quantity left, and check that again after each new read.");
+pub static STOCK_ABOVE_TOTAL: AnomalyKind = AnomalyKind::new("stock_above_total", "A ticket's stock is above its total.")
+    .with_details("Return tickets to the stock only if they were taken from it, and only once.");
+pub static TOTAL_CHANGED: AnomalyKind = AnomalyKind::new("total_changed", "A ticket's total changed during the sale.")
+    .with_details("Change only current_quantity, and write total_quantity back as it was read.");
+pub static OVERSOLD: AnomalyKind = AnomalyKind::new("oversold", "The purchase records show that more tickets were sold than exist.")
+    .with_details("Refuse an order unless every ticket type has at least its quantity left, and check that again after each new read.");
+pub static OVER_RESERVED: AnomalyKind =
+    AnomalyKind::new("over_reserved", "Reserved and sold tickets together exceed the number that exist.")
+        .with_details("Take reserved tickets from the stock in the transaction that creates the reservation.");
+
+/// The evidence about the ticket types that are oversold at the end of a run.
+pub static TYPES_OVERSOLD: Evidence = Evidence::new(&CHECK, "types_oversold");
+pub static TICKETS_OF_OVERSOLD_TYPES: Evidence = Evidence::new(&CHECK, "tickets_of_oversold_types");
+pub static TICKETS_OVERSOLD: Evidence = Evidence::new(&CHECK, "tickets_oversold");
 
 /// The check of one run. Totals are read from the tickets as they are created.
 pub type Oversell = StockCheck<NotOversold>;
@@ -79,7 +88,11 @@ fn count_oversold(book: &StockBook) -> Vec<(&'static str, u64)> {
     let (types, stock, excess) = oversold.fold((0, 0_u64, 0_u64), |(types, stock, excess), (total, sold)| {
         (types + 1, stock.saturating_add(total.max(0).unsigned_abs()), excess.saturating_add(sold.abs_diff(total)))
     });
-    if types == 0 { Vec::new() } else { vec![(TYPES_OVERSOLD, types), (TICKETS_OF_OVERSOLD_TYPES, stock), (TICKETS_OVERSOLD, excess)] }
+    if types == 0 {
+        Vec::new()
+    } else {
+        vec![(TYPES_OVERSOLD.name, types), (TICKETS_OF_OVERSOLD_TYPES.name, stock), (TICKETS_OVERSOLD.name, excess)]
+    }
 }
 
 /// Violations that the revision caused or made worse: a wrong stock stays wrong, and a later sale from it is not another

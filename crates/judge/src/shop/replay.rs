@@ -31,7 +31,7 @@ pub enum ShopChange {
     /// A key of a lock, named as etcd names it: `{event}/{lease}`.
     Lock { name: Blob, held: bool },
     /// A key of the shop whose value cannot be read. It replaces nothing.
-    Malformed { key: Blob },
+    Malformed { event: Blob, is_purchase: bool, error: Box<str> },
     /// A key that no check follows, or one that a later event of the revision changes again.
     Other,
 }
@@ -85,10 +85,23 @@ impl ShopReplay {
             if superseded_events.contains(&position) && !matches!(self.keys.parse(event.kv.key.as_bytes()), Some(ShopKey::Lock(_))) {
                 changes.push(ShopChange::Other);
             } else {
-                changes.push(self.change(event).unwrap_or_else(|_| ShopChange::Malformed { key: event.kv.key.clone() }));
+                changes.push(self.change(event).unwrap_or_else(|error| self.malformed(&event.kv.key, &error)));
             }
         }
         changes
+    }
+
+    /// A shop may keep keys of its own beside the records, such as `event:{id}:lock`. Those are not malformed.
+    fn malformed(&self, key: &Blob, error: &serde_json::Error) -> ShopChange {
+        let (event, is_purchase) = match self.keys.parse(key.as_bytes()) {
+            Some(ShopKey::Purchase { event, .. }) if !event.contains(':') => (event, true),
+            Some(ShopKey::Event(event)) if !event.contains(':') => (event, false),
+            Some(ShopKey::Ticket { event, .. }) if self.tickets.contains_key(key) => (event, false),
+            Some(ShopKey::Hold { event, .. }) if self.holds.contains_key(key) => (event, false),
+            Some(ShopKey::Shard { event, .. }) if self.shards.contains_key(key) => (event, false),
+            _ => return ShopChange::Other,
+        };
+        ShopChange::Malformed { event: event.into(), is_purchase, error: error.to_string().into() }
     }
 
     fn change(&mut self, change: &WatchEvent) -> Result<ShopChange, serde_json::Error> {
@@ -147,7 +160,7 @@ fn replace<Record>(records: &mut FxHashMap<Blob, Record>, key: &Blob, record: Op
 fn appended(before: &[u8], after: &[u8]) -> Option<Vec<Purchase>> {
     let kept = before.strip_suffix(b"]").filter(|kept| kept.ends_with(b"}"))?;
     let rest = after.strip_prefix(kept)?.strip_prefix(b",")?;
-    parse(&[b"[", rest].concat()).ok()
+    parse_purchases(&[b"[", rest].concat()).ok()
 }
 
 /// The entries of `after` that are not in `before`, and those of `before` that are not in `after`.

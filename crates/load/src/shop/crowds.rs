@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use rand::RngExt as _;
-use rand::seq::SliceRandom as _;
+use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand_chacha::ChaCha8Rng;
 use ticketcd_base::settings::streams::stream;
 use ticketcd_history::{Nanos, nanos};
@@ -19,8 +19,10 @@ const USERS: usize = 3;
 const QUANTITY_MAX: i64 = 3;
 /// The orders for a single ticket of each type, which come last and fight over what the larger orders have left.
 const SINGLES: usize = 3;
+/// The orders that one user then places at once for a large event, where no sell-out can hide that one of them was repeated.
+const REPEATS: usize = 5;
 /// About how many orders a crowd has.
-const USUAL_ORDERS: usize = 15;
+const USUAL_ORDERS: usize = 20;
 /// A load that ends after `load.total` operations has a far longer duration than it needs.
 const INTERVAL_MAX: Duration = Duration::from_secs(1);
 
@@ -69,7 +71,7 @@ impl Crowds {
 }
 
 fn crowd(catalogue: &Catalogue, number: usize, rng: &mut ChaCha8Rng) -> VecDeque<CrowdOrder> {
-    let (_, events) = catalogue.ordinary_and_scarce();
+    let (large, events) = catalogue.ordinary_and_scarce();
     let order = |number: usize, items: Vec<(usize, i64)>, rng: &mut ChaCha8Rng| CrowdOrder {
         // Successive crowds share users, so a user also buys for several events.
         user: catalogue.users[(number + rng.random_range(0..USERS)) % catalogue.users.len()].clone(),
@@ -84,6 +86,10 @@ fn crowd(catalogue: &Catalogue, number: usize, rng: &mut ChaCha8Rng) -> VecDeque
         orders.push_back(order(number, items, rng));
     }
     orders.extend((0..unclaimed.len()).cycle().take(SINGLES * unclaimed.len()).map(|kind| order(number, vec![(kind, 1)], rng)));
+    if let Some(event) = large.choose(rng) {
+        let (user, items) = (&catalogue.users[number % catalogue.users.len()], vec![(event.kinds[0].kind.clone(), 1)]);
+        orders.extend((0..REPEATS).map(|_| CrowdOrder { user: user.clone(), event: event.id.clone(), items: items.clone() }));
+    }
     // One buyer comes too late for an earlier event.
     let earlier = rng.random_range(0..=number);
     orders.push_back(order(earlier, basket(&events[earlier], rng), rng));
@@ -116,7 +122,12 @@ mod tests {
         let mut orders = Vec::new();
         let events_by = [0, 5, 60].map(|seconds| {
             orders.extend(std::iter::from_fn(|| crowds.next_order(&catalogue, nanos(Duration::from_secs(seconds)))));
-            orders.iter().map(|order| &order.event).collect::<BTreeSet<_>>().len()
+            orders
+                .iter()
+                .map(|order| &order.event)
+                .filter(|id| catalogue.events[2..].iter().any(|event| event.id == **id))
+                .collect::<BTreeSet<_>>()
+                .len()
         });
         assert_eq!(events_by, [3, 8, 12]);
         for event in &catalogue.events[2..] {

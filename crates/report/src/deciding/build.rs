@@ -103,6 +103,7 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     let model = terms.map(|terms| if terms.arrivals.is_closed() { LoadModel::ClosedLoop } else { LoadModel::OpenLoop });
     statistics.model = if kind == RunKind::Program { Some(LoadModel::Program) } else { model };
     statistics.deliveries = Deliveries::new(&info);
+    statistics.concurrency.script_copies = info.script_copies;
     let (mut majority, mut sale_points) = (Majority::new(&info), SalePoints::new(&info));
     let (mut judgement, restores) = judge_history(directory, &info, |event| {
         statistics.observe(event);

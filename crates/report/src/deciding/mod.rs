@@ -1,6 +1,7 @@
 //! What follows from checks and numbers: objectives, waivers, capacity, and the one verdict of a run.
 
 pub(crate) mod account;
+pub(crate) mod blame;
 pub mod build;
 pub mod capacity;
 pub mod decide;

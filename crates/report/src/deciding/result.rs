@@ -11,6 +11,7 @@ use ticketcd_history::impact::Impact;
 use ticketcd_history::run_info::{EtcdInfo, HostInfo, PodInfo, Profile, RequestKind, StockLayout};
 use ticketcd_judge::checks::check_infos;
 use ticketcd_judge::core::anomaly_kind::AnomalyKind;
+use ticketcd_judge::core::check::CheckInfo;
 use ticketcd_judge::core::verdict::{AnomalyGroup, EventStock, Finding, RevenueRow, Verdict};
 use ticketcd_judge::etcd::leases::lateness::LeaseExpiry;
 use ticketcd_judge::etcd::protocol::walkthrough::Walkthrough;
@@ -234,8 +235,8 @@ impl RunResult {
     }
 
     /// The finding of the check with this name, if that check ran.
-    pub(crate) fn finding(&self, check: &str) -> Option<&Finding> {
-        self.checks.iter().find(|finding| finding.name == check)
+    pub(crate) fn finding(&self, check: &CheckInfo) -> Option<&Finding> {
+        self.checks.iter().find(|finding| finding.is(check))
     }
 
     /// Whether ticketcd held operations back. If it did, its own pauses look like outages.

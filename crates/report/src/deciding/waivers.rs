@@ -21,7 +21,9 @@ use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::types::Known;
 use ticketcd_judge::core::cause::{Cause, Standing};
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, Verdict};
+use ticketcd_judge::etcd::{authorization, recovery};
 use ticketcd_judge::known_bugs::{FollowOnFailures, KnownBug};
+use ticketcd_judge::shop::oversell;
 
 use crate::table::{BAD, DOUBTFUL, GOOD, Outcome, WAIVED};
 
@@ -66,7 +68,7 @@ pub fn standing(waivers: &[WaiverResult], finding: &Finding, group: &AnomalyGrou
     }
     match &group.cause {
         // etcd promises no deadline for a recovery.
-        _ if group.kind == "not_recovered" => Standing::Inconclusive,
+        _ if group.is(&recovery::NOT_RECOVERED) => Standing::Inconclusive,
         Some(Cause::Divergence { .. }) => match divergence_waiver(waivers) {
             None => Standing::Consequence,
             Some(waiver) if waiver.covers_consequence(finding, group) => Standing::Waived { issue: waiver.issue.clone() },
@@ -85,7 +87,7 @@ fn is_proven(finding: &Finding, group: &AnomalyGroup) -> bool {
 
 /// Whether it is an oversell or a permission bypass.
 fn is_never_excused(finding: &Finding, group: &AnomalyGroup) -> bool {
-    finding.name == "oversell" || finding.name == "authorization" && group.kind != "wrongly_denied"
+    finding.is(&oversell::CHECK) || finding.is(&authorization::CHECK) && !group.is(&authorization::WRONGLY_DENIED)
 }
 
 impl WaiverResult {

@@ -50,6 +50,8 @@ struct OpenRequest {
 /// Gathers the beginnings and ends of orders and requests from the event stream.
 #[derive(Default)]
 pub(crate) struct Concurrency {
+    /// A purchase script serves no more orders at once than this.
+    pub(crate) script_copies: Option<u32>,
     /// When each open order began.
     orders: FxHashMap<OrderKey, Nanos>,
     /// By worker: its calls follow each other.
@@ -116,7 +118,8 @@ impl Concurrency {
             };
             let requests_sent = last.requests_sent + u64::from(change.requests_sent);
             last = Point { in_flight, requests_sent, queued: last.queued.saturating_add_signed(change.queued.into()) };
-            (at, last)
+            let orders = in_flight.orders.min(self.script_copies.map_or(u64::MAX, u64::from));
+            (at, Point { in_flight: InFlight { orders, ..in_flight }, ..last })
         };
         let changes =
             self.changes.sorted().coalesce(|one, next| if one.0 == next.0 { Ok((one.0, one.1.plus(next.1))) } else { Err((one, next)) });

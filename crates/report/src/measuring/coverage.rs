@@ -19,6 +19,7 @@ use ticketcd_history::request::{Range, Request, TxnOp};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::watch::{WatchBatch, WatchBody};
 use ticketcd_judge::core::verdict::{Finding, Verdict};
+use ticketcd_judge::etcd::leases::EXPIRIES_JUDGED;
 use ticketcd_judge::not_checked::{self, NotChecked};
 
 use crate::measuring::coverage_points::CoveragePoint;
@@ -277,7 +278,7 @@ impl Reliance {
                 continue;
             };
             // Only the check knows which deletions were expiries. It judges lateness between faults.
-            let is_expiry = guarantee == Guarantee::LeaseExpiry && finding.evidence.get("expiries_judged").is_some_and(|count| *count > 0);
+            let is_expiry = guarantee == Guarantee::LeaseExpiry && finding.count(&EXPIRIES_JUDGED) > Some(0);
             if is_expiry || ever & guarantee.bit() != 0 {
                 let under = injected.iter().filter(|(_, relied_on)| relied_on & guarantee.bit() != 0);
                 exercised.insert(guarantee, under.map(|(kind, _)| kind.clone()).collect());

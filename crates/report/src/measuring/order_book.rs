@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
-use ticketcd_history::annotation::{CancelPlaced, OrderOutcome, OrderPlaced};
+use ticketcd_history::annotation::{CancelPlaced, NO_REVISION, OrderOutcome, OrderPlaced};
 use ticketcd_history::event::Event;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, Nanos, OrderId, OrderKey, Revision};
@@ -134,7 +134,7 @@ impl<'run> OrderBook<'run> {
                 let Some(ended) = ended else { return };
                 let result = Some(OrderResult::of(&closed.outcome, ended.failed.is_some()));
                 let revision = if let OrderOutcome::Sold { revision } = closed.outcome { Some(revision) } else { None };
-                let receipt = revision.map(|_| Cents(closed.paid_cents));
+                let (revision, receipt) = (revision.filter(|revision| *revision != NO_REVISION), closed.receipt().map(Cents));
                 self.orders.add_part(closed.order, Order { result, receipt, revision, ..Order::default() });
             }
             // Shed operations never became orders, and would only pile up.

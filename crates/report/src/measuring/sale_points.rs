@@ -13,7 +13,9 @@ use ticketcd_history::request::{Put, Request, TxnOp};
 use ticketcd_history::run_info::{RunInfo, WorkloadKind};
 use ticketcd_history::watch::{WatchBatch, WatchBody};
 use ticketcd_history::{Blob, Nanos};
+use ticketcd_judge::core::evidence::Evidence;
 use ticketcd_judge::core::verdict::{Finding, TicketSales};
+use ticketcd_judge::etcd::authorship::{ATTEMPTS_WITHOUT_RESPONSE, RESOLVED_ATTEMPTS};
 use ticketcd_judge::shop::refusal;
 use ticketcd_model::records::{Ticket, parse};
 use ticketcd_model::{Keyspace, ShopKey};
@@ -34,7 +36,8 @@ pub(crate) struct SalePoints {
     /// When each buyer placed its current order.
     placed: FxHashMap<u32, Nanos>,
     users: Overlaps,
-    last_tickets: Overlaps,
+    /// The stocks that a program's workers are writing, each with whether it takes the last ticket. Empty once a race was seen.
+    stock_writes: FxHashMap<u32, Vec<(Blob, bool)>>,
     has_unanswered_write: bool,
     /// When the last write ended.
     last_attempt: Nanos,
@@ -92,7 +95,7 @@ impl SalePoints {
                 let Some((sent, may_write)) = self.requests.remove(&returned.id.worker) else { return };
                 if self.is_of_program {
                     self.users.end(returned.id.worker);
-                    self.last_tickets.end(returned.id.worker);
+                    self.stock_writes.remove(&returned.id.worker);
                 }
                 match &returned.outcome {
                     outcome if may_write => {
@@ -127,8 +130,12 @@ impl SalePoints {
             let TxnOp::Put(Put { key, value, .. }) = operation else { continue };
             match self.keys.parse(key.as_bytes()) {
                 Some(ShopKey::Purchase { .. }) => self.users.begin(id.worker, key),
-                Some(ShopKey::Ticket { .. }) if parse::<Ticket>(value.as_bytes()).is_ok_and(|ticket| ticket.current_quantity == 0) => {
-                    self.last_tickets.begin(id.worker, key);
+                Some(ShopKey::Ticket { .. }) if !self.reached.contains(&LastTicketContested) => {
+                    let is_last = parse::<Ticket>(value.as_bytes()).is_ok_and(|ticket| ticket.current_quantity == 0);
+                    let has_rival =
+                        self.stock_writes.values().flatten().any(|(other, takes_last)| (is_last || *takes_last) && other == key);
+                    self.reached.extend(has_rival.then_some(LastTicketContested));
+                    self.stock_writes.entry(id.worker).or_default().push((key.clone(), is_last));
                 }
                 _ => {}
             }
@@ -154,21 +161,18 @@ impl SalePoints {
         findings: &[Finding],
         statistics: &Statistics,
     ) -> impl Iterator<Item = CoveragePoint> + use<> {
-        let evidence = |check: &str, name: &str| {
-            findings.iter().find(|finding| finding.name == check).and_then(|finding| finding.evidence.get(name)).copied().unwrap_or(0)
-        };
-        let refused = |name| evidence(refusal::CHECK.name, name) > 0;
-        let [unanswered, applied] = ["attempts_without_response", "resolved_attempts"].map(|name| evidence("authorship", name));
+        let refused = |how: &Evidence| how.count_in(findings) > Some(0);
+        let [unanswered, applied] = [&ATTEMPTS_WITHOUT_RESPONSE, &RESOLVED_ATTEMPTS].map(|writes| writes.count_in(findings).unwrap_or(0));
         let meets_sale = |fault: &FaultHistory| {
             let in_flight = fault.from.map(|from| statistics.in_flight.at(from)).unwrap_or_default();
             fault.was_tested() && !fault.is_after_sale && if self.is_of_program { in_flight.requests > 0 } else { in_flight.orders > 0 }
         };
         let found = [
-            (LastTicketContested, self.last_tickets.is_found || refused(refusal::LOST_LAST_TICKET)),
+            (LastTicketContested, refused(&refusal::LOST_LAST_TICKET)),
             (ExactlyWhatIsLeft, !sales.sold_out_at.is_empty()),
-            (MoreThanIsLeft, refused(refusal::TOO_FEW_LEFT)),
-            (AfterSellOut, refused(refusal::NONE_LEFT)),
-            (OneTypeSoldOut, refused(refusal::ONE_TYPE_GONE)),
+            (MoreThanIsLeft, refused(&refusal::TOO_FEW_LEFT)),
+            (AfterSellOut, refused(&refusal::NONE_LEFT)),
+            (OneTypeSoldOut, refused(&refusal::ONE_TYPE_GONE)),
             (UserOrdersTwiceAtOnce, self.users.is_found),
             (AppliedWithoutResponse, self.has_unanswered_write && applied > 0),
             (UnappliedWithoutResponse, self.has_unanswered_write && unanswered > applied),

@@ -139,6 +139,9 @@ pub struct LoadResult {
     /// The most that was in flight at a time.
     #[serde(default)]
     pub in_flight_peak: Option<InFlight>,
+    /// How many processes of a purchase script served the buyers. An order that waits for one of them does not count as in flight.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub script_copies: Option<u32>,
     /// Orders sold per second: `sold` without `sold_late`, divided by `seconds`.
     pub purchases_per_second: f64,
     /// Operations of all kinds that succeeded per second: `outcomes.succeeded` without `succeeded_late`, divided by `seconds`.
@@ -360,7 +363,7 @@ pub struct Statistics {
     errors: RequestErrors,
     pub(crate) failed_operations: FailedOperations,
     pub(crate) outages: Outages,
-    concurrency: Concurrency,
+    pub(crate) concurrency: Concurrency,
     /// What was in flight over time, once all events are observed.
     pub(crate) in_flight: ConcurrencyCurve,
     /// When ticket types sold out, once all events are observed. Ascending.
@@ -457,6 +460,7 @@ impl Statistics {
 
     /// After the last event. When ticket types sold out is known from the checks.
     pub(crate) fn finish(&mut self, sold_out_at: Vec<Nanos>) {
+        self.outcomes.script_copies = self.concurrency.script_copies;
         self.in_flight = std::mem::take(&mut self.concurrency).curve();
         self.sold_out_at = sold_out_at;
         for sample in self.operations.take_remaining(&self.samples, self.timeline.last) {

@@ -1,12 +1,13 @@
 //! The evidence of the checks in words. `result.json` has it by name.
 
 use ticketcd_judge::core::verdict::Finding;
+use ticketcd_judge::etcd::logs;
 use ticketcd_judge::shop::refusal;
 
 use crate::numbers::{counted, counted_of};
 
 /// The check, the name of a count, and what it counts, in the plural. A name that reads well by itself has no line.
-const PHRASES: &[(&str, &str, &str)] = &[
+static PHRASES: &[(&str, &str, &str)] = &[
     ("alarms", "alarms_acknowledged", "alarms raised"),
     ("alarms", "alarms_raised", "requests to raise an alarm"),
     ("alarms", "lists_judged", "lists of alarms checked"),
@@ -58,10 +59,10 @@ const PHRASES: &[(&str, &str, &str)] = &[
     ("recovery", "samples", "polls of member status"),
     ("recovery", "samples_unanswered", "polls without response"),
     ("refusal", "refused", "orders refused as sold out"),
-    ("refusal", refusal::LOST_LAST_TICKET, "orders beaten to the last ticket"),
-    ("refusal", refusal::TOO_FEW_LEFT, "orders for more than was left"),
-    ("refusal", refusal::NONE_LEFT, "orders for a sold-out type"),
-    ("refusal", refusal::ONE_TYPE_GONE, "orders that also had an available type"),
+    ("refusal", refusal::LOST_LAST_TICKET.name, "orders beaten to the last ticket"),
+    ("refusal", refusal::TOO_FEW_LEFT.name, "orders for more than was left"),
+    ("refusal", refusal::NONE_LEFT.name, "orders for a sold-out type"),
+    ("refusal", refusal::ONE_TYPE_GONE.name, "orders that also had an available type"),
     ("refusal", "judged", "refusals checked against the stock"),
     ("refusal", "of_unknown_tickets", "refusals of unknown tickets"),
     ("refusal", "beyond_log", "refusals beyond the end of the log"),
@@ -78,7 +79,7 @@ const PHRASES: &[(&str, &str, &str)] = &[
 
 /// The evidence of a check, each count with what it counts. Counts of 0 are left out: every check counts all that a run could have.
 pub(crate) fn evidence(finding: &Finding) -> Vec<String> {
-    if finding.name == "logs" {
+    if finding.is(&logs::CHECK) {
         return Vec::from_iter(log_lines(finding));
     }
     let counts = finding.evidence.iter().filter(|(_, number)| **number > 0);

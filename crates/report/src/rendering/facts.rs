@@ -6,6 +6,7 @@ use itertools::Itertools as _;
 use ticketcd_base::settings::types::Known;
 use ticketcd_base::terminal::Screen;
 use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
+use ticketcd_judge::etcd::serializable::{self, READS_JUDGED, READS_STALE};
 use ticketcd_judge::known_bugs::KnownBug;
 
 use crate::deciding::result::{RunResult, groups};
@@ -19,8 +20,8 @@ const EXPLANATION_LINES_MAX: usize = 14;
 
 /// How many reads of a run were stale and allowed to be, if any was.
 pub(crate) fn stale_reads(checks: &[Finding]) -> Option<String> {
-    let finding = checks.iter().find(|finding| finding.name == "serializable" && finding.verdict == Verdict::Pass)?;
-    let [stale, all] = ["reads_stale", "reads_judged"].map(|name| finding.evidence.get(name).copied().unwrap_or_default());
+    let finding = checks.iter().find(|finding| finding.is(&serializable::CHECK) && finding.verdict == Verdict::Pass)?;
+    let [stale, all] = [&READS_STALE, &READS_JUDGED].map(|reads| finding.count(reads).unwrap_or_default());
     let remark = finding.reason.as_deref().unwrap_or_default();
     (stale > 0).then(|| format!("{} of {} were stale. {remark}", count(stale), counted(all, "read")))
 }

@@ -5,7 +5,9 @@ pub(crate) mod incidents;
 use itertools::Itertools as _;
 use ticketcd_base::settings::types::Pinning;
 use ticketcd_judge::core::verdict::Finding;
+use ticketcd_judge::etcd::leases::LEASES;
 use ticketcd_judge::explain::Explain;
+use ticketcd_judge::shop::ledger::{ACKNOWLEDGED, UNKNOWN, UNKNOWN_ABSENT, UNKNOWN_APPLIED};
 
 use crate::deciding::result::{RunKind, RunResult, TicketsResult, revenue_by_source};
 use crate::deciding::statement::most_often;
@@ -14,7 +16,7 @@ use crate::measuring::latency::{Clock, Statistic};
 use crate::measuring::statistics::{LoadResult, WarmUpResult};
 use crate::measuring::windows::FaultResult;
 use crate::numbers::{count, counted, counted_were, list, money, nonzero_counts, percent, precise_percent, rate, seconds, tenths};
-use crate::rendering::conclusion::{Oversold, oversold};
+use crate::rendering::conclusion::{Oversold, has_unreadable_values, oversold};
 use crate::rendering::placement;
 use crate::table::Table;
 
@@ -53,7 +55,7 @@ pub(crate) fn overview(result: &RunResult) -> Vec<Line> {
 
 /// How many leases the workload `kv` had, for a run in which none was seen to expire.
 fn leases_held(result: &RunResult) -> Option<String> {
-    let granted = *result.finding("leases").filter(|_| result.strategy == "kv")?.evidence.get("leases")?;
+    let granted = LEASES.count_in(&result.checks).filter(|_| result.strategy == "kv")?;
     Some(format!("{} granted, and none was seen to expire during the run", count(granted)))
 }
 
@@ -114,13 +116,16 @@ pub(crate) fn has_load(load: &LoadResult) -> bool {
 
 /// By `--fail-fast`, by Ctrl-C or because the run failed. Without the evidence of a ledger, nothing is claimed about earlier sales.
 fn stopped_before_load(checks: &[Finding]) -> String {
-    let sold = of_ledger(checks, "acknowledged").filter(|sold| *sold > 0);
+    let sold = ACKNOWLEDGED.count_in(checks).filter(|sold| *sold > 0);
     let before = sold.map(|sold| format!("; {} acknowledged before that", counted(sold, "order"))).unwrap_or_default();
     format!("the run was stopped before the measurement window began, during or before the warm-up{before}")
 }
 
 fn tickets(result: &RunResult) -> Option<String> {
     let tickets = result.tickets.as_ref()?;
+    if has_unreadable_values(result) {
+        return Some("not counted, because some values cannot be read".to_owned());
+    }
     let sold = match oversold(result) {
         // "813 of 1,180 sold" would look healthy.
         Some(Oversold { excess, .. }) => {
@@ -219,9 +224,11 @@ fn attempts(load: &LoadResult) -> Option<String> {
 }
 
 fn concurrency(load: &LoadResult) -> Option<String> {
-    let buyers = match load.fairness.buyers_tried {
-        0 => String::new(),
-        buyers => format!("{}, with ", counted(buyers, "buyer")),
+    let buyers = match (load.fairness.buyers_tried, load.script_copies) {
+        (0, _) => String::new(),
+        (buyers, Some(1)) => format!("{} served by one copy of the script, with ", counted(buyers, "buyer")),
+        (buyers, Some(copies)) => format!("{} served by {copies} copies of the script, with ", counted(buyers, "buyer")),
+        (buyers, None) => format!("{}, with ", counted(buyers, "buyer")),
     };
     load.in_flight_peak.map(|peak| format!("{buyers}up to {} in flight", peak.in_words()))
 }
@@ -279,11 +286,6 @@ pub(crate) fn failed(load: &LoadResult, faults: &[FaultResult]) -> Vec<String> {
     parts
 }
 
-/// Evidence of the ledger, which knows every order of the run.
-fn of_ledger(checks: &[Finding], name: &str) -> Option<u64> {
-    checks.iter().find(|finding| finding.name == "ledger")?.evidence.get(name).copied()
-}
-
 /// The counted load: when it was, and what was offered and done.
 fn offered(load: &LoadResult) -> String {
     let [began, ended] = [load.began_seconds, load.began_seconds + load.seconds].map(seconds);
@@ -307,9 +309,9 @@ fn offered(load: &LoadResult) -> String {
 
 /// The outcome of orders without a response. The ledger resolves all orders of the run, including the warm-up and cancellations.
 fn without_response(counted_unknown: u64, checks: &[Finding]) -> String {
-    let evidence = |name: &str| of_ledger(checks, name);
     let sentence = format!("{} got no response", counted(counted_unknown, "order"));
-    let (Some(all), Some(applied), Some(absent)) = (evidence("unknown"), evidence("unknown_applied"), evidence("unknown_absent")) else {
+    let [Some(all), Some(applied), Some(absent)] = [&UNKNOWN, &UNKNOWN_APPLIED, &UNKNOWN_ABSENT].map(|orders| orders.count_in(checks))
+    else {
         return sentence;
     };
     let unresolved = all.saturating_sub(applied + absent);
@@ -331,7 +333,7 @@ pub(crate) fn whole_run(result: &RunResult) -> String {
         (load.warm_up.cancelled, "cancelled in the warm-up"),
     ];
     let sum: u64 = parts.iter().map(|(number, _)| number).sum();
-    if of_ledger(&result.checks, "acknowledged") != Some(sum) || sum == load.sold {
+    if ACKNOWLEDGED.count_in(&result.checks) != Some(sum) || sum == load.sold {
         return "(of the whole run)".to_owned();
     }
     format!("(of the whole run: {} acknowledged = {})", counted(sum, "order"), nonzero_counts(&parts).join(" + "))

@@ -4,6 +4,7 @@ use itertools::Itertools as _;
 use ticketcd_base::terminal::Screen;
 use ticketcd_judge::core::anomaly_kind::AnomalyKind;
 use ticketcd_judge::core::verdict::{AnomalyGroup, Verdict};
+use ticketcd_judge::program::kinds;
 use ticketcd_judge::program::{NotChecked, NotCheckedCause, WARNINGS};
 
 use crate::deciding::program::{AcceptedWarnings, ProgramResult};
@@ -113,8 +114,8 @@ pub(crate) fn has_waived_violation(result: &RunResult) -> bool {
 /// What the program did wrong, and whose fault that is. None without warnings.
 pub(crate) fn headline_and_blame(result: &RunResult) -> Option<(String, String)> {
     let program = result.program.as_ref().filter(|program| !program.warnings.is_empty())?;
-    let mistakes = list(program.warnings.iter().map(|group| mistake(&group.kind)).unique(), "and");
-    let is_from_restore = program.warnings.iter().all(|group| group.kind == "watch_ahead");
+    let mistakes = list(program.warnings.iter().map(mistake).unique(), "and");
+    let is_from_restore = program.warnings.iter().all(|group| group.is(&kinds::WATCH_AHEAD));
     let blame = match program.etcd {
         Verdict::Pass if is_from_restore && !has_waived_violation(result) => "etcd kept its guarantees; the cause is the restore.",
         Verdict::Pass if !has_waived_violation(result) => "etcd kept its guarantees, so the fix belongs in the program.",
@@ -125,18 +126,20 @@ pub(crate) fn headline_and_blame(result: &RunResult) -> Option<(String, String)>
 }
 
 /// What a program with this kind of warning did.
-fn mistake(kind: &str) -> &'static str {
-    match kind {
-        "lost_update" => "lost an update",
-        "applied_twice" => "applied a write twice",
-        "watch_gap" | "list_watch_gap" => "missed a watch event",
-        "watch_ahead" => "kept waiting for a revision from before the restore",
-        "stale_holder" => "wrote under an expired lock",
-        "watch_lost" => "never reopened a broken watch",
-        "registration_lost" => "never restored an expired key",
-        "stalled" => "stopped working after a fault",
-        _ => "made an unsafe request",
-    }
+fn mistake(group: &AnomalyGroup) -> &'static str {
+    let mistakes = [
+        (&kinds::LOST_UPDATE, "lost an update"),
+        (&kinds::APPLIED_TWICE, "applied a write twice"),
+        (&kinds::WATCH_GAP, "missed a watch event"),
+        (&kinds::LIST_WATCH_GAP, "missed a watch event"),
+        (&kinds::WATCH_AHEAD, "kept waiting for a revision from before the restore"),
+        (&kinds::STALE_HOLDER, "wrote under a lock that it had lost"),
+        (&kinds::WATCH_LOST, "never reopened a broken watch"),
+        (&kinds::REGISTRATION_LOST, "never restored an expired key"),
+        (&kinds::STALLED, "stopped working after a fault"),
+        (&kinds::LEASE_LEAK, "let its leases pile up"),
+    ];
+    mistakes.into_iter().find(|(kind, _)| group.is(kind)).map_or("made an unsafe request", |(_, words)| words)
 }
 
 /// Explains each kind of warning by its first instance. Only verbose output explains a lost update that has been explained already.
@@ -147,9 +150,9 @@ pub(crate) fn explanations(result: &RunResult, verbosity: Verbosity, screen: Scr
 
 /// Whether a lost update is the write of a stale holder, or the cause of a violation of the shop's rules.
 pub(crate) fn is_explained_elsewhere(group: &AnomalyGroup, result: &RunResult) -> bool {
-    let is_stale_write = |other: &AnomalyGroup| other.kind == "stale_holder" && other.first.revision == group.first.revision;
+    let is_stale_write = |other: &AnomalyGroup| other.is(&kinds::STALE_HOLDER) && other.first.revision == group.first.revision;
     let mut violations = result.checks.iter().flat_map(|finding| &finding.anomalies);
-    group.kind == "lost_update" && (warnings(result).iter().any(is_stale_write) || violations.any(|other| other.kind == group.kind))
+    group.is(&kinds::LOST_UPDATE) && (warnings(result).iter().any(is_stale_write) || violations.any(|other| other.kind == group.kind))
 }
 
 /// A kind of warning: its first instance as a table, and the fix. Verbose output adds the process ids and the calls.

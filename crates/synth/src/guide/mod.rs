@@ -57,7 +57,14 @@ struct Example {
 }
 
 /// Kinds that are reported beside others: the mutation breaks two promises, or one in two ways.
-const BESIDE: [Example; 4] = [
+const BESIDE: [Example; 6] = [
+    Example {
+        check: "answers",
+        kind: "confirmed_beyond_stock",
+        mutation: Mutation::Oversell,
+        meaning: "More buyers arrive with a confirmation than there are seats.",
+    },
+    Example { check: "answers", kind: "wrong_amount", mutation: Mutation::WrongReceipt, meaning: "The buyer paid too much or too little." },
     Example {
         check: "oversell",
         kind: "oversold",

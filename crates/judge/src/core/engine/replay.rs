@@ -61,6 +61,8 @@ impl ReplayState {
             if !is_traffic || matches!(event, Event::Invoke(Invoke { request: Request::Compact(_), .. })) {
                 imply(Fact::Event);
                 self.triggers.observe(event);
+            } else if matches!(event, Event::Invoke(Invoke { request: request @ Request::Txn(_), .. }) if request.may_write()) {
+                imply(Fact::Event);
             }
             match event {
                 Event::Invoke(invoke) => {

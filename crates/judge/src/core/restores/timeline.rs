@@ -4,7 +4,7 @@
 //! is cut back to the revision that the restore kept. Everything that was begun afterwards stays as it is.
 
 use rustc_hash::FxHashMap;
-use ticketcd_history::annotation::{CancelPlaced, OrderClosed, OrderOutcome, OrderPlaced, Purpose};
+use ticketcd_history::annotation::{CancelPlaced, NO_REVISION, OrderClosed, OrderOutcome, OrderPlaced, Purpose};
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::code::Code;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberSample};
@@ -171,6 +171,7 @@ impl Cut {
 
     fn order(self, closed: &mut OrderClosed) {
         closed.outcome = match closed.outcome {
+            OrderOutcome::Sold { revision: NO_REVISION } => OrderOutcome::Unknown,
             OrderOutcome::Sold { revision } if revision > self.kept && closed.done > self.at => OrderOutcome::Unknown,
             OrderOutcome::Sold { revision } if revision > self.kept => OrderOutcome::Conflict,
             // The tickets may have gone to orders that are lost.

@@ -73,7 +73,7 @@ static OPEN_WATCH_UNCHECKED: AnomalyKind =
 static RPC_UNCHECKED: AnomalyKind =
     AnomalyKind::new("rpc_unchecked", "A user renewed or listed leases, changed an alarm, or compacted without permission.")
         .describing_its_bug("This is CVE-2026-33413.");
-static WRONGLY_DENIED: AnomalyKind =
+pub static WRONGLY_DENIED: AnomalyKind =
     AnomalyKind::new("wrongly_denied", "A request was denied although its user had every required permission.");
 
 #[derive(Default)]

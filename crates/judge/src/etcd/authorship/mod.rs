@@ -37,6 +37,7 @@ use super::calls::Call;
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind, ReplayedCall, SequencedRevision};
+use crate::core::evidence::Evidence;
 use crate::core::excerpt::first_few;
 use crate::core::key_space::FIRST_REVISION;
 use crate::core::shared_cluster::SharedScope;
@@ -61,6 +62,10 @@ pub static CHECK: CheckInfo = CheckInfo {
     online: false,
     if_shared: SharedScope::WithinPrefix("the requests of other clients are not recorded"),
 };
+
+pub static ACKNOWLEDGED: Evidence = Evidence::new(&CHECK, "acknowledged");
+pub static ATTEMPTS_WITHOUT_RESPONSE: Evidence = Evidence::new(&CHECK, "attempts_without_response");
+pub static RESOLVED_ATTEMPTS: Evidence = Evidence::new(&CHECK, "resolved_attempts");
 
 static UNAUTHORED: AnomalyKind = AnomalyKind::new("unauthored", "No recorded request or lease expiry accounts for a revision.")
     .ambiguous_if_shared("a write of another client")
@@ -168,9 +173,9 @@ impl Check for Authorship {
         self.add_absent(end);
         let counts = evidence([
             ("revisions", self.revisions),
-            ("acknowledged", self.acknowledged),
-            ("attempts_without_response", attempt_count),
-            ("resolved_attempts", by_attempt),
+            (ACKNOWLEDGED.name, self.acknowledged),
+            (ATTEMPTS_WITHOUT_RESPONSE.name, attempt_count),
+            (RESOLVED_ATTEMPTS.name, by_attempt),
             ("leases_ended", self.lease_end_count),
         ]);
         let lacking = if self.revisions == 0 {

@@ -22,6 +22,7 @@ use self::lateness::Delays;
 use crate::core::anomalies::{Anomalies, evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
+use crate::core::evidence::Evidence;
 use crate::core::shared_cluster::SharedScope;
 use crate::core::spill::Sorter;
 use crate::core::verdict::{Anomaly, Finding};
@@ -43,6 +44,9 @@ pub static CHECK: CheckInfo = CheckInfo {
     online: false,
     if_shared: SharedScope::NotPossible("any client may revoke a lease, and etcd does not record which did"),
 };
+
+pub static LEASES: Evidence = Evidence::new(&CHECK, "leases");
+pub static EXPIRIES_JUDGED: Evidence = Evidence::new(&CHECK, "expiries_judged");
 
 const BY_ANOTHER_CLIENT: &str = "a revocation or a deletion by another client";
 
@@ -184,10 +188,10 @@ impl Check for Leases {
         ];
         let reasons: Vec<String> = reasons.into_iter().filter(|(is_so, _)| *is_so).map(|(_, reason)| reason.to_owned()).collect();
         let mut counts = evidence([
-            ("leases", review.granted),
+            (LEASES.name, review.granted),
             ("responses_judged", self.book.responses),
             ("keys_attached", self.book.keys_attached),
-            ("expiries_judged", review.expiries),
+            (EXPIRIES_JUDGED.name, review.expiries),
             ("revocations_judged", review.revocations),
             ("early_across_leader_change", review.early_across_leader_change),
         ]);

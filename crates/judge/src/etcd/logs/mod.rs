@@ -100,7 +100,7 @@ static RECREATED_KEY_COMPACTED: AnomalyKind = AnomalyKind::new(
 )
 .describing_its_bug("A compaction at that revision drops the value. This is etcd#22376.")
 .undetectable_if_shared(NO_LOGS);
-static CORRUPTION: AnomalyKind =
+pub static CORRUPTION: AnomalyKind =
     AnomalyKind::new("corruption", "A member reported corrupt data in its log or through an alarm.").undetectable_if_shared(NO_LOGS);
 
 /// Lines are read up to this many bytes; the rest of a longer one is skipped.

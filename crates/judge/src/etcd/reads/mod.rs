@@ -21,6 +21,7 @@ use response::{Mismatch, View, is_unpinned_stream, mismatch, previous_mismatch};
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind, ReplayedCall};
+use crate::core::evidence::Evidence;
 use crate::core::key_space::KeyRange;
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
@@ -42,6 +43,8 @@ pub static CHECK: CheckInfo = CheckInfo {
     online: false,
     if_shared: SharedScope::Full("the run reads only keys under the prefix"),
 };
+
+pub static RANGES: Evidence = Evidence::new(&CHECK, "ranges");
 
 static WRONG_VALUE: AnomalyKind =
     AnomalyKind::new("wrong_value", "A read returned a value that was not current at the revision in its response header.");
@@ -114,7 +117,7 @@ impl Check for Reads {
 
     fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
         let counts = evidence([
-            ("ranges", self.ranges),
+            (RANGES.name, self.ranges),
             ("keys", self.keys),
             ("serializable_ranges", self.serializable),
             ("ranges_too_old", self.too_old),

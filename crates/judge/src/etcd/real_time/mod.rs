@@ -27,6 +27,7 @@ use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::anomaly_table::{AnomalyRow, AnomalyTable};
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
+use crate::core::evidence::Evidence;
 use crate::core::galloping::partition_point_from_end;
 use crate::core::shared_cluster::SharedScope;
 use crate::core::spill::{SpillList, threshold};
@@ -48,11 +49,13 @@ pub static CHECK: CheckInfo = CheckInfo {
     if_shared: SharedScope::Full("a revision orders the requests of all clients"),
 };
 
+pub static OPERATIONS_COMPARED: Evidence = Evidence::new(&CHECK, "operations_compared");
+
 static STALE_READ: AnomalyKind = AnomalyKind::new(
     "stale_read",
     "A linearizable read returned stale data: a newer state had already been observed before the read was sent.",
 );
-static WRITE_WENT_BACK: AnomalyKind = AnomalyKind::new(
+pub static WRITE_WENT_BACK: AnomalyKind = AnomalyKind::new(
     "write_went_back",
     "A write was acknowledged with a revision that had already been observed before the write was sent.",
 );
@@ -231,7 +234,7 @@ impl Check for RealTime {
             self.anomalies.add(&BEYOND_WHAT_EXISTS, highest.at, Anomaly { severity: revision.abs_diff(exists), ..anomaly });
         }
         let unknown = (self.compared == 0).then(|| "No operation started after another had completed.".to_owned());
-        let counts = evidence([("operations_judged", self.operations), ("operations_compared", self.compared)]);
+        let counts = evidence([("operations_judged", self.operations), (OPERATIONS_COMPARED.name, self.compared)]);
         self.anomalies.into_finding(&CHECK, counts, unknown)
     }
 }

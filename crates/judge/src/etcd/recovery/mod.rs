@@ -61,8 +61,9 @@ static VOTE_WITHOUT_PROMOTION: AnomalyKind =
     );
 static PROMOTED_UNSTARTED: AnomalyKind = AnomalyKind::new("promoted_unstarted", "A learner was promoted before it had started.")
     .with_details("etcd must reject the promotion until the learner has caught up.");
-static NOT_RECOVERED: AnomalyKind = AnomalyKind::new("not_recovered", "The cluster made no progress within 60 s after a fault was healed.")
-    .with_details("The verdict is unknown in this case, because etcd does not promise how quickly it recovers.");
+pub static NOT_RECOVERED: AnomalyKind =
+    AnomalyKind::new("not_recovered", "The cluster made no progress within 60 s after a fault was healed.")
+        .with_details("The verdict is unknown in this case, because etcd does not promise how quickly it recovers.");
 
 /// How long after healing an operation may take before the cluster counts as not recovered: 60 s.
 pub const RECOVERY_MAX: Nanos = 60_000_000_000;

@@ -29,6 +29,7 @@ use crate::core::anomalies::{Anomalies, evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::audits::{Audits, member_bit, stage_name};
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
+use crate::core::evidence::Evidence;
 use crate::core::excerpt::{excerpt, first_difference};
 use crate::core::key_space::superseded_events;
 use crate::core::shared_cluster::SharedScope;
@@ -60,9 +61,13 @@ pub static CHECK: CheckInfo = CheckInfo {
     if_shared: SharedScope::WithinPrefix("only keys under the prefix are read, at the same revision from every member"),
 };
 
-static DIFFERENT_HASH: AnomalyKind = AnomalyKind::new("different_hash", "Members have different hashes at the same revision.")
+pub static MEMBERS_HEALED: Evidence = Evidence::new(&CHECK, "members_healed");
+pub static MEMBERS_RESTARTED: Evidence = Evidence::new(&CHECK, "members_restarted");
+pub static COMPARISONS: Evidence = Evidence::new(&CHECK, "comparisons");
+
+pub static DIFFERENT_HASH: AnomalyKind = AnomalyKind::new("different_hash", "Members have different hashes at the same revision.")
     .undetectable_if_shared("a hash covers the keys of all clients, and computing it reads the whole database");
-static DIFFERENT_CONTENT: AnomalyKind = AnomalyKind::new("different_content", "Idle members have different values for a key.");
+pub static DIFFERENT_CONTENT: AnomalyKind = AnomalyKind::new("different_content", "Idle members have different values for a key.");
 static DIFFERENT_REVISION: AnomalyKind =
     AnomalyKind::new("different_revision", "Idle members are at different revisions despite having the same applied index.")
         .undetectable_if_shared("other clients write during the audit, so that no member is quiescent");
@@ -74,7 +79,7 @@ static DIFFERENT_AUTH: AnomalyKind = AnomalyKind::new("different_auth", "Members
     .undetectable_if_shared("users and roles belong to other clients, and are not read");
 static DIFFERENT_ALARMS: AnomalyKind = AnomalyKind::new("different_alarms", "Members have different alarms.")
     .undetectable_if_shared("alarms may be raised and disarmed during the audit");
-static LOST_AFTER_RESTART: AnomalyKind = AnomalyKind::new("lost_after_restart", "A member lost data when all members were restarted.")
+pub static LOST_AFTER_RESTART: AnomalyKind = AnomalyKind::new("lost_after_restart", "A member lost data when all members were restarted.")
     .undetectable_if_shared("the members are not restarted for a second audit");
 
 #[derive(Default)]
@@ -175,9 +180,9 @@ impl Check for Replicas {
         }
         let audited = |stage| u64::from(self.audits.complete(stage).count_ones());
         let mut counts = evidence([
-            ("members_healed", audited(AuditStage::Healed)),
-            ("members_restarted", audited(AuditStage::Restarted)),
-            ("comparisons", count),
+            (MEMBERS_HEALED.name, audited(AuditStage::Healed)),
+            (MEMBERS_RESTARTED.name, audited(AuditStage::Restarted)),
+            (COMPARISONS.name, count),
             ("key_values", key_values),
         ]);
         counts.extend((self.admissions.count > 0).then(|| ("auth_comparisons".to_owned(), self.admissions.count)));

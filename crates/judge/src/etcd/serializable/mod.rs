@@ -23,6 +23,7 @@ use super::responders::Responders;
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
+use crate::core::evidence::Evidence;
 use crate::core::reached::{Mark, Reached};
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
@@ -43,6 +44,9 @@ pub static CHECK: CheckInfo = CheckInfo {
     online: false,
     if_shared: SharedScope::Full("a revision orders the requests of all clients"),
 };
+
+pub static READS_JUDGED: Evidence = Evidence::new(&CHECK, "reads_judged");
+pub static READS_STALE: Evidence = Evidence::new(&CHECK, "reads_stale");
 
 static MEMBER_WENT_BACK: AnomalyKind =
     AnomalyKind::new("member_went_back", "A serializable read returned an older state than the same member had returned before.")
@@ -99,7 +103,7 @@ impl Check for Serializable {
             let explanation = vec![received(&read, 3), never_existed(exists)];
             self.anomalies.add(&BEYOND_WHAT_EXISTS, read.at, anomaly(explanation, &read, exists));
         }
-        let counts = evidence([("reads_judged", self.judged), ("reads_compared", self.compared), ("reads_stale", self.stale)]);
+        let counts = evidence([(READS_JUDGED.name, self.judged), ("reads_compared", self.compared), (READS_STALE.name, self.stale)]);
         let remark = (self.stale > 0).then(|| format!("The stalest read missed a write that was {} old.", duration(self.stalest)));
         Finding { reason: remark, ..self.anomalies.into_finding(&CHECK, counts, None) }
     }

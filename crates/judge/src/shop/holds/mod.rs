@@ -41,13 +41,18 @@ pub static CHECK: CheckInfo = CheckInfo {
     ..super::SHOP_CHECK
 };
 
-static EARLY_RELEASE: AnomalyKind = AnomalyKind::new("early_release", "A reservation was released while its lease was still alive.");
-static DOUBLE_RELEASE: AnomalyKind = AnomalyKind::new("double_release", "A reservation's tickets were returned to the stock twice.");
-static CONFIRMED_AFTER_EXPIRY: AnomalyKind =
-    AnomalyKind::new("confirmed_after_expiry", "A reservation became a purchase after its lease had expired.");
-static UNRELEASED_PURCHASE: AnomalyKind =
-    AnomalyKind::new("unreleased_purchase", "A reservation became a purchase, but the reservation record was not deleted.");
-static LEAKED_HOLD: AnomalyKind = AnomalyKind::new("leaked_hold", "A reservation expired and was never released.");
+pub static EARLY_RELEASE: AnomalyKind = AnomalyKind::new("early_release", "A reservation was released while its lease was still alive.")
+    .with_details("Release a reservation in a transaction that checks that its lease's key is gone.");
+pub static DOUBLE_RELEASE: AnomalyKind = AnomalyKind::new("double_release", "A reservation's tickets were returned to the stock twice.")
+    .with_details("Return the tickets in the transaction that deletes the reservation, and compare that it still exists.");
+pub static CONFIRMED_AFTER_EXPIRY: AnomalyKind =
+    AnomalyKind::new("confirmed_after_expiry", "A reservation became a purchase after its lease had expired.")
+        .with_details("Confirm a reservation in a transaction that checks that its lease's key still exists.");
+pub static UNRELEASED_PURCHASE: AnomalyKind =
+    AnomalyKind::new("unreleased_purchase", "A reservation became a purchase, but the reservation record was not deleted.")
+        .with_details("Delete the reservation in the transaction that records the purchase.");
+pub static LEAKED_HOLD: AnomalyKind = AnomalyKind::new("leaked_hold", "A reservation expired and was never released.")
+    .with_details("Sweep for reservations whose lease has expired, and return their tickets.");
 
 #[derive(Default)]
 pub struct Holds {

@@ -19,6 +19,7 @@ use crate::core::anomalies::{Anomalies, evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::audits::{Audits, stage_name};
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind};
+use crate::core::evidence::Evidence;
 use crate::core::verdict::{Anomaly, Finding};
 use ticketcd_history::audit::{AuditClosed, AuditPage, AuditStage};
 use ticketcd_history::event::Event;
@@ -36,9 +37,14 @@ pub static CHECK: CheckInfo = CheckInfo {
     ..super::SHOP_CHECK
 };
 
-static MISSING_ENTRY: AnomalyKind = AnomalyKind::new("missing_entry", "An event is missing from an index that should list it.");
-static WRONG_ENTRY: AnomalyKind = AnomalyKind::new("wrong_entry", "An index lists an event that does not belong in it.");
-static DANGLING_ENTRY: AnomalyKind = AnomalyKind::new("dangling_entry", "An index lists an event that does not exist.");
+pub static INDEX_KEYS: Evidence = Evidence::new(&CHECK, "index_keys");
+
+pub static MISSING_ENTRY: AnomalyKind = AnomalyKind::new("missing_entry", "An event is missing from an index that should list it.")
+    .with_details("Write an event and its index entries in one transaction.");
+pub static WRONG_ENTRY: AnomalyKind = AnomalyKind::new("wrong_entry", "An index lists an event that does not belong in it.")
+    .with_details("Update the indexes in the transaction that changes an event's type, location or text.");
+pub static DANGLING_ENTRY: AnomalyKind = AnomalyKind::new("dangling_entry", "An index lists an event that does not exist.")
+    .with_details("Remove an event from its indexes in the transaction that deletes it.");
 
 /// Shorter words are not in the index.
 const WORD_LETTERS_MIN: usize = 3;
@@ -73,7 +79,7 @@ impl Indexes {
         let content = self.reading.entry((page.stage, page.member)).or_default();
         for kv in &page.kvs {
             match self.keys.parse(kv.key.as_bytes()) {
-                Some(ShopKey::Event(_)) => content.events.push((kv.key.clone(), kv.value.clone())),
+                Some(ShopKey::Event(id)) if !id.contains(':') => content.events.push((kv.key.clone(), kv.value.clone())),
                 Some(ShopKey::SearchType(_) | ShopKey::SearchLocation(_) | ShopKey::SearchText(_)) => {
                     content.indexes.push((kv.key.clone(), kv.value.clone()));
                 }
@@ -193,7 +199,7 @@ impl Check for Indexes {
         let counts = evidence([
             ("contents", self.judged.len() as u64),
             ("events", self.events),
-            ("index_keys", self.index_keys),
+            (INDEX_KEYS.name, self.index_keys),
             ("entries", self.entries),
         ]);
         self.anomalies.into_finding(&CHECK, counts, one_reason(&reasons))

@@ -74,16 +74,17 @@ impl Ledger {
             }
             let Some(ShopKey::Purchase { user, event }) = self.keys.parse(kv.key.as_bytes()) else { continue };
             let Ok(purchases) = parse_purchases(kv.value.as_bytes()) else {
-                self.unreadable_values += 1;
+                // With a further part, the key is the shop's own.
+                self.unreadable_values += u64::from(!event.contains(':'));
                 continue;
             };
             let (reported, audit) = (self.reported, Some((page.stage, page.member)));
             for purchase in &purchases {
-                let Some(key) = self.order_key(purchase) else { continue };
+                let Some(key) = self.ids.of(user.as_bytes(), event.as_bytes(), purchase) else { continue };
                 self.found(page, &Occurrence { key, user: user.as_bytes(), event: event.as_bytes(), purchase, audit });
             }
             if self.reported == reported {
-                let orders = purchases.iter().filter_map(|purchase| self.order_key(purchase)).collect();
+                let orders = purchases.iter().filter_map(|purchase| self.ids.of(user.as_bytes(), event.as_bytes(), purchase)).collect();
                 let mut had = ReplicaSet::default();
                 had.add(page.stage, member_bit(page.member));
                 cache.insert(ReadValue { key: kv.key.clone(), value: kv.value.clone(), orders, had, added: had });
@@ -120,7 +121,9 @@ impl Ledger {
     fn found_in_second_key(&mut self, key: OrderKey, stage: AuditStage, member: MemberIndex, read: &ReadValue) {
         let Some(ShopKey::Purchase { user, event }) = self.keys.parse(read.key.as_bytes()) else { return };
         let purchases = parse_purchases(read.value.as_bytes()).unwrap_or_default();
-        let Some(purchase) = purchases.iter().find(|purchase| self.order_key(purchase) == Some(key)) else { return };
+        let Some(purchase) = purchases.iter().find(|purchase| self.ids.of(user.as_bytes(), event.as_bytes(), purchase) == Some(key)) else {
+            return;
+        };
         if !self.audits.repeated(stage, member) {
             let occurrence = Occurrence { key, user: user.as_bytes(), event: event.as_bytes(), purchase, audit: Some((stage, member)) };
             self.report(&DUPLICATE_ORDER, &occurrence, None, format!("{} has it more than once, {}", member.name(), stage_name(stage)));

@@ -3,13 +3,17 @@
 use itertools::Itertools;
 
 use super::order::{Acknowledgement, Order, ReplicaSet};
-use super::{ALTERED_ORDER, CHECK, DIVERGENT_ORDER, LOST_ORDER, Ledger, Location, PHANTOM_ORDER, REFUSED_BUT_APPLIED, steps};
+use super::{
+    ACKNOWLEDGED, ALTERED_ORDER, CHECK, DIVERGENT_ORDER, LOST_ORDER, Ledger, Location, PHANTOM_ORDER, REFUSED_BUT_APPLIED, STORED_ORDERS,
+    UNKNOWN, UNKNOWN_ABSENT, UNKNOWN_APPLIED, steps,
+};
 use crate::core::anomalies::{evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::audits::{MemberSet, member_names, stage_name};
 use crate::core::check::End;
 use crate::core::verdict::{Anomaly, Finding};
 use crate::shop::anomaly;
+use ticketcd_history::annotation::NO_REVISION;
 use ticketcd_history::audit::AuditStage;
 use ticketcd_history::{OrderId, OrderKey, Revision, seconds};
 
@@ -32,6 +36,7 @@ struct Counts {
     unknown: u64,
     unknown_applied: u64,
     unrecorded: u64,
+    of_program: u64,
 }
 
 struct Violation {
@@ -51,10 +56,10 @@ pub(super) fn build_finding(mut ledger: Ledger, end: &End<'_>) -> Finding {
         ledger.count(&mut counts, key, order, &witnesses, end);
         let of_outcome = ledger.violation_of_outcome(key, order, end);
         let lost_in_log = of_outcome.as_ref().is_some_and(|violation| *violation.kind == LOST_ORDER);
-        let dropped_in_log = order.log_revision != 0 && !order.in_log;
+        let dropped_in_log = order.log_revision != 0 && order.copies == 0;
         ledger.add(key, order, of_outcome);
         // A loss is reported once: from the log if possible, else from the first audit that lacks it.
-        if !lost_in_log && !dropped_in_log && order.acknowledgement != Acknowledgement::Unplaced {
+        if !lost_in_log && !dropped_in_log && (order.acknowledgement != Acknowledgement::Unplaced || ledger.ids.are_of_program) {
             ledger.add(key, order, witnesses.iter().find_map(|witnesses| violation_at(order, *witnesses)));
         }
     }
@@ -62,13 +67,13 @@ pub(super) fn build_finding(mut ledger: Ledger, end: &End<'_>) -> Finding {
     let reasons = ledger.reasons(&counts, &witnesses, end);
     let everyone = ledger.audits.up_to_date(AuditStage::Healed).count_ones() as usize == end.info.members.len();
     let audits = witnesses.iter().map(|witnesses| u64::from(witnesses.present.count_ones()));
-    let evidence = evidence([
-        ("acknowledged", counts.acknowledged),
+    let mut evidence = evidence([
+        (ACKNOWLEDGED.name, counts.acknowledged),
         ("acknowledged_beyond_log", counts.acknowledged_beyond_log),
         ("refused", counts.refused),
-        ("unknown", counts.unknown),
-        ("unknown_applied", counts.unknown_applied),
-        ("unknown_absent", if everyone { counts.unknown - counts.unknown_applied } else { 0 }),
+        (UNKNOWN.name, counts.unknown),
+        (UNKNOWN_APPLIED.name, counts.unknown_applied),
+        (UNKNOWN_ABSENT.name, if everyone { counts.unknown - counts.unknown_applied } else { 0 }),
         ("unknown_resolved", if everyone { counts.unknown } else { 0 }),
         ("unrecorded_orders", counts.unrecorded),
         ("cancellations", ledger.cancellations.len() as u64),
@@ -77,6 +82,7 @@ pub(super) fn build_finding(mut ledger: Ledger, end: &End<'_>) -> Finding {
         ("members_audited", audits.clone().max().unwrap_or(0)),
         ("audits", audits.sum()),
     ]);
+    evidence.extend(ledger.ids.are_of_program.then(|| (STORED_ORDERS.name.to_owned(), counts.of_program)));
     ledger.anomalies.into_finding(&CHECK, evidence, one_reason(&reasons))
 }
 
@@ -102,8 +108,9 @@ impl Ledger {
             Acknowledgement::Unknown => {
                 let held = witnesses.iter().any(|witnesses| order.replicas.members_at(witnesses.stage) & witnesses.present != 0);
                 counts.unknown += 1;
-                counts.unknown_applied += u64::from(order.log_revision != 0 || held);
+                counts.unknown_applied += u64::from((order.log_revision != 0 && !order.is_withdrawn) || held);
             }
+            Acknowledgement::Unplaced if self.ids.are_of_program => counts.of_program += 1,
             Acknowledgement::Unplaced => counts.unrecorded += u64::from(order.is_present() && self.may_be_unrecorded(key, end)),
         }
     }
@@ -111,6 +118,12 @@ impl Ledger {
     /// The log is evidence up to here.
     fn judged_until(&self, end: &End<'_>) -> Revision {
         self.log_until.min(end.log.unbroken_until)
+    }
+
+    /// Whether every write of the load is in the log and could be read.
+    fn has_whole_log(&self, end: &End<'_>) -> bool {
+        let is_unbroken = !self.log_has_hole && !self.log_is_unreadable && end.log.missing == 0;
+        is_unbroken && end.complete && self.barrier_held && end.audited > 0 && self.judged_until(end) >= end.audited
     }
 
     /// Whether the placing of the order may be missing from the record: the record is truncated, and this would be the buyer's
@@ -124,6 +137,7 @@ impl Ledger {
         let (acknowledged, written, at) = (order.acknowledged_revision, order.log_revision, seconds(order.at));
         let members = order.replicas.in_any_audit();
         match order.acknowledgement {
+            Acknowledgement::Unplaced if self.ids.are_of_program => None,
             Acknowledgement::Unplaced if order.is_present() && !self.may_be_unrecorded(key, end) => {
                 let place = if written == 0 { String::new() } else { format!(", written at revision {written} ({at:.3} s)") };
                 let explanation = format!("it exists{place}, but no buyer of this run placed it");
@@ -136,6 +150,14 @@ impl Ledger {
                 };
                 Some(Violation { kind: &REFUSED_BUT_APPLIED, revision: written, explanation, members })
             }
+            Acknowledgement::Sold if order.is_withdrawn => {
+                let explanation = format!("{}, but its entry of revision {written} was removed again", order.in_words());
+                Some(Violation { kind: &LOST_ORDER, revision: written, explanation, members: 0 })
+            }
+            Acknowledgement::Sold if acknowledged == NO_REVISION => (!order.is_present() && self.has_whole_log(end)).then(|| {
+                let explanation = format!("{}, but no revision wrote its id", order.in_words());
+                Violation { kind: &LOST_ORDER, revision: NO_REVISION, explanation, members: 0 }
+            }),
             Acknowledgement::Sold if written != acknowledged && acknowledged <= self.judged_until(end) => {
                 let (kind, revision, instead) = match written {
                     0 => (&LOST_ORDER, acknowledged, "that revision did not write it".to_owned()),
@@ -150,7 +172,7 @@ impl Ledger {
     /// Adds a violation, unless the order already has one of its kind.
     fn add(&mut self, key: OrderKey, order: &Order, violation: Option<Violation>) {
         let Some(violation) = violation.filter(|violation| !self.locations.contains_key(&(key, violation.kind))) else { return };
-        let id = self.order_id(key);
+        let id = self.ids.id(key);
         // For an order that no buyer placed, the log shows the user and the event.
         let is_known = order.content != 0 || order.log_revision != 0;
         let (user, event) = (self.users.name(order.user), self.events.name(order.event));
@@ -159,11 +181,14 @@ impl Ledger {
         let purchases = is_known.then(|| self.keys.purchase(&user, &event));
         let anomaly = anomaly((violation.revision != 0).then_some(violation.revision), purchases.as_slice(), vec![id], vec![sentence]);
         let members = member_names(violation.members);
+        let buyer = self.ids.actor(key);
         let table = match violation.kind {
-            kind if *kind == REFUSED_BUT_APPLIED => Some(steps::rejected_but_written(key, order)),
+            kind if *kind == REFUSED_BUT_APPLIED => Some(steps::rejected_but_written(&buyer, order)),
             kind if *kind != LOST_ORDER => None,
-            _ if members.is_empty() => Some(steps::missing(key, order, "did not write it at that revision")),
-            _ => Some(steps::missing(key, order, &format!("lacks it at the end, on {}", members.join(", ")))),
+            _ if order.is_withdrawn => Some(steps::missing(&buyer, order, "no longer has it")),
+            _ if members.is_empty() && violation.revision == NO_REVISION => Some(steps::missing(&buyer, order, "never stored its id")),
+            _ if members.is_empty() => Some(steps::missing(&buyer, order, "did not write it at that revision")),
+            _ => Some(steps::missing(&buyer, order, &format!("lacks it at the end, on {}", members.join(", ")))),
         };
         self.anomalies.add(violation.kind, order.at, Anomaly { members, table, ..anomaly });
     }
@@ -185,7 +210,7 @@ impl Ledger {
 
     fn reasons(&self, counts: &Counts, witnesses: &[Witnesses], end: &End<'_>) -> Vec<String> {
         let mut reasons = Vec::new();
-        if counts.acknowledged == 0 {
+        if counts.acknowledged + counts.of_program == 0 {
             let others = counts.refused + counts.unknown;
             reasons.push(format!("No order was acknowledged, so durability was not tested; {others} orders had another outcome."));
         }
@@ -203,7 +228,11 @@ impl Ledger {
         let (has_gap, last) = (self.log_has_hole || end.log.missing > 0, self.judged_until(end));
         let mut when = |so: bool, reason: String| reasons.extend(so.then_some(reason));
         when(has_gap, format!("The log of revisions has a gap after revision {}.", self.log_until));
-        when(!has_gap && beyond_log > 0, format!("{beyond_log} acknowledged orders are beyond the last delivered revision {last}."));
+        when(self.log_is_unreadable, format!("Orders were followed only up to revision {last}, because of an unreadable value."));
+        when(
+            !has_gap && !self.log_is_unreadable && beyond_log > 0,
+            format!("{beyond_log} acknowledged orders are beyond the last delivered revision {last}."),
+        );
         when(beyond_audit > 0, format!("{beyond_audit} acknowledged orders are later than what the audited members had applied."));
         when(unrecorded > 0, format!("The record is incomplete: it lacks {unrecorded} orders that are in the data."));
         when(self.unreadable_values > 0, format!("{} purchase values could not be parsed.", self.unreadable_values));
@@ -215,6 +244,7 @@ impl Order {
     /// What is known of its outcome.
     fn in_words(&self) -> String {
         match self.acknowledgement {
+            Acknowledgement::Sold if self.acknowledged_revision == NO_REVISION => format!("it was confirmed at {:.3} s", seconds(self.at)),
             Acknowledgement::Sold => {
                 format!("it was acknowledged at {:.3} s with revision {}", seconds(self.at), self.acknowledged_revision)
             }
@@ -225,7 +255,7 @@ impl Order {
 
     /// Whether it was found anywhere.
     fn is_present(&self) -> bool {
-        self.log_revision != 0 || self.replicas.in_any_audit() != 0
+        (self.log_revision != 0 && !self.is_withdrawn) || self.replicas.in_any_audit() != 0
     }
 }
 
@@ -241,7 +271,8 @@ fn violation_at(order: &Order, Witnesses { stage, present, until }: Witnesses) -
         return Some(Violation { kind: &DIVERGENT_ORDER, revision, explanation, members: lacking });
     }
     let happened = order.acknowledgement == Acknowledgement::Sold || order.log_revision != 0;
-    (happened && having == 0 && revision <= until).then(|| {
+    let is_due = if revision == NO_REVISION { until == Revision::MAX } else { revision <= until };
+    (happened && having == 0 && is_due).then(|| {
         let explanation = format!("{}; {when} it is absent on {}", order.in_words(), member_names(lacking).join(", "));
         Violation { kind: &LOST_ORDER, revision, explanation, members: lacking }
     })

@@ -8,8 +8,10 @@
 //!   if it exists.
 //!
 //! Source: etcd's API guarantees (a completed operation is durable; a transaction with a failed compare writes nothing), and
-//! the rules of the shop: an order's id is unique and stays the same over all its attempts, and nothing is ever removed from
-//! the purchases. Each id is followed through the log: an entry that disappears is a loss, cancelled or not.
+//! the rules of the shop: an order's id is unique and stays the same over all its attempts, and a confirmed order is never
+//! removed from the purchases. Each id is followed through the log.
+//!
+//! A user's program has no recorded buyers. Its stored ids must still take effect once, stay, and be the same on every member.
 //!
 //! What is not judged: acknowledged orders beyond the last delivered revision of a truncated record; the log after a gap;
 //! members that were not read completely or that are behind the others; orders later than everything that was read.
@@ -17,6 +19,7 @@
 mod audit;
 #[cfg(test)]
 mod cancel_tests;
+mod ids;
 mod judgement;
 mod order;
 mod orders;
@@ -28,6 +31,7 @@ use itertools::Itertools;
 use rustc_hash::FxHashMap;
 
 use self::audit::ValueCache;
+use self::ids::OrderIds;
 use self::order::{Acknowledgement, Names, ReplicaSet, content, content_of};
 use self::orders::Orders;
 use super::{Demand, anomaly};
@@ -36,6 +40,7 @@ use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::anomaly_table::AnomalyTable;
 use crate::core::audits::{Audits, member_bit, stage_name};
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
+use crate::core::evidence::Evidence;
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
 use crate::shop::replay::{self, ShopChange};
@@ -44,9 +49,10 @@ use ticketcd_history::audit::AuditStage;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
 use ticketcd_history::run_info::RunInfo;
-use ticketcd_history::{Blob, MemberIndex, Nanos, OrderId, OrderKey, Revision, seconds};
+use ticketcd_history::watch::WatchEvent;
+use ticketcd_history::{Blob, MemberIndex, Nanos, OrderKey, Revision, seconds};
+use ticketcd_model::Keyspace;
 use ticketcd_model::records::Purchase;
-use ticketcd_model::{Keyspace, ShopKey};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "ledger",
@@ -61,31 +67,59 @@ pub static CHECK: CheckInfo = CheckInfo {
         &DIVERGENT_ORDER,
         &CANCELLED_TWICE,
         &CANCELLED_UNBOUGHT,
+        &UNREADABLE_VALUE,
     ],
     if_shared: SharedScope::Full("all keys of the shop are under the prefix, and every member is read at the same revision"),
     ..super::SHOP_CHECK
 };
 
-static LOST_ORDER: AnomalyKind = AnomalyKind::new("lost_order", "An acknowledged order or cancellation is missing from the data.");
-static DUPLICATE_ORDER: AnomalyKind = AnomalyKind::new("duplicate_order", "An order was bought more than once.");
-static PHANTOM_ORDER: AnomalyKind = AnomalyKind::new("phantom_order", "The data contains a purchase that no buyer in this run ordered.");
-static ALTERED_ORDER: AnomalyKind = AnomalyKind::new("altered_order", "A purchase differs from what was ordered.");
-static REFUSED_BUT_APPLIED: AnomalyKind =
-    AnomalyKind::new("refused_but_applied", "An order was written even though it was rejected with a definite error.");
-static DIVERGENT_ORDER: AnomalyKind = AnomalyKind::new("divergent_order", "A purchase exists on some members and is missing on others.");
-static CANCELLED_TWICE: AnomalyKind = AnomalyKind::new("cancelled_twice", "An order was cancelled twice.");
-static CANCELLED_UNBOUGHT: AnomalyKind =
-    AnomalyKind::new("cancelled_unbought", "An order was cancelled although it had never been bought.");
+pub static ACKNOWLEDGED: Evidence = Evidence::new(&CHECK, "acknowledged");
+pub static STORED_ORDERS: Evidence = Evidence::new(&CHECK, "stored_orders");
+pub static UNKNOWN: Evidence = Evidence::new(&CHECK, "unknown");
+pub static UNKNOWN_APPLIED: Evidence = Evidence::new(&CHECK, "unknown_applied");
+pub static UNKNOWN_ABSENT: Evidence = Evidence::new(&CHECK, "unknown_absent");
+
+pub static LOST_ORDER: AnomalyKind = AnomalyKind::new("lost_order", "An acknowledged order or cancellation is missing from the data.")
+    .with_details("Append to the user's purchases as they were read, and compare that key's mod_revision in the transaction.");
+pub static DUPLICATE_ORDER: AnomalyKind = AnomalyKind::new("duplicate_order", "An order was bought more than once.")
+    .with_details("When a response is lost, resend the same transaction with the same compares, or look for the order first.");
+pub static PHANTOM_ORDER: AnomalyKind =
+    AnomalyKind::new("phantom_order", "The data contains a purchase that no buyer in this run ordered.")
+        .with_details("Record a purchase under the id of its order, and invent no others.");
+pub static ALTERED_ORDER: AnomalyKind = AnomalyKind::new("altered_order", "A purchase differs from what was ordered.")
+    .with_details("Record exactly the types and quantities that were ordered, under the order's user and event.");
+pub static REFUSED_BUT_APPLIED: AnomalyKind =
+    AnomalyKind::new("refused_but_applied", "An order was written even though it was rejected with a definite error.").with_details(
+        "Refuse an order only if it cannot have been written. After a lost response, look for its id first, or answer `unknown`.",
+    );
+pub static DIVERGENT_ORDER: AnomalyKind =
+    AnomalyKind::new("divergent_order", "A purchase exists on some members and is missing on others.")
+        .with_details("Look at the findings of the checks `replicas` and `divergence`, because a shop cannot make members differ.");
+pub static CANCELLED_TWICE: AnomalyKind = AnomalyKind::new("cancelled_twice", "An order was cancelled twice.")
+    .with_details("Look for an earlier cancellation first, and compare the purchases' mod_revision in the transaction.");
+pub static CANCELLED_UNBOUGHT: AnomalyKind =
+    AnomalyKind::new("cancelled_unbought", "An order was cancelled although it had never been bought.")
+        .with_details("Cancel only an order that is in the user's purchases.");
+pub static UNREADABLE_VALUE: AnomalyKind = AnomalyKind::new("unreadable_value", "The shop stored a value that cannot be read.")
+    .with_details("Keep the format in docs/reference/strategies.md, with whole quantities and prices of at most two decimals.");
+
+const BASKETS_MAX: usize = 4096;
 
 #[derive(Default)]
 pub struct Ledger {
-    run_tag: Box<str>,
+    ids: OrderIds,
+    /// Whether the shop may remove an entry that it has not confirmed. The built-in strategies never do.
+    may_withdraw: bool,
+    /// For each order of a program, the tickets that have not been cancelled. It may give them back in parts.
+    tickets_kept: FxHashMap<OrderKey, i64>,
     keys: Keyspace,
     orders: Orders,
     /// The order that each cancellation of the run is for. Cancellations are few, so other orders take no memory for them.
     cancellations: FxHashMap<OrderKey, OrderKey>,
     /// The first cancellation in the data of each order.
     first_cancellations: FxHashMap<OrderKey, OrderKey>,
+    /// The lines behind the first fingerprints, in words. Buyers choose from few baskets.
+    baskets: FxHashMap<u64, String>,
     /// The last order of each buyer.
     last_placed: FxHashMap<u32, u32>,
     users: Names,
@@ -106,6 +140,7 @@ pub struct Ledger {
     log_until: Revision,
     log_revisions: u64,
     log_has_hole: bool,
+    log_is_unreadable: bool,
     /// Entries without an id of this run: of earlier runs or of the original TickETCD.
     other_elements: u64,
     unreadable_values: u64,
@@ -161,7 +196,7 @@ impl Check for Ledger {
 
     fn applies(&self) -> bool {
         // Orders are those that were placed and those that exist although no buyer placed them.
-        self.demand.may_be() || !self.orders.is_empty() || !self.anomalies.is_empty()
+        (self.demand.may_be() && !self.ids.are_of_program) || !self.orders.is_empty() || !self.anomalies.is_empty()
     }
 
     fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
@@ -171,7 +206,12 @@ impl Check for Ledger {
 
 impl Ledger {
     pub fn new(info: &RunInfo) -> Self {
-        Self { run_tag: info.run_tag.as_str().into(), keys: Keyspace::new(info.prefix.as_str()), ..Self::default() }
+        Self {
+            ids: OrderIds::new(info),
+            may_withdraw: info.has_script() || info.program.is_some(),
+            keys: Keyspace::new(info.prefix.as_str()),
+            ..Self::default()
+        }
     }
 
     fn cancel_placed(&mut self, placed: &CancelPlaced) {
@@ -190,6 +230,10 @@ impl Ledger {
         }
         (order.at, order.user, order.event) = (sent, user, event);
         order.content = content(items.iter().map(|(kind, quantity)| (kind.as_bytes(), *quantity)));
+        if self.baskets.len() < BASKETS_MAX {
+            let in_words = || items.iter().map(|(kind, quantity)| format!("{quantity} {}", kind.to_text())).join(" + ");
+            self.baskets.entry(order.content).or_insert_with(in_words);
+        }
     }
 
     fn closed(&mut self, closed: &OrderClosed) {
@@ -207,9 +251,8 @@ impl Ledger {
 
     fn revision(&mut self, revision: &SequencedRevision<'_>) {
         self.log_has_hole |= revision.after_hole;
-        // An entry in a value that cannot be parsed is neither present nor absent.
-        self.log_has_hole |= replay::changes(revision).iter().any(|change| self.is_unreadable(change));
-        if self.log_has_hole {
+        self.report_unreadable(revision);
+        if self.log_has_hole || self.log_is_unreadable {
             return;
         }
         (self.log_until, self.log_revisions, self.now) = (revision.revision, self.log_revisions + 1, self.now.max(revision.at));
@@ -217,11 +260,11 @@ impl Ledger {
             let ShopChange::Purchases { user, event, added, removed } = change else { continue };
             let occurrence = |key, purchase| Occurrence { key, user: user.as_bytes(), event: event.as_bytes(), purchase, audit: None };
             for purchase in removed {
-                let Some(key) = self.order_key(purchase) else { continue };
-                self.removed(revision.revision, revision.at, &occurrence(key, purchase), added);
+                let Some(key) = self.ids.of(user.as_bytes(), event.as_bytes(), purchase) else { continue };
+                self.removed(revision, &occurrence(key, purchase), added);
             }
             for purchase in added {
-                match self.order_key(purchase) {
+                match self.ids.of(user.as_bytes(), event.as_bytes(), purchase) {
                     Some(key) => self.added(revision.revision, revision.at, &occurrence(key, purchase)),
                     None => self.other_elements += 1,
                 }
@@ -229,13 +272,24 @@ impl Ledger {
         }
     }
 
-    fn is_unreadable(&self, change: &ShopChange) -> bool {
-        matches!(change, ShopChange::Malformed { key } if matches!(self.keys.parse(key.as_bytes()), Some(ShopKey::Purchase { .. })))
+    fn report_unreadable(&mut self, revision: &SequencedRevision<'_>) {
+        for (change, WatchEvent { kv, .. }) in replay::changes(revision).iter().zip(revision.events) {
+            let ShopChange::Malformed { is_purchase, error, .. } = change else { continue };
+            // An entry in such a value is neither present nor absent.
+            self.log_is_unreadable |= is_purchase;
+            let (key, at) = (kv.key.to_text(), seconds(revision.at));
+            let what = format!("Revision {} ({at:.3} s) wrote a value to {key} that cannot be read: {}.", revision.revision, end_of(error));
+            let explanation = vec![what, format!("The value is {}", end_of(&kv.value.to_text()))];
+            let anomaly = anomaly(Some(revision.revision), std::slice::from_ref(&kv.key), Vec::new(), explanation);
+            self.anomalies.add(&UNREADABLE_VALUE, revision.at, anomaly);
+        }
     }
 
     fn added(&mut self, revision: Revision, at: Nanos, occurrence: &Occurrence<'_>) {
         let order = self.orders.entry(occurrence.key);
-        let twice = std::mem::replace(&mut order.in_log, true);
+        order.copies = order.copies.saturating_add(1);
+        let twice = order.copies > 1;
+        order.is_withdrawn = false;
         if order.log_revision == 0 {
             order.log_revision = revision;
             if order.acknowledgement == Acknowledgement::Unplaced {
@@ -247,21 +301,25 @@ impl Ledger {
         self.follow_cancel(revision, occurrence);
         if twice {
             let explanation = format!("it was written at revision {first} and again at revision {revision} ({:.3} s)", seconds(at));
-            let table = steps::written_twice(occurrence.key, first, revision, at);
+            let table = steps::written_twice(&self.ids.actor(occurrence.key), first, revision, at);
             self.report_with(&DUPLICATE_ORDER, occurrence, Some(revision), explanation, Some(table));
         }
         self.compare_content(revision, occurrence);
     }
 
-    fn removed(&mut self, revision: Revision, at: Nanos, occurrence: &Occurrence<'_>, added: &[Purchase]) {
+    fn removed(&mut self, removal: &SequencedRevision<'_>, occurrence: &Occurrence<'_>, added: &[Purchase]) {
+        let (revision, at) = (removal.revision, removal.at);
         let order = self.orders.entry(occurrence.key);
         // One of two duplicates may be removed.
-        order.in_log = false;
+        order.copies = order.copies.saturating_sub(1);
         let since = order.log_revision;
-        let rewritten = added.iter().any(|other| other.id == occurrence.purchase.id);
-        if !rewritten {
+        let remains = order.copies > 0 || added.iter().any(|other| other.id == occurrence.purchase.id);
+        // What a program told its buyer is unknown, so only the returned tickets show that it meant to remove the order.
+        order.is_withdrawn =
+            self.may_withdraw && !remains && added.is_empty() && (!self.ids.are_of_program || restocks(removal, occurrence));
+        if !remains && !order.is_withdrawn {
             let explanation = format!("it was written at revision {since} and removed by revision {revision} ({:.3} s)", seconds(at));
-            let table = steps::overwritten(occurrence.key, since, revision, at);
+            let table = steps::overwritten(&self.ids.actor(occurrence.key), since, revision, at);
             self.report_with(&LOST_ORDER, occurrence, Some(revision), explanation, Some(table));
         }
     }
@@ -269,17 +327,20 @@ impl Ledger {
     /// Compares an entry with what was ordered, by whom and for which event.
     fn compare_content(&mut self, revision: Revision, occurrence: &Occurrence<'_>) {
         let Occurrence { key, user, event, purchase, audit } = *occurrence;
+        let cancelled = self.ids.cancelled_by(user, event, purchase);
         let Some(order) = self.orders.get(&key).filter(|order| order.content != 0) else { return };
         let is_in_its_key = self.users.is(order.user, user) && self.events.is(order.event, event);
-        if is_in_its_key && order.content == content_of(purchase, 1) && self.cancels_what_it_should(key, purchase) {
+        if is_in_its_key && order.content == content_of(purchase, 1) && self.cancels_what_it_should(key, cancelled, purchase) {
             return;
         }
-        let ordered = format!("user {} ordered it for event {}", self.users.name(order.user), self.events.name(order.event));
-        let place = audit.map_or("in the log".to_owned(), |(stage, member)| format!("at {}, {},", member.name(), stage_name(stage)));
+        let mut ordered = format!("it was placed for {}", self.baskets.get(&order.content).map_or("other tickets", String::as_str));
+        if !is_in_its_key {
+            ordered += &format!(" of event {}, by user {}", self.events.name(order.event), self.users.name(order.user));
+        }
+        let place = audit.map_or("in the log".to_owned(), |(stage, member)| format!("at {}, {}", member.name(), stage_name(stage)));
         let what = purchase.cancels.as_ref().map_or("a purchase of".to_owned(), |order| format!("the cancellation of {order} giving back"));
         let lines = purchase.tickets.iter().map(|line| format!("{} {}", line.quantity, line.kind)).join(" + ");
-        let stored = format!("{what} {lines} by {} for event {}", String::from_utf8_lossy(user), String::from_utf8_lossy(event));
-        let explanation = format!("{ordered}; {place}, at revision {revision}, it is {stored}, which differs from the order");
+        let explanation = format!("{ordered}; {place}, at revision {revision}, it is {what} {lines}, which differs from the order");
         self.report(&ALTERED_ORDER, occurrence, Some(revision), explanation);
     }
 
@@ -297,7 +358,7 @@ impl Ledger {
     ) {
         self.reported += 1;
         if !self.locations.contains_key(&(occurrence.key, kind)) {
-            let order = self.order_id(occurrence.key);
+            let order = self.ids.id(occurrence.key);
             let (user, event) = (String::from_utf8_lossy(occurrence.user), String::from_utf8_lossy(occurrence.event));
             let sentence = format!("Order {order} of user {user} for event {event}: {explanation}.");
             let anomaly = anomaly(revision, &[self.keys.purchase(user, event)], vec![order], vec![sentence]);
@@ -310,40 +371,49 @@ impl Ledger {
         }
     }
 
-    /// The order of this run that an entry cancels.
-    fn cancelled_by(&self, purchase: &Purchase) -> Option<OrderKey> {
-        OrderKey::in_run(&self.run_tag, purchase.cancels.as_deref()?)
-    }
-
     /// Whether the entry of an order names the order that its buyer cancelled, or none if it is not a cancellation, and
     /// returns what that one bought.
-    fn cancels_what_it_should(&self, key: OrderKey, purchase: &Purchase) -> bool {
+    fn cancels_what_it_should(&self, key: OrderKey, cancelled: Option<OrderKey>, purchase: &Purchase) -> bool {
         let Some(requested) = self.cancellations.get(&key) else { return purchase.cancels.is_none() };
         let bought = self.orders.get(requested).map_or(0, |order| order.content);
-        self.cancelled_by(purchase) == Some(*requested) && (bought == 0 || bought == content_of(purchase, -1))
+        cancelled == Some(*requested) && (bought == 0 || bought == content_of(purchase, -1))
+    }
+
+    /// Adds a program's entry to the order that it places or cancels, and returns how many tickets that order keeps.
+    fn count_kept(&mut self, cancelled: Option<OrderKey>, occurrence: &Occurrence<'_>) -> i64 {
+        let kept = self.tickets_kept.entry(cancelled.unwrap_or(occurrence.key)).or_default();
+        *kept = occurrence.purchase.tickets.iter().map(|line| line.quantity).fold(*kept, i64::saturating_add);
+        *kept
     }
 
     /// If an entry is a cancellation, no other may have cancelled the same order, and in the log that order must exist before it.
     fn follow_cancel(&mut self, revision: Revision, occurrence: &Occurrence<'_>) {
-        let Some(cancelled) = self.cancelled_by(occurrence.purchase) else { return };
+        let cancelled = self.ids.cancelled_by(occurrence.user, occurrence.event, occurrence.purchase);
+        let may_be_partial = self.ids.are_of_program && (occurrence.audit.is_some() || self.count_kept(cancelled, occurrence) >= 0);
+        let Some(cancelled) = cancelled else { return };
         let first = *self.first_cancellations.entry(cancelled).or_insert(occurrence.key);
-        if first != occurrence.key {
-            let (cancelled, first) = (self.order_id(cancelled), self.order_id(first));
+        if first != occurrence.key && !may_be_partial {
+            let (cancelled, first) = (self.ids.id(cancelled), self.ids.id(first));
             let explanation = format!("at revision {revision} it cancels order {cancelled}, which {first} had already cancelled");
             self.report(&CANCELLED_TWICE, occurrence, Some(revision), explanation);
         }
-        if occurrence.audit.is_none() && !self.orders.get(&cancelled).is_some_and(|order| order.in_log) {
-            let explanation = format!("at revision {revision} it cancels order {}, which does not exist", self.order_id(cancelled));
+        if occurrence.audit.is_none() && !self.orders.get(&cancelled).is_some_and(|order| order.copies > 0) {
+            let explanation = format!("at revision {revision} it cancels order {}, which does not exist", self.ids.id(cancelled));
             self.report(&CANCELLED_UNBOUGHT, occurrence, Some(revision), explanation);
         }
     }
+}
 
-    /// The order of this run that an entry belongs to.
-    fn order_key(&self, purchase: &Purchase) -> Option<OrderKey> {
-        OrderKey::in_run(&self.run_tag, purchase.id.as_deref()?)
-    }
+/// Whether a revision returns tickets of this entry to the stock.
+fn restocks(revision: &SequencedRevision<'_>, entry: &Occurrence<'_>) -> bool {
+    replay::changes(revision).iter().any(|change| {
+        let ShopChange::Ticket { event, before: Some(before), after: Some(after), .. } = change else { return false };
+        event.as_bytes() == entry.event && after.current_quantity > before.current_quantity
+    })
+}
 
-    fn order_id(&self, key: OrderKey) -> String {
-        OrderId { run: self.run_tag.clone(), key }.to_string()
-    }
+/// A long text is quoted by its end, because new purchases are appended.
+fn end_of(text: &str) -> String {
+    const LETTERS_MAX: usize = 300;
+    text.char_indices().nth_back(LETTERS_MAX).map_or_else(|| text.to_owned(), |(start, _)| format!("…{}", &text[start..]))
 }

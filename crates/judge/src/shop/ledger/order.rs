@@ -13,7 +13,7 @@ use ticketcd_model::records::Purchase;
 /// The outcome that the buyer received.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Acknowledgement {
-    /// The record has no such order: only its id was found in the data.
+    /// The record has no such order: only its id was found in the data. That is so for all orders of a user's program.
     #[default]
     Unplaced,
     Sold,
@@ -64,18 +64,19 @@ pub(super) struct Order {
     /// The members that had it when they were audited.
     pub(super) replicas: ReplicaSet,
     pub(super) acknowledgement: Acknowledgement,
-    /// Whether it exists at the current revision of the log.
-    pub(super) in_log: bool,
+    /// How often it exists at the current revision of the log.
+    pub(super) copies: u16,
+    /// Whether the shop took its entry back. That is a loss only if the order was confirmed.
+    pub(super) is_withdrawn: bool,
 }
 
-/// An order-independent fingerprint of the ordered lines; never 0.
+/// A fingerprint of how many tickets of each type the lines add up to; never 0.
 pub(super) fn content<'lines>(lines: impl Iterator<Item = (&'lines [u8], i64)>) -> u64 {
-    // A sum of well-mixed hashes does not depend on the order; two equal lines do not cancel out.
+    // A sum of well-mixed hashes, one for each ticket, depends neither on the order of the lines nor on how they are split.
     let fingerprint = |(kind, quantity): (&[u8], i64)| {
         let mut hasher = FxHasher::default();
         hasher.write(kind);
-        hasher.write_i64(quantity);
-        hasher.finish()
+        (hasher.finish() | 1).wrapping_mul(quantity.cast_unsigned())
     };
     lines.map(fingerprint).fold(0u64, u64::wrapping_add).max(1)
 }

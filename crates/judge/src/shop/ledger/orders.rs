@@ -74,7 +74,7 @@ mod tests {
         }
         for (revision, key) in (1..).zip(keys) {
             assert_eq!(orders.get(&key).unwrap().log_revision, revision);
-            orders.get_mut(&key).unwrap().in_log = true;
+            orders.get_mut(&key).unwrap().is_withdrawn = true;
             assert_eq!(orders.entry(key).log_revision, revision);
         }
         assert!(orders.get(&key(1, 3)).is_none() && orders.get(&key(9, 1)).is_none() && orders.get_mut(&key(2, 7)).is_none());
@@ -83,7 +83,7 @@ mod tests {
         let mut expected = keys;
         expected.sort_unstable();
         assert_eq!(all, expected);
-        assert!(orders.iter().all(|(_, order)| order.in_log));
+        assert!(orders.iter().all(|(_, order)| order.is_withdrawn));
     }
 
     #[test]

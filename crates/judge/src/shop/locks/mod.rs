@@ -21,6 +21,7 @@ use super::{anomaly, gaps};
 use crate::core::anomalies::{Anomalies, evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
+use crate::core::evidence::Evidence;
 use crate::core::verdict::Finding;
 use crate::shop::replay::{self, ShopChange};
 use ticketcd_history::annotation::Purpose;
@@ -39,7 +40,11 @@ pub static CHECK: CheckInfo = CheckInfo {
     ..super::SHOP_CHECK
 };
 
-static FENCE_PASSED: AnomalyKind = AnomalyKind::new("fence_passed", "A client wrote under a fenced lock that it did not hold.");
+pub static LOCKS_GRANTED: Evidence = Evidence::new(&CHECK, "locks_granted");
+pub static WRITES_AFTER_LOCK_WAS_LOST: Evidence = Evidence::new(&CHECK, "writes_after_lock_was_lost");
+
+pub static FENCE_PASSED: AnomalyKind = AnomalyKind::new("fence_passed", "A client wrote under a fenced lock that it did not hold.")
+    .with_details("Compare the lock key's create_revision in every transaction that the lock protects.");
 
 #[derive(Default)]
 pub struct Locks {
@@ -219,10 +224,10 @@ impl Check for Locks {
         let mut reasons: Vec<String> = is_idle.then(|| "Nothing was written under a lock.".to_owned()).into_iter().collect();
         reasons.extend(gaps(end, 0));
         let counts = evidence([
-            ("locks_granted", self.granted),
+            (LOCKS_GRANTED.name, self.granted),
             ("fenced_writes", self.fenced),
             ("unfenced_writes", self.unfenced),
-            ("writes_after_lock_was_lost", self.after_loss),
+            (WRITES_AFTER_LOCK_WAS_LOST.name, self.after_loss),
         ]);
         let finding = self.anomalies.into_finding(&CHECK, counts, one_reason(&reasons));
         let remark = |first| format!("{} writes without a fence were applied after their lock was lost. {first}", self.after_loss);

@@ -26,6 +26,9 @@ struct Ticket {
 impl Availability {
     /// Records a change. Of several changes in one revision the last one counts.
     pub(super) fn apply(&mut self, revision: Revision, change: &ShopChange) {
+        if let ShopChange::Malformed { event, is_purchase: false, .. } = change {
+            self.events.remove(event);
+        }
         let (ShopChange::Ticket { event, kind, .. } | ShopChange::Shard { event, kind, .. }) = change else { return };
         let tickets = self.events.entry(event.clone()).or_default();
         let ticket = find_or_add(tickets, |ticket| ticket.kind == *kind, || Ticket { kind: kind.clone(), ..Ticket::default() });

@@ -13,6 +13,7 @@
 //! What is not judged: revisions after a gap in the log or beyond its end; members that disagree. Without a refusal the check passes.
 
 mod availability;
+mod standstill;
 #[cfg(test)]
 mod tests;
 
@@ -22,10 +23,12 @@ use itertools::Itertools;
 use rustc_hash::FxHashMap;
 
 use self::availability::Availability;
+use self::standstill::Standstills;
 use super::{anomaly, gaps};
 use crate::core::anomalies::{Anomalies, evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
+use crate::core::evidence::Evidence;
 use crate::core::reached::Reached;
 use crate::core::verdict::{Anomaly, Finding};
 use crate::shop::replay::{self, ShopChange};
@@ -38,28 +41,35 @@ use ticketcd_model::Keyspace;
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "refusal",
-    promise: "An order is rejected as sold out only if there really are too few tickets left.",
+    promise: "An order is rejected as sold out only if there really are too few tickets left, and a script keeps selling while there are enough.",
     source: "the shop's own rule, applied to linearizable reads",
-    kinds: &[&REFUSED_THOUGH_AVAILABLE],
+    kinds: &[&REFUSED_THOUGH_AVAILABLE, &STOPPED_SELLING],
     ..super::SHOP_CHECK
 };
 
-static REFUSED_THOUGH_AVAILABLE: AnomalyKind = AnomalyKind::new(
+pub static REFUSED: Evidence = Evidence::new(&CHECK, "refused");
+
+pub static REFUSED_THOUGH_AVAILABLE: AnomalyKind = AnomalyKind::new(
     "refused_though_available",
     "An order was rejected as sold out although enough tickets were available throughout the attempt.",
-);
+)
+.with_details("Answer \"sold out\" only if a fresh, linearizable read shows fewer tickets than were ordered.");
+pub static STOPPED_SELLING: AnomalyKind = AnomalyKind::new("stopped_selling", "An event had tickets and buyers, but never sold again.")
+    .with_details("Look for a lock or other state that an earlier order left behind, and clear it on every path, also after an error.");
 
-/// The names of the evidence that counts true refusals by what the buyer met. One refusal can count under several.
-pub const LOST_LAST_TICKET: &str = "refused_after_losing_the_last_ticket";
-pub const TOO_FEW_LEFT: &str = "refused_with_too_few_left";
-pub const NONE_LEFT: &str = "refused_with_none_left";
-pub const ONE_TYPE_GONE: &str = "refused_with_one_type_gone";
+/// The evidence that counts true refusals by what the buyer met. One refusal can count under several.
+pub static LOST_LAST_TICKET: Evidence = Evidence::new(&CHECK, "refused_after_losing_the_last_ticket");
+pub static TOO_FEW_LEFT: Evidence = Evidence::new(&CHECK, "refused_with_too_few_left");
+pub static NONE_LEFT: Evidence = Evidence::new(&CHECK, "refused_with_none_left");
+pub static ONE_TYPE_GONE: Evidence = Evidence::new(&CHECK, "refused_with_one_type_gone");
 
 #[derive(Default)]
 pub struct Refusal {
     run_tag: Box<str>,
     keys: Keyspace,
     available: Availability,
+    /// Only for a user's script. When a built-in strategy gives up, that is a result of the benchmark.
+    standstills: Option<Standstills>,
     revealed: Reached,
     open: FxHashMap<OrderKey, OpenOrder>,
     /// Refusals that the log has not reached, in the order of their revisions.
@@ -93,11 +103,20 @@ const KEPT: usize = 1 << 16;
 
 impl Refusal {
     pub fn new(info: &RunInfo) -> Self {
-        Self { run_tag: info.run_tag.as_str().into(), keys: Keyspace::new(info.prefix.as_str()), ..Self::default() }
+        Self {
+            run_tag: info.run_tag.as_str().into(),
+            keys: Keyspace::new(info.prefix.as_str()),
+            standstills: info.has_script().then(Standstills::default),
+            ..Self::default()
+        }
     }
 
     fn closed(&mut self, closed: &OrderClosed) {
         let Some(order) = self.open.remove(&closed.order) else { return };
+        if let Some(standstills) = &mut self.standstills {
+            let left = |kind| self.available.least(&order.placed.event, kind, self.position, self.position, 0);
+            standstills.closed(&order.placed, closed, order.placed.items.iter().all(|(kind, quantity)| left(kind) >= Some(*quantity)));
+        }
         if closed.outcome == OrderOutcome::SoldOut {
             self.refused += 1;
             self.pending.push_back(Refused { order, until: self.revealed.newest(), done: closed.done });
@@ -109,6 +128,9 @@ impl Refusal {
         for change in replay::changes(revision) {
             self.malformed += u64::from(matches!(change, ShopChange::Malformed { .. }));
             self.available.apply(revision.revision, change);
+            if let (Some(standstills), ShopChange::Purchases { user, event, .. }) = (&mut self.standstills, change) {
+                standstills.sold(event, user, revision.revision, revision.at);
+            }
         }
         self.revisions += 1;
         self.position = revision.revision;
@@ -130,9 +152,9 @@ impl Refusal {
             none |= left == Some(0);
             enough |= left >= Some(*quantity);
         }
-        let reasons = [(LOST_LAST_TICKET, lost_race), (TOO_FEW_LEFT, too_few), (NONE_LEFT, none), (ONE_TYPE_GONE, none && enough)];
-        for (name, _) in reasons.into_iter().filter(|(_, applies)| *applies) {
-            *self.reasons.entry(name).or_default() += 1;
+        let reasons = [(&LOST_LAST_TICKET, lost_race), (&TOO_FEW_LEFT, too_few), (&NONE_LEFT, none), (&ONE_TYPE_GONE, none && enough)];
+        for (reason, _) in reasons.into_iter().filter(|(_, applies)| *applies) {
+            *self.reasons.entry(reason.name).or_default() += 1;
         }
     }
 
@@ -180,6 +202,9 @@ impl Check for Refusal {
     }
 
     fn observe(&mut self, observation: &Observation<'_>) {
+        if let (Some(standstills), Observation::Call(invoke, Some(returned))) = (&mut self.standstills, observation) {
+            standstills.call(invoke, returned);
+        }
         match observation {
             Observation::Event(Event::OrderPlaced(placed)) => {
                 let from = self.revealed.revision_before(placed.sent);
@@ -199,15 +224,18 @@ impl Check for Refusal {
         self.anomalies.alarm()
     }
 
-    fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
+    fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
         let beyond = self.pending.len() as u64;
         let mut reasons: Vec<String> = (self.position == 0).then(|| "No revision was delivered.".to_owned()).into_iter().collect();
         reasons.extend(gaps(end, self.malformed));
         if beyond > 0 && end.log.missing == 0 {
             reasons.push(format!("{beyond} rejections are beyond the last delivered revision {}.", self.position));
         }
+        for (at, anomaly) in self.standstills.iter().filter(|_| reasons.is_empty()).flat_map(|all| all.found(&self.run_tag, end.faults)) {
+            self.anomalies.add(&STOPPED_SELLING, at, anomaly);
+        }
         let mut counts = evidence([
-            ("refused", self.refused),
+            (REFUSED.name, self.refused),
             ("judged", self.refused - self.unlisted - beyond),
             ("of_unknown_tickets", self.unlisted),
             ("beyond_log", beyond),

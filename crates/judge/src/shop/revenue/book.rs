@@ -24,6 +24,10 @@ pub(super) struct Book {
     /// The entries of orders with an unknown outcome, and those that are not of this run.
     pub(super) unknown: i128,
     pub(super) other: i128,
+    /// For a shop that reserves, the purchase records at their list prices. What the counters show beyond that is reserved.
+    pub(super) at_list_prices: Option<i128>,
+    /// Whether one of its values could not be read.
+    pub(super) is_unreadable: bool,
     /// The price of each ticket.
     prices: Vec<(Blob, Cents)>,
     /// The first order whose receipt differs from its entry, and the first entry with another price than the ticket's: the
@@ -43,7 +47,7 @@ impl Book {
         }
     }
 
-    fn price(&self, kind: &[u8]) -> Option<Cents> {
+    pub(super) fn price(&self, kind: &[u8]) -> Option<Cents> {
         self.prices.iter().find(|(of, _)| of.as_bytes() == kind).map(|(_, price)| *price)
     }
 
@@ -66,7 +70,7 @@ impl Book {
         if self.sold == 0 && self.seconds.is_empty() {
             return;
         }
-        let residual = if self.counters_agree() { 0 } else { self.counters - self.records };
+        let residual = if self.counters_agree() || self.is_unreadable { 0 } else { self.by_counters() - self.records };
         let residual_cents = i64::try_from(residual).unwrap_or(if residual < 0 { i64::MIN } else { i64::MAX });
         let now = StockSecond { second, left: self.left, sold: self.sold, residual_cents };
         if self.seconds.is_empty() && second > 0 {
@@ -80,7 +84,11 @@ impl Book {
 
     /// Whether counters and records agree; of tickets that were sold before the record began there may be no purchases.
     pub(super) fn counters_agree(&self) -> bool {
-        self.counters == self.records || self.counters - self.earned_before == self.records - self.other
+        self.by_counters() == self.records || self.counters - self.earned_before == self.records - self.other
+    }
+
+    pub(super) fn by_counters(&self) -> i128 {
+        self.at_list_prices.map_or(self.counters, |sold| sold.min(self.counters))
     }
 }
 

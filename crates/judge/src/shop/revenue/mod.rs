@@ -25,6 +25,7 @@ use super::{Demand, anomaly};
 use crate::core::anomalies::{Anomalies, evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
+use crate::core::evidence::Evidence;
 use crate::core::verdict::{Anomaly, EventStock, Finding, RevenueRow};
 use crate::shop::replay::{self, EventState, ShopChange};
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome};
@@ -42,10 +43,14 @@ pub static CHECK: CheckInfo = CheckInfo {
     ..super::SHOP_CHECK
 };
 
-static COUNTERS_DIFFER_FROM_RECORDS: AnomalyKind =
-    AnomalyKind::new("counters_differ_from_records", "The stock counters and the purchase records show different revenue.");
-static RECEIPTS_DIFFER_FROM_RECORDS: AnomalyKind =
-    AnomalyKind::new("receipts_differ_from_records", "The buyers' receipts and the purchase records show different revenue.");
+pub static RECEIPTS: Evidence = Evidence::new(&CHECK, "receipts");
+
+pub static COUNTERS_DIFFER_FROM_RECORDS: AnomalyKind =
+    AnomalyKind::new("counters_differ_from_records", "The stock counters and the purchase records show different revenue.")
+        .with_details("Record each line with the price of a single ticket, exactly as the ticket has it.");
+pub static RECEIPTS_DIFFER_FROM_RECORDS: AnomalyKind =
+    AnomalyKind::new("receipts_differ_from_records", "The buyers' receipts and the purchase records show different revenue.")
+        .with_details("Charge what the purchase record says, and leave the records of earlier orders as they are.");
 
 /// Events whose stock is kept over time: those that sold most.
 const HOT_EVENTS: usize = 4;
@@ -65,6 +70,7 @@ pub struct Revenue {
     receipts: u64,
     demand: Demand,
     has_purchases: bool,
+    reserves: bool,
     /// Receipts of cancellations.
     refunds: u64,
     revisions: u64,
@@ -81,7 +87,7 @@ pub struct Revenue {
 /// What an order cost its buyer, and what its entries in the data are worth, in cents.
 struct Account {
     event: Blob,
-    /// Whether its buyer has not received an outcome, or an unknown one.
+    /// Whether its buyer has neither a receipt nor a refusal.
     is_uncertain: bool,
     /// By its receipt, if there is one.
     paid: Option<i128>,
@@ -150,12 +156,12 @@ impl Check for Revenue {
         let mut unexplained = 0;
         let mut events: Vec<(&Blob, &Book)> = self.books.iter().collect();
         events.sort_unstable_by_key(|(event, _)| *event);
-        for (event, book) in &events {
+        for (event, book) in events.iter().filter(|(_, book)| !book.is_unreadable) {
             let receipts = book.receipts + book.unknown + book.other;
             if counted && !book.counters_agree() && book.earned_before != 0 {
                 unexplained += 1;
             } else if counted && !book.counters_agree() {
-                let mismatch = self.mismatch(event, "the ticket counters", book.counters, book.records, book.wrong_price.as_ref());
+                let mismatch = self.mismatch(event, "the ticket counters", book.by_counters(), book.records, book.wrong_price.as_ref());
                 anomalies.add(&COUNTERS_DIFFER_FROM_RECORDS, self.now, mismatch);
             }
             if whole && receipts != book.records {
@@ -170,7 +176,7 @@ impl Check for Revenue {
         let revenue = table(&events, &mut reasons);
         let counts = evidence([
             ("events", self.books.len() as u64),
-            ("receipts", self.receipts),
+            (RECEIPTS.name, self.receipts),
             ("refunds", self.refunds),
             ("unknown_applied", unknown_applied),
             ("revisions", self.revisions),
@@ -181,7 +187,12 @@ impl Check for Revenue {
 
 impl Revenue {
     pub fn new(info: &RunInfo) -> Self {
-        Self { run_tag: info.run_tag.as_str().into(), keys: Keyspace::new(info.prefix.as_str()), ..Self::default() }
+        Self {
+            run_tag: info.run_tag.as_str().into(),
+            keys: Keyspace::new(info.prefix.as_str()),
+            reserves: info.reservation_nanos.is_some(),
+            ..Self::default()
+        }
     }
 
     fn placed(&mut self, order: OrderKey, event: &Blob, sent: Nanos) {
@@ -192,11 +203,11 @@ impl Revenue {
     fn closed(&mut self, closed: &OrderClosed) {
         self.now = self.now.max(closed.done);
         let Some(account) = self.accounts.get_mut(&closed.order).filter(|account| account.is_uncertain) else { return };
-        account.is_uncertain = closed.outcome == OrderOutcome::Unknown;
-        if let OrderOutcome::Sold { revision } = closed.outcome {
+        account.is_uncertain = matches!(closed.outcome, OrderOutcome::Unknown | OrderOutcome::Sold { .. }) && closed.receipt().is_none();
+        if let (OrderOutcome::Sold { revision }, false) = (&closed.outcome, account.is_uncertain) {
             self.receipts += 1;
             self.refunds += u64::from(closed.paid_cents < 0);
-            self.last_acknowledged = self.last_acknowledged.max(revision);
+            self.last_acknowledged = self.last_acknowledged.max(*revision);
             let paid = i128::from(closed.paid_cents);
             account.paid = Some(paid);
             self.books.entry(account.event.clone()).or_default().receipts += paid;
@@ -255,13 +266,16 @@ impl Revenue {
                     removed.iter().for_each(|purchase| self.record(event, purchase, -1));
                     self.book(event).record_stock(second);
                 }
+                ShopChange::Malformed { event, .. } => self.book(event).is_unreadable = true,
                 _ => {}
             }
         }
     }
 
     fn book(&mut self, event: &Blob) -> &mut Book {
-        self.books.entry(event.clone()).or_default()
+        let book = self.books.entry(event.clone()).or_default();
+        book.at_list_prices = book.at_list_prices.or(self.reserves.then_some(0));
+        book
     }
 
     fn record(&mut self, event: &Blob, purchase: &Purchase, sign: i128) {
@@ -272,6 +286,10 @@ impl Revenue {
             purchase.tickets.iter().for_each(|line| book.compare_price(purchase.id.as_deref().unwrap_or("without an id"), line));
         }
         book.records += cents;
+        if let Some(before) = book.at_list_prices {
+            let listed = purchase.tickets.iter().filter_map(|line| Some(sign * book.price(line.kind.as_bytes())?.times(line.quantity)));
+            book.at_list_prices = Some(listed.fold(before, i128::saturating_add));
+        }
         let tickets = purchase.tickets.iter().fold(0_i64, |sum, line| sum.saturating_add(line.quantity));
         book.sold = if sign > 0 { book.sold.saturating_add(tickets) } else { book.sold.saturating_sub(tickets) };
         match purchase.id.as_deref().and_then(|id| OrderKey::in_run(&self.run_tag, id)) {
@@ -302,8 +320,9 @@ impl Revenue {
         let mut reasons = Vec::new();
         let mut when = |so: bool, reason: &str| reasons.extend(so.then(|| reason.to_owned()));
         when(self.revisions == 0, "No revision was delivered.");
+        when(self.books.values().any(|book| book.is_unreadable), "The revenue of events with unreadable values was not checked.");
         // The buyers of a user's program are not recorded: it has counters and records, but no receipts.
-        when(self.receipts == 0 && end.info.program.is_none(), "No order was acknowledged.");
+        when(self.receipts == 0 && self.unpriced_lines == 0 && end.info.program.is_none(), "No order was acknowledged.");
         when(!self.has_purchases && end.info.program.is_some(), "No purchase was seen.");
         when(end.log.missing > 0, "The log of revisions has a gap.");
         when(!end.complete, "The record is incomplete, so receipts cannot be compared with records.");
@@ -344,7 +363,7 @@ fn table(events: &[(&Blob, &Book)], reasons: &mut Vec<String>) -> Vec<RevenueRow
     let mut sums: BTreeMap<&str, [i128; 5]> = BTreeMap::new();
     for (_, book) in events {
         let row = sums.entry(book.event_type.as_deref().unwrap_or(NO_TYPE)).or_default();
-        for (sum, cents) in row.iter_mut().zip([book.counters, book.records, book.receipts, book.unknown, book.other]) {
+        for (sum, cents) in row.iter_mut().zip([book.by_counters(), book.records, book.receipts, book.unknown, book.other]) {
             *sum += cents;
         }
     }

@@ -2,8 +2,10 @@
 
 use ticketcd_history::{Blob, Nanos, OrderId, OrderKey, Revision};
 
+use super::sightings::Reader;
+
 /// The effect of an order on the stock of a ticket in one revision.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(in crate::shop) struct Sale {
     pub(in crate::shop) revision: Revision,
     /// When its revision was delivered.
@@ -19,13 +21,19 @@ pub(in crate::shop) struct Sale {
     /// The stock in that key before and after it.
     pub(super) before: Option<i64>,
     pub(super) left: i64,
+    /// The revision that had written `before`.
+    pub(super) replaced: Revision,
+    /// The part of a user's program that sent it.
+    pub(super) sender: Option<Reader>,
+    /// In a conflict, when its author read the stock that the table begins with. None if no such read is recorded.
+    pub(super) read_at: Option<Nanos>,
 }
 
 /// A sale that wrote a stock other than what was left less what it took.
 #[derive(Clone)]
 pub(in crate::shop) struct Conflict {
-    /// The sale that it overwrote: before that one, the stock was what this one was computed from. None if the stock never
-    /// was, or that is forgotten.
+    /// The sale that it overwrote: its author read the stock from before that one, computed its write from it, and never saw the
+    /// current stock. None if the recorded reads do not show that.
     pub(in crate::shop) erased: Option<Sale>,
     /// The sale that wrote the wrong stock.
     pub(in crate::shop) by: Sale,
@@ -100,7 +108,7 @@ impl Conflict {
         };
         let (verb, quantity) = erased.effect();
         let earlier = erased.name_in_words();
-        let both = if erased.computed_from() == seen {
+        let both = if erased.read_at.is_some() {
             format!("Order {earlier} and order {later} both saw {seen} left{place}: the first {verb} {quantity}, the second {wrote}")
         } else {
             format!("Order {later} {wrote}{place}, computed from the {seen} that were left before order {earlier}, which {verb} {quantity}")

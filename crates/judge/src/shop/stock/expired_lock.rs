@@ -88,7 +88,7 @@ impl LockTrail {
     }
 
     fn explain(&self, conflict: &Conflict) -> Option<ExpiredLock> {
-        let erased = conflict.erased.as_ref().filter(|erased| erased.computed_from() == conflict.by.computed_from())?;
+        let erased = conflict.erased.as_ref().filter(|erased| erased.read_at.is_some())?;
         let (first, second) = (self.grant_of(&conflict.by)?, self.grant_of(erased)?);
         let removal = self.removals.iter().rfind(|removal| removal.key == first.key && removal.revision < erased.revision)?;
         // The next buyer may hear of the expiry before a collector does.

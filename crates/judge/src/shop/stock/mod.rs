@@ -8,6 +8,8 @@ mod curves;
 mod expired_lock;
 #[cfg(test)]
 mod layout_tests;
+mod reservations;
+mod sightings;
 pub(super) mod steps;
 #[cfg(test)]
 mod tests;
@@ -21,15 +23,17 @@ use rustc_hash::FxHashMap;
 pub(super) use self::conflict::Conflict;
 use self::curves::SaleCurves;
 use self::expired_lock::{ExpiredLock, LockTrail};
+pub(super) use self::reservations::Reservations;
+use self::sightings::Sightings;
 pub(super) use self::ticket::{Balance, TicketStock};
-use super::{Demand, NO_SINGLE_LOG, anomaly, find_or_add};
+use super::{Demand, NO_SINGLE_LOG, anomaly, find_or_add, gaps};
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
 use crate::core::verdict::{Anomaly, Finding, TicketSales};
 use crate::shop::replay::{self, ShopChange};
 use ticketcd_history::run_info::{RunInfo, StockLayout};
-use ticketcd_history::{Blob, Nanos, Revision, seconds};
+use ticketcd_history::{Blob, Nanos, OrderKey, Revision, seconds};
 use ticketcd_model::records::{HoldRecord, Purchase};
 use ticketcd_model::{Keyspace, ShopKey};
 
@@ -44,6 +48,11 @@ pub trait StockRule: Send {
     const SHOWS_CONFLICTS: bool = false;
 
     fn anomalies(case: &Case<'_>) -> Vec<(&'static AnomalyKind, Anomaly)>;
+
+    /// What only the end of a complete log shows, with the time of each anomaly.
+    fn final_anomalies(_book: &StockBook, _keys: &Keyspace) -> Vec<(&'static AnomalyKind, Nanos, Anomaly)> {
+        Vec::new()
+    }
 
     /// The evidence that only this check has.
     fn counts(book: &StockBook) -> Vec<(&'static str, u64)>;
@@ -64,6 +73,8 @@ pub struct Case<'run> {
     pub(super) keys: &'run Keyspace,
     pub(super) event: &'run EventStock,
     pub(super) revision: &'run SequencedRevision<'run>,
+    /// Whether the shop has declared that it reserves first.
+    pub(super) reserves: bool,
 }
 
 impl Case<'_> {
@@ -105,7 +116,12 @@ pub struct StockCheck<Rule> {
 
 impl<Rule: StockRule> StockCheck<Rule> {
     pub fn new(info: &RunInfo) -> Self {
-        let book = StockBook { run_tag: info.run_tag.as_str().into(), is_of_program: info.program.is_some(), ..StockBook::default() };
+        let book = StockBook {
+            run_tag: info.run_tag.as_str().into(),
+            is_of_program: info.program.is_some(),
+            reservations: info.reservation_nanos.map(Reservations::new),
+            ..StockBook::default()
+        };
         Self {
             keys: Keyspace::new(info.prefix.as_str()),
             book,
@@ -138,20 +154,30 @@ impl<Rule: StockRule> Check for StockCheck<Rule> {
     }
 
     fn observes(&self, kind: ObservationKind) -> bool {
-        matches!(kind, ObservationKind::Annotation | ObservationKind::Event | ObservationKind::Revision)
-            || (Rule::SHOWS_CONFLICTS && kind == ObservationKind::Call)
+        use ObservationKind::{Annotation, Call, Event, Read, Revision, SentWrite};
+        matches!(kind, Annotation | Event | Revision | SentWrite | Read | Call)
     }
 
     fn observe(&mut self, observation: &Observation<'_>) {
         match observation {
-            Observation::Event(event) => self.book.demand.observe(event),
+            Observation::Event(event) => {
+                self.book.demand.observe(event);
+                self.book.sightings.observe(&self.keys, event);
+                if let Some(reservations) = &mut self.book.reservations {
+                    reservations.observe(event);
+                }
+            }
             Observation::Revision(revision) if Rule::AFTER_GAPS || !revision.after_hole => {
                 self.book.apply(revision);
                 for touched in &self.book.touched {
                     if Rule::KEEPS_CURVES {
                         self.book.curves.record(*touched, &self.book.events[*touched], revision);
                     }
-                    for (kind, anomaly) in Rule::anomalies(&Case { keys: &self.keys, event: &self.book.events[*touched], revision }) {
+                    let (event, reserves) = (&self.book.events[*touched], self.book.reservations.is_some());
+                    if event.is_unreadable {
+                        continue;
+                    }
+                    for (kind, anomaly) in Rule::anomalies(&Case { keys: &self.keys, event, revision, reserves }) {
                         self.anomalies.add(kind, revision.at, anomaly);
                     }
                 }
@@ -159,7 +185,12 @@ impl<Rule: StockRule> Check for StockCheck<Rule> {
                     self.follow_locks(revision);
                 }
             }
-            Observation::Call(invoke, Some(returned)) => self.locks.call(invoke, returned).iter().for_each(|lock| self.show(lock)),
+            Observation::Call(invoke, Some(returned)) => {
+                self.book.sightings.call(&self.keys, invoke, returned);
+                if Rule::SHOWS_CONFLICTS && observation.kind() == ObservationKind::Call {
+                    self.locks.call(invoke, returned).iter().for_each(|lock| self.show(lock));
+                }
+            }
             _ => {}
         }
     }
@@ -178,11 +209,17 @@ impl<Rule: StockRule> Check for StockCheck<Rule> {
     }
 
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
+        if let Some(reservations) = &mut self.book.reservations {
+            reservations.allow_for(end.faults);
+        }
         let book = &self.book;
+        if gaps(end, book.malformed).is_empty() && end.audited > 0 {
+            Rule::final_anomalies(book, &self.keys).into_iter().for_each(|(kind, at, anomaly)| self.anomalies.add(kind, at, anomaly));
+        }
         self.anomalies.shown_mut().for_each(|(_, anomaly)| book.name_tickets_in_table(&self.keys, anomaly));
         let mut counts = evidence([
             ("revisions", book.revisions),
-            ("sales", book.sales),
+            (super::oversell::SALES.name, book.sales),
             ("cancellations", book.cancellations),
             ("holds", book.holds),
             ("shards", book.shards),
@@ -200,6 +237,9 @@ pub struct StockBook {
     is_of_program: bool,
     pub(super) events: Vec<EventStock>,
     pub(super) curves: SaleCurves,
+    /// `None` unless the shop has declared that it reserves first.
+    pub(super) reservations: Option<Reservations>,
+    sightings: Sightings,
     by_id: FxHashMap<Blob, usize>,
     /// The events that the last revision changed.
     touched: Vec<usize>,
@@ -225,6 +265,8 @@ pub struct EventStock {
     pub(super) tickets: Vec<TicketStock>,
     /// Whether its record and its tickets have ever agreed: then it is completely seeded.
     pub(super) settled: bool,
+    /// Whether one of its values could not be read. Its sums mean nothing from then on.
+    is_unreadable: bool,
     /// By how much its counter exceeds the sum of its tickets.
     pub(super) balance: Balance,
 }
@@ -236,9 +278,16 @@ impl StockBook {
         for change in replay::changes(revision) {
             self.change(revision.revision, change);
         }
+        let sender = if self.is_of_program { self.sightings.sender_of(revision.events) } else { None };
         for touched in &self.touched {
             let event = &mut self.events[*touched];
-            event.close(revision.revision, revision.at);
+            event.close(revision.revision, revision.at, self.reservations.is_some());
+            for ticket in event.tickets.iter_mut().filter(|ticket| ticket.revision == revision.revision) {
+                match &mut self.reservations {
+                    Some(reservations) => reservations.update(&event.id, &ticket.kind, ticket.balance, revision.revision, revision.at),
+                    None => ticket.find_conflict(&event.id, revision.at, sender, &self.sightings),
+                }
+            }
             self.weighed += u64::from(event.settled);
         }
     }
@@ -272,7 +321,10 @@ impl StockBook {
                 before.iter().for_each(|record| self.count_hold(revision, event, order, record, -1));
                 after.iter().for_each(|record| self.count_hold(revision, event, order, record, 1));
             }
-            ShopChange::Malformed { .. } => self.malformed += 1,
+            ShopChange::Malformed { event, .. } => {
+                self.malformed += 1;
+                self.touch(event).is_unreadable = true;
+            }
             ShopChange::HoldAlive { .. } | ShopChange::Lock { .. } | ShopChange::Other => {}
         }
     }
@@ -314,6 +366,11 @@ impl StockBook {
     fn count_purchase(&mut self, revision: Revision, event: &Blob, user: &Blob, purchase: &Purchase, sign: i64) {
         let id = purchase.id.as_deref();
         let is_own = self.is_of_program || id.and_then(|id| id.strip_prefix(&*self.run_tag)).is_some_and(|rest| rest.starts_with('-'));
+        if let Some(reservations) = &mut self.reservations
+            && let Some(order) = id.and_then(|id| OrderKey::in_run(&self.run_tag, id))
+        {
+            reservations.sold(order);
+        }
         for line in &purchase.tickets {
             let ticket = self.ticket(event, line.kind.as_bytes(), revision);
             ticket.count_sold(line.quantity.saturating_mul(sign), is_own);
@@ -332,8 +389,8 @@ impl StockBook {
 }
 
 impl EventStock {
-    /// After all changes of a revision: checks each sale against the stock it was computed from, and updates the balances.
-    fn close(&mut self, revision: Revision, at: Nanos) {
+    /// Updates the balances after all changes of a revision.
+    fn close(&mut self, revision: Revision, at: Nanos, reserves: bool) {
         let owed = self.owed();
         self.settled |= !self.tickets.is_empty() && self.current.is_some() && owed == self.current;
         for ticket in self.tickets.iter_mut().filter(|ticket| ticket.revision == revision) {
@@ -343,7 +400,11 @@ impl EventStock {
             }
         }
         if let (true, Some(owed), Some(current)) = (self.settled, owed, self.current) {
-            self.balance.weigh(current.saturating_sub(owed));
+            // A shop that reserves may lower the counter with the reservation or with the sale.
+            let reserved = || self.tickets.iter().map(|ticket| ticket.balance.now.min(0)).fold(0, i64::saturating_sub);
+            let excess = current.saturating_sub(owed);
+            let is_reserved = reserves && (0..=reserved()).contains(&excess);
+            self.balance.weigh(if is_reserved { 0 } else { excess });
         }
     }
 
@@ -367,7 +428,7 @@ impl EventStock {
 fn lacking(book: &StockBook, end: &End<'_>) -> Option<String> {
     Some(match (book.revisions, book.sales) {
         (0, _) => "No revision was recorded.".to_owned(),
-        (_, 0) => "No purchase was seen.".to_owned(),
+        (_, 0) if book.malformed == 0 => "No purchase was seen.".to_owned(),
         _ if end.info.layout == StockLayout::Sharded && book.shards == 0 => "No shard was seen.".to_owned(),
         _ if end.log.diverged_from.is_some() => NO_SINGLE_LOG.to_owned(),
         _ if end.log.missing > 0 => {

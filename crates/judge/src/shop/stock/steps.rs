@@ -1,23 +1,30 @@
 //! Tables that show step by step how the stock of a ticket type became wrong.
 
+use std::cmp::Ordering;
+
 use super::conflict::{Conflict, Sale};
 use super::expired_lock::ExpiredLock;
 use super::ticket::TicketStock;
 use crate::core::anomaly_table::{AnomalyRow, AnomalyTable};
 use ticketcd_history::{Nanos, seconds};
 
-/// Who read which stock, and whose write overwrote whose. The log has no reads, so those rows have no time.
+/// Who read which stock, and whose write overwrote whose.
 pub(in crate::shop) fn conflict_table(conflict: &Conflict) -> AnomalyTable {
+    conflict_table_with(conflict, Vec::new())
+}
+
+/// The same with further `rows`, which come before the wrong write.
+fn conflict_table_with(conflict: &Conflict, mut rows: Vec<AnomalyRow>) -> AnomalyTable {
     let Conflict { erased, by, really, sales_between } = conflict;
-    let seen = by.computed_from();
-    let reads = |sale: &Sale| row(None, sale.buyer(), format!("reads {seen}"), seen);
+    let reads = |sale: &Sale, seen| sale.read_at.map(|at| row(Some(at), sale.buyer(), format!("reads {seen}"), seen));
     let writes = |sale: &Sale| row(Some(sale.at), sale.buyer(), format!("{}, writes {}", sale.action(), sale.left), sale.left);
-    let mut rows = Vec::new();
     let caption = match erased {
         Some(erased) => {
-            let is_same_read = erased.computed_from() == seen;
-            rows.extend(is_same_read.then(|| reads(erased)));
-            rows.extend([reads(by), writes(erased)]);
+            let is_same_read = erased.read_at.is_some();
+            rows.extend([erased, by].into_iter().filter_map(|sale| reads(sale, by.computed_from())).chain([writes(erased)]));
+            rows.sort_by(|one, other| one.at_seconds.partial_cmp(&other.at_seconds).unwrap_or(Ordering::Equal));
+            // A serializable read can return a stock that etcd no longer has.
+            rows.iter_mut().filter(|row| row.at_seconds > Some(seconds(erased.at))).for_each(|row| row.state.clear());
             if *sales_between > 0 || erased.left != *really {
                 let action = match sales_between {
                     0 => "change the stock".to_owned(),
@@ -33,8 +40,8 @@ pub(in crate::shop) fn conflict_table(conflict: &Conflict) -> AnomalyTable {
             }
         }
         None => {
-            rows.push(before(*really));
-            "A buyer wrote a stock that does not match what was left in etcd."
+            rows.push(reads(by, *really).unwrap_or_else(|| before(*really)));
+            "The stock did not change by the number of tickets in the order."
         }
     };
     let remark = correction(really.saturating_sub(by.taken()));
@@ -45,23 +52,19 @@ pub(in crate::shop) fn conflict_table(conflict: &Conflict) -> AnomalyTable {
 
 /// The table of a conflict, with the grants and the expiry of the lock that should have prevented it.
 pub(super) fn expired_lock_table(lock: &ExpiredLock) -> AnomalyTable {
-    let mut table = conflict_table(&lock.conflict);
-    // Both buyers read the same stock, so the table begins with their reads.
-    let [next, stalled, writes @ ..] = table.rows.as_slice() else { return table };
+    let (stalled, next) = (lock.conflict.by.buyer(), lock.conflict.erased.as_ref().map(Sale::buyer).unwrap_or_default());
     let step = |at, actor: &str, action: String| AnomalyRow {
         at_seconds: Some(seconds(at)),
         actor: actor.to_owned(),
         action,
         ..AnomalyRow::default()
     };
-    let reads = [
-        step(lock.granted, &stalled.actor, "gets the lock".to_owned()),
-        stalled.clone(),
-        step(lock.expired, &stalled.actor, "loses the lock: its lease expires".to_owned()),
-        step(lock.granted_again, &next.actor, "gets the lock".to_owned()),
-        next.clone(),
+    let rows = vec![
+        step(lock.granted, &stalled, "gets the lock".to_owned()),
+        step(lock.expired, &stalled, "loses the lock: its lease expires".to_owned()),
+        step(lock.granted_again, &next, "gets the lock".to_owned()),
     ];
-    table.rows = [&reads, writes].concat();
+    let mut table = conflict_table_with(&lock.conflict, rows);
     table.caption =
         "A buyer's lock expired before it wrote. Another buyer got the lock, and the late write overwrote that buyer's sale.".to_owned();
     table
@@ -92,6 +95,7 @@ const UNKNOWN: &str = "someone";
 /// Who changed a ticket type in its last revision, and how. A batch has one row for all its orders.
 fn last_change(ticket: &TicketStock) -> (String, String) {
     match ticket.last_sales().collect::<Vec<_>>().as_slice() {
+        [] if ticket.sold_in_revision != 0 => (UNKNOWN.to_owned(), "removes a purchase".to_owned()),
         [] => (UNKNOWN.to_owned(), "writes without recording a purchase".to_owned()),
         [sale] => (sale.buyer(), sale.action()),
         sales => ("several".to_owned(), format!("place {} orders in one transaction", sales.len())),

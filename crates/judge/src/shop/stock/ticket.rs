@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use itertools::Itertools;
 
 use super::conflict::{Conflict, Sale};
+use super::sightings::{Reader, Sightings};
 use crate::shop::find_or_add;
 use ticketcd_history::{Blob, Nanos, Revision};
 use ticketcd_model::records::Ticket;
@@ -73,14 +74,15 @@ pub(in crate::shop) struct StockKey {
     pub(in crate::shop) current: Option<i64>,
     /// Its stock before the revision that wrote it last.
     pub(in crate::shop) before: Option<i64>,
-    /// The revision that wrote it last.
+    /// The revision that wrote it last, and the one that did before.
     written: Revision,
+    replaced: Revision,
 }
 
 impl StockKey {
     fn write(&mut self, revision: Revision, current: Option<i64>) {
         if self.written != revision {
-            (self.written, self.before) = (revision, self.current);
+            (self.replaced, self.written, self.before) = (self.written, revision, self.current);
         }
         self.current = current;
     }
@@ -132,17 +134,7 @@ impl TicketStock {
             return;
         }
         let order = order.unwrap_or("without an id").into();
-        self.sales.push_back(Sale {
-            revision: self.revision,
-            at: 0,
-            order,
-            user: user.clone(),
-            bought,
-            held,
-            shard: None,
-            before: None,
-            left: 0,
-        });
+        self.sales.push_back(Sale { revision: self.revision, order, user: user.clone(), bought, held, ..Sale::default() });
     }
 
     /// After all changes of a revision, which was delivered `at`.
@@ -151,23 +143,27 @@ impl TicketStock {
         if self.sold_in_revision > 0 && self.total.is_some_and(|total| self.sold() >= total) {
             self.sold_out_at.get_or_insert(at);
         }
-        self.find_conflict(at);
         self.sales.drain(..self.sales.len().saturating_sub(RECENT_SALES));
     }
 
     /// Checks whether the sale of the last revision was computed from the actual stock. Only a sale from a single key shows which
     /// stock it had read; one that moves stock between keys does not.
-    fn find_conflict(&mut self, at: Nanos) {
-        let Ok(&StockKey { number, before, current: Some(left), .. }) = self.written().exactly_one() else { return };
+    pub(super) fn find_conflict(&mut self, event: &Blob, at: Nanos, sender: Option<Reader>, sightings: &Sightings) {
+        let Ok(&StockKey { number, before, replaced, current: Some(left), .. }) = self.written().exactly_one() else { return };
         let mut sales = self.sales.iter_mut().rev().take_while(|sale| sale.revision == self.revision).filter(|sale| sale.taken() != 0);
         let Some(sale) = sales.next() else { return };
         (sale.at, sale.shard, sale.before, sale.left) = (at, number, before, left);
+        (sale.replaced, sale.sender) = (replaced, sender);
         let Some(really) = before else { return };
         // Orders in one transaction cannot conflict with each other.
         if sales.next().is_none() && sale.computed_from() != really {
-            let by = sale.clone();
-            let is_erased = |sale: &&Sale| sale.revision < by.revision && sale.shard == by.shard && sale.before == Some(by.computed_from());
-            let erased = self.sales.iter().rfind(is_erased).cloned();
+            let read_at = |sale: &Sale, version| sightings.read_at(sale, event, &self.kind, version);
+            let mut by = Sale { read_at: read_at(sale, replaced), ..sale.clone() };
+            let fits = |sale: &&Sale| sale.revision < by.revision && sale.shard == by.shard && sale.before == Some(by.computed_from());
+            let erased = self.sales.iter().filter(fits).rfind(|sale| by.read_at.is_none() && read_at(&by, sale.replaced).is_some());
+            let erased = erased.map(|erased| Sale { read_at: read_at(erased, erased.replaced), ..erased.clone() });
+            // In a program, the read of the current stock may be another thread's, so it is not shown.
+            by.read_at = by.read_at.filter(|_| sender.is_none()).or_else(|| read_at(&by, erased.as_ref()?.replaced));
             let since = erased.as_ref().map_or(by.revision, |erased| erased.revision);
             let is_between = |sale: &&Sale| since < sale.revision && sale.revision < by.revision && sale.shard == by.shard;
             let sales_between = self.sales.iter().filter(is_between).count();

@@ -18,6 +18,7 @@ use ticketcd_history::watch::{WatchBatch, WatchBody};
 use ticketcd_history::{MemberIndex, Nanos, Revision, seconds};
 use ticketcd_judge::core::verdict::{Anomaly, Finding};
 use ticketcd_judge::etcd::divergence;
+use ticketcd_judge::etcd::{real_time, replicas};
 
 use crate::deciding::decide::violations;
 use crate::deciding::result::{RunResult, RunVerdict, groups};
@@ -98,17 +99,17 @@ impl Revisions {
 
     /// Whether the checks found the symptoms of a rollback. Only then is it worth keeping every write in memory to look for one.
     pub(crate) fn may_explain(result: &RunResult) -> bool {
-        let went_back = groups(&result.checks).any(|(_, group)| group.kind == "write_went_back");
-        let replicas = result.finding("replicas");
-        let members_differ = replicas.is_some_and(|finding| finding.anomalies.iter().any(|group| group.kind != "lost_after_restart"));
+        let went_back = groups(&result.checks).any(|(_, group)| group.is(&real_time::WRITE_WENT_BACK));
+        let replicas = result.finding(&replicas::CHECK);
+        let members_differ = replicas.is_some_and(|finding| finding.anomalies.iter().any(|group| !group.is(&replicas::LOST_AFTER_RESTART)));
         // The restores of a scenario are recorded, and need not be inferred.
         went_back && !members_differ && result.restores.is_empty()
     }
 
     /// Adds the rollback to a result whose verdict is decided, if there was one, and makes it the first reason of a violation.
     pub(crate) fn explain(mut self, result: &mut RunResult) {
-        let replicas = result.finding("replicas");
-        let is_audited = replicas.is_none_or(|finding| finding.evidence.get("members_healed") == Some(&(result.members.len() as u64)));
+        let replicas = result.finding(&replicas::CHECK);
+        let is_audited = replicas.is_none_or(|finding| finding.count(&replicas::MEMBERS_HEALED) == Some(result.members.len() as u64));
         let episodes = self.episodes();
         let Some(first) = episodes.first() else { return };
         let has_other_writers = self.has_other_writers(first);

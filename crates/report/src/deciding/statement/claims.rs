@@ -1,15 +1,21 @@
 //! What a run that passed may claim, and the limits of those claims. Each claim needs a check that passed and had something to look at.
 
+use ticketcd_judge::core::evidence::Evidence;
 use ticketcd_judge::core::verdict::Verdict;
+use ticketcd_judge::etcd::{authorship, divergence, reads, real_time, replicas};
+use ticketcd_judge::shop::{conservation, ledger, oversell, revenue};
 
 use crate::deciding::result::{RunKind, RunResult};
 use crate::measuring::coverage::Guarantee;
+use crate::numbers::counted_were;
 use crate::table::capitalized;
 
 #[derive(Clone, Copy)]
 enum Claim {
     NoOversell,
     NoLostOrder,
+    /// What the ledger can tell without the buyers' side.
+    NoLostRecord,
     Revenue,
     NoLostWrite,
     Reads,
@@ -20,25 +26,24 @@ enum Claim {
 impl Claim {
     /// Whether the run has the evidence: each check passed and counted something, and the load itself relied on the guarantee.
     fn holds(self, result: &RunResult) -> bool {
-        let counted = |check: &str, evidence: &str| {
-            let passed = result.finding(check).filter(|finding| finding.verdict == Verdict::Pass);
-            passed.and_then(|finding| finding.evidence.get(evidence)).is_some_and(|count| *count > 0)
+        let counted = |evidence: &Evidence| {
+            let passed = result.finding(evidence.check).filter(|finding| finding.verdict == Verdict::Pass);
+            passed.and_then(|finding| finding.count(evidence)) > Some(0)
         };
         let (coverage, is_alone) = (&result.coverage, result.members.len() == 1);
         match self {
-            Self::NoOversell => counted("oversell", "sales"),
-            Self::NoLostOrder => counted("ledger", "acknowledged"),
-            Self::Revenue => counted("revenue", "receipts"),
+            Self::NoOversell => counted(&oversell::SALES),
+            Self::NoLostOrder => counted(&ledger::ACKNOWLEDGED),
+            Self::NoLostRecord => counted(&ledger::STORED_ORDERS),
+            Self::Revenue => counted(&revenue::RECEIPTS),
             // The claim about orders includes this one.
-            Self::NoLostWrite => {
-                counted("authorship", "acknowledged") && coverage.has(Guarantee::Writes) && !Self::NoLostOrder.holds(result)
-            }
+            Self::NoLostWrite => counted(&authorship::ACKNOWLEDGED) && coverage.has(Guarantee::Writes) && !Self::NoLostOrder.holds(result),
             // `real_time` also compares writes, and `reads` also checks serializable reads.
             Self::Reads => {
-                counted("real_time", "operations_compared") && counted("reads", "ranges") && coverage.has(Guarantee::LinearizableReads)
+                counted(&real_time::OPERATIONS_COMPARED) && counted(&reads::RANGES) && coverage.has(Guarantee::LinearizableReads)
             }
-            Self::SameData => !is_alone && counted("divergence", "deliveries_compared") && counted("replicas", "comparisons"),
-            Self::KeptData => is_alone && counted("replicas", "members_restarted"),
+            Self::SameData => !is_alone && counted(&divergence::DELIVERIES_COMPARED) && counted(&replicas::COMPARISONS),
+            Self::KeptData => is_alone && counted(&replicas::MEMBERS_RESTARTED),
         }
     }
 
@@ -49,6 +54,7 @@ impl Claim {
         self.holds(result).then(|| match self {
             Self::NoOversell => "no ticket was oversold".to_owned(),
             Self::NoLostOrder => format!("no order was lost or duplicated{exception}"),
+            Self::NoLostRecord => format!("no stored order was lost or duplicated{exception}"),
             Self::Revenue => "revenue adds up".to_owned(),
             Self::NoLostWrite => format!("no acknowledged write was lost{exception}"),
             Self::Reads if result.coverage.has(Guarantee::SerializableReads) => "no linearizable read was stale".to_owned(),
@@ -64,8 +70,8 @@ impl Claim {
 
 /// The sentences of a passing verdict: one about the sale if there was one, one about etcd, and one for each limit of their scope.
 pub(crate) fn sentences(result: &RunResult) -> Vec<String> {
-    use Claim::{KeptData, NoLostOrder, NoLostWrite, NoOversell, Reads, Revenue, SameData};
-    let groups: [&[Claim]; 2] = [&[NoOversell, NoLostOrder, Revenue], &[NoLostWrite, Reads, SameData, KeptData]];
+    use Claim::{KeptData, NoLostOrder, NoLostRecord, NoLostWrite, NoOversell, Reads, Revenue, SameData};
+    let groups: [&[Claim]; 2] = [&[NoOversell, NoLostOrder, NoLostRecord, Revenue], &[NoLostWrite, Reads, SameData, KeptData]];
     let mut sentences: Vec<String> = groups.into_iter().filter_map(|claims| sentence(claims, result)).collect();
     if sentences.is_empty() {
         sentences.push("No violation was found, but the run made no write or read that could be checked.".to_owned());
@@ -78,12 +84,14 @@ pub(crate) fn sentences(result: &RunResult) -> Vec<String> {
 fn limits(result: &RunResult) -> impl Iterator<Item = String> {
     let coverage = &result.coverage;
     let prefix = coverage.key_prefix.as_ref().map(|prefix| format!("Only the keys under {prefix} were checked."));
-    let replicas = coverage.not_checked.iter().find(|check| check.name == "replicas");
+    let replicas = coverage.not_checked.iter().find(|check| check.name == replicas::CHECK.name);
     let replicas = replicas.map(|check| format!("Members were not compared, because {}.", check.reason));
     let store =
         result.etcd.compatible.as_ref().map(|_| "This store is not etcd, and only the features that it supports were checked.".to_owned());
     let program = (result.kind() == RunKind::Program).then(|| "This covers the requests that the proxy recorded.".to_owned());
-    [prefix, replicas, store, program].into_iter().flatten()
+    let reserved = conservation::TICKETS_STILL_RESERVED.count_in(&result.checks).filter(|tickets| *tickets > 0);
+    let reserved = reserved.map(|tickets| format!("{} still reserved at the end.", counted_were(tickets, "ticket")));
+    [reserved, prefix, replicas, store, program].into_iter().flatten()
 }
 
 fn sentence(claims: &[Claim], result: &RunResult) -> Option<String> {

@@ -151,7 +151,8 @@ impl Outages {
         if load_over.is_none_or(|over| request.sent < over) {
             own.record_end(done);
         }
-        own.is_failing = !is_ok;
+        // A response that ticketcd dropped does not begin an outage of the cluster.
+        own.is_failing = !is_ok && (own.is_failing || returned.outcome != CallOutcome::lost());
         if is_ok {
             let success = Success { sent: request.sent, done };
             own.record_success(success);

@@ -9,14 +9,13 @@ use crate::numbers::seconds;
 
 /// The conclusion if the whole cluster went back in time. Every check fails then, but that need not be a bug of etcd.
 pub(super) fn rollback(result: &RunResult) -> Option<Conclusion<'static>> {
-    let rollback = result.rollback.as_ref().filter(|rollback| rollback.is_root_cause)?;
+    let rollback = result.rollback.as_ref()?;
     let advice = "Find out whether the cluster was restored from a snapshot or lost its data during the run.".to_owned();
     Some(Conclusion { headline: rollback.sentence(), advice: vec![advice], ..Conclusion::default() })
 }
 
-/// None if nothing was `found` in etcd. The violations `of_shop` are only mentioned.
-pub(super) fn conclude<'run>(result: &'run RunResult, found: &[Cause<'run>], of_shop: &[Cause<'run>]) -> Option<Conclusion<'run>> {
-    let causes = root_causes(found);
+/// None without causes. The violations `of_shop` are only mentioned.
+pub(super) fn conclude<'run>(result: &'run RunResult, causes: Vec<Cause<'run>>, of_shop: &[Cause<'run>]) -> Option<Conclusion<'run>> {
     let first = causes.first()?;
     let is_etcd = result.etcd.release().is_some();
     let store = if is_etcd { "etcd" } else { "The store" };
@@ -36,28 +35,10 @@ pub(super) fn conclude<'run>(result: &'run RunResult, found: &[Cause<'run>], of_
     Some(Conclusion { headline, blame, details, causes, advice, ..Conclusion::default() })
 }
 
-/// A crash, the first other anomaly, and each known bug. The judge has put root causes first, and what comes after a broken guarantee
-/// mostly follows from it.
-fn root_causes<'run>(found: &[Cause<'run>]) -> Vec<Cause<'run>> {
-    let is_crash = |cause: &Cause<'_>| crash(cause).is_some();
-    let has_crash = found.iter().any(is_crash);
-    // `recovery` sees the same crash from outside, without its message.
-    let distinct = found.iter().copied().filter(|cause| !(has_crash && cause.finding.name == "recovery"));
-    // A hash only shows that members differ. The key in which they differ is more useful.
-    let content_of = |hash: &Cause<'_>| {
-        found
-            .iter()
-            .find(|other| hash.is("different_hash") && other.is("different_content") && other.group.known_bug == hash.group.known_bug)
-    };
-    let distinct = distinct.map(|cause| content_of(&cause).copied().unwrap_or(cause));
-    let causes = distinct.unique_by(|cause| cause.group.known_bug.as_deref().ok_or(is_crash(cause)));
-    causes.sorted_by_key(|cause| (cause.group.known_bug.is_some(), !is_crash(cause))).collect()
-}
-
 /// `m2 panicked 10.3 s into the run.` None if the cause is not the end of a member.
 fn crash(cause: &Cause<'_>) -> Option<String> {
     let Cause { example, group, .. } = cause;
-    let member = example.members.first().filter(|_| example.log_line.is_some() && !cause.is("corruption"))?;
+    let member = example.members.first().filter(|_| cause.is_crash())?;
     let what = if group.kind.starts_with("panic") { "panicked" } else { "exited with a fatal error" };
     // A line without a time of its own has 0.
     let when = example.at_seconds.filter(|at| *at > 0.0).map(|at| format!(" {} into the run", seconds(at))).unwrap_or_default();

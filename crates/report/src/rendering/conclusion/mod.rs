@@ -6,16 +6,18 @@ mod shop;
 mod tests;
 
 use itertools::Itertools as _;
-use ticketcd_judge::checks::is_of_shop;
-use ticketcd_judge::core::cause::Standing;
-use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
+use ticketcd_judge::core::verdict::{AnomalyGroup, Finding};
+use ticketcd_judge::shop::{oversell, revenue};
 
+pub(crate) use self::shop::has_unreadable_values;
 pub use self::shop::{Oversold, oversold};
+pub use crate::deciding::blame::Cause;
+use crate::deciding::blame::{Blame, fails_the_run};
 use crate::deciding::decide::inconclusive;
 use crate::deciding::objectives::ObjectiveOutcome;
-use crate::deciding::result::{RunResult, RunVerdict, groups, kind_of};
+use crate::deciding::result::{RunResult, RunVerdict};
 use crate::deciding::statement::{claims, remedies};
-use crate::deciding::waivers::{self, WaiverState};
+use crate::deciding::waivers::WaiverState;
 use crate::measuring::bottleneck::disturbance;
 use crate::numbers::{seconds, times};
 use crate::rendering::program;
@@ -35,40 +37,6 @@ pub struct Conclusion<'run> {
     pub failed_checks: Vec<&'run str>,
     /// What to do next.
     pub advice: Vec<String>,
-}
-
-/// A kind of anomaly that explains a violation.
-#[derive(Clone, Copy, Debug)]
-pub struct Cause<'run> {
-    pub finding: &'run Finding,
-    pub group: &'run AnomalyGroup,
-    /// Its simplest instance. That is the first one, because no earlier anomaly of its kind has distorted the data yet.
-    pub example: &'run Anomaly,
-}
-
-impl<'run> Cause<'run> {
-    fn new((finding, group): (&'run Finding, &'run AnomalyGroup)) -> Self {
-        Self { finding, group, example: &group.first }
-    }
-
-    /// The file and the line of the log that shows it, relative to the run directory: `members/m2.log:412`.
-    pub fn log_location(&self, result: &RunResult) -> Option<String> {
-        let (name, line) = (self.example.members.first()?, self.example.log_line.as_ref()?);
-        let log = result.members.iter().find(|member| member.name == *name)?.log.as_ref()?;
-        Some(format!("{log}:{}", line.number))
-    }
-
-    fn is(&self, kind: &str) -> bool {
-        self.group.kind == kind
-    }
-
-    /// What its kind means, in one sentence.
-    fn meaning(&self) -> String {
-        match kind_of(self.finding, self.group) {
-            Some(kind) => kind.meaning.to_owned(),
-            None => format!("The check {} found: {}.", self.finding.name, self.group.kind.replace('_', " ")),
-        }
-    }
 }
 
 impl Conclusion<'_> {
@@ -100,9 +68,9 @@ pub fn conclusion(result: &RunResult) -> Conclusion<'_> {
 
 /// What one check found: the damage in the figures of the headline, and then each kind of anomaly.
 pub(crate) fn finding_in_words(result: &RunResult, finding: &Finding) -> String {
-    let damage = match finding.name.as_str() {
-        "oversell" => shop::oversell(result),
-        "revenue" => shop::revenue_error(result),
+    let damage = match finding {
+        _ if finding.is(&oversell::CHECK) => shop::oversell(result),
+        _ if finding.is(&revenue::CHECK) => shop::revenue_error(result),
         _ => None,
     };
     let kinds = finding.anomalies.iter().map(|group| kind_in_words(&Cause::new((finding, group)).meaning(), group));
@@ -140,26 +108,15 @@ fn pass(result: &RunResult) -> Conclusion<'_> {
     Conclusion { headline: claims.next().unwrap_or_default(), details: claims.collect(), ..Conclusion::default() }
 }
 
-/// A violation by etcd comes first: nothing that is built on a broken store can be blamed.
 fn violation(result: &RunResult) -> Conclusion<'_> {
-    let violated = || groups(&result.checks).filter(|(finding, _)| fails_the_run(result, finding));
-    let mut found: Vec<Cause<'_>> = violated()
-        .filter(|(finding, group)| waivers::standing(&result.known, finding, group) == Standing::Violation)
-        .map(Cause::new)
-        .collect();
-    if found.is_empty() {
-        found.extend(violated().map(Cause::new));
-    }
-    let (of_shop, of_etcd): (Vec<_>, Vec<_>) = found.into_iter().partition(|cause| is_of_shop(&cause.finding.name));
-    let conclusion =
-        etcd::rollback(result).or_else(|| etcd::conclude(result, &of_etcd, &of_shop)).or_else(|| shop::conclude(result, &of_shop));
+    let conclusion = match Blame::of(result) {
+        Blame::Rollback => etcd::rollback(result),
+        Blame::Store { causes, of_shop } => etcd::conclude(result, causes, &of_shop),
+        Blame::Shop { causes, doubt } => shop::conclude(result, causes, doubt),
+    };
     let failed_checks =
         result.checks.iter().filter(|finding| fails_the_run(result, finding)).map(|finding| finding.name.as_str()).collect();
     Conclusion { failed_checks, ..conclusion.unwrap_or_else(|| with_reasons("A guarantee was violated.", &result.reasons)) }
-}
-
-fn fails_the_run(result: &RunResult, finding: &Finding) -> bool {
-    finding.verdict == Verdict::Violation && !waivers::is_waived(&result.known, finding)
 }
 
 fn unknown(result: &RunResult) -> Conclusion<'_> {

@@ -1,7 +1,7 @@
 //! What the conclusion says, and whom it blames.
 
 use ticketcd_history::run_info::{MemberInfo, RunInfo};
-use ticketcd_judge::core::verdict::{LogLine, RevenueRow};
+use ticketcd_judge::core::verdict::{Anomaly, LogLine, RevenueRow, Verdict};
 
 use super::*;
 use crate::deciding::build::describe;

@@ -9,6 +9,7 @@ use ticketcd_base::printable;
 use ticketcd_history::event::Phase;
 use ticketcd_history::{Nanos, seconds};
 use ticketcd_judge::core::verdict::{OversoldType, TicketSales, Verdict};
+use ticketcd_judge::shop::oversell;
 
 use super::axis::{Axis, Scale, number};
 use super::chart::Band;
@@ -55,7 +56,7 @@ impl SaleChart {
 
     /// None if the run was no sale.
     pub(crate) fn of(Report { result, sales, statistics, .. }: &Report) -> Option<Self> {
-        let (sales, finding) = (sales.as_ref()?, result.finding("oversell")?);
+        let (sales, finding) = (sales.as_ref()?, result.finding(&oversell::CHECK)?);
         // A damaged history can look like an oversell, and the chart must not claim more than the check does.
         let worst = sales.worst.as_deref().filter(|_| finding.verdict == Verdict::Violation);
         let ended = statistics.timeline.load().map(|load| load.until).or(sales.curve.last().map(|last| last.at))?;

@@ -81,7 +81,7 @@ impl StrategySettings for LockSettings {
     }
 
     fn fails_by_design(&self) -> &'static [&'static str] {
-        &["oversell", "conservation", "revenue", "ledger", "refusal", "locks"]
+        &["oversell", "conservation", "revenue", "ledger", "refusal", "locks", "answers"]
     }
 
     fn start(&self, _context: &StrategyContext<'_>) -> Arc<dyn ActiveStrategy> {

@@ -51,7 +51,7 @@ impl StrategySettings for NaiveSettings {
     }
 
     fn fails_by_design(&self) -> &'static [&'static str] {
-        &["oversell", "conservation", "revenue", "ledger", "refusal"]
+        &["oversell", "conservation", "revenue", "ledger", "refusal", "answers"]
     }
 
     fn start(&self, _context: &StrategyContext<'_>) -> Arc<dyn ActiveStrategy> {

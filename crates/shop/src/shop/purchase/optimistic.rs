@@ -90,7 +90,7 @@ impl StrategySettings for OptimisticSettings {
 
     fn fails_by_design(&self) -> &'static [&'static str] {
         match self.retry {
-            Retry::Blind => &["revenue", "ledger"],
+            Retry::Blind => &["revenue", "ledger", "answers"],
             Retry::Never | Retry::SameCompare => &[],
         }
     }

@@ -56,7 +56,7 @@ impl StrategySettings for TwoStepSettings {
     }
 
     fn fails_by_design(&self) -> &'static [&'static str] {
-        &["conservation", "revenue"]
+        &["conservation", "revenue", "answers"]
     }
 
     fn start(&self, _context: &StrategyContext<'_>) -> Arc<dyn ActiveStrategy> {

@@ -188,8 +188,8 @@ fn a_figure_that_violates_something_is_highlighted() {
     ];
     assert_in_order(&page(&result), &parts);
 
-    let evidence = [(TYPES_OVERSOLD, 1), (TICKETS_OF_OVERSOLD_TYPES, 30), (TICKETS_OVERSOLD, 20)];
-    result.checks.last_mut().unwrap().evidence.extend(evidence.map(|(name, count)| (name.to_owned(), count)));
+    let evidence = [(&TYPES_OVERSOLD, 1), (&TICKETS_OF_OVERSOLD_TYPES, 30), (&TICKETS_OVERSOLD, 20)];
+    result.checks.last_mut().unwrap().evidence.extend(evidence.map(|(evidence, count)| (evidence.name.to_owned(), count)));
     assert_in_order(&page(&result), &["<dt>Tickets oversold</dt><dd>20<small>50 of 30 sold in 1 ticket type"]);
 }
 

@@ -55,7 +55,12 @@ impl ScriptLog {
         }
     }
 
-    fn write(&self, process: u32, line: &[u8]) {
+    /// Adds a line of ticketcd's own.
+    pub fn note(&self, line: &str) {
+        self.write("ticketcd", line.as_bytes());
+    }
+
+    fn write(&self, process: impl std::fmt::Display, line: &[u8]) {
         let mut kept = self.kept.lock();
         let Some((file, bytes)) = &mut *kept else { return };
         let mut text = [format!("{process}: ").as_bytes(), line.strip_suffix(b"\n").unwrap_or(line), b"\n"].concat();

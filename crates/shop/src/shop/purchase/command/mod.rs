@@ -6,9 +6,8 @@
 //!
 //! **Compares.** Those that the script requests.
 //!
-//! **What the harness adds.** It does not trust a script that reports "sold": the revision and the price are those of the
-//! transaction that wrote the order's id. A transaction without a response leaves the order unknown, even if the script reports an outcome.
-//! A script that reports a refusal for an order that it wrote is recorded as such, so that the ledger check rejects it.
+//! **What the harness adds.** The script's answer is what the buyer is told, and the checks hold the script to it. The harness only adds
+//! the revision and the price of the transaction that wrote the order, if there is one.
 //!
 //! **Cost.** As many round trips as the script requests, and two lines for each. A few processes of the script serve all buyers,
 //! each one order at a time.
@@ -20,6 +19,7 @@ mod script;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use schemars::JsonSchema;
@@ -30,7 +30,7 @@ use ticketcd_base::settings::types::ReadMode;
 use ticketcd_base::settings::units::Span;
 use ticketcd_client::etcd::RecordingClient;
 use ticketcd_history::Blob;
-use ticketcd_history::annotation::{OrderOutcome, Purpose, RejectionCause};
+use ticketcd_history::annotation::{NO_REVISION, OrderOutcome, Purpose, RejectionCause};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Request, Response, ResponseBody, Txn, TxnOp};
 use ticketcd_model::Cents;
@@ -41,7 +41,7 @@ use tokio::time::Instant;
 
 use self::error::ScriptError;
 use self::log::ScriptLog;
-use self::protocol::{ScriptMessage, order_line, reply};
+use self::protocol::{ScriptMessage, error_text, order_line, reply};
 use self::script::{Program, Script};
 use super::checkout::{Checkout, Sale};
 use super::refusal::rejected;
@@ -49,13 +49,14 @@ use super::strategy::{ActiveStrategy, Buying, MovingStock, Pending, StrategyCont
 use super::write::price_of;
 use crate::shop::{Order, Shop};
 
-/// Processes of the script, at most.
-const PROCESSES_MAX: u32 = 8;
+const COPIES: u32 = 8;
+const COPIES_MAX: u32 = 128;
+/// How long a new process may take to start.
+const START_TIMEOUT: Duration = Duration::from_secs(10);
 /// Failures of scripts that are logged as warnings; all are in the record.
 const WARNINGS_MAX: u32 = 5;
 
 const NEVER_SERVED: &str = "the load ended while the order waited for a copy of the script";
-const WROTE_NOTHING: &str = "the script reports a sale, but none of its transactions wrote the order's id";
 
 /// Runs your own script, which communicates in JSON lines.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -63,7 +64,7 @@ const WROTE_NOTHING: &str = "the script reports a sale, but none of its transact
 pub struct CommandSettings {
     /// The program and its arguments, such as `["python3", "buy.py"]`.
     pub run: Vec<String>,
-    /// Time limit for the script to handle one order, including its requests.
+    /// Time limit for the script to handle one order, including its requests. A new process has 10 s more to start.
     #[serde(default = "command_timeout")]
     pub timeout: Span,
     /// Consistency of the script's reads.
@@ -72,6 +73,21 @@ pub struct CommandSettings {
     /// Allow the script to write only the shop's keys. Even without this, a script cannot write outside the prefix of its orders.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub only_shop_keys: bool,
+    /// How many processes of the script serve the buyers, each one order at a time. The default is 8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 128))]
+    pub copies: Option<u32>,
+    /// Declares that the script takes tickets from the stock before it records their sale, and that such a reservation ends within this
+    /// time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reserves_for: Option<Span>,
+}
+
+impl CommandSettings {
+    /// How many processes serve this many buyers.
+    pub fn copies_for(&self, buyers: u32) -> u32 {
+        self.copies.unwrap_or(COPIES).min(buyers).max(1)
+    }
 }
 
 fn command_timeout() -> Span {
@@ -81,6 +97,9 @@ fn command_timeout() -> Span {
 impl StrategySettings for CommandSettings {
     fn check(&self, scope: &StrategyScope<'_>) -> Checked {
         scope.timeout("timeout", self.timeout)?;
+        if self.copies.is_some_and(|copies| !(1..=COPIES_MAX).contains(&copies)) {
+            return Err(Problem::new(scope.at("copies"), format!("must be between 1 and {COPIES_MAX}")));
+        }
         if self.run.first().is_none_or(|program| program.is_empty()) {
             return Err(Problem::new(scope.at("run"), "it names no program, such as [\"python3\", \"buy.py\"]"));
         }
@@ -95,14 +114,14 @@ impl StrategySettings for CommandSettings {
         self.read
     }
 
-    /// Creates an empty pool of script processes. `prepare` starts the first one, and the others start on demand.
+    /// Creates an empty pool of script processes. `prepare` fills it, and a process that fails is replaced on demand.
     fn start(&self, context: &StrategyContext<'_>) -> Arc<dyn ActiveStrategy> {
         let supervision = context.supervision.map(|given| (given.supervisor.to_owned(), Arc::new(ScriptLog::new(given.log))));
         Arc::new(Command {
             program: Program { command: self.run.clone(), supervision },
             settings: self.clone(),
             idle: Mutex::default(),
-            permits: Semaphore::new(context.buyers.clamp(1, PROCESSES_MAX) as usize),
+            permits: Semaphore::new(self.copies_for(context.buyers) as usize),
             warnings: AtomicU32::new(0),
         })
     }
@@ -122,42 +141,51 @@ struct Command {
 /// What was sent for an order.
 #[derive(Default)]
 struct Sent {
-    /// The transaction that wrote the order.
+    /// The first transaction that is known to have written the order.
     written: Option<Sale>,
-    /// Whether a transaction that may have written got no response.
-    outstanding: bool,
+    /// The price in the last transaction that tried to write it.
+    offered: Cents,
+    /// Whether such a transaction got no response. It may have come before the one that did.
+    may_be_written: bool,
+    /// The errors of the writes that got no response, as the script received them.
+    unanswered: Vec<String>,
 }
 
-/// What a script reports about an order.
-enum Reported {
-    Sold,
-    NotSold(OrderOutcome),
+impl Sent {
+    fn sale(&self) -> Sale {
+        self.written.unwrap_or(Sale { revision: NO_REVISION, paid: self.offered })
+    }
+
+    /// A script that passes on the error of a write without a response promises no more than etcd did.
+    fn rejection(&self, reason: String) -> OrderOutcome {
+        let is_passed_on = self.written.is_none() && self.unanswered.contains(&reason);
+        if is_passed_on { OrderOutcome::Unknown } else { rejected(RejectionCause::Script, reason) }
+    }
 }
+
+/// What a script tells its buyer.
+type Answer = Result<Sale, OrderOutcome>;
 
 impl ActiveStrategy for Command {
     fn buy<'a>(&'a self, checkout: &'a mut Checkout<'_>) -> Buying<'a> {
         Box::pin(async move {
             let _permit = self.permits.acquire().await.map_err(|_| rejected(RejectionCause::StrategyEnded, NEVER_SERVED))?;
             let mut sent = Sent::default();
-            let reported = self.serve(checkout, &mut sent).await.map_err(|error| self.failed(checkout, &error));
-            // What was written decides, and then what the script reports.
-            match (reported, sent.written) {
-                (Ok(Reported::Sold) | Err(_), Some(sale)) => Ok(sale),
-                (_, None) if sent.outstanding => Err(OrderOutcome::Unknown),
-                (Ok(Reported::Sold), None) => Err(rejected(RejectionCause::ScriptFailed, WROTE_NOTHING)),
-                (Ok(Reported::NotSold(outcome)), _) | (Err(outcome), None) => Err(outcome),
-            }
+            self.serve(checkout, &mut sent).await.unwrap_or_else(|error| {
+                let rejection = self.failed(checkout, &error);
+                // The buyer got no answer, so the order is refused only if it cannot have been written.
+                Err(if sent.written.is_some() || !sent.unanswered.is_empty() { OrderOutcome::Unknown } else { rejection })
+            })
         })
     }
 
-    /// Starts the first process, so that a script that cannot start fails before the load.
+    /// Starts the processes, so that a script that cannot start fails before the load.
     fn prepare<'a>(&'a self, _: &'a Shop, _: &'a mut RecordingClient, _events: &'a [String]) -> MovingStock<'a> {
         Box::pin(async {
             if let Some((_, log)) = &self.program.supervision {
                 log.open()?;
             }
-            let script = self.program.start()?;
-            self.idle.lock().push(script);
+            *self.idle.lock() = (0..self.permits.available_permits()).map(|_| self.program.start()).collect::<Result<_, _>>()?;
             Ok(())
         })
     }
@@ -178,6 +206,7 @@ impl Command {
     fn failed(&self, checkout: &Checkout<'_>, error: &ScriptError) -> OrderOutcome {
         let mut reason = error.to_string();
         if let Some((_, log)) = &self.program.supervision {
+            log.note(&format!("order {}: {reason}", checkout.shop.order_id(checkout.order.key)));
             reason.push_str(&format!("; the standard error of the script is in {} of the run directory", log.name()));
         }
         if self.warnings.fetch_add(1, Ordering::Relaxed) < WARNINGS_MAX {
@@ -188,24 +217,29 @@ impl Command {
 
     /// Runs the requests of a script until it reports the outcome of the order. A script that fails is stopped, and
     /// another process serves the next order.
-    async fn serve(&self, checkout: &mut Checkout<'_>, sent: &mut Sent) -> Result<Reported, ScriptError> {
-        let deadline = Instant::now() + self.settings.timeout.0;
+    async fn serve(&self, checkout: &mut Checkout<'_>, sent: &mut Sent) -> Result<Answer, ScriptError> {
         let idle = self.idle.lock().pop();
         let mut script = idle.map_or_else(|| self.program.start(), Ok)?;
+        // Only its first line shows that an interpreter has started, so the first order's time runs from there.
+        let (is_starting, timeout) = (script.is_starting(), self.settings.timeout.0);
+        let mut deadline = Instant::now() + if is_starting { START_TIMEOUT + timeout } else { timeout };
         script.send(&order_line(checkout.shop, checkout.order), deadline).await?;
-        let reported = loop {
-            let outcome = match script.receive(deadline).await? {
+        let answer = loop {
+            let message = script.receive(deadline).await?;
+            deadline = deadline.min(Instant::now() + timeout);
+            let outcome = match message {
                 ScriptMessage::Range(range) => checkout.caller.read(Purpose::Purchase, Request::Range(range.into_range())).await,
                 ScriptMessage::Txn(txn) => self.transact(checkout, txn.into_txn(), sent).await?,
-                ScriptMessage::Sold(_) => break Reported::Sold,
-                ScriptMessage::SoldOut(_) => break Reported::NotSold(OrderOutcome::SoldOut),
-                ScriptMessage::Rejected(reason) => break Reported::NotSold(rejected(RejectionCause::Script, reason)),
-                ScriptMessage::Conflict(_) => break Reported::NotSold(OrderOutcome::Conflict),
+                ScriptMessage::Sold(_) => break Ok(sent.sale()),
+                ScriptMessage::SoldOut(_) => break Err(OrderOutcome::SoldOut),
+                ScriptMessage::Rejected(reason) => break Err(sent.rejection(reason)),
+                ScriptMessage::Conflict(_) => break Err(OrderOutcome::Conflict),
+                ScriptMessage::Unknown(_) => break Err(OrderOutcome::Unknown),
             };
             script.send(&reply(&outcome), deadline).await?;
         };
         self.idle.lock().push(script);
-        Ok(reported)
+        Ok(answer)
     }
 
     /// Sends a transaction of a script, unless it writes what is not the script's own.
@@ -221,12 +255,18 @@ impl Command {
         }
         checkout.attempts += 1;
         let outcome = checkout.caller.call(Purpose::Purchase, &[order.key], request).await;
+        let offered = paid(shop, order, &txn.success);
+        sent.offered = offered.unwrap_or(sent.offered);
         match outcome {
             CallOutcome::Ok(Response { revision, body: ResponseBody::Txn { succeeded, .. }, .. }) => {
+                let revision = if sent.may_be_written { NO_REVISION } else { revision };
                 sent.written = sent.written.or(paid(shop, order, txn.branch(succeeded)).map(|paid| Sale { revision, paid }));
             }
-            CallOutcome::Ok(_) | CallOutcome::Unknown { .. } => sent.outstanding = true,
-            CallOutcome::Refused { .. } => {}
+            CallOutcome::Unknown { ref code, ref message } => {
+                sent.may_be_written |= offered.is_some();
+                sent.unanswered.push(error_text(code, message));
+            }
+            CallOutcome::Ok(_) | CallOutcome::Refused { .. } => {}
         }
         Ok(outcome)
     }
@@ -247,7 +287,8 @@ fn paid(shop: &Shop, order: &Order, operations: &[TxnOp]) -> Option<Cents> {
     operations.iter().find_map(|operation| match operation {
         TxnOp::Put(put) if put.key == key => {
             let purchases = parse_purchases(put.value.as_bytes()).ok()?;
-            price_of(&purchases.iter().find(|purchase| purchase.id.as_deref() == Some(&*id))?.tickets).ok()
+            let lines = &purchases.iter().find(|purchase| purchase.id.as_deref() == Some(&*id))?.tickets;
+            price_of(lines).ok().filter(|_| lines.iter().all(|line| line.price.is_some()))
         }
         _ => None,
     })

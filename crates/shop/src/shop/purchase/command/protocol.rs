@@ -21,6 +21,8 @@ pub enum ScriptMessage {
     Rejected(String),
     /// The order is given up after conflicts.
     Conflict(True),
+    /// The script cannot tell whether the order was written. The value may be `true` or a reason.
+    Unknown(serde::de::IgnoredAny),
 }
 
 /// The value `true`, which is all that some messages carry.
@@ -42,7 +44,7 @@ impl TryFrom<bool> for True {
 
 /// The messages of a script, for the error about a line that is none of them.
 pub const EXPECTED: &str =
-    r#"one of {"range": …}, {"txn": …}, {"sold": true}, {"sold_out": true}, {"rejected": "why"}, {"conflict": true}"#;
+    r#"one of {"range": …}, {"txn": …}, {"sold": true}, {"sold_out": true}, {"rejected": "why"}, {"conflict": true}, {"unknown": true}"#;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -101,7 +103,7 @@ pub fn order_line(shop: &Shop, order: &Order) -> Value {
 /// A response, as a line for the script. With an error, `maybe_written` says whether the transaction may have been written all the same.
 pub fn reply(outcome: &CallOutcome) -> Value {
     let failed =
-        |code: &str, message: &str, maybe_written: bool| json!({ "error": format!("{code}: {message}"), "maybe_written": maybe_written });
+        |code: &str, message: &str, maybe_written: bool| json!({ "error": error_text(code, message), "maybe_written": maybe_written });
     match outcome {
         CallOutcome::Ok(Response { revision, body: ResponseBody::Range(range), .. }) => {
             json!({ "revision": revision, "kvs": found(range) })
@@ -118,6 +120,10 @@ pub fn reply(outcome: &CallOutcome) -> Value {
         CallOutcome::Refused { code, message } => failed(code, message, false),
         CallOutcome::Unknown { code, message } => failed(code, message, true),
     }
+}
+
+pub fn error_text(code: &str, message: &str) -> String {
+    format!("{code}: {message}")
 }
 
 fn found(range: &RangeResponse) -> Vec<Value> {

@@ -42,6 +42,7 @@ pub struct Program {
 pub struct Script {
     name: String,
     is_supervised: bool,
+    has_written: bool,
     child: Child,
     input: ChildStdin,
     output: BufReader<ChildStdout>,
@@ -70,11 +71,15 @@ impl Program {
             // It ends with the last process that holds the other end of the pipe.
             tokio::spawn(async move { log.keep(errors).await });
         }
-        Ok(Script { name, is_supervised: self.supervision.is_some(), child, input, output: BufReader::new(output) })
+        Ok(Script { name, is_supervised: self.supervision.is_some(), has_written: false, child, input, output: BufReader::new(output) })
     }
 }
 
 impl Script {
+    pub fn is_starting(&self) -> bool {
+        !self.has_written
+    }
+
     /// Sends a line to the script.
     ///
     /// # Errors
@@ -99,6 +104,7 @@ impl Script {
         };
         let read = timeout_at(deadline, read).await;
         self.explain(read).await?;
+        self.has_written = true;
         serde_json::from_slice(&line).map_err(|error| {
             let line: String = String::from_utf8_lossy(&line).trim_end().chars().take(SHOWN_LETTERS).collect();
             ScriptError::MalformedLine { script: self.name.clone(), line, error }

@@ -1,0 +1,79 @@
+//! Answers: what the buyers were told must add up, whatever the shop has stored.
+//!
+//! The rules are in [`BoxOffice`], which knows no key. This file only tells it what is on sale.
+
+mod box_office;
+
+use ticketcd_history::event::Event;
+use ticketcd_history::run_info::RunInfo;
+
+use self::box_office::{BoxOffice, Offer};
+use super::replay::{self, ShopChange};
+use crate::core::anomalies::evidence;
+use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind};
+use crate::core::verdict::Finding;
+
+pub static CHECK: CheckInfo = CheckInfo {
+    name: "answers",
+    promise: "Going only by what the buyers were told, no more tickets are confirmed than exist, each order costs its list price, and nobody hears \"sold out\" while tickets must be left.",
+    source: "the shop's promises to its buyers",
+    kinds: &[&CONFIRMED_BEYOND_STOCK, &WRONG_AMOUNT, &FALSE_SOLD_OUT],
+    ..super::SHOP_CHECK
+};
+
+pub static CONFIRMED_BEYOND_STOCK: AnomalyKind =
+    AnomalyKind::new("confirmed_beyond_stock", "The buyers were promised more tickets than exist.")
+        .with_details("Confirm an order only after its tickets have been taken from the stock.");
+pub static WRONG_AMOUNT: AnomalyKind = AnomalyKind::new("wrong_amount", "A buyer paid something other than the price of the tickets.")
+    .with_details("Record each line with the price of a single ticket, exactly as the ticket has it.");
+pub static FALSE_SOLD_OUT: AnomalyKind =
+    AnomalyKind::new("false_sold_out", "A buyer heard \"sold out\", although all other orders together cannot have taken the tickets.")
+        .with_details("Answer \"sold out\" only if tickets are really short, and return those of orders that failed.");
+
+pub struct Answers(BoxOffice);
+
+impl Answers {
+    pub fn new(info: &RunInfo) -> Self {
+        Self(BoxOffice::new(info))
+    }
+}
+
+impl Check for Answers {
+    fn info(&self) -> &'static CheckInfo {
+        &CHECK
+    }
+
+    fn observes(&self, kind: ObservationKind) -> bool {
+        matches!(kind, ObservationKind::Annotation | ObservationKind::Revision)
+    }
+
+    fn observe(&mut self, observation: &Observation<'_>) {
+        match observation {
+            Observation::Event(Event::OrderPlaced(placed)) => self.0.place(placed),
+            Observation::Event(Event::CancelPlaced(placed)) => self.0.cancel(placed),
+            Observation::Event(Event::OrderClosed(closed)) => self.0.answer(closed),
+            Observation::Revision(revision) => {
+                for change in replay::changes(revision) {
+                    if let ShopChange::Ticket { event, kind, before: None, after: Some(ticket) } = change {
+                        self.0.offer(
+                            event,
+                            kind,
+                            Offer { total: ticket.total_quantity, left: ticket.current_quantity, price: ticket.price },
+                        );
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn applies(&self) -> bool {
+        self.0.confirmations + self.0.refusals > 0
+    }
+
+    fn finish(self: Box<Self>, _: &End<'_>) -> Finding {
+        let counts = evidence([("confirmations", self.0.confirmations), ("refusals", self.0.refusals)]);
+        self.0.anomalies.into_finding(&CHECK, counts, None)
+    }
+}

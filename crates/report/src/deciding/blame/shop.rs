@@ -1,0 +1,124 @@
+//! Which of a shop's anomalies are causes, which mistake the evidence shows, and whether etcd is cleared.
+
+use itertools::Itertools as _;
+use ticketcd_judge::checks::is_of_shop;
+use ticketcd_judge::core::anomaly_kind::AnomalyKind;
+use ticketcd_judge::core::verdict::Verdict;
+use ticketcd_judge::etcd::{authorship, real_time, replicas};
+use ticketcd_judge::shop::answers::{CONFIRMED_BEYOND_STOCK, FALSE_SOLD_OUT, WRONG_AMOUNT};
+use ticketcd_judge::shop::conservation::{EVENT_COUNTER, LOST_UPDATE, SURPLUS_TICKETS, VANISHED_TICKETS};
+use ticketcd_judge::shop::holds::{CONFIRMED_AFTER_EXPIRY, DOUBLE_RELEASE};
+use ticketcd_judge::shop::ledger::{
+    ALTERED_ORDER, CANCELLED_TWICE, CANCELLED_UNBOUGHT, DIVERGENT_ORDER, DUPLICATE_ORDER, LOST_ORDER, PHANTOM_ORDER, REFUSED_BUT_APPLIED,
+    UNREADABLE_VALUE,
+};
+use ticketcd_judge::shop::locks::{FENCE_PASSED, WRITES_AFTER_LOCK_WAS_LOST};
+use ticketcd_judge::shop::oversell::{NEGATIVE_STOCK, OVER_RESERVED, OVERSOLD, STOCK_ABOVE_TOTAL};
+use ticketcd_judge::shop::refusal::REFUSED_THOUGH_AVAILABLE;
+use ticketcd_judge::shop::revenue::{COUNTERS_DIFFER_FROM_RECORDS, RECEIPTS_DIFFER_FROM_RECORDS};
+
+use super::Cause;
+use crate::deciding::result::RunResult;
+
+type Kinds = &'static [&'static AnomalyKind];
+
+/// The anomalies that follow when the stock no longer matches the purchases.
+static WRONG_STOCK: Kinds = &[
+    &OVERSOLD,
+    &OVER_RESERVED,
+    &NEGATIVE_STOCK,
+    &STOCK_ABOVE_TOTAL,
+    &SURPLUS_TICKETS,
+    &VANISHED_TICKETS,
+    &EVENT_COUNTER,
+    &COUNTERS_DIFFER_FROM_RECORDS,
+    &REFUSED_THOUGH_AVAILABLE,
+    &CONFIRMED_BEYOND_STOCK,
+    &FALSE_SOLD_OUT,
+];
+
+/// Kinds of anomalies, each with the kinds that it leads to. A kind can only follow from one that is listed before it.
+static CONSEQUENCES: &[(&AnomalyKind, &[Kinds])] = &[
+    (&UNREADABLE_VALUE, &[&[&WRONG_AMOUNT]]),
+    (&FENCE_PASSED, &[WRONG_STOCK, &[&LOST_UPDATE, &LOST_ORDER, &RECEIPTS_DIFFER_FROM_RECORDS]]),
+    (&DOUBLE_RELEASE, &[WRONG_STOCK]),
+    (&CONFIRMED_AFTER_EXPIRY, &[WRONG_STOCK]),
+    (&CANCELLED_TWICE, &[WRONG_STOCK, &[&RECEIPTS_DIFFER_FROM_RECORDS]]),
+    // The write that overwrites the stock also overwrites the user's other purchases.
+    (&LOST_UPDATE, &[WRONG_STOCK, &[&LOST_ORDER, &CANCELLED_UNBOUGHT, &RECEIPTS_DIFFER_FROM_RECORDS]]),
+    (&DUPLICATE_ORDER, &[WRONG_STOCK, &[&ALTERED_ORDER, &REFUSED_BUT_APPLIED, &RECEIPTS_DIFFER_FROM_RECORDS]]),
+    (&LOST_ORDER, &[WRONG_STOCK, &[&CANCELLED_UNBOUGHT, &RECEIPTS_DIFFER_FROM_RECORDS]]),
+    (&REFUSED_BUT_APPLIED, &[&[&RECEIPTS_DIFFER_FROM_RECORDS, &FALSE_SOLD_OUT]]),
+    (&PHANTOM_ORDER, &[WRONG_STOCK, &[&RECEIPTS_DIFFER_FROM_RECORDS]]),
+    (&ALTERED_ORDER, &[WRONG_STOCK, &[&WRONG_AMOUNT, &RECEIPTS_DIFFER_FROM_RECORDS]]),
+    (&SURPLUS_TICKETS, &[WRONG_STOCK]),
+    (&VANISHED_TICKETS, &[WRONG_STOCK]),
+    (&OVERSOLD, &[WRONG_STOCK]),
+    (&OVER_RESERVED, &[WRONG_STOCK]),
+    (&REFUSED_THOUGH_AVAILABLE, &[&[&FALSE_SOLD_OUT]]),
+    (&WRONG_AMOUNT, &[&[&COUNTERS_DIFFER_FROM_RECORDS]]),
+];
+
+/// The anomalies that follow from no other one that was found.
+pub(super) fn root_causes<'run>(found: &[Cause<'run>]) -> Vec<Cause<'run>> {
+    let listed = |cause: &Cause<'_>| CONSEQUENCES.iter().position(|(kind, _)| cause.is(kind));
+    // A purchase in two steps first loses tickets and then finds them again, so of these two kinds the earlier one is the cause.
+    let rank = |cause: &Cause<'_>| listed(cause).map_or(usize::MAX, |position| position - usize::from(cause.is(&VANISHED_TICKETS)));
+    let mut explained: Vec<&AnomalyKind> = Vec::new();
+    let mut roots = Vec::new();
+    for cause in found.iter().sorted_by_key(|cause| rank(cause)) {
+        if !explained.iter().any(|kind| cause.is(kind)) {
+            roots.push(*cause);
+        }
+        explained.extend(listed(cause).into_iter().flat_map(|position| CONSEQUENCES[position].1.concat()));
+    }
+    roots
+}
+
+/// Why the checks do not rule out that etcd is behind a cause.
+pub(crate) enum Doubt<'run> {
+    MembersDiffer,
+    /// These checks of etcd did not pass, or could not run.
+    OpenChecks(Vec<&'run str>),
+}
+
+impl<'run> Doubt<'run> {
+    pub(super) fn about(cause: &Cause<'_>, result: &'run RunResult) -> Option<Self> {
+        if cause.is(&DIVERGENT_ORDER) {
+            return Some(Self::MembersDiffer);
+        }
+        // Without the first two, etcd may have invented a write or served a stale read. Only the third shows that it kept what was written.
+        let was_written = cause.is(&LOST_ORDER) && cause.example.revision.is_some();
+        let needed = [&authorship::CHECK, &real_time::CHECK].into_iter().chain(was_written.then_some(&replicas::CHECK));
+        let not_passed = result.checks.iter().filter(|finding| finding.verdict != Verdict::Pass && !is_of_shop(&finding.name));
+        let mut open = not_passed.map(|finding| finding.name.as_str()).collect_vec();
+        open.extend(needed.filter(|check| result.finding(check).is_none()).map(|check| check.name));
+        (!open.is_empty()).then_some(Self::OpenChecks(open))
+    }
+}
+
+/// A well-known mistake in purchase code.
+#[derive(Clone, Copy)]
+pub(crate) enum Mistake {
+    LostUpdate,
+    UnfencedLock,
+    BlindRetry,
+    SplitTransaction,
+    EmptyPromise,
+}
+
+impl Mistake {
+    /// `None` unless the evidence shows one.
+    pub(crate) fn behind(cause: &Cause<'_>, result: &RunResult) -> Option<Self> {
+        let has_lost_lock = WRITES_AFTER_LOCK_WAS_LOST.count_in(&result.checks) > Some(0);
+        let shown = [
+            // After a long stall, the overwritten sale is too old to be known, and only the surplus shows.
+            (Self::UnfencedLock, has_lost_lock && (cause.is(&LOST_UPDATE) || cause.is(&SURPLUS_TICKETS))),
+            (Self::LostUpdate, cause.is(&LOST_UPDATE)),
+            (Self::BlindRetry, cause.is(&DUPLICATE_ORDER)),
+            (Self::SplitTransaction, cause.is(&VANISHED_TICKETS) && cause.example.orders.is_empty()),
+            (Self::EmptyPromise, cause.is(&LOST_ORDER) && cause.example.revision.is_none()),
+        ];
+        shown.into_iter().find_map(|(mistake, is_shown)| is_shown.then_some(mistake))
+    }
+}
