@@ -80,7 +80,7 @@ function showMajority({ members, partitioned, is_open, is_shop }) {
       ? `${connected} of ${members.length} members are connected. A write needs a majority of ${needed}.`
       : `No majority: a write needs ${needed} connected members. With fewer, two separate groups could ${danger}.`;
   byId("majority").textContent = is_open && members.length > 1 ? text : "";
-  byId("majority").className = connected >= needed ? "" : "lost";
+  byId("majority").className = connected >= needed ? "" : "lacking";
 }
 
 /** Buttons are made once for each number of members, so that none is replaced under the pointer. */

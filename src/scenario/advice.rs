@@ -46,7 +46,8 @@ impl Scenario {
             );
         }
         let users = self.dataset.users;
-        if load.buyers > users {
+        // With scarce events, such conflicts are the point.
+        if load.buyers > users && self.dataset.scarce_events.is_none() {
             advice.push(format!(
                 "{} buyers share {users} users, so buyers with the same user will conflict. To avoid that, set dataset.users to at least {}.",
                 load.buyers, load.buyers

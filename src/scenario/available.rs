@@ -123,10 +123,10 @@ mod tests {
         let mut scenario = scenario::load("quickstart", &[]).unwrap();
         let testbed = local::CAPABILITIES;
         assert_eq!(scenario.leave_out_unavailable(&testbed), []);
-        assert_eq!(scenario.faults.len(), 2);
+        assert_eq!(scenario.faults.len(), 3);
         let testbed = testbed.with(Capability::ShapePeerLinks, false);
         let names: Vec<_> = scenario.leave_out_unavailable(&testbed).into_iter().map(|(name, _)| name).collect();
-        assert_eq!((names, scenario.faults.len()), (vec!["partition"], 1));
+        assert_eq!((names, scenario.faults.len()), (vec!["partition"], 2));
     }
 
     #[test]
@@ -143,7 +143,7 @@ mod tests {
         scenario::load_with("quickstart", &single).unwrap_err();
         let mut left_out = Vec::new();
         let loaded = scenario::load_adjusted("quickstart", &single, |scenario| left_out = scenario.leave_out_without_target()).unwrap();
-        assert_eq!((left_out.len(), left_out[0].0, loaded.faults.len()), (1, "partition", 1));
+        assert_eq!((left_out.len(), left_out[0].0, loaded.faults.len()), (1, "partition", 2));
         // A mistake is none of these reasons.
         let wrong = [single[0].clone(), scenario::Override::new("fault.1.inject.partition.for", "0s")];
         scenario::load_adjusted("quickstart", &wrong, |scenario| drop(scenario.leave_out_without_target())).unwrap_err();
@@ -154,7 +154,7 @@ mod tests {
         let mut scenario = scenario::load("quickstart", &["fault.0.inject.kill.target=\"m3\"".to_owned()]).unwrap();
         scenario.cluster.members = 1;
         let left_out = scenario.leave_out_unavailable(&local::CAPABILITIES);
-        assert_eq!((left_out.len(), scenario.faults.len()), (2, 0), "{left_out:?}");
+        assert_eq!((left_out.len(), scenario.faults.len()), (2, 1), "{left_out:?}");
         assert!(left_out.iter().any(|(_, why)| why == "there is no member m3 in a cluster of 1"), "{left_out:?}");
     }
 }

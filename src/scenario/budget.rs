@@ -198,7 +198,7 @@ mod tests {
             let scenario = scenario::load(name, &settings.iter().map(ToString::to_string).collect_vec()).unwrap();
             scenario.predicted().as_secs() - scenario.load.duration.0.as_secs()
         };
-        assert_eq!(overhead("quickstart", &[]), 30);
+        assert_eq!(overhead("quickstart", &[]), 29);
         assert_eq!(overhead("kv", &["load.arrivals={constant.rate=200000}", "load.duration=30s"]), overhead("kv", &[]));
     }
 }

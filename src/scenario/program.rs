@@ -88,6 +88,7 @@ impl Program {
         span("program.start_timeout", self.start_timeout, limits::SPAN_MAX)?;
         span("program.stop_timeout", self.stop_timeout, limits::SPAN_MAX)?;
         span("program.recovery_time", self.recovery_time, limits::SPAN_MAX)?;
+        self.reserves_for.map_or(Ok(()), |lasts| span("program.reserves_for", lasts, limits::SPAN_MAX))?;
         between("program.instances", self.instances.unwrap_or(1).into(), 1, INSTANCES_MAX)?;
         self.accept.iter().enumerate().try_for_each(|(index, acceptance)| check_acceptance(&format!("program.accept.{index}"), acceptance))
     }

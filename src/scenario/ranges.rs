@@ -69,7 +69,7 @@ fn scenario_with(key: &Key, value: Value, sections: &[Section]) -> Option<Table>
     let (mut table, mut path) = (&mut scenario, String::new());
     for step in key.path.split('.') {
         let neighbours = &sections.iter().find(|section| section.path == path)?.keys;
-        for required in neighbours.iter().filter(|other| other.is_required && other.name != step) {
+        for required in neighbours.iter().filter(|other| (other.is_required || other.path == "fault[].at") && other.name != step) {
             let sample = match type_of(required) {
                 "time" => "1s".into(),
                 "integer" | "number" | "rate" => 1.into(),

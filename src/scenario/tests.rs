@@ -196,7 +196,7 @@ fn errors_count_faults_from_one_and_overrides_from_zero() {
     let error = wrong_override("fault.1.at=30s");
     assert!(error.starts_with("--set fault.1.at=30s: `at` of fault 2: "), "{error}");
     assert!(wrong_override("fault.0.inject.kill.victim=1").contains("in `inject.kill` of fault 1"));
-    assert!(wrong_override("fault.2.at=1s").contains("its entries are `fault.0` to `fault.1`"));
+    assert!(wrong_override("fault.3.at=1s").contains("its entries are `fault.0` to `fault.2`"));
 }
 
 #[test]
@@ -405,7 +405,7 @@ fn what_cannot_be_read_is_reported_once() {
     assert!(failure("/no/such/file.toml").ends_with("No such file or directory"));
     let unknown = failure("quickstat");
     assert!(unknown.contains("did you mean `quickstart`?") && unknown.contains("scenario list"), "{unknown}");
-    assert!(failure("zzzzzz").contains("quickstart, rush, flash-sale"));
+    assert!(failure("zzzzzz").contains("quickstart, concert, rush"));
     assert!(failure("quorum").contains("ticketcd lesson quorum"));
     assert!(failure("quickstart.toml").contains("did you mean `quickstart`?"));
     assert!(failure(directory.path().join("emty.toml").to_str().unwrap()).contains("empty.toml`?"));

@@ -209,7 +209,7 @@ fn ordinary_mistakes_get_the_right_advice() {
         ("run kv --duraton 5s", "did you mean --duration?"),
         ("run kv --qps=5", "did you mean --rate?"),
         ("run kv --dry_run", "did you mean --dry-run?"),
-        ("run kv --nodes 5", "--set cluster.members=VALUE"),
+        ("run kv --nodes 5", "did you mean --members?"),
         ("run kv --warm-up 0s", "--set load.warm_up=VALUE"),
         ("cluster up --nodes 5", "did you mean --members?"),
         ("verify --duration 5m", "did you mean --budget?"),
@@ -264,7 +264,7 @@ fn the_shorthands_work_on_every_built_in_scenario_and_so_does_their_advice() {
         dry_run("--clients 7 --rate 500 --duration 11m")
             .expect_code(0)
             .expect_text(" 7 ")
-            .expect_text("s for 660 s")
+            .expect_text(if scenario.name == "concert" { "(at most 660 s)" } else { "s for 660 s" })
             .expect_text("a constant 500/s");
         let too_short = dry_run("--duration 1s");
         if too_short.code != Some(0) {

@@ -143,7 +143,7 @@ mod tests {
         };
         let (shop, kv) = (names(WorkloadKind::Shop), names(WorkloadKind::Kv));
         let left_out: Vec<&str> = shop.iter().copied().filter(|name| !kv.contains(name)).collect();
-        assert_eq!(left_out, ["oversell", "conservation", "revenue", "ledger", "holds", "locks", "refusal", "indexes"]);
+        assert_eq!(left_out, ["oversell", "conservation", "revenue", "ledger", "holds", "locks", "refusal", "answers", "indexes"]);
         assert_eq!(shop.len(), kv.len() + left_out.len());
     }
 

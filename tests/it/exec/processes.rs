@@ -80,7 +80,7 @@ async fn where_processes_are_unknown_every_output_says_that_warnings_were_not_ch
     for output in files.iter().chain([&ended.summary]) {
         assert!(output.contains("not checked: the process behind a connection") && !output.contains("no lost update"), "{output}");
     }
-    assert_eq!(files[2].matches("<error").count(), 9, "one for each kind of warning");
+    assert_eq!(files[2].matches("<error").count(), 10, "one for each kind of warning");
 
     // Without the flag the run passes, and still says so.
     let scenario = ended.run.read("run/scenario.toml").replace("fail_on_warnings = true", "fail_on_warnings = false");

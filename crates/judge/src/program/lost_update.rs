@@ -17,7 +17,7 @@ use crate::core::key_space::{KeyRange, Versions};
 use crate::core::verdict::Anomaly;
 use ticketcd_history::call::{CallId, CallOutcome, Return};
 use ticketcd_history::request::{Compare, KeyValue, Put, Range, RangeResponse, Relation, Request, Txn, TxnOp};
-use ticketcd_history::{Blob, Revision, seconds};
+use ticketcd_history::{Blob, Nanos, Revision, seconds};
 
 pub static KIND: AnomalyKind = AnomalyKind::new(
     "lost_update",
@@ -29,6 +29,8 @@ pub static KIND: AnomalyKind = AnomalyKind::new(
 pub(super) struct LostUpdates {
     /// The last read of each key by each process.
     reads: FxHashMap<(Process, Blob), Read>,
+    /// When the last acknowledged put of each key by each process returned, and its revision.
+    own_puts: FxHashMap<(Process, Blob), (Nanos, Revision)>,
     /// The updates of each call that has not returned yet.
     in_flight: FxHashMap<CallId, Vec<Update>>,
     /// Acknowledged updates that wait for the log to reach their revision.
@@ -82,6 +84,10 @@ impl LostUpdates {
         }
         let absent = (found.kvs.is_empty() && range.range_end.is_empty()).then_some((&range.key, 0));
         for (key, revision) in found.kvs.iter().map(|kv| (&kv.key, kv.mod_revision)).chain(absent) {
+            // This read came before the process's own put, and only its response came later.
+            if self.own_puts.get(&(call.process, key.clone())).is_some_and(|(done, put)| call.sent_at < *done && revision < *put) {
+                continue;
+            }
             let last =
                 self.reads.entry((call.process, key.clone())).or_insert(Read { call, seen: revision, unused_reads: 0, is_updating: false });
             *last = Read { call, seen: revision.max(last.seen), unused_reads: last.unused_reads.saturating_add(1), ..*last };
@@ -120,6 +126,11 @@ impl LostUpdates {
     pub(super) fn observe_return(&mut self, call: ProgramCall, request: &Request, returned: &Return) {
         for (put, _) in puts_of(request) {
             self.reads.remove(&(call.process, put.key.clone()));
+            if let CallOutcome::Ok(response) = &returned.outcome
+                && response.wrote()
+            {
+                self.own_puts.insert((call.process, put.key.clone()), (returned.done, response.revision));
+            }
         }
         if let (Some(updates), CallOutcome::Ok(response)) = (self.in_flight.remove(&call.id), &returned.outcome)
             && response.wrote()

@@ -479,7 +479,7 @@ fn unrecorded_requests_leave_the_warnings_that_depend_on_them_unchecked() {
         assert_eq!(missing(method), WARNINGS.len(), "{method}");
     }
     for method in ["etcdserverpb.Lease/LeaseKeepAlive (compressed)", "v3lockpb.Lock/Lock", "v3/kv/lease/revoke", "v3/election/campaign"] {
-        assert_eq!(missing(method), 4, "{method}");
+        assert_eq!(missing(method), 5, "{method}");
     }
     for method in ["v3electionpb.Election/Observe", "v3/election/observe", "v3/auth/authenticate", "etcdserverpb.Cluster/MemberList"] {
         assert_eq!(missing(method), 0, "{method}");
@@ -563,4 +563,17 @@ fn leases_leak_only_if_the_old_ones_are_renewed_and_never_used_again() {
     };
     assert_eq!(warnings(true, false), ["lease_leak"]);
     assert_eq!([warnings(false, false), warnings(true, true)], [NONE; 2]);
+}
+
+#[test]
+fn a_read_that_its_processes_own_put_overtook_is_no_basis_for_the_next_put() {
+    let warnings = |sent| {
+        let mut history = History::new();
+        let found = RangeResponse { kvs: vec![history.stored.clone()], more: false, count: 1 };
+        history.put(1, "a").now = sent;
+        history.call(1, Request::Range(Range { key: "k".into(), ..Range::default() }), Some(ResponseBody::Range(found)));
+        history.wait(9).put(1, "b").warnings()
+    };
+    assert_eq!(warnings(0), NONE);
+    assert_eq!(warnings(9 * SECOND), ["lost_update"], "it was a stale read after the put");
 }

@@ -1,7 +1,7 @@
 //! Shops that are not written like ours: each rule rejects a broken one, and accepts its nearest correct neighbour.
 
 use serde_json::{Value, json};
-use ticketcd_history::annotation::{NO_REVISION, OrderOutcome};
+use ticketcd_history::annotation::{NO_REVISION, OrderOutcome, Purpose};
 use ticketcd_history::event::{Event, Phase, PhaseBegan};
 use ticketcd_history::program::ProgramInfo;
 use ticketcd_history::{Blob, Nanos};
@@ -54,6 +54,8 @@ fn answering(shop: Simulation, answer: &OrderOutcome) -> Record {
     for event in &mut record.events {
         match event {
             Event::OrderClosed(closed) if closed.paid_cents == 0 => closed.outcome = answer.clone(),
+            // The simulation has no drain, so the seeding stands in for the barrier that ends it.
+            Event::Invoke(invoke) if invoke.purpose == Purpose::Seed => invoke.purpose = Purpose::Barrier,
             _ => {}
         }
     }

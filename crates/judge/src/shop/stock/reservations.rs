@@ -25,6 +25,7 @@ pub(in crate::shop) struct Reservations {
     open: BTreeMap<(Blob, Blob), VecDeque<Reservation>>,
     first_at: Option<Nanos>,
     load_over: Nanos,
+    had_faults: bool,
     outages: Vec<(Nanos, Nanos)>,
     /// The orders that the shop gave no definite answer to. Each may still hold its tickets.
     undecided: FxHashMap<OrderKey, OrderPlaced>,
@@ -84,6 +85,7 @@ impl Reservations {
 
     /// A shop cannot end a reservation while etcd is out of reach, so its time begins again after such a fault.
     pub(super) fn allow_for(&mut self, faults: &[FaultWindow]) {
+        self.had_faults = !faults.is_empty();
         let outages = faults.iter().filter(|fault| !fault.members.is_empty());
         self.outages = outages.map(|fault| (fault.from, fault.until.unwrap_or(Nanos::MAX))).sorted().collect();
     }
@@ -95,7 +97,8 @@ impl Reservations {
         self.open.iter().any(|((event, kind), open)| {
             let tickets = open.iter().map(|reservation| reservation.tickets).fold(0, u64::saturating_add);
             let is_unbroken = open.front().is_some_and(|oldest| self.is_overdue(oldest.unbroken_since));
-            tickets > excused.get(&(event, kind)).copied().unwrap_or(0) && (is_short || is_unbroken)
+            // Without a fault, an undecided order still prevents an accusation, but does not earn a pass.
+            tickets > excused.get(&(event, kind)).copied().filter(|_| self.had_faults).unwrap_or(0) && (is_short || is_unbroken)
         })
     }
 

@@ -70,7 +70,9 @@ impl Sightings {
         if matches!(invoke.purpose, Purpose::Search | Purpose::Orders | Purpose::Revenue) {
             return;
         }
-        for kv in found.kvs.iter().filter(|kv| !kv.value.is_empty()) {
+        // Most keys that a buyer reads are no stock, and their first letter shows that faster than parsing them.
+        let may_be_stock = |key: &Blob| matches!(key.as_bytes().get(keys.prefix().len()), Some(b't' | b's'));
+        for kv in found.kvs.iter().filter(|kv| may_be_stock(&kv.key) && !kv.value.is_empty()) {
             let stock = match keys.parse(kv.key.as_bytes()) {
                 Some(ShopKey::Ticket { event, kind }) => (event.as_bytes(), kind.as_bytes(), None),
                 Some(ShopKey::Shard { event, kind, number }) => (event.as_bytes(), kind.as_bytes(), Some(number)),

@@ -85,7 +85,7 @@ pub(crate) fn record(result: &mut RunResult, statistics: &Statistics, amounts: A
     let (mut requested, mut untested, mut stopped_early) = (Vec::new(), Vec::new(), false);
     for entry in entries(result, statistics, amounts) {
         match (&entry.subject, entry.gap()) {
-            (Subject::Load(_), Some(gap)) => stopped_early = !matches!(gap, Gap::NeverBegan | Gap::HistoryEnds),
+            (Subject::Load(_), Some(gap)) => stopped_early = !matches!(gap, Gap::NeverBegan | Gap::HistoryEnds | Gap::NotSoldOut { .. }),
             (Subject::Fault(number, fault), Some(gap)) if fault.from.is_some() => untested.push((number - 1, gap.to_string())),
             _ => {}
         }
@@ -124,7 +124,9 @@ fn load<'run>(result: &RunResult, statistics: &'run Statistics, amounts: Amounts
             Outcome::NotTested(Gap::Interrupted, None)
         }
         None if !statistics.ended && statistics.timeline.began(Phase::Drain).is_none() => Outcome::NotTested(Gap::HistoryEnds, None),
-        None if let Some(tickets) = unsold => Outcome::NotTested(Gap::NotSoldOut { sold: tickets.sold, stock: tickets.stock }, None),
+        None if let Some(tickets) = unsold.filter(|_| !is_short) => {
+            Outcome::NotTested(Gap::NotSoldOut { sold: tickets.sold, stock: tickets.stock }, None)
+        }
         None if !is_short => Outcome::Tested,
         None if !is_out_of_time && (has_violation || is_aborted) => Outcome::Skipped(Gap::StoppedAtFailure),
         None => Outcome::NotTested(Gap::Short { seconds: result.load.seconds, operations: result.load.offered }, None),

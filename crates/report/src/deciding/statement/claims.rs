@@ -3,7 +3,7 @@
 use ticketcd_judge::core::evidence::Evidence;
 use ticketcd_judge::core::verdict::Verdict;
 use ticketcd_judge::etcd::{authorship, divergence, reads, real_time, replicas};
-use ticketcd_judge::shop::{conservation, ledger, oversell, revenue};
+use ticketcd_judge::shop::{conservation, ledger, oversell, refusal, revenue};
 
 use crate::deciding::result::{RunKind, RunResult};
 use crate::measuring::coverage::Guarantee;
@@ -100,8 +100,9 @@ fn sentence(claims: &[Claim], result: &RunResult) -> Option<String> {
         (only, []) => only.clone(),
         (last, others) => format!("{}, and {last}", others.join(", ")),
     };
-    let is_untested =
-        matches!(claims, [Claim::NoOversell, ..]) && result.tickets.as_ref().is_some_and(|tickets| tickets.types_sold_out == 0);
+    let is_untested = matches!(claims, [Claim::NoOversell, ..]) && result.tickets.as_ref().is_some_and(|tickets| tickets.types_sold_out == 0)
+ // Reservations can take the last ticket too.
+ && refusal::NONE_LEFT.count_in(&result.checks).is_none();
     let limit = if is_untested { ", but nothing sold out, so the last ticket was never at stake" } else { "" };
     Some(format!("{}{limit}.", capitalized(&text)))
 }

@@ -19,6 +19,7 @@ use ticketcd_base::settings::metric::Timed;
 use ticketcd_history::annotation::RejectionCause;
 use ticketcd_history::event::LoadStopped;
 use ticketcd_history::invalid::InvalidReason;
+use ticketcd_judge::checks::is_of_shop;
 use ticketcd_judge::core::anomaly_kind::AnomalyKind;
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding};
 use ticketcd_judge::explain::Explain as _;
@@ -100,7 +101,9 @@ impl fmt::Display for Statement<'_> {
         match self {
             Self::Violation { finding, group, known } => {
                 let kind = kind_of(finding, group);
-                let meaning = kind.map_or_else(|| "A guarantee was violated.".to_owned(), AnomalyKind::in_full);
+                // The details of a shop's anomaly are advice, which is given only for the causes.
+                let in_words = |kind: &AnomalyKind| if is_of_shop(&finding.name) { kind.meaning.to_owned() } else { kind.in_full() };
+                let meaning = kind.map_or_else(|| "A guarantee was violated.".to_owned(), in_words);
                 write!(out, "{meaning} This happened {} ({}: {}).", times(group.count), finding.name, group.kind)?;
                 let expired = known.iter().find(|waiver| waiver.state == WaiverState::Expired && waiver.covers(finding, group));
                 match (expired, &group.known_bug) {

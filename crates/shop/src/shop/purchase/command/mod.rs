@@ -25,7 +25,8 @@ use parking_lot::Mutex;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::footprint::Leases;
-use ticketcd_base::settings::problem::{Checked, Problem};
+use ticketcd_base::settings::limits;
+use ticketcd_base::settings::problem::{Checked, Problem, between, span};
 use ticketcd_base::settings::types::ReadMode;
 use ticketcd_base::settings::units::Span;
 use ticketcd_client::etcd::RecordingClient;
@@ -97,9 +98,8 @@ fn command_timeout() -> Span {
 impl StrategySettings for CommandSettings {
     fn check(&self, scope: &StrategyScope<'_>) -> Checked {
         scope.timeout("timeout", self.timeout)?;
-        if self.copies.is_some_and(|copies| !(1..=COPIES_MAX).contains(&copies)) {
-            return Err(Problem::new(scope.at("copies"), format!("must be between 1 and {COPIES_MAX}")));
-        }
+        between(&scope.at("copies"), self.copies.unwrap_or(COPIES), 1, COPIES_MAX)?;
+        self.reserves_for.map_or(Ok(()), |lasts| span(&scope.at("reserves_for"), lasts, limits::SPAN_MAX))?;
         if self.run.first().is_none_or(|program| program.is_empty()) {
             return Err(Problem::new(scope.at("run"), "it names no program, such as [\"python3\", \"buy.py\"]"));
         }
