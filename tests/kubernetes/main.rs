@@ -52,7 +52,10 @@ fn quickstart_passes_with_its_faults_and_leaves_nothing() {
     let ended = namespace.start_in_pods("run", "run quickstart", &[]).end();
     ended.assert(0, "was the leader");
     assert!(ended.printed.starts_with("Kubernetes context one-node (https://10.88.0.1:6443), namespace quickstart"), "{}", ended.printed);
-    assert_eq!(ended.result["faults"].as_array().unwrap().iter().map(|fault| &fault["kind"]).collect::<Vec<_>>(), ["kill", "partition"]);
+    assert_eq!(
+        ended.result["faults"].as_array().unwrap().iter().map(|fault| &fault["kind"]).collect::<Vec<_>>(),
+        ["kill", "partition", "lose_responses"]
+    );
     assert_eq!(roles(&ended.result), ["coordinator", "m1", "m2", "m3"]);
     ticketcd(&["check"]).arg(namespace.path("run")).run().expect_code(0);
     namespace.await_nothing_left();

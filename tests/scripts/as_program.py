@@ -37,7 +37,8 @@ def call(path: str, body: Json) -> Any:
     except (OSError, http.client.HTTPException) as error:
         thread.link.close()
         thread.link = None
-        time.sleep(0.1)
+        # Others buy while the outcome of a write is open.
+        time.sleep(0.1 if body.get("compare") else 0)
         raise shops.RequestError(error) from error
 
 

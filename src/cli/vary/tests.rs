@@ -67,7 +67,10 @@ fn off_and_on_work_for_optional_keys_switches_and_faults() {
     assert_eq!(each("kv --vary --pre-vote=off,on", |kv| kv.cluster.flags.join(" ")), ["--pre-vote=false", "--pre-vote=true"]);
     let faults = |scenario: &Scenario| scenario.faults.iter().map(|fault| fault.inject.name()).collect::<Vec<_>>().join(" ");
     assert_eq!(each("quickstart --vary fault=off,on", faults), ["", "kill partition lose_responses"]);
-    assert_eq!(each("quickstart --vary fault.0=off,on --vary fault.1=off,on", faults), ["", "partition", "kill", "kill partition"]);
+    assert_eq!(
+        each("quickstart --vary fault.0=off,on --vary fault.1=off,on", faults),
+        ["", "partition ", "kill ", "kill partition "].map(|varied| format!("{varied}lose_responses"))
+    );
 }
 
 #[test]

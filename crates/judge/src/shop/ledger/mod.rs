@@ -397,7 +397,7 @@ impl Ledger {
             let explanation = format!("at revision {revision} it cancels order {cancelled}, which {first} had already cancelled");
             self.report(&CANCELLED_TWICE, occurrence, Some(revision), explanation);
         }
-        if occurrence.audit.is_none() && !self.orders.get(&cancelled).is_some_and(|order| order.copies > 0) {
+        if occurrence.audit.is_none() && self.orders.get(&cancelled).is_none_or(|order| order.copies == 0) {
             let explanation = format!("at revision {revision} it cancels order {}, which does not exist", self.ids.id(cancelled));
             self.report(&CANCELLED_UNBOUGHT, occurrence, Some(revision), explanation);
         }

@@ -220,7 +220,7 @@ mod tests {
         let mut shop = shop();
         let fault = shop.inject("pause", MemberIndex(1));
         race(&mut shop, 1..2, "pink");
-        race(&mut shop, 2..3, "yellow");
+        race(&mut shop, 2..3, HOSTILE);
         shop.heal(fault, MemberIndex(1));
         assert!(!assert_shows(shop, &["4 of 12 tickets sold", ">4 sold<", ">12 exist<", "<span>pause</span>"]).contains("oversold"));
     }
