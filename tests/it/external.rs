@@ -174,7 +174,7 @@ name = "shared"
 [dataset]
 users = 100
 events = 10
-stock = { min = 20, max = 60 }
+stock = { min = 20, max = 600 }
 [load]
 buyers = 24
 warm_up = "500ms"

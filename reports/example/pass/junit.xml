@@ -4,10 +4,10 @@
         <properties>
             <property name="seed" value="1"/>
             <property name="strategy" value="optimistic"/>
-            <property name="etcd" value="3.5.30"/>
+            <property name="etcd" value="3.7.5"/>
             <property name="members" value="3"/>
             <property name="ticketcd" value="0.1.0"/>
-            <property name="scenario_sha256" value="c4c9a1239039fed8ed4c4444f4705904868b12af856eb4ce04d4d4b8d8d34c49"/>
+            <property name="scenario_sha256" value="f7555aff64ea3639bc01a55e5e450aad1c348e661ed56fd456dba90c93023441"/>
         </properties>
         <testcase name="divergence" classname="check" time="0.000">
         </testcase>

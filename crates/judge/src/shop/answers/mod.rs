@@ -1,6 +1,6 @@
 //! Answers: what the buyers were told must add up, whatever the shop has stored.
 //!
-//! The rules are in [`BoxOffice`], which knows no key. This file only tells it what is on sale.
+//! The rules are in `box_office.rs`, and know no key. This file only tells it what is on sale.
 
 mod box_office;
 
