@@ -149,7 +149,7 @@ impl OrderClosed {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OrderOutcome {
-    /// Confirmed to the buyer. The revision is that of the transaction that wrote it, or [`NO_REVISION`].
+    /// The shop confirmed the order. `revision` says when it was written, and is [`NO_REVISION`] if that is unknown.
     Sold { revision: Revision },
     /// Not enough left.
     SoldOut,

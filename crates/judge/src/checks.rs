@@ -20,7 +20,7 @@ const DELIVERY_CHECKS: [MakeCheck; 2] =
 /// What a rule of the shop can rest on.
 #[derive(Clone, Copy)]
 enum Source {
-    /// What the buyers ordered, and what they were told.
+    /// The buyers' orders and the shop's answers.
     Buyers,
     /// The shop's records in etcd, whoever wrote them.
     Store,

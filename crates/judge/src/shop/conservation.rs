@@ -42,7 +42,7 @@ pub static EVENT_COUNTER: AnomalyKind = AnomalyKind::new("event_counter", "An ev
     .with_details("Read, compare and update the event's current_quantity in the same transaction as its tickets.");
 pub static ABANDONED_RESERVATION: AnomalyKind =
     AnomalyKind::new("abandoned_reservation", "Reserved tickets were neither sold nor returned to the stock.")
-        .with_details("Confirm or release every reservation, also after an error, within the time that `reserves_for` declares.");
+        .with_details("Confirm or release every reservation within `reserves_for`, even if a request fails.");
 
 /// The check of one run, until the first gap of the log: a sale may be in it.
 pub type Conservation = StockCheck<Balanced>;

@@ -1,4 +1,4 @@
-//! Answers: what the buyers were told must add up, whatever the shop has stored.
+//! Answers: the shop's answers to its buyers must be consistent, whatever it has stored.
 //!
 //! The rules are in `box_office.rs`, and know no key. This file only tells it what is on sale.
 
@@ -16,7 +16,7 @@ use crate::core::verdict::Finding;
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "answers",
-    promise: "Going only by what the buyers were told, no more tickets are confirmed than exist, each order costs its list price, and nobody hears \"sold out\" while tickets must be left.",
+    promise: "The shop confirms no more tickets than exist, charges the list price, and answers \"sold out\" only if other orders could have taken the tickets.",
     source: "the shop's promises to its buyers",
     kinds: &[&CONFIRMED_BEYOND_STOCK, &WRONG_AMOUNT, &FALSE_SOLD_OUT],
     ..super::SHOP_CHECK

@@ -74,7 +74,7 @@ impl Ledger {
             }
             let Some(ShopKey::Purchase { user, event }) = self.keys.parse(kv.key.as_bytes()) else { continue };
             let Ok(purchases) = parse_purchases(kv.value.as_bytes()) else {
-                // With a further part, the key is the shop's own.
+                // A key such as `purchase:{user}:{event}:pending` is not a purchase record.
                 self.unreadable_values += u64::from(!event.contains(':'));
                 continue;
             };

@@ -314,7 +314,7 @@ impl Ledger {
         order.copies = order.copies.saturating_sub(1);
         let since = order.log_revision;
         let remains = order.copies > 0 || added.iter().any(|other| other.id == occurrence.purchase.id);
-        // What a program told its buyer is unknown, so only the returned tickets show that it meant to remove the order.
+        // A program's answers are not recorded, so only the returned tickets show that it meant to remove the order.
         order.is_withdrawn =
             self.may_withdraw && !remains && added.is_empty() && (!self.ids.are_of_program || restocks(removal, occurrence));
         if !remains && !order.is_withdrawn {

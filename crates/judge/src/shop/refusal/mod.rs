@@ -55,7 +55,7 @@ pub static REFUSED_THOUGH_AVAILABLE: AnomalyKind = AnomalyKind::new(
 )
 .with_details("Answer \"sold out\" only if a fresh, linearizable read shows fewer tickets than were ordered.");
 pub static STOPPED_SELLING: AnomalyKind = AnomalyKind::new("stopped_selling", "An event had tickets and buyers, but never sold again.")
-    .with_details("Look for a lock or other state that an earlier order left behind, and clear it on every path, also after an error.");
+    .with_details("Look for a lock or other state that an earlier order left behind, and clear it even if a request fails.");
 
 /// The evidence that counts true refusals by what the buyer met. One refusal can count under several.
 pub static LOST_LAST_TICKET: Evidence = Evidence::new(&CHECK, "refused_after_losing_the_last_ticket");

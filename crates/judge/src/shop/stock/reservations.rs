@@ -39,6 +39,10 @@ struct Reservation {
     unbroken_since: Nanos,
 }
 
+fn tickets_in<'open>(reservations: impl IntoIterator<Item = &'open Reservation>) -> u64 {
+    reservations.into_iter().map(|reservation| reservation.tickets).fold(0, u64::saturating_add)
+}
+
 impl Reservations {
     pub(super) fn new(lifetime: Nanos) -> Self {
         Self { lifetime, ..Self::default() }
@@ -76,7 +80,7 @@ impl Reservations {
 
     /// How many tickets are still reserved.
     pub(in crate::shop) fn tickets(&self) -> u64 {
-        self.open.values().flatten().map(|reservation| reservation.tickets).fold(0, u64::saturating_add)
+        tickets_in(self.open.values().flatten())
     }
 
     pub(super) fn sold(&mut self, order: OrderKey) {
@@ -95,7 +99,7 @@ impl Reservations {
     pub(in crate::shop) fn may_hide_leak(&self) -> bool {
         let (excused, is_short) = (self.excused(), !self.first_at.is_some_and(|at| self.is_overdue(at)));
         self.open.iter().any(|((event, kind), open)| {
-            let tickets = open.iter().map(|reservation| reservation.tickets).fold(0, u64::saturating_add);
+            let tickets = tickets_in(open);
             let is_unbroken = open.front().is_some_and(|oldest| self.is_overdue(oldest.unbroken_since));
             // Without a fault, an undecided order still prevents an accusation, but does not earn a pass.
             tickets > excused.get(&(event, kind)).copied().filter(|_| self.had_faults).unwrap_or(0) && (is_short || is_unbroken)
@@ -122,7 +126,7 @@ impl Reservations {
         let excused = self.excused();
         let describe = |((event, kind), open): (&(Blob, Blob), &VecDeque<Reservation>)| {
             let overdue = || open.iter().filter(|reservation| self.is_overdue(reservation.at));
-            let tickets = overdue().map(|reservation| reservation.tickets).fold(0, u64::saturating_add);
+            let tickets = tickets_in(overdue());
             let last = overdue().next_back().filter(|_| tickets > excused.get(&(event, kind)).copied().unwrap_or(0))?;
             let (event, kind, [at, over, lifetime]) =
                 (event.to_text(), kind.to_text(), [last.at, self.load_over, self.lifetime].map(seconds));

@@ -70,7 +70,7 @@ impl Sightings {
         if matches!(invoke.purpose, Purpose::Search | Purpose::Orders | Purpose::Revenue) {
             return;
         }
-        // Most keys that a buyer reads are no stock, and their first letter shows that faster than parsing them.
+        // Only `ticket:` and `shard:` keys hold stock. Checking the first letter avoids parsing most other keys.
         let may_be_stock = |key: &Blob| matches!(key.as_bytes().get(keys.prefix().len()), Some(b't' | b's'));
         for kv in found.kvs.iter().filter(|kv| may_be_stock(&kv.key) && !kv.value.is_empty()) {
             let stock = match keys.parse(kv.key.as_bytes()) {

@@ -6,7 +6,7 @@
 //!
 //! **Compares.** Those that the script requests.
 //!
-//! **What the harness adds.** The script's answer is what the buyer is told, and the checks hold the script to it. The harness only adds
+//! **What the harness adds.** The buyer gets the script's answer unchanged, and the checks verify it. The harness only adds
 //! the revision and the price of the transaction that wrote the order, if there is one.
 //!
 //! **Cost.** As many round trips as the script requests, and two lines for each. A few processes of the script serve all buyers,
@@ -260,7 +260,8 @@ impl Command {
         match outcome {
             CallOutcome::Ok(Response { revision, body: ResponseBody::Txn { succeeded, .. }, .. }) => {
                 let revision = if sent.may_be_written { NO_REVISION } else { revision };
-                sent.written = sent.written.or(paid(shop, order, txn.branch(succeeded)).map(|paid| Sale { revision, paid }));
+                let charged = if succeeded { offered } else { paid(shop, order, &txn.failure) };
+                sent.written = sent.written.or(charged.map(|paid| Sale { revision, paid }));
             }
             CallOutcome::Unknown { ref code, ref message } => {
                 sent.may_be_written |= offered.is_some();
