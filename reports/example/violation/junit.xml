@@ -14,62 +14,62 @@
         <testcase name="collectors" classname="check" time="0.000">
         </testcase>
         <testcase name="oversell" classname="check" time="0.000">
-            <failure type="violation" message="246 tickets were sold, but only 88 exist. The purchase records show that more tickets were sold than exist (oversold, found 109 times).">
-  oversell · oversold, 109 times, first at 2.026 s
-    At revision 64 (2.026 s), order rmyc8t98r-8-4 of user paolo.ulrich9 bought 1 yellow ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’, bringing sales to 41 of 40.
-    Order rmyc8t98r-0-3 of user elena.olsen1 (buyer 0, revision 62) and order rmyc8t98r-8-4 of user paolo.ulrich9 (buyer 8, revision 64) both saw 26 left: the first bought 1, the second bought 1 and wrote 25 left. By then 25 were left, so it should have written 24: the later write erased the earlier one.
-    Including this one, 20 sales of this ticket type had written a wrong stock by then.
+            <failure type="violation" message="177 tickets were sold, but only 88 exist. The purchase records show that more tickets were sold than exist (oversold, found 63 times).">
+  oversell · oversold, 63 times, first at 1.286 s
+    At revision 64 (1.286 s), order rmyccwbx7-11-3 of user nadia.young12 bought 1 yellow ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’, bringing sales to 41 of 40.
+    Order rmyccwbx7-4-5 of user ivan.ricci25 (buyer 4, revision 61) and order rmyccwbx7-11-3 of user nadia.young12 (buyer 11, revision 64) both saw 24 left: the first bought 1, the second bought 1 and wrote 23 left. By then 22 were left, so it should have written 21: the later write erased the earlier one.
+    Including this one, 21 sales of this ticket type had written a wrong stock by then.
     Worst case:
-    At revision 174 (4.155 s), order rmyc8t98r-12-11 of user paolo.ivanov13 bought 1 pink ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’, bringing sales to 137 of 48.
-    Order rmyc8t98r-12-11 of user paolo.ivanov13 (buyer 12, revision 174) bought 1 and wrote 0 left, computed from the 1 that were left before order rmyc8t98r-7-10 of user margaret.ulrich8 (buyer 7, revision 173), which bought 1. By then 0 were left, so it should have been refused: the later write erased the earlier one.
-    Including this one, 58 sales of this ticket type had written a wrong stock by then.
+    At revision 128 (2.222 s), order rmyccwbx7-1-4 of user alan.weber2 bought 1 pink ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’, bringing sales to 96 of 48.
+    Order rmyccwbx7-6-6 of user sofia.ulrich27 (buyer 6, revision 126) and order rmyccwbx7-18-6 of user ivan.bianchi39 (buyer 18, revision 127) both saw 3 left: the first bought 1, the second bought 2 and wrote 1 left. By then 2 were left, so it should have written 0: the later write erased the earlier one.
+    Including this one, 38 sales of this ticket type had written a wrong stock by then.
 </failure>
         </testcase>
         <testcase name="conservation" classname="check" time="0.000">
-            <failure type="violation" message="An event's counter differs from the sum of its tickets (event_counter, found 66 times). A write based on an outdated stock count overwrote another write (lost_update, found 113 times).">
-  conservation · event counter, 66 times, first at 1.264 s
-    At revision 6 (1.264 s), the counter of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ is 87, but its tickets have 86 left.
-    Order rmyc8t98r-1-1 of user alan.weber2 wrote that revision: it bought 1 yellow.
+            <failure type="violation" message="An event's counter differs from the sum of its tickets (event_counter, found 58 times). A write based on an outdated stock count overwrote another write (lost_update, found 73 times).">
+  conservation · event counter, 58 times, first at 0.680 s
+    At revision 6 (0.680 s), the counter of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ is 87, but its tickets have 86 left.
+    Order rmyccwbx7-2-1 of user frances.ulrich3 wrote that revision: it bought 1 pink.
     After this write, the event's counter no longer matched the sum of its tickets. The table shows the counter of ‘The wandering station’.
 
          time  buyer  action  event counter
-      1.264 s  1      buys 1  87             should be 86
+      0.680 s  2      buys 1  87             should be 86
     Worst case:
-    At revision 149 (3.481 s), the counter of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ is 43, but its tickets have 11 left.
-    Order rmyc8t98r-11-6 of user alan.jensen32 wrote that revision: it bought 1 yellow.
+    At revision 124 (2.084 s), the counter of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ is 40, but its tickets have 4 left.
+    Order rmyccwbx7-17-5 of user bruno.gallo38 wrote that revision: it bought 1 yellow.
     After this write, the event's counter no longer matched the sum of its tickets. The table shows the counter of ‘The wandering station’.
 
          time  buyer  action  event counter
-      3.481 s  11     buys 1  43             should be 11
+      2.084 s  17     buys 1  40             should be 4
 
-  conservation · lost update, 113 times, first at 1.285 s
-    At revision 7 (1.285 s), the pink ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ has 47 left and 2 sold: 49 instead of 48.
-    Order rmyc8t98r-2-1 of user frances.ulrich3 (buyer 2, revision 5) and order rmyc8t98r-10-1 of user nadia.larsen11 (buyer 10, revision 7) both saw 48 left: the first bought 1, the second bought 1 and wrote 47 left. By then 47 were left, so it should have written 46: the later write erased the earlier one.
+  conservation · lost update, 73 times, first at 0.686 s
+    At revision 7 (0.686 s), the pink ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ has 46 left and 3 sold: 49 instead of 48.
+    Order rmyccwbx7-2-1 of user frances.ulrich3 (buyer 2, revision 6) and order rmyccwbx7-5-1 of user sofia.jensen6 (buyer 5, revision 7) both saw 48 left: the first bought 1, the second bought 2 and wrote 46 left. By then 47 were left, so it should have written 45: the later write erased the earlier one.
     Two buyers read the same stock, and the later write overwrote the earlier one. The table shows the pink tickets of ‘The wandering station’.
 
          time  buyer  action             stock in etcd
-      1.115 s  2      reads 48           48
-      1.134 s  10     reads 48           48
-      1.264 s  2      buys 1, writes 47  47
-      1.285 s  10     buys 1, writes 47  47             should be 46
+      0.645 s  2      reads 48           48
+      0.657 s  5      reads 48           48
+      0.680 s  2      buys 1, writes 47  47
+      0.686 s  5      buys 2, writes 46  46             should be 45
     Worst case:
-    At revision 93 (2.776 s), the pink ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ has 25 left and 67 sold: 92 instead of 48; before it, the sum was 89.
-    Order rmyc8t98r-19-7 of user frances.marino40 (buyer 19, revision 93) bought 1 and wrote 25 left, computed from the 26 that were left before order rmyc8t98r-7-5 of user anna.allen28 (buyer 7, revision 91), which bought 1. By then 23 were left, so it should have written 22: the later write erased the earlier one.
+    At revision 91 (1.634 s), the pink ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ has 21 left and 67 sold: 88 instead of 48; before it, the sum was 85.
+    Order rmyccwbx7-6-5 of user sofia.ulrich27 (buyer 6, revision 91) bought 2 and wrote 21 left, computed from the 23 that were left before order rmyccwbx7-3-6 of user elena.silva24 (buyer 3, revision 88), which bought 2. By then 20 were left, so it should have written 18: the later write erased the earlier one.
     Including this one, 29 sales of this ticket type had written a wrong stock by then.
     The stock changed after a buyer had read it, and the buyer's write overwrote that change. The table shows the pink tickets of ‘The wandering station’.
 
          time  buyer   action             stock in etcd
-      2.478 s  19      reads 26           26
-      2.546 s  7       buys 1, writes 25  25
-               others  make 1 more sale   23
-      2.776 s  19      buys 1, writes 25  25             should be 22
+      1.603 s  6       reads 23           23
+      1.612 s  3       buys 2, writes 20  20
+               others  make 2 more sales  20
+      1.634 s  6       buys 2, writes 21  21             should be 18
 </failure>
         </testcase>
         <testcase name="revenue" classname="check" time="0.000">
-            <failure type="violation" message="Revenue is off by 9,147.60. The stock counters and the purchase records show different revenue (counters_differ_from_records, found once).">
-  revenue · counters differ from records, once at 5.122 s
-    At revision 177 (5.122 s), the revenue of event:6553d0f4-fcc5-4643-b92d-98960898de40 is 5176.80 by the ticket counters and 14324.40 by the purchase records.
-    By the purchase records, it is 9147.60 higher than by the ticket counters.
+            <failure type="violation" message="Revenue is off by 5,264.10. The stock counters and the purchase records show different revenue (counters_differ_from_records, found once).">
+  revenue · counters differ from records, once at 4.637 s
+    At revision 131 (4.637 s), the revenue of event:6553d0f4-fcc5-4643-b92d-98960898de40 is 5176.80 by the ticket counters and 10440.90 by the purchase records.
+    By the purchase records, it is 5264.10 higher than by the ticket counters.
 </failure>
         </testcase>
         <testcase name="ledger" classname="check" time="0.000">
@@ -77,9 +77,9 @@
         <testcase name="refusal" classname="check" time="0.000">
         </testcase>
         <testcase name="answers" classname="check" time="0.000">
-            <failure type="violation" message="The buyers were promised more tickets than exist (confirmed_beyond_stock, found 109 times).">
-  answers · confirmed beyond stock, 109 times, first at 2.028 s
-    At 2.028 s, order rmyc8t98r-0-3 for 1 yellow of event 6553d0f4-fcc5-4643-b92d-98960898de40 was confirmed, which brought the confirmed yellow tickets to 41 of 40.
+            <failure type="violation" message="The buyers were promised more tickets than exist (confirmed_beyond_stock, found 63 times).">
+  answers · confirmed beyond stock, 63 times, first at 1.289 s
+    At 1.289 s, order rmyccwbx7-11-3 for 1 yellow of event 6553d0f4-fcc5-4643-b92d-98960898de40 was confirmed, which brought the confirmed yellow tickets to 41 of 40.
 </failure>
         </testcase>
         <testcase name="indexes" classname="check" time="0.000">
