@@ -24,13 +24,11 @@ const ONE_RUN: &str = "it makes a single run. Run it once for each value, with -
                        `ticketcd compare --vary KEY FIRST -- SECOND`";
 
 #[derive(clap::Args)]
-#[command(mut_arg("clients", not_applicable(OWN_LOAD)), mut_arg("buyers", not_applicable(OWN_LOAD)))]
-#[command(mut_arg("total", not_applicable(OWN_LOAD)), mut_arg("target_leader", not_applicable(OWN_LOAD)))]
-#[command(mut_arg("rate", not_applicable(OWN_LOAD)), mut_arg("vary", not_applicable(ONE_RUN)))]
+#[command(mut_arg("target_leader", not_applicable("your program chooses its members")), mut_arg("vary", not_applicable(ONE_RUN)))]
 #[allow(clippy::duplicated_attributes, reason = "each mut_arg is for another flag")]
 pub(super) struct Args {
-    /// Built-in scenario or scenario file. It defines the cluster, the faults and the dataset [default: exec, or exec-instances with
-    /// --instances]
+    /// Built-in scenario or scenario file. It defines the cluster, the faults and the dataset. For a web shop, it also describes the
+    /// HTTP API: start from a copy of exec-web [default: exec, or exec-instances with --instances]
     #[arg(value_parser = offered::scenario(), hide_possible_values = true, value_hint = ValueHint::FilePath)]
     scenario: Option<String>,
     /// Your program and its arguments. {endpoints} is replaced with the cluster's endpoints
@@ -78,12 +76,21 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     overrides.extend(args.record_values.then(|| Override::new("program.record_values", true)));
     overrides.extend(args.instances.map(|instances| Override::new("program.instances", i64::from(instances))));
     let name = args.scenario.as_deref().unwrap_or(if args.instances.is_some() { "exec-instances" } else { "exec" });
+    let mut has_buyers = true;
     let scenario = scenario::load_adjusted(name, &overrides, |scenario| {
         args.changes.extend(scenario);
         // So that `--set 'fault=[]'` is enough for a short program.
         scenario.load.ends_with_faults &= !scenario.faults.is_empty();
+        has_buyers = scenario.shop.is_some();
+        // Only named instances get a port.
+        scenario.program.instances = scenario.program.instances.or(has_buyers.then_some(1));
         serve_gateway(&mut scenario.cluster.flags);
-    })?;
+    });
+    // This comes before any complaint about the flag's value.
+    if let Some(flag) = args.changes.load.flag_for_clients().filter(|_| !has_buyers) {
+        return Err(Failure::Usage(format!("{flag} does not apply to `exec` without a [shop] table: {OWN_LOAD}")));
+    }
+    let scenario = scenario?;
     args.command.first().map_or(Ok(()), |file| check_program(file))?;
     let options = RunOptions::new(scenario, args.seed.unwrap_or_else(new_seed), args.out);
     let options = RunOptions { kind: RunKind::Program { command: args.command }, fail_fast: args.fail_fast, ..options };

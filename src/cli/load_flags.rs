@@ -103,6 +103,12 @@ impl LoadFlags {
         }
     }
 
+    /// The first of these flags that makes sense only for ticketcd's own clients.
+    pub(super) fn flag_for_clients(&self) -> Option<&'static str> {
+        let flags = [("--clients", &self.clients), ("--buyers", &self.buyers), ("--rate", &self.rate), ("--total", &self.total)];
+        flags.into_iter().find(|(_, value)| value.is_some()).map(|(flag, _)| flag)
+    }
+
     fn sets(&self, key: &str) -> bool {
         self.set.iter().any(|text| text.split_once('=').is_some_and(|(path, _)| path.trim() == key))
     }

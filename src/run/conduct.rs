@@ -36,7 +36,9 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, watches_ctrl_c: bool)
     let mut readers = readers::readers(setup, progress, &stop).map_err(unrecordable)?;
     readers.extend(steps);
     let sale = setup.options.scenario.follows_sale().then(|| Arc::new(SaleProgress::new(setup.plan.sale_points())));
-    readers.extend(sale.clone().map(|sale| Box::new(TicketCounter::new(&setup.info, sale)) as _));
+    // A web shop's sales are counted from its answers.
+    readers
+        .extend(sale.clone().filter(|_| setup.info.web_shop().is_none()).map(|sale| Box::new(TicketCounter::new(&setup.info, sale)) as _));
     let (sink, queues, recorder) = Recorder::with_drivers(readers, setup.info.drivers.len()).map_err(unrecordable)?;
     if let Some(sale) = sale {
         sink.follow_sale(sale);

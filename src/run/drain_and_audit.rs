@@ -251,7 +251,7 @@ async fn after_interrupt(context: &RunContext<'_>) {
 /// There is no need to wait for a transaction that writes only while a key is unchanged when the key has changed meanwhile. A revision
 /// never comes again, so that its compare fails from then on: if it was applied at all, then before that change, and the barrier that
 /// follows is behind both.
-async fn outlast_outstanding(context: &RunContext<'_>) {
+pub(super) async fn outlast_outstanding(context: &RunContext<'_>) {
     let executed_until = ETCD_REQUEST_TIMEOUT + 2 * context.scenario.cluster.effective_election_timeout().0;
     let over = |given_up: Nanos| Instant::from(context.sink.instant(given_up) + executed_until);
     let GivenUp { unconditional, while_unchanged } = context.sink.outstanding().given_up();

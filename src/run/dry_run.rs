@@ -34,8 +34,9 @@ pub enum DryRunDetails {
 /// When the run would be refused.
 pub async fn dry_run(options: RunOptions) -> Result<DryRun, RunError> {
     let mut run = PlannedRun::new(options);
-    if run.options.kind == RunKind::Workload && run.fault_for_program().is_some() && run.options.scenario.load.drivers.is_none() {
-        // Faults that target a program only make sense under `exec`, so that is what such a scenario is validated for.
+    let needs_program = run.fault_for_program().is_some() || run.options.scenario.shop.is_some();
+    if run.options.kind == RunKind::Workload && needs_program && run.options.scenario.load.drivers.is_none() {
+        // A web shop and faults that target a program only make sense under `exec`, so that is what such a scenario is validated for.
         run.options.kind = RunKind::Program { command: Vec::new() };
     }
     run.check_program()?;

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use super::capacity::Outcomes;
 use super::context::{RunContext, failed};
 use super::drain_and_audit::{OpenShop, drain_and_audit};
-use super::exec::ProgramLoad;
+use super::exec::{Exec, ProgramLoad, WebShopLoad};
 use super::load_source::LoadSource;
 use super::setup::LoadOrigin;
 use super::workload_load::WorkloadLoad;
@@ -37,6 +37,9 @@ pub(super) async fn run_phases(context: &RunContext<'_>, outcomes: Outcomes) -> 
     let clients = context.connect().await?;
     // There is no source if the run was stopped before its load began.
     let source: Option<Box<dyn LoadSource + '_>> = match &context.setup.load {
+        LoadOrigin::Program(exec @ Exec { web_shop: Some(shop), .. }) => {
+            WebShopLoad::start(context, exec, shop, &clients, outcomes).await?.map(|load| Box::new(load) as _)
+        }
         LoadOrigin::Program(exec) => ProgramLoad::start(context, exec).await?.map(|load| Box::new(load) as _),
         LoadOrigin::Workers | LoadOrigin::Drivers(_) => {
             WorkloadLoad::start(context, &clients, outcomes).await?.map(|load| Box::new(load) as _)

@@ -45,6 +45,9 @@ impl PlannedRun {
         let scenario = &self.options.scenario;
         let mut instance_faults = self.plan.of_instances();
         let problem = match self.options.kind {
+            RunKind::Workload if scenario.shop.is_some() => {
+                Some("this scenario describes a web shop; run it with `ticketcd exec`".to_owned())
+            }
             RunKind::Workload => self.fault_for_program().map(|inject| match inject {
                 Inject::LoseResponses(_) if scenario.load.is_to_sell() => {
                     "to hit the buyers, the fault lose_responses needs target = \"all\" and a load without drivers; to hit a program, run \
@@ -53,7 +56,7 @@ impl PlannedRun {
                 }
                 _ => format!("the fault {} hits a program; run this scenario with `ticketcd exec`", inject.name()),
             }),
-            RunKind::Program { .. } if scenario.follows_sale() && !scenario.program_sells() => {
+            RunKind::Program { .. } if scenario.follows_sale() && !scenario.program_sells() && scenario.shop.is_none() => {
                 Some("this scenario waits for tickets to be sold, but gives the program no shop; set program.sells = true".to_owned())
             }
             RunKind::Program { .. } if !launcher::is_local(scenario) || scenario.load.drivers.is_some() => {

@@ -53,9 +53,19 @@ struct Sale {
 impl<'run> WorkloadLoad<'run> {
     /// Seeds the workload, calibrates the load and warms it up. `None` if the run is stopped before the keys are written.
     pub(super) async fn start(context: &RunContext<'run>, clients: &[Client], outcomes: Outcomes) -> Result<Option<Self>, InvalidReason> {
-        let settings = &context.scenario.load;
         context.enter(Phase::Seed).await;
         let Some(workload) = unless_stopped(seed(context).await)? else { return Ok(None) };
+        Self::warm_up(context, workload, clients, outcomes).await
+    }
+
+    /// The same for a workload that is ready.
+    pub(super) async fn warm_up(
+        context: &RunContext<'run>,
+        workload: Box<dyn ActiveWorkload>,
+        clients: &[Client],
+        outcomes: Outcomes,
+    ) -> Result<Option<Self>, InvalidReason> {
+        let settings = &context.scenario.load;
         let sale = ShopWorkload::downcast(&*workload).map(|sale| Sale::open(context, clients, sale.shop().clone(), sale.catalogue()));
         let Some(mut load) = place(context, workload, clients).await? else { return Ok(None) };
         if let Some(guard) = &context.setup.guard {

@@ -120,6 +120,7 @@ const LIBRARY: &[Embedded] = embed!(
         "exec",
         "exec-instances",
         "exec-shop",
+        "exec-web",
         "crash-recovery",
         "soak",
         "demo-naive",

@@ -38,6 +38,7 @@ mod too_short;
 mod validate;
 mod volume;
 pub mod waivers;
+mod web_shop;
 
 use std::sync::LazyLock;
 

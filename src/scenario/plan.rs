@@ -28,6 +28,7 @@ impl Scenario {
         let title = if self.description.is_empty() { self.name.clone() } else { format!("{}: {}", self.name, self.description) };
         let (has_shop, load) = match kind {
             RunKind::Workload => (self.load.workload == Workload::Shop, self.load_lines()),
+            RunKind::Program { .. } if self.shop.is_some() => (true, self.load_lines()),
             RunKind::Program { .. } => (self.program_sells(), vec![self.program_line()]),
         };
         let sections = [
@@ -106,7 +107,10 @@ impl Scenario {
 
     fn load_lines(&self) -> Vec<String> {
         let load = &self.load;
-        let (client, work) = if load.workload == Workload::Shop {
+        let (client, work) = if let Some(shop) = &self.shop {
+            let instances = counted(self.program.instances.unwrap_or(1).into(), "instance");
+            ("buyer", format!("{} to {instances} of your shop", shop.buy.request.route))
+        } else if load.workload == Workload::Shop {
             let mix = load.weights().into_iter().filter(|(_, weight)| *weight > 0).map(|(name, weight)| format!("{name} {weight}"));
             ("buyer", format!("strategy {}; mix by weight: {}", load.subject(), { mix }.join(", ")))
         } else {

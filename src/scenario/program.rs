@@ -21,8 +21,8 @@ pub enum RunKind {
     Program { command: Vec<OsString> },
 }
 
-/// How `ticketcd exec` runs your program. With `exec`, the only `load` settings that apply are `duration`, `ends_with_faults` and
-/// `housekeeping`.
+/// How `ticketcd exec` runs your program. Without a `shop` table, the only `load` settings that apply are `duration`,
+/// `ends_with_faults` and `housekeeping`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Program {
@@ -35,7 +35,8 @@ pub struct Program {
     pub restart: bool,
     /// How long the program keeps running after the last fault, if `load.ends_with_faults` is set. The liveness warnings need at least 4 s.
     pub recovery_time: Span,
-    /// Write the shop's dataset first, and check the program's sales. This is on by default if you set any key in `dataset`.
+    /// Write the shop's dataset first, and check the program's sales. This is on by default if you set any key in `dataset`, unless
+    /// there is a `shop` table.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sells: Option<bool>,
     /// Declares that the program takes tickets from the stock before it records their sale, and that such a reservation ends within this

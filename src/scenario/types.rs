@@ -17,6 +17,7 @@ pub use ticketcd_shop::shop::purchase::{
     Alternatives, BatchedSettings, CommandSettings, FencedLockSettings, HoldSettings, LockSettings, NaiveSettings, OptimisticSettings,
     QuotedSettings, Retry, ShardedSettings, Stall, Strategy,
 };
+use ticketcd_shop::web::Api;
 use ticketcd_testbed::fault::Plan;
 pub use ticketcd_testbed::fault::settings::{RandomFaults, ScheduledFault};
 pub use ticketcd_testbed::fault::{Direction, Inject, LinkSet};
@@ -62,9 +63,12 @@ pub struct Scenario {
     /// The load to send to the cluster.
     #[serde(default)]
     pub load: Load,
-    /// How `ticketcd exec` runs your program, which then generates the load. Other commands ignore this table.
+    /// How `ticketcd exec` runs your program. Other commands ignore this table.
     #[serde(default, skip_serializing_if = "Program::is_default")]
     pub program: Program,
+    /// The HTTP API of your web shop. With it, `ticketcd exec` sends the buyers of `load` to your program.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shop: Option<Box<Api>>,
     /// Objectives (SLOs) that the run must meet in addition to being correct. A missed objective results in exit code 3.
     #[serde(default, rename = "objective", skip_serializing_if = "Vec::is_empty")]
     pub objectives: Vec<Objective>,
@@ -90,7 +94,7 @@ impl Scenario {
 
     /// Whether a program gets the shop's dataset.
     pub fn program_sells(&self) -> bool {
-        self.program.sells.unwrap_or(self.dataset != Dataset::default())
+        self.program.sells.unwrap_or(self.shop.is_none() && self.dataset != Dataset::default())
     }
 
     /// The workload of a run with this seed, on these keys.

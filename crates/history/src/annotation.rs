@@ -203,12 +203,16 @@ pub enum RejectionCause {
     ScriptFailed,
     /// The strategy ended before the order was carried out.
     StrategyEnded,
+    /// A web shop refused the order.
+    Shop,
+    /// A web shop could not be reached, or refused the order with a server error.
+    ShopUnavailable,
 }
 
 recorded!(number RejectionCause {
     0 => Unstated, 1 => InvalidOrder, 2 => NotFound, 3 => UnreadableValue, 4 => Overflow, 5 => Unavailable, 6 => TimedOut,
     7 => RefusedByEtcd, 8 => NoLock, 9 => NotPaid, 10 => Cancelled, 11 => ReservationLost, 12 => Script, 13 => ScriptFailed,
-    14 => StrategyEnded,
+    14 => StrategyEnded, 15 => Shop, 16 => ShopUnavailable,
 });
 
 /// A query (anything that is not an order), recorded when it ends.

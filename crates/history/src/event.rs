@@ -22,6 +22,7 @@ use crate::protocol::ProtocolEvent;
 use crate::shortage::Shortage;
 use crate::snapshot::SnapshotPage;
 use crate::watch::{ProgressRequested, StreamProgress, WatchBatch, WatchClosed, WatchOpened};
+use crate::web_shop::WebShopEvent;
 use crate::{MemberIndex, Nanos, Revision};
 
 /// Something that happened in a run.
@@ -88,6 +89,8 @@ pub enum Event {
     Impact(Box<Impact>),
     /// The members' users, roles and alarms were read.
     Admissions(Admissions),
+    /// Something is known of the web shop that the buyers order from.
+    WebShop(Box<WebShopEvent>),
 }
 
 recorded!(enum Event {
@@ -97,7 +100,7 @@ recorded!(enum Event {
     17 => AuditClosed(value), 18 => WorkerClosed(value), 19 => Invalid(value), 20 => Ended(value), 21 => CancelPlaced(value),
     22 => Metrics(value), 23 => Host(value), 24 => TokensRenewed(value), 25 => SnapshotPage(value), 26 => RateStep(value),
     27 => DriverSample(value), 28 => DriverLost(value),
-    30 => Program(value), 31 => Protocol(value), 32 => Probe(value), 33 => Impact(value), 34 => Admissions(value),
+    30 => Program(value), 31 => Protocol(value), 32 => Probe(value), 33 => Impact(value), 34 => Admissions(value), 35 => WebShop(value),
 });
 
 impl Event {

@@ -104,9 +104,11 @@ pub enum RunStep {
     StartProgram,
     /// Adding the other members to the first one.
     Grow,
+    /// Creating a web shop's events, and placing the trial order.
+    OpenSale,
 }
 
 recorded!(number RunStep {
     0 => Start, 1 => Connect, 2 => Describe, 3 => Seed, 4 => PrepareStock, 5 => Calibrate, 6 => Load, 7 => Restart, 8 => ReadSnapshot,
-    9 => Grow, 40 => StartProgram,
+    9 => Grow, 10 => OpenSale, 40 => StartProgram,
 });

@@ -65,6 +65,7 @@ pub mod spool;
 pub mod store;
 pub mod text;
 pub mod watch;
+pub mod web_shop;
 pub mod writer;
 
 #[cfg(test)]

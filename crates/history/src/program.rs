@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::coding::recorded;
 use crate::member::ProcessExit;
 use crate::request::lease_in_hex;
+use crate::web_shop::WebShopInfo;
 use crate::{Blob, Nanos};
 
 /// What a value begins with that stands for another one: see [`is_hashed`].
@@ -29,6 +30,9 @@ pub struct ProgramInfo {
     pub name: String,
     /// Whether values other than the shop's are recorded as hashes.
     pub hashes_values: bool,
+    /// Set if it is a web shop, which ticketcd's buyers order from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub web_shop: Option<WebShopInfo>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,6 +6,7 @@ use crate::Nanos;
 use crate::driver::DriverInfo;
 use crate::program::ProgramInfo;
 use crate::store::{CompatibleStore, Feature};
+use crate::web_shop::WebShopInfo;
 
 /// Version of the files that are written to a run directory. A reader refuses a newer one.
 ///
@@ -129,6 +130,11 @@ impl RunInfo {
     /// Whether a user's purchase script served the buyers.
     pub fn has_script(&self) -> bool {
         self.program.is_none() && self.strategy == "command"
+    }
+
+    /// `None` unless the buyers ordered from a user's web shop.
+    pub fn web_shop(&self) -> Option<WebShopInfo> {
+        self.program.as_ref()?.web_shop
     }
 
     /// Whether others used the cluster too: then the record has only what happened under the prefix.

@@ -30,7 +30,12 @@ enum Source {
 
 impl Source {
     fn is_available(self, info: &RunInfo) -> bool {
-        info.workload == WorkloadKind::Shop && (matches!(self, Self::Store) || info.program.is_none())
+        info.workload == WorkloadKind::Shop
+            && match self {
+                Self::Buyers => info.program.is_none() || info.web_shop().is_some(),
+                Self::Store => info.web_shop().is_none_or(|shop| shop.uses_keys),
+                Self::Conventions => info.program.is_none(),
+            }
     }
 }
 
@@ -48,7 +53,7 @@ const SHOP_CHECKS: [ShopCheck; 9] = [
     ShopCheck { needs: &[Source::Store], make: |info| Box::new(shop::ledger::Ledger::new(info)) },
     ShopCheck { needs: &[Source::Store, Source::Conventions], make: |info| Box::new(shop::holds::Holds::new(info)) },
     ShopCheck { needs: &[Source::Store, Source::Conventions], make: |info| Box::new(shop::locks::Locks::new(info)) },
-    ShopCheck { needs: &[Source::Store, Source::Buyers], make: |info| Box::new(shop::refusal::Refusal::new(info)) },
+    ShopCheck { needs: &[Source::Store, Source::Buyers, Source::Conventions], make: |info| Box::new(shop::refusal::Refusal::new(info)) },
     ShopCheck { needs: &[Source::Buyers], make: |info| Box::new(shop::answers::Answers::new(info)) },
     ShopCheck { needs: &[Source::Store, Source::Conventions], make: |info| Box::new(shop::indexes::Indexes::new(info)) },
 ];
@@ -80,9 +85,13 @@ const ETCD_CHECKS: [MakeCheck; 21] = [
 
 /// All checks for a recorded run, root causes first.
 pub fn standard_checks(info: &RunInfo) -> Vec<Box<dyn Check>> {
-    let of_the_shop =
-        SHOP_CHECKS.iter().filter(|check| check.needs.iter().all(|source| source.is_available(info))).map(|check| &check.make);
-    DELIVERY_CHECKS.iter().chain(of_the_shop).chain(&ETCD_CHECKS).map(|make| make(info)).collect()
+    let available = SHOP_CHECKS.iter().filter(|check| check.needs.iter().all(|source| source.is_available(info)));
+    let mut of_the_shop = available.map(|check| (check.make)(info)).collect();
+    if let Some(web_shop) = info.web_shop() {
+        of_the_shop = shop::web::with_buyers(info, web_shop, of_the_shop);
+    }
+    let make = |make: &MakeCheck| make(info);
+    DELIVERY_CHECKS.iter().map(make).chain(of_the_shop).chain(ETCD_CHECKS.iter().map(make)).collect()
 }
 
 /// The checks that are cheap enough to run during the load.

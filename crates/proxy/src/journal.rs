@@ -40,6 +40,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// What all connections share.
 pub(crate) struct Traffic {
     sink: Sink,
+    is_load: bool,
     begins_with_key: Blob,
     collected: Option<CollectorProgress>,
     gates: Arc<Gates>,
@@ -62,10 +63,11 @@ struct Process {
 }
 
 impl Traffic {
-    pub(crate) fn new(sink: Sink, begins_with_key: Blob, collected: Option<CollectorProgress>, gates: Arc<Gates>) -> Self {
+    pub(crate) fn new(sink: Sink, is_load: bool, begins_with_key: Blob, collected: Option<CollectorProgress>, gates: Arc<Gates>) -> Self {
         Self {
             waited: sink.waited().into(),
             sink,
+            is_load,
             begins_with_key,
             collected,
             gates,
@@ -79,6 +81,9 @@ impl Traffic {
 
     /// Records how the load went since the last time.
     pub(crate) async fn sample(&self) {
+        if !self.is_load {
+            return;
+        }
         let started = self.started.swap(0, Ordering::Relaxed);
         let waited = self.sink.waited();
         let sample = LoadSample {
@@ -233,7 +238,10 @@ impl Journal {
             let prefix = self.traffic.begins_with_key.as_bytes();
             let begins = prefix.is_empty() || request.is_some_and(|request| has_put(request, |put| put.key.as_bytes().starts_with(prefix)));
             let now = self.now;
-            if begins && self.traffic.began.send_if_modified(|began| began.is_none() && began.replace(now).is_none()) {
+            if begins
+                && self.traffic.began.send_if_modified(|began| began.is_none() && began.replace(now).is_none())
+                && self.traffic.is_load
+            {
                 self.push(Event::Phase(PhaseBegan { at: now, phase: Phase::Measurement }));
             }
             self.is_counted = self.traffic.began.borrow().is_some();
@@ -299,7 +307,9 @@ impl Journal {
     }
 
     fn close_operation(&mut self, last: CallId, purpose: Purpose, sent: Nanos, responded: bool) {
-        self.push(Event::QueryClosed(QueryClosed { worker: last.worker, purpose, due: sent, sent, done: self.now, responded }));
+        if self.traffic.is_load {
+            self.push(Event::QueryClosed(QueryClosed { worker: last.worker, purpose, due: sent, sent, done: self.now, responded }));
+        }
         self.freed.push(last);
     }
 }

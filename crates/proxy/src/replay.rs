@@ -17,7 +17,7 @@ const PROCESS: u32 = 1;
 ///
 /// Like the proxy, it waits while the sink's queue is full, for which it needs Tokio's timer.
 pub async fn replay(chunks: impl IntoIterator<Item = (Side, impl AsRef<[u8]>)>, sink: Sink) {
-    let traffic = Arc::new(Traffic::new(sink, Blob::default(), None, Gates::new(1)));
+    let traffic = Arc::new(Traffic::new(sink, true, Blob::default(), None, Gates::new(1)));
     let mut tap = Tap::new(Journal::open(Arc::clone(&traffic), PROCESS, None, MemberIndex(0)));
     for (from, chunk) in chunks {
         tap.read(from, chunk.as_ref());

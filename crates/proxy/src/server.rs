@@ -60,6 +60,8 @@ pub struct Options {
     pub members: Vec<Endpoint>,
     /// The counted load begins with the first put of a key with this prefix; if it is empty, with the first request that is recorded.
     pub begins_with_key: Blob,
+    /// Whether the program's requests are the operations of the load. For a web shop, its buyers' orders are.
+    pub is_load: bool,
     /// How far the collectors are, if there are any: a compaction is held back until one has its revision.
     pub collected: Option<CollectorProgress>,
     /// The process that has made a connection, by the dialer's address and the proxy's own; 0 if it is unknown, and none to refuse
@@ -76,7 +78,16 @@ impl Options {
     /// For a program without instances, on members without TLS and without collectors.
     pub fn new(members: Vec<Endpoint>, process_of: fn(SocketAddr, SocketAddr) -> Option<u32>) -> Self {
         let instance_of = Arc::new(|_| None);
-        Self { members, begins_with_key: Blob::default(), collected: None, process_of, instance_of, gates: Gates::new(1), tls: None }
+        Self {
+            members,
+            begins_with_key: Blob::default(),
+            is_load: true,
+            collected: None,
+            process_of,
+            instance_of,
+            gates: Gates::new(1),
+            tls: None,
+        }
     }
 }
 
@@ -100,7 +111,13 @@ impl Proxy {
     /// When the process is out of descriptors.
     pub fn start(ports: &Ports, options: Options, sink: Sink) -> io::Result<Self> {
         let running = CancellationToken::new();
-        let traffic = Arc::new(Traffic::new(sink, options.begins_with_key.clone(), options.collected.clone(), Arc::clone(&options.gates)));
+        let traffic = Arc::new(Traffic::new(
+            sink,
+            options.is_load,
+            options.begins_with_key.clone(),
+            options.collected.clone(),
+            Arc::clone(&options.gates),
+        ));
         let server = Server {
             options,
             traffic: Arc::clone(&traffic),

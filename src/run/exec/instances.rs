@@ -8,6 +8,7 @@ use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use itertools::Itertools as _;
@@ -68,6 +69,7 @@ pub(super) struct Instances {
 #[derive(Debug)]
 struct Slot {
     ports: Vec<u16>,
+    starts: Arc<AtomicU32>,
     /// None while it does not run. It is locked during a start, so that no process is looked up before it is known.
     running: Mutex<Option<Running>>,
     /// How many faults keep it down.
@@ -96,7 +98,8 @@ impl Instances {
         // All are bound at once, so that they differ.
         let listeners: Vec<_> = (0..count * PORTS.len()).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).try_collect()?;
         let ports: Vec<_> = listeners.iter().map(|listener| listener.local_addr().map(|address| address.port())).try_collect()?;
-        let slot = |ports: &[u16]| Slot { ports: ports.to_vec(), running: Mutex::default(), kills: watch::Sender::new(0) };
+        let slot =
+            |ports: &[u16]| Slot { ports: ports.to_vec(), starts: Arc::default(), running: Mutex::default(), kills: watch::Sender::new(0) };
         Ok(Arc::new(Self {
             launch,
             slots: ports.chunks(PORTS.len()).map(slot).collect(),
@@ -108,6 +111,11 @@ impl Instances {
 
     pub(super) fn all(&self) -> impl Iterator<Item = Instance> + use<> {
         (0..self.launch.settings.instances.unwrap_or(1)).map(|position| Instance { position })
+    }
+
+    /// The `{port}` of each instance, and how often the instance has been started.
+    pub(super) fn first_ports(&self) -> Vec<(u16, Arc<AtomicU32>)> {
+        self.slots.iter().map(|slot| (slot.ports[0], Arc::clone(&slot.starts))).collect()
     }
 
     fn is_named(&self) -> bool {
@@ -207,6 +215,7 @@ impl Instances {
         let command = self.launch.command.iter().map(|word| filled_in(word.as_bytes(), &placeholders)).collect_vec();
         let output = if self.is_named() { Stdio::piped() } else { Stdio::inherit() };
         let mut running = slot.running.lock().await;
+        slot.starts.fetch_add(1, Ordering::Relaxed);
         let program = Program::start(&self.launch.supervisor, &command, &environment, output).await?;
         let started = running.insert(Running { processes: program.processes(), was_killed: false });
         // A kill may have come after the decision to start it, and found nothing to kill.

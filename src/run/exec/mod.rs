@@ -3,6 +3,7 @@
 mod faults;
 mod instances;
 mod output;
+mod web_shop;
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -24,6 +25,8 @@ use ticketcd_history::{MemberIndex, Nanos, io_reason};
 use ticketcd_load::write_dataset;
 use ticketcd_model::Keyspace;
 use ticketcd_proxy::{Gates, Options, Ports, Proxy, Tls, TlsFiles, Values};
+use ticketcd_shop::dataset::Dataset;
+use ticketcd_shop::web;
 use ticketcd_testbed::fault;
 use ticketcd_testbed::net::own_process;
 use ticketcd_testbed::testbed::{Capabilities, Route, local, program};
@@ -33,6 +36,8 @@ use tokio_util::sync::CancellationToken;
 
 use self::faults::InstanceFaults;
 use self::instances::{Instances, Launch};
+pub(super) use self::web_shop::WebShopLoad;
+use super::RunOptions;
 use super::context::{HEALTH_TIMEOUT, RunContext, SEED_TIMEOUT, failed, unless_stopped};
 use super::drain_and_audit::OpenShop;
 use super::load_source::LoadSource;
@@ -49,12 +54,19 @@ pub(super) struct Exec {
     /// Those of the proxy.
     ports: Ports,
     pub(super) urls: Vec<String>,
+    pub(super) web_shop: Option<Box<web::Setup>>,
 }
 
 impl Exec {
     /// # Errors
     /// When the command cannot be executed, or the cluster is none that a program can run on.
-    pub(super) fn prepare(command: &[OsString], scenario: &Scenario, capabilities: &Capabilities) -> Result<Self, RunError> {
+    pub(super) fn prepare(
+        command: &[OsString],
+        options: &RunOptions,
+        keys: &Keyspace,
+        capabilities: &Capabilities,
+    ) -> Result<Self, RunError> {
+        let scenario = &options.scenario;
         let file = command.first().cloned().unwrap_or_default();
         program::find(&file).map_err(|error| {
             let file = printable::cell(&file.to_string_lossy());
@@ -67,7 +79,11 @@ impl Exec {
         let ports = Ports::bind(scenario.cluster.members);
         let ports = ports.map_err(|error| RunError::NotCarriedOut(format!("cannot bind a port for the proxy: {}", io_reason(&error))))?;
         let urls = ports.urls_with(if scenario.cluster.tls { "https" } else { "http" });
-        Ok(Self { command: command.to_vec(), ports, urls })
+        let web_shop = scenario.shop.as_ref().map(|api| {
+            let dataset = Dataset::generate(&scenario.dataset, options.seed, keys).map_err(|error| error.to_string())?;
+            web::Setup::new(api, &dataset, keys, scenario.load.buyers).map(Box::new).map_err(|error| error.to_string())
+        });
+        Ok(Self { command: command.to_vec(), ports, urls, web_shop: web_shop.transpose().map_err(RunError::Refused)? })
     }
 
     /// Describes the run as one of this program.
@@ -75,13 +91,14 @@ impl Exec {
         let file = self.command.first().and_then(|file| Path::new(file).file_name());
         let name = file.unwrap_or_default().to_string_lossy().into_owned();
         info.strategy.clone_from(&name);
-        info.workload = if scenario.program_sells() { WorkloadKind::Shop } else { WorkloadKind::Program };
+        let web_shop = scenario.shop.as_ref().map(|api| api.info(scenario.program_sells()));
+        info.workload = if scenario.program_sells() || web_shop.is_some() { WorkloadKind::Shop } else { WorkloadKind::Program };
         info.layout = StockLayout::Plain;
         info.reservation_nanos = scenario.program.reserves_for.map(|span| ticketcd_history::nanos(span.0));
         info.script_copies = None;
         // The program may compact past the proxy.
         info.testbed.records_every_compaction = false;
-        info.program = Some(ProgramInfo { name, hashes_values: !scenario.program.record_values });
+        info.program = Some(ProgramInfo { name, hashes_values: !scenario.program.record_values, web_shop });
     }
 }
 
@@ -94,12 +111,56 @@ pub(super) fn recorded_values(scenario: &Scenario, keys: &Keyspace) -> Values {
     }
 }
 
+/// The instances of a program, and their proxy.
+struct Running {
+    faults: Arc<InstanceFaults>,
+    /// Each ends when its instance has ended for good.
+    tasks: JoinSet<()>,
+    proxy: Proxy,
+}
+
+impl Running {
+    /// Writes the dataset and starts the program. `None` if the run is stopped first.
+    async fn start(context: &RunContext<'_>, exec: &Exec) -> Result<Option<Self>, InvalidReason> {
+        let is_shop = context.setup.info.workload == WorkloadKind::Shop;
+        if is_shop {
+            context.enter(Phase::Seed).await;
+        }
+        if context.scenario.program_sells()
+            && let Some(catalogue) = unless_stopped(write_dataset(&context.workload_plan(), &context.seed_target()).await)?
+        {
+            context.open_sale(&catalogue);
+        }
+        if context.stop.is_cancelled() {
+            return Ok(None);
+        }
+        let instances = Instances::new(launch(context, exec)?).map_err(failed(RunStep::StartProgram))?;
+        let gates = Gates::new(context.scenario.program.instances.unwrap_or(1));
+        let proxy = start_proxy(context, exec, &instances, &gates).await?;
+        // A web shop is warmed up by its buyers, once it has its events.
+        if exec.web_shop.is_none() {
+            context.enter(Phase::WarmUp).await;
+        }
+        let tasks = instances.start().await.map_err(failed(RunStep::StartProgram))?;
+        Ok(Some(Self { faults: Arc::new(InstanceFaults { instances, gates, maintainer: context.maintainer(), is_shop }), tasks, proxy }))
+    }
+
+    /// Returns whether the proxy has refused connections of another user.
+    async fn stop(mut self, reason: ProgramStop) -> bool {
+        self.faults.instances.stop(reason).await;
+        all_ended(&mut self.tasks).await;
+        let has_refused = self.proxy.has_refused();
+        self.proxy.stop().await;
+        has_refused
+    }
+}
+
 /// A program whose load has begun.
 pub(super) struct ProgramLoad<'context> {
     context: &'context RunContext<'context>,
     faults: Arc<InstanceFaults>,
-    /// The tasks of the instances, and their proxy, until the program has ended.
-    running: Option<(JoinSet<()>, Proxy)>,
+    /// Until the program has ended.
+    running: Option<Running>,
     measurement_began: Nanos,
 }
 
@@ -108,35 +169,17 @@ impl<'context> ProgramLoad<'context> {
     /// run is stopped first.
     pub(super) async fn start(context: &'context RunContext<'context>, exec: &Exec) -> Result<Option<Self>, InvalidReason> {
         let settings = &context.scenario.program;
-        if context.scenario.program_sells() {
-            context.enter(Phase::Seed).await;
-            if let Some(catalogue) = unless_stopped(write_dataset(&context.workload_plan(), &context.seed_target()).await)? {
-                context.open_sale(&catalogue);
-            }
-        }
-        if context.stop.is_cancelled() {
-            return Ok(None);
-        }
-        let instances = Instances::new(launch(context, exec)?).map_err(failed(RunStep::StartProgram))?;
-        let gates = Gates::new(settings.instances.unwrap_or(1));
-        let proxy = start_proxy(context, exec, &instances, &gates).await?;
-        context.enter(Phase::WarmUp).await;
-        let mut tasks = instances.start().await.map_err(failed(RunStep::StartProgram))?;
+        let Some(mut running) = Running::start(context, exec).await? else { return Ok(None) };
         tokio::select! {
-            () = all_ended(&mut tasks) => {}
-            () = proxy.await_beginning() => {}
+            () = all_ended(&mut running.tasks) => {}
+            () = running.proxy.await_beginning() => {}
             () = sleep(settings.start_timeout.0) => {}
             () = context.stop.cancelled() => {}
         }
-        if let Some(measurement_began) = proxy.began() {
-            let faults =
-                Arc::new(InstanceFaults { instances, gates, maintainer: context.maintainer(), is_shop: context.scenario.program_sells() });
-            return Ok(Some(Self { context, faults, running: Some((tasks, proxy)), measurement_began }));
+        if let Some(measurement_began) = running.proxy.began() {
+            return Ok(Some(Self { context, faults: Arc::clone(&running.faults), running: Some(running), measurement_began }));
         }
-        instances.stop(ProgramStop::RunStopped).await;
-        all_ended(&mut tasks).await;
-        let is_of_other_user = proxy.has_refused();
-        proxy.stop().await;
+        let is_of_other_user = running.stop(ProgramStop::RunStopped).await;
         if !context.stop.is_cancelled() {
             let idle = InvalidReason::ProgramIdle { key: settings.begins_with_key.clone() };
             return Err(if is_of_other_user { InvalidReason::ProgramOfOtherUser } else { idle });
@@ -165,17 +208,14 @@ impl LoadSource for ProgramLoad<'_> {
     }
 
     async fn generate(&mut self, over: &CancellationToken) {
-        let Some((mut tasks, proxy)) = self.running.take() else { return };
-        over.run_until_cancelled(all_ended(&mut tasks)).await;
+        let Some(mut running) = self.running.take() else { return };
+        over.run_until_cancelled(all_ended(&mut running.tasks)).await;
         // The load is over with the program's exit, however long the proxy takes to stop.
         over.cancel();
         let reason = if self.context.stop.is_cancelled() { ProgramStop::RunStopped } else { ProgramStop::LoadOver };
-        self.faults.instances.stop(reason).await;
-        all_ended(&mut tasks).await;
-        if proxy.has_refused() {
+        if running.stop(reason).await {
             tracing::warn!("the proxy has closed connections because they came from another user than the one who runs ticketcd");
         }
-        proxy.stop().await;
     }
 
     async fn close(self: Box<Self>) -> Result<Option<OpenShop>, InvalidReason> {
@@ -204,6 +244,7 @@ async fn start_proxy(
     let options = Options {
         members: members.try_collect().map_err(failed(RunStep::Connect))?,
         begins_with_key: context.scenario.program.begins_with_key.as_str().into(),
+        is_load: exec.web_shop.is_none(),
         collected: Some(context.collectors.collector_progress()),
         process_of: own_process,
         instance_of: Arc::new(move |process| instances.identify(process)),

@@ -31,6 +31,7 @@ pub(super) fn validate(scenario: &Scenario) -> Checked {
     super::sale::check(scenario)?;
     time_scale(scenario)?;
     scenario.program.check()?;
+    super::web_shop::check(scenario)?;
     objectives::objectives(scenario)?;
     objectives::known(&scenario.known)?;
     // How many members an existing cluster has is known when it was looked at: one endpoint may lead to all of them.

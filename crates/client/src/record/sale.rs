@@ -115,7 +115,12 @@ impl SaleProgress {
 
     /// Counts a transaction as in flight, and waits for the faults whose points it can reach.
     pub(crate) async fn admit(&self, orders: &[OrderKey], txn: &Txn) -> Admitted<'_> {
-        let (admitted, reach) = self.add_in_flight(orders, txn);
+        self.admit_rival(orders, txn.compares.first().map(|compare| compare.key.clone())).await
+    }
+
+    /// The same for any purchase. Those that compete for the same thing, `compared`, are taken to succeed one at a time.
+    pub async fn admit_rival(&self, orders: &[OrderKey], compared: Option<Blob>) -> Admitted<'_> {
+        let (admitted, reach) = self.add_in_flight(orders, compared);
         for point in self.points.iter().filter(|point| !point.released.is_cancelled()) {
             let (stock, needed) = (self.stock(), point.share.of(self.stock()));
             let is_close = (needed..stock.min(needed.saturating_add(stock / OVERSHOOT_DIVISOR))).contains(&reach);
@@ -132,10 +137,9 @@ impl SaleProgress {
     }
 
     /// Also returns how many tickets may be sold once the transactions in flight have ended.
-    fn add_in_flight(&self, orders: &[OrderKey], txn: &Txn) -> (Admitted<'_>, u64) {
+    fn add_in_flight(&self, orders: &[OrderKey], compared: Option<Blob>) -> (Admitted<'_>, u64) {
         let mut tally = self.tally.lock();
         let tickets: u64 = orders.iter().filter_map(|order| tally.orders.get(order)).sum();
-        let compared = txn.compares.first().map(|compare| compare.key.clone());
         let mut added = tickets;
         if let Some(key) = &compared {
             let rivals = tally.rivals.entry(key.clone()).or_default();
@@ -154,7 +158,7 @@ impl SaleProgress {
 }
 
 /// A purchase transaction in flight.
-pub(crate) struct Admitted<'sale> {
+pub struct Admitted<'sale> {
     sale: &'sale SaleProgress,
     compared: Option<Blob>,
     tickets: u64,

@@ -82,6 +82,7 @@ impl Explain for RunStep {
             Self::PrepareStock => "preparing the stock",
             Self::Calibrate => "measuring the closed-loop rate",
             Self::ReadSnapshot => "reading the keys of the snapshot",
+            Self::OpenSale => "opening the sale",
             Self::StartProgram => "starting the program",
             Self::Load => "the load",
             Self::Restart => "restarting the members",

@@ -31,6 +31,8 @@ impl Explain for RejectionCause {
             Self::NotPaid => "reserved but not paid",
             Self::Cancelled => "cancelled by the buyer",
             Self::ReservationLost => "reservation expired or unknown",
+            Self::Shop => "refused by the shop",
+            Self::ShopUnavailable => "while the shop was unavailable",
             Self::Script => "rejected by the script",
             Self::ScriptFailed => "script failed",
             Self::StrategyEnded => "the load had ended",

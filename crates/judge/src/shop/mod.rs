@@ -14,6 +14,7 @@ pub mod refusal;
 mod replay;
 pub mod revenue;
 mod stock;
+pub mod web;
 
 use crate::core::check::{Basis, CheckInfo, End};
 use crate::core::shared_cluster::SharedScope;

@@ -30,7 +30,7 @@ pub static STOCK_ABOVE_TOTAL: AnomalyKind = AnomalyKind::new("stock_above_total"
     .with_details("Return tickets to the stock only if they were taken from it, and only once.");
 pub static TOTAL_CHANGED: AnomalyKind = AnomalyKind::new("total_changed", "A ticket's total changed during the sale.")
     .with_details("Change only current_quantity, and write total_quantity back as it was read.");
-pub static OVERSOLD: AnomalyKind = AnomalyKind::new("oversold", "The purchase records show that more tickets were sold than exist.")
+pub static OVERSOLD: AnomalyKind = AnomalyKind::new("oversold", "More tickets were sold than exist.")
     .with_details("Refuse an order unless every ticket type has at least its quantity left, and check that again after each new read.");
 pub static OVER_RESERVED: AnomalyKind =
     AnomalyKind::new("over_reserved", "Reserved and sold tickets together exceed the number that exist.")
@@ -57,7 +57,8 @@ impl StockRule for NotOversold {
 
     fn counts(book: &StockBook) -> Vec<(&'static str, u64)> {
         let sales = count_sales(book);
-        [("tickets", sales.types), ("tickets_sold", sales.sold)].into_iter().chain(count_oversold(book)).collect()
+        let tickets = book.events.iter().flat_map(|event| &event.tickets).filter_map(|ticket| Some((ticket.total?, ticket.sold())));
+        [("tickets", sales.types), ("tickets_sold", sales.sold)].into_iter().chain(count_oversold(tickets)).collect()
     }
 
     fn sales(book: &StockBook) -> Option<TicketSales> {
@@ -82,9 +83,8 @@ fn count_sales(book: &StockBook) -> TicketSales {
 
 /// How many ticket types are oversold at the end, how many tickets they have, and how many more than that were sold. Empty if none is.
 /// The sums over all types would hide an oversold type behind the unsold tickets of the others.
-fn count_oversold(book: &StockBook) -> Vec<(&'static str, u64)> {
-    let tickets = book.events.iter().flat_map(|event| &event.tickets);
-    let oversold = tickets.filter_map(|ticket| Some((ticket.total?, ticket.sold()))).filter(|(total, sold)| sold > total);
+pub(super) fn count_oversold(totals_and_sales: impl Iterator<Item = (i64, i64)>) -> Vec<(&'static str, u64)> {
+    let oversold = totals_and_sales.filter(|(total, sold)| sold > total);
     let (types, stock, excess) = oversold.fold((0, 0_u64, 0_u64), |(types, stock, excess), (total, sold)| {
         (types + 1, stock.saturating_add(total.max(0).unsigned_abs()), excess.saturating_add(sold.abs_diff(total)))
     });

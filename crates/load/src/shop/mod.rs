@@ -167,7 +167,8 @@ impl Buyer {
 
     /// Generates an order, buys it with the scenario's strategy, and records its start and its outcome. Returns whether it got a response.
     async fn purchase(&mut self, shared: &ShopWorkload, due: Nanos) -> bool {
-        let Some(order) = self.next_order(shared, due) else { return false };
+        let Some(mut order) = self.next_order(shared, due) else { return false };
+        shared.shop.strategy.fit(&mut order);
         let key = order.key;
         let sink = self.client.sink().clone();
         sink.record(Event::OrderPlaced(order.placed(sink.now()))).await;

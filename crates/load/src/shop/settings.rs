@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use ticketcd_base::settings::problem::Checked;
 use ticketcd_base::settings::types::{Cancellations, Mix, Queries, ReadMode, Watchers};
+use ticketcd_client::etcd::Watches;
 use ticketcd_client::etcd::seeding::Target;
 use ticketcd_history::run_info::StockLayout;
 use ticketcd_history::store::Feature;
@@ -65,11 +66,17 @@ impl ShopSettings<'_> {
     }
 
     /// Creates the workload whose buyers order from `catalogue` in `shop`.
-    fn new_workload(&self, context: &WorkloadContext<'_>, shop: Shop, catalogue: &Catalogue) -> Box<dyn ActiveWorkload> {
-        let order_generator = OrderGenerator::new(*self, context.plan.dataset.popularity, catalogue);
-        let watches = context.watches.clone().map(|watches| WatchWorkload::new(watches, context.plan.housekeeping));
-        let crowds = Crowds::new(catalogue, context.plan.seed, self.buyers, context.plan.duration);
-        Box::new(ShopWorkload { crowds, ..ShopWorkload::new(*self, context.plan.seed, shop, order_generator, watches) })
+    pub fn workload(
+        &self,
+        plan: &WorkloadPlan<'_>,
+        watches: Option<Watches>,
+        shop: Shop,
+        catalogue: &Catalogue,
+    ) -> Box<dyn ActiveWorkload> {
+        let order_generator = OrderGenerator::new(*self, plan.dataset.popularity, catalogue);
+        let watches = watches.map(|watches| WatchWorkload::new(watches, plan.housekeeping));
+        let crowds = Crowds::new(catalogue, plan.seed, self.buyers, plan.duration);
+        Box::new(ShopWorkload { crowds, ..ShopWorkload::new(*self, plan.seed, shop, order_generator, watches) })
     }
 }
 
@@ -165,13 +172,13 @@ impl WorkloadSettings for ShopSettings<'_> {
             let mut client = seeding_client(target);
             shop.prepare(&mut client, &events).await.map_err(SeedError::Prepare)?;
             client.close().await;
-            Ok(self.new_workload(context, shop, &catalogue))
+            Ok(self.workload(&context.plan, context.watches.clone(), shop, &catalogue))
         })
     }
 
     /// Starts the workload on a dataset that another process has written. The same seed generates the same catalogue here.
     fn start(&self, context: &WorkloadContext<'_>) -> Started {
-        Ok(self.new_workload(context, self.open_shop(context), &generate_dataset(&context.plan)?.catalogue))
+        Ok(self.workload(&context.plan, context.watches.clone(), self.open_shop(context), &generate_dataset(&context.plan)?.catalogue))
     }
 }
 

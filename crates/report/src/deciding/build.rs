@@ -94,7 +94,8 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
 fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Result<Report, ReportError> {
     let info = RunDir::new(directory).read_info()?;
     let (terms, TestbedInfo { members_on_this_host, restored, .. }) = (scenario.as_ref().ok(), info.testbed);
-    let kind = RunKind::new(info.program.is_some(), terms.is_some_and(|terms| terms.is_to_sell));
+    let is_to_sell = info.program.as_ref().map_or(terms.is_some_and(|terms| terms.is_to_sell), |program| program.web_shop.is_some());
+    let kind = RunKind::new(info.program.is_some(), is_to_sell);
     let program_terms = terms.map(|terms| terms.program.clone()).unwrap_or_default();
     let mut program = info.program.clone().map(|info| ProgramRecord::new(info, program_terms));
     let (mut statistics, mut walkthroughs) = (Statistics::default(), Walkthroughs::default());
@@ -140,9 +141,14 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     }
     result.member_outages = statistics.timeline.load().map(|load| member_outages.finish(result.members.len(), &load)).unwrap_or_default();
     add_measurements(&mut result, &statistics, kind);
-    // What limits a user's program is mostly the program, of which nothing is measured.
     if kind != RunKind::Program {
         add_own_load(&mut result, &mut statistics, terms, members_on_this_host);
+    }
+    // What limits a user's program is mostly the program, of which nothing is measured.
+    if program.is_none() {
+        result.load.members = terms.map(|terms| terms.members);
+        result.limited_by =
+            bottleneck::decide(&evidence(&result, &statistics), &pressure(&result, &statistics, terms, members_on_this_host));
     }
     if let Some(terms) = terms {
         apply_terms(&mut result, &mut statistics, terms, kind);
@@ -286,8 +292,6 @@ fn add_own_load(result: &mut RunResult, statistics: &mut Statistics, terms: Opti
     if terms.is_some_and(|terms| !terms.arrivals.is_closed()) {
         result.load.start_lateness = statistics.start_lateness();
     }
-    result.load.members = terms.map(|terms| terms.members);
-    result.limited_by = bottleneck::decide(&evidence(result, statistics), &pressure(result, statistics, terms, members_on_this_host));
 }
 
 /// Compares the run with what its scenario demands: the objectives, the waivers and the minimum concurrency.

@@ -203,13 +203,17 @@ fn reasons_invalid<'run>(
     reasons
 }
 
-/// Why a run that lacks the concurrency that its scenario demands is invalid. A sale counts purchase transactions, any other load requests.
+/// Why a run that lacks the concurrency that its scenario demands is invalid.
 fn too_few_in_flight(result: &RunResult, minimum: u32, is_sale: bool) -> Option<Statement<'static>> {
-    let number = |in_flight: InFlight| if is_sale { in_flight.transactions } else { in_flight.requests };
+    let (unit, number): (_, fn(InFlight) -> u64) = match (is_sale, result.web_shop()) {
+        (_, Some(_)) => ("order", |in_flight| in_flight.orders),
+        (true, None) => ("purchase transaction", |in_flight| in_flight.transactions),
+        (false, None) => ("request", |in_flight| in_flight.requests),
+    };
     let at_faults = (1..).zip(&result.faults).filter_map(|(position, fault)| Some((Some(position), number(fault.in_flight?))));
     let at_peak = result.load.in_flight_peak.map(|peak| (None, number(peak)));
     let (fault, in_flight) = at_faults.min_by_key(|(_, in_flight)| *in_flight).or(at_peak)?;
-    (in_flight < minimum.into()).then_some(Statement::TooFewInFlight { fault, in_flight, minimum, is_sale })
+    (in_flight < minimum.into()).then_some(Statement::TooFewInFlight { fault, in_flight, minimum, unit })
 }
 
 /// A throughput of 0/s shows nothing about the load, whatever caused it. A user's program has its own rules for what it must have done.

@@ -12,6 +12,7 @@ use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::member::ProcessExit;
 use ticketcd_history::program::{Instance, ProgramChange, ProgramInfo, ProgramStop};
 use ticketcd_history::reader::HistoryError;
+use ticketcd_history::web_shop::WebShopInfo;
 use ticketcd_judge::checks::is_of_shop;
 use ticketcd_judge::core::check::FaultWindow;
 use ticketcd_judge::core::restores::{RecordedRestore, Timeline, read_again};
@@ -62,6 +63,9 @@ pub struct ProgramResult {
     pub unrecorded: BTreeMap<String, u64>,
     /// Whether values other than the shop's are recorded as hashes.
     pub hashes_values: bool,
+    /// Set if it is a web shop, which ticketcd's buyers ordered from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub web_shop: Option<WebShopInfo>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -237,6 +241,7 @@ impl ProgramRecord {
             fails_on_warnings: self.terms.fails_on_warnings,
             unrecorded: self.unrecorded,
             hashes_values: self.info.hashes_values,
+            web_shop: self.info.web_shop,
         }
     }
 }

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use ticketcd_base::printable;
 use ticketcd_history::impact::Impact;
 use ticketcd_history::run_info::{EtcdInfo, HostInfo, PodInfo, Profile, RequestKind, StockLayout};
+use ticketcd_history::web_shop::WebShopInfo;
 use ticketcd_judge::checks::check_infos;
 use ticketcd_judge::core::anomaly_kind::AnomalyKind;
 use ticketcd_judge::core::check::CheckInfo;
@@ -263,6 +264,10 @@ impl RunResult {
         RunKind::new(self.program.is_some(), self.load.orders() > 0)
     }
 
+    pub(crate) fn web_shop(&self) -> Option<WebShopInfo> {
+        self.program.as_ref()?.web_shop
+    }
+
     /// The first violation that counts in its own right, of this check or of any. Checks are in the order of their importance to a shop,
     /// and a waived violation comes last.
     pub fn first_violation(&self, check: Option<&str>) -> Option<&AnomalyGroup> {
@@ -286,7 +291,7 @@ impl RunResult {
 /// What the load of a run is, which determines what can be measured and what the reports show.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RunKind {
-    /// ticketcd's own buyers order tickets.
+    /// ticketcd's own buyers order tickets, from etcd or from a user's web shop.
     Sale,
     /// ticketcd's own clients send requests, and order nothing.
     Benchmark,
@@ -297,8 +302,8 @@ pub(crate) enum RunKind {
 impl RunKind {
     pub(crate) fn new(has_program: bool, has_orders: bool) -> Self {
         match (has_program, has_orders) {
-            (true, _) => Self::Program,
-            (false, true) => Self::Sale,
+            (true, false) => Self::Program,
+            (_, true) => Self::Sale,
             (false, false) => Self::Benchmark,
         }
     }
@@ -310,10 +315,16 @@ pub(crate) fn revenue_by_source(result: &RunResult) -> Vec<(&'static str, i128)>
         return Vec::new();
     }
     let sum = |cents: fn(&RevenueRow) -> i128| result.revenue.iter().map(cents).sum::<i128>();
-    let mut sources =
-        vec![("stock counters", sum(|row| row.counters_cents.into())), ("purchase records", sum(|row| row.records_cents.into()))];
-    sources.extend((result.kind() != RunKind::Program).then(|| ("receipts", sum(receipts_cents))));
-    sources
+    // With ticketcd's keys, the figures are those of the stored side, which knows no buyers.
+    let (has_counters, has_receipts) = result
+        .web_shop()
+        .map_or((true, result.program.is_none()), |shop| (shop.uses_keys || shop.reads_stock, !shop.uses_keys && shop.tells_amounts));
+    let sources = [
+        has_counters.then(|| ("stock counters", sum(|row| row.counters_cents.into()))),
+        Some(("purchase records", sum(|row| row.records_cents.into()))),
+        has_receipts.then(|| ("receipts", sum(receipts_cents))),
+    ];
+    sources.into_iter().flatten().collect()
 }
 
 /// The receipts, with the purchases that no buyer of the run has a receipt for.

@@ -16,6 +16,7 @@ use ticketcd_history::code::Code;
 use ticketcd_history::error_table::{self, Cause};
 use ticketcd_history::event::Event;
 use ticketcd_history::watch::{WatchBatch, WatchClosed, WatchEnd};
+use ticketcd_history::web_shop::WebShopEvent;
 use ticketcd_history::{MemberIndex, Nanos, OrderKey};
 
 use crate::measuring::failure_causes::{FailedAttempt, FailureCause};
@@ -160,6 +161,13 @@ impl Failures {
                     self.remember_failure(worker, &request);
                 }
             }
+            (Event::WebShop(event), _) => {
+                if let WebShopEvent::Unanswered { order, reason, timed_out } = &**event {
+                    let failure = if *timed_out { Failure::NoResponse } else { Failure::Error };
+                    self.orders
+                        .insert(*order, FailedOperation { failure, timed_out: *timed_out, error: Some(reason.clone()), attempt: None });
+                }
+            }
             (Event::WorkerClosed(closed), _) => self.forget(closed.worker),
             (Event::WatchOpened(opened), _) => drop(self.watched.insert(opened.subscription, opened.member)),
             (Event::WatchClosed(WatchClosed { subscription, .. }), failed)
@@ -253,9 +261,9 @@ impl Failures {
 
 /// Whether an order was rejected because the cluster failed, and not because of the order, the stock or the buyer.
 fn is_of_cluster(cause: RejectionCause) -> bool {
-    use RejectionCause::{NoLock, RefusedByEtcd, TimedOut, Unavailable, Unstated};
+    use RejectionCause::{NoLock, RefusedByEtcd, ShopUnavailable, TimedOut, Unavailable, Unstated};
     // Earlier versions recorded no cause; most such orders reached no member.
-    matches!(cause, Unstated | Unavailable | TimedOut | RefusedByEtcd | NoLock)
+    matches!(cause, Unstated | Unavailable | TimedOut | RefusedByEtcd | NoLock | ShopUnavailable)
 }
 
 /// An error with which requests of the counted load ended.

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use ticketcd_history::annotation::{CancelPlaced, NO_REVISION, OrderOutcome, OrderPlaced};
 use ticketcd_history::event::Event;
 use ticketcd_history::run_info::RunInfo;
+use ticketcd_history::web_shop::WebShopEvent;
 use ticketcd_history::{Blob, Nanos, OrderId, OrderKey, Revision};
 use ticketcd_judge::core::Sorter;
 use ticketcd_judge::core::restores::{RecordedRestore, Timeline};
@@ -39,6 +40,8 @@ pub(crate) struct Order {
     pub(crate) cents: i128,
     /// The price of each ticket type in its records.
     pub(crate) prices: BTreeMap<String, Cents>,
+    /// A web shop's own keys cannot be read, so `tickets`, `cents` and `prices` are those of its confirmation.
+    pub(crate) is_by_answer: bool,
 }
 
 /// Who asked for what.
@@ -93,6 +96,8 @@ pub(crate) struct Orders {
     run_tag: String,
     /// The name, type, location and date of each event, by its id.
     pub(crate) events: FxHashMap<String, [String; 4]>,
+    /// The prices of a web shop with its own keys, by event and ticket type.
+    list_prices: Option<FxHashMap<(String, String), Cents>>,
     /// The parts of this run's orders, by order.
     parts: Sorter<Order>,
     /// Whole orders, by time.
@@ -105,13 +110,20 @@ impl<'run> OrderBook<'run> {
             surviving: (!restores.is_empty()).then(|| Timeline::after(restores)),
             changes: ShopChanges::new(info),
             operations: Operations::default(),
-            orders: Orders { run_tag: info.run_tag.clone(), ..Orders::default() },
+            orders: Orders {
+                run_tag: info.run_tag.clone(),
+                list_prices: info.web_shop().filter(|shop| !shop.uses_keys).map(|_| FxHashMap::default()),
+                ..Orders::default()
+            },
         }
     }
 
     pub(crate) fn observe(&mut self, events: &[Event]) {
         // A restore rolls back the purchase records, but the buyers keep their receipts.
         events.iter().for_each(|event| self.observe_buyers(event));
+        if self.orders.list_prices.is_some() {
+            return;
+        }
         let surviving = self.surviving.as_mut().map(|timeline| timeline.rewrite(events));
         for event in surviving.as_deref().unwrap_or(events) {
             self.changes.observe(event).for_each(|change| self.orders.add_change(change));
@@ -136,6 +148,12 @@ impl<'run> OrderBook<'run> {
                 let revision = if let OrderOutcome::Sold { revision } = closed.outcome { Some(revision) } else { None };
                 let (revision, receipt) = (revision.filter(|revision| *revision != NO_REVISION), closed.receipt().map(Cents));
                 self.orders.add_part(closed.order, Order { result, receipt, revision, ..Order::default() });
+            }
+            Event::WebShop(event) => {
+                if let (WebShopEvent::Offered(offer), Some(prices)) = (&**event, &mut self.orders.list_prices) {
+                    prices.insert((offer.event.to_text(), offer.kind.to_text()), Cents(offer.price_cents));
+                    self.orders.events.entry(offer.event.to_text()).or_default()[0].clone_from(&offer.event_name);
+                }
             }
             // Shed operations never became orders, and would only pile up.
             Event::Load(_) => drop(self.operations.take_shed()),
@@ -180,7 +198,16 @@ impl Orders {
         self.parts.push((i64::from(key.buyer) << u32::BITS) | i64::from(key.sequence), part);
     }
 
-    fn add_whole(&mut self, order: Order) {
+    fn add_whole(&mut self, mut order: Order) {
+        order.is_by_answer = self.list_prices.is_some();
+        if let (Some(prices), Some(OrderResult::Sold)) = (&self.list_prices, order.result) {
+            for (kind, quantity) in &order.request.quantities {
+                let price = prices.get(&(order.request.event.clone(), kind.clone())).copied().unwrap_or_default();
+                (order.tickets, order.cents) =
+                    (order.tickets.saturating_add(*quantity), order.cents.saturating_add(price.times(*quantity)));
+                order.prices.insert(kind.clone(), price);
+            }
+        }
         self.by_time.push(order.request.at.cast_signed(), order);
     }
 }

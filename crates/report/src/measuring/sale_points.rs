@@ -1,6 +1,7 @@
 //! What a sale tested: the situations that the purchase code was put in, and the faults that came when the sale was over.
 //!
-//! A user's program records no orders, so its purchase transactions stand in for them. Its refusals cannot be seen.
+//! Unless it is a web shop, a user's program records no orders, so its purchase transactions stand in for them, and its
+//! refusals cannot be seen.
 
 use std::collections::BTreeSet;
 use std::hash::BuildHasher as _;
@@ -30,6 +31,7 @@ pub(crate) struct SalePoints {
     keys: Keyspace,
     is_shop: bool,
     is_of_program: bool,
+    has_orders: bool,
     reached: BTreeSet<CoveragePoint>,
     /// The purchase code's requests in flight, by worker: when each was sent, and whether it may write.
     requests: FxHashMap<u32, (Nanos, bool)>,
@@ -74,7 +76,13 @@ impl Overlaps {
 impl SalePoints {
     pub(crate) fn new(info: &RunInfo) -> Self {
         let (is_shop, is_of_program) = (info.workload == WorkloadKind::Shop, info.program.is_some());
-        Self { keys: Keyspace::new(info.prefix.as_str()), is_shop, is_of_program, ..Self::default() }
+        Self {
+            keys: Keyspace::new(info.prefix.as_str()),
+            is_shop,
+            is_of_program,
+            has_orders: !is_of_program || info.web_shop().is_some(),
+            ..Self::default()
+        }
     }
 
     pub(crate) fn observe(&mut self, event: &Event) {
@@ -93,7 +101,7 @@ impl SalePoints {
             Event::Invoke(invoke) => self.invoked(invoke),
             Event::Return(returned) => {
                 let Some((sent, may_write)) = self.requests.remove(&returned.id.worker) else { return };
-                if self.is_of_program {
+                if !self.has_orders {
                     self.users.end(returned.id.worker);
                     self.stock_writes.remove(&returned.id.worker);
                 }
@@ -102,7 +110,7 @@ impl SalePoints {
                         self.last_attempt = self.last_attempt.max(returned.done);
                         self.has_unanswered_write |= matches!(outcome, CallOutcome::Unknown { .. });
                     }
-                    CallOutcome::Ok(_) if self.is_of_program => self.last_refusal = self.last_refusal.max(sent),
+                    CallOutcome::Ok(_) if !self.has_orders => self.last_refusal = self.last_refusal.max(sent),
                     CallOutcome::Ok(_) => {}
                     _ => self.reached.extend((!returned.retried).then_some(ReadFailed)),
                 }
@@ -125,7 +133,7 @@ impl SalePoints {
             return;
         }
         self.requests.insert(id.worker, (*sent, request.may_write()));
-        let (Request::Txn(txn), true) = (request, self.is_of_program) else { return };
+        let (Request::Txn(txn), false) = (request, self.has_orders) else { return };
         for operation in &txn.success {
             let TxnOp::Put(Put { key, value, .. }) = operation else { continue };
             match self.keys.parse(key.as_bytes()) {
@@ -161,11 +169,12 @@ impl SalePoints {
         findings: &[Finding],
         statistics: &Statistics,
     ) -> impl Iterator<Item = CoveragePoint> + use<> {
-        let refused = |how: &Evidence| how.count_in(findings) > Some(0);
+        // For a web shop, another check counts them.
+        let refused = |how: &Evidence| findings.iter().any(|finding| finding.evidence.get(how.name) > Some(&0));
         let [unanswered, applied] = [&ATTEMPTS_WITHOUT_RESPONSE, &RESOLVED_ATTEMPTS].map(|writes| writes.count_in(findings).unwrap_or(0));
         let meets_sale = |fault: &FaultHistory| {
             let in_flight = fault.from.map(|from| statistics.in_flight.at(from)).unwrap_or_default();
-            fault.was_tested() && !fault.is_after_sale && if self.is_of_program { in_flight.requests > 0 } else { in_flight.orders > 0 }
+            fault.was_tested() && !fault.is_after_sale && if self.has_orders { in_flight.orders > 0 } else { in_flight.requests > 0 }
         };
         let found = [
             (LastTicketContested, refused(&refusal::LOST_LAST_TICKET)),

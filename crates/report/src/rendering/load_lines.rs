@@ -160,8 +160,10 @@ pub(crate) fn sold_out(tickets: &TicketsResult) -> Option<String> {
 fn revenue(result: &RunResult) -> Vec<String> {
     let sources = revenue_by_source(result);
     match sources.iter().map(|(_, cents)| *cents).all_equal_value() {
-        Ok(cents) => vec![format!("{} ({} agree)", money(cents), list(sources.iter().map(|(source, _)| source), "and"))],
-        Err(_) => sources.iter().map(|(source, cents)| format!("{} by {source}", money(*cents))).collect(),
+        Ok(cents) if sources.len() > 1 => {
+            vec![format!("{} ({} agree)", money(cents), list(sources.iter().map(|(source, _)| source), "and"))]
+        }
+        _ => sources.iter().map(|(source, cents)| format!("{} by {source}", money(*cents))).collect(),
     }
 }
 
@@ -235,7 +237,8 @@ fn concurrency(load: &LoadResult) -> Option<String> {
 
 pub(crate) fn disturbed(result: &RunResult) -> Option<String> {
     let share = percent(disturbance(&result.resources, result.members.len())?);
-    Some(format!("other programs took {share} of the CPU time, so the timings are unreliable and `ticketcd compare` rejects this run"))
+    let others = if result.program.is_some() { "your program and others" } else { "other programs" };
+    Some(format!("{others} took {share} of the CPU time, so the timings are unreliable and `ticketcd compare` rejects this run"))
 }
 
 /// The response time of the most important operation.

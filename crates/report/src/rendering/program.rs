@@ -9,6 +9,7 @@ use ticketcd_judge::program::{NotChecked, NotCheckedCause, WARNINGS};
 
 use crate::deciding::program::{AcceptedWarnings, ProgramResult};
 use crate::deciding::result::{RunResult, RunVerdict};
+use crate::deciding::statement::web_shop;
 use crate::deciding::waivers::WaiverState;
 use crate::numbers::{count, list};
 use crate::rendering::anomaly_table;
@@ -18,6 +19,9 @@ use crate::table::{DOUBTFUL, Tone};
 /// Labels, and what stands behind each. None for a run without a program.
 pub(crate) fn lines(result: &RunResult) -> Vec<(&'static str, String)> {
     let Some(program) = &result.program else { return Vec::new() };
+    if program.web_shop.is_some() {
+        return web_shop_lines(result, program);
+    }
     let etcd = match program.etcd {
         Verdict::Pass if has_waived_violation(result) => "no violation found, apart from those that the scenario waives",
         Verdict::Pass => "kept its guarantees",
@@ -37,6 +41,17 @@ pub(crate) fn lines(result: &RunResult) -> Vec<(&'static str, String)> {
     lines.extend(shop.map(|shop| ("Shop", shop.to_owned())));
     lines.push(("Program", program.exit_in_words()));
     lines.extend((!unrecorded.is_empty()).then(|| ("Proxy", format!("passed on without a record: {unrecorded}"))));
+    lines
+}
+
+/// The verdict already speaks of the shop and of etcd. Few kinds of warning apply to a shop, so only those that were raised are shown.
+fn web_shop_lines(result: &RunResult, program: &ProgramResult) -> Vec<(&'static str, String)> {
+    let mut lines =
+        Vec::from_iter((!program.warnings.is_empty() && result.verdict == RunVerdict::Pass).then(|| ("Warnings", warnings_line(program))));
+    lines.extend(program.accepted.iter().map(|accepted| ("Accepted", accepted_line(accepted))));
+    lines.extend(web_shop::unchecked(result).into_iter().map(|gap| ("Not checked", gap)));
+    let is_remarkable = program.instances.iter().any(|instance| instance.exit.failed || !instance.exit.stopped || instance.restarts > 0);
+    lines.extend(is_remarkable.then(|| ("Program", program.exit_in_words())));
     lines
 }
 

@@ -148,7 +148,7 @@ pub fn last_line(result: &RunResult, directory: &Path, screen: Screen) -> String
         Some(command) => parts.push(format!("rerun: {command} --out NEW_DIR")),
         None if synthetic::is_synthetic(&result.etcd) => {}
         // The command of a program is not recorded.
-        None if result.kind() == RunKind::Program => {
+        None if result.program.is_some() => {
             parts.push(format!("rerun: ticketcd exec {quoted}/scenario.toml --seed {} -- COMMAND", result.seed));
         }
         None => parts.push(format!("rerun: ticketcd rerun {quoted}")),
@@ -534,7 +534,8 @@ impl<'run> Summary<'run> {
     }
 
     fn revenue(&mut self) {
-        if self.result.revenue.is_empty() {
+        // A web shop's revenue has no parts, and is in the overview.
+        if self.result.revenue.is_empty() || self.result.web_shop().is_some() {
             return;
         }
         let (sources, columns) = match self.result.kind() {

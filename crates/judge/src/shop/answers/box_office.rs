@@ -2,7 +2,7 @@
 //! and never refutes one.
 
 use itertools::Itertools as _;
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 use ticketcd_history::annotation::{CancelPlaced, OrderClosed, OrderOutcome, OrderPlaced};
 use ticketcd_history::run_info::{RunInfo, StockLayout};
 use ticketcd_history::{Blob, OrderId, OrderKey, seconds};
@@ -32,6 +32,9 @@ pub(super) struct BoxOffice {
     positions: FxHashMap<Blob, FxHashMap<Blob, usize>>,
     tallies: Vec<Tally>,
     open: FxHashMap<OrderKey, Vec<Line>>,
+    pub(super) is_web_shop: bool,
+    /// The open orders that were confirmed with an amount of zero.
+    pub(super) free: FxHashSet<OrderKey>,
     /// The answers that were judged.
     pub(super) confirmations: u64,
     pub(super) refusals: u64,
@@ -60,12 +63,24 @@ struct Line {
 impl BoxOffice {
     pub(super) fn new(info: &RunInfo) -> Self {
         let reserves = info.layout == StockLayout::Held || info.reservation_nanos.is_some();
-        Self { run_tag: info.run_tag.as_str().into(), reserves, has_one_clock: info.drivers.is_empty(), ..Self::default() }
+        Self {
+            run_tag: info.run_tag.as_str().into(),
+            reserves,
+            is_web_shop: info.web_shop().is_some(),
+            has_one_clock: info.drivers.is_empty(),
+            ..Self::default()
+        }
     }
 
     pub(super) fn offer(&mut self, event: &Blob, kind: &Blob, offer: Offer) {
         let position = self.position(event, kind);
         self.tallies[position].offer.get_or_insert(offer);
+    }
+
+    /// Gives a ticket type's event the name to explain it by.
+    pub(super) fn name(&mut self, event: &Blob, kind: &Blob, name: &str) {
+        let position = self.position(event, kind);
+        self.tallies[position].event = format!("‘{name}’");
     }
 
     pub(super) fn place(&mut self, placed: &OrderPlaced) {
@@ -101,7 +116,8 @@ impl BoxOffice {
         if matches!(closed.outcome, OrderOutcome::Sold { .. }) {
             self.confirmations += 1;
             self.report(&CONFIRMED_BEYOND_STOCK, closed, &lines, self.beyond_stock(&lines));
-            self.report(&WRONG_AMOUNT, closed, &lines, closed.receipt().and_then(|paid| self.wrong_amount(&lines, paid)));
+            let paid = closed.receipt().or_else(|| self.free.remove(&closed.order).then_some(0));
+            self.report(&WRONG_AMOUNT, closed, &lines, paid.and_then(|paid| self.wrong_amount(&lines, paid)));
         } else if closed.outcome == OrderOutcome::SoldOut && self.has_one_clock {
             self.refusals += 1;
             self.report(&FALSE_SOLD_OUT, closed, &lines, self.false_sold_out(&lines));

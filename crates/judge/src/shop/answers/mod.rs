@@ -6,6 +6,8 @@ mod box_office;
 
 use ticketcd_history::event::Event;
 use ticketcd_history::run_info::RunInfo;
+use ticketcd_history::web_shop::WebShopEvent;
+use ticketcd_model::Cents;
 
 use self::box_office::{BoxOffice, Offer};
 use super::replay::{self, ShopChange};
@@ -45,7 +47,7 @@ impl Check for Answers {
     }
 
     fn observes(&self, kind: ObservationKind) -> bool {
-        matches!(kind, ObservationKind::Annotation | ObservationKind::Revision)
+        matches!(kind, ObservationKind::Annotation | ObservationKind::Event | ObservationKind::Revision)
     }
 
     fn observe(&mut self, observation: &Observation<'_>) {
@@ -53,7 +55,20 @@ impl Check for Answers {
             Observation::Event(Event::OrderPlaced(placed)) => self.0.place(placed),
             Observation::Event(Event::CancelPlaced(placed)) => self.0.cancel(placed),
             Observation::Event(Event::OrderClosed(closed)) => self.0.answer(closed),
-            Observation::Revision(revision) => {
+            Observation::Event(Event::WebShop(event)) => match &**event {
+                WebShopEvent::Offered(offer) => {
+                    self.0.name(&offer.event, &offer.kind, &offer.event_name);
+                    self.0.offer(
+                        &offer.event,
+                        &offer.kind,
+                        Offer { total: offer.total, left: offer.total, price: Cents(offer.price_cents) },
+                    );
+                }
+                WebShopEvent::Confirmed { order, is_free: true, .. } => drop(self.0.free.insert(*order)),
+                _ => {}
+            },
+            // A web shop may use the same keys in its own way.
+            Observation::Revision(revision) if !self.0.is_web_shop => {
                 for change in replay::changes(revision) {
                     if let ShopChange::Ticket { event, kind, before: None, after: Some(ticket) } = change {
                         self.0.offer(

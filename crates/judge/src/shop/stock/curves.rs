@@ -9,21 +9,21 @@ use crate::core::check::SequencedRevision;
 use crate::core::verdict::{OversoldType, SalePoint};
 
 /// About one point for each pixel of a chart.
-const SHOP_POINTS_MAX: usize = 1_024;
+pub(in crate::shop) type ShopCurve = Curve<1_024>;
 /// Any ticket type may turn out to be the worst, so each one that sells needs a curve. It gets fewer points for that reason.
-const TYPE_POINTS_MAX: usize = 256;
+pub(in crate::shop) type TicketCurve = Curve<256>;
 
 #[derive(Default)]
 pub(in crate::shop) struct SaleCurves {
     now: Nanos,
-    shop: Curve<SHOP_POINTS_MAX>,
+    shop: ShopCurve,
     /// By the position of the event in the book, and of the type in the event.
     types: FxHashMap<(usize, usize), TypeCurve>,
 }
 
 #[derive(Default)]
 struct TypeCurve {
-    curve: Curve<TYPE_POINTS_MAX>,
+    curve: TicketCurve,
     sold_before: i64,
     /// The first sale beyond the stock, and the sale that went furthest beyond it.
     oversell: Option<(SalePoint, SalePoint)>,
@@ -87,14 +87,14 @@ impl SaleCurves {
 /// The first point, and the last point of each interval. The intervals double whenever the points become too many, so a sale of a
 /// week takes no more memory than one of a minute, and every point that remains is exact.
 #[derive(Default)]
-struct Curve<const POINTS_MAX: usize> {
+pub(in crate::shop) struct Curve<const POINTS_MAX: usize> {
     /// An interval lasts 2 to this power, in nanoseconds.
     interval_bits: u32,
-    points: Vec<SalePoint>,
+    pub(in crate::shop) points: Vec<SalePoint>,
 }
 
 impl<const POINTS_MAX: usize> Curve<POINTS_MAX> {
-    fn push(&mut self, point: SalePoint) {
+    pub(in crate::shop) fn push(&mut self, point: SalePoint) {
         self.place(point);
         while self.points.len() >= POINTS_MAX {
             self.interval_bits += 1;

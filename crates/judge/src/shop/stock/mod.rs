@@ -4,7 +4,7 @@
 //! All of these keys count in every layout, so a stock that a strategy keeps in the wrong key is still counted once.
 
 mod conflict;
-mod curves;
+pub(super) mod curves;
 mod expired_lock;
 #[cfg(test)]
 mod layout_tests;
@@ -118,6 +118,7 @@ impl<Rule: StockRule> StockCheck<Rule> {
     pub fn new(info: &RunInfo) -> Self {
         let book = StockBook {
             run_tag: info.run_tag.as_str().into(),
+            sightings: Sightings::new(Keyspace::new(info.prefix.as_str())),
             is_of_program: info.program.is_some(),
             reservations: info.reservation_nanos.map(Reservations::new),
             ..StockBook::default()
@@ -162,7 +163,7 @@ impl<Rule: StockRule> Check for StockCheck<Rule> {
         match observation {
             Observation::Event(event) => {
                 self.book.demand.observe(event);
-                self.book.sightings.observe(&self.keys, event);
+                self.book.sightings.observe(event);
                 if let Some(reservations) = &mut self.book.reservations {
                     reservations.observe(event);
                 }
@@ -186,7 +187,7 @@ impl<Rule: StockRule> Check for StockCheck<Rule> {
                 }
             }
             Observation::Call(invoke, Some(returned)) => {
-                self.book.sightings.call(&self.keys, invoke, returned);
+                self.book.sightings.call(invoke, returned);
                 if Rule::SHOWS_CONFLICTS && observation.kind() == ObservationKind::Call {
                     self.locks.call(invoke, returned).iter().for_each(|lock| self.show(lock));
                 }

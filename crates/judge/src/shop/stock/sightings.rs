@@ -23,6 +23,7 @@ pub(super) enum Reader {
 
 #[derive(Default)]
 pub(super) struct Sightings {
+    keys: Keyspace,
     worker_of_buyer: FxHashMap<u32, u32>,
     process_of_worker: FxHashMap<u32, u32>,
     /// Who sent each purchase record of a program.
@@ -32,7 +33,11 @@ pub(super) struct Sightings {
 }
 
 impl Sightings {
-    pub(super) fn observe(&mut self, keys: &Keyspace, event: &Event) {
+    pub(super) fn new(keys: Keyspace) -> Self {
+        Self { keys, ..Self::default() }
+    }
+
+    pub(super) fn observe(&mut self, event: &Event) {
         match event {
             Event::Program(ProgramEvent { change: ProgramChange::Worker { worker, process: process @ 1.. }, .. }) => {
                 self.process_of_worker.insert(*worker, *process);
@@ -40,7 +45,7 @@ impl Sightings {
             Event::Invoke(Invoke { id, orders, request: Request::Txn(txn), .. }) if orders.is_empty() => {
                 for operation in txn.operations() {
                     if let TxnOp::Put(put) = operation
-                        && matches!(keys.parse(put.key.as_bytes()), Some(ShopKey::Purchase { .. }))
+                        && matches!(self.keys.parse(put.key.as_bytes()), Some(ShopKey::Purchase { .. }))
                     {
                         self.senders.add((&put.key, &put.value), self.reader(id.worker));
                     }
@@ -51,14 +56,14 @@ impl Sightings {
         }
     }
 
-    pub(super) fn call(&mut self, keys: &Keyspace, invoke: &Invoke, returned: &Return) {
+    pub(super) fn call(&mut self, invoke: &Invoke, returned: &Return) {
         let CallOutcome::Ok(response) = &returned.outcome else { return };
         match (&invoke.request, &response.body) {
-            (_, ResponseBody::Range(found)) => self.read(keys, invoke, found),
+            (_, ResponseBody::Range(found)) => self.read(invoke, found),
             (Request::Txn(txn), ResponseBody::Txn { succeeded, responses }) => {
                 for (_, result) in executed(txn, *succeeded, responses) {
                     if let ResponseOp::Range(found) = &result.body {
-                        self.read(keys, invoke, found);
+                        self.read(invoke, found);
                     }
                 }
             }
@@ -66,19 +71,14 @@ impl Sightings {
         }
     }
 
-    fn read(&mut self, keys: &Keyspace, invoke: &Invoke, found: &RangeResponse) {
+    fn read(&mut self, invoke: &Invoke, found: &RangeResponse) {
         if matches!(invoke.purpose, Purpose::Search | Purpose::Orders | Purpose::Revenue) {
             return;
         }
-        // Only `ticket:` and `shard:` keys hold stock. Checking the first letter avoids parsing most other keys.
-        let may_be_stock = |key: &Blob| matches!(key.as_bytes().get(keys.prefix().len()), Some(b't' | b's'));
+        // Only `ticket:` and `shard:` keys hold stock. Parsing every key that is read would take far longer than this.
+        let may_be_stock = |key: &Blob| matches!(key.as_bytes().get(self.keys.prefix().len()), Some(b't' | b's'));
         for kv in found.kvs.iter().filter(|kv| may_be_stock(&kv.key) && !kv.value.is_empty()) {
-            let stock = match keys.parse(kv.key.as_bytes()) {
-                Some(ShopKey::Ticket { event, kind }) => (event.as_bytes(), kind.as_bytes(), None),
-                Some(ShopKey::Shard { event, kind, number }) => (event.as_bytes(), kind.as_bytes(), Some(number)),
-                _ => continue,
-            };
-            self.reads.add((self.reader(invoke.id.worker), stock, kv.mod_revision), invoke.sent);
+            self.reads.add((self.reader(invoke.id.worker), &kv.key, kv.mod_revision), invoke.sent);
         }
     }
 
@@ -94,7 +94,9 @@ impl Sightings {
     /// When the author of a sale read the stock as the revision `version` had left it.
     pub(super) fn read_at(&self, sale: &Sale, event: &Blob, kind: &Blob, version: Revision) -> Option<Nanos> {
         let reader = sale.sender.or_else(|| self.worker_of_buyer.get(&sale.order_key()?.buyer).copied().map(Reader::Worker))?;
-        self.reads.get((reader, (event.as_bytes(), kind.as_bytes(), sale.shard), version))
+        let (event, kind) = (event.to_text(), kind.to_text());
+        let key = sale.shard.map_or_else(|| self.keys.ticket(&event, &kind), |number| self.keys.shard(&event, &kind, number));
+        self.reads.get((reader, &key, version))
     }
 }
 

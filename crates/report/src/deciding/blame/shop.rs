@@ -56,7 +56,7 @@ static CONSEQUENCES: &[(&AnomalyKind, &[Kinds])] = &[
     (&OVERSOLD, &[WRONG_STOCK]),
     (&OVER_RESERVED, &[WRONG_STOCK]),
     (&REFUSED_THOUGH_AVAILABLE, &[&[&FALSE_SOLD_OUT]]),
-    (&WRONG_AMOUNT, &[&[&COUNTERS_DIFFER_FROM_RECORDS]]),
+    (&WRONG_AMOUNT, &[&[&COUNTERS_DIFFER_FROM_RECORDS, &RECEIPTS_DIFFER_FROM_RECORDS]]),
 ];
 
 /// The anomalies that follow from no other one that was found.
@@ -88,7 +88,7 @@ impl<'run> Doubt<'run> {
             return Some(Self::MembersDiffer);
         }
         // Without the first two, etcd may have invented a write or served a stale read. Only the third shows that it kept what was written.
-        let was_written = cause.is(&LOST_ORDER) && cause.example.revision.is_some();
+        let was_written = cause.is(&LOST_ORDER) && (cause.example.revision.is_some() || result.web_shop().is_some());
         let needed = [&authorship::CHECK, &real_time::CHECK].into_iter().chain(was_written.then_some(&replicas::CHECK));
         let not_passed = result.checks.iter().filter(|finding| finding.verdict != Verdict::Pass && !is_of_shop(&finding.name));
         let mut open = not_passed.map(|finding| finding.name.as_str()).collect_vec();
@@ -110,6 +110,10 @@ pub(crate) enum Mistake {
 impl Mistake {
     /// `None` unless the evidence shows one.
     pub(crate) fn behind(cause: &Cause<'_>, result: &RunResult) -> Option<Self> {
+        // A web shop's answers and lists show the damage, but not how it came about.
+        if result.web_shop().is_some() && cause.example.revision.is_none() {
+            return None;
+        }
         let has_lost_lock = WRITES_AFTER_LOCK_WAS_LOST.count_in(&result.checks) > Some(0);
         let shown = [
             // After a long stall, the overwritten sale is too old to be known, and only the surplus shows.

@@ -91,7 +91,7 @@ fn limits(result: &RunResult) -> impl Iterator<Item = String> {
     let program = (result.kind() == RunKind::Program).then(|| "This covers the requests that the proxy recorded.".to_owned());
     let reserved = conservation::TICKETS_STILL_RESERVED.count_in(&result.checks).filter(|tickets| *tickets > 0);
     let reserved = reserved.map(|tickets| format!("{} still reserved at the end.", counted_were(tickets, "ticket")));
-    [reserved, prefix, replicas, store, program].into_iter().flatten()
+    [super::web_shop::limit_of_pass(result), reserved, prefix, replicas, store, program].into_iter().flatten()
 }
 
 fn sentence(claims: &[Claim], result: &RunResult) -> Option<String> {

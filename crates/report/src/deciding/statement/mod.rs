@@ -11,6 +11,7 @@ pub(crate) mod objectives;
 pub(crate) mod remedies;
 pub(crate) mod requests;
 mod waivers;
+pub(crate) mod web_shop;
 
 use std::fmt;
 
@@ -80,7 +81,7 @@ pub(crate) enum Statement<'run> {
         fault: Option<usize>,
         in_flight: u64,
         minimum: u32,
-        is_sale: bool,
+        unit: &'static str,
     },
     Environment(Stopped<'run>),
     Invalid(&'run InvalidReason),
@@ -211,11 +212,11 @@ impl fmt::Display for Statement<'_> {
                 count(*all),
                 most_often(load)
             ),
-            Self::TooFewInFlight { fault, in_flight, minimum, is_sale } => write!(
+            Self::TooFewInFlight { fault, in_flight, minimum, unit } => write!(
                 out,
                 "{}, the load had {} in flight, but load.in_flight_min demands {}. Add clients (load.buyers) or lower the minimum.",
                 fault.map_or_else(|| "At the peak".to_owned(), |fault| format!("When fault {fault} began")),
-                counted(*in_flight, if *is_sale { "purchase transaction" } else { "request" }),
+                counted(*in_flight, unit),
                 count((*minimum).into())
             ),
             Self::Environment(stopped) => write!(out, "{stopped}"),

@@ -11,6 +11,8 @@ const CAUSE_SHARE_MIN: f64 = 0.25;
 /// From this share of failed compares on, conflicts are what the cluster is busy with.
 const CONFLICT_SHARE_MIN: f64 = 0.5;
 
+const FEWER_RIVALS: &str = "Use fewer --buyers, or more events (dataset.events).";
+
 /// A sentence for each remedy, or none if most orders were served.
 pub(crate) fn for_unserved_orders(result: &RunResult) -> Vec<String> {
     let (load, strategy) = (&result.load, result.strategy.as_str());
@@ -32,7 +34,8 @@ pub(crate) fn for_unserved_orders(result: &RunResult) -> Vec<String> {
         None => (orders.gave_up > orders.failed).then(|| format!("{} of the orders were given up.", count(orders.gave_up))),
     };
     let remedy = match strategy {
-        "batched" | "command" => "Use fewer --buyers, or more events (dataset.events).",
+        _ if result.program.is_some() => FEWER_RIVALS,
+        "batched" | "command" => FEWER_RIVALS,
         _ => "Try --strategy batched, which combines the orders for an event in one transaction.",
     };
     let timeouts = failed_by(FailureCause::Timeout)

@@ -3,11 +3,11 @@
 use itertools::Itertools as _;
 use ticketcd_judge::core::verdict::Verdict;
 use ticketcd_judge::shop::oversell::{self, OVERSOLD, TICKETS_OF_OVERSOLD_TYPES, TICKETS_OVERSOLD, TYPES_OVERSOLD};
-use ticketcd_judge::shop::{conservation, ledger, revenue};
+use ticketcd_judge::shop::{answers, conservation, ledger, revenue};
 
 use super::{Cause, Conclusion};
 use crate::deciding::blame::shop::{Doubt, Mistake};
-use crate::deciding::result::{RunKind, RunResult, kind_of, revenue_by_source};
+use crate::deciding::result::{RunResult, kind_of, revenue_by_source};
 use crate::numbers::{count, counted, counted_were, money, times};
 use crate::table::capitalized;
 
@@ -70,6 +70,11 @@ fn damage(cause: &Cause<'_>) -> String {
     match cause {
         _ if cause.is(&conservation::LOST_UPDATE) => format!("The stock is wrong: one sale overwrote another {}.", times(number)),
         _ if cause.is(&ledger::DUPLICATE_ORDER) => format!("{orders} carried out twice."),
+        // Without ids, each anomaly stands for any number of orders.
+        _ if cause.is(&ledger::LOST_ORDER) && cause.example.orders.is_empty() => "Confirmed orders were lost.".to_owned(),
+        _ if cause.is(&ledger::PHANTOM_ORDER) && cause.example.orders.is_empty() => {
+            "The shop has orders that its answers do not explain.".to_owned()
+        }
         _ if cause.is(&ledger::LOST_ORDER) => format!("{orders} lost."),
         _ if cause.is(&ledger::REFUSED_BUT_APPLIED) => format!("{orders} rejected, but carried out nevertheless."),
         _ => cause.meaning(),
@@ -92,7 +97,8 @@ pub(crate) fn has_unreadable_values(result: &RunResult) -> bool {
 
 fn seller(result: &RunResult) -> String {
     match result.strategy.as_str() {
-        _ if result.kind() == RunKind::Program => "your program".to_owned(),
+        _ if result.web_shop().is_some() => "your shop".to_owned(),
+        _ if result.program.is_some() => "your program".to_owned(),
         "command" => "your purchase script".to_owned(),
         strategy => format!("the purchase strategy `{strategy}`"),
     }
@@ -108,16 +114,38 @@ fn mistake_in_words(mistake: Mistake) -> &'static str {
     }
 }
 
+/// The usual advice is about ticketcd's own keys, and assumes that each write was seen.
+fn web_shop_advice(cause: &Cause<'_>, result: &RunResult) -> Option<&'static str> {
+    const AFTER_LOST_RESPONSE: &str = "After a lost response from etcd, look for the order before you repeat or refuse it. A response \
+                                       that promises nothing must not be in shop.buy.refused.";
+    const PRICES: &str = "Charge and record the price of each ticket type times its quantity.";
+    let advice = [
+        (&OVERSOLD, "Check that enough tickets are left, and write only if the stock's mod_revision is unchanged since that read."),
+        (
+            &conservation::SURPLUS_TICKETS,
+            "Lower the stock in the transaction that stores the order, and only if its mod_revision is unchanged since the read.",
+        ),
+        (&ledger::LOST_ORDER, "Confirm an order only once it is stored, and don't let another order overwrite it."),
+        (&ledger::DUPLICATE_ORDER, "Store each order under its key, in a transaction that fails if that key exists."),
+        (&ledger::PHANTOM_ORDER, AFTER_LOST_RESPONSE),
+        (&ledger::REFUSED_BUT_APPLIED, AFTER_LOST_RESPONSE),
+        (&answers::WRONG_AMOUNT, PRICES),
+        (&revenue::COUNTERS_DIFFER_FROM_RECORDS, PRICES),
+    ];
+    result.web_shop().filter(|_| cause.example.revision.is_none())?;
+    advice.into_iter().find(|(kind, _)| cause.is(kind)).map(|(_, advice)| advice)
+}
+
 /// How to fix a cause, and for a built-in strategy how to see the fix at work.
 fn advice(cause: &Cause<'_>, result: &RunResult) -> impl Iterator<Item = String> + use<> {
-    let (mistake, is_program) = (Mistake::behind(cause, result), result.kind() == RunKind::Program);
+    let (mistake, is_program) = (Mistake::behind(cause, result), result.program.is_some());
     let fix = match mistake {
         Some(Mistake::UnfencedLock) => Some("Fence the write: let its transaction check that the lock key still exists."),
         Some(Mistake::SplitTransaction) => Some("Change the stock and record the purchase in one transaction."),
         Some(Mistake::EmptyPromise) => {
             Some("Answer `sold` only once a transaction has stored the order's id, and `unknown` if you cannot tell.")
         }
-        _ => kind_of(cause.finding, cause.group).map(|kind| kind.details),
+        _ => web_shop_advice(cause, result).or_else(|| kind_of(cause.finding, cause.group).map(|kind| kind.details)),
     };
     let next = mistake.and_then(|mistake| match (mistake, result.strategy.as_str()) {
         (Mistake::SplitTransaction, _) if is_program => Some("If it reserves on purpose, declare that with program.reserves_for."),

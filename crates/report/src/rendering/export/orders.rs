@@ -27,7 +27,7 @@ const COLUMNS: [(&str, Cell); 19] = [
     ("amount", |order, _| optional((order.tickets == 0 || !order.prices.is_empty()).then_some(Total(order.cents)))),
     ("outcome", |order, _| outcome(order).to_owned()),
     ("revision", |order, _| optional(order.revision)),
-    ("records", |order, _| order.records.to_string()),
+    ("records", |order, _| optional((!order.is_by_answer).then_some(order.records))),
     ("receipt", |order, _| optional(order.receipt)),
     ("cancels", |order, _| optional(order.request.cancels.as_deref().map(text))),
     ("at_seconds", |order, _| format!("{:.6}", seconds(order.request.at))),

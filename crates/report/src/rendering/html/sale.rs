@@ -6,6 +6,7 @@
 use askama::Template;
 use itertools::Itertools as _;
 use ticketcd_base::printable;
+use ticketcd_history::annotation::NO_REVISION;
 use ticketcd_history::event::Phase;
 use ticketcd_history::{Nanos, seconds};
 use ticketcd_judge::core::verdict::{OversoldType, TicketSales, Verdict};
@@ -162,7 +163,7 @@ fn describe_oversell(sales: &TicketSales, worst: &OversoldType, sold: f64, peak:
     let title = format!("{}, {}: oversold by {excess}", printable::cell(&worst.event), printable::cell(&worst.kind));
     let (types, stock) = (count(sales.types), counted(sales.stock, "ticket"));
     let sentences = [
-        Some(format!("Sales passed the stock at revision {}.", worst.crossing.revision)),
+        (worst.crossing.revision != NO_REVISION).then(|| format!("Sales passed the stock at revision {}.", worst.crossing.revision)),
         (sold < peak).then(|| format!("They peaked at {}.", number(peak))),
         (sales.types > 1)
             .then(|| format!("This is the worst of {types} ticket types. The whole shop sold {} of {stock}.", count(sales.sold))),

@@ -115,7 +115,7 @@ impl History {
     pub(super) fn into_run(mut self) -> Run {
         let directory = tempfile::tempdir().unwrap();
         let run = RunDir::new(directory.path());
-        let program = self.is_program.then(|| ProgramInfo { name: "program".to_owned(), hashes_values: false });
+        let program = self.is_program.then(|| ProgramInfo { name: "program".to_owned(), ..ProgramInfo::default() });
         run.write_info(&RunInfo { format_version: FORMAT_VERSION, members: self.members, program, ..RunInfo::default() }).unwrap();
         std::fs::write(run.scenario(), self.arrivals.unwrap_or_default()).unwrap();
         self.events.push(Event::Ended(Ended { at: self.length + 1_000 * MS, interrupted: false, stopped: None }));

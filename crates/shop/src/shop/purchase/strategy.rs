@@ -19,7 +19,7 @@ use ticketcd_history::run_info::StockLayout;
 use tokio_util::sync::CancellationToken;
 
 use super::checkout::{Checkout, Sale};
-use crate::shop::Shop;
+use crate::shop::{Order, Shop};
 
 /// Work that is in progress.
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -105,6 +105,9 @@ impl StrategyContext<'_> {
 
 /// A strategy in a run, with the state that it keeps between orders.
 pub trait ActiveStrategy: fmt::Debug + Send + Sync {
+    /// Changes an order into one that this shop can take, before it is recorded.
+    fn fit(&self, _order: &mut Order) {}
+
     fn buy<'a>(&'a self, checkout: &'a mut Checkout<'_>) -> Buying<'a>;
 
     /// Moves the stock of `events` to where the strategy sells it from. Called once, after the dataset is written and before the

@@ -67,6 +67,7 @@ impl<'run> Page<'run> {
         let result = self.result;
         let kind = match result.kind() {
             RunKind::Program => "Program",
+            RunKind::Sale if result.program.is_some() => "Web shop",
             // A sale that was stopped before its first order still has its tickets.
             RunKind::Benchmark if result.tickets.is_none() => "Workload",
             RunKind::Benchmark | RunKind::Sale => "Purchase strategy",

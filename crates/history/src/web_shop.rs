@@ -1,0 +1,96 @@
+//! What is known of a web shop beyond its orders and their outcomes. Requests and responses are not recorded: they may hold credentials.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::coding::recorded;
+use crate::{Blob, OrderKey};
+
+/// What the scenario's description of a web shop lets the checks see.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct WebShopInfo {
+    /// Whether it keeps its stock and its purchases in ticketcd's keys.
+    pub uses_keys: bool,
+    /// Whether "sold out" can be told from other refusals.
+    pub tells_sold_out: bool,
+    /// Whether orders have an idempotency key, so that buyers repeat them.
+    pub repeats_orders: bool,
+    /// Whether a confirmation has the amount that was charged.
+    pub tells_amounts: bool,
+    /// Whether the stock is read at the end.
+    pub reads_stock: bool,
+    /// Whether the orders are listed at the end.
+    pub lists_orders: bool,
+    /// Whether that list has amounts.
+    pub lists_amounts: bool,
+    /// Whether that list has the key with which each order was sent.
+    pub lists_keys: bool,
+}
+
+/// A ticket type, by the position of its [`Offer`] among all offers.
+pub type OfferIndex = u32;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum WebShopEvent {
+    Offered(Offer),
+    /// Comes just before the end of a sold order. There are several `ids` if its repetitions were confirmed with different ones.
+    /// `is_free` means that the amount was zero, which [`OrderClosed`](crate::annotation::OrderClosed) cannot tell from none.
+    Confirmed {
+        order: OrderKey,
+        ids: Vec<Blob>,
+        is_free: bool,
+    },
+    /// Comes just before the end of an order whose outcome is unknown.
+    Unanswered {
+        order: OrderKey,
+        reason: String,
+        timed_out: bool,
+    },
+    /// The stock after the drain.
+    Left {
+        offer: OfferIndex,
+        tickets: i64,
+    },
+    Listed(ListedOrder),
+    /// The final reading is over. Without `is_list_complete`, the list may be only a first page.
+    Read {
+        is_list_complete: bool,
+    },
+    NotRead {
+        reason: String,
+    },
+}
+
+recorded!(enum WebShopEvent {
+    0 => Offered(value), 1 => Confirmed { order, ids, is_free }, 2 => Unanswered { order, reason, timed_out }, 3 => Left { offer, tickets },
+    4 => Listed(value), 5 => Read { is_list_complete }, 6 => NotRead { reason },
+});
+
+/// A ticket type that is on sale.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Offer {
+    pub event: Blob,
+    pub event_name: String,
+    pub kind: Blob,
+    pub total: i64,
+    pub price_cents: i64,
+}
+
+recorded!(Offer { event, event_name, kind, total, price_cents });
+
+/// An entry in the shop's list of orders. One order may have several.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ListedOrder {
+    /// The shop's own id.
+    pub id: Option<Blob>,
+    /// The order whose key it has.
+    pub order: Option<OrderKey>,
+    pub user: Option<Blob>,
+    /// Ticket types of one event, each with its quantity.
+    pub lines: Vec<(OfferIndex, i64)>,
+    pub amount_cents: Option<i64>,
+}
+
+recorded!(ListedOrder { id, order, user, lines, amount_cents });

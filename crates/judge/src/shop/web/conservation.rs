@@ -1,0 +1,43 @@
+//! The stock has fallen by what was sold.
+
+use ticketcd_history::web_shop::WebShopInfo;
+
+use super::Rule;
+use super::sale::{Sale, TicketType, difference};
+use crate::core::anomalies::{Anomalies, evidence};
+use crate::core::check::{CheckInfo, End};
+use crate::core::verdict::Finding;
+use crate::shop::conservation::{CHECK, SURPLUS_TICKETS, VANISHED_TICKETS};
+
+#[derive(Default)]
+pub(super) struct Conservation;
+
+impl Rule for Conservation {
+    const CHECK: &'static CheckInfo = &CHECK;
+
+    fn can_judge(shop: WebShopInfo) -> bool {
+        shop.reads_stock
+    }
+
+    fn finish(self, sale: Sale, _: &End<'_>) -> Finding {
+        let (mut anomalies, is_list_complete) = (Anomalies::default(), sale.is_list_complete());
+        for kind @ &TicketType { confirmed, uncertain, listed, .. } in &sale.types {
+            let (Some(left), Some(taken)) = (kind.left, kind.taken()) else { continue };
+            let possible = confirmed.saturating_add(uncertain);
+            let (sold, by) = if taken < confirmed {
+                (confirmed, format!("{confirmed} were confirmed to buyers"))
+            } else if taken < listed || is_list_complete && taken > listed {
+                (listed, format!("it lists orders for {listed}"))
+            } else if taken > possible {
+                (possible, format!("buyers can have bought at most {possible}"))
+            } else {
+                continue;
+            };
+            let (total, name) = (kind.offer.total, kind.name());
+            let sentence = format!("After the sale, the shop has {left} of {total} {name} left, so its stock fell by {taken}. But {by}.");
+            anomalies.add(if taken < sold { &SURPLUS_TICKETS } else { &VANISHED_TICKETS }, sale.now, difference(taken, sold, sentence));
+        }
+        let read = sale.types.iter().filter_map(TicketType::taken).count();
+        anomalies.into_finding(&CHECK, evidence([("ticket_types_read", read as u64)]), sale.unread())
+    }
+}

@@ -1,0 +1,245 @@
+//! A confirmed order is listed once, a refused one is not, an unknown one at most once, and nothing else is.
+//!
+//! Entries are matched with orders by the buyer's key or by the shop's id. The rest can only be compared by their sums for each ticket
+//! type and user. Everything is counted in tickets, because a shop may list an order in several entries.
+
+use std::collections::BTreeMap;
+
+use itertools::Itertools as _;
+use rustc_hash::FxHashMap;
+use ticketcd_history::web_shop::{ListedOrder, WebShopEvent, WebShopInfo};
+use ticketcd_history::{Blob, OrderKey, seconds};
+
+use super::Rule;
+use super::sale::{Order, Sale, Told, add, difference};
+use crate::core::anomalies::{Anomalies, evidence};
+use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::check::{CheckInfo, End};
+use crate::core::evidence::Evidence;
+use crate::core::verdict::Finding;
+use crate::shop::ledger::{ACKNOWLEDGED, ALTERED_ORDER, CHECK, DUPLICATE_ORDER, LOST_ORDER, PHANTOM_ORDER, REFUSED_BUT_APPLIED};
+use crate::shop::{anomaly, gaps};
+
+/// The orders with an unknown outcome that could not be looked up. Each of them could hide a mistake in another order.
+pub static MATCHED_BY_QUANTITY: Evidence = Evidence::new(&CHECK, "unknown_orders_matched_by_quantity");
+/// 1 if the list is known to have every order, and otherwise 0.
+pub static COMPLETE_LISTS: Evidence = Evidence::new(&CHECK, "complete_lists");
+
+const MAY_BE_FIRST_PAGE: &str = "Some confirmed orders are not in the shop's list, but that may be only a first page. Describe its pages \
+                                 with shop.orders.next, or set shop.orders.complete if it has none.";
+
+#[derive(Default)]
+pub(super) struct Ledger {
+    orders: Vec<Order>,
+    entries: Vec<ListedOrder>,
+    confirmed: u64,
+    unknown: u64,
+    findings: Findings,
+}
+
+#[derive(Default)]
+struct Findings {
+    anomalies: Anomalies,
+    is_list_complete: bool,
+    /// Whether something is missing from a list that may be only a first page.
+    may_be_elsewhere: bool,
+}
+
+#[derive(PartialEq, Eq, Hash)]
+enum Identity<'run> {
+    Key(OrderKey),
+    /// A shop may count the orders of each event or user separately.
+    Id {
+        id: &'run Blob,
+        event: &'run Blob,
+        user: Option<&'run Blob>,
+    },
+}
+
+/// The orders that have one identity, which is usually a single order, and what is listed for them.
+#[derive(Default)]
+struct Account<'run> {
+    orders: Vec<&'run Order>,
+    listed: Vec<(usize, i64)>,
+}
+
+/// Tickets of one type in orders without an identity.
+#[derive(Default)]
+struct Pool {
+    confirmed: i64,
+    unknown: i64,
+    listed: i64,
+}
+
+impl Rule for Ledger {
+    const CHECK: &'static CheckInfo = &CHECK;
+
+    fn can_judge(shop: WebShopInfo) -> bool {
+        shop.lists_orders || shop.uses_keys || shop.repeats_orders
+    }
+
+    fn order_closed(&mut self, sale: &Sale, order: Order) {
+        self.confirmed += u64::from(order.told == Told::Sold);
+        self.unknown += u64::from(order.told == Told::Nothing);
+        if let [first, second, ..] = order.ids.as_slice() {
+            let what = format!("It was sent twice with one idempotency key, and became both {} and {}.", first.to_text(), second.to_text());
+            self.findings.report(sale, &DUPLICATE_ORDER, &order, what);
+        }
+        if sale.shop.lists_keys || sale.shop.lists_orders && matches!(order.told, Told::Sold | Told::Nothing) {
+            self.orders.push(order);
+        }
+    }
+
+    fn observe(&mut self, _: &Sale, event: &WebShopEvent) {
+        if let WebShopEvent::Listed(entry) = event {
+            self.entries.push(entry.clone());
+        }
+    }
+
+    fn applies(&self, sale: &Sale) -> bool {
+        sale.shop.lists_orders || sale.shop.uses_keys || !self.findings.anomalies.is_empty()
+    }
+
+    fn finish(mut self, mut sale: Sale, end: &End<'_>) -> Finding {
+        self.orders.extend(std::mem::take(&mut sale.open).into_values());
+        let mut lacking = sale.unread().filter(|_| sale.shop.lists_orders);
+        if sale.shop.lists_orders && lacking.is_none() {
+            self.findings.is_list_complete = sale.is_list_complete();
+            self.compare_with_list(&sale);
+            lacking = self.findings.may_be_elsewhere.then(|| MAY_BE_FIRST_PAGE.to_owned());
+        }
+        if sale.shop.uses_keys && self.findings.anomalies.is_empty() {
+            lacking = lacking.or(self.compare_with_store(&sale, end).err());
+        }
+        let by_quantity = if sale.shop.lists_keys { 0 } else { self.unknown };
+        let counts = [
+            (&ACKNOWLEDGED, self.confirmed),
+            (&MATCHED_BY_QUANTITY, by_quantity),
+            (&COMPLETE_LISTS, self.findings.is_list_complete.into()),
+        ];
+        self.findings.anomalies.into_finding(&CHECK, evidence(counts.map(|(evidence, count)| (evidence.name, count))), lacking)
+    }
+}
+
+impl Ledger {
+    fn compare_with_list(&mut self, sale: &Sale) {
+        let has_users = self.entries.iter().any(|entry| entry.user.is_some());
+        let has_ids = self.entries.iter().any(|entry| entry.id.is_some()) && (has_users || !self.do_users_share_ids());
+        let identity = |key: Option<OrderKey>, id, kind: Option<usize>, user| match (sale.shop.lists_keys, id) {
+            (true, _) => key.map(Identity::Key),
+            (false, Some(id)) if has_ids => Some(Identity::Id { id, event: &sale.types[kind?].offer.event, user }),
+            (false, _) => None,
+        };
+        let mut accounts: FxHashMap<Identity<'_>, Account<'_>> = FxHashMap::default();
+        let mut pools: BTreeMap<(usize, Option<&Blob>), Pool> = BTreeMap::new();
+        for order in &self.orders {
+            let user = has_users.then_some(&order.user);
+            match identity(Some(order.key), order.ids.first(), order.lines.first().map(|line| line.kind), user) {
+                Some(identity) => accounts.entry(identity).or_default().orders.push(order),
+                None => order.tickets().for_each(|(kind, quantity)| {
+                    let pool = pools.entry((kind, user)).or_default();
+                    add(if order.told == Told::Sold { &mut pool.confirmed } else { &mut pool.unknown }, quantity);
+                }),
+            }
+        }
+        for entry in &self.entries {
+            let (user, kind) = (entry.user.as_ref(), sale.tickets_in(entry).next().map(|(kind, _)| kind));
+            match identity(entry.order, entry.id.as_ref(), kind, user).and_then(|identity| accounts.get_mut(&identity)) {
+                Some(account) => account.listed.extend(sale.tickets_in(entry)),
+                None => {
+                    sale.tickets_in(entry).for_each(|(kind, quantity)| add(&mut pools.entry((kind, user)).or_default().listed, quantity))
+                }
+            }
+        }
+        accounts.values().for_each(|account| self.findings.judge_account(sale, account));
+        let source =
+            if accounts.is_empty() { "The shop's list" } else { "Apart from the orders that were found by their ids, the shop's list" };
+        for ((kind, user), pool) in pools {
+            let of_user = user.map(|user| format!(" for {}", user.to_text())).unwrap_or_default();
+            self.findings.judge_pool(sale, source, &(sale.types[kind].name() + &of_user), &pool);
+        }
+    }
+
+    fn do_users_share_ids(&self) -> bool {
+        let mut users = FxHashMap::default();
+        self.orders.iter().any(|order| order.ids.first().is_some_and(|id| *users.entry(id).or_insert(&order.user) != &order.user))
+    }
+
+    /// # Errors
+    /// Why the purchase records in ticketcd's keys are not enough evidence.
+    fn compare_with_store(&mut self, sale: &Sale, end: &End<'_>) -> Result<(), String> {
+        gaps(end, 0).pop().map_or(Ok(()), Err)?;
+        if end.audited == 0 || end.log.unbroken_until < end.audited {
+            return Err("The log of revisions may end before the last sale.".to_owned());
+        }
+        if sale.types.iter().all(|kind| kind.stored == 0) {
+            return Err("No purchase was stored in ticketcd's keys. Remove program.sells if the shop has keys of its own.".to_owned());
+        }
+        self.findings.is_list_complete = true;
+        for kind in &sale.types {
+            let pool = Pool { confirmed: kind.confirmed, unknown: kind.uncertain, listed: kind.stored };
+            self.findings.judge_pool(sale, "In its purchase records, etcd", &kind.name(), &pool);
+        }
+        Ok(())
+    }
+}
+
+fn by_type(tickets: impl Iterator<Item = (usize, i64)>) -> BTreeMap<usize, i64> {
+    let mut sums = BTreeMap::new();
+    tickets.for_each(|(kind, quantity)| add(sums.entry(kind).or_default(), quantity));
+    sums.retain(|_, sum| *sum != 0);
+    sums
+}
+
+impl Findings {
+    fn judge_account(&mut self, sale: &Sale, Account { orders, listed }: &Account<'_>) {
+        // An order with several ids has been reported already.
+        let Some(order) = orders.last().filter(|order| order.ids.len() < 2) else { return };
+        let (ordered, listed) = (by_type(orders.iter().flat_map(|order| order.tickets())), by_type(listed.iter().copied()));
+        let is_part = listed.iter().all(|(kind, quantity)| ordered.get(kind) >= Some(quantity));
+        let is_repeated = ordered.iter().all(|(kind, quantity)| listed.get(kind) >= Some(&quantity.saturating_mul(2)));
+        let kind = match order.told {
+            told if told != Told::Sold && listed.is_empty() => return,
+            Told::SoldOut | Told::Refused | Told::Unavailable => &REFUSED_BUT_APPLIED,
+            _ if listed == ordered => return,
+            _ if is_part && !self.is_list_complete => return self.may_be_elsewhere = true,
+            _ if listed.is_empty() || is_part && orders.len() > 1 => &LOST_ORDER,
+            _ if is_repeated => &DUPLICATE_ORDER,
+            _ => &ALTERED_ORDER,
+        };
+        let found = if listed.is_empty() { "nothing".to_owned() } else { sale.in_words(listed) };
+        let what = match orders.len() {
+            1 => format!("After the sale, the shop lists {found} for this order."),
+            sharing => format!("The shop gave its id to {sharing} orders for {}, and lists {found} for them.", sale.in_words(ordered)),
+        };
+        self.report(sale, kind, order, what);
+    }
+
+    fn judge_pool(&mut self, sale: &Sale, source: &str, tickets: &str, &Pool { confirmed, unknown, listed }: &Pool) {
+        let possible = confirmed.saturating_add(unknown);
+        if listed < confirmed && !self.is_list_complete {
+            self.may_be_elsewhere = true;
+        } else if listed < confirmed {
+            let sentence = format!("{source} has {listed} of the {tickets}, but the shop confirmed {confirmed}.");
+            self.anomalies.add(&LOST_ORDER, sale.now, difference(listed, confirmed, sentence));
+        } else if listed > possible {
+            let sentence = format!(
+                "{source} has {listed} of the {tickets}, but confirmed and unanswered orders explain at most {possible}. An order was \
+                 carried out twice, or in spite of a refusal, or was never placed."
+            );
+            self.anomalies.add(&PHANTOM_ORDER, sale.now, difference(listed, possible, sentence));
+        }
+    }
+
+    fn report(&mut self, sale: &Sale, kind: &'static AnomalyKind, order: &Order, what: String) {
+        let told = match order.told {
+            Told::Sold => ["was confirmed".to_owned()].into_iter().chain(order.ids.first().map(Blob::to_text)).join(" as "),
+            Told::SoldOut => "was refused as sold out".to_owned(),
+            Told::Refused | Told::Unavailable => "was refused".to_owned(),
+            Told::Nothing => "ended without a clear answer".to_owned(),
+        };
+        let (id, user, tickets) = (sale.id(order), order.user.to_text(), sale.in_words(order.tickets()));
+        let answer = format!("At {:.3} s, order {id} of {user} for {tickets} {told}.", seconds(order.at));
+        self.anomalies.add(kind, order.at, anomaly(None, &[], vec![id], vec![answer, what]));
+    }
+}

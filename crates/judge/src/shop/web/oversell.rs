@@ -1,0 +1,175 @@
+//! No more tickets are confirmed or listed than exist, and the final stock is not negative.
+
+use std::collections::BTreeMap;
+
+use itertools::Itertools as _;
+use rustc_hash::FxHashMap;
+use ticketcd_history::annotation::NO_REVISION;
+use ticketcd_history::web_shop::WebShopInfo;
+use ticketcd_history::{Nanos, seconds};
+
+use super::Rule;
+use super::sale::{Line, Order, Sale, TicketType, Told, add, difference};
+use crate::core::anomalies::{Anomalies, evidence};
+use crate::core::check::{CheckInfo, End};
+use crate::core::evidence::Evidence;
+use crate::core::verdict::{Anomaly, Finding, OversoldType, SalePoint, TicketSales};
+use crate::shop::oversell::{CHECK, NEGATIVE_STOCK, OVERSOLD, SALES, count_oversold};
+use crate::shop::refusal::{LOST_LAST_TICKET, NONE_LEFT, ONE_TYPE_GONE, TOO_FEW_LEFT};
+use crate::shop::stock::curves::{ShopCurve, TicketCurve};
+
+/// The orders whose outcome neither an answer nor a final reading shows.
+pub static UNRESOLVED: Evidence = Evidence::new(&CHECK, "orders_unresolved");
+
+#[derive(Default)]
+pub(super) struct Oversell {
+    tickets_confirmed: i64,
+    curve: ShopCurve,
+    types: FxHashMap<usize, Progress>,
+    /// Numbers of orders.
+    confirmed: u64,
+    refused: u64,
+    unknown: u64,
+    /// The refusals by what their buyers met, under the names that the check `refusal` has for that.
+    situations: BTreeMap<&'static str, u64>,
+    anomalies: Anomalies,
+}
+
+#[derive(Default)]
+struct Progress {
+    curve: TicketCurve,
+    sold_out_at: Option<Nanos>,
+    /// The first sale beyond the stock.
+    crossing: Option<SalePoint>,
+}
+
+impl Rule for Oversell {
+    const CHECK: &'static CheckInfo = &CHECK;
+
+    fn can_judge(_: WebShopInfo) -> bool {
+        true
+    }
+
+    fn order_closed(&mut self, sale: &Sale, order: Order) {
+        match order.told {
+            Told::Sold => self.count_sale(sale, &order),
+            Told::SoldOut | Told::Refused => self.count_refusal(sale, &order),
+            Told::Nothing => self.unknown += 1,
+            Told::Unavailable => {}
+        }
+    }
+
+    fn alarm(&self) -> Option<String> {
+        self.anomalies.alarm()
+    }
+
+    fn sales(&self, sale: &Sale) -> Option<TicketSales> {
+        let sum = |count: fn(&TicketType) -> i64| sale.types.iter().map(count).fold(0, i64::saturating_add).max(0).unsigned_abs();
+        let oversold = self.types.iter().filter_map(|(kind, progress)| Some((&sale.types[*kind], progress.crossing?, progress)));
+        let worst = oversold.min_by_key(|(kind, crossing, _)| (kind.offer.total.saturating_sub(sold(kind)), *crossing)).map(
+            |(kind, crossing, progress)| {
+                let (event, curve) =
+                    (kind.offer.event_name.clone(), progress.curve.points.iter().copied().merge([crossing]).dedup().collect());
+                Box::new(OversoldType { event, kind: kind.offer.kind.to_text(), stock: kind.offer.total, sold_before: 0, crossing, curve })
+            },
+        );
+        Some(TicketSales {
+            stock: sum(|kind| kind.offer.total),
+            sold: sum(sold),
+            types: sale.types.len() as u64,
+            sold_out_at: self.types.values().filter_map(|progress| progress.sold_out_at).sorted_unstable().collect(),
+            curve: self.curve.points.clone(),
+            worst,
+        })
+    }
+
+    fn finish(mut self, sale: Sale, end: &End<'_>) -> Finding {
+        self.add_final_reading(&sale);
+        let mut counts = evidence([(SALES.name, self.confirmed), ("tickets", sale.types.len() as u64)]);
+        let is_resolved = sale.shop.uses_keys || sale.is_list_complete();
+        let unresolved = (!is_resolved && self.unknown > 0).then_some((UNRESOLVED.name, self.unknown));
+        let oversold = count_oversold(sale.types.iter().map(|kind| (kind.offer.total, sold(kind))));
+        counts.extend(oversold.into_iter().chain(unresolved).chain(self.situations.clone()).map(|(name, count)| (name.to_owned(), count)));
+        let (sales, lacking) = (self.sales(&sale), self.lacking(end));
+        Finding { sales, ..self.anomalies.into_finding(&CHECK, counts, lacking) }
+    }
+}
+
+/// The list also has the orders that took effect without a confirmation.
+fn sold(kind: &TicketType) -> i64 {
+    kind.confirmed.max(kind.listed)
+}
+
+impl Oversell {
+    fn count_sale(&mut self, sale: &Sale, order: &Order) {
+        self.confirmed += 1;
+        for (position, quantity) in order.tickets() {
+            let kind @ TicketType { confirmed, offer, .. } = &sale.types[position];
+            self.advance(position, kind, quantity, sale.now);
+            if *confirmed > offer.total {
+                let (at, id, name, total) = (seconds(order.at), sale.id(order), kind.name(), offer.total);
+                let sentence =
+                    format!("At {at:.3} s, the shop confirmed order {id}, which brought the confirmed {name} to {confirmed} of {total}.");
+                self.anomalies.add(&OVERSOLD, order.at, Anomaly { orders: vec![id], ..difference(*confirmed, total, sentence) });
+            }
+        }
+    }
+
+    fn advance(&mut self, position: usize, kind: &TicketType, quantity: i64, at: Nanos) {
+        add(&mut self.tickets_confirmed, quantity);
+        let point = SalePoint { at, revision: NO_REVISION, sold: sold(kind) };
+        self.curve.push(SalePoint { sold: self.tickets_confirmed, ..point });
+        let progress = self.types.entry(position).or_default();
+        progress.curve.push(point);
+        progress.sold_out_at = progress.sold_out_at.or((point.sold >= kind.offer.total).then_some(at));
+        progress.crossing = progress.crossing.or((point.sold > kind.offer.total).then_some(point));
+    }
+
+    fn count_refusal(&mut self, sale: &Sale, order: &Order) {
+        self.refused += 1;
+        let at_most = |line: &Line| sale.types[line.kind].unsold();
+        let at_least = |line: &Line| at_most(line).saturating_sub(sale.types[line.kind].uncertain);
+        let any = |is_so: &dyn Fn(&Line) -> bool| order.lines.iter().any(is_so);
+        let is_gone = any(&|line| line.unsold_before <= 0);
+        let situations = [
+            (&LOST_LAST_TICKET, any(&|line| line.unsold_before >= line.quantity && at_most(line) <= 0)),
+            (&TOO_FEW_LEFT, any(&|line| line.unsold_before < line.quantity && at_least(line) > 0)),
+            (&NONE_LEFT, is_gone),
+            (&ONE_TYPE_GONE, is_gone && any(&|line| at_least(line) >= line.quantity)),
+        ];
+        for (situation, _) in situations.into_iter().filter(|(_, is_met)| *is_met) {
+            *self.situations.entry(situation.name).or_default() += 1;
+        }
+    }
+
+    fn add_final_reading(&mut self, sale: &Sale) {
+        // It is not known when the unconfirmed orders took effect, so they are put with the last confirmation.
+        let last_sale = self.curve.points.last().map_or(sale.now, |point| point.at);
+        for (position, kind @ TicketType { confirmed, listed, offer, .. }) in sale.types.iter().enumerate() {
+            if listed > confirmed {
+                self.advance(position, kind, listed.saturating_sub(*confirmed), last_sale);
+            }
+            if *listed > offer.total && *confirmed <= offer.total {
+                let sentence =
+                    format!("After the sale, the shop lists orders for {listed} {}, but only {} exist.", kind.name(), offer.total);
+                self.anomalies.add(&OVERSOLD, sale.now, difference(*listed, offer.total, sentence));
+            }
+            if let Some(left @ ..0) = kind.left {
+                let sentence = format!("After the sale, the shop has {left} {} left.", kind.name());
+                self.anomalies.add(&NEGATIVE_STOCK, sale.now, difference(left, 0, sentence));
+            }
+        }
+    }
+
+    fn lacking(&self, end: &End<'_>) -> Option<String> {
+        let (unknown, all) = (self.unknown, self.confirmed + self.refused + self.unknown);
+        Some(match () {
+            () if !end.complete => "The record is incomplete: its end is missing.".to_owned(),
+            () if 2 * unknown > all => {
+                format!("The outcome of {unknown} of {all} orders is unknown. Check the rules in shop.buy, or raise load.timeout.")
+            }
+            () if self.confirmed == 0 => "No order was confirmed.".to_owned(),
+            () => return None,
+        })
+    }
+}

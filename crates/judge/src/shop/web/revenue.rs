@@ -1,0 +1,82 @@
+//! Each listed order costs the price of its tickets, and the list, the stock and the receipts show the same revenue.
+
+use ticketcd_history::web_shop::{WebShopEvent, WebShopInfo};
+use ticketcd_model::Cents;
+
+use super::Rule;
+use super::sale::{Order, Sale, TicketType, Told, add, difference};
+use crate::core::anomalies::{Anomalies, evidence};
+use crate::core::check::{CheckInfo, End};
+use crate::core::verdict::{Finding, RevenueRow};
+use crate::shop::revenue::{CHECK, COUNTERS_DIFFER_FROM_RECORDS, RECEIPTS, RECEIPTS_DIFFER_FROM_RECORDS};
+
+/// Where the shop states no amount, the tickets count at their prices.
+#[derive(Default)]
+pub(super) struct Revenue {
+    paid_cents: i64,
+    listed_cents: i64,
+    receipts: u64,
+    listed_amounts: u64,
+    anomalies: Anomalies,
+}
+
+fn worth(sale: &Sale, tickets: impl Iterator<Item = (usize, i64)>) -> i64 {
+    tickets.map(|(kind, quantity)| sale.types[kind].worth(quantity)).fold(0, i64::saturating_add)
+}
+
+impl Rule for Revenue {
+    const CHECK: &'static CheckInfo = &CHECK;
+
+    fn can_judge(shop: WebShopInfo) -> bool {
+        shop.lists_orders && (shop.tells_amounts || shop.lists_amounts)
+    }
+
+    fn order_closed(&mut self, sale: &Sale, order: Order) {
+        if order.told == Told::Sold {
+            self.receipts += u64::from(order.paid_cents.is_some());
+            add(&mut self.paid_cents, order.paid_cents.unwrap_or_else(|| worth(sale, order.tickets())));
+        }
+    }
+
+    fn observe(&mut self, sale: &Sale, event: &WebShopEvent) {
+        let WebShopEvent::Listed(entry) = event else { return };
+        let due = worth(sale, sale.tickets_in(entry));
+        let listed = entry.amount_cents.unwrap_or(due);
+        self.listed_amounts += u64::from(entry.amount_cents.is_some());
+        add(&mut self.listed_cents, listed);
+        if listed != due {
+            let tickets = sale.in_words(sale.tickets_in(entry));
+            let sentence = format!("The shop lists an order for {tickets} at {}, but these tickets cost {}.", Cents(listed), Cents(due));
+            self.anomalies.add(&COUNTERS_DIFFER_FROM_RECORDS, sale.now, difference(listed, due, sentence));
+        }
+    }
+
+    fn applies(&self, sale: &Sale) -> bool {
+        sale.is_list_complete() || !self.anomalies.is_empty()
+    }
+
+    fn finish(mut self, sale: Sale, _: &End<'_>) -> Finding {
+        if !sale.is_list_complete() {
+            return self.anomalies.into_finding(&CHECK, evidence([]), None);
+        }
+        let total = |tickets: fn(&TicketType) -> i64| worth(&sale, sale.types.iter().map(tickets).enumerate());
+        let row = RevenueRow {
+            event_type: "all".to_owned(),
+            counters_cents: total(|kind| kind.taken().unwrap_or(0)),
+            records_cents: self.listed_cents,
+            receipts_cents: self.paid_cents,
+            unknown_cents: total(|kind| kind.listed.saturating_sub(kind.confirmed).min(kind.uncertain).max(0)),
+            other_cents: 0,
+        };
+        let sources = [
+            (sale.shop.reads_stock, &COUNTERS_DIFFER_FROM_RECORDS, "the stock", row.counters_cents),
+            (sale.shop.tells_amounts, &RECEIPTS_DIFFER_FROM_RECORDS, "the receipts", row.receipts_cents.saturating_add(row.unknown_cents)),
+        ];
+        for (_, kind, source, cents) in sources.into_iter().filter(|(is_known, .., cents)| *is_known && *cents != row.records_cents) {
+            let sentence = format!("The revenue is {} by {source}, and {} by the list of orders.", Cents(cents), Cents(row.records_cents));
+            self.anomalies.add(kind, sale.now, difference(cents, row.records_cents, sentence));
+        }
+        let counts = evidence([(RECEIPTS.name, self.receipts.max(self.listed_amounts))]);
+        Finding { revenue: vec![row], ..self.anomalies.into_finding(&CHECK, counts, None) }
+    }
+}

@@ -1,0 +1,107 @@
+//! Small sales with known answers. The shop has ten tickets at 5.00.
+
+use ticketcd_history::OrderKey;
+use ticketcd_history::annotation::{NO_REVISION, OrderClosed, OrderOutcome, OrderPlaced};
+use ticketcd_history::event::{Ended, Event};
+use ticketcd_history::program::ProgramInfo;
+use ticketcd_history::run_info::RunInfo;
+use ticketcd_history::web_shop::{ListedOrder, Offer, WebShopEvent, WebShopInfo};
+
+use crate::checks::{is_of_shop, standard_checks};
+use crate::core::engine::Judge;
+use crate::core::verdict::Verdict;
+
+const SOLD: OrderOutcome = OrderOutcome::Sold { revision: NO_REVISION };
+const REFUSED: OrderOutcome = OrderOutcome::Conflict;
+const UNKNOWN: OrderOutcome = OrderOutcome::Unknown;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum MatchedBy {
+    Key,
+    Id,
+    Quantity,
+}
+
+const ALL: [MatchedBy; 3] = [MatchedBy::Key, MatchedBy::Id, MatchedBy::Quantity];
+
+/// The anomalies, and the checks whose verdict is unknown. An entry of `listed` is the position of an order, and a quantity.
+fn judge(by: MatchedBy, orders: &[(i64, OrderOutcome)], listed: &[(u32, i64)], left: Option<i64>, is_list_complete: bool) -> Vec<String> {
+    let shop = WebShopInfo { lists_orders: true, lists_keys: by == MatchedBy::Key, reads_stock: left.is_some(), ..WebShopInfo::default() };
+    let info = RunInfo { program: Some(ProgramInfo { web_shop: Some(shop), ..ProgramInfo::default() }), ..RunInfo::default() };
+    let (key, of_shop) = (|sequence| OrderKey { buyer: 1, sequence }, |event| Event::WebShop(Box::new(event)));
+    let id = |sequence: u32| (by == MatchedBy::Id).then(|| sequence.to_string().into());
+    let offer = Offer { event: "e".into(), event_name: "Show".to_owned(), kind: "pink".into(), total: 10, price_cents: 500 };
+    let mut events = vec![of_shop(WebShopEvent::Offered(offer))];
+    for (sequence, (quantity, outcome)) in (0..).zip(orders.iter().cloned()) {
+        let (order, items) = (key(sequence), vec![("pink".into(), quantity)]);
+        events.push(Event::OrderPlaced(OrderPlaced { order, user: "u".into(), event: "e".into(), items, due: 1, sent: 1 }));
+        events.extend(
+            (outcome == SOLD).then(|| of_shop(WebShopEvent::Confirmed { order, ids: Vec::from_iter(id(sequence)), is_free: false })),
+        );
+        events.push(Event::OrderClosed(OrderClosed { order, done: 2, outcome, paid_cents: 0, attempts: 1 }));
+    }
+    events.extend(left.map(|tickets| of_shop(WebShopEvent::Left { offer: 0, tickets })));
+    for &(sequence, quantity) in listed {
+        let entry = ListedOrder {
+            id: id(sequence),
+            order: shop.lists_keys.then(|| key(sequence)),
+            lines: vec![(0, quantity)],
+            ..ListedOrder::default()
+        };
+        events.push(of_shop(WebShopEvent::Listed(entry)));
+    }
+    events.extend([of_shop(WebShopEvent::Read { is_list_complete }), Event::Ended(Ended { at: 3, interrupted: false, stopped: None })]);
+    let mut judge = Judge::new(&info, standard_checks(&info).into_iter().filter(|check| is_of_shop(check.info().name)).collect());
+    events.iter().for_each(|event| judge.observe(event));
+    let mut found = Vec::new();
+    for finding in judge.finish(None).findings {
+        found.extend((finding.verdict == Verdict::Unknown).then(|| format!("{} unknown", finding.name)));
+        found.extend(finding.anomalies.into_iter().map(|group| group.kind));
+    }
+    found
+}
+
+#[test]
+fn unknown_orders_may_go_either_way_and_an_order_may_have_several_entries() {
+    let orders = [(2, SOLD), (3, UNKNOWN), (9, UNKNOWN), (1, REFUSED), (1, OrderOutcome::SoldOut)];
+    for by in ALL {
+        assert_eq!(judge(by, &orders, &[(0, 1), (0, 1), (1, 3)], Some(5), true), [""; 0], "{by:?}");
+    }
+}
+
+#[test]
+fn a_missing_order_is_lost_only_if_the_list_is_complete() {
+    for by in ALL {
+        let with = |left, is_complete| judge(by, &[(2, SOLD), (1, SOLD)], &[(0, 2)], left, is_complete);
+        assert_eq!(with(None, true), ["lost_order"], "{by:?}");
+        assert_eq!(with(None, false), ["ledger unknown"], "{by:?}");
+        assert_eq!(with(Some(7), false), ["ledger unknown"], "{by:?}");
+    }
+}
+
+#[test]
+fn an_extra_entry_is_named_as_exactly_as_the_list_allows() {
+    let with = |extra| ALL.map(|by| judge(by, &[(2, SOLD), (1, REFUSED)], &[(0, 2), extra], None, true).join(" "));
+    assert_eq!(with((0, 2)), ["duplicate_order", "duplicate_order", "phantom_order"]);
+    assert_eq!(with((0, 1)), ["altered_order", "altered_order", "phantom_order"]);
+    assert_eq!(with((1, 1)), ["refused_but_applied", "phantom_order", "phantom_order"]);
+    assert_eq!(with((7, 1)), ["phantom_order"; 3]);
+}
+
+#[test]
+fn the_stock_must_fall_by_what_was_sold() {
+    let with = |left, is_complete| judge(MatchedBy::Key, &[(2, SOLD), (1, UNKNOWN)], &[(0, 2)], Some(left), is_complete).join(" ");
+    assert_eq!([9, 8, 7, 6].map(|left| with(left, true)), ["surplus_tickets", "", "vanished_tickets", "vanished_tickets"]);
+    assert_eq!([9, 8, 7, 6].map(|left| with(left, false)), ["surplus_tickets", "", "", "vanished_tickets"]);
+}
+
+#[test]
+fn an_unknown_order_oversells_only_if_it_is_listed() {
+    let with = |listed| judge(MatchedBy::Key, &[(9, SOLD), (2, UNKNOWN)], listed, None, true).join(" ");
+    assert_eq!([with(&[(0, 9)]), with(&[(0, 9), (1, 2)])], ["", "oversold"]);
+}
+
+#[test]
+fn mostly_unknown_answers_are_no_pass() {
+    assert_eq!(judge(MatchedBy::Key, &[(1, SOLD), (1, UNKNOWN), (1, UNKNOWN)], &[(0, 1)], None, true), ["oversell unknown"]);
+}

@@ -1,0 +1,243 @@
+//! How a buyer orders from a web shop, and what it concludes from the answers.
+
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use http::StatusCode;
+use itertools::Itertools as _;
+use rand::RngExt as _;
+use rand_chacha::ChaCha8Rng;
+use ticketcd_history::annotation::{NO_REVISION, OrderOutcome, RejectionCause};
+use ticketcd_history::web_shop::WebShopEvent;
+use ticketcd_history::{Blob, OrderId, OrderKey};
+use ticketcd_model::Cents;
+use tokio::time::sleep;
+use uuid::Uuid;
+
+use super::WebShop;
+use super::api::Request;
+use super::browser::NoResponse;
+use super::response::Meaning;
+use super::session::{Exchange, Session};
+use super::template::{Line, Named, OF_ORDER, Values, named};
+use crate::shop::purchase::{Buying, Sale};
+use crate::shop::{ActiveStrategy, Checkout, Order};
+
+/// With an idempotency key: how often an order is sent twice at once, and the pause before each repetition of an unanswered one.
+const DOUBLE_CLICK_SHARE: f64 = 0.1;
+const REPEAT_PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_millis(500)];
+
+/// What the request that buys can express.
+#[derive(Debug)]
+pub(super) struct OrderForm {
+    has_several_lines: bool,
+    has_quantity: bool,
+    has_id: bool,
+    has_idempotency_key: bool,
+}
+
+impl OrderForm {
+    pub(super) fn of(request: &Request) -> Self {
+        Self {
+            has_several_lines: request.takes_several_lines(),
+            has_quantity: request.mentions("quantity"),
+            has_id: request.mentions("order"),
+            has_idempotency_key: request.mentions("key"),
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Buyer {
+    /// One for each instance, beginning with the buyer's usual one. There are at least two, for a double click.
+    pub(super) sessions: Vec<Session>,
+    pub(super) clicks: ChaCha8Rng,
+}
+
+/// What came of one request.
+pub(super) enum Answer {
+    Sold { id: Option<String>, cents: Option<i64> },
+    SoldOut,
+    Refused(StatusCode),
+    Unknown { reason: String, timed_out: bool },
+    NotSent(String),
+}
+
+impl ActiveStrategy for WebShop {
+    /// A buyer stays logged in as one user.
+    fn fit(&self, order: &mut Order) {
+        order.user.clone_from(&self.catalogue.users[order.key.buyer as usize % self.users.len()]);
+        if !self.form.has_several_lines {
+            order.items.truncate(1);
+        }
+        if !self.form.has_quantity {
+            order.items.iter_mut().for_each(|(_, quantity)| *quantity = 1);
+        }
+    }
+
+    fn buy<'a>(&'a self, checkout: &'a mut Checkout<'_>) -> Buying<'a> {
+        Box::pin(async move {
+            let order = checkout.order;
+            let _admitted = match self.sink.sale() {
+                Some(sale) => Some(sale.admit_rival(&[order.key], Some(order.event.as_str().into())).await),
+                None => None,
+            };
+            let (event, own, lines) = self.parts_of(order);
+            let mut buyer = self.buyers[order.key.buyer as usize].lock().await;
+            let answers = self.collect_answers(&mut buyer, Values { event, own: &own, lines: &lines, ..Values::default() }).await;
+            checkout.attempts = answers.iter().filter(|answer| !matches!(answer, Answer::NotSent(_))).count() as u32;
+            self.conclude(order, answers).await
+        })
+    }
+}
+
+impl WebShop {
+    /// The placeholders of an order's event, those of the order itself, and its lines.
+    pub(super) fn parts_of(&self, order: &Order) -> (&[Named], Vec<Named>, Vec<Line<'_>>) {
+        let event = self.positions[&order.event];
+        let ticket = |kind| self.catalogue.events[event].kinds.iter().find(|ticket| &ticket.kind == kind);
+        let lines = order.items.iter().filter_map(|(kind, quantity)| Some(Line { ticket: ticket(kind)?, quantity: *quantity }));
+        let id = self.form.has_id.then(|| OrderId { run: self.run_tag.clone(), key: order.key }.to_string());
+        let key = self.form.has_idempotency_key.then(|| self.idempotency_key(order.key).to_string());
+        (&self.events[event].placeholders, named(OF_ORDER, [id.into(), key.into()]), lines.collect())
+    }
+
+    /// Many APIs insist on a UUID. Its second half is the order, so that a list can be read without a table of all keys.
+    fn idempotency_key(&self, order: OrderKey) -> Uuid {
+        let mut hasher = DefaultHasher::new();
+        (&self.run_tag, order).hash(&mut hasher);
+        let bits = Uuid::from_u64_pair(hasher.finish(), u64::from(order.buyer) << u32::BITS | u64::from(order.sequence));
+        uuid::Builder::from_random_bytes(bits.into_bytes()).into_uuid()
+    }
+
+    /// The order that was sent with this `{key}` or `{order}`.
+    pub(super) fn order_with_key(&self, text: &str) -> Option<OrderKey> {
+        const VARIANT_BITS: u32 = 0b11 << 30;
+        let Ok(key) = text.parse::<Uuid>() else { return OrderKey::in_run(&self.run_tag, text) };
+        let (_, bits) = key.as_u64_pair();
+        Some(OrderKey { buyer: (bits >> u32::BITS) as u32 & !VARIANT_BITS, sequence: bits as u32 })
+            .filter(|order| self.idempotency_key(*order) == key)
+    }
+
+    /// Each further request goes to the next instance, as it would behind a load balancer.
+    async fn collect_answers(&self, Buyer { sessions, clicks }: &mut Buyer, values: Values<'_>) -> Vec<Answer> {
+        let mut answers = match sessions.as_mut_slice() {
+            [first, second, ..] if self.form.has_idempotency_key && clicks.random_bool(DOUBLE_CLICK_SHARE) => {
+                let (first, second) = tokio::join!(Box::pin(self.ask(first, values)), Box::pin(self.ask(second, values)));
+                vec![first, second]
+            }
+            sessions => vec![self.ask(&mut sessions[0], values).await],
+        };
+        while answers.len() < self.ports.len() && answers.iter().all(|answer| matches!(answer, Answer::NotSent(_))) {
+            answers.push(self.ask(&mut sessions[answers.len()], values).await);
+        }
+        for pause in REPEAT_PAUSES {
+            if !(self.form.has_idempotency_key && matches!(decisive(&answers), Some(Answer::Unknown { .. }))) {
+                break;
+            }
+            sleep(pause).await;
+            let next = answers.len() % sessions.len();
+            answers.push(self.ask(&mut sessions[next], values).await);
+        }
+        answers
+    }
+
+    async fn ask(&self, session: &mut Session, values: Values<'_>) -> Answer {
+        if let Err(mismatch) = session.log_in(self).await {
+            return Answer::NotSent(format!("the login failed: {}", mismatch.problem));
+        }
+        let exchange = session.send(self, "buy", &self.api.buy.request, values, None).await;
+        let answer = self.answer_in(&exchange);
+        // A shop sends a visitor whose session has expired to its login page.
+        let may_be_expiry = |status: StatusCode| status == StatusCode::UNAUTHORIZED || status.is_redirection();
+        if !matches!(answer, Answer::Sold { .. } | Answer::SoldOut)
+            && exchange.response.is_ok_and(|response| may_be_expiry(response.status))
+        {
+            session.log_out();
+        }
+        answer
+    }
+
+    pub(super) fn answer_in(&self, exchange: &Exchange<'_>) -> Answer {
+        let (buy, response) = match &exchange.response {
+            Ok(response) => (&self.api.buy, response),
+            Err(error) if error.may_have_arrived() => {
+                return Answer::Unknown { reason: error.to_string(), timed_out: matches!(error, NoResponse::TimedOut) };
+            }
+            Err(error) => return Answer::NotSent(error.to_string()),
+        };
+        match buy.meaning_of(response) {
+            Some(Meaning::Sold) => Answer::Sold {
+                id: buy.id.as_ref().and_then(|field| exchange.scope().ok()?.text(field)),
+                cents: buy.amount.as_ref().and_then(|field| exchange.scope().ok()?.cents(field, self.api.amounts_in_cents)),
+            },
+            Some(Meaning::SoldOut) => Answer::SoldOut,
+            Some(Meaning::Refused) => Answer::Refused(response.status),
+            None => {
+                Answer::Unknown { reason: format!("no rule matches the response (status {})", response.status.as_u16()), timed_out: false }
+            }
+        }
+    }
+
+    /// Records what the outcome itself cannot say, and returns the outcome.
+    pub(super) async fn conclude(&self, order: &Order, answers: Vec<Answer>) -> Result<Sale, OrderOutcome> {
+        Err(match decisive(&answers) {
+            Some(Answer::Sold { .. }) => {
+                self.lower_unsold(order, |unsold, quantity| (unsold - quantity).max(0));
+                return Ok(self.confirm(order.key, &answers).await);
+            }
+            Some(Answer::Unknown { reason, timed_out }) => {
+                self.record(WebShopEvent::Unanswered { order: order.key, reason: reason.clone(), timed_out: *timed_out }).await;
+                OrderOutcome::Unknown
+            }
+            Some(Answer::SoldOut) => {
+                // Orders with an unknown outcome have taken the rest.
+                if order.items.len() == 1 {
+                    self.lower_unsold(order, |unsold, quantity| unsold.min(quantity - 1));
+                }
+                OrderOutcome::SoldOut
+            }
+            Some(Answer::Refused(status)) => {
+                let cause = if status.is_server_error() { RejectionCause::ShopUnavailable } else { RejectionCause::Shop };
+                OrderOutcome::Rejected { reason: format!("the shop refused the order (status {})", status.as_u16()), cause }
+            }
+            Some(Answer::NotSent(reason)) => OrderOutcome::Rejected { reason: reason.clone(), cause: RejectionCause::ShopUnavailable },
+            None => OrderOutcome::Unknown,
+        })
+    }
+
+    async fn confirm(&self, order: OrderKey, answers: &[Answer]) -> Sale {
+        let receipts =
+            || answers.iter().filter_map(|answer| if let Answer::Sold { id, cents } = answer { Some((id, *cents)) } else { None });
+        let ids = receipts().filter_map(|(id, _)| id.as_deref()).dedup().map(Blob::from).collect_vec();
+        // The response to a repetition may say that nothing more was charged.
+        let cents = receipts().filter_map(|(_, cents)| cents).max();
+        let is_free = cents == Some(0) && answers.len() == 1;
+        if is_free || !ids.is_empty() {
+            self.record(WebShopEvent::Confirmed { order, ids, is_free }).await;
+        }
+        Sale { revision: NO_REVISION, paid: Cents(cents.unwrap_or(0)) }
+    }
+
+    /// Tells the faults that wait for the sale how far it has come.
+    fn lower_unsold(&self, order: &Order, lowered: fn(i64, i64) -> i64) {
+        let Some(sale) = self.sink.sale() else { return };
+        for (kind, quantity) in &order.items {
+            let Some(offer) = self.offer(self.positions[&order.event], kind) else { continue };
+            let before = self.unsold[offer as usize].update(Ordering::Relaxed, Ordering::Relaxed, |unsold| lowered(unsold, *quantity));
+            sale.store(NO_REVISION, before - lowered(before, *quantity));
+        }
+    }
+}
+
+/// The answer that stands for the order. A refusal does not settle an earlier request without an answer, which may still be under way.
+fn decisive(answers: &[Answer]) -> Option<&Answer> {
+    answers.iter().min_by_key(|answer| match answer {
+        Answer::Sold { .. } => 0,
+        Answer::Unknown { .. } => 1,
+        Answer::Refused(_) => 2,
+        Answer::SoldOut => 3,
+        Answer::NotSent(_) => 4,
+    })
+}

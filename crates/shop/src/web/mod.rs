@@ -1,0 +1,93 @@
+//! Buying from somebody else's web shop, whose HTTP API a scenario describes.
+//!
+//! [`WebShop::open`] creates the events and places a trial order. The shop is then a purchase strategy like any other, and
+//! [`WebShop::read_books`] records its stock and its orders after the sale.
+
+mod api;
+mod browser;
+mod buying;
+mod opening;
+mod order_list;
+mod reading;
+mod response;
+mod session;
+mod setup;
+mod template;
+mod validation;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, AtomicU32};
+use std::time::Duration;
+
+use rustc_hash::FxHashMap;
+use ticketcd_client::record::Sink;
+use ticketcd_history::event::Event;
+use ticketcd_history::web_shop::{OfferIndex, WebShopEvent};
+use tokio::sync::Mutex;
+
+pub use self::api::Api;
+use self::browser::Limits;
+use self::buying::{Buyer, OrderForm};
+pub use self::opening::Opening;
+use self::response::Patterns;
+pub use self::session::Mismatch;
+use self::session::{Session, Visitor};
+pub use self::setup::{Setup, Unsuitable};
+use self::template::Named;
+use crate::dataset::Catalogue;
+
+/// For the requests before and after the sale, of which only a few are in flight at a time.
+const PATIENT: Limits = Limits { time: Duration::from_secs(15), response_bytes: 32 << 20 };
+
+#[derive(Debug)]
+pub struct WebShop {
+    api: Api,
+    form: OrderForm,
+    catalogue: Arc<Catalogue>,
+    /// In the order of the catalogue.
+    events: Vec<OnSale>,
+    /// The position of each event, by its id in the catalogue.
+    positions: FxHashMap<String, usize>,
+    /// The same, by what the shop may call it.
+    aliases: FxHashMap<String, usize>,
+    /// For each ticket type, the most that can be left if the shop's answers are true.
+    unsold: Vec<AtomicI64>,
+    /// The placeholders of each user who has a buyer.
+    users: Vec<Vec<Named>>,
+    environment: Vec<Named>,
+    buyers: Vec<Mutex<Buyer>>,
+    /// The port of each instance, and how often it has been started.
+    ports: Vec<u16>,
+    starts: Vec<Arc<AtomicU32>>,
+    patterns: Patterns,
+    run_tag: Box<str>,
+    sink: Sink,
+}
+
+#[derive(Debug)]
+struct OnSale {
+    name: String,
+    placeholders: Vec<Named>,
+    /// That of its first ticket type. The others follow it.
+    first_offer: OfferIndex,
+}
+
+impl WebShop {
+    pub fn catalogue(&self) -> &Catalogue {
+        &self.catalogue
+    }
+
+    /// The session of whoever creates the events and reads the books.
+    fn staff(&self) -> Session {
+        Session::new(if self.api.admin_login.is_some() { Visitor::Admin } else { Visitor::User(0) }, 0, PATIENT)
+    }
+
+    fn offer(&self, event: usize, kind: &str) -> Option<OfferIndex> {
+        let mut offers = (self.events[event].first_offer..).zip(&self.catalogue.events[event].kinds);
+        offers.find(|(_, ticket)| ticket.kind == kind).map(|(offer, _)| offer)
+    }
+
+    async fn record(&self, event: WebShopEvent) {
+        self.sink.record(Event::WebShop(Box::new(event))).await;
+    }
+}

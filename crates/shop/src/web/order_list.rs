@@ -1,0 +1,176 @@
+//! Reads a web shop's list of orders, and decides whether that is all of it. A first page must not make the other orders look lost.
+
+use std::slice;
+
+use itertools::Itertools as _;
+use rustc_hash::FxHashSet;
+use serde_json::Value;
+use ticketcd_history::web_shop::ListedOrder;
+
+use super::api::{Field, OrderListing};
+use super::browser::resolve;
+use super::response::{Response, Scope, has_fields};
+use super::session::{Exchange, Mismatch, Session, Visitor};
+use super::template::{OF_PAGE, OF_USER, Values, named, nested};
+use super::{PATIENT, WebShop};
+
+const ENTRIES_MAX: usize = 2_000_000;
+
+/// If the longest list has exactly one of these lengths, the shop may have a limit that the scenario's author does not know of.
+const USUAL_PAGE_SIZES: [usize; 14] = [10, 20, 25, 30, 50, 100, 200, 250, 500, 1_000, 2_000, 5_000, 10_000, 100_000];
+
+#[derive(Default)]
+pub(super) struct OrderList {
+    pub(super) entries: Vec<ListedOrder>,
+    pub(super) is_complete: bool,
+    pub(super) first_transcript: String,
+}
+
+/// What the responses have shown about their completeness.
+#[derive(Default)]
+struct Paging {
+    /// A second page was read, or a response said that there is none.
+    works: bool,
+    /// A response said that there is more, or a page came twice.
+    is_cut_short: bool,
+    longest: usize,
+}
+
+/// The user and the event that a request selects, if it does.
+#[derive(Clone, Copy)]
+struct Selection {
+    user: Option<usize>,
+    event: Option<usize>,
+}
+
+impl WebShop {
+    /// Where the request selects by event or by user, it is sent for these `events` and for the first `users`.
+    pub(super) async fn read_orders(&self, listing: &OrderListing, events: &[usize], users: usize) -> Result<OrderList, Mismatch> {
+        let is_by_user = listing.as_each_user || OF_USER.iter().any(|name| listing.request.mentions(name));
+        let users = if is_by_user { (0..users).map(Some).collect() } else { vec![None] };
+        let events = if self.api.names_event(&listing.request) { events.iter().copied().map(Some).collect() } else { vec![None] };
+        let (mut list, mut paging, mut session) = (OrderList::default(), Paging::default(), self.staff());
+        for user in users {
+            if let Some(user) = user.filter(|_| listing.as_each_user || self.api.admin_login.is_none()) {
+                session = Session::new(Visitor::User(user), 0, PATIENT);
+            }
+            session.log_in(self).await?;
+            for event in &events {
+                self.read_pages(listing, &mut session, Selection { user, event: *event }, &mut list, &mut paging).await?;
+            }
+        }
+        let may_be_capped = USUAL_PAGE_SIZES.contains(&paging.longest);
+        Ok(OrderList { is_complete: (paging.works || listing.complete) && !paging.is_cut_short && !may_be_capped, ..list })
+    }
+
+    async fn read_pages(
+        &self,
+        listing: &OrderListing,
+        session: &mut Session,
+        selection: Selection,
+        list: &mut OrderList,
+        paging: &mut Paging,
+    ) -> Result<(), Mismatch> {
+        let request = &listing.request;
+        let is_numbered = request.mentions("page") || request.mentions("offset");
+        let user = selection.user.map_or(&[][..], |user| &self.users[user]);
+        let event = selection.event.map_or(&[][..], |event| &self.events[event].placeholders);
+        let (mut cursor, mut link, mut offset) = (String::new(), None::<String>, 0);
+        // Pages may overlap, and an entry that comes again is no second order.
+        let mut earlier: FxHashSet<Value> = FxHashSet::default();
+        for page in 1..=ENTRIES_MAX {
+            let own = named(OF_PAGE, [cursor.as_str().into(), page.into(), offset.into()]);
+            let values = Values { own: &own, user, event, ..Values::default() };
+            let exchange = session.send(self, "orders", request, values, link.clone()).await;
+            let scope = exchange.successful()?;
+            if list.first_transcript.is_empty() {
+                list.first_transcript = exchange.transcript();
+            }
+            let entries = scope.entries(&listing.each).ok_or_else(|| exchange.lacks("each"))?;
+            let new = entries.iter().filter(|entry| !earlier.contains(entry)).collect_vec();
+            for entry in new.iter().filter(|entry| has_fields(&listing.only, entry)) {
+                list.entries.extend(self.listed_order(listing, &exchange, scope.within(entry), selection)?);
+            }
+            offset += entries.len();
+            paging.longest = paging.longest.max(offset);
+            // An unstable order repeats some entries and skips others.
+            paging.is_cut_short |= new.len() < entries.len();
+            paging.works |=
+                page > 1 || listing.next.as_ref().is_some_and(|next| scope.value(next).is_some_and(|next| next.is_null() || next == ""));
+            match listing.next.as_ref().map(|next| scope.text(next)) {
+                _ if list.entries.len() > ENTRIES_MAX || new.is_empty() && !entries.is_empty() => break,
+                Some(Some(next)) if next == cursor => break,
+                Some(Some(next)) if is_numbered || request.mentions("cursor") => cursor = next,
+                Some(Some(next)) => {
+                    let path = link.or_else(|| Some(request.fill(values).ok()?.path)).unwrap_or_default();
+                    let (_, path) = resolve(self.ports[0], &path, &next, &self.ports)
+                        .ok_or_else(|| exchange.mismatch("`next` leads away from the shop"))?;
+                    (cursor, link) = (next, Some(path));
+                }
+                None if is_numbered && !entries.is_empty() => {}
+                _ => {
+                    paging.is_cut_short |= page == 1 && !entries.is_empty() && hints_at_more(scope.response, offset);
+                    return Ok(());
+                }
+            }
+            earlier.extend(new.into_iter().cloned());
+        }
+        paging.is_cut_short = true;
+        Ok(())
+    }
+
+    /// `None` for the order of an event that is not on sale in this run.
+    fn listed_order(
+        &self,
+        listing: &OrderListing,
+        exchange: &Exchange<'_>,
+        entry: Scope<'_>,
+        selection: Selection,
+    ) -> Result<Option<ListedOrder>, Mismatch> {
+        let text = |scope: Scope<'_>, key, field: &Option<Field>| {
+            field.as_ref().map(|field| scope.text(field).ok_or_else(|| exchange.lacks(key))).transpose()
+        };
+        let event = text(entry, "event", &listing.event)?.map_or(selection.event.or(Some(0)), |event| self.aliases.get(&event).copied());
+        let Some(event) = event else { return Ok(None) };
+        let parts = listing.lines.as_ref().map(|lines| entry.entries(lines).ok_or_else(|| exchange.lacks("lines"))).transpose()?;
+        let mut lines = Vec::new();
+        for line in parts.as_deref().or(entry.entry.map(slice::from_ref)).unwrap_or_default().iter().map(|line| entry.within(line)) {
+            let quantity =
+                listing.quantity.as_ref().map_or(Some(1), |field| line.integer(field)).ok_or_else(|| exchange.lacks("quantity"))?;
+            if quantity != 0 {
+                let kind = text(line, "type", &listing.kind)?.filter(|_| self.catalogue.events[event].kinds.len() > 1);
+                let offer = kind.map_or(Some(self.events[event].first_offer), |kind| self.offer(event, &kind));
+                lines.push((offer.ok_or_else(|| exchange.mismatch("`type` is none of the event's ticket types"))?, quantity));
+            }
+        }
+        let amount = |field| entry.cents(field, self.api.amounts_in_cents).ok_or_else(|| exchange.lacks("amount"));
+        let user = text(entry, "user", &listing.user)?.or_else(|| Some(self.catalogue.users[selection.user?].clone()));
+        Ok(Some(ListedOrder {
+            id: text(entry, "id", &listing.id)?.map(Into::into),
+            order: text(entry, "key", &listing.key)?.and_then(|key| self.order_with_key(&key)),
+            user: user.map(Into::into),
+            lines,
+            amount_cents: listing.amount.as_ref().map(amount).transpose()?,
+        }))
+    }
+}
+
+/// Whether a response has one of the usual signs of a further page.
+fn hints_at_more(response: &Response, entries: usize) -> bool {
+    let is_sign = |(name, value): (&str, &Value)| {
+        let name = name.to_lowercase().replace(['_', '-'], "");
+        let is_set = value == true || value.as_u64() > Some(0) || value.as_str().is_some_and(|text| !text.is_empty());
+        match name.as_str() {
+            "total" | "count" | "totalcount" | "totalitems" | "totalelements" => value.as_u64() > Some(entries as u64),
+            "pages" | "totalpages" => value.as_u64() > Some(1),
+            "limit" | "perpage" | "pagesize" => value.as_u64() == Some(entries as u64),
+            name => is_set && ["next", "more", "cursor", "truncated", "continu"].iter().any(|part| name.contains(part)),
+        }
+    };
+    let fields = response.json().and_then(Value::as_object).into_iter().flatten().filter(|(_, value)| !value.is_array());
+    response.status == http::StatusCode::PARTIAL_CONTENT
+        || response.header("link").any(|link| link.contains("next"))
+        || response.header("x-total-count").any(|total| total.parse().ok() > Some(entries))
+        || response.text().contains("rel=\"next\"")
+        || fields.flat_map(|(name, value)| nested(name, value)).any(is_sign)
+}

@@ -1,0 +1,138 @@
+//! A user's web shop as the load of a run: ticketcd's buyers order from it, and its requests to etcd pass the recording proxy.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use ticketcd_base::printable;
+use ticketcd_base::terminal::note;
+use ticketcd_client::etcd::Client;
+use ticketcd_history::Nanos;
+use ticketcd_history::invalid::{InvalidReason, RunStep};
+use ticketcd_history::program::ProgramStop;
+use ticketcd_load::{LoadGenerator, ShopSettings};
+use ticketcd_shop::shop::Shop;
+use ticketcd_shop::web::{Mismatch, Opening, Setup, WebShop};
+use ticketcd_testbed::fault::Instances;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use super::{Exec, Running, revoke_leases};
+use crate::run::capacity::Outcomes;
+use crate::run::context::{RunContext, failed};
+use crate::run::drain_and_audit::{OpenShop, outlast_outstanding};
+use crate::run::load_source::LoadSource;
+use crate::run::workload_load::WorkloadLoad;
+
+pub(in crate::run) struct WebShopLoad<'context> {
+    context: &'context RunContext<'context>,
+    program: Running,
+    shop: Arc<WebShop>,
+    buyers: Box<WorkloadLoad<'context>>,
+}
+
+impl<'context> WebShopLoad<'context> {
+    /// Starts the shop, opens the sale and warms it up. `None` if the run is stopped first.
+    pub(in crate::run) async fn start(
+        context: &'context RunContext<'context>,
+        exec: &Exec,
+        setup: &Setup,
+        clients: &[Client],
+        outcomes: Outcomes,
+    ) -> Result<Option<Self>, InvalidReason> {
+        let Some(mut program) = Running::start(context, exec).await? else { return Ok(None) };
+        let started = async {
+            let Some(shop) = open(context, setup, &mut program).await? else { return Ok(None) };
+            let (keys, run_tag) = (context.setup.keys.clone(), context.setup.info.run_tag.as_str().into());
+            let seller = Shop { keys, run_tag, date: Box::default(), strategy: Arc::clone(&shop) as _ };
+            let workload = ShopSettings::from(&context.scenario.load).workload(&context.workload_plan(), None, seller, shop.catalogue());
+            Ok(WorkloadLoad::warm_up(context, workload, clients, outcomes).await?.map(|buyers| (shop, Box::new(buyers))))
+        };
+        match started.await {
+            Ok(Some((shop, buyers))) => Ok(Some(Self { context, program, shop, buyers })),
+            not_started => {
+                program.stop(ProgramStop::RunStopped).await;
+                revoke_leases(context).await;
+                not_started.map(|_| None)
+            }
+        }
+    }
+}
+
+async fn open(context: &RunContext<'_>, setup: &Setup, program: &mut Running) -> Result<Option<Arc<WebShop>>, InvalidReason> {
+    let opening = Opening {
+        instances: program.faults.instances.first_ports(),
+        start_timeout: context.scenario.program.start_timeout.0,
+        buyers: context.scenario.load.buyers,
+        timeout: context.scenario.load.timeout.0,
+        seed: context.setup.options.seed,
+        run_tag: &context.setup.info.run_tag,
+        sink: context.sink.clone(),
+    };
+    let shop = tokio::select! {
+        shop = WebShop::open(setup.clone(), opening) => shop,
+        _ = program.tasks.join_next() => return Err(failed(RunStep::OpenSale)("an instance has exited; its log is under instances/")),
+        () = context.stop.cancelled() => return Ok(None),
+    };
+    if program.proxy.has_refused() {
+        return Err(InvalidReason::ProgramOfOtherUser);
+    }
+    let shop = shop.inspect_err(show).map_err(failed(RunStep::OpenSale))?;
+    // The buyers must not go on to fill some other etcd.
+    let elsewhere = "the shop confirmed the trial order without a request to this run's etcd; pass {endpoints} to it";
+    program.proxy.began().map(|_| Some(Arc::new(shop))).ok_or_else(|| failed(RunStep::OpenSale)(elsewhere))
+}
+
+fn show(mismatch: &Mismatch) {
+    if !mismatch.transcript.is_empty() {
+        note(format_args!("\n{}\n{}", printable::text(&mismatch.to_string()), mismatch.transcript));
+    }
+}
+
+#[async_trait]
+impl LoadSource for WebShopLoad<'_> {
+    fn may_end_early(&self) -> bool {
+        self.buyers.may_end_early()
+    }
+
+    fn measurement_began(&self) -> Nanos {
+        self.buyers.measurement_began()
+    }
+
+    fn instances(&self) -> Option<Arc<dyn Instances>> {
+        Some(Arc::clone(&self.program.faults) as _)
+    }
+
+    fn generator(&self) -> Option<Arc<dyn LoadGenerator>> {
+        self.buyers.generator()
+    }
+
+    fn calm_after_faults(&self) -> Duration {
+        self.context.scenario.program.recovery_time.0
+    }
+
+    async fn generate(&mut self, over: &CancellationToken) {
+        self.buyers.generate(over).await;
+    }
+
+    /// The shop keeps running until its last writes and its reservations have ended, and its books are read.
+    async fn close(self: Box<Self>) -> Result<Option<OpenShop>, InvalidReason> {
+        let Self { context, program, shop, buyers } = *self;
+        let closed = buyers.close().await;
+        let reading = async {
+            sleep(context.scenario.program.reserves_for.unwrap_or_default().0).await;
+            if shop.has_books() {
+                outlast_outstanding(context).await;
+                shop.read_books().await.unwrap_or_else(|mismatch| show(&mismatch));
+            }
+        };
+        let reason = tokio::select! {
+            biased;
+            () = context.hurried() => ProgramStop::RunStopped,
+            () = reading => ProgramStop::LoadOver,
+        };
+        program.stop(reason).await;
+        revoke_leases(context).await;
+        closed.map(|_| None)
+    }
+}

@@ -1,0 +1,41 @@
+//! What the rest of a scenario must be like if it describes a web shop.
+
+use ticketcd_base::settings::problem::{Checked, Problem};
+use ticketcd_load::table::Workload;
+
+use super::Scenario;
+use super::types::{Load, Mix};
+
+pub(super) fn check(scenario: &Scenario) -> Checked {
+    let Scenario { shop: Some(shop), load, dataset, program, .. } = scenario else { return Ok(()) };
+    shop.check()?;
+    let unused = [
+        ("load.workload", load.workload != Workload::Shop),
+        ("load.strategy", load.strategy != Load::default().strategy),
+        ("load.members", load.members != Load::default().members),
+        ("load.mix", load.mix != Mix { purchase: load.mix.purchase, ..Mix::default() }),
+        ("program.begins_with_key", !program.begins_with_key.is_empty()),
+        ("program.must_exit", program.must_exit),
+    ];
+    if let Some((key, _)) = unused.into_iter().find(|(_, is_set)| *is_set) {
+        return Err(Problem::new(key, "this does not apply to a web shop, whose buyers only place orders").help("remove this setting"));
+    }
+    let (info, is_listed) = (shop.info(scenario.program_sells()), dataset.catalogue.is_some());
+    let knows_stock = info.uses_keys || is_listed || shop.create_event.is_some() || dataset.stock.min == dataset.stock.max;
+    let has_one_price = dataset.price.and_then(|prices| prices.in_cents().ok()).is_some_and(|cents| cents.start() == cents.end());
+    let knows_prices = info.uses_keys || is_listed || shop.sends_prices() || has_one_price;
+    let (key, problem, help) = if scenario.faults.iter().any(|fault| fault.inject.restores()) {
+        ("fault", "a restore would take back orders that the shop has confirmed", "remove that fault")
+    } else if info.uses_keys && shop.create_event.is_some() {
+        ("shop.create_event", "with program.sells, ticketcd writes the events itself", "remove one of the two")
+    } else if !knows_stock {
+        let help = "describe shop.create_event, or state what the shop has with dataset.catalogue or an exact dataset.stock";
+        ("shop", "ticketcd cannot know how many tickets the shop has", help)
+    } else if !knows_prices && (info.tells_amounts || info.lists_amounts) {
+        let help = "send {price} in shop.create_event, or state it with dataset.catalogue or an exact dataset.price";
+        ("shop", "ticketcd cannot check `amount` without knowing the prices", help)
+    } else {
+        return Ok(());
+    };
+    Err(Problem::new(key, problem).help(help))
+}
