@@ -43,9 +43,9 @@ pub(super) struct Totals {
 
 impl Totals {
     pub(super) fn new(scenario: &Scenario, audit: AuditProgress) -> Self {
-        let load = &scenario.load;
+        let (load, writes_keys) = (&scenario.load, scenario.shop.is_none() || scenario.program_sells());
         Self {
-            initial_keys: scenario.estimated_space().keys.initial as u64,
+            initial_keys: if writes_keys { scenario.estimated_space().keys.initial as u64 } else { 0 },
             warm_up: load.warm_up.0,
             load: if load.is_open_ended() { Duration::ZERO } else { load.duration.0 },
             audit,

@@ -206,7 +206,7 @@ async fn settle(context: &RunContext<'_>) -> Result<(), NotAtRest> {
 ///
 /// # Errors
 /// Why the cluster is not at rest.
-async fn catch_up(context: &RunContext<'_>) -> Result<(), NotAtRest> {
+pub(super) async fn catch_up(context: &RunContext<'_>) -> Result<(), NotAtRest> {
     worth_waiting(context, await_all_healthy(context)).await?;
     let everything = Range { key: Blob::from(&[0][..]), range_end: Blob::from(&[0][..]), count_only: true, ..Range::default() };
     for client in &context.direct {

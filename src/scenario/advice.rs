@@ -30,7 +30,7 @@ impl Scenario {
             ));
         }
         advice.extend(self.unmeasurable_objective().filter(|_| *kind == RunKind::Workload));
-        if load.workload != Workload::Shop {
+        if load.workload != Workload::Shop || self.shop.is_some() {
             return advice;
         }
         if load.strategy.retry() == Retry::Blind {

@@ -1,5 +1,6 @@
 //! What the rest of a scenario must be like if it describes a web shop.
 
+use itertools::Itertools as _;
 use ticketcd_base::settings::problem::{Checked, Problem};
 use ticketcd_load::table::Workload;
 
@@ -24,10 +25,16 @@ pub(super) fn check(scenario: &Scenario) -> Checked {
     let knows_stock = info.uses_keys || is_listed || shop.create_event.is_some() || dataset.stock.min == dataset.stock.max;
     let has_one_price = dataset.price.and_then(|prices| prices.in_cents().ok()).is_some_and(|cents| cents.start() == cents.end());
     let knows_prices = info.uses_keys || is_listed || shop.sends_prices() || has_one_price;
+    let (has_names, scarce) = (!shop.ticket_types.is_empty(), dataset.scarce());
+    let types = dataset.ticket_types.max(if scarce.events > 0 { scarce.ticket_types } else { 0 });
     let (key, problem, help) = if scenario.faults.iter().any(|fault| fault.inject.restores()) {
         ("fault", "a restore would take back orders that the shop has confirmed", "remove that fault")
     } else if info.uses_keys && shop.create_event.is_some() {
         ("shop.create_event", "with program.sells, ticketcd writes the events itself", "remove one of the two")
+    } else if has_names && (is_listed || info.uses_keys) {
+        ("shop.ticket_types", "only generated ticket types in the shop's own keys can be renamed", "remove this setting")
+    } else if has_names && (shop.ticket_types.len() < types.into() || !shop.ticket_types.iter().all_unique()) {
+        ("shop.ticket_types", "each ticket type needs a name of its own", "give as many as dataset.ticket_types, and two for scarce events")
     } else if !knows_stock {
         let help = "describe shop.create_event, or state what the shop has with dataset.catalogue or an exact dataset.stock";
         ("shop", "ticketcd cannot know how many tickets the shop has", help)

@@ -40,6 +40,9 @@ const NOT_RUN: &[(&str, &str)] = &[
     ("ticketcd run kv --selector app=etcd --secret etcd-client --server-name etcd.example --namespace storage", ON_KUBERNETES),
     ("ticketcd exec --instances 3 -- ./my-service --etcd {endpoints}", "there is no such program; tests/it/exec.rs runs others"),
     ("ticketcd exec exec-shop -- go run -C docs/examples/shop-go . naive", EXAMPLE),
+    ("ticketcd exec exec-web -- python3 docs/examples/web-shop/shop.py --port {port} --etcd {endpoints}", WEB_SHOP),
+    ("ticketcd exec exec-web -- python3 docs/examples/web-shop/shop.py --port {port} --etcd {endpoints} --broken", WEB_SHOP),
+    ("ticketcd exec my-shop.toml -- ./shop --port {port} --etcd {endpoints}", WEB_SHOP),
     ("npm ci --prefix docs/examples/shop-js", EXAMPLE),
     ("ticketcd exec exec-shop -- node docs/examples/shop-js/shop.js guarded", EXAMPLE),
     ("ticketcd exec docs/examples/kubernetes/scenario.toml -- docs/examples/kubernetes/run.sh", EXAMPLE),
@@ -65,7 +68,7 @@ const NOT_RUN: &[(&str, &str)] = &[
     ("export PATH=\"$PWD/target/debug:$PATH\"", "the test sets the path"),
     ("ticketcd run quickstart --backend docker", "it needs a container engine; tests/it/docker.rs runs members in containers"),
     ("ticketcd cluster up --backend docker --members 1", "it needs a container engine; tests/it/docker.rs runs it where one is"),
-    ("ticketcd run quickstart --strategy optimistic,lock --runs 5 --out reports/strategies", REPEATED),
+    ("ticketcd run quickstart --stock 5000 --no-faults --strategy optimistic,lock --runs 5 --out reports/strategies", REPEATED),
     ("ticketcd compare reports/strategies/optimistic -- reports/strategies/lock", REPEATED),
     ("ticketcd rerun reports/strategies", REPEATED),
     ("ticketcd hunt --seed 7 --shrink", "20 minutes and more; tests/it/shrink.rs shortens a run"),
@@ -79,6 +82,8 @@ const OPTIMISED: &str = "it makes an optimised build, which takes many minutes";
 const VERIFIED: &str = "it takes minutes; tests/it/verify.rs and `make releases` run the suite";
 
 const EXAMPLE: &str = "it needs Go, Node.js or kube-apiserver; tests/it/exec/examples.rs runs the example where they are";
+
+const WEB_SHOP: &str = "tests/it/web_shop.rs runs the example and other web shops";
 
 const REPEATED: &str = "it takes several runs; tests/it/workloads.rs makes, compares and repeats shorter ones";
 

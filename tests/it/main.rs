@@ -102,5 +102,6 @@ mod vary;
 mod verify;
 mod waivers;
 mod watches;
+mod web_shop;
 mod workloads;
 mod wrapped_members;

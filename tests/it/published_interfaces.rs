@@ -153,10 +153,17 @@ fn every_scenario_that_comes_along_fits_the_published_schema() {
 
 #[test]
 fn every_example_of_the_documentation_is_a_valid_scenario() {
-    let page =
-        ["guides/writing-scenarios.md", "reference/load.md", "reference/faults.md", "reference/strategies.md", "guides/your-cluster.md"]
-            .map(page)
-            .concat();
+    let page = [
+        "guides/writing-scenarios.md",
+        "reference/load.md",
+        "reference/faults.md",
+        "reference/strategies.md",
+        "guides/your-cluster.md",
+        "guides/your-shop.md",
+        "reference/web-shop.md",
+    ]
+    .map(page)
+    .concat();
     let blocks = page.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next());
     let named = blocks.map(|block| {
         if block.lines().any(|line| line.starts_with("name =")) { block.to_owned() } else { format!("name = \"example\"\n{block}") }

@@ -28,6 +28,9 @@ pub struct WebShopInfo {
     pub lists_keys: bool,
 }
 
+/// A buyer with an idempotency key may click twice, and then repeat the order twice.
+pub const REQUESTS_PER_ORDER_MAX: u8 = 4;
+
 /// A ticket type, by the position of its [`Offer`] among all offers.
 pub type OfferIndex = u32;
 
@@ -54,18 +57,22 @@ pub enum WebShopEvent {
         tickets: i64,
     },
     Listed(ListedOrder),
-    /// The final reading is over. Without `is_list_complete`, the list may be only a first page.
+    /// The final reading is over. `list_doubt` says why the list may be only a first page.
     Read {
-        is_list_complete: bool,
+        list_doubt: Option<String>,
     },
     NotRead {
+        reason: String,
+    },
+    /// The answers as a whole are not what the description promises, so they cannot earn a pass.
+    Doubt {
         reason: String,
     },
 }
 
 recorded!(enum WebShopEvent {
     0 => Offered(value), 1 => Confirmed { order, ids, is_free }, 2 => Unanswered { order, reason, timed_out }, 3 => Left { offer, tickets },
-    4 => Listed(value), 5 => Read { is_list_complete }, 6 => NotRead { reason },
+    4 => Listed(value), 5 => Read { list_doubt }, 6 => NotRead { reason }, 7 => Doubt { reason },
 });
 
 /// A ticket type that is on sale.

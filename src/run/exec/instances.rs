@@ -51,6 +51,8 @@ pub(super) struct Launch {
     pub(super) settings: types::Program,
     /// The directory of the instances' logs.
     pub(super) logs: PathBuf,
+    /// What must not appear in them.
+    pub(super) secrets: Vec<String>,
     pub(super) sink: Sink,
 }
 
@@ -69,7 +71,8 @@ pub(super) struct Instances {
 #[derive(Debug)]
 struct Slot {
     ports: Vec<u16>,
-    starts: Arc<AtomicU32>,
+    /// The id of its process, or 0 while it is down, for a web shop's buyers.
+    process: Arc<AtomicU32>,
     /// None while it does not run. It is locked during a start, so that no process is looked up before it is known.
     running: Mutex<Option<Running>>,
     /// How many faults keep it down.
@@ -98,8 +101,12 @@ impl Instances {
         // All are bound at once, so that they differ.
         let listeners: Vec<_> = (0..count * PORTS.len()).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).try_collect()?;
         let ports: Vec<_> = listeners.iter().map(|listener| listener.local_addr().map(|address| address.port())).try_collect()?;
-        let slot =
-            |ports: &[u16]| Slot { ports: ports.to_vec(), starts: Arc::default(), running: Mutex::default(), kills: watch::Sender::new(0) };
+        let slot = |ports: &[u16]| Slot {
+            ports: ports.to_vec(),
+            process: Arc::default(),
+            running: Mutex::default(),
+            kills: watch::Sender::new(0),
+        };
         Ok(Arc::new(Self {
             launch,
             slots: ports.chunks(PORTS.len()).map(slot).collect(),
@@ -113,9 +120,9 @@ impl Instances {
         (0..self.launch.settings.instances.unwrap_or(1)).map(|position| Instance { position })
     }
 
-    /// The `{port}` of each instance, and how often the instance has been started.
+    /// The `{port}` of each instance, and its process.
     pub(super) fn first_ports(&self) -> Vec<(u16, Arc<AtomicU32>)> {
-        self.slots.iter().map(|slot| (slot.ports[0], Arc::clone(&slot.starts))).collect()
+        self.slots.iter().map(|slot| (slot.ports[0], Arc::clone(&slot.process))).collect()
     }
 
     fn is_named(&self) -> bool {
@@ -129,7 +136,7 @@ impl Instances {
     pub(super) async fn start(self: &Arc<Self>) -> io::Result<JoinSet<()>> {
         let mut tasks = JoinSet::new();
         for instance in self.all() {
-            let output = self.is_named().then(|| Output::create(&self.launch.logs, instance)).transpose()?;
+            let output = self.is_named().then(|| Output::create(&self.launch.logs, instance, &self.launch.secrets)).transpose()?;
             let program = self.start_one(instance).await?;
             tasks.spawn(boxed(Arc::clone(self).supervise(instance, program, output)));
         }
@@ -215,8 +222,8 @@ impl Instances {
         let command = self.launch.command.iter().map(|word| filled_in(word.as_bytes(), &placeholders)).collect_vec();
         let output = if self.is_named() { Stdio::piped() } else { Stdio::inherit() };
         let mut running = slot.running.lock().await;
-        slot.starts.fetch_add(1, Ordering::Relaxed);
         let program = Program::start(&self.launch.supervisor, &command, &environment, output).await?;
+        slot.process.store(program.id(), Ordering::Relaxed);
         let started = running.insert(Running { processes: program.processes(), was_killed: false });
         // A kill may have come after the decision to start it, and found nothing to kill.
         if *slot.kills.borrow() > 0 {
@@ -259,6 +266,7 @@ impl Instances {
                 reason = self.stopped() => (program.stop(self.launch.settings.stop_timeout.0).await, Some(reason)),
             };
             let running = slot.running.lock().await.take();
+            slot.process.store(0, Ordering::Relaxed);
             has_ended.cancel();
             (ended, running)
         };

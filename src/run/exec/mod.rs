@@ -284,6 +284,7 @@ fn launch(context: &RunContext<'_>, exec: &Exec) -> Result<Launch, InvalidReason
         endpoints,
         environment,
         settings: context.scenario.program.clone(),
+        secrets: exec.web_shop.iter().flat_map(|shop| shop.secrets()).collect(),
         logs: context.setup.directory.join("instances"),
         sink: context.sink.clone(),
     })

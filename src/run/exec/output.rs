@@ -16,14 +16,15 @@ pub(super) struct Output {
     lead: String,
     log: File,
     logged: usize,
+    secrets: Vec<String>,
 }
 
 impl Output {
-    pub(super) fn create(directory: &Path, instance: Instance) -> io::Result<Self> {
+    pub(super) fn create(directory: &Path, instance: Instance, secrets: &[String]) -> io::Result<Self> {
         fs::create_dir_all(directory)?;
         // A program may print its secrets.
         let log = File::options().write(true).create_new(true).mode(0o600).open(directory.join(format!("{}.log", instance.name())))?;
-        Ok(Self { lead: format!("{} | ", instance.name()), log, logged: 0 })
+        Ok(Self { lead: format!("{} | ", instance.name()), log, logged: 0, secrets: secrets.to_vec() })
     }
 
     /// Returns when the pipe is closed.
@@ -33,6 +34,10 @@ impl Output {
         loop {
             let mut line = self.lead.clone().into_bytes();
             let Ok(1..) = (&mut pipe).take(LINE_BYTES_MAX).read_until(b'\n', &mut line).await else { break };
+            if !self.secrets.is_empty() {
+                let text = String::from_utf8_lossy(&line.split_off(self.lead.len())).into_owned();
+                line.extend(self.secrets.iter().fold(text, |text, secret| text.replace(secret, "***")).bytes());
+            }
             // Neither a full disk nor a closed terminal is to stop the program.
             if self.logged < LOG_BYTES_MAX && self.log.write_all(&line[self.lead.len()..]).is_ok() {
                 self.logged += line.len();

@@ -17,10 +17,10 @@ use ticketcd_testbed::fault::Instances;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::{Exec, Running, revoke_leases};
+use super::{Exec, Running, all_ended, revoke_leases};
 use crate::run::capacity::Outcomes;
 use crate::run::context::{RunContext, failed};
-use crate::run::drain_and_audit::{OpenShop, outlast_outstanding};
+use crate::run::drain_and_audit::{OpenShop, catch_up, outlast_outstanding};
 use crate::run::load_source::LoadSource;
 use crate::run::workload_load::WorkloadLoad;
 
@@ -112,18 +112,30 @@ impl LoadSource for WebShopLoad<'_> {
     }
 
     async fn generate(&mut self, over: &CancellationToken) {
-        self.buyers.generate(over).await;
+        let until_exit = async {
+            all_ended(&mut self.program.tasks).await;
+            over.cancel();
+            std::future::pending().await
+        };
+        tokio::select! {
+            () = self.buyers.generate(over) => {}
+            () = until_exit => {}
+        }
     }
 
     /// The shop keeps running until its last writes and its reservations have ended, and its books are read.
     async fn close(self: Box<Self>) -> Result<Option<OpenShop>, InvalidReason> {
         let Self { context, program, shop, buyers } = *self;
         let closed = buyers.close().await;
+        shop.record_doubt().await;
         let reading = async {
             sleep(context.scenario.program.reserves_for.unwrap_or_default().0).await;
             if shop.has_books() {
                 outlast_outstanding(context).await;
-                shop.read_books().await.unwrap_or_else(|mismatch| show(&mismatch));
+                // A member that is behind could serve the shop an old stock. The audit reports it.
+                if catch_up(context).await.is_ok() {
+                    shop.read_books().await.unwrap_or_else(|mismatch| show(&mismatch));
+                }
             }
         };
         let reason = tokio::select! {

@@ -142,11 +142,14 @@ impl FailedAttempt {
     /// The positions of the faults that can explain this failure, the likeliest first. A recently healed fault counts only if no
     /// active fault can explain it.
     pub(crate) fn faults(&self, timeline: &Timeline) -> Vec<usize> {
+        // A web shop's buyers notice the death of an instance before the kill is recorded.
+        let is_of_shop = self.member.is_none() && self.cause == FailureCause::Other;
+        let failed = if is_of_shop { self.done.saturating_add(SECOND / 10) } else { self.done };
         // The write that crosses the quota fails just before the alarm is raised, and a recovery step counts from the alarm.
-        let done = if self.cause == FailureCause::NoSpace { self.done.saturating_add(SECOND) } else { self.done };
+        let done = if self.cause == FailureCause::NoSpace { self.done.saturating_add(SECOND) } else { failed };
         let attempt = Self { cause: self.cause_in(timeline), ..*self };
         let near = timeline.active(self.sent.saturating_sub(FOLLOW_ON_TIME - 1), done).filter(|(_, fault)| attempt.can_be_due_to(fault));
-        let (active, healed): (Vec<_>, Vec<_>) = near.partition(|(_, fault)| fault.is_active(self.sent, self.done));
+        let (active, healed): (Vec<_>, Vec<_>) = near.partition(|(_, fault)| fault.is_active(self.sent, failed));
         let likelihood = |fault: &FaultHistory| {
             let has_ended_member = self.member.is_some_and(|member| has_ended_process(fault, member));
             let explains_connection = self.cause == FailureCause::Connection && has_ended_member;

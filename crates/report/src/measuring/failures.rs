@@ -309,6 +309,20 @@ impl RequestErrors {
         }
     }
 
+    /// A web shop's errors are in no request to etcd.
+    pub(crate) fn count_answer(&mut self, event: &Event) {
+        let message = match event {
+            Event::WebShop(event) if let WebShopEvent::Unanswered { reason, .. } = &**event => reason,
+            Event::OrderClosed(closed)
+                if let OrderOutcome::Rejected { reason, cause: RejectionCause::ShopUnavailable } = &closed.outcome =>
+            {
+                reason
+            }
+            _ => return,
+        };
+        self.count_request(&FailedRequest { at: 0, failure: Failure::Error, code: "HTTP", message });
+    }
+
     /// Counts an operation that failed with this error, or with a reason that quotes one.
     pub(crate) fn count_operation(&mut self, reason: &str) {
         let quoted = self.0.values_mut().filter(|error| reason.contains(error.in_words()));

@@ -40,8 +40,9 @@ pub(crate) struct Order {
     pub(crate) cents: i128,
     /// The price of each ticket type in its records.
     pub(crate) prices: BTreeMap<String, Cents>,
-    /// A web shop's own keys cannot be read, so `tickets`, `cents` and `prices` are those of its confirmation.
+    /// A web shop's records cannot be joined with its orders, so `tickets`, `cents` and `prices` are those of its confirmation.
     pub(crate) is_by_answer: bool,
+    pub(crate) is_unknown: bool,
 }
 
 /// Who asked for what.
@@ -62,6 +63,11 @@ pub(crate) struct Placement {
 }
 
 impl Order {
+    /// Whether nothing shows what it bought.
+    pub(crate) fn is_unresolved(&self) -> bool {
+        self.is_by_answer && (self.is_unknown || self.result.is_none())
+    }
+
     /// Adds a later part of the same order.
     fn merge(mut self, later: Self) -> Self {
         if later.placement.is_some() || self.request.id.is_empty() {
@@ -73,6 +79,7 @@ impl Order {
         self.prices.extend(later.prices);
         Self {
             result: self.result.or(later.result),
+            is_unknown: self.is_unknown || later.is_unknown,
             receipt: self.receipt.or(later.receipt),
             records: self.records + later.records,
             tickets: self.tickets.saturating_add(later.tickets),
@@ -96,7 +103,7 @@ pub(crate) struct Orders {
     run_tag: String,
     /// The name, type, location and date of each event, by its id.
     pub(crate) events: FxHashMap<String, [String; 4]>,
-    /// The prices of a web shop with its own keys, by event and ticket type.
+    /// The prices of a web shop, by event and ticket type.
     list_prices: Option<FxHashMap<(String, String), Cents>>,
     /// The parts of this run's orders, by order.
     parts: Sorter<Order>,
@@ -112,7 +119,7 @@ impl<'run> OrderBook<'run> {
             operations: Operations::default(),
             orders: Orders {
                 run_tag: info.run_tag.clone(),
-                list_prices: info.web_shop().filter(|shop| !shop.uses_keys).map(|_| FxHashMap::default()),
+                list_prices: info.web_shop().map(|_| FxHashMap::default()),
                 ..Orders::default()
             },
         }
@@ -147,7 +154,10 @@ impl<'run> OrderBook<'run> {
                 let result = Some(OrderResult::of(&closed.outcome, ended.failed.is_some()));
                 let revision = if let OrderOutcome::Sold { revision } = closed.outcome { Some(revision) } else { None };
                 let (revision, receipt) = (revision.filter(|revision| *revision != NO_REVISION), closed.receipt().map(Cents));
-                self.orders.add_part(closed.order, Order { result, receipt, revision, ..Order::default() });
+                self.orders.add_part(
+                    closed.order,
+                    Order { result, receipt, revision, is_unknown: closed.outcome == OrderOutcome::Unknown, ..Order::default() },
+                );
             }
             Event::WebShop(event) => {
                 if let (WebShopEvent::Offered(offer), Some(prices)) = (&**event, &mut self.orders.list_prices) {

@@ -424,6 +424,7 @@ impl Statistics {
         {
             self.errors.count_request(&request);
         }
+        self.errors.count_answer(event);
         if let Some(ended) = self.operations.observe(event) {
             if let Event::OrderClosed(closed) = event {
                 self.count_closed(&ended, closed);

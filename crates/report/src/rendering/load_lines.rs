@@ -82,7 +82,10 @@ pub(crate) fn details(result: &RunResult) -> Vec<Line> {
     let rejections = load.rejected_by.iter().map(|rejected| format!("{} {}", count(rejected.orders), rejected.cause.in_words())).join(", ");
     lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| !result.faults.is_empty()))));
     lines.push(("Causes", Vec::from_iter((!rejections.is_empty()).then(|| format!("of failed or declined orders: {rejections}")))));
-    lines.extend((load.unknown > 0).then(|| ("No response", vec![without_response(load.unknown, checks)])));
+    lines.extend((load.unknown > 0).then(|| match result.web_shop() {
+        Some(_) => ("Unknown", vec![format!("{} got no clear answer", counted(load.unknown, "order"))]),
+        None => ("No response", vec![without_response(load.unknown, checks)]),
+    }));
     lines.extend(load.members.map(|mode| ("Clients", vec![clients(mode).to_owned()])));
     // After an incident, the overview shows the outage.
     lines.push(("Outage", Vec::from_iter(outage(result).filter(|_| incidents::lines(result).is_empty()))));
@@ -98,7 +101,8 @@ pub(crate) fn details(result: &RunResult) -> Vec<Line> {
 
 /// Nothing if ticketcd slowed the load down, because the gaps may then be its own.
 fn outage(result: &RunResult) -> Option<String> {
-    result.availability.as_ref().filter(|_| !result.was_slowed()).map(|availability| availability.sentence())
+    let whose = if result.web_shop().is_some() { "between the shop and etcd, " } else { "" };
+    result.availability.as_ref().filter(|_| !result.was_slowed()).map(|availability| format!("{whose}{}", availability.sentence()))
 }
 
 /// The overview and the details.
@@ -247,7 +251,9 @@ fn latency(result: &RunResult) -> Vec<String> {
     let [p50, p95, p99, max] = [Statistic::P50, Statistic::P95, Statistic::P99, Statistic::Max].map(|of| line.figure(of).with_unit());
     let operation = line.operation.name().replace('_', " ");
     let figures = [format!("{operation}: p50 {p50}"), format!("p95 {p95}"), format!("p99 {p99}"), format!("max {max}")];
-    figures.into_iter().chain(line.unmeasured.left_out()).collect()
+    // A web shop's error does not mean that it has rejected the order.
+    let of_web_shop = result.web_shop().map(|_| "errors and declined orders are left out".to_owned());
+    figures.into_iter().chain(line.unmeasured.left_out().map(|left_out| of_web_shop.unwrap_or(left_out))).collect()
 }
 
 fn warm_up(&WarmUpResult { sold, cancelled }: &WarmUpResult) -> Option<String> {

@@ -33,14 +33,13 @@ pub(crate) fn lines(result: &RunResult) -> Vec<(&'static str, String)> {
         Verdict::Unknown => "no violation found, but not enough evidence",
         Verdict::Violation => "its rules were violated",
     });
-    let unrecorded = program.unrecorded.iter().map(|(method, requests)| format!("{} × {method}", count(*requests))).join(", ");
     let mut lines = vec![("Warnings", warnings_line(program))];
     lines.extend(program.accepted.iter().map(|accepted| ("Accepted", accepted_line(accepted))));
     lines.extend(not_checked_lines(program).into_iter().map(|line| ("Skipped", line)));
     lines.push(("etcd", etcd.to_owned()));
     lines.extend(shop.map(|shop| ("Shop", shop.to_owned())));
     lines.push(("Program", program.exit_in_words()));
-    lines.extend((!unrecorded.is_empty()).then(|| ("Proxy", format!("passed on without a record: {unrecorded}"))));
+    lines.extend(unrecorded_line(program));
     lines
 }
 
@@ -50,9 +49,15 @@ fn web_shop_lines(result: &RunResult, program: &ProgramResult) -> Vec<(&'static 
         Vec::from_iter((!program.warnings.is_empty() && result.verdict == RunVerdict::Pass).then(|| ("Warnings", warnings_line(program))));
     lines.extend(program.accepted.iter().map(|accepted| ("Accepted", accepted_line(accepted))));
     lines.extend(web_shop::unchecked(result).into_iter().map(|gap| ("Not checked", gap)));
+    lines.extend(unrecorded_line(program));
     let is_remarkable = program.instances.iter().any(|instance| instance.exit.failed || !instance.exit.stopped || instance.restarts > 0);
     lines.extend(is_remarkable.then(|| ("Program", program.exit_in_words())));
     lines
+}
+
+fn unrecorded_line(program: &ProgramResult) -> Option<(&'static str, String)> {
+    let unrecorded = program.unrecorded.iter().map(|(method, requests)| format!("{} × {method}", count(*requests))).join(", ");
+    (!unrecorded.is_empty()).then(|| ("Proxy", format!("passed on without a record: {unrecorded}")))
 }
 
 fn accepted_line(AcceptedWarnings { accept, count: covered }: &AcceptedWarnings) -> String {

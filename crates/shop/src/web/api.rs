@@ -15,6 +15,9 @@ pub struct Api {
     /// The amounts in responses are cents, such as `1250` for 12.50.
     #[serde(default)]
     pub amounts_in_cents: bool,
+    /// Names for the generated ticket types, if the shop accepts only certain ones. By default, they are colours.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ticket_types: Vec<String>,
     /// Repeated until it succeeds on every instance. Without it, an instance is ready once it accepts connections.
     pub ready: Option<Step>,
     /// Logs in whoever creates the events and reads the stock and the orders. Without it, the first user does these things.
@@ -132,6 +135,9 @@ pub struct StockReading {
     pub kind: Option<Field>,
     /// The number of tickets that are left. Its path or pattern may contain `{event}` and `{type}`.
     pub left: Field,
+    /// The response leaves the number out once no ticket is left.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub missing_means_zero: bool,
 }
 
 /// The request that lists the orders. It is sent for each event or user if it has their placeholders.

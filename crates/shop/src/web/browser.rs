@@ -23,6 +23,8 @@ use super::response::Response;
 use super::template::Filled;
 
 const REDIRECTS_MAX: usize = 5;
+/// Each connection keeps its buffer, which also limits the headers of a response.
+const BUFFER_BYTES_MAX: usize = 32 << 10;
 const COOKIES_MAX: usize = 50;
 
 #[derive(Clone, Copy, Debug)]
@@ -37,7 +39,9 @@ pub(super) enum NoResponse {
     #[error("the request cannot be written: {0}")]
     Invalid(#[from] http::Error),
     #[error("cannot connect to the shop: {}", io_reason(.0))]
-    Unreachable(#[from] io::Error),
+    Unreachable(io::Error),
+    #[error("the shop was not listening")]
+    Down,
     #[error("the shop did not respond in time")]
     TimedOut,
     #[error("the shop's response was cut off, or was not HTTP")]
@@ -50,7 +54,7 @@ pub(super) enum NoResponse {
 
 impl NoResponse {
     pub(super) fn may_have_arrived(&self) -> bool {
-        !matches!(self, Self::Invalid(_) | Self::Unreachable(_))
+        !matches!(self, Self::Invalid(_) | Self::Unreachable(_) | Self::Down)
     }
 }
 
@@ -96,6 +100,10 @@ impl Browser {
             // The first request has arrived, whatever happens to this one.
             let next = self.exchange(port, request.clone(), deadline, limits.response_bytes).await;
             response = next.map_err(|error| if error.may_have_arrived() { error } else { NoResponse::Redirect })?;
+            // A confirmation page that fails does not take the order back.
+            if request.method == Method::GET && response.status >= StatusCode::BAD_REQUEST {
+                break;
+            }
         }
         Err(NoResponse::Redirect)
     }
@@ -114,7 +122,10 @@ impl Browser {
             }
             Box::pin(Connection::open(port)).await
         };
-        Ok(timeout_at(deadline, connecting).await.map_err(io::Error::from)??)
+        let connected = timeout_at(deadline, connecting).await.unwrap_or_else(|late| Err(late.into()));
+        connected.map_err(
+            |error| if error.kind() == io::ErrorKind::ConnectionRefused { NoResponse::Down } else { NoResponse::Unreachable(error) },
+        )
     }
 
     /// The connection is kept only after a whole response, so a late one cannot be taken for that of the next order.
@@ -166,7 +177,12 @@ impl Connection {
     async fn open(port: u16) -> io::Result<Self> {
         let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await?;
         stream.set_nodelay(true)?;
-        let (sender, driver) = Builder::new().title_case_headers(true).handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+        let (sender, driver) = Builder::new()
+            .title_case_headers(true)
+            .max_buf_size(BUFFER_BYTES_MAX)
+            .handshake(TokioIo::new(stream))
+            .await
+            .map_err(io::Error::other)?;
         let host = format!("127.0.0.1:{port}").try_into().map_err(io::Error::other)?;
         Ok(Self { port, host, sender, _driver: AbortOnDropHandle::new(tokio::spawn(driver)) })
     }

@@ -9,7 +9,7 @@ use itertools::Itertools as _;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 use ticketcd_history::annotation::{NO_REVISION, OrderOutcome, RejectionCause};
-use ticketcd_history::web_shop::WebShopEvent;
+use ticketcd_history::web_shop::{REQUESTS_PER_ORDER_MAX, WebShopEvent};
 use ticketcd_history::{Blob, OrderId, OrderKey};
 use ticketcd_model::Cents;
 use tokio::time::sleep;
@@ -26,7 +26,7 @@ use crate::shop::{ActiveStrategy, Checkout, Order};
 
 /// With an idempotency key: how often an order is sent twice at once, and the pause before each repetition of an unanswered one.
 const DOUBLE_CLICK_SHARE: f64 = 0.1;
-const REPEAT_PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_millis(500)];
+const REPEAT_PAUSES: [Duration; REQUESTS_PER_ORDER_MAX as usize - 2] = [Duration::from_millis(100), Duration::from_millis(500)];
 
 /// What the request that buys can express.
 #[derive(Debug)]
@@ -145,15 +145,16 @@ impl WebShop {
 
     async fn ask(&self, session: &mut Session, values: Values<'_>) -> Answer {
         if let Err(mismatch) = session.log_in(self).await {
+            self.service.count(session.instance, false);
             return Answer::NotSent(format!("the login failed: {}", mismatch.problem));
         }
         let exchange = session.send(self, "buy", &self.api.buy.request, values, None).await;
         let answer = self.answer_in(&exchange);
+        let is_served = matches!(answer, Answer::Sold { .. } | Answer::SoldOut);
+        self.service.count(session.instance, is_served);
         // A shop sends a visitor whose session has expired to its login page.
         let may_be_expiry = |status: StatusCode| status == StatusCode::UNAUTHORIZED || status.is_redirection();
-        if !matches!(answer, Answer::Sold { .. } | Answer::SoldOut)
-            && exchange.response.is_ok_and(|response| may_be_expiry(response.status))
-        {
+        if !is_served && exchange.response.is_ok_and(|response| may_be_expiry(response.status)) {
             session.log_out();
         }
         answer
@@ -214,6 +215,9 @@ impl WebShop {
         // The response to a repetition may say that nothing more was charged.
         let cents = receipts().filter_map(|(_, cents)| cents).max();
         let is_free = cents == Some(0) && answers.len() == 1;
+        if cents.is_none() && answers.len() == 1 && self.api.buy.amount.is_some() {
+            self.service.count_missing_amount();
+        }
         if is_free || !ids.is_empty() {
             self.record(WebShopEvent::Confirmed { order, ids, is_free }).await;
         }
@@ -235,9 +239,10 @@ impl WebShop {
 fn decisive(answers: &[Answer]) -> Option<&Answer> {
     answers.iter().min_by_key(|answer| match answer {
         Answer::Sold { .. } => 0,
-        Answer::Unknown { .. } => 1,
-        Answer::Refused(_) => 2,
-        Answer::SoldOut => 3,
-        Answer::NotSent(_) => 4,
+        Answer::Unknown { timed_out: true, .. } => 1,
+        Answer::Unknown { .. } => 2,
+        Answer::Refused(_) => 3,
+        Answer::SoldOut => 4,
+        Answer::NotSent(_) => 5,
     })
 }

@@ -10,6 +10,7 @@ mod opening;
 mod order_list;
 mod reading;
 mod response;
+mod service;
 mod session;
 mod setup;
 mod template;
@@ -30,6 +31,7 @@ use self::browser::Limits;
 use self::buying::{Buyer, OrderForm};
 pub use self::opening::Opening;
 use self::response::Patterns;
+use self::service::Service;
 pub use self::session::Mismatch;
 use self::session::{Session, Visitor};
 pub use self::setup::{Setup, Unsuitable};
@@ -38,6 +40,9 @@ use crate::dataset::Catalogue;
 
 /// For the requests before and after the sale, of which only a few are in flight at a time.
 const PATIENT: Limits = Limits { time: Duration::from_secs(15), response_bytes: 32 << 20 };
+
+/// How long a shop may take to show a change in its stock or in its list.
+const LAG_MAX: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 pub struct WebShop {
@@ -56,9 +61,10 @@ pub struct WebShop {
     users: Vec<Vec<Named>>,
     environment: Vec<Named>,
     buyers: Vec<Mutex<Buyer>>,
-    /// The port of each instance, and how often it has been started.
+    /// The port of each instance, and its process; 0 while it is down.
     ports: Vec<u16>,
-    starts: Vec<Arc<AtomicU32>>,
+    processes: Vec<Arc<AtomicU32>>,
+    service: Service,
     patterns: Patterns,
     run_tag: Box<str>,
     sink: Sink,
@@ -75,6 +81,13 @@ struct OnSale {
 impl WebShop {
     pub fn catalogue(&self) -> &Catalogue {
         &self.catalogue
+    }
+
+    /// Records why the answers cannot earn a pass, if so. Call it after the load.
+    pub async fn record_doubt(&self) {
+        if let Some(reason) = self.service.doubt() {
+            self.record(WebShopEvent::Doubt { reason }).await;
+        }
     }
 
     /// The session of whoever creates the events and reads the books.

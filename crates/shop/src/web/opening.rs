@@ -16,10 +16,11 @@ use tokio::time::{Instant, sleep};
 
 use super::browser::Limits;
 use super::buying::{Answer, Buyer, OrderForm};
+use super::service::Service;
 use super::session::{Exchange, Mismatch, Session, Visitor};
 use super::setup::Setup;
 use super::template::{Line, OF_EVENT, Values, as_text, named};
-use super::{OnSale, PATIENT, WebShop};
+use super::{LAG_MAX, OnSale, PATIENT, WebShop};
 use crate::shop::{Order, PurchaseResult};
 
 /// Thousands of buyers may receive a response at once.
@@ -27,14 +28,12 @@ const RESPONSE_BYTES_MAX: usize = 256 << 10;
 /// Registrations and logins in flight. Python's own server queues only five connections.
 const CONCURRENCY: usize = 4;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// How long a shop may take to show a change in its stock or in its list.
-const LAG_MAX: Duration = Duration::from_secs(3);
 /// Buyers count their orders from 1.
 const TRIAL: OrderKey = OrderKey { buyer: 0, sequence: 0 };
 
 /// The run that a web shop sells in.
 pub struct Opening<'a> {
-    /// The port of each instance, and how often it has been started.
+    /// The port of each instance, and its process; 0 while it is down.
     pub instances: Vec<(u16, Arc<AtomicU32>)>,
     pub start_timeout: Duration,
     pub buyers: u32,
@@ -64,7 +63,7 @@ impl WebShop {
     }
 
     fn new(Setup { api, catalogue, names, users, environment }: Setup, opening: &Opening<'_>) -> Self {
-        let (ports, starts): (Vec<_>, _) = opening.instances.iter().cloned().unzip();
+        let (ports, processes): (Vec<_>, _) = opening.instances.iter().cloned().unzip();
         let buyer = |number: u32| {
             let user = Visitor::User(number as usize % users.len());
             let sessions = (number as usize..).take(ports.len().max(2)).map(|turn| Session::new(user, turn % ports.len(), PATIENT));
@@ -79,6 +78,7 @@ impl WebShop {
         Self {
             form: OrderForm::of(&api.buy.request),
             positions: catalogue.events.iter().map(|event| event.id.clone()).zip(0..).collect(),
+            service: Service::new(ports.len()),
             aliases: Default::default(),
             buyers: (0..opening.buyers).map(buyer).collect(),
             patterns: Default::default(),
@@ -91,7 +91,7 @@ impl WebShop {
             users,
             environment,
             ports,
-            starts,
+            processes,
         }
     }
 
@@ -167,7 +167,7 @@ impl WebShop {
             |_, total, left| (left != total).then(|| format!("before the sale, the shop has {left} tickets where the dataset has {total}"));
         eventually(LAG_MAX, || self.read_stock(&before)).await?;
 
-        let (user, items) = (self.catalogue.users[0].clone(), vec![(ticket.kind.clone(), 1)]);
+        let (user, items) = (self.catalogue.users[self.trial_user()].clone(), vec![(ticket.kind.clone(), 1)]);
         let order = Order { key: TRIAL, user, event: self.catalogue.events[event].id.clone(), items, due: self.sink.now() };
         let id = self.place_trial_order(&order, ticket.price.0).await?;
 
@@ -183,9 +183,14 @@ impl WebShop {
         eventually(LAG_MAX, || self.find_trial_order(event, &expected)).await
     }
 
+    /// Not the first user, who may read the list: a list that has only its reader's orders would seem to work.
+    fn trial_user(&self) -> usize {
+        1 % self.users.len()
+    }
+
     /// Returns the shop's id for it.
     async fn place_trial_order(&self, order: &Order, price: i64) -> Result<Option<String>, Mismatch> {
-        let mut session = Session::new(Visitor::User(0), 0, Limits { response_bytes: RESPONSE_BYTES_MAX, ..PATIENT });
+        let mut session = Session::new(Visitor::User(self.trial_user()), 0, Limits { response_bytes: RESPONSE_BYTES_MAX, ..PATIENT });
         session.log_in(self).await?;
         let (event, own, lines) = self.parts_of(order);
         self.sink.record(Event::OrderPlaced(order.placed(self.sink.now()))).await;
@@ -221,7 +226,7 @@ impl WebShop {
         let events = [event, (event + 1) % self.events.len()].into_iter().dedup().collect_vec();
         let list = self.read_orders(listing, &events, self.users.len().min(2)).await?;
         let problem = match list.entries.as_slice() {
-            [] => "the trial order is not in the list; check `each`, `event` and `only`",
+            [] => "the trial order is not in the list; check `each`, `event`, `only`, `as_each_user` and the paging",
             [found] if found.lines != expected.lines => "the trial order is listed with other tickets; check `type` and `quantity`",
             [found] if found.id.is_some() && expected.id.is_some() && found.id != expected.id => "`id` differs from shop.buy.id",
             [found] if listing.key.is_some() && found.order != expected.order => "`key` is not what the trial order was sent with",

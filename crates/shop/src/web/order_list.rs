@@ -22,7 +22,8 @@ const USUAL_PAGE_SIZES: [usize; 14] = [10, 20, 25, 30, 50, 100, 200, 250, 500, 1
 #[derive(Default)]
 pub(super) struct OrderList {
     pub(super) entries: Vec<ListedOrder>,
-    pub(super) is_complete: bool,
+    /// Why it may not have every order.
+    pub(super) doubt: Option<String>,
     pub(super) first_transcript: String,
 }
 
@@ -34,6 +35,27 @@ struct Paging {
     /// A response said that there is more, or a page came twice.
     is_cut_short: bool,
     longest: usize,
+    /// Whether the longest list came in one page.
+    is_longest_unpaged: bool,
+    has_other_events: bool,
+}
+
+impl Paging {
+    fn doubt(&self, listing: &OrderListing) -> Option<String> {
+        // Search engines limit even a paged list, though not to a few entries.
+        let may_be_capped = USUAL_PAGE_SIZES.contains(&self.longest) && (self.is_longest_unpaged || self.longest >= 1_000);
+        Some(match () {
+            () if self.is_cut_short => "a response points to more orders, or its pages overlap; check shop.orders.next".to_owned(),
+            () if !self.works && !listing.complete => {
+                "describe its pages in shop.orders, or set `complete = true` if it has none".to_owned()
+            }
+            () if may_be_capped => {
+                format!("it has exactly {} entries, which looks like a limit; if it is none, try another stock", self.longest)
+            }
+            () if self.has_other_events => "some entries name an unknown event; check shop.orders.event".to_owned(),
+            () => return None,
+        })
+    }
 }
 
 /// The user and the event that a request selects, if it does.
@@ -59,8 +81,7 @@ impl WebShop {
                 self.read_pages(listing, &mut session, Selection { user, event: *event }, &mut list, &mut paging).await?;
             }
         }
-        let may_be_capped = USUAL_PAGE_SIZES.contains(&paging.longest);
-        Ok(OrderList { is_complete: (paging.works || listing.complete) && !paging.is_cut_short && !may_be_capped, ..list })
+        Ok(OrderList { doubt: paging.doubt(listing), ..list })
     }
 
     async fn read_pages(
@@ -72,27 +93,33 @@ impl WebShop {
         paging: &mut Paging,
     ) -> Result<(), Mismatch> {
         let request = &listing.request;
-        let is_numbered = request.mentions("page") || request.mentions("offset");
+        let is_numbered = ["page", "page_index", "offset"].iter().any(|name| request.mentions(name));
         let user = selection.user.map_or(&[][..], |user| &self.users[user]);
         let event = selection.event.map_or(&[][..], |event| &self.events[event].placeholders);
         let (mut cursor, mut link, mut offset) = (String::new(), None::<String>, 0);
         // Pages may overlap, and an entry that comes again is no second order.
         let mut earlier: FxHashSet<Value> = FxHashSet::default();
         for page in 1..=ENTRIES_MAX {
-            let own = named(OF_PAGE, [cursor.as_str().into(), page.into(), offset.into()]);
+            let own = named(OF_PAGE, [cursor.as_str().into(), page.into(), (page - 1).into(), offset.into()]);
             let values = Values { own: &own, user, event, ..Values::default() };
             let exchange = session.send(self, "orders", request, values, link.clone()).await;
             let scope = exchange.successful()?;
             if list.first_transcript.is_empty() {
                 list.first_transcript = exchange.transcript();
             }
-            let entries = scope.entries(&listing.each).ok_or_else(|| exchange.lacks("each"))?;
+            // Some encoders leave an empty list out.
+            let omitted = || scope.response.json()?.as_object()?.is_empty().then(Default::default);
+            let entries = scope.entries(&listing.each).or_else(omitted).ok_or_else(|| exchange.lacks("each"))?;
             let new = entries.iter().filter(|entry| !earlier.contains(entry)).collect_vec();
             for entry in new.iter().filter(|entry| has_fields(&listing.only, entry)) {
-                list.entries.extend(self.listed_order(listing, &exchange, scope.within(entry), selection)?);
+                let order = self.listed_order(listing, &exchange, scope.within(entry), selection)?;
+                paging.has_other_events |= order.is_none();
+                list.entries.extend(order);
             }
             offset += entries.len();
-            paging.longest = paging.longest.max(offset);
+            if offset > paging.longest {
+                (paging.longest, paging.is_longest_unpaged) = (offset, page == 1 && !is_numbered);
+            }
             // An unstable order repeats some entries and skips others.
             paging.is_cut_short |= new.len() < entries.len();
             paging.works |=

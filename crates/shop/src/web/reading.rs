@@ -13,10 +13,9 @@ use super::order_list::OrderList;
 use super::response::Scope;
 use super::session::Mismatch;
 use super::template::{Line, Values};
-use super::{PATIENT, WebShop};
+use super::{LAG_MAX, PATIENT, WebShop};
 
-const READINGS_MAX: usize = 8;
-const READING_INTERVAL: Duration = Duration::from_secs(1);
+const READINGS_MAX: usize = 5;
 const TIME_MAX: Duration = Duration::from_secs(300);
 
 /// Takes a ticket type, its total and what is left of it, and says what is wrong with that.
@@ -61,7 +60,7 @@ impl WebShop {
         for entry in list.entries {
             self.record(WebShopEvent::Listed(entry)).await;
         }
-        self.record(WebShopEvent::Read { is_list_complete: list.is_complete }).await;
+        self.record(WebShopEvent::Read { list_doubt: list.doubt }).await;
         Ok(())
     }
 
@@ -70,7 +69,7 @@ impl WebShop {
         self.await_ready(0, PATIENT.time).await?;
         let mut last = self.books().await;
         for _ in 1..READINGS_MAX {
-            sleep(self.sink.stretched(READING_INTERVAL)).await;
+            sleep(self.sink.stretched(LAG_MAX)).await;
             match (last, self.books().await) {
                 (Ok(before), Ok(books)) if books.is_same(&before) => return Ok(books),
                 (_, next) => last = next,
@@ -113,9 +112,9 @@ impl WebShop {
                 let missing =
                     || exchange.mismatch(format!("no entry has the {} tickets of ‘{}’", line.ticket.kind, self.events[*event].name));
                 let entry = entries.as_ref().map(|entries| entries.get(&wanted).copied().ok_or_else(missing)).transpose()?;
-                let left = Scope { entry, values: self.values_of(ticket), ..scope }
-                    .integer(&reading.left)
-                    .ok_or_else(|| exchange.lacks("left"))?;
+                let scope = Scope { entry, values: self.values_of(ticket), ..scope };
+                let omitted = || (reading.missing_means_zero && scope.value(&reading.left).is_none()).then_some(0);
+                let left = scope.integer(&reading.left).or_else(omitted).ok_or_else(|| exchange.lacks("left"))?;
                 if let Some(problem) = objection(stock.len() as OfferIndex, line.ticket.total, left) {
                     return Err(exchange.mismatch(problem));
                 }

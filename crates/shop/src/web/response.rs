@@ -5,13 +5,14 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
+use itertools::Itertools as _;
 use parking_lot::Mutex;
 use regex::Regex;
 use rustc_hash::FxHashMap;
 use serde_json::{Map, Value};
 
 use super::api::{Buy, Field, Rule, Step};
-use super::template::{Values, as_text, unescaped};
+use super::template::{Values, as_text, nested, unescaped};
 
 #[derive(Debug, Default)]
 pub(super) struct Response {
@@ -56,7 +57,10 @@ impl Buy {
     /// The meaning of the matching rule that has the most conditions.
     pub(super) fn meaning_of(&self, response: &Response) -> Option<Meaning> {
         let rules = self.rules().into_iter().flat_map(|(_, meaning, rules)| rules.iter().map(move |rule| (rule, meaning)));
-        rules.filter(|(rule, _)| rule.matches(response)).map(|(rule, meaning)| (rule.conditions(), meaning)).max().map(|best| best.1)
+        let best = rules.filter(|(rule, _)| rule.matches(response)).max_set_by_key(|(rule, _)| rule.conditions());
+        // The page that thanks the last buyer may also say that the event is sold out.
+        let is_clear = best.iter().filter(|(rule, _)| rule.text.is_some()).map(|(_, meaning)| *meaning == Meaning::Sold).all_equal();
+        best.iter().map(|(_, meaning)| *meaning).max().filter(|_| is_clear)
     }
 }
 
@@ -68,7 +72,8 @@ impl Step {
 
 impl Rule {
     pub(super) fn conditions(&self) -> usize {
-        usize::from(self.status.is_some()) + self.headers.len() + self.json.len() + usize::from(self.text.is_some())
+        let fields = self.json.values().flat_map(|value| nested("", value)).filter(|(_, value)| !value.is_object()).count();
+        usize::from(self.status.is_some()) + self.headers.len() + fields + usize::from(self.text.is_some())
     }
 
     fn matches(&self, response: &Response) -> bool {
@@ -170,7 +175,9 @@ impl<'a> Scope<'a> {
 
     /// Rounded, because 37.050000000000004 is 37.05 to a buyer.
     pub(super) fn cents(self, field: &Field, is_in_cents: bool) -> Option<i64> {
-        let amount: f64 = self.text(field)?.trim().parse().ok()?;
+        let text = self.text(field)?;
+        let without_separators = text.split_once('.').map(|(whole, fraction)| format!("{}.{fraction}", whole.replace(',', "")));
+        let amount: f64 = without_separators.unwrap_or(text).trim().parse().ok()?;
         amount.is_finite().then_some((amount * if is_in_cents { 1.0 } else { 100.0 }).round() as i64)
     }
 

@@ -34,12 +34,12 @@ pub(super) enum Visitor {
 #[derive(Debug)]
 pub(super) struct Session {
     visitor: Visitor,
-    instance: usize,
+    pub(super) instance: usize,
     browser: Browser,
     limits: Limits,
     /// What the login has saved.
     saved: Vec<Named>,
-    /// How often the instance had been started at the login. It may keep its sessions in memory.
+    /// The instance's process at the login. It may keep its sessions in memory.
     login: Option<u32>,
 }
 
@@ -49,6 +49,7 @@ pub(super) struct Exchange<'a> {
     key: &'static str,
     request: &'a Request,
     values: Values<'a>,
+    path: Option<String>,
     pub(super) response: Result<Response, NoResponse>,
 }
 
@@ -62,7 +63,12 @@ impl Session {
     }
 
     pub(super) async fn connect(&mut self, shop: &WebShop) -> Result<(), NoResponse> {
-        self.browser.connect(shop.ports[self.instance], self.limits).await
+        self.browser.connect(self.port(shop)?, self.limits).await
+    }
+
+    /// While an instance is down, any other program may get its port.
+    fn port(&self, shop: &WebShop) -> Result<u16, NoResponse> {
+        (shop.processes[self.instance].load(Ordering::Relaxed) != 0).then_some(shop.ports[self.instance]).ok_or(NoResponse::Down)
     }
 
     /// Does nothing if the visitor is logged in already.
@@ -71,12 +77,12 @@ impl Session {
             Visitor::Admin => ("admin_login", &shop.api.admin_login),
             Visitor::User(_) => ("login", &shop.api.login),
         };
-        let starts = Some(shop.starts[self.instance].load(Ordering::Relaxed));
-        if let Some(step) = step.as_ref().filter(|_| self.login != starts) {
+        let process = Some(shop.processes[self.instance].load(Ordering::Relaxed));
+        if let Some(step) = step.as_ref().filter(|_| self.login != process) {
             self.browser.cookies.clear();
             self.saved.clear();
             self.saved = Box::pin(self.take_step(shop, key, step, Values::default())).await?;
-            self.login = starts;
+            self.login = process;
         }
         Ok(())
     }
@@ -119,14 +125,15 @@ impl Session {
             values.user = &shop.users[user];
         }
         let redirect_ports = if request.follow_redirects { &shop.ports[..] } else { &[] };
-        let response = match request.fill(Values { session: &self.saved, environment: &shop.environment, ..values }) {
-            Ok(filled) => {
-                let filled = Filled { path: path.unwrap_or(filled.path), ..filled };
-                self.browser.send(shop.ports[self.instance], filled, redirect_ports, self.limits).await
+        let response = match (self.port(shop), request.fill(Values { session: &self.saved, environment: &shop.environment, ..values })) {
+            (Ok(port), Ok(filled)) => {
+                let filled = Filled { path: path.clone().unwrap_or(filled.path), ..filled };
+                self.browser.send(port, filled, redirect_ports, self.limits).await
             }
-            Err(error) => Err(error.into()),
+            (Err(down), _) => Err(down),
+            (_, Err(error)) => Err(error.into()),
         };
-        Exchange { shop, key, request, values, response }
+        Exchange { shop, key, request, values, path, response }
     }
 }
 
@@ -171,7 +178,7 @@ impl Exchange<'_> {
             }
         };
         if let Ok(Filled { method, path, headers, body }) = self.request.fill(self.values) {
-            add('>', format!("{method} {path}"), &headers, &body);
+            add('>', format!("{method} {}", self.path.as_ref().unwrap_or(&path)), &headers, &body);
         }
         if let Ok(Response { status, headers, body, .. }) = &self.response {
             add('<', status.to_string(), headers, body);

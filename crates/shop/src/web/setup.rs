@@ -10,7 +10,7 @@ use ticketcd_model::Keyspace;
 use ticketcd_model::records::{EventRecord, User};
 
 use super::api::{Api, Field};
-use super::template::{ENVIRONMENT, Named, OF_USER, named, placeholders};
+use super::template::{ENVIRONMENT, Named, OF_USER, for_url, named, placeholders};
 use crate::dataset::{Catalogue, CatalogueEvent, Dataset};
 
 /// The description cannot work with this dataset or in this environment.
@@ -20,7 +20,9 @@ pub enum Unsuitable {
     NoVariable(String),
     #[error("the dataset has several events, but {0}; add it, or set dataset.events = 1 and remove dataset.scarce_events")]
     SeveralEvents(&'static str),
-    #[error("the events have several ticket types, but {0}; add it, or set dataset.ticket_types = 1 and remove dataset.scarce_events")]
+    #[error(
+        "the events have several ticket types, but {0}; add it, or set dataset.ticket_types and load.types_max to 1, without scarce_events"
+    )]
     SeveralTypes(&'static str),
 }
 
@@ -36,6 +38,12 @@ pub struct Setup {
 }
 
 impl Setup {
+    /// The credentials, in the forms in which a shop may log them.
+    pub fn secrets(&self) -> Vec<String> {
+        let values = self.environment.iter().filter_map(|(_, value)| value.as_str());
+        values.flat_map(|value| [value.to_owned(), for_url(value).into_owned()]).dedup().collect()
+    }
+
     /// # Errors
     /// When an environment variable is missing, or a request could not say which tickets it means.
     pub fn new(api: &Api, dataset: &Dataset, keys: &Keyspace, buyers: u32) -> Result<Self, Unsuitable> {
@@ -47,6 +55,9 @@ impl Setup {
         let name =
             |event: &CatalogueEvent| record::<EventRecord>(&stored, &keys.event(&event.id)).map(|event| event.name).unwrap_or_default();
         let (mut catalogue, mut names) = (Catalogue::clone(&dataset.catalogue), dataset.catalogue.events.iter().map(name).collect_vec());
+        for (ticket, name) in catalogue.events.iter_mut().flat_map(|event| event.kinds.iter_mut().zip(&api.ticket_types)) {
+            ticket.kind.clone_from(name);
+        }
         if api.create_event.as_ref().is_some_and(|create| !(create.request.takes_several_lines() && api.buy.request.mentions("type"))) {
             (catalogue, names) = with_an_event_for_each_type(&catalogue, &names);
         }
@@ -84,7 +95,7 @@ fn with_an_event_for_each_type(whole: &Catalogue, names: &[String]) -> (Catalogu
             let id = format!("{index:04x}{}", event.id.get(4..).unwrap_or_default());
             split.events.push(CatalogueEvent { id, kinds: vec![ticket.clone()], listed_name: event.listed_name.clone() });
             split.weights.extend(whole.weights.get(position).map(|weight| weight / event.kinds.len() as f64));
-            new_names.push(if event.kinds.len() == 1 { name.clone() } else { format!("{name} {}", ticket.kind) });
+            new_names.push(name.clone());
         }
     }
     (split, new_names)

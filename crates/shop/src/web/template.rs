@@ -20,7 +20,7 @@ pub(super) const OF_USER: [&str; 3] = ["user", "user_number", "password"];
 pub(super) const OF_EVENT: [&str; 3] = ["event", "event_number", "event_name"];
 pub(super) const OF_LINE: [&str; 6] = ["type", "quantity", "price", "price_cents", "price_text", "index"];
 pub(super) const OF_ORDER: [&str; 2] = ["order", "key"];
-pub(super) const OF_PAGE: [&str; 3] = ["cursor", "page", "offset"];
+pub(super) const OF_PAGE: [&str; 4] = ["cursor", "page", "page_index", "offset"];
 /// What the placeholder of an environment variable begins with.
 pub(super) const ENVIRONMENT: &str = "env.";
 
@@ -116,6 +116,10 @@ pub(super) fn unescaped(text: &str) -> Cow<'_, str> {
     text.into()
 }
 
+pub(super) fn for_url(text: &str) -> Cow<'_, str> {
+    utf8_percent_encode(text, RESERVED_IN_URL).into()
+}
+
 pub(super) fn as_text(value: &Value) -> Cow<'_, str> {
     value.as_str().map_or_else(|| value.to_string().into(), Cow::from)
 }
@@ -205,7 +209,7 @@ impl Request {
         for (name, value) in &self.headers {
             headers.insert(HeaderName::try_from(name)?, values.fill(value, unescaped).try_into()?);
         }
-        let path = values.fill(path, |text| utf8_percent_encode(text, RESERVED_IN_URL).into());
+        let path = values.fill(path, for_url);
         Ok(Filled { method: method.parse()?, path, headers, body: body.into() })
     }
 }

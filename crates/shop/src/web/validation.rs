@@ -14,8 +14,23 @@ use super::template::{
 const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
 
 /// A field whose name ends in one of these holds a credential.
-const SECRET_NAMES: [&str; 12] =
-    ["password", "passwd", "pass", "pwd", "secret", "token", "authorization", "auth", "cookie", "apikey", "adminkey", "secretkey"];
+const SECRET_NAMES: [&str; 15] = [
+    "password",
+    "passwd",
+    "pass",
+    "pwd",
+    "secret",
+    "token",
+    "authorization",
+    "auth",
+    "cookie",
+    "apikey",
+    "adminkey",
+    "secretkey",
+    "accesskey",
+    "passwordconfirmation",
+    "passphrase",
+];
 
 impl Api {
     /// # Errors
@@ -65,6 +80,15 @@ impl Api {
                 help,
             )?;
         }
+        let is_reused = |(name, value): (&String, &String)| {
+            name.to_lowercase().contains("idempot") && !placeholders(value).any(|name| OF_ORDER.contains(&name))
+        };
+        require(
+            !buy.request.headers.iter().any(is_reused),
+            "shop.buy.request.headers",
+            "different orders would have the same idempotency key",
+            "send {key}",
+        )?;
         check_fields("shop.buy", [("id", &buy.id), ("amount", &buy.amount)])
     }
 
@@ -135,8 +159,8 @@ fn check_request(table: &str, request: &Request, known: &[&str]) -> Checked {
         "check its name, and remove line breaks",
     )?;
 
-    let query = request.route.split(['?', '&']).skip(1).filter_map(|pair| pair.split_once('='));
-    query.into_iter().try_for_each(|(name, value)| check_secret(&at("route"), name, value))?;
+    let mut query = request.route.split(['?', '&']).skip(1).filter_map(|pair| pair.split_once('='));
+    query.try_for_each(|(name, value)| check_secret(&at("route"), name, value))?;
     request.headers.iter().try_for_each(|(name, value)| check_secret(&at("headers"), name, value))?;
     for (name, value) in request.body().into_iter().flat_map(|body| nested("", body)) {
         check_finite(&at(request.body_key()), value)?;

@@ -28,11 +28,11 @@ After a run, ticketcd checks the recorded history against the guarantees of etcd
 anomaly that appears in a report. A check that lacks the evidence to decide reports unknown, never pass. The checks for reservations,
 locks and client watches apply only to runs that use those features.
 
-Every kind of anomaly has a description here, and many also have an example. An example comes from a synthetic run into which one
+Every kind of anomaly has a description here, and most checks have an example. An example comes from a synthetic run into which one
 violation (a *mutation*) was injected, and it quotes the report on that run word for word. Anomalies that the simulated cluster cannot
-produce, such as those in Raft, the WAL or authorization, have no example.
+produce, such as those in Raft, the WAL or authorization, have no mutation.
 
-To reproduce an example and see the full report, pass its mutation to `history generate`:
+To see the full report on an anomaly, pass its mutation to `history generate`:
 
 ```sh
 ticketcd history generate --operations 300 --tickets 2 --buyers 5 --mutation lost-order --out mutated
@@ -118,10 +118,15 @@ pub fn page(scratch: &Path) -> Result<String, GuideError> {
     let examples = Mutation::all().map(own).chain(BESIDE).into_group_map_by(|example| (example.check, example.kind));
     for check in check_infos() {
         page += &format!("\n## {}\n\n{} Source: {}.\n", check.name, check.promise, check.source);
+        let mut has_example = false;
         for kind in check.kinds {
             page += &format!("\n### {}\n\n{}\n", kind.name, kind.in_full());
             for example in examples.get(&(check.name, kind.name)).into_iter().flatten() {
-                show(&mut page, scratch, example)?;
+                if std::mem::replace(&mut has_example, true) {
+                    page += &format!("\n`--mutation {}`: {} {}\n", example.mutation, example.mutation.sentence(), example.meaning);
+                } else {
+                    show(&mut page, scratch, example)?;
+                }
             }
         }
     }

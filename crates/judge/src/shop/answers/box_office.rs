@@ -5,6 +5,7 @@ use itertools::Itertools as _;
 use rustc_hash::{FxHashMap, FxHashSet};
 use ticketcd_history::annotation::{CancelPlaced, OrderClosed, OrderOutcome, OrderPlaced};
 use ticketcd_history::run_info::{RunInfo, StockLayout};
+use ticketcd_history::web_shop::REQUESTS_PER_ORDER_MAX;
 use ticketcd_history::{Blob, OrderId, OrderKey, seconds};
 use ticketcd_model::{Cents, Total};
 
@@ -26,6 +27,8 @@ pub(super) struct BoxOffice {
     run_tag: Box<str>,
     /// Whether a refused order may keep its tickets until a reservation expires.
     reserves: bool,
+    /// How many reservations one order can hold, if it is sent several times.
+    reservations_max: i128,
     /// Only on one clock is it certain which orders were sent before an answer.
     has_one_clock: bool,
     /// The position in `tallies` of each event's ticket types.
@@ -63,7 +66,10 @@ struct Line {
 impl BoxOffice {
     pub(super) fn new(info: &RunInfo) -> Self {
         let reserves = info.layout == StockLayout::Held || info.reservation_nanos.is_some();
+        let reservations_max =
+            if reserves && info.web_shop().is_some_and(|shop| shop.repeats_orders) { REQUESTS_PER_ORDER_MAX.into() } else { 1 };
         Self {
+            reservations_max,
             run_tag: info.run_tag.as_str().into(),
             reserves,
             is_web_shop: info.web_shop().is_some(),
@@ -86,7 +92,7 @@ impl BoxOffice {
     pub(super) fn place(&mut self, placed: &OrderPlaced) {
         let line = |(kind, quantity): &(Blob, i64)| {
             let tally = self.position(&placed.event, kind);
-            self.tallies[tally].ordered += i128::from(*quantity);
+            self.tallies[tally].ordered += self.reservations_max * i128::from(*quantity);
             Line { tally, quantity: *quantity, refused_before: self.tallies[tally].refused }
         };
         let lines = placed.items.iter().map(line).collect();

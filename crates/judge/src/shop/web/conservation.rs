@@ -37,7 +37,12 @@ impl Rule for Conservation {
             let sentence = format!("After the sale, the shop has {left} of {total} {name} left, so its stock fell by {taken}. But {by}.");
             anomalies.add(if taken < sold { &SURPLUS_TICKETS } else { &VANISHED_TICKETS }, sale.now, difference(taken, sold, sentence));
         }
+        let is_list_short = sale.types.iter().any(|kind| kind.taken() > Some(kind.listed));
         let read = sale.types.iter().filter_map(TicketType::taken).count();
-        anomalies.into_finding(&CHECK, evidence([("ticket_types_read", read as u64)]), sale.unread())
+        anomalies.into_finding(
+            &CHECK,
+            evidence([("ticket_types_read", read as u64)]),
+            sale.unread().or_else(|| sale.list_doubt().filter(|_| is_list_short)),
+        )
     }
 }

@@ -25,9 +25,6 @@ pub static MATCHED_BY_QUANTITY: Evidence = Evidence::new(&CHECK, "unknown_orders
 /// 1 if the list is known to have every order, and otherwise 0.
 pub static COMPLETE_LISTS: Evidence = Evidence::new(&CHECK, "complete_lists");
 
-const MAY_BE_FIRST_PAGE: &str = "Some confirmed orders are not in the shop's list, but that may be only a first page. Describe its pages \
-                                 with shop.orders.next, or set shop.orders.complete if it has none.";
-
 #[derive(Default)]
 pub(super) struct Ledger {
     orders: Vec<Order>,
@@ -106,7 +103,7 @@ impl Rule for Ledger {
         if sale.shop.lists_orders && lacking.is_none() {
             self.findings.is_list_complete = sale.is_list_complete();
             self.compare_with_list(&sale);
-            lacking = self.findings.may_be_elsewhere.then(|| MAY_BE_FIRST_PAGE.to_owned());
+            lacking = sale.list_doubt().filter(|_| self.findings.may_be_elsewhere);
         }
         if sale.shop.uses_keys && self.findings.anomalies.is_empty() {
             lacking = lacking.or(self.compare_with_store(&sale, end).err());

@@ -19,7 +19,7 @@ pub use self::oversell::UNRESOLVED;
 use self::sale::{Order, Sale};
 use crate::core::anomalies::Anomalies;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind};
-use crate::core::verdict::{Finding, TicketSales};
+use crate::core::verdict::{Finding, TicketSales, Verdict};
 
 /// The buyers' side of one check.
 trait Rule: Default + Send + 'static {
@@ -108,7 +108,9 @@ impl<Side: Rule> Check for BothSides<Side> {
     }
 
     fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
-        let stored = self.stored.filter(|stored| stored.applies()).map(|stored| stored.finish(end));
+        let mut stored = self.stored.filter(|stored| stored.applies()).map(|stored| stored.finish(end));
+        // The shop may not use these keys after all.
+        stored.iter_mut().filter(|stored| stored.verdict == Verdict::Unknown).for_each(|stored| stored.revenue.clear());
         let of_buyers = self.buyers.map(|(rule, sale)| rule.finish(sale, end));
         let idle = || Anomalies::default().into_finding(Side::CHECK, [].into(), Some("Nothing could be checked.".to_owned()));
         stored.into_iter().chain(of_buyers).reduce(merge).unwrap_or_else(idle)
@@ -126,7 +128,7 @@ fn merge(mut stored: Finding, mut of_buyers: Finding) -> Finding {
     Finding {
         verdict: stored.verdict.max(of_buyers.verdict),
         reason: stored.reason.or(of_buyers.reason),
-        sales: of_buyers.sales.into_iter().chain(stored.sales).max_by_key(|sales| sales.worst.is_some()),
+        sales: of_buyers.sales.into_iter().chain(stored.sales).max_by_key(|sales| (sales.worst.is_some(), sales.sold > 0)),
         ..stored
     }
 }

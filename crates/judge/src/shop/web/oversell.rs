@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use ticketcd_history::annotation::NO_REVISION;
-use ticketcd_history::web_shop::WebShopInfo;
+use ticketcd_history::web_shop::{WebShopEvent, WebShopInfo};
 use ticketcd_history::{Nanos, seconds};
 
 use super::Rule;
@@ -21,6 +21,11 @@ use crate::shop::stock::curves::{ShopCurve, TicketCurve};
 /// The orders whose outcome neither an answer nor a final reading shows.
 pub static UNRESOLVED: Evidence = Evidence::new(&CHECK, "orders_unresolved");
 
+/// A few late orders may all be refused for other reasons.
+const LATE_ORDERS_MIN: u64 = 10;
+/// A shop that refuses more than this has hardly run its purchase code.
+const REFUSALS_PER_SALE_MAX: u64 = 20;
+
 #[derive(Default)]
 pub(super) struct Oversell {
     tickets_confirmed: i64,
@@ -32,6 +37,8 @@ pub(super) struct Oversell {
     unknown: u64,
     /// The refusals by what their buyers met, under the names that the check `refusal` has for that.
     situations: BTreeMap<&'static str, u64>,
+    has_heard_sold_out: bool,
+    doubt: Option<String>,
     anomalies: Anomalies,
 }
 
@@ -56,6 +63,12 @@ impl Rule for Oversell {
             Told::SoldOut | Told::Refused => self.count_refusal(sale, &order),
             Told::Nothing => self.unknown += 1,
             Told::Unavailable => {}
+        }
+    }
+
+    fn observe(&mut self, _: &Sale, event: &WebShopEvent) {
+        if let WebShopEvent::Doubt { reason } = event {
+            self.doubt = Some(reason.clone());
         }
     }
 
@@ -90,7 +103,7 @@ impl Rule for Oversell {
         let unresolved = (!is_resolved && self.unknown > 0).then_some((UNRESOLVED.name, self.unknown));
         let oversold = count_oversold(sale.types.iter().map(|kind| (kind.offer.total, sold(kind))));
         counts.extend(oversold.into_iter().chain(unresolved).chain(self.situations.clone()).map(|(name, count)| (name.to_owned(), count)));
-        let (sales, lacking) = (self.sales(&sale), self.lacking(end));
+        let (sales, lacking) = (self.sales(&sale), self.lacking(&sale, end));
         Finding { sales, ..self.anomalies.into_finding(&CHECK, counts, lacking) }
     }
 }
@@ -127,6 +140,7 @@ impl Oversell {
 
     fn count_refusal(&mut self, sale: &Sale, order: &Order) {
         self.refused += 1;
+        self.has_heard_sold_out |= order.told == Told::SoldOut;
         let at_most = |line: &Line| sale.types[line.kind].unsold();
         let at_least = |line: &Line| at_most(line).saturating_sub(sale.types[line.kind].uncertain);
         let any = |is_so: &dyn Fn(&Line) -> bool| order.lines.iter().any(is_so);
@@ -161,15 +175,23 @@ impl Oversell {
         }
     }
 
-    fn lacking(&self, end: &End<'_>) -> Option<String> {
+    fn lacking(&self, sale: &Sale, end: &End<'_>) -> Option<String> {
         let (unknown, all) = (self.unknown, self.confirmed + self.refused + self.unknown);
+        let too_late = self.situations.get(NONE_LEFT.name).copied().unwrap_or(0);
+        let has_sold_out = self.has_heard_sold_out || self.types.values().any(|progress| progress.sold_out_at.is_some());
         Some(match () {
             () if !end.complete => "The record is incomplete: its end is missing.".to_owned(),
             () if 2 * unknown > all => {
-                format!("The outcome of {unknown} of {all} orders is unknown. Check the rules in shop.buy, or raise load.timeout.")
+                format!("Most orders ({unknown}) got no clear answer. Check the rules in shop.buy, the shop's logs and load.timeout.")
             }
             () if self.confirmed == 0 => "No order was confirmed.".to_owned(),
-            () => return None,
+            () if sale.shop.tells_sold_out && !self.has_heard_sold_out && too_late >= LATE_ORDERS_MIN => {
+                format!("No rule in shop.buy.sold_out ever matched, although {too_late} orders came after a sell-out. Check those rules.")
+            }
+            () if !has_sold_out && self.refused > REFUSALS_PER_SALE_MAX * self.confirmed => {
+                format!("The shop refused {} orders, although nothing sold out. Use fewer buyers, or lift its rate limit.", self.refused)
+            }
+            () => return self.doubt.clone(),
         })
     }
 }

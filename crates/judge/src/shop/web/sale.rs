@@ -30,7 +30,7 @@ enum Reading {
     #[default]
     Missing,
     Failed(String),
-    MayBeFirstPage,
+    MayBeFirstPage(String),
     Complete,
 }
 
@@ -155,10 +155,10 @@ impl Sale {
                 self.types.get_mut(*offer as usize).into_iter().for_each(|kind| kind.left = Some(*tickets))
             }
             WebShopEvent::Listed(entry) => self.tickets_in(entry).for_each(|(kind, quantity)| add(&mut self.types[kind].listed, quantity)),
-            WebShopEvent::Read { is_list_complete: true } => self.reading = Reading::Complete,
-            WebShopEvent::Read { is_list_complete: false } => self.reading = Reading::MayBeFirstPage,
+            WebShopEvent::Read { list_doubt: None } => self.reading = Reading::Complete,
+            WebShopEvent::Read { list_doubt: Some(doubt) } => self.reading = Reading::MayBeFirstPage(doubt.clone()),
             WebShopEvent::NotRead { reason } => self.reading = Reading::Failed(reason.clone()),
-            WebShopEvent::Unanswered { .. } => {}
+            WebShopEvent::Unanswered { .. } | WebShopEvent::Doubt { .. } => {}
         }
     }
 
@@ -185,14 +185,21 @@ impl Sale {
         match &self.reading {
             Reading::Missing => Some("The run ended before the shop's books were read.".to_owned()),
             Reading::Failed(reason) => Some(format!("The shop's books could not be read ({reason}).")),
-            Reading::MayBeFirstPage | Reading::Complete => None,
+            Reading::MayBeFirstPage(_) | Reading::Complete => None,
         }
     }
 
     /// Whether the list is known to have every order. That is so if it accounts for every ticket that has left the stock.
     pub(super) fn is_list_complete(&self) -> bool {
-        let agrees = || self.shop.lists_orders && self.types.iter().all(|kind| kind.taken() == Some(kind.listed));
-        self.reading == Reading::Complete || self.reading == Reading::MayBeFirstPage && agrees()
+        let agrees = || self.types.iter().all(|kind| kind.taken() == Some(kind.listed));
+        self.shop.lists_orders && (self.reading == Reading::Complete || self.unread().is_none() && agrees())
+    }
+
+    /// Why tickets that are missing from the list need not be lost.
+    pub(super) fn list_doubt(&self) -> Option<String> {
+        let Reading::MayBeFirstPage(doubt) = &self.reading else { return None };
+        (!self.is_list_complete())
+            .then(|| format!("Tickets are missing from the shop's list of orders, but it may be incomplete: {doubt}."))
     }
 
     pub(super) fn id(&self, order: &Order) -> String {

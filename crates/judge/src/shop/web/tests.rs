@@ -50,7 +50,10 @@ fn judge(by: MatchedBy, orders: &[(i64, OrderOutcome)], listed: &[(u32, i64)], l
         };
         events.push(of_shop(WebShopEvent::Listed(entry)));
     }
-    events.extend([of_shop(WebShopEvent::Read { is_list_complete }), Event::Ended(Ended { at: 3, interrupted: false, stopped: None })]);
+    events.extend([
+        of_shop(WebShopEvent::Read { list_doubt: (!is_list_complete).then(String::new) }),
+        Event::Ended(Ended { at: 3, interrupted: false, stopped: None }),
+    ]);
     let mut judge = Judge::new(&info, standard_checks(&info).into_iter().filter(|check| is_of_shop(check.info().name)).collect());
     events.iter().for_each(|event| judge.observe(event));
     let mut found = Vec::new();
@@ -75,7 +78,7 @@ fn a_missing_order_is_lost_only_if_the_list_is_complete() {
         let with = |left, is_complete| judge(by, &[(2, SOLD), (1, SOLD)], &[(0, 2)], left, is_complete);
         assert_eq!(with(None, true), ["lost_order"], "{by:?}");
         assert_eq!(with(None, false), ["ledger unknown"], "{by:?}");
-        assert_eq!(with(Some(7), false), ["ledger unknown"], "{by:?}");
+        assert_eq!(with(Some(7), false), ["conservation unknown", "ledger unknown"], "{by:?}");
     }
 }
 
@@ -92,7 +95,7 @@ fn an_extra_entry_is_named_as_exactly_as_the_list_allows() {
 fn the_stock_must_fall_by_what_was_sold() {
     let with = |left, is_complete| judge(MatchedBy::Key, &[(2, SOLD), (1, UNKNOWN)], &[(0, 2)], Some(left), is_complete).join(" ");
     assert_eq!([9, 8, 7, 6].map(|left| with(left, true)), ["surplus_tickets", "", "vanished_tickets", "vanished_tickets"]);
-    assert_eq!([9, 8, 7, 6].map(|left| with(left, false)), ["surplus_tickets", "", "", "vanished_tickets"]);
+    assert_eq!([9, 8, 7, 6].map(|left| with(left, false)), ["surplus_tickets", "", "conservation unknown", "vanished_tickets"]);
 }
 
 #[test]

@@ -64,6 +64,8 @@ pub(super) fn root_causes<'run>(found: &[Cause<'run>]) -> Vec<Cause<'run>> {
     let listed = |cause: &Cause<'_>| CONSEQUENCES.iter().position(|(kind, _)| cause.is(kind));
     // A purchase in two steps first loses tickets and then finds them again, so of these two kinds the earlier one is the cause.
     let rank = |cause: &Cause<'_>| listed(cause).map_or(usize::MAX, |position| position - usize::from(cause.is(&VANISHED_TICKETS)));
+    // A web shop's final stock does not show how it went wrong, so the order that oversold is the better example.
+    let rank = |cause: &Cause<'_>| if cause.is(&OVERSOLD) && cause.example.revision.is_none() { 0 } else { rank(cause) };
     let mut explained: Vec<&AnomalyKind> = Vec::new();
     let mut roots = Vec::new();
     for cause in found.iter().sorted_by_key(|cause| rank(cause)) {

@@ -17,7 +17,10 @@ pub(crate) fn unchecked(result: &RunResult) -> Vec<String> {
         (!shop.reads_stock && !shop.uses_keys, "The remaining stock: describe shop.stock."),
         (!shop.lists_orders && !shop.uses_keys, "Lost, duplicated and phantom orders, and the revenue: describe shop.orders."),
         (shop.lists_orders && !has_amounts && result.finding(&revenue::CHECK).is_none(), "The revenue: set shop.orders.amount."),
-        (shop.lists_orders && is_list_in_doubt, "Orders on further pages, and the revenue: set shop.orders.next or shop.orders.complete."),
+        (
+            shop.lists_orders && !shop.reads_stock && is_list_in_doubt,
+            "Orders on further pages, and the revenue: describe shop.stock, or the pages of shop.orders.",
+        ),
         (!shop.repeats_orders, "Repeated orders and double clicks: send {key} in shop.buy, if the shop takes an idempotency key."),
     ];
     gaps.into_iter().filter(|(is_gap, _)| *is_gap).map(|(_, gap)| gap.to_owned()).collect()

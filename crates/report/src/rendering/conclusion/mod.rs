@@ -145,6 +145,10 @@ fn objective_missed(result: &RunResult) -> Conclusion<'_> {
 }
 
 fn invalid(result: &RunResult) -> Conclusion<'_> {
+    if result.web_shop().is_some() && result.load.seconds == 0.0 && !result.members.is_empty() {
+        let advice = vec!["Check the shop's command and the scenario's [shop] tables; see docs/guides/your-shop.md.".to_owned()];
+        return Conclusion { advice, ..with_reasons("The sale could not begin.", &result.reasons) };
+    }
     let mut conclusion = with_reasons("The run did not go as planned, so it shows nothing about the cluster.", &result.reasons);
     let has_logs = result.members.iter().any(|member| member.log.is_some());
     let logs = if has_logs { " If a member failed, its log is in the run directory, under members/." } else { "" };

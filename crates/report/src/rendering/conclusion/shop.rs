@@ -70,6 +70,9 @@ fn damage(cause: &Cause<'_>) -> String {
     match cause {
         _ if cause.is(&conservation::LOST_UPDATE) => format!("The stock is wrong: one sale overwrote another {}.", times(number)),
         _ if cause.is(&ledger::DUPLICATE_ORDER) => format!("{orders} carried out twice."),
+        _ if cause.is(&conservation::VANISHED_TICKETS) && cause.example.revision.is_none() => {
+            "The stock fell by more than the orders explain.".to_owned()
+        }
         // Without ids, each anomaly stands for any number of orders.
         _ if cause.is(&ledger::LOST_ORDER) && cause.example.orders.is_empty() => "Confirmed orders were lost.".to_owned(),
         _ if cause.is(&ledger::PHANTOM_ORDER) && cause.example.orders.is_empty() => {
@@ -116,14 +119,18 @@ fn mistake_in_words(mistake: Mistake) -> &'static str {
 
 /// The usual advice is about ticketcd's own keys, and assumes that each write was seen.
 fn web_shop_advice(cause: &Cause<'_>, result: &RunResult) -> Option<&'static str> {
-    const AFTER_LOST_RESPONSE: &str = "After a lost response from etcd, look for the order before you repeat or refuse it. A response \
-                                       that promises nothing must not be in shop.buy.refused.";
+    const AFTER_LOST_RESPONSE: &str = "After a lost response from etcd, look for the order before you repeat or refuse it. If the shop \
+                                       sends a response without knowing the outcome, remove it from shop.buy.refused.";
     const PRICES: &str = "Charge and record the price of each ticket type times its quantity.";
     let advice = [
         (&OVERSOLD, "Check that enough tickets are left, and write only if the stock's mod_revision is unchanged since that read."),
         (
             &conservation::SURPLUS_TICKETS,
             "Lower the stock in the transaction that stores the order, and only if its mod_revision is unchanged since the read.",
+        ),
+        (
+            &conservation::VANISHED_TICKETS,
+            "Lower the stock in the transaction that stores the order, and don't repeat that blindly after a lost response.",
         ),
         (&ledger::LOST_ORDER, "Confirm an order only once it is stored, and don't let another order overwrite it."),
         (&ledger::DUPLICATE_ORDER, "Store each order under its key, in a transaction that fails if that key exists."),

@@ -23,8 +23,10 @@ const COLUMNS: [(&str, Cell); 19] = [
     ("buyer", |order, _| optional(order.placement.map(|placement| placement.buyer))),
     ("user", |order, _| text(&order.request.user)),
     ("event", |_, [name, ..]| text(name)),
-    ("tickets", |order, _| order.tickets.to_string()),
-    ("amount", |order, _| optional((order.tickets == 0 || !order.prices.is_empty()).then_some(Total(order.cents)))),
+    ("tickets", |order, _| optional((!order.is_unresolved()).then_some(order.tickets))),
+    ("amount", |order, _| {
+        optional((order.tickets == 0 && !order.is_unresolved() || !order.prices.is_empty()).then_some(Total(order.cents)))
+    }),
     ("outcome", |order, _| outcome(order).to_owned()),
     ("revision", |order, _| optional(order.revision)),
     ("records", |order, _| optional((!order.is_by_answer).then_some(order.records))),
@@ -64,6 +66,7 @@ fn write(mut orders: Orders, output: &mut dyn Write) -> io::Result<()> {
 fn outcome(order: &Order) -> &'static str {
     match order.result {
         Some(OrderResult::Sold) if order.request.cancels.is_some() => "refunded",
+        Some(_) if order.is_unresolved() => "unknown",
         Some(result) => result.name(),
         None if order.placement.is_some() => "unfinished",
         None => "external",

@@ -1,0 +1,105 @@
+"""A shop with forms, a cookie and redirects, which keeps its books in memory. Arguments: its quirk, and its stock.
+
+When it is stopped, it writes what it has seen to seen.json, so that a test need not rely on ticketcd's own account.
+"""
+
+import asyncio
+import json
+import os
+import signal
+import sys
+import urllib.request
+from collections import Counter
+from pathlib import Path
+from urllib.parse import parse_qsl
+
+QUIRK, STOCK = sys.argv[1], int(sys.argv[2])
+PAGE, CROWD = 7, 3000
+COOKIE = "session=c00kie"
+orders: list[tuple[str, int]] = []
+requests: Counter[str] = Counter()
+seen: Counter[str] = Counter()
+Response = tuple[int, str, str]
+
+
+def reaches_etcd() -> bool:
+    try:
+        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        direct.open(os.environ["ETCDCTL_ENDPOINTS"] + "/v3/kv/range", b'{"key": "YQ=="}', timeout=30).read()
+    except OSError:
+        return False
+    return True
+
+
+async def await_fault() -> None:
+    """Counts the orders that are here when etcd goes away."""
+    while await asyncio.to_thread(reaches_etcd):
+        await asyncio.sleep(0.05)
+    seen["at_fault"] = seen["waiting"]
+    fault.set()
+
+
+async def buy(key: str, quantity: int) -> Response:
+    requests[key] += 1
+    seen["repeated"] += requests[key] > 1
+    # The trial order is never the odd one.
+    quirk = QUIRK if len(requests) % 5 == 0 and requests[key] == 1 else ""
+    if QUIRK == "waits-for-fault" and orders:
+        seen["waiting"] += requests[key] == 1
+        await fault.wait()
+    if quirk == "says-sold-out":
+        return 409, "", ""
+    if QUIRK == "ignores-key" or requests[key] == 1 or (key, quantity) not in orders:
+        if seen["sold"] + quantity > STOCK and QUIRK != "has-no-floor":
+            return 409, "", ""
+        seen["sold"] += quantity
+        orders.extend([] if quirk == "forgets" else [(key, quantity)])
+    if quirk in ("stumbles", "ignores-key") or (QUIRK == "mumbles" and len(orders) > 3):
+        return 500, "", ""
+    if QUIRK == "rambles":
+        return 200, "", "Thank you" * 100_000
+    return 303, f"Location: {os.environ.get('RECEIPTS', '')}/receipt?paid={0 if quirk == 'gives-away' else 2.5 * quantity}", ""
+
+
+async def route(path: str, fields: dict[str, str], head: str) -> Response:
+    if path == "/login" and fields["secret"] == os.environ["SHOP_SECRET"]:
+        if QUIRK != "waits-for-fault":
+            print(head.splitlines()[0], fields["secret"], flush=True)
+        return 200, f"Set-Cookie: {COOKIE}; HttpOnly", ""
+    if COOKIE not in head:
+        return 401, "", ""
+    if path == "/buy":
+        return await buy(fields["key"], int(fields["quantity"]))
+    if path == "/receipt":
+        return 200, "", f"Thank you, you paid {fields['paid']}"
+    start = int(fields.get("from", 0))
+    return 200, "", json.dumps(STOCK - seen["sold"] if path == "/stock" else orders[start : start + int(fields.get("limit", PAGE))])
+
+
+async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    try:
+        while head := (await reader.readuntil(b"\r\n\r\n")).decode():
+            body = await reader.readexactly(int(head.partition("Content-Length: ")[2].partition("\r")[0] or 0))
+            path, _, query = head.split()[1].partition("?")
+            status, header, text = await route(path, dict(parse_qsl(f"{query}&{body.decode()}")), head)
+            writer.write(f"HTTP/1.1 {status} -\r\n{header or 'Server: shop'}\r\nContent-Length: {len(text)}\r\n\r\n{text}".encode())
+    except (OSError, asyncio.IncompleteReadError):
+        writer.close()
+
+
+def stop() -> None:
+    Path("seen.json").write_text(json.dumps(seen))
+    os._exit(0)
+
+
+async def main() -> None:
+    assert reaches_etcd()
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop)
+    server = await asyncio.start_server(serve, "127.0.0.1", int(os.environ["TICKETCD_PORT"]), backlog=CROWD)
+    if QUIRK == "waits-for-fault":
+        await await_fault()
+    await server.serve_forever()
+
+
+fault = asyncio.Event()
+asyncio.run(main())
