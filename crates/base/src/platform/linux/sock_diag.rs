@@ -12,21 +12,31 @@ const SOCK_DIAG_BY_FAMILY: u16 = 20;
 const TCP_ESTABLISHED: u8 = 1;
 const REQUEST_BYTES: u32 = 72;
 
-/// Offsets in the response: of `nlmsg_type`, `idiag_state` and `idiag_uid`.
+/// Offsets in the response: of `nlmsg_type`, `idiag_state`, `idiag_uid` and `idiag_inode`.
 const TYPE_AT: usize = 4;
 const STATE_AT: usize = 17;
 const UID_AT: usize = 80;
+const INODE_AT: usize = 84;
 
 /// The user of the established socket with these addresses. `None` also if the kernel lacks this interface.
 pub(super) fn owner(local: (Ipv4Addr, u16), remote: (Ipv4Addr, u16)) -> Option<u32> {
+    field(local, remote, UID_AT)
+}
+
+/// The same for its inode.
+pub(super) fn inode(local: (Ipv4Addr, u16), remote: (Ipv4Addr, u16)) -> Option<u32> {
+    field(local, remote, INODE_AT)
+}
+
+fn field(local: (Ipv4Addr, u16), remote: (Ipv4Addr, u16), at: usize) -> Option<u32> {
     let netlink = socket(AddressFamily::Netlink, SockType::Datagram, SockFlag::SOCK_CLOEXEC, SockProtocol::NetlinkSockDiag).ok()?;
     send(netlink.as_raw_fd(), &request(local, remote), MsgFlags::empty()).ok()?;
-    let mut response = [0; UID_AT + size_of::<u32>()];
+    let mut response = [0; INODE_AT + size_of::<u32>()];
     // The kernel has responded when `send` returns.
     let received = recv(netlink.as_raw_fd(), &mut response, MsgFlags::MSG_DONTWAIT).ok()?;
     let is_socket = received == response.len() && response[TYPE_AT..].starts_with(&SOCK_DIAG_BY_FAMILY.to_ne_bytes());
-    let uid = u32::from_ne_bytes(*response.last_chunk()?);
-    (is_socket && response[STATE_AT] == TCP_ESTABLISHED).then_some(uid)
+    let value = u32::from_ne_bytes(*response[at..].first_chunk()?);
+    (is_socket && response[STATE_AT] == TCP_ESTABLISHED).then_some(value)
 }
 
 fn request((local, local_port): (Ipv4Addr, u16), (remote, remote_port): (Ipv4Addr, u16)) -> Vec<u8> {
@@ -69,6 +79,7 @@ mod tests {
         let user = if geteuid().is_root() { Uid::from_raw(4_321) } else { geteuid() };
         fchown(&dialer, Some(user), None).unwrap();
         assert_eq!(owner(from, to), Some(user.as_raw()));
+        assert_eq!(inode(from, to).map(u64::from), Some(nix::sys::stat::fstat(&dialer).unwrap().st_ino));
         assert_eq!(owner(to, (Ipv4Addr::LOCALHOST, 1)), None, "the listener");
         assert_eq!(owner(from, (Ipv4Addr::LOCALHOST, 1)), None);
     }

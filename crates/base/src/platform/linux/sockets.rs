@@ -3,8 +3,11 @@
 //! The ports of the proxies are open to every user of the machine, and the members behind them have no authentication. The kernel
 //! shows the user of each socket of the machine in `/proc/net/tcp`, and with it of the other end of a connection over the loopback.
 
+use std::collections::{BTreeSet, HashSet};
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+use std::sync::{Mutex, PoisonError};
 
 use nix::unistd::geteuid;
 
@@ -12,6 +15,11 @@ use crate::platform::Platform as _;
 
 /// A table of sockets is read a page at a time, and can skip a socket if others close meanwhile.
 const TABLE_READS_MAX: usize = 3;
+
+/// The last processes that have dialled, with the files that they had open then. A program that times out opens many connections at once,
+/// and a search of `/proc` for each of them would take so long that it timed out again.
+static DIALERS: Mutex<Vec<(u32, HashSet<PathBuf>)>> = Mutex::new(Vec::new());
+const DIALERS_MAX: usize = 16;
 
 /// Whether the other end of a connection over the loopback is a socket of another user. A connection from elsewhere, one that is closed
 /// already, and one that the kernel does not show are not known to be.
@@ -30,18 +38,33 @@ pub(super) fn is_foreign(dialer: SocketAddr, own: SocketAddr) -> bool {
 /// The process at the other end of a connection over the loopback.
 pub(super) fn dialing_process(dialer: SocketAddr, own: SocketAddr) -> Option<u32> {
     let inode = (0..TABLE_READS_MAX).find_map(|_| inode(dialer, own))?;
-    let socket = format!("socket:[{inode}]");
-    let mut processes: Vec<u32> = super::proc::pids().collect();
-    processes.sort_unstable();
-    // The newest processes are the likeliest. But a child has its parent's sockets too, at least between its fork and its exec.
-    let holder = processes.into_iter().rfind(|process| holds(*process, &socket));
-    let parent = |child: &u32| super::Linux.process(*child).map(|child| child.parent).filter(|parent| holds(*parent, &socket));
-    std::iter::successors(holder, parent).last()
+    let socket = PathBuf::from(format!("socket:[{inode}]"));
+    let mut dialers = DIALERS.lock().unwrap_or_else(PoisonError::into_inner);
+    // A child has its parent's sockets too, at least between its fork and its exec.
+    let parent = |child: &u32| super::Linux.process(*child).map(|child| child.parent).filter(|parent| files_of(*parent).contains(&socket));
+    let eldest = |holder| std::iter::successors(Some(holder), parent).last();
+    if let Some((holder, _)) = dialers.iter().find(|(_, files)| files.contains(&socket)) {
+        return eldest(*holder);
+    }
+    // Those that have dialled before are the likeliest, and then the newest processes.
+    let newest = std::iter::once_with(|| BTreeSet::from_iter(super::proc::pids()).into_iter().rev()).flatten();
+    let candidates = dialers.iter().map(|(process, _)| *process).chain(newest);
+    let (holder, files) = candidates.map(|process| (process, files_of(process))).find(|(_, files)| files.contains(&socket))?;
+    let dialer = eldest(holder)?;
+    if dialer == holder {
+        dialers.retain(|(process, _)| *process != dialer);
+        dialers.insert(0, (dialer, files));
+        dialers.truncate(DIALERS_MAX);
+    }
+    Some(dialer)
 }
 
 /// The inode of the dialer's socket. One of IPv6, as Java has them, shows an address of IPv4 at the end of its own.
 fn inode(dialer: SocketAddr, own: SocketAddr) -> Option<String> {
     let (IpAddr::V4(from), IpAddr::V4(to)) = (dialer.ip(), own.ip()) else { return None };
+    if let Some(inode) = super::sock_diag::inode((from, dialer.port()), (to, own.port())) {
+        return Some(inode.to_string());
+    }
     let local = written((from, dialer.port()));
     let remote = written((to, own.port()));
     let of_line = |line: &str| {
@@ -52,9 +75,9 @@ fn inode(dialer: SocketAddr, own: SocketAddr) -> Option<String> {
     ["/proc/net/tcp", "/proc/net/tcp6"].into_iter().find_map(|table| fs::read_to_string(table).ok()?.lines().find_map(of_line))
 }
 
-fn holds(process: u32, socket: &str) -> bool {
-    let mut descriptors = fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten().flatten();
-    descriptors.any(|descriptor| fs::read_link(descriptor.path()).is_ok_and(|target| target.as_os_str() == socket))
+fn files_of(process: u32) -> HashSet<PathBuf> {
+    let descriptors = fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten().flatten();
+    descriptors.flat_map(|descriptor| fs::read_link(descriptor.path())).collect()
 }
 
 /// The user of the socket with this local and this remote address.
