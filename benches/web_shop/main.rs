@@ -36,7 +36,7 @@ impl Drop for Shop {
 }
 
 fn main() {
-    let (document, rounds, seconds) = tables::arguments(5, 10);
+    let (document, rounds, seconds) = tables::arguments(5, 8);
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let (shop, duration) = (scratch.path().join("shop"), format!("{seconds}s"));
     cpu_microseconds(Command::new("go").args(["build", "-o"]).arg(&shop).arg("shop.go"));

@@ -9,13 +9,19 @@ use std::vec::IntoIter;
 use serde::de::value::{MapAccessDeserializer, StrDeserializer};
 use serde::de::{Deserialize, DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde::forward_to_deserialize_any;
+use ticketcd_base::settings::units::Span;
 use toml::de::{DeTable, DeValue};
 
 use super::Scenario;
 use super::mistake::Mistake;
 
 pub(super) fn deserialize(document: &DeTable<'_>) -> Result<Scenario, Mistake> {
-    Scenario::deserialize(MapAccessDeserializer::new(Entries::of_table(document)))
+    let mut scenario = Scenario::deserialize(MapAccessDeserializer::new(Entries::of_table(document)))?;
+    // A web shop often has so few tickets that the usual warm-up would sell them all.
+    if scenario.shop.is_some() && document.get("load").and_then(|load| load.get_ref().get("warm_up")).is_none() {
+        scenario.load.warm_up = Span::default();
+    }
+    Ok(scenario)
 }
 
 /// A value of a document; none for the settings of a choice that is written as its name.

@@ -35,6 +35,8 @@ target = 'any'
 on.peers = 'any'
 trouble.slow_sync = '1s'
 during = 'compact'
+request.route = 'GET /'
+buy = { request.route = 'POST /', sold = [{ status = 200 }], sold_out = [], refused = [] }
 ";
 
 /// The allowed values of a key in words, such as `1 to 64`. `None` if it is not a number or a time, or if every value is allowed.

@@ -52,7 +52,7 @@ fn content(table: &Table, header: &str, path: &str, sections: &[Section]) -> Str
         let path = join(path, name);
         if let Value::Table(table) = value {
             // A table that only holds one other table, such as a chosen strategy, needs no header of its own.
-            if !is_choice(table) {
+            if !is_choice(table) || !unset(table, &path, sections).is_empty() {
                 text.push_str(&format!("\n[{header}]\n"));
             }
             text.push_str(&content(table, &header, &path, sections));

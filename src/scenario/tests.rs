@@ -362,7 +362,7 @@ fn the_resolved_form_names_every_key_and_is_the_same_scenario() {
         read.load.alternatives = scenario.load.alternatives.clone();
         assert_eq!(read, scenario);
         let unset = |key: &str| text.lines().any(|line| line.starts_with(&format!("# {key} is not set: ")));
-        let set = |key: &str| text.lines().any(|line| line.starts_with(&format!("{key} = ")));
+        let set = |key: &str| text.lines().any(|line| line.starts_with(&format!("{key} = ")) || line.ends_with(&format!(".{key}]]")));
         // Of a choice only the chosen one is there.
         let is_chosen = |path: &str| sections.iter().all(|section| !section.is_choice || !path.starts_with(&section.path));
         // A table that is not set has no keys.

@@ -86,6 +86,14 @@ fn each_mistake_gets_its_anomaly() {
 }
 
 #[test]
+fn a_shop_with_our_keys_must_store_what_it_confirms() {
+    let run = |quirk| Sale::at(quirk, &["program.sells=true", "load.buyers=1"]);
+    run("stores").output.expect_code(0).expect_stdout("61 of 61 sold");
+    run("stores-some").expect_anomaly("ledger", "lost_order");
+    run("none").output.expect_code(2);
+}
+
+#[test]
 fn a_first_page_and_unclear_answers_neither_accuse_nor_pass() {
     let capped = Sale::at("none", &["shop.orders.request.route=GET /orders?limit=20", "shop.orders.complete=true"]);
     capped.output.expect_code(2).expect_unwrapped("exactly 20 entries");

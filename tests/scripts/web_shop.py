@@ -4,6 +4,7 @@ When it is stopped, it writes what it has seen to seen.json, so that a test need
 """
 
 import asyncio
+import base64
 import json
 import os
 import signal
@@ -11,6 +12,7 @@ import sys
 import urllib.request
 from collections import Counter
 from pathlib import Path
+from typing import Any
 from urllib.parse import parse_qsl
 
 QUIRK, STOCK = sys.argv[1], int(sys.argv[2])
@@ -22,10 +24,27 @@ seen: Counter[str] = Counter()
 Response = tuple[int, str, str]
 
 
+def etcd(method: str, **request: Any) -> Any:
+    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    body = json.dumps(request, default=lambda value: base64.b64encode(value).decode()).encode()
+    return json.load(direct.open(f"{os.environ['ETCDCTL_ENDPOINTS']}/v3/kv/{method}", body, timeout=30))
+
+
+def store(order: str, quantity: int) -> None:
+    """Enters a sale in ticketcd's keys as the original shop does: without a price or an id, and beside a list of event types."""
+    values: dict[bytes, Any] = {b"event:types": ["concert"]}
+    for family in (b"event", b"ticket"):
+        found = etcd("range", key=family + b":", range_end=family + b";")["kvs"][0]
+        key, value = base64.b64decode(found["key"]), json.loads(base64.b64decode(found["value"]))
+        values[key] = value | {"current_quantity": value["current_quantity"] - quantity}
+    _, event, kind = key.decode().split(":")
+    values[f"purchase:{order}:{event}".encode()] = [{"date": "today", "tickets": [{"type": kind, "quantity": quantity}]}]
+    etcd("txn", success=[{"request_put": {"key": key, "value": json.dumps(value).encode()}} for key, value in values.items()])
+
+
 def reaches_etcd() -> bool:
     try:
-        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        direct.open(os.environ["ETCDCTL_ENDPOINTS"] + "/v3/kv/range", b'{"key": "YQ=="}', timeout=30).read()
+        etcd("range", key=b"a")
     except OSError:
         return False
     return True
@@ -54,6 +73,8 @@ async def buy(key: str, quantity: int) -> Response:
             return 409, "", ""
         seen["sold"] += quantity
         orders.extend([] if quirk == "forgets" else [(key, quantity)])
+        if QUIRK.startswith("stores") and quirk != "stores-some":
+            store(key, quantity)
     if quirk in ("stumbles", "ignores-key") or (QUIRK == "mumbles" and len(orders) > 3):
         return 500, "", ""
     if QUIRK == "rambles":

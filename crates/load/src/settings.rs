@@ -53,7 +53,7 @@ pub struct Load {
     /// End the load when every ticket is sold. `duration` then becomes an upper limit.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub ends_sold_out: bool,
-    /// How long the load runs before the measurement window starts.
+    /// How long the load runs before the measurement window starts. A web shop has no warm-up unless you set one.
     pub warm_up: Span,
     /// The arrival model, which determines when operations start.
     pub arrivals: Arrivals,

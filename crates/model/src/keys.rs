@@ -174,6 +174,8 @@ fn shop_key(rest: &str) -> Option<ShopKey<'_>> {
     let pair = || around(name, name.bytes().rposition(|byte| byte == b':')?);
     match family {
         "user" => Some(ShopKey::User(name)),
+        // The original keeps the choices of its forms here.
+        "event" if matches!(name, "types" | "locations") => None,
         "event" => Some(ShopKey::Event(name)),
         "ticket" => at_first_colon(name).map(|(event, kind)| ShopKey::Ticket { event, kind }),
         // Event ids have no colon; user names of the original may.

@@ -44,7 +44,7 @@ pub struct Cat {
 }
 
 /// The kinds of events: the first word of a printed line.
-const KINDS: [&str; 34] = [
+const KINDS: [&str; 35] = [
     "phase",
     "order_placed",
     "order_closed",
@@ -76,6 +76,7 @@ const KINDS: [&str; 34] = [
     "impact",
     "admissions",
     "program",
+    "web_shop",
     "driver_sample",
     "driver_lost",
     "protocol",

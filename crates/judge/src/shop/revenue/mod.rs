@@ -71,6 +71,7 @@ pub struct Revenue {
     demand: Demand,
     has_purchases: bool,
     reserves: bool,
+    is_web_shop: bool,
     /// Receipts of cancellations.
     refunds: u64,
     revisions: u64,
@@ -138,7 +139,8 @@ impl Check for Revenue {
     }
 
     fn applies(&self) -> bool {
-        self.demand.may_be() || self.has_purchases
+        // A web shop is tested unmodified, and may store its purchases without prices, as the original does.
+        (self.demand.may_be() || self.has_purchases) && !(self.is_web_shop && self.unpriced_lines > 0)
     }
 
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
@@ -190,6 +192,7 @@ impl Revenue {
         Self {
             run_tag: info.run_tag.as_str().into(),
             keys: Keyspace::new(info.prefix.as_str()),
+            is_web_shop: info.web_shop().is_some(),
             reserves: info.reservation_nanos.is_some(),
             ..Self::default()
         }

@@ -77,6 +77,7 @@ impl Rule for Revenue {
             self.anomalies.add(kind, sale.now, difference(cents, row.records_cents, sentence));
         }
         let counts = evidence([(RECEIPTS.name, self.receipts.max(self.listed_amounts))]);
-        Finding { revenue: vec![row], ..self.anomalies.into_finding(&CHECK, counts, None) }
+        // With ticketcd's keys, the figures are the stored side's.
+        Finding { revenue: Vec::from_iter((!sale.shop.uses_keys).then_some(row)), ..self.anomalies.into_finding(&CHECK, counts, None) }
     }
 }

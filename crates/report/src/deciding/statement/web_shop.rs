@@ -16,7 +16,10 @@ pub(crate) fn unchecked(result: &RunResult) -> Vec<String> {
         (!shop.tells_amounts, "The amounts charged: set shop.buy.amount."),
         (!shop.reads_stock && !shop.uses_keys, "The remaining stock: describe shop.stock."),
         (!shop.lists_orders && !shop.uses_keys, "Lost, duplicated and phantom orders, and the revenue: describe shop.orders."),
-        (shop.lists_orders && !has_amounts && result.finding(&revenue::CHECK).is_none(), "The revenue: set shop.orders.amount."),
+        (
+            (shop.lists_orders && !has_amounts || shop.uses_keys) && result.finding(&revenue::CHECK).is_none(),
+            "The revenue: set shop.orders.amount.",
+        ),
         (
             shop.lists_orders && !shop.reads_stock && is_list_in_doubt,
             "Orders on further pages, and the revenue: describe shop.stock, or the pages of shop.orders.",

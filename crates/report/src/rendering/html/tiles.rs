@@ -149,6 +149,7 @@ fn concurrency(result: &RunResult) -> Option<Tile> {
     let (buyers, transactions) = (counted(result.load.fairness.buyers_tried, "buyer"), counted(peak.transactions, "purchase transaction"));
     Some(match peak.orders {
         0 => Tile::new("Peak concurrency", count(peak.requests), "requests in flight".to_owned()),
+        orders if peak.transactions == 0 => Tile::new("Peak concurrency", count(orders), format!("orders in flight, from {buyers}")),
         orders => Tile::new("Peak concurrency", count(orders), format!("orders in flight, from {buyers}; up to {transactions} at once")),
     })
 }
