@@ -38,7 +38,7 @@ impl<'run> Blame<'run> {
         if !of_store.is_empty() {
             return Self::Store { causes: root_causes_in_store(&of_store), of_shop };
         }
-        let causes = shop::root_causes(&of_shop);
+        let causes = shop::root_causes(&of_shop, result);
         Self::Shop { doubt: causes.first().and_then(|first| Doubt::about(first, result)), causes }
     }
 }
@@ -70,6 +70,11 @@ impl<'run> Cause<'run> {
 
     pub(crate) fn is(&self, kind: &AnomalyKind) -> bool {
         self.group.is(kind)
+    }
+
+    /// Whether it rests on a web shop's answers or books, and on no write in etcd.
+    pub(crate) fn is_from_outside(&self, result: &RunResult) -> bool {
+        result.web_shop().is_some() && self.example.revision.is_none()
     }
 
     /// Whether it is the end of a member, as the member's log shows it.

@@ -60,12 +60,12 @@ static CONSEQUENCES: &[(&AnomalyKind, &[Kinds])] = &[
 ];
 
 /// The anomalies that follow from no other one that was found.
-pub(super) fn root_causes<'run>(found: &[Cause<'run>]) -> Vec<Cause<'run>> {
+pub(super) fn root_causes<'run>(found: &[Cause<'run>], result: &RunResult) -> Vec<Cause<'run>> {
     let listed = |cause: &Cause<'_>| CONSEQUENCES.iter().position(|(kind, _)| cause.is(kind));
     // A purchase in two steps first loses tickets and then finds them again, so of these two kinds the earlier one is the cause.
     let rank = |cause: &Cause<'_>| listed(cause).map_or(usize::MAX, |position| position - usize::from(cause.is(&VANISHED_TICKETS)));
     // A web shop's final stock does not show how it went wrong, so the order that oversold is the better example.
-    let rank = |cause: &Cause<'_>| if cause.is(&OVERSOLD) && cause.example.revision.is_none() { 0 } else { rank(cause) };
+    let rank = |cause: &Cause<'_>| if cause.is(&OVERSOLD) && cause.is_from_outside(result) { 0 } else { rank(cause) };
     let mut explained: Vec<&AnomalyKind> = Vec::new();
     let mut roots = Vec::new();
     for cause in found.iter().sorted_by_key(|cause| rank(cause)) {
@@ -113,7 +113,7 @@ impl Mistake {
     /// `None` unless the evidence shows one.
     pub(crate) fn behind(cause: &Cause<'_>, result: &RunResult) -> Option<Self> {
         // A web shop's answers and lists show the damage, but not how it came about.
-        if result.web_shop().is_some() && cause.example.revision.is_none() {
+        if cause.is_from_outside(result) {
             return None;
         }
         let has_lost_lock = WRITES_AFTER_LOCK_WAS_LOST.count_in(&result.checks) > Some(0);

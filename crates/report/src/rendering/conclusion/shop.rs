@@ -31,7 +31,7 @@ pub fn oversold(result: &RunResult) -> Option<Oversold> {
 /// None without causes.
 pub(super) fn conclude<'run>(result: &'run RunResult, causes: Vec<Cause<'run>>, doubt: Option<Doubt<'_>>) -> Option<Conclusion<'run>> {
     let first = causes.first()?;
-    let damage = oversell(result).unwrap_or_else(|| damage(first));
+    let damage = oversell(result).unwrap_or_else(|| damage(first, result));
     let headline = std::iter::once(damage).chain(revenue_error(result)).join(" ");
     let seller = seller(result);
     if let Some(doubt) = doubt {
@@ -64,20 +64,17 @@ pub(super) fn oversell(result: &RunResult) -> Option<String> {
 }
 
 /// What went wrong, where no ticket is oversold at the end.
-fn damage(cause: &Cause<'_>) -> String {
+fn damage(cause: &Cause<'_>, result: &RunResult) -> String {
     let number = cause.group.count;
     let orders = counted_were(number, "order");
+    // Such an anomaly stands for any number of orders.
+    let is_of_sums = cause.is_from_outside(result) && cause.example.orders.is_empty();
     match cause {
         _ if cause.is(&conservation::LOST_UPDATE) => format!("The stock is wrong: one sale overwrote another {}.", times(number)),
         _ if cause.is(&ledger::DUPLICATE_ORDER) => format!("{orders} carried out twice."),
-        _ if cause.is(&conservation::VANISHED_TICKETS) && cause.example.revision.is_none() => {
-            "The stock fell by more than the orders explain.".to_owned()
-        }
-        // Without ids, each anomaly stands for any number of orders.
-        _ if cause.is(&ledger::LOST_ORDER) && cause.example.orders.is_empty() => "Confirmed orders were lost.".to_owned(),
-        _ if cause.is(&ledger::PHANTOM_ORDER) && cause.example.orders.is_empty() => {
-            "The shop has orders that its answers do not explain.".to_owned()
-        }
+        _ if cause.is(&conservation::VANISHED_TICKETS) && is_of_sums => "The stock fell by more than the orders explain.".to_owned(),
+        _ if cause.is(&ledger::LOST_ORDER) && is_of_sums => "Confirmed orders were lost.".to_owned(),
+        _ if cause.is(&ledger::PHANTOM_ORDER) && is_of_sums => "The shop has orders that its answers do not explain.".to_owned(),
         _ if cause.is(&ledger::LOST_ORDER) => format!("{orders} lost."),
         _ if cause.is(&ledger::REFUSED_BUT_APPLIED) => format!("{orders} rejected, but carried out nevertheless."),
         _ => cause.meaning(),
@@ -139,8 +136,7 @@ fn web_shop_advice(cause: &Cause<'_>, result: &RunResult) -> Option<&'static str
         (&answers::WRONG_AMOUNT, PRICES),
         (&revenue::COUNTERS_DIFFER_FROM_RECORDS, PRICES),
     ];
-    result.web_shop().filter(|_| cause.example.revision.is_none())?;
-    advice.into_iter().find(|(kind, _)| cause.is(kind)).map(|(_, advice)| advice)
+    advice.into_iter().find(|(kind, _)| cause.is(kind) && cause.is_from_outside(result)).map(|(_, advice)| advice)
 }
 
 /// How to fix a cause, and for a built-in strategy how to see the fix at work.
