@@ -38,7 +38,7 @@ pub(super) fn check(scenario: &Scenario) -> Checked {
     } else if !knows_stock {
         let help = "describe shop.create_event, or state what the shop has with dataset.catalogue or an exact dataset.stock";
         ("shop", "ticketcd cannot know how many tickets the shop has", help)
-    } else if !knows_prices && (info.tells_amounts || info.lists_amounts) {
+    } else if !knows_prices && (info.reports_amounts || info.lists_amounts) {
         let help = "send {price} in shop.create_event, or state it with dataset.catalogue or an exact dataset.price";
         ("shop", "ticketcd cannot check `amount` without knowing the prices", help)
     } else {

@@ -12,12 +12,12 @@ use crate::{Blob, OrderKey};
 pub struct WebShopInfo {
     /// Whether it keeps its stock and its purchases in ticketcd's keys.
     pub uses_keys: bool,
-    /// Whether "sold out" can be told from other refusals.
-    pub tells_sold_out: bool,
+    /// Whether the shop has a separate response for "sold out".
+    pub reports_sold_out: bool,
     /// Whether orders have an idempotency key, so that buyers repeat them.
     pub repeats_orders: bool,
     /// Whether a confirmation has the amount that was charged.
-    pub tells_amounts: bool,
+    pub reports_amounts: bool,
     /// Whether the stock is read at the end.
     pub reads_stock: bool,
     /// Whether the orders are listed at the end.
@@ -39,7 +39,7 @@ pub type OfferIndex = u32;
 pub enum WebShopEvent {
     Offered(Offer),
     /// Comes just before the end of a sold order. There are several `ids` if its repetitions were confirmed with different ones.
-    /// `is_free` means that the amount was zero, which [`OrderClosed`](crate::annotation::OrderClosed) cannot tell from none.
+    /// `is_free` means that the amount was zero, which [`OrderClosed`](crate::annotation::OrderClosed) also uses for a missing amount.
     Confirmed {
         order: OrderKey,
         ids: Vec<Blob>,

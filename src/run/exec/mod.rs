@@ -158,7 +158,6 @@ impl Running {
 /// A program whose load has begun.
 pub(super) struct ProgramLoad<'context> {
     context: &'context RunContext<'context>,
-    faults: Arc<InstanceFaults>,
     /// Until the program has ended.
     running: Option<Running>,
     measurement_began: Nanos,
@@ -177,7 +176,7 @@ impl<'context> ProgramLoad<'context> {
             () = context.stop.cancelled() => {}
         }
         if let Some(measurement_began) = running.proxy.began() {
-            return Ok(Some(Self { context, faults: Arc::clone(&running.faults), running: Some(running), measurement_began }));
+            return Ok(Some(Self { context, running: Some(running), measurement_began }));
         }
         let is_of_other_user = running.stop(ProgramStop::RunStopped).await;
         if !context.stop.is_cancelled() {
@@ -200,7 +199,7 @@ impl LoadSource for ProgramLoad<'_> {
     }
 
     fn instances(&self) -> Option<Arc<dyn fault::Instances>> {
-        Some(Arc::clone(&self.faults) as _)
+        Some(Arc::clone(&self.running.as_ref()?.faults) as _)
     }
 
     fn calm_after_faults(&self) -> Duration {

@@ -318,7 +318,7 @@ pub(crate) fn revenue_by_source(result: &RunResult) -> Vec<(&'static str, i128)>
     // With ticketcd's keys, the figures are those of the stored side, which knows no buyers.
     let (has_counters, has_receipts) = result
         .web_shop()
-        .map_or((true, result.program.is_none()), |shop| (shop.uses_keys || shop.reads_stock, !shop.uses_keys && shop.tells_amounts));
+        .map_or((true, result.program.is_none()), |shop| (shop.uses_keys || shop.reads_stock, !shop.uses_keys && shop.reports_amounts));
     let sources = [
         has_counters.then(|| ("stock counters", sum(|row| row.counters_cents.into()))),
         Some(("purchase records", sum(|row| row.records_cents.into()))),

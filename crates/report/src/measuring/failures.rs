@@ -309,7 +309,7 @@ impl RequestErrors {
         }
     }
 
-    /// A web shop's errors are in no request to etcd.
+    /// Counts the error of a failed HTTP request to a web shop.
     pub(crate) fn count_answer(&mut self, event: &Event) {
         let message = match event {
             Event::WebShop(event) if let WebShopEvent::Unanswered { reason, .. } = &**event => reason,

@@ -63,7 +63,7 @@ pub(crate) struct Placement {
 }
 
 impl Order {
-    /// Whether nothing shows what it bought.
+    /// Whether it is a web shop's order whose outcome is unknown.
     pub(crate) fn is_unresolved(&self) -> bool {
         self.is_by_answer && (self.is_unknown || self.result.is_none())
     }

@@ -184,9 +184,9 @@ impl Api {
         let orders = self.orders.as_ref();
         WebShopInfo {
             uses_keys,
-            tells_sold_out: !self.buy.sold_out.is_empty(),
+            reports_sold_out: !self.buy.sold_out.is_empty(),
             repeats_orders: self.buy.request.mentions("key"),
-            tells_amounts: self.buy.amount.is_some(),
+            reports_amounts: self.buy.amount.is_some(),
             reads_stock: self.stock.is_some(),
             lists_orders: orders.is_some(),
             lists_amounts: orders.is_some_and(|orders| orders.amount.is_some()),

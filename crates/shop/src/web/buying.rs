@@ -28,7 +28,7 @@ use crate::shop::{ActiveStrategy, Checkout, Order};
 const DOUBLE_CLICK_SHARE: f64 = 0.1;
 const REPEAT_PAUSES: [Duration; REQUESTS_PER_ORDER_MAX as usize - 2] = [Duration::from_millis(100), Duration::from_millis(500)];
 
-/// What the request that buys can express.
+/// Which parts of an order the purchase request has placeholders for.
 #[derive(Debug)]
 pub(super) struct OrderForm {
     has_several_lines: bool,
@@ -181,7 +181,7 @@ impl WebShop {
         }
     }
 
-    /// Records what the outcome itself cannot say, and returns the outcome.
+    /// Returns the order's outcome, and records the shop's ids for it or the reason why the outcome is unknown.
     pub(super) async fn conclude(&self, order: &Order, answers: Vec<Answer>) -> Result<Sale, OrderOutcome> {
         Err(match decisive(&answers) {
             Some(Answer::Sold { .. }) => {

@@ -140,7 +140,7 @@ impl WebShop {
         self.learn_aliases()
     }
 
-    /// A list most likely calls an event what the order called it.
+    /// Maps the ids and names that the shop may use in a list to their events.
     fn learn_aliases(&mut self) -> Result<(), Mismatch> {
         let of_order = self.api.buy.request.placeholders().map(|(_, name)| name).filter(|name| self.api.is_of_event(name)).collect_vec();
         let text =
@@ -183,7 +183,7 @@ impl WebShop {
         eventually(LAG_MAX, || self.find_trial_order(event, &expected)).await
     }
 
-    /// Not the first user, who may read the list: a list that has only its reader's orders would seem to work.
+    /// The first user may be the one who reads the list, so the second user orders. This exposes a list of only the reader's own orders.
     fn trial_user(&self) -> usize {
         1 % self.users.len()
     }

@@ -11,7 +11,7 @@ use ticketcd_history::web_shop::{ListedOrder, WebShopEvent, WebShopInfo};
 use ticketcd_history::{Blob, OrderKey, seconds};
 
 use super::Rule;
-use super::sale::{Order, Sale, Told, add, difference};
+use super::sale::{Order, Outcome, Sale, add, difference};
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{CheckInfo, End};
@@ -70,19 +70,20 @@ struct Pool {
 
 impl Rule for Ledger {
     const CHECK: &'static CheckInfo = &CHECK;
+    const COUNTS_STORED: bool = true;
 
     fn can_judge(shop: WebShopInfo) -> bool {
         shop.lists_orders || shop.uses_keys || shop.repeats_orders
     }
 
     fn order_closed(&mut self, sale: &Sale, order: Order) {
-        self.confirmed += u64::from(order.told == Told::Sold);
-        self.unknown += u64::from(order.told == Told::Nothing);
+        self.confirmed += u64::from(order.outcome == Outcome::Sold);
+        self.unknown += u64::from(order.outcome == Outcome::Unknown);
         if let [first, second, ..] = order.ids.as_slice() {
             let what = format!("It was sent twice with one idempotency key, and became both {} and {}.", first.to_text(), second.to_text());
             self.findings.report(sale, &DUPLICATE_ORDER, &order, what);
         }
-        if sale.shop.lists_keys || sale.shop.lists_orders && matches!(order.told, Told::Sold | Told::Nothing) {
+        if sale.shop.lists_keys || sale.shop.lists_orders && matches!(order.outcome, Outcome::Sold | Outcome::Unknown) {
             self.orders.push(order);
         }
     }
@@ -135,7 +136,7 @@ impl Ledger {
                 Some(identity) => accounts.entry(identity).or_default().orders.push(order),
                 None => order.tickets().for_each(|(kind, quantity)| {
                     let pool = pools.entry((kind, user)).or_default();
-                    add(if order.told == Told::Sold { &mut pool.confirmed } else { &mut pool.unknown }, quantity);
+                    add(if order.outcome == Outcome::Sold { &mut pool.confirmed } else { &mut pool.unknown }, quantity);
                 }),
             }
         }
@@ -195,11 +196,14 @@ impl Findings {
         let (ordered, listed) = (by_type(orders.iter().flat_map(|order| order.tickets())), by_type(listed.iter().copied()));
         let is_part = listed.iter().all(|(kind, quantity)| ordered.get(kind) >= Some(quantity));
         let is_repeated = ordered.iter().all(|(kind, quantity)| listed.get(kind) >= Some(&quantity.saturating_mul(2)));
-        let kind = match order.told {
-            told if told != Told::Sold && listed.is_empty() => return,
-            Told::SoldOut | Told::Refused | Told::Unavailable => &REFUSED_BUT_APPLIED,
+        let kind = match order.outcome {
+            outcome if outcome != Outcome::Sold && listed.is_empty() => return,
+            Outcome::SoldOut | Outcome::Refused | Outcome::Unavailable => &REFUSED_BUT_APPLIED,
             _ if listed == ordered => return,
-            _ if is_part && !self.is_list_complete => return self.may_be_elsewhere = true,
+            _ if is_part && !self.is_list_complete => {
+                self.may_be_elsewhere = true;
+                return;
+            }
             _ if listed.is_empty() || is_part && orders.len() > 1 => &LOST_ORDER,
             _ if is_repeated => &DUPLICATE_ORDER,
             _ => &ALTERED_ORDER,
@@ -229,14 +233,14 @@ impl Findings {
     }
 
     fn report(&mut self, sale: &Sale, kind: &'static AnomalyKind, order: &Order, what: String) {
-        let told = match order.told {
-            Told::Sold => ["was confirmed".to_owned()].into_iter().chain(order.ids.first().map(Blob::to_text)).join(" as "),
-            Told::SoldOut => "was refused as sold out".to_owned(),
-            Told::Refused | Told::Unavailable => "was refused".to_owned(),
-            Told::Nothing => "ended without a clear answer".to_owned(),
+        let outcome = match order.outcome {
+            Outcome::Sold => ["was confirmed".to_owned()].into_iter().chain(order.ids.first().map(Blob::to_text)).join(" as "),
+            Outcome::SoldOut => "was refused as sold out".to_owned(),
+            Outcome::Refused | Outcome::Unavailable => "was refused".to_owned(),
+            Outcome::Unknown => "ended without a clear answer".to_owned(),
         };
         let (id, user, tickets) = (sale.id(order), order.user.to_text(), sale.in_words(order.tickets()));
-        let answer = format!("At {:.3} s, order {id} of {user} for {tickets} {told}.", seconds(order.at));
+        let answer = format!("At {:.3} s, order {id} of {user} for {tickets} {outcome}.", seconds(order.at));
         self.anomalies.add(kind, order.at, anomaly(None, &[], vec![id], vec![answer, what]));
     }
 }

@@ -1,4 +1,4 @@
-//! The shop's checks for a web shop. They rest on what its buyers were told and on a final reading through its API, and know no key.
+//! The shop's checks for a web shop. They rest on the responses to its buyers and on a final reading through its API, and know no key.
 //!
 //! An order whose outcome is unknown may have taken effect, so it can excuse an anomaly and never proves one.
 
@@ -24,6 +24,8 @@ use crate::core::verdict::{Finding, TicketSales, Verdict};
 /// The buyers' side of one check.
 trait Rule: Default + Send + 'static {
     const CHECK: &'static CheckInfo;
+    /// Whether it needs the number of tickets in etcd's purchase records.
+    const COUNTS_STORED: bool = false;
 
     /// Whether the description of the shop provides what this rule needs.
     fn can_judge(shop: WebShopInfo) -> bool;
@@ -48,7 +50,7 @@ trait Rule: Default + Send + 'static {
     fn finish(self, sale: Sale, end: &End<'_>) -> Finding;
 }
 
-/// Adds the buyers' side to the checks that a web shop has without it.
+/// Combines each rule with the check of the same name that reads etcd's records, if the run has that check.
 pub(crate) fn with_buyers(info: &RunInfo, shop: WebShopInfo, mut checks: Vec<Box<dyn Check>>) -> Vec<Box<dyn Check>> {
     let extended =
         [extend::<oversell::Oversell>, extend::<conservation::Conservation>, extend::<revenue::Revenue>, extend::<ledger::Ledger>];
@@ -84,13 +86,15 @@ impl<Side: Rule> Check for BothSides<Side> {
         match observation {
             Observation::Event(Event::OrderPlaced(placed)) => sale.place(placed),
             Observation::Event(Event::OrderClosed(closed)) => {
-                sale.close(closed).into_iter().for_each(|order| rule.order_closed(sale, order))
+                if let Some(order) = sale.close(closed) {
+                    rule.order_closed(sale, order);
+                }
             }
             Observation::Event(Event::WebShop(event)) => {
                 sale.observe(event);
                 rule.observe(sale, event);
             }
-            Observation::Revision(revision) if self.stored.is_some() => sale.count_stored(revision),
+            Observation::Revision(revision) if Side::COUNTS_STORED && self.stored.is_some() => sale.count_stored(revision),
             _ => {}
         }
     }
@@ -117,7 +121,7 @@ impl<Side: Rule> Check for BothSides<Side> {
     }
 }
 
-/// Where both sides found the same, the stored side explains it, because it knows the revision and the write.
+/// If both sides found the same kind of anomaly, this keeps the stored side's explanation, which shows the revision and the write.
 fn merge(mut stored: Finding, mut of_buyers: Finding) -> Finding {
     of_buyers.anomalies.retain(|group| stored.anomalies.iter().all(|known| known.kind != group.kind));
     stored.anomalies.extend(of_buyers.anomalies);

@@ -9,7 +9,7 @@ use ticketcd_history::web_shop::{WebShopEvent, WebShopInfo};
 use ticketcd_history::{Nanos, seconds};
 
 use super::Rule;
-use super::sale::{Line, Order, Sale, TicketType, Told, add, difference};
+use super::sale::{Line, Order, Outcome, Sale, TicketType, difference};
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::check::{CheckInfo, End};
 use crate::core::evidence::Evidence;
@@ -28,16 +28,15 @@ const REFUSALS_PER_SALE_MAX: u64 = 20;
 
 #[derive(Default)]
 pub(super) struct Oversell {
-    tickets_confirmed: i64,
     curve: ShopCurve,
     types: FxHashMap<usize, Progress>,
     /// Numbers of orders.
     confirmed: u64,
     refused: u64,
     unknown: u64,
-    /// The refusals by what their buyers met, under the names that the check `refusal` has for that.
+    /// How many orders were refused in each situation. The names are the same as in the check `refusal`.
     situations: BTreeMap<&'static str, u64>,
-    has_heard_sold_out: bool,
+    has_sold_out_response: bool,
     doubt: Option<String>,
     anomalies: Anomalies,
 }
@@ -58,11 +57,11 @@ impl Rule for Oversell {
     }
 
     fn order_closed(&mut self, sale: &Sale, order: Order) {
-        match order.told {
-            Told::Sold => self.count_sale(sale, &order),
-            Told::SoldOut | Told::Refused => self.count_refusal(sale, &order),
-            Told::Nothing => self.unknown += 1,
-            Told::Unavailable => {}
+        match order.outcome {
+            Outcome::Sold => self.count_sale(sale, &order),
+            Outcome::SoldOut | Outcome::Refused => self.count_refusal(sale, &order),
+            Outcome::Unknown => self.unknown += 1,
+            Outcome::Unavailable => {}
         }
     }
 
@@ -129,9 +128,9 @@ impl Oversell {
     }
 
     fn advance(&mut self, position: usize, kind: &TicketType, quantity: i64, at: Nanos) {
-        add(&mut self.tickets_confirmed, quantity);
+        let in_shop = self.curve.points.last().map_or(0, |last| last.sold);
         let point = SalePoint { at, revision: NO_REVISION, sold: sold(kind) };
-        self.curve.push(SalePoint { sold: self.tickets_confirmed, ..point });
+        self.curve.push(SalePoint { sold: in_shop.saturating_add(quantity), ..point });
         let progress = self.types.entry(position).or_default();
         progress.curve.push(point);
         progress.sold_out_at = progress.sold_out_at.or((point.sold >= kind.offer.total).then_some(at));
@@ -140,7 +139,7 @@ impl Oversell {
 
     fn count_refusal(&mut self, sale: &Sale, order: &Order) {
         self.refused += 1;
-        self.has_heard_sold_out |= order.told == Told::SoldOut;
+        self.has_sold_out_response |= order.outcome == Outcome::SoldOut;
         let at_most = |line: &Line| sale.types[line.kind].unsold();
         let at_least = |line: &Line| at_most(line).saturating_sub(sale.types[line.kind].uncertain);
         let any = |is_so: &dyn Fn(&Line) -> bool| order.lines.iter().any(is_so);
@@ -178,14 +177,14 @@ impl Oversell {
     fn lacking(&self, sale: &Sale, end: &End<'_>) -> Option<String> {
         let (unknown, all) = (self.unknown, self.confirmed + self.refused + self.unknown);
         let too_late = self.situations.get(NONE_LEFT.name).copied().unwrap_or(0);
-        let has_sold_out = self.has_heard_sold_out || self.types.values().any(|progress| progress.sold_out_at.is_some());
+        let has_sold_out = self.has_sold_out_response || self.types.values().any(|progress| progress.sold_out_at.is_some());
         Some(match () {
             () if !end.complete => "The record is incomplete: its end is missing.".to_owned(),
             () if 2 * unknown > all => {
                 format!("Most orders ({unknown}) got no clear answer. Check the rules in shop.buy, the shop's logs and load.timeout.")
             }
             () if self.confirmed == 0 => "No order was confirmed.".to_owned(),
-            () if sale.shop.tells_sold_out && !self.has_heard_sold_out && too_late >= LATE_ORDERS_MIN => {
+            () if sale.shop.reports_sold_out && !self.has_sold_out_response && too_late >= LATE_ORDERS_MIN => {
                 format!("No rule in shop.buy.sold_out ever matched, although {too_late} orders came after a sell-out. Check those rules.")
             }
             () if !has_sold_out && self.refused > REFUSALS_PER_SALE_MAX * self.confirmed => {

@@ -4,7 +4,7 @@ use ticketcd_history::web_shop::{WebShopEvent, WebShopInfo};
 use ticketcd_model::Cents;
 
 use super::Rule;
-use super::sale::{Order, Sale, TicketType, Told, add, difference};
+use super::sale::{Order, Outcome, Sale, TicketType, add, difference};
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::check::{CheckInfo, End};
 use crate::core::verdict::{Finding, RevenueRow};
@@ -28,11 +28,11 @@ impl Rule for Revenue {
     const CHECK: &'static CheckInfo = &CHECK;
 
     fn can_judge(shop: WebShopInfo) -> bool {
-        shop.lists_orders && (shop.tells_amounts || shop.lists_amounts)
+        shop.lists_orders && (shop.reports_amounts || shop.lists_amounts)
     }
 
     fn order_closed(&mut self, sale: &Sale, order: Order) {
-        if order.told == Told::Sold {
+        if order.outcome == Outcome::Sold {
             self.receipts += u64::from(order.paid_cents.is_some());
             add(&mut self.paid_cents, order.paid_cents.unwrap_or_else(|| worth(sale, order.tickets())));
         }
@@ -70,7 +70,12 @@ impl Rule for Revenue {
         };
         let sources = [
             (sale.shop.reads_stock, &COUNTERS_DIFFER_FROM_RECORDS, "the stock", row.counters_cents),
-            (sale.shop.tells_amounts, &RECEIPTS_DIFFER_FROM_RECORDS, "the receipts", row.receipts_cents.saturating_add(row.unknown_cents)),
+            (
+                sale.shop.reports_amounts,
+                &RECEIPTS_DIFFER_FROM_RECORDS,
+                "the receipts",
+                row.receipts_cents.saturating_add(row.unknown_cents),
+            ),
         ];
         for (_, kind, source, cents) in sources.into_iter().filter(|(is_known, .., cents)| *is_known && *cents != row.records_cents) {
             let sentence = format!("The revenue is {} by {source}, and {} by the list of orders.", Cents(cents), Cents(row.records_cents));

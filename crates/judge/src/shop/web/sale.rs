@@ -47,22 +47,22 @@ pub(super) struct TicketType {
     pub(super) stored: i64,
 }
 
-/// What a buyer was told.
+/// How an order ended for its buyer.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Told {
+pub(super) enum Outcome {
     Sold,
     SoldOut,
     Refused,
     /// The shop was out of service, so that the order says nothing about the stock.
     Unavailable,
-    Nothing,
+    Unknown,
 }
 
 pub(super) struct Order {
     pub(super) key: OrderKey,
     pub(super) user: Blob,
     pub(super) lines: Vec<Line>,
-    pub(super) told: Told,
+    pub(super) outcome: Outcome,
     /// When it was answered.
     pub(super) at: Nanos,
     /// The ids in its confirmations.
@@ -122,24 +122,24 @@ impl Sale {
             Some(Line { kind, quantity: *quantity, unsold_before: self.types[kind].unsold() })
         };
         let (key, user, lines) = (placed.order, placed.user.clone(), placed.items.iter().filter_map(line).collect());
-        self.open.insert(key, Order { key, user, lines, told: Told::Nothing, at: placed.sent, ids: Vec::new(), paid_cents: None });
+        self.open.insert(key, Order { key, user, lines, outcome: Outcome::Unknown, at: placed.sent, ids: Vec::new(), paid_cents: None });
     }
 
     pub(super) fn close(&mut self, closed: &OrderClosed) -> Option<Order> {
         let order = self.open.remove(&closed.order)?;
-        let told = match closed.outcome {
-            OrderOutcome::Sold { .. } => Told::Sold,
-            OrderOutcome::SoldOut => Told::SoldOut,
-            OrderOutcome::Rejected { cause: RejectionCause::ShopUnavailable, .. } => Told::Unavailable,
-            OrderOutcome::Rejected { .. } | OrderOutcome::Conflict => Told::Refused,
-            OrderOutcome::Unknown => Told::Nothing,
+        let outcome = match closed.outcome {
+            OrderOutcome::Sold { .. } => Outcome::Sold,
+            OrderOutcome::SoldOut => Outcome::SoldOut,
+            OrderOutcome::Rejected { cause: RejectionCause::ShopUnavailable, .. } => Outcome::Unavailable,
+            OrderOutcome::Rejected { .. } | OrderOutcome::Conflict => Outcome::Refused,
+            OrderOutcome::Unknown => Outcome::Unknown,
         };
-        for (kind, quantity) in order.tickets().filter(|_| told != Told::Nothing) {
+        for (kind, quantity) in order.tickets().filter(|_| outcome != Outcome::Unknown) {
             add(&mut self.types[kind].uncertain, quantity.saturating_neg());
-            add(&mut self.types[kind].confirmed, if told == Told::Sold { quantity } else { 0 });
+            add(&mut self.types[kind].confirmed, if outcome == Outcome::Sold { quantity } else { 0 });
         }
         self.now = self.now.max(closed.done);
-        Some(Order { told, at: closed.done, paid_cents: order.paid_cents.or(closed.receipt()), ..order })
+        Some(Order { outcome, at: closed.done, paid_cents: order.paid_cents.or(closed.receipt()), ..order })
     }
 
     pub(super) fn observe(&mut self, event: &WebShopEvent) {
@@ -152,7 +152,9 @@ impl Sale {
                 self.open.entry(*order).and_modify(|order| (order.ids, order.paid_cents) = (ids.clone(), is_free.then_some(0)));
             }
             WebShopEvent::Left { offer, tickets } => {
-                self.types.get_mut(*offer as usize).into_iter().for_each(|kind| kind.left = Some(*tickets))
+                if let Some(kind) = self.types.get_mut(*offer as usize) {
+                    kind.left = Some(*tickets);
+                }
             }
             WebShopEvent::Listed(entry) => self.tickets_in(entry).for_each(|(kind, quantity)| add(&mut self.types[kind].listed, quantity)),
             WebShopEvent::Read { list_doubt: None } => self.reading = Reading::Complete,

@@ -9,11 +9,11 @@ use crate::numbers::counted;
 /// A sentence for each gap.
 pub(crate) fn unchecked(result: &RunResult) -> Vec<String> {
     let Some(shop) = result.web_shop().filter(|_| result.load.orders() > 0) else { return Vec::new() };
-    let has_amounts = shop.tells_amounts || shop.lists_amounts;
+    let has_amounts = shop.reports_amounts || shop.lists_amounts;
     let is_list_in_doubt = COMPLETE_LISTS.count_in(&result.checks) == Some(0);
     let gaps = [
-        (!shop.tells_sold_out, "False \"sold out\" answers: add a rule to shop.buy.sold_out."),
-        (!shop.tells_amounts, "The amounts charged: set shop.buy.amount."),
+        (!shop.reports_sold_out, "False \"sold out\" answers: add a rule to shop.buy.sold_out."),
+        (!shop.reports_amounts, "The amounts charged: set shop.buy.amount."),
         (!shop.reads_stock && !shop.uses_keys, "The remaining stock: describe shop.stock."),
         (!shop.lists_orders && !shop.uses_keys, "Lost, duplicated and phantom orders, and the revenue: describe shop.orders."),
         (
