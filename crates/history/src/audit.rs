@@ -190,7 +190,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::known::Read;
+    use crate::dictionary::Read;
 
     #[test]
     fn a_failure_that_was_recorded_as_text_is_read() {

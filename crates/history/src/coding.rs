@@ -6,7 +6,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::known::{KeyValue, KeyValueSpans, Read, Span, Written};
+use crate::dictionary::{KeyValue, KeyValueSpans, Read, Span, Written};
 use crate::{Blob, MemberIndex, OrderKey};
 
 /// Lists within each other, at most, so that a file cannot exhaust the stack: whatever contains its own kind does so in a list. A protobuf

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::coding::recorded;
-use crate::known::KeyValue;
+use crate::dictionary::KeyValue;
 use crate::{Blob, Revision};
 
 /// A request to the election service.

@@ -9,13 +9,13 @@ use std::vec;
 use zstd::stream::raw::{DParameter, Decoder as Decompressor, InBuffer, Operation as _, OutBuffer};
 
 use crate::coding::{Input, Recorded as _};
+use crate::dictionary;
 use crate::event::Event;
 use crate::frame::{
     CHECKSUM_BYTES, Chain, Closing, FILE_HEADER_BYTES, FRAME_HEADER_BYTES, FrameHeader, MAGIC, RECORD_HEADER_BYTES, STREAM_VERSION,
     WINDOW_LOG, first_chain, frame_hash, older_chain,
 };
 use crate::integrity::{ChainBreak, Tail};
-use crate::known;
 use crate::read_progress::ReadProgress;
 use crate::run_file::{self, RunFileError, io_reason};
 use crate::run_info::{FORMAT_VERSION, OLDEST_FORMAT_VERSION};
@@ -78,7 +78,7 @@ pub struct HistoryReader {
     chain: Chain,
     tail: Tail,
     /// What the last frame had in full: its memory is used again.
-    known: known::Read,
+    dictionary: dictionary::Read,
     /// What comes behind the events that were decoded last.
     malformed: Option<HistoryError>,
     ended: bool,
@@ -130,7 +130,7 @@ impl HistoryReader {
             buffers: Spares::default(),
             batch: Vec::new().into_iter(),
             events: 0,
-            known: known::Read::default(),
+            dictionary: dictionary::Read::default(),
             malformed: None,
             frames: 0,
             chain: first_chain(version, &header),
@@ -171,7 +171,7 @@ impl HistoryReader {
     /// Adds the events of a frame. One that is malformed ends the history.
     fn decode(&mut self, frame: &Frame, events: &mut Vec<Event>) {
         events.reserve(frame.records as usize);
-        let mut input = Input::new(&frame.buffer, frame.bytes, &mut self.known);
+        let mut input = Input::new(&frame.buffer, frame.bytes, &mut self.dictionary);
         events.extend((0..frame.records).map_while(|_| frame.next_event(&mut input)));
         self.events += events.len() as u64;
         self.frame_bytes = frame.bytes;
@@ -184,7 +184,7 @@ impl HistoryReader {
 
     /// How a file ends that has this closing frame.
     fn close(&mut self, frame: &Frame) -> Tail {
-        match Closing::decode(&mut Input::new(&frame.buffer, frame.bytes, &mut self.known)) {
+        match Closing::decode(&mut Input::new(&frame.buffer, frame.bytes, &mut self.dictionary)) {
             None => Tail::CutOff { bytes: self.left },
             Some(closing) if closing.events != self.events => Tail::Broken { frame: self.frames - 1, broken: ChainBreak::Totals },
             Some(_) if self.left > 0 => Tail::Broken { frame: self.frames, broken: ChainBreak::AfterClosing },

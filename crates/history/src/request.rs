@@ -9,7 +9,7 @@ use crate::maintenance::{MaintenanceRequest, MaintenanceResponse};
 use crate::membership::{MembershipRequest, MembershipResponse};
 use crate::{Blob, Revision};
 
-pub use crate::known::KeyValue;
+pub use crate::dictionary::KeyValue;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use crate::coding::{Input, Output, Recorded as _};
+use crate::dictionary;
 use crate::event::Event;
-use crate::known;
 
 /// A packet is full at this size. Its events share its buffer, so a larger one would only stay in memory for longer.
 const FULL_BYTES: usize = 128 << 10;
@@ -31,7 +31,7 @@ impl PacketWriter {
 
 /// Decodes packets.
 #[derive(Default)]
-pub struct PacketReader(known::Read);
+pub struct PacketReader(dictionary::Read);
 
 /// The bytes are no packet of events.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]

@@ -1,4 +1,4 @@
-//! What a frame says once: keys, values and key-values. Each is written in full where it comes first, and afterwards as a reference.
+//! The compression dictionary of a frame. Each key, value and key-value is written in full once, and afterwards as a reference.
 //!
 //! A purchase names its keys in its compares, its writes and its reads, and most key-values of a run come several times within a few
 //! milliseconds: each member delivers every change to its collector, and many clients read a hot key before it changes again. In full
