@@ -6,11 +6,18 @@
 
 use Condition::{Compaction, Defragmentation, EarlierReads, OneMember, Pause, PowerCut, SeveralMembers, UnorderedNames};
 
+use crate::version::Version;
+
 /// When the table was last compared with etcd's releases.
 const TABLE_DATE: &str = "2026-12-25";
 
-/// The newest release of each supported line on that day, the newest line last: (minor, patch).
+/// The newest release of each supported line on that day, the newest line last.
+pub const NEWEST_RELEASES: [Version; 4] = [Version::new(3, 4, 45), Version::new(3, 5, 37), Version::new(3, 6, 18), Version::new(3, 7, 5)];
+
 pub const NEWEST_IN_TABLE: [(u64, u64); 4] = [(4, 45), (5, 37), (6, 18), (7, 5)];
+
+/// The table's shorthand for releases, oldest first: `(5, 3)` is 3.5.3. Only [`versions`] reads it.
+type Releases = &'static [(u16, u16)];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KnownBug {
@@ -33,10 +40,10 @@ pub struct KnownBug {
     pub panic: Option<&'static str>,
     /// A name that it had before it had a number. Scenarios may still use it.
     former_name: Option<&'static str>,
-    /// The first release of each line that has it: (minor, patch). Later lines have it from their start; earlier lines never had it.
-    since: &'static [(u64, u64)],
-    /// The first release of each line in which it is fixed: (minor, patch). Later lines never had it; other lines have it.
-    fixed_in: &'static [(u64, u64)],
+    /// The first release of each line that has it. Later lines have it from their start; earlier lines never had it.
+    since: Releases,
+    /// The first release of each line in which it is fixed. Later lines never had it; other lines have it.
+    fixed_in: Releases,
 }
 
 /// Something without which a run cannot meet a bug.
@@ -95,7 +102,7 @@ impl Severity {
     }
 }
 
-const fn bug(name: &'static str, title: &'static str, checks: &'static [&'static str], fixed_in: &'static [(u64, u64)]) -> KnownBug {
+const fn bug(name: &'static str, title: &'static str, checks: &'static [&'static str], fixed_in: Releases) -> KnownBug {
     KnownBug {
         name,
         title,
@@ -117,7 +124,7 @@ impl KnownBug {
         Self { severity, ..self }
     }
 
-    const fn since(self, since: &'static [(u64, u64)]) -> Self {
+    const fn since(self, since: Releases) -> Self {
         Self { since, ..self }
     }
 
@@ -467,31 +474,41 @@ impl KnownBug {
 
     /// Whether a release has it. A version that cannot be read has every bug, and a pre-release those that its release fixed.
     pub fn is_in(&self, version: &str) -> bool {
-        let Some((minor, patch)) = minor_and_patch(version) else { return true };
-        let is_fixed = match self.fixed_in.iter().find(|(line, _)| *line == minor) {
-            Some((_, fixed)) => patch > *fixed || patch == *fixed && !is_pre_release(version),
-            None => self.fixed_in.iter().map(|(line, _)| *line).max().is_some_and(|newest| minor > newest),
+        let Some(release) = release_of(version) else { return true };
+        let is_fixed = match versions(self.fixed_in).find(|fixed| fixed.line() == release.line()) {
+            Some(fixed) => release >= fixed,
+            None => versions(self.fixed_in).max().is_some_and(|newest| release > newest),
         };
-        let introduced = self.since.iter().rfind(|(line, _)| *line <= minor);
-        introduced.is_some_and(|since| (minor, patch) >= *since) && !is_fixed
+        let introduced = versions(self.since).filter(|since| since.line() <= release.line()).max();
+        introduced.is_some_and(|since| since <= Version { pre_release: None, ..release }) && !is_fixed
     }
 
     /// Whether a release has it, and no release of the same line is without it.
     pub fn is_open_in_line(&self, version: &str) -> bool {
-        let line = minor_and_patch(version).map(|(minor, _)| minor);
-        self.is_in(version) && self.fixed_in.iter().all(|(fixed_line, _)| Some(*fixed_line) != line)
+        let line = release_of(version).map(|release| release.line());
+        self.is_in(version) && versions(self.fixed_in).all(|fixed| Some(fixed.line()) != line)
     }
 
     /// The first release without it that a cluster of this release can move to: of its line, or else of the next line that has one.
     /// `None` while it is open.
-    pub fn fixed_by(&self, version: &str) -> Option<(u64, u64)> {
-        let (minor, _) = minor_and_patch(version)?;
-        self.fixed_in.iter().copied().filter(|(line, _)| *line >= minor).min()
+    pub fn next_fix(&self, version: &str) -> Option<Version> {
+        let line = release_of(version)?.line();
+        versions(self.fixed_in).filter(|fixed| fixed.line() >= line).min()
     }
 
     /// The same, or else the last release that fixed it, where the line of this release never had it.
+    pub fn nearest_fix(&self, version: &str) -> Option<Version> {
+        self.next_fix(version).or_else(|| versions(self.fixed_in).max())
+    }
+
+    #[deprecated(note = "use `next_fix`")]
+    pub fn fixed_by(&self, version: &str) -> Option<(u64, u64)> {
+        self.next_fix(version).map(|fixed| (fixed.minor.into(), fixed.patch.into()))
+    }
+
+    #[deprecated(note = "use `nearest_fix`")]
     pub fn fixed_in(&self, version: &str) -> Option<(u64, u64)> {
-        self.fixed_by(version).or_else(|| self.fixed_in.iter().copied().max())
+        self.nearest_fix(version).map(|fixed| (fixed.minor.into(), fixed.patch.into()))
     }
 }
 
@@ -502,11 +519,12 @@ pub fn bugs_of(version: &str) -> Vec<&'static KnownBug> {
 
 /// A sentence with the date of the table, for a release that is newer than the table.
 pub fn outdated_table_remark(version: &str) -> Option<String> {
-    let release = minor_and_patch(version)?;
-    let (minor, patch) = NEWEST_IN_TABLE.into_iter().find(|(line, _)| *line == release.0).or_else(|| NEWEST_IN_TABLE.into_iter().max())?;
-    (release > (minor, patch)).then(|| {
+    let release = release_of(version)?;
+    let newest =
+        NEWEST_RELEASES.into_iter().find(|newest| newest.line() == release.line()).or_else(|| NEWEST_RELEASES.into_iter().max())?;
+    (release > newest).then(|| {
         format!(
-            "The table of known bugs is of {TABLE_DATE} and ends with etcd 3.{minor}.{patch}: \
+            "The table of known bugs is of {TABLE_DATE} and ends with etcd {newest}: \
              etcd {version} may have fixed some of them, and may have others."
         )
     })
@@ -519,14 +537,13 @@ pub fn serious_bugs(version: &str) -> Vec<&'static KnownBug> {
     serious
 }
 
-fn minor_and_patch(version: &str) -> Option<(u64, u64)> {
-    let mut numbers = version.split(['.', '-', '+']).skip(1).map_while(|number| number.parse::<u64>().ok());
-    Some((numbers.next()?, numbers.next()?))
+fn versions(releases: Releases) -> impl Iterator<Item = Version> {
+    releases.iter().map(|&(minor, patch)| Version::new(3, minor, patch))
 }
 
-/// Whether it comes before the release of its numbers. Other suffixes name a later commit or a vendor's build.
-fn is_pre_release(version: &str) -> bool {
-    version.split_once('-').is_some_and(|(_, suffix)| ["alpha", "beta", "rc"].iter().any(|stage| suffix.starts_with(stage)))
+/// The release under which a reported version is looked up. The table knows only one major version.
+fn release_of(version: &str) -> Option<Version> {
+    Version::reported(version).map(|release| Version { major: 3, ..release })
 }
 
 #[cfg(test)]
@@ -539,8 +556,8 @@ mod tests {
         let has = ["3.4.19", "3.5.30", "3.5.31", "3.6.3", "3.6.4-rc.1", "3.4.40", "3.7.0", "main"].map(|version| bug.is_in(version));
         assert_eq!(has, [false, true, false, true, true, true, false, true]);
         assert_eq!(
-            ["3.5.1", "3.4.40", "3.6.9", "3.7.1"].map(|version| bug.fixed_by(version)),
-            [Some((5, 31)), Some((5, 31)), Some((6, 4)), None]
+            ["3.5.1", "3.4.40", "3.6.9", "3.7.1"].map(|version| bug.next_fix(version)),
+            [Some(Version::new(3, 5, 31)), Some(Version::new(3, 5, 31)), Some(Version::new(3, 6, 4)), None]
         );
     }
 
@@ -554,7 +571,7 @@ mod tests {
     #[test]
     fn every_release_of_3_4_grants_a_lock_without_its_key() {
         let bug = KnownBug::of("exclusion", "holder_without_key").unwrap();
-        assert_eq!((bug.name, bug.fixed_by("3.4.45")), ("etcd#11408", Some((5, 0))));
+        assert_eq!((bug.name, bug.next_fix("3.4.45")), ("etcd#11408", Some(Version::new(3, 5, 0))));
         assert_eq!(["3.4.16", "3.4.45", "3.5.0", "3.7.5"].map(|version| bug.is_open_in_line(version)), [true, true, false, false]);
     }
 
@@ -572,7 +589,7 @@ mod tests {
 
     #[test]
     fn the_newest_releases_have_only_what_is_open_in_their_line() {
-        for version in NEWEST_IN_TABLE.map(|(minor, patch)| format!("3.{minor}.{patch}")) {
+        for version in NEWEST_RELEASES.map(|newest| newest.to_string()) {
             assert!(bugs_of(&version).iter().all(|bug| bug.is_open_in_line(&version)), "{version}");
         }
         let is_open = |name, version| KnownBug::named(name).unwrap().is_open_in_line(version);

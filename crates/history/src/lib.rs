@@ -64,6 +64,7 @@ pub mod spill;
 pub mod spool;
 pub mod store;
 pub mod text;
+pub mod version;
 pub mod watch;
 pub mod web_shop;
 pub mod writer;

@@ -10,6 +10,7 @@ use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::fault::TargetRole;
+pub use ticketcd_history::version::ReleaseLine;
 
 use super::suggest::did_you_mean;
 
@@ -43,7 +44,6 @@ const SPAN: &str = "a span of time such as \"250ms\", \"8s\" or \"1m30s\"";
 const RATE: &str = "a rate such as 500 (per second) or \"60%\" (of the calibrated rate)";
 const SHARE: &str = "a share above 0% and up to 100%, such as \"40%\"";
 const SIZE: &str = "a size such as \"500MB\" or \"4GiB\"";
-const LINE: &str = "a release line of etcd such as \"3.6\"";
 const BOUND: &str = "a time such as \"250ms\", a share such as \"5%\", a size such as \"500MB\", or a number such as 1000";
 
 const HOUR_SECONDS: u64 = 3_600;
@@ -357,38 +357,6 @@ impl fmt::Display for Target {
     }
 }
 
-/// A release line of etcd, such as 3.6: what the members of a cluster have in common, and what a cluster version names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ReleaseLine {
-    /// 3 in 3.6.
-    pub major: u16,
-    /// 6 in 3.6.
-    pub minor: u16,
-}
-
-impl ReleaseLine {
-    /// The line that a version, such as `3.6.17`, belongs to.
-    pub fn of_version(version: &str) -> Option<Self> {
-        let mut numbers = version.split('.');
-        Some(Self { major: numbers.next()?.parse().ok()?, minor: numbers.next()?.parse().ok()? })
-    }
-}
-
-impl FromStr for ReleaseLine {
-    type Err = UnitError;
-
-    fn from_str(text: &str) -> Result<Self, UnitError> {
-        let is_plain = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') && text.matches('.').count() == 1;
-        Self::of_version(text).filter(|_| is_plain).ok_or_else(|| UnitError::malformed(text, LINE))
-    }
-}
-
-impl fmt::Display for ReleaseLine {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}.{}", self.major, self.minor)
-    }
-}
-
 /// Reads a value from the text it is written as, or from a number.
 struct TextVisitor<T> {
     expected: &'static str,
@@ -455,11 +423,6 @@ written_as_text!(Share, "Share", SHARE, deserialize_str, {
     "type": "string",
     "description": "A percentage above 0 and up to 100: \"40%\".",
     "pattern": r"^\s*[0-9.]+\s*%\s*$"
-});
-written_as_text!(ReleaseLine, "ReleaseLine", LINE, deserialize_str, {
-    "type": "string",
-    "description": "A release line of etcd: \"3.6\".",
-    "pattern": r"^[0-9]+\.[0-9]+$"
 });
 written_as_text!(Target, "Target", "a target such as \"leader\" or \"m1\"", deserialize_str, {
     "type": "string",

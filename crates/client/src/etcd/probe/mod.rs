@@ -16,6 +16,7 @@ use ticketcd_history::annotation::Purpose;
 use ticketcd_history::event::Event;
 use ticketcd_history::probe::{ATTEMPTS, Control, ProbeAttempt, ProbeFailure};
 use ticketcd_history::request::{Range, Request, Response, get, put};
+use ticketcd_history::version::ReleaseLine;
 use ticketcd_history::{Blob, MemberIndex, Revision};
 use ticketcd_model::Keyspace;
 use tokio::time::sleep;
@@ -171,7 +172,9 @@ impl Prober {
         match probe {
             Probe::AuthSwitch => self.has_auth(),
             // etcd#13554 is fixed only from 3.6 on, so one of these requests would fail every run on an older release.
-            Probe::InvalidRequests => !versions.iter().any(|version| ["3.4.", "3.5."].iter().any(|line| version.starts_with(line))),
+            Probe::InvalidRequests => {
+                !versions.iter().any(|version| matches!(ReleaseLine::of_version(version), Some(ReleaseLine { major: 3, minor: 4 | 5 })))
+            }
             _ => true,
         }
     }

@@ -10,6 +10,7 @@ use ticketcd_client::etcd::{CallError, Client, Watch, WatchRange, features};
 use ticketcd_client::record::clock::wall_time;
 use ticketcd_history::request::{Delete, Put, Range, Request, Response, ResponseBody, ResponseOp, Txn, TxnOp};
 use ticketcd_history::store::{CompatibleStore, Feature};
+use ticketcd_history::version::ReleaseLine;
 use ticketcd_history::watch::{WatchBody, WatchEvent};
 use ticketcd_history::{Blob, Revision};
 use tokio::time::timeout;
@@ -23,7 +24,7 @@ pub(super) async fn identify(used: &[Used], prefix: &str) -> Option<CompatibleSt
     let unused = format!("{prefix}meta:probe:{}", wall_time().timestamp_micros()).into();
     let mut lacks = features::unimplemented(client, &unused, TIMEOUT).await;
     lacks.extend(status.lacks_raft().then_some(Feature::RaftStatus));
-    let has_own_version = status.version().is_some_and(|version| !version.starts_with("3."));
+    let has_own_version = status.version().is_some_and(|version| ReleaseLine::of_version(version).is_none_or(|line| line.major != 3));
     (has_own_version || !lacks.is_empty()).then_some(CompatibleStore { lacks })
 }
 
