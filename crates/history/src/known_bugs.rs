@@ -14,7 +14,14 @@ const TABLE_DATE: &str = "2026-12-25";
 /// The newest release of each supported line on that day, the newest line last.
 pub const NEWEST_RELEASES: [Version; 4] = [Version::new(3, 4, 45), Version::new(3, 5, 37), Version::new(3, 6, 18), Version::new(3, 7, 5)];
 
-pub const NEWEST_IN_TABLE: [(u64, u64); 4] = [(4, 45), (5, 37), (6, 18), (7, 5)];
+#[deprecated(note = "use `NEWEST_RELEASES`")]
+pub const NEWEST_IN_TABLE: [(u64, u64); 4] = {
+    const ALL: &[Version] = &NEWEST_RELEASES;
+    const fn numbers(index: usize) -> (u64, u64) {
+        (ALL[index].minor as u64, ALL[index].patch as u64)
+    }
+    [numbers(0), numbers(1), numbers(2), numbers(3)]
+};
 
 /// The table's shorthand for releases, oldest first: `(5, 3)` is 3.5.3. Only [`versions`] reads it.
 type Releases = &'static [(u16, u16)];
