@@ -3,6 +3,7 @@
 //! The requests of a load bypass `etcd-client` and `tonic`, whose layers cost more CPU time than deciding a purchase does. This package is
 //! optimised in every build. Its futures are boxed, because an `async fn` would be compiled in the caller's package.
 
+pub mod http1;
 pub mod invalid;
 pub mod pb;
 pub mod request;

@@ -1,14 +1,13 @@
 //! Requests to etcd's JSON gateway, read as the gRPC calls that the gateway makes of them.
 
-mod http;
 mod transcode;
 
 use std::collections::VecDeque;
 
 use serde_json::{Deserializer, Value};
+use ticketcd_wire::http1::{Direction, Part, Reader};
 use ticketcd_wire::pb::{Field, Method, MethodSchema};
 
-use self::http::{Part, Reader};
 use crate::frames::{Frame, Side};
 use crate::hpack::Fields;
 
@@ -58,7 +57,8 @@ impl Gateway {
     /// None if the bytes are not HTTP/1.1.
     pub(crate) fn read(&mut self, from: Side, bytes: &[u8], each: &mut Each<'_>) -> Option<()> {
         self.readers[from as usize].push(bytes);
-        while let Some(part) = self.readers[from as usize].next(from).ok()? {
+        let direction = if from == Side::Program { Direction::Requests } else { Direction::Responses };
+        while let Some(part) = self.readers[from as usize].next(direction).ok()? {
             if from == Side::Program { self.request(part, each)? } else { self.response(part, each)? }
         }
         Some(())
@@ -67,7 +67,7 @@ impl Gateway {
     fn request(&mut self, part: Part, each: &mut Each<'_>) -> Option<()> {
         let body = &mut self.bodies[Side::Program as usize];
         match (part, self.request) {
-            (Part::Request { path, is_head }, _) => {
+            (Part::Request { path, is_head, .. }, _) => {
                 self.streams = self.streams.checked_add(1).filter(|_| self.outstanding.len() < PIPELINE_MAX)?;
                 let exchange = Exchange { stream: self.streams, method: grpc_method(&path).map(Method::schema), is_head };
                 let path = exchange.method.map_or(path.as_str(), |method| method.path).as_bytes().into();
@@ -97,11 +97,11 @@ impl Gateway {
         let body = &mut self.bodies[Side::Member as usize];
         match (part, method) {
             // A WebSocket.
-            (Part::Response { status: 101 }, _) => {
+            (Part::Response { status: 101, .. }, _) => {
                 each(Side::Member, Frame::Data { stream, bytes: &UNREADABLE });
                 return None;
             }
-            (Part::Response { status }, _) => {
+            (Part::Response { status, .. }, _) => {
                 self.status = status;
                 *body = Body::default();
                 if is_head {

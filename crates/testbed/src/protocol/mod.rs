@@ -2,7 +2,6 @@
 //!
 //! What cannot be decoded is recorded as such, so that the checks report unknown and not a violation.
 
-mod http;
 pub(crate) mod log_lines;
 mod peer_tap;
 pub(crate) mod raftpb;

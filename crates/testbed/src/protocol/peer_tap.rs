@@ -5,9 +5,9 @@
 
 use ticketcd_history::protocol::{Message, Step};
 use ticketcd_history::{MemberIndex, fault};
+use ticketcd_wire::http1::{Direction, Part, Reader};
 
 use super::Undecodable;
-use super::http::{Body, read_head};
 use super::streams::{BodyDecoder, Codec, Frame, ResponseDecoder};
 
 /// Whether this request asks for the stream of Raft messages, each of which a link can hold back on its own.
@@ -39,10 +39,8 @@ pub(crate) struct PeerTap {
     listener: MemberIndex,
     /// Unknown until a request names its sender: a probe does not.
     dialer: Option<MemberIndex>,
-    /// The head of the current request, as far as it has arrived.
-    request_head: Vec<u8>,
-    /// Set from the end of that head to the end of the request.
-    request_body: Option<BodyDecoder>,
+    requests: Reader,
+    request_body: BodyDecoder,
     response: ResponseDecoder,
     /// Cleared at the first traffic that cannot be decoded.
     is_recording: bool,
@@ -55,7 +53,8 @@ impl PeerTap {
         let is_splitting = asks_for_messages(first_request);
         // While recording, each request replaces this decoder with one for its own response.
         let response = ResponseDecoder::new(if is_splitting { Codec::Messages { is_recorded: false } } else { Codec::Other });
-        Self { listener, dialer: None, request_head: Vec::new(), request_body: None, response, is_recording, is_splitting }
+        let request_body = BodyDecoder::new(Codec::Other);
+        Self { listener, dialer: None, requests: Reader::default(), request_body, response, is_recording, is_splitting }
     }
 
     /// Returns the parcels that these bytes of the dialer complete. `identify` finds the sender in the head of a request.
@@ -76,22 +75,20 @@ impl PeerTap {
         self.parcels(frames, self.dialer.map(|dialer| (self.listener, dialer)), dropped)
     }
 
-    fn read_requests(&mut self, mut bytes: &[u8], identify: impl Fn(&[u8]) -> Option<MemberIndex>) -> Result<Vec<Frame>, Undecodable> {
+    fn read_requests(&mut self, bytes: &[u8], identify: impl Fn(&[u8]) -> Option<MemberIndex>) -> Result<Vec<Frame>, Undecodable> {
         let mut frames = Vec::new();
-        while !bytes.is_empty() {
-            if self.request_body.is_none() && read_head(&mut self.request_head, &mut bytes)? {
-                let head = std::mem::take(&mut self.request_head);
-                let (request_codec, response_codec) = Codec::for_request_and_response(&head)?;
-                self.dialer = self.dialer.or_else(|| identify(&head));
-                self.request_body = Some(BodyDecoder::new(Body::after(&head), request_codec));
-                self.response = ResponseDecoder::new(response_codec);
-            }
-            if let Some(body) = &mut self.request_body {
-                let (completed, has_ended) = body.read(&mut bytes);
-                frames.extend(completed);
-                if has_ended {
-                    self.request_body = None;
+        self.requests.push(bytes);
+        while let Some(part) = self.requests.next(Direction::Requests).map_err(|_| Undecodable)? {
+            match part {
+                Part::Request { head, .. } => {
+                    let (request_codec, response_codec) = Codec::for_request_and_response(&head)?;
+                    self.dialer = self.dialer.or_else(|| identify(&head));
+                    self.request_body = BodyDecoder::new(request_codec);
+                    self.response = ResponseDecoder::new(response_codec);
                 }
+                Part::Body(content) => frames.extend(self.request_body.read(&content, false)),
+                Part::End => frames.extend(self.request_body.read(&[], true)),
+                Part::Response { .. } => return Err(Undecodable),
             }
         }
         Ok(frames)

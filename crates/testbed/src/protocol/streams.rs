@@ -4,9 +4,9 @@
 
 use prost::Message as _;
 use ticketcd_history::fault;
+use ticketcd_wire::http1::{Direction, Malformed, Part, Reader};
 
 use super::Undecodable;
-use super::http::{Body, LAST_CHUNK, chunk, read_head};
 use super::raftpb::{APPEND, Entry, MESSAGE_BYTES_MAX, RaftMessage, holdable_type};
 
 /// The kinds of frames on a `msgappv2` stream.
@@ -16,6 +16,9 @@ const WHOLE_MESSAGE: u8 = 2;
 
 /// The size of a length or another number, which is big-endian.
 const LENGTH_BYTES: usize = 8;
+
+/// The end of a chunked body.
+pub(super) const LAST_CHUNK: &[u8] = b"0\r\n\r\n";
 
 /// The smallest piece of a request or a response that can be decoded, with its bytes.
 #[derive(Debug)]
@@ -39,78 +42,66 @@ impl Frame {
 /// Splits a response into frames as it arrives. Together, their bytes are an equivalent response with one chunk for each message.
 #[derive(Debug)]
 pub(super) enum ResponseDecoder {
-    /// The head as far as it has arrived, and what the request has asked for.
-    Head {
-        head: Vec<u8>,
-        codec: Codec,
+    Stream {
+        reader: Reader,
+        body: BodyDecoder,
     },
-    Stream(BodyDecoder),
     /// The response is not a stream, so its bytes stay as they are.
     Opaque,
 }
 
 impl ResponseDecoder {
     pub(super) fn new(codec: Codec) -> Self {
-        Self::Head { head: Vec::new(), codec }
-    }
-
-    /// The decoder for what follows this head, in response to a request for a stream. The peer may have refused the request.
-    fn for_body(head: &[u8], codec: Codec) -> Result<Self, Undecodable> {
-        match Body::after(head) {
-            _ if !head.starts_with(b"HTTP/1.1 200") => Ok(Self::Opaque),
-            body @ Body::Chunked { .. } => Ok(Self::Stream(BodyDecoder::new(body, codec))),
-            Body::Sized { .. } => Err(Undecodable),
-        }
+        if codec == Codec::Other { Self::Opaque } else { Self::Stream { reader: Reader::default(), body: BodyDecoder::new(codec) } }
     }
 
     /// Returns the frames that these bytes complete.
-    pub(super) fn read(&mut self, mut bytes: &[u8]) -> Vec<Frame> {
+    pub(super) fn read(&mut self, bytes: &[u8]) -> Vec<Frame> {
+        let Self::Stream { reader, body } = self else { return vec![Frame::without_message(bytes.to_vec())] };
+        reader.push(bytes);
         let mut frames = Vec::new();
-        while !bytes.is_empty() {
-            match self {
-                Self::Head { head, codec } => {
-                    let is_complete = read_head(head, &mut bytes);
-                    if is_complete == Ok(false) {
-                        break;
-                    }
-                    let next =
-                        if *codec == Codec::Other { Ok(Self::Opaque) } else { is_complete.and_then(|_| Self::for_body(head, *codec)) };
-                    let head = std::mem::take(head);
-                    frames.push(if next.is_ok() { Frame::without_message(head) } else { Frame::undecodable(head) });
-                    *self = next.unwrap_or(Self::Opaque);
+        let mut last = loop {
+            let Some(part) = reader.next(Direction::Responses).transpose() else { return frames };
+            match part {
+                Ok(Part::Response { head, status: 200, is_chunked: true }) => frames.push(Frame::without_message(head.to_vec())),
+                Ok(Part::Response { head, status: 200, .. } | Part::Request { head, .. }) => break Frame::undecodable(head.to_vec()),
+                // The peer has refused the request.
+                Ok(Part::Response { head, .. }) => break Frame::without_message(head.to_vec()),
+                Ok(Part::Body(content)) => {
+                    frames.extend(body.read(&content, false).into_iter().map(|frame| Frame { bytes: chunk(&frame.bytes), ..frame }));
                 }
-                Self::Stream(body) => {
-                    let (completed, has_ended) = body.read(&mut bytes);
-                    frames.extend(completed.into_iter().map(|frame| Frame { bytes: chunk(&frame.bytes), ..frame }));
-                    if has_ended {
-                        frames.push(Frame::without_message(LAST_CHUNK.to_vec()));
-                        *self = Self::new(Codec::Other);
-                    }
-                }
-                Self::Opaque => frames.push(Frame::without_message(std::mem::take(&mut bytes).to_vec())),
+                Ok(Part::End) => break Frame::without_message(LAST_CHUNK.to_vec()),
+                Err(Malformed) => break Frame::undecodable(Vec::new()),
             }
-        }
+        };
+        last.bytes.extend(reader.take_unread());
+        frames.push(last);
+        *self = Self::Opaque;
         frames
     }
+}
+
+/// Encodes `content` as one chunk of a chunked body.
+pub(super) fn chunk(content: &[u8]) -> Vec<u8> {
+    [format!("{:x}\r\n", content.len()).as_bytes(), content, b"\r\n"].concat()
 }
 
 /// Splits the content of a body into frames as it arrives.
 #[derive(Debug)]
 pub(super) struct BodyDecoder {
-    body: Body,
     codec: Codec,
     /// The beginning of the next frame.
     content: Vec<u8>,
 }
 
 impl BodyDecoder {
-    pub(super) fn new(body: Body, codec: Codec) -> Self {
-        Self { body, codec, content: Vec::new() }
+    pub(super) fn new(codec: Codec) -> Self {
+        Self { codec, content: Vec::new() }
     }
 
-    /// Consumes `bytes` up to the end of the body. Returns the frames that they complete, and whether the body has ended.
-    pub(super) fn read(&mut self, bytes: &mut &[u8]) -> (Vec<Frame>, bool) {
-        let has_ended = self.body.read(bytes, &mut self.content);
+    /// Returns the frames that this piece of the body completes.
+    pub(super) fn read(&mut self, content: &[u8], has_ended: bool) -> Vec<Frame> {
+        self.content.extend_from_slice(content);
         let mut frames = Vec::new();
         let mut rest = self.content.as_slice();
         while !rest.is_empty() {
@@ -129,7 +120,7 @@ impl BodyDecoder {
             rest = after_frame;
         }
         self.content.drain(..self.content.len() - rest.len());
-        (frames, has_ended)
+        frames
     }
 }
 

@@ -4,9 +4,10 @@ use proptest::prelude::*;
 use prost::Message as _;
 use ticketcd_history::fault;
 use ticketcd_history::protocol::{LogPosition, Message, MessageBody, WalRecord};
+use ticketcd_wire::http1::HEAD_BYTES_MAX;
 
-use super::http::{HEAD_BYTES_MAX, LAST_CHUNK, chunk};
 use super::raftpb::{APPEND, Entry, RaftMessage};
+use super::streams::{LAST_CHUNK, chunk};
 use super::trigger::{Moment, TriggerEvent};
 use super::wal::{ENTRY_RECORD, Record};
 use super::*;
@@ -163,6 +164,14 @@ fn a_damaged_message_ends_the_recording_but_not_the_splitting() {
     let parcels = split(&response, 1, true);
     assert_eq!(bytes_in(&parcels), response);
     assert_eq!(parcels.last().unwrap().kind, Some(fault::RaftMessage::Heartbeat));
+    assert_eq!(steps_in(parcels), [(LISTENER, Step::UndecodedTraffic)]);
+}
+
+#[test]
+fn a_damaged_chunk_ends_the_recording_and_is_passed_on() {
+    let response = [STREAM_HEAD, b"zz\r\n", &chunk(&streamed_message(8))].concat();
+    let parcels = split(&response, 3, true);
+    assert_eq!(bytes_in(&parcels), response);
     assert_eq!(steps_in(parcels), [(LISTENER, Step::UndecodedTraffic)]);
 }
 

@@ -1,33 +1,43 @@
-//! One direction of a connection as messages of HTTP/1.1 (RFC 9112).
+//! Splits one direction of a connection into HTTP/1.1 messages (RFC 9112), as etcd's JSON gateway and its peers send them.
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use httparse::{EMPTY_HEADER, Header, Status};
 
-use crate::frames::Side;
-
-const HEAD_BYTES_MAX: usize = 1 << 20;
+/// How much of an incomplete head or line is buffered before it counts as malformed.
+pub const HEAD_BYTES_MAX: usize = 1 << 20;
 const HEADERS_MAX: usize = 128;
 
-pub(super) enum Part {
-    /// The head of a request, without its query.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Direction {
+    Requests,
+    Responses,
+}
+
+/// A message is its head, any number of pieces of its body, and its end. Each `head` holds the bytes as they were sent.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Part {
     Request {
+        head: Bytes,
+        /// The path without its query.
         path: String,
         is_head: bool,
     },
     Response {
+        head: Bytes,
         status: u16,
+        is_chunked: bool,
     },
     Body(Bytes),
     End,
 }
 
-#[derive(Default)]
-pub(super) struct Reader {
+#[derive(Debug, Default)]
+pub struct Reader {
     buffer: BytesMut,
     state: State,
 }
 
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 enum State {
     #[default]
     Head,
@@ -41,23 +51,29 @@ enum State {
     },
 }
 
-pub(super) struct Malformed;
+#[derive(Debug, PartialEq, Eq)]
+pub struct Malformed;
 
 impl Reader {
-    pub(super) fn push(&mut self, bytes: &[u8]) {
+    pub fn push(&mut self, bytes: &[u8]) {
         self.buffer.extend_from_slice(bytes);
     }
 
     /// The message whose head was just read has no body, whatever its headers say.
-    pub(super) fn skip_body(&mut self) {
+    pub fn skip_body(&mut self) {
         self.state = State::Sized(0);
     }
 
+    /// Removes the bytes that have been pushed but not yet read.
+    pub fn take_unread(&mut self) -> Vec<u8> {
+        std::mem::take(&mut self.buffer).into()
+    }
+
     /// None if more bytes are needed.
-    pub(super) fn next(&mut self, from: Side) -> Result<Option<Part>, Malformed> {
+    pub fn next(&mut self, direction: Direction) -> Result<Option<Part>, Malformed> {
         loop {
             match self.state {
-                State::Head => return self.head(from),
+                State::Head => return self.head(direction),
                 State::Sized(0) => return Ok(Some(self.end())),
                 State::Sized(left) => return Ok(self.body(left, State::Sized)),
                 State::Chunk(0) => self.state = State::Lines { is_last: false },
@@ -82,21 +98,22 @@ impl Reader {
         }
     }
 
-    fn head(&mut self, from: Side) -> Result<Option<Part>, Malformed> {
+    fn head(&mut self, direction: Direction) -> Result<Option<Part>, Malformed> {
         let mut headers = [EMPTY_HEADER; HEADERS_MAX];
-        let (length, part, state) = if from == Side::Program {
+        if direction == Direction::Requests {
             let mut request = httparse::Request::new(&mut headers);
             let Status::Complete(length) = request.parse(&self.buffer).map_err(|_| Malformed)? else { return self.wait() };
+            self.state = framing(request.headers)?;
             let path = request.path.unwrap_or_default().split('?').next().unwrap_or_default().to_owned();
-            (length, Part::Request { path, is_head: request.method == Some("HEAD") }, framing(request.headers)?)
+            let is_head = request.method == Some("HEAD");
+            Ok(Some(Part::Request { head: self.buffer.split_to(length).freeze(), path, is_head }))
         } else {
             let mut response = httparse::Response::new(&mut headers);
             let Status::Complete(length) = response.parse(&self.buffer).map_err(|_| Malformed)? else { return self.wait() };
-            (length, Part::Response { status: response.code.unwrap_or_default() }, framing(response.headers)?)
-        };
-        self.buffer.advance(length);
-        self.state = state;
-        Ok(Some(part))
+            self.state = framing(response.headers)?;
+            let (status, is_chunked) = (response.code.unwrap_or_default(), matches!(self.state, State::ChunkSize));
+            Ok(Some(Part::Response { head: self.buffer.split_to(length).freeze(), status, is_chunked }))
+        }
     }
 
     fn body(&mut self, left: u64, rest: fn(u64) -> State) -> Option<Part> {
@@ -122,4 +139,20 @@ fn framing(headers: &[Header<'_>]) -> Result<State, Malformed> {
     }
     let length = value("content-length").map_or(Some(0), |digits| str::from_utf8(digits).ok()?.trim().parse().ok());
     length.map(State::Sized).ok_or(Malformed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_endless_head_is_malformed_and_its_bytes_are_kept() {
+        let head = [&b"HTTP/1.1 200 "[..], &vec![b'x'; HEAD_BYTES_MAX]].concat();
+        let mut reader = Reader::default();
+        reader.push(&head[..HEAD_BYTES_MAX]);
+        assert_eq!(reader.next(Direction::Responses), Ok(None));
+        reader.push(&head[HEAD_BYTES_MAX..]);
+        assert_eq!(reader.next(Direction::Responses), Err(Malformed));
+        assert!(reader.take_unread() == head);
+    }
 }
