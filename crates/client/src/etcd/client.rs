@@ -246,14 +246,14 @@ impl Client {
     pub async fn status(&self, timeout: Duration) -> Result<MemberStatus, ClientError> {
         let public = &self.remote.public_status;
         if public.is_needed.load(Ordering::Relaxed)
-            && let Some(status) = public.read(self, timeout).await
+            && let Some(status) = self.public_status(timeout).await
         {
             return Ok(status);
         }
         match self.full_status(timeout).await {
             Err(error) if error.cause() == Some(Cause::NotPermitted) => {
                 public.is_needed.store(true, Ordering::Relaxed);
-                public.read(self, timeout).await.ok_or(error)
+                self.public_status(timeout).await.ok_or(error)
             }
             // Every etcd is at least at revision 1. A store that leaves it out of its status has it in the header of a read.
             Ok(status) if status.revision == 0 && status.lacks_raft() => {
@@ -262,6 +262,16 @@ impl Client {
             }
             status => status,
         }
+    }
+
+    async fn public_status(&self, timeout: Duration) -> Option<MemberStatus> {
+        // The key need not exist: its header is what counts.
+        let readable = self.security().readable.as_str();
+        // etcd refuses an empty key; this is the first one that there can be.
+        let key = if readable.is_empty() { "\0" } else { readable }.into();
+        let range = Range { key, serializable: true, count_only: true, ..Range::default() };
+        let status = self.remote.public_status.read(self.endpoint(), self.security(), self.range(&range, timeout));
+        tokio::time::timeout(timeout, status).await.ok()?
     }
 
     async fn full_status(&self, timeout: Duration) -> Result<MemberStatus, ClientError> {

@@ -11,6 +11,7 @@ pub mod cluster_version;
 pub mod collector;
 mod connect_failure;
 mod connection;
+mod dial;
 pub mod endpoint;
 pub mod errors;
 pub mod features;

@@ -4,7 +4,7 @@ use std::io;
 
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 
-use super::connection;
+use super::dial;
 use super::endpoint::{Endpoint, Security};
 use super::tls::Tls;
 
@@ -32,13 +32,13 @@ pub(super) async fn send(
     json: Option<Json<'_>>,
     bytes_max: u64,
 ) -> io::Result<String> {
-    let stream = connection::reach(endpoint, None).await.map_err(io::Error::other)?;
-    let host = connection::host(endpoint);
-    if !connection::uses_tls(endpoint, security) {
+    let stream = dial::reach(endpoint, None).await.map_err(io::Error::other)?;
+    let host = dial::host(endpoint);
+    if !dial::uses_tls(endpoint, security) {
         return ask(stream, host, path, json, bytes_max).await;
     }
     let tls = Tls::load(security, endpoint).map_err(io::Error::other)?;
-    let name = connection::server_name(endpoint, security).map_err(io::Error::other)?;
+    let name = dial::server_name(endpoint, security).map_err(io::Error::other)?;
     ask(tls.pages.connect(name, stream).await?, host, path, json, bytes_max).await
 }
 

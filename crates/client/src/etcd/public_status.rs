@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use ticketcd_history::event::MemberStatus;
-use ticketcd_history::request::Range;
-use tokio::time::timeout;
+use ticketcd_history::request::Response;
 
-use super::client::Client;
+use super::client_error::ClientError;
+use super::endpoint::{Endpoint, Security};
 use super::metrics;
 use super::raft_state::RaftState;
 
@@ -26,15 +26,15 @@ pub(super) struct PublicStatus {
 }
 
 impl PublicStatus {
-    /// The status, as far as everybody sees it; `None` when the member does not respond in time, or serves these pages elsewhere.
-    pub(super) async fn read(&self, client: &Client, limit: Duration) -> Option<MemberStatus> {
-        // The key need not exist: its header is what counts.
-        let readable = client.security().readable.as_str();
-        // etcd refuses an empty key; this is the first one that there can be.
-        let key = if readable.is_empty() { "\0" } else { readable }.into();
-        let range = Range { key, serializable: true, count_only: true, ..Range::default() };
-        let both = async { tokio::join!(RaftState::read(client), client.range(&range, limit), self.database_bytes(client)) };
-        let (raft, response, [database_bytes, in_use_bytes]) = timeout(limit, both).await.ok()?;
+    /// The status, as far as everybody sees it; `None` when the member does not respond, or serves these pages elsewhere.
+    pub(super) async fn read(
+        &self,
+        endpoint: &Endpoint,
+        security: &Security,
+        any_read: impl Future<Output = Result<Response, ClientError>>,
+    ) -> Option<MemberStatus> {
+        let (raft, response, [database_bytes, in_use_bytes]) =
+            tokio::join!(RaftState::read(endpoint, security), any_read, self.database_bytes(endpoint, security));
         let (raft, response) = (raft?, response.ok()?);
         Some(MemberStatus {
             member_id: response.member_id,
@@ -52,11 +52,11 @@ impl PublicStatus {
     }
 
     /// The size of the database, and the part of it that is in use.
-    async fn database_bytes(&self, client: &Client) -> [i64; 2] {
+    async fn database_bytes(&self, endpoint: &Endpoint, security: &Security) -> [i64; 2] {
         if let Some((_, bytes)) = self.size.lock().filter(|(read, _)| read.elapsed() < SIZE_AGE_MAX) {
             return bytes;
         }
-        let metrics = metrics::read(client.endpoint(), client.security()).await;
+        let metrics = metrics::read(endpoint, security).await;
         let bytes = metrics.map_or([0; 2], |metrics| [metrics.database_bytes, metrics.database_in_use_bytes]);
         let bytes = bytes.map(|bytes| i64::try_from(bytes).unwrap_or_default());
         *self.size.lock() = Some((Instant::now(), bytes));

@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use super::client::Client;
+use super::endpoint::{Endpoint, Security};
 use super::page;
 
 /// The page has a few kilobytes, more after many garbage collections.
@@ -32,8 +32,8 @@ struct RaftVariable {
 
 impl RaftState {
     /// `None` if the member does not serve the page at its client address.
-    pub(super) async fn read(client: &Client) -> Option<Self> {
-        Self::parse(&page::get(client.endpoint(), client.security(), "/debug/vars", PAGE_BYTES_MAX).await.ok()?)
+    pub(super) async fn read(endpoint: &Endpoint, security: &Security) -> Option<Self> {
+        Self::parse(&page::get(endpoint, security, "/debug/vars", PAGE_BYTES_MAX).await.ok()?)
     }
 
     fn parse(page: &str) -> Option<Self> {

@@ -47,7 +47,7 @@ async fn sign_of_life(client: &Client) {
     // The status waits for the database, which a defragmentation or a stalled disk blocks. This page does not.
     let page = async {
         sleep(PAUSE).await;
-        while RaftState::read(client).await.is_none() {
+        while RaftState::read(client.endpoint(), client.security()).await.is_none() {
             sleep(PAUSE).await;
         }
     };

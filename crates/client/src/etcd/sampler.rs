@@ -121,7 +121,11 @@ impl LeaderTerms {
             return;
         }
         if self.reported != (status.leader_id, status.raft_term) {
-            let state = if status.leader_id == 0 { None } else { timeout(TIMEOUT, RaftState::read(client)).await.ok().flatten() };
+            let state = if status.leader_id == 0 {
+                None
+            } else {
+                timeout(TIMEOUT, RaftState::read(client.endpoint(), client.security())).await.ok().flatten()
+            };
             // The leader may have changed again between the two requests.
             status.leader_id = state.map_or(status.leader_id, |state| state.leader_id);
             *self = Self { reported: (status.leader_id, status.raft_term), leader_term: state.map_or(0, |state| state.term) };
