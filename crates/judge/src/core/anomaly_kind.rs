@@ -1,7 +1,25 @@
 //! A kind of anomaly, declared beside the check that reports it.
 
-use crate::core::check::Basis;
 use crate::core::shared_cluster::SharedMeaning;
+
+/// The evidence that a check's findings rest on. It decides which other problems those findings can be a consequence of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Basis {
+    /// What the collectors delivered. Findings about that are root causes, and never the consequence of another finding.
+    Deliveries,
+    /// The revision log that was merged from the collectors.
+    Log,
+    /// The revision log, and the assumption that only the run writes its keys. A write by anyone else explains these findings.
+    OwnKeys,
+    /// The members' contents, compared with each other. A gap in the log cannot explain a difference between them.
+    Audits,
+    /// The revisions in earlier responses. A response with a revision that never existed makes every later response look stale.
+    EarlierResponses,
+    /// The members' log files.
+    MemberLogs,
+    /// The members' Raft messages and WALs.
+    Protocol,
+}
 
 #[derive(Debug, PartialEq, Eq, Hash)]
 pub struct AnomalyKind {

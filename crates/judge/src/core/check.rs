@@ -6,8 +6,9 @@ use std::any::Any;
 use std::path::Path;
 
 use crate::core::anomaly_kind::AnomalyKind;
+pub use crate::core::anomaly_kind::Basis;
 use crate::core::key_space::Versions;
-use crate::core::restores::RecordedRestore;
+use crate::core::recorded_restore::RecordedRestore;
 use crate::core::revision_log::{Disagreement, Irregularity, LogSummary};
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Finding, TicketSales};
@@ -38,25 +39,6 @@ pub struct CheckInfo {
     pub online: bool,
     /// How much it can verify on a shared cluster.
     pub if_shared: SharedScope,
-}
-
-/// The evidence that a check's findings rest on. It decides which other problems those findings can be a consequence of.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Basis {
-    /// What the collectors delivered. Findings about that are root causes, and never the consequence of another finding.
-    Deliveries,
-    /// The revision log that was merged from the collectors.
-    Log,
-    /// The revision log, and the assumption that only the run writes its keys. A write by anyone else explains these findings.
-    OwnKeys,
-    /// The members' contents, compared with each other. A gap in the log cannot explain a difference between them.
-    Audits,
-    /// The revisions in earlier responses. A response with a revision that never existed makes every later response look stale.
-    EarlierResponses,
-    /// The members' log files.
-    MemberLogs,
-    /// The members' Raft messages and WALs.
-    Protocol,
 }
 
 /// A promise that is verified against the recorded history.

@@ -7,10 +7,7 @@ use itertools::Itertools;
 
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind};
-use crate::core::verdict::{Finding, TicketSales};
-
-/// The key in a finding's `evidence` that marks a check that panicked.
-pub(crate) const INTERNAL_ERRORS: &str = "internal_errors";
+use crate::core::verdict::{Finding, INTERNAL_ERRORS, TicketSales};
 
 /// A list of checks. A check that panics is dropped and gets an unknown verdict, while the others continue.
 pub(crate) struct IsolatedChecks {

@@ -14,6 +14,7 @@ pub(crate) mod galloping;
 mod isolated_checks;
 pub mod key_space;
 pub(crate) mod reached;
+mod recorded_restore;
 pub mod restores;
 pub mod revision_log;
 pub mod shared_cluster;

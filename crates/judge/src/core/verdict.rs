@@ -7,8 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::core::anomaly_table::AnomalyTable;
 use crate::core::cause::{Cause, Standing};
-use crate::core::isolated_checks::INTERNAL_ERRORS;
 use ticketcd_history::{MemberIndex, Nanos, Revision};
+
+/// The key in a finding's `evidence` that marks a check that panicked.
+pub(crate) const INTERNAL_ERRORS: &str = "internal_errors";
 
 /// A verdict. A check that crashes or lacks evidence is unknown; a violation dominates everything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]

@@ -20,7 +20,7 @@ pub(crate) use self::log_reader::LogReader;
 use self::replay::ReplayState;
 use crate::core::check::{Check, CheckInfo, End, FaultWindow};
 use crate::core::key_space::Versions;
-use crate::core::restores::RecordedRestore;
+use crate::core::recorded_restore::RecordedRestore;
 use crate::core::verdict::{Finding, TicketSales, Verdict};
 use ticketcd_history::Revision;
 use ticketcd_history::event::Event;

@@ -2,14 +2,15 @@
 
 use std::convert::Infallible;
 
-use ticketcd_history::Revision;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{FaultEvent, MemberChange, MemberEvent, MemberSample, MemberStatus};
 use ticketcd_history::fault::{ActionFailure, FaultEffect, FaultTarget, ProcessAction, TargetRole};
 use ticketcd_history::member::ProcessExit;
 use ticketcd_history::request::{Put, Range, Request, Response, ResponseBody};
+use ticketcd_history::restore::Restore;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchOpened};
+use ticketcd_history::{Nanos, Revision};
 
 use super::*;
 use crate::etcd::recovery::Recovery;

@@ -22,39 +22,22 @@ mod timeline;
 use std::path::Path;
 use std::sync::Arc;
 
+use ticketcd_history::MemberIndex;
 use ticketcd_history::event::{Event, FaultStage};
 use ticketcd_history::fault::{ActionOutcome, ActionResult, FaultAction, ProcessOperation, RecoveryStep};
 use ticketcd_history::integrity::RecordFlaw;
 use ticketcd_history::read_ahead::ReadAhead;
 use ticketcd_history::reader::{HistoryError, HistoryReader};
-use ticketcd_history::restore::{RESTORES_MAX, Restore};
+use ticketcd_history::restore::RESTORES_MAX;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::run_info::RunInfo;
-use ticketcd_history::{MemberIndex, Nanos};
 
 pub use self::losses::{Loss, Losses, LostWrite};
 pub use self::timeline::Timeline;
 use crate::core::check::Check;
 use crate::core::engine::{Judge, Judgement};
+pub use crate::core::recorded_restore::RecordedRestore;
 use crate::core::verdict::{Finding, Verdict};
-
-/// A restore in the history.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RecordedRestore {
-    /// The position of its fault in the plan, from 0.
-    pub fault: u32,
-    pub at: Nanos,
-    pub restore: Restore,
-    /// The survivor of `--force-new-cluster`, if it exited in time when it was asked to shut down.
-    pub stopped_survivor: Option<MemberIndex>,
-}
-
-impl RecordedRestore {
-    fn in_event(event: &Event) -> Option<Self> {
-        let Event::Fault(fault) = event else { return None };
-        Some(Self { fault: fault.fault, at: fault.at, restore: event.restore()?, stopped_survivor: None })
-    }
-}
 
 /// The survivor that these steps of a recovery shut down without having to kill it.
 fn stopped_survivor(actions: &[FaultAction]) -> Option<MemberIndex> {

@@ -8,8 +8,9 @@ use ticketcd_history::election::{ElectionRequest, ElectionResponse, LeaderKey};
 use ticketcd_history::event::{FaultEvent, FaultStage};
 use ticketcd_history::fault::FaultEffect;
 use ticketcd_history::request::{Put, Range, Request, ResponseBody};
+use ticketcd_history::restore::Restore;
 use ticketcd_history::watch::WatchOpened;
-use ticketcd_history::{Blob, MemberIndex, Revision};
+use ticketcd_history::{Blob, MemberIndex, Nanos, Revision};
 
 use super::*;
 use crate::checks::standard_checks;
