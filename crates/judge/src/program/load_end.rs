@@ -6,11 +6,8 @@ use crate::core::check::FaultWindow;
 use ticketcd_history::{Nanos, seconds};
 
 use super::steps::Commits;
-use super::{Process, SECOND, Unchecked};
-
-/// The least time that a process gets on a healthy cluster before we say that it did not recover. This is longer than gRPC's backoff after
-/// an outage of a few seconds.
-pub(super) const RECOVERY_MIN: Nanos = 4 * SECOND;
+use super::unchecked::RECOVERY_MIN;
+use super::{Process, Unchecked};
 
 pub(super) struct LoadEnd<'run> {
     pub(super) at: Nanos,

@@ -8,8 +8,9 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::holdings::{Holdings, Lease, LeasedKey, Moment};
-use super::load_end::{LoadEnd, RECOVERY_MIN};
+use super::load_end::LoadEnd;
 use super::steps::{Actor, Steps};
+use super::unchecked::RECOVERY_MIN;
 use super::warnings::Warnings;
 use super::{Process, ProgramCall, SECOND, Unchecked};
 use crate::core::anomaly_kind::AnomalyKind;

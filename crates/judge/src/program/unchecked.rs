@@ -7,8 +7,12 @@ use serde::{Deserialize, Serialize};
 use ticketcd_history::program::{OTHER_METHODS, UNREADABLE_CONNECTION};
 use ticketcd_history::{Nanos, Revision, seconds};
 
-use super::load_end::RECOVERY_MIN;
+use super::SECOND;
 use crate::core::anomaly_kind::AnomalyKind;
+
+/// The least time that a process gets on a healthy cluster before we say that it did not recover. This is longer than gRPC's backoff after
+/// an outage of a few seconds.
+pub(super) const RECOVERY_MIN: Nanos = 4 * SECOND;
 
 /// A kind of warning that this run could not have raised. Its absence says nothing about the program.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -8,9 +8,10 @@ use rustc_hash::FxHashSet;
 
 use super::Unchecked;
 use super::holdings::Holdings;
-use super::load_end::{LoadEnd, RECOVERY_MIN};
+use super::load_end::LoadEnd;
 use super::reads::{Change, Reads, add_missed_change, changes_between, describe_changes, describe_watched_keys, missed_changes_warning};
 use super::steps::Steps;
+use super::unchecked::RECOVERY_MIN;
 use super::warnings::Warnings;
 use super::watches::{EndCause, Origin, Watch, WatchEnd, Watches};
 use crate::core::anomaly_kind::AnomalyKind;

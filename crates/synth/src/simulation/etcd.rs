@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use super::members::Member;
 use super::{Record, Shape, run_info};
 use crate::cluster::Cluster;
 use crate::run::{MILLISECOND, member_id};
@@ -48,6 +47,19 @@ impl Default for Etcd {
         etcd.subscribe(MemberIndex(0));
         etcd
     }
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Member {
+    pub(crate) is_down: bool,
+    /// How often it was started.
+    pub(crate) incarnation: u32,
+    /// The watch of its collector.
+    pub(crate) subscription: u32,
+    /// The last revision its collector delivered.
+    pub(crate) delivered: Revision,
+    /// The highest revision that it named in a response.
+    pub(crate) responded: Revision,
 }
 
 impl Etcd {

@@ -1,6 +1,6 @@
 //! The members of the simulated cluster: which are up, which serve whom, what they deliver and report.
 
-use super::Etcd;
+use super::etcd::{Etcd, Member};
 use crate::run::member_id;
 use ticketcd_history::audit::{AuditClosed, AuditFacts, AuditFailure, AuditPage, AuditStage, AuditStatus};
 use ticketcd_history::event::{Event, MemberChange, MemberEvent, MemberSample, MemberStatus};
@@ -13,19 +13,6 @@ const LEADER: MemberIndex = MemberIndex(0);
 
 /// Keys of a page of an audit, at most.
 const PAGE_KEYS: usize = 1_000;
-
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Member {
-    pub(crate) is_down: bool,
-    /// How often it was started.
-    pub(crate) incarnation: u32,
-    /// The watch of its collector.
-    pub(crate) subscription: u32,
-    /// The last revision its collector delivered.
-    pub(crate) delivered: Revision,
-    /// The highest revision that it named in a response.
-    pub(crate) responded: Revision,
-}
 
 impl Etcd {
     pub(crate) fn indices(&self) -> impl Iterator<Item = MemberIndex> + use<> {

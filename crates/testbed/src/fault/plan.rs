@@ -8,7 +8,7 @@ use ticketcd_base::settings::streams::stream;
 use ticketcd_base::settings::units::{Share, Span};
 use ticketcd_history::fault::{InstanceRole, Miss};
 
-use super::settings::{RandomFaults, ScheduledFault};
+use super::settings::{GAP_MIN, RandomFaults, ScheduledFault};
 use super::{Aim, Inject};
 use crate::protocol::trigger::{Trigger, TriggerEvent};
 use crate::testbed::{Capabilities, Capability, MissingCapability};
@@ -16,9 +16,6 @@ use crate::testbed::{Capabilities, Capability, MissingCapability};
 /// How long members usually need to be back after a fault was healed: an election and a start. Without overlap the next
 /// random fault leaves the one before it this long.
 const RECOVERY_MARGIN: Duration = Duration::from_secs(1);
-
-/// The shortest time between random faults, also when the scenario allows less. It bounds their number.
-pub(super) const GAP_MIN: Duration = Duration::from_millis(100);
 
 /// A run has to inject the random faults that are due within this time. Later ones only count if the load lasts until they are due.
 const REQUIRED_TIME: Duration = Duration::from_secs(60);

@@ -11,8 +11,10 @@ use ticketcd_history::quantity::count;
 use ticketcd_history::restore::RESTORES_MAX;
 
 use super::Inject;
-use super::plan::GAP_MIN;
 use crate::protocol::trigger::{Trigger, TriggerEvent};
+
+/// The shortest time between random faults, also when the scenario allows less. It bounds their number.
+pub(super) const GAP_MIN: Duration = Duration::from_millis(100);
 
 /// A scheduled fault.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]

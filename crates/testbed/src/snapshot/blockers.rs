@@ -2,63 +2,16 @@
 //!
 //! etcd 3.6 has no v2 store. It refuses v2 content, and it takes the membership from the database, which 3.5 wrote and never read.
 
-use std::fmt;
-
-use ticketcd_base::printable;
 use ticketcd_base::settings::units::ReleaseLine;
-use ticketcd_history::quantity::counted;
 
 use super::Destination;
 use super::database::Database;
+use super::error::Blocker;
 use super::raft::{RaftState, V2Request};
 
 const WITHOUT_V2: ReleaseLine = ReleaseLine { major: 3, minor: 6 };
 /// With this flag etcd 3.6 ignores the content of the v2 store, but not the requests in the WAL.
 const SKIP_CHECK: &str = "--v2-deprecation=write-only-skip-check";
-
-/// A known cause of a failed upgrade from 3.5 to 3.6.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Blocker {
-    /// The v2 store has content; `first` is a path in it.
-    V2Content { first: String },
-    /// The WAL has v2 requests since the last snapshot of Raft; `first` is the method and the path of one.
-    V2Requests { count: u64, first: String },
-    /// The database lists a member that is not in the cluster.
-    StaleMember { id: u64, name: String },
-    /// The database lists a member as a learner that has a vote.
-    LostPromotion { id: u64, name: String },
-}
-
-impl fmt::Display for Blocker {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const SNAPSHOT: &str = "restart each member without --enable-v2, once with --snapshot-count=1";
-        const REPAIR: &str = "Run every member on etcd 3.5.32 or later first, which repairs it.";
-        let member = |id: &u64, name: &str| format!("member {id:x} ({})", printable::cell(if name.is_empty() { "unnamed" } else { name }));
-        match self {
-            Self::V2Content { first } => write!(
-                formatter,
-                "The v2 store has content, such as {}, and 3.6 refuses to start on it. Delete it with the v2 API, and {SNAPSHOT}.",
-                printable::cell(first)
-            ),
-            Self::V2Requests { count, first } => write!(
-                formatter,
-                "The WAL has {}, such as {}, and 3.6 panics when it replays one. Stop the v2 clients, delete their keys, and {SNAPSHOT}.",
-                counted(*count, "v2 request"),
-                printable::cell(first)
-            ),
-            Self::StaleMember { id, name } => write!(
-                formatter,
-                "The database has the stale {}, which is not in the cluster, and 3.6 takes it for a member again. {REPAIR}",
-                member(id, name)
-            ),
-            Self::LostPromotion { id, name } => write!(
-                formatter,
-                "The database lacks the promotion of {}, and 3.6 may take it for a learner again. {REPAIR}",
-                member(id, name)
-            ),
-        }
-    }
-}
 
 /// The blockers in the files of a member, if its cluster goes from before 3.6 to 3.6 or later.
 pub(super) fn find(database: &Database, raft: &RaftState, destination: Destination<'_>) -> Vec<Blocker> {

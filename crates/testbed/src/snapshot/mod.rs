@@ -26,9 +26,8 @@ use ticketcd_history::Blob;
 use ticketcd_history::quantity::{count, counted};
 use ticketcd_history::run_info::Restored;
 
-pub use blockers::Blocker;
 pub(crate) use database::has_valid_hash;
-pub use error::{Problem, SnapshotError};
+pub use error::{Blocker, Problem, SnapshotError};
 pub use files::bare_database;
 pub(crate) use revisions::Revisions;
 

@@ -2,7 +2,12 @@
 
 use ticketcd_history::{Blob, Nanos, OrderId, OrderKey, Revision};
 
-use super::sightings::Reader;
+/// Who can base a write on a read. A program may send the two over different connections.
+#[derive(Clone, Copy, Hash)]
+pub(super) enum Reader {
+    Worker(u32),
+    Process(u32),
+}
 
 /// The effect of an order on the stock of a ticket in one revision.
 #[derive(Clone, Default)]

@@ -12,14 +12,7 @@ use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{Blob, Nanos, Revision};
 use ticketcd_model::{Keyspace, ShopKey};
 
-use super::conflict::Sale;
-
-/// Who can base a write on a read. A program may send the two over different connections.
-#[derive(Clone, Copy, Hash)]
-pub(super) enum Reader {
-    Worker(u32),
-    Process(u32),
-}
+use super::conflict::{Reader, Sale};
 
 #[derive(Default)]
 pub(super) struct Sightings {

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 
 use itertools::Itertools;
 
-use super::conflict::{Conflict, Sale};
-use super::sightings::{Reader, Sightings};
+use super::conflict::{Conflict, Reader, Sale};
+use super::sightings::Sightings;
 use crate::shop::find_or_add;
 use ticketcd_history::{Blob, Nanos, Revision};
 use ticketcd_model::records::Ticket;
