@@ -36,7 +36,29 @@ impl Origin {
             Purpose::Housekeeping | Purpose::Defragment => Self::Maintenance,
             Purpose::Seed => Self::Setup,
             Purpose::Barrier | Purpose::Settle => Self::ProbeOrCleanUp,
-            _ => Self::Load,
+            Purpose::Unstated
+            | Purpose::Purchase
+            | Purpose::Search
+            | Purpose::Orders
+            | Purpose::Revenue
+            | Purpose::Cancel
+            | Purpose::RangeCompare
+            | Purpose::Watcher
+            | Purpose::Put
+            | Purpose::Range
+            | Purpose::Txn
+            | Purpose::Update
+            | Purpose::Create
+            | Purpose::Delete
+            | Purpose::Event
+            | Purpose::Get
+            | Purpose::List
+            | Purpose::Watch
+            | Purpose::Lease
+            | Purpose::Lock
+            | Purpose::Election
+            | Purpose::Admin
+            | Purpose::KeepAlive => Self::Load,
         }
     }
 
