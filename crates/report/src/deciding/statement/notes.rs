@@ -6,6 +6,7 @@ use std::time::Duration;
 use itertools::Itertools as _;
 use ticketcd_history::event::{LoadStopped, Phase};
 use ticketcd_history::run_info::{Gateway, RequestKind, Restored, Skipped, WorkloadKind};
+use ticketcd_history::version::ReleaseLine;
 use ticketcd_judge::core::check::CheckInfo;
 
 use crate::deciding::result::{DEVELOPMENT_BUILD, RunResult};
@@ -66,8 +67,9 @@ impl Note<'_> {
 
     /// The notes of a run whose members began with a snapshot or a data directory.
     pub(crate) fn of_restored(restored: Restored, result: &RunResult) -> impl Iterator<Item = Note<'static>> + use<> {
-        let reaches_3_6 = |change: &UpgradeChange| matches!(change, UpgradeChange::Member { to: Some(to), .. } if to.starts_with("3.6."));
-        let began_before = ["3.4.", "3.5."].iter().any(|line| result.etcd.version.starts_with(line));
+        let is_3_6 = |version: &str| ReleaseLine::of_version(version) == Some(ReleaseLine::new(3, 6));
+        let reaches_3_6 = |change: &UpgradeChange| matches!(change, UpgradeChange::Member { to: Some(to), .. } if is_3_6(to));
+        let began_before = matches!(ReleaseLine::of_version(&result.etcd.version), Some(ReleaseLine { major: 3, minor: 4 | 5 }));
         let leaves_3_5 = began_before && result.upgrade.iter().any(|step| reaches_3_6(&step.change));
         let notes = [
             leaves_3_5.then_some(Note::UpgradeBlockers { has_wal: restored.has_wal }),
