@@ -109,7 +109,13 @@ impl Verification {
     fn configurations_line(&self, matrix: &MatrixResult) -> Option<String> {
         let decided = matrix.rows.iter().filter(|row| matches!(row.verdict, RunVerdict::Pass | RunVerdict::Violation));
         let (covered, possible) = (self.configurations.pairs_in(decided.map(|row| &row.directory)), self.configurations.possible_pairs);
-        (possible > 0).then(|| format!("The configurations included {} of {} pairs of settings.", count(covered), count(possible)))
+        (possible > 0).then(|| {
+            format!(
+                "The runs varied the cluster's configuration, and tested {} of the {} possible pairs of settings together.",
+                count(covered),
+                count(possible)
+            )
+        })
     }
 
     /// What limits a verdict that is not a violation, a label and a phrase each.
@@ -178,9 +184,9 @@ impl MatchedBug {
     fn sentence(&self, version: &str) -> String {
         let relation = if self.has_signature { "has the signature of" } else { "resembles" };
         let Some(bug) = KnownBug::named(&self.name) else { return format!("This {relation} the known bug {}.", self.name) };
-        let advice = match bug.fixed_by(version) {
+        let advice = match bug.next_fix(version) {
             _ if !bug.is_in(version) => "This release should not have that bug, so it may have come back.".to_owned(),
-            Some((minor, patch)) => format!("It is fixed in etcd 3.{minor}.{patch}."),
+            Some(fixed) => format!("It is fixed in etcd {fixed}."),
             None => "No release fixes it yet.".to_owned(),
         };
         format!("This {relation} the known bug {}: {}. {advice}", bug.name, bug.title)

@@ -118,7 +118,7 @@ fn explain_unknown(precision: &Precision) -> Option<String> {
             ("etcd's histogram is no more precise than that".to_owned(), format!("use {bounds} as the bound"))
         }
         Precision::AtLeast(Unfinished::Outage) => {
-            ("the load ended in the middle of an outage".to_owned(), "raise load.duration".to_owned())
+            ("the load ended before an outage did, so the rest of it was not measured".to_owned(), "raise load.duration".to_owned())
         }
         Precision::AtLeast(Unfinished::Lease) => ("the run ended while a lease was overdue".to_owned(), "raise load.duration".to_owned()),
         Precision::Undelivered { .. } => (

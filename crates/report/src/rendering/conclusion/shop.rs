@@ -44,6 +44,9 @@ pub(super) fn conclude<'run>(result: &'run RunResult, causes: Vec<Cause<'run>>, 
     }
     let mistake = Mistake::behind(first, result);
     let what = mistake.map_or("is at fault", mistake_in_words);
+    // This strategy is safe with its default settings.
+    let is_blind = matches!(mistake, Some(Mistake::BlindRetry)) && result.strategy == "optimistic" && result.program.is_none();
+    let seller = if is_blind { format!("with retry = \"blind\", {seller}") } else { seller };
     let blame = Some(format!("{} {what}. etcd kept its guarantees.", capitalized(&seller)));
     let advice = causes.iter().flat_map(|cause| advice(cause, result)).unique().collect();
     Some(Conclusion { headline, blame, causes, advice, ..Conclusion::default() })
@@ -154,7 +157,7 @@ fn advice(cause: &Cause<'_>, result: &RunResult) -> impl Iterator<Item = String>
         (Mistake::SplitTransaction, _) if is_program => Some("If it reserves on purpose, declare that with program.reserves_for."),
         (Mistake::SplitTransaction, "command") => Some("If it reserves on purpose, declare that with load.strategy.command.reserves_for."),
         (_, strategy) if is_program || strategy == "command" => None,
-        (Mistake::BlindRetry, "optimistic") => Some("This run has retry = \"blind\". Try --set load.strategy.optimistic.retry=same-guard."),
+        (Mistake::BlindRetry, "optimistic") => Some("Try --set load.strategy.optimistic.retry=same-guard."),
         (Mistake::LostUpdate | Mistake::SplitTransaction, strategy) if strategy != "optimistic" => Some("Try --strategy optimistic."),
         (Mistake::UnfencedLock, strategy) if strategy != "fenced-lock" => Some("Try --strategy fenced-lock."),
         _ => None,
