@@ -26,11 +26,12 @@ pub use rendering::{canary, comparison, drawing, export, index, matrix, matrix_p
 pub use deciding::build;
 
 pub use deciding::build::{Report, ReportError, build};
+pub use deciding::matrix::matrix_schema;
 pub use deciding::result::{RunResult, RunVerdict, result_schema, with_escaped_text};
+pub use deciding::stored::is_plain_name;
 pub use rendering::conclusion::{self, headline};
-pub use rendering::files::{PAGE, is_plain_name, write};
+pub use rendering::files::{PAGE, write};
 pub use rendering::html::{STYLE, SaleChart};
-pub use rendering::matrix::matrix_schema;
 pub use rendering::summary::markdown;
 
 #[deprecated(note = "renamed to `environment_failures`")]

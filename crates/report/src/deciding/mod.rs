@@ -1,13 +1,16 @@
-//! What follows from checks and numbers: objectives, waivers, capacity, and the one verdict of a run.
+//! What follows from checks and numbers: objectives, waivers, capacity, the one verdict of a run, and what several runs show together.
 
 pub(crate) mod account;
 pub(crate) mod blame;
 pub mod build;
+pub(crate) mod canary;
 pub mod capacity;
+pub(crate) mod comparison;
 pub mod decide;
 pub mod expectation;
 pub mod flaws;
 pub(crate) mod long_run;
+pub(crate) mod matrix;
 mod objective_result;
 pub mod objectives;
 pub mod program;
@@ -16,6 +19,7 @@ pub mod result;
 mod rollback;
 pub mod spread;
 pub(crate) mod statement;
+pub(crate) mod stored;
 pub mod terms;
 pub mod verification;
 pub mod waivers;

@@ -14,7 +14,7 @@ use crate::deciding::result::with_escaped_text;
 use crate::measuring::latency::write_log;
 use crate::measuring::restores::LOST_WRITES;
 use crate::rendering::html::{Page, SaleChart};
-use crate::rendering::junit::JUnit;
+use crate::rendering::junit;
 use crate::rendering::summary::markdown;
 use crate::rendering::surroundings;
 use ticketcd_judge::core::restores::{Loss, LostWrite};
@@ -34,7 +34,7 @@ pub fn write(report: &Report, directory: &Path) -> Result<(), ReportError> {
         file(LOST_WRITES, &|output| write_lost(&report.losses, output))?;
     }
     file("latency.hlog", &|output| write_log(output, &statistics.samples, statistics.timeline.load().as_ref(), exact.load.sold > 0))?;
-    file("junit.xml", &|output| write!(output, "{}", JUnit::of(result)))?;
+    file("junit.xml", &|output| output.write_all(junit::of_runs([(result.scenario.as_str(), Some(result))]).as_bytes()))?;
     let unreadable = |error| ReportError::File { path: directory.join(PAGE), error: io::Error::other(error) };
     let surroundings = &surroundings::gather(&report.directory, &exact.checks).map_err(unreadable)?;
     write_html(directory.join(PAGE), &Page::new(result, surroundings, SaleChart::of(report)))?;
@@ -92,11 +92,6 @@ fn write_whole(path: &Path, write: impl FnOnce(&mut dyn Write) -> io::Result<()>
     let mut output = BufWriter::new(NamedTempFile::new_in(directory)?);
     write(&mut output)?;
     output.into_inner()?.persist(path).map(drop).map_err(|error| error.error)
-}
-
-/// Whether it is the name of a directory, and not a way to another one.
-pub fn is_plain_name(name: &str) -> bool {
-    !name.is_empty() && !name.contains(['/', '\\']) && name != "." && name != ".."
 }
 
 /// A path segment as part of a URL: everything but letters, digits and `-._~` is percent-encoded (RFC 3986, section 2.3).

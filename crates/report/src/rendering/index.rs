@@ -10,18 +10,17 @@ use ticketcd_base::printable;
 use ticketcd_history::run_file;
 
 use crate::deciding::build::ReportError;
+use crate::deciding::matrix::MATRIX;
 use crate::deciding::result::{RunKind, RunResult, RunVerdict};
+use crate::deciding::stored::{FILE_BYTES_MAX, is_plain_name};
+pub use crate::deciding::stored::{read_matrix, read_result};
 use crate::measuring::latency::{Clock, Statistic};
 use crate::numbers::{counted, rate};
-use crate::rendering::files::{PAGE, escaped, is_plain_name, write_html};
-use crate::rendering::matrix::{MATRIX, MatrixResult};
+use crate::rendering::files::{PAGE, escaped, write_html};
 use crate::rendering::summary::verdict_word;
 use crate::table::Table;
 
 pub const INDEX: &str = "index.html";
-
-/// Largest file of a run or a matrix that is read, bytes.
-pub(crate) const FILE_BYTES_MAX: u64 = 256 << 20;
 
 #[derive(Template)]
 #[template(path = "index.html")]
@@ -81,20 +80,6 @@ fn directories(directory: &Path) -> Result<Vec<String>, ReportError> {
     let entries = fs::read_dir(directory).and_then(Iterator::collect::<io::Result<Vec<_>>>).map_err(unreadable)?;
     let is_directory = |entry: &fs::DirEntry| entry.file_type().is_ok_and(|kind| kind.is_dir());
     Ok(entries.iter().filter(|entry| is_directory(entry)).filter_map(|entry| entry.file_name().into_string().ok()).collect())
-}
-
-/// The matrix in this directory. None when it has no readable `matrix.json`.
-pub fn read_matrix(directory: &Path) -> Option<MatrixResult> {
-    read(directory, MATRIX)
-}
-
-/// The result of the run in a directory; `None` when there is none that can be read.
-pub fn read_result(directory: &Path) -> Option<RunResult> {
-    read(directory, "result.json")
-}
-
-fn read<Content: serde::de::DeserializeOwned>(directory: &Path, name: &str) -> Option<Content> {
-    serde_json::from_slice(&run_file::read(directory, name, FILE_BYTES_MAX).ok()?).ok()
 }
 
 fn cells(name: &str, result: &RunResult) -> [String; 9] {

@@ -4,10 +4,10 @@
 //! scenario waives is skipped, with the waiver as its reason. Where no check and no objective explains why a run is no pass,
 //! the test case of the run itself does, so that such a run never looks like a pass.
 
-use std::fmt;
+use std::time::Duration;
 
-use askama::Template;
-use askama::filters::Escaper;
+use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
+use ticketcd_base::printable;
 use ticketcd_base::terminal::Screen;
 use ticketcd_judge::core::verdict::{Finding, Verdict};
 use ticketcd_judge::program::{NotCheckedCause, WARNINGS};
@@ -21,173 +21,133 @@ use crate::rendering::facts::{Verbosity, explanations};
 use crate::rendering::program;
 use crate::rendering::summary::verdict_word;
 
-/// The elements that say why a test case did not pass.
-pub(super) const FAILURE: &str = "failure";
-pub(super) const ERROR: &str = "error";
-pub(super) const SKIPPED: &str = "skipped";
-
-/// The content of the file.
-#[derive(Template)]
-#[template(path = "junit.xml")]
-pub(crate) struct JUnit<'run> {
-    suites: Vec<Suite<'run>>,
+/// A suite for each named run. A run without a result is an error: a series that ended early must not look like a pass.
+pub(super) fn of_runs<'run>(runs: impl IntoIterator<Item = (&'run str, Option<&'run RunResult>)>) -> String {
+    xml(runs.into_iter().map(|(name, result)| match result {
+        Some(result) => suite_of_run(name, result),
+        None => suite(name, [case("run", name, error("not_run", "the suite ended before this run"))]),
+    }))
 }
 
-/// The test cases of one run.
-struct Suite<'run> {
-    name: &'run str,
-    /// None if the run never started, or if the suite reports on a regression gate.
-    result: Option<&'run RunResult>,
-    cases: Vec<Case>,
+pub(super) fn xml(suites: impl IntoIterator<Item = TestSuite>) -> String {
+    let mut report = Report::new("ticketcd");
+    let text = report.add_test_suites(suites).to_string().expect("writing strings to memory cannot fail");
+    // The schema that CI systems validate against (JUnit 10) does not allow this attribute on the outermost element.
+    let text = text.replacen(&format!(" skipped=\"{}\"", report.skipped), "", 1);
+    // quick-junit removes only control characters, but XML has no way to write these two either.
+    printable::lines(&text).replace('\u{fffe}', r"\u{fffe}").replace('\u{ffff}', r"\u{ffff}")
 }
 
-pub(super) struct Case {
-    pub(super) class: &'static str,
-    pub(super) name: String,
-    pub(super) problem: Option<Problem>,
+pub(super) fn suite(name: &str, cases: impl IntoIterator<Item = TestCase>) -> TestSuite {
+    let mut suite = TestSuite::new(name);
+    suite.add_test_cases(cases);
+    suite
 }
 
-pub(super) struct Problem {
-    element: &'static str,
-    kind: String,
-    message: String,
-    text: String,
+pub(super) fn case(class: &str, name: &str, status: TestCaseStatus) -> TestCase {
+    let mut case = TestCase::new(name, status);
+    case.set_classname(class).set_time(Duration::ZERO);
+    case
 }
 
-impl<'run> JUnit<'run> {
-    pub(crate) fn of(result: &'run RunResult) -> Self {
-        Self::of_several([(result.scenario.as_str(), Some(result))])
-    }
-
-    /// Runs by their names. One without a result is an error: a suite that ended early must not look like a pass.
-    pub(crate) fn of_several(runs: impl IntoIterator<Item = (&'run str, Option<&'run RunResult>)>) -> Self {
-        Self { suites: runs.into_iter().map(|(name, result)| Suite::of(name, result)).collect() }
-    }
-
-    /// One suite that does not belong to a single run.
-    pub(super) fn of_cases(name: &'run str, cases: Vec<Case>) -> Self {
-        Self { suites: vec![Suite { name, result: None, cases }] }
-    }
-
-    fn tests(&self) -> usize {
-        self.suites.iter().map(|suite| suite.cases.len()).sum()
-    }
-
-    fn count(&self, element: &str) -> usize {
-        self.suites.iter().map(|suite| suite.count(element)).sum()
-    }
+pub(super) fn failure(kind: &str, message: &str) -> TestCaseStatus {
+    TestCaseStatus::non_success(NonSuccessKind::Failure).set_type(kind).set_message(message).set_description(message).clone()
 }
 
-impl<'run> Suite<'run> {
-    fn of(name: &'run str, result: Option<&'run RunResult>) -> Self {
-        let Some(result) = result else {
-            let problem = Some(Problem::new(ERROR, "not_run", "the suite ended before this run"));
-            return Self { name, result, cases: vec![Case { class: "run", name: name.to_owned(), problem }] };
-        };
-        let not_checked = result.coverage.not_checked.iter().map(|check| {
-            let problem = Some(Problem::new(SKIPPED, "", &format!("not checked: {}", check.reason)));
-            Case { class: "check", name: check.name.clone(), problem }
-        });
-        let checks = result.checks.iter().map(|finding| check(finding, result)).chain(not_checked);
-        let mut suite = Self { name, result: Some(result), cases: checks.chain(result.objectives.iter().map(objective)).collect() };
-        suite.cases.extend(result.program.iter().flat_map(of_program));
-        if suite.count(FAILURE) + suite.count(ERROR) == 0 {
-            suite.cases.push(run(result));
-        }
-        suite
-    }
-
-    fn count(&self, element: &str) -> usize {
-        self.cases.iter().filter(|case| case.problem.as_ref().is_some_and(|problem| problem.element == element)).count()
-    }
+pub(super) fn error(kind: &str, message: &str) -> TestCaseStatus {
+    TestCaseStatus::non_success(NonSuccessKind::Error).set_type(kind).set_message(message).set_description(message).clone()
 }
 
-fn check(finding: &Finding, result: &RunResult) -> Case {
-    let problem = match finding.verdict {
-        Verdict::Pass => None,
-        Verdict::Unknown => Some(Problem::new(ERROR, "unknown", finding.reason.as_deref().unwrap_or_default())),
+pub(super) fn skipped(message: &str) -> TestCaseStatus {
+    TestCaseStatus::skipped().set_message(message).set_description(message).clone()
+}
+
+/// Replaces the text of the element, which otherwise repeats its message.
+fn with_text(mut status: TestCaseStatus, text: &str) -> TestCaseStatus {
+    status.set_description(text);
+    status
+}
+
+fn suite_of_run(name: &str, result: &RunResult) -> TestSuite {
+    let mut suite = suite(name, result.checks.iter().map(|finding| check(finding, result)));
+    for check in &result.coverage.not_checked {
+        suite.add_test_case(case("check", &check.name, skipped(&format!("not checked: {}", check.reason))));
+    }
+    suite.add_test_cases(result.objectives.iter().map(objective).chain(result.program.iter().flat_map(of_program)));
+    if suite.failures + suite.errors == 0 {
+        suite.add_test_case(run(result));
+    }
+    suite.add_properties([
+        ("seed", result.seed.to_string().as_str()),
+        ("strategy", &result.strategy),
+        ("etcd", &result.etcd_version),
+        ("members", &result.members.len().to_string()),
+        ("ticketcd", &result.tool_version),
+        ("scenario_sha256", &result.scenario_sha256),
+    ]);
+    suite
+}
+
+fn check(finding: &Finding, result: &RunResult) -> TestCase {
+    let status = match finding.verdict {
+        Verdict::Pass => TestCaseStatus::success(),
+        Verdict::Unknown => error("unknown", finding.reason.as_deref().unwrap_or_default()),
         Verdict::Violation if is_waived(&result.known, finding) => {
-            let names = waived_issues(&result.known, finding);
-            Some(Problem { element: SKIPPED, kind: String::new(), message: format!("waived as {}", names.join(", ")), text: String::new() })
+            with_text(skipped(&format!("waived as {}", waived_issues(&result.known, finding).join(", "))), "")
         }
         Verdict::Violation => {
             // Each sentence on a line of its own, however long.
             let text = explanations(std::slice::from_ref(finding), Verbosity::Verbose, Screen::plain(usize::MAX));
-            Some(Problem { element: FAILURE, kind: "violation".to_owned(), message: finding_in_words(result, finding), text })
+            with_text(failure("violation", &finding_in_words(result, finding)), &text)
         }
     };
-    Case { class: "check", name: finding.name.clone(), problem }
+    case("check", &finding.name, status)
 }
 
 /// A case for the exit of a user's program, and one for each kind of warning. Unless warnings fail the run, a kind that was found or
 /// not checked is skipped.
-fn of_program(result: &ProgramResult) -> Vec<Case> {
-    let problem = match &result.exit {
-        Some(exit) => exit.failed.then(|| Problem::new(FAILURE, "program_failed", &result.exit_in_words())),
-        None => Some(Problem::new(ERROR, "unknown", &result.exit_in_words())),
+fn of_program(result: &ProgramResult) -> Vec<TestCase> {
+    let exit = match &result.exit {
+        Some(exit) if exit.failed => failure("program_failed", &result.exit_in_words()),
+        Some(_) => TestCaseStatus::success(),
+        None => error("unknown", &result.exit_in_words()),
     };
-    let mut cases = vec![Case { class: "program", name: "exit".to_owned(), problem }];
+    let mut cases = vec![case("program", "exit", exit)];
     let unchecked = |name: &str| {
         let not_checked = result.not_checked.iter().find(|kind| kind.warning == name)?;
         let prevents_pass = result.fails_on_warnings && not_checked.cause == NotCheckedCause::MissingEvidence;
-        let (element, kind) = if prevents_pass { (ERROR, "unknown") } else { (SKIPPED, "") };
-        Some(Problem::new(element, kind, &program::why_not_checked(not_checked)))
+        let why = program::why_not_checked(not_checked);
+        Some(if prevents_pass { error("unknown", &why) } else { skipped(&why) })
     };
     for kind in WARNINGS {
-        let problem = result.warnings.iter().find(|group| group.kind == kind.name).map(|group| {
+        let found = result.warnings.iter().find(|group| group.kind == kind.name).map(|group| {
             let message = kind_in_words(kind.meaning, group);
-            let (element, kind) = if result.fails_on_warnings { (FAILURE, "warning") } else { (SKIPPED, "") };
-            let text = program::explain(group, Verbosity::Verbose, Screen::plain(usize::MAX));
-            Problem { element, kind: kind.to_owned(), message, text }
+            let status = if result.fails_on_warnings { failure("warning", &message) } else { skipped(&message) };
+            with_text(status, &program::explain(group, Verbosity::Verbose, Screen::plain(usize::MAX)))
         });
-        cases.push(Case { class: "warning", name: kind.name.to_owned(), problem: problem.or_else(|| unchecked(kind.name)) });
+        cases.push(case("warning", kind.name, found.or_else(|| unchecked(kind.name)).unwrap_or_else(TestCaseStatus::success)));
     }
     cases
 }
 
-fn objective(objective: &ObjectiveResult) -> Case {
-    let problem = match objective.outcome {
-        ObjectiveOutcome::Met => None,
-        ObjectiveOutcome::Missed => Some(Problem::new(FAILURE, "objective_missed", &objective.sentence)),
-        ObjectiveOutcome::Unknown => Some(Problem::new(ERROR, "unknown", &objective.sentence)),
+fn objective(objective: &ObjectiveResult) -> TestCase {
+    let status = match objective.outcome {
+        ObjectiveOutcome::Met => TestCaseStatus::success(),
+        ObjectiveOutcome::Missed => failure("objective_missed", &objective.sentence),
+        ObjectiveOutcome::Unknown => error("unknown", &objective.sentence),
     };
-    Case { class: "objective", name: format!("{} ({})", objective.metric, objective.phase), problem }
+    case("objective", &format!("{} ({})", objective.metric, objective.phase), status)
 }
 
-fn run(result: &RunResult) -> Case {
-    let element = match result.verdict {
-        RunVerdict::Pass => None,
-        RunVerdict::Violation | RunVerdict::ObjectiveMissed | RunVerdict::ProgramFailed => Some(FAILURE),
-        RunVerdict::Unknown | RunVerdict::Invalid => Some(ERROR),
-    };
-    let message = result.reasons.first().cloned().unwrap_or_default();
+fn run(result: &RunResult) -> TestCase {
+    let message = result.reasons.first().map_or("", String::as_str);
     let kind = verdict_word(result.verdict).replace(' ', "_");
-    let problem = element.map(|element| Problem { element, kind, message, text: result.reasons.join("\n") });
-    Case { class: "run", name: result.scenario.clone(), problem }
-}
-
-impl Problem {
-    pub(super) fn new(element: &'static str, kind: &str, sentence: &str) -> Self {
-        Self { element, kind: kind.to_owned(), message: sentence.to_owned(), text: sentence.to_owned() }
-    }
-}
-
-/// Escapes with XML's named entities: some readers of JUnit files refuse numeric ones, which the pages have.
-#[derive(Clone, Copy)]
-pub(crate) struct Xml;
-
-impl Escaper for Xml {
-    fn write_escaped_str<W: fmt::Write>(&self, mut out: W, text: &str) -> fmt::Result {
-        text.chars().try_for_each(|letter| match letter {
-            '<' => out.write_str("&lt;"),
-            '>' => out.write_str("&gt;"),
-            '&' => out.write_str("&amp;"),
-            '"' => out.write_str("&quot;"),
-            // XML has no way to write these.
-            '\u{fffe}' | '\u{ffff}' => write!(out, "{}", letter.escape_unicode()),
-            _ => out.write_char(letter),
-        })
-    }
+    let status = match result.verdict {
+        RunVerdict::Pass => TestCaseStatus::success(),
+        RunVerdict::Violation | RunVerdict::ObjectiveMissed | RunVerdict::ProgramFailed => failure(&kind, message),
+        RunVerdict::Unknown | RunVerdict::Invalid => error(&kind, message),
+    };
+    case("run", &result.scenario, with_text(status, &result.reasons.join("\n")))
 }
 
 #[cfg(test)]
@@ -210,7 +170,7 @@ mod tests {
             let checks = checks.iter().map(|(name, verdict)| finding(name, *verdict)).collect();
             let (scenario, reasons) = ("flash-sale".to_owned(), vec!["not one operation was made <&>\"\u{ffff}".to_owned()]);
             let result = with_escaped_text(&RunResult { checks, verdict, reasons, scenario, ..describe(RunInfo::default()) });
-            let text = JUnit::of(&result).to_string();
+            let text = of_runs([(result.scenario.as_str(), Some(&result))]);
             // The schema that CI systems validate against (JUnit 10) has the number of skipped test cases on each suite only.
             let outermost = text.lines().find(|line| line.starts_with("<testsuites ")).unwrap();
             assert!(!outermost.contains("skipped") && text.contains("<testsuite name=\"flash-sale\""), "{text}");
@@ -237,7 +197,7 @@ mod tests {
         let mut result = RunResult { verdict: RunVerdict::Pass, ..describe(RunInfo::default()) };
         let (name, reason) = ("alarms".to_owned(), "no alarm was raised".to_owned());
         result.coverage.not_checked.push(ticketcd_judge::not_checked::NotChecked { name, reason });
-        let text = JUnit::of(&result).to_string();
+        let text = of_runs([(result.scenario.as_str(), Some(&result))]);
         assert!(text.contains("skipped=\"1\" errors=\"0\"") && text.contains("not checked: no alarm was raised"), "{text}");
     }
 }

@@ -7,17 +7,18 @@ use askama::Template;
 use ticketcd_base::terminal::Screen;
 
 use crate::deciding::build::ReportError;
+use crate::deciding::comparison::side::read_latencies;
+use crate::deciding::matrix::variants::{Variant, variants};
 use crate::deciding::result::{RunResult, with_escaped_text};
+use crate::deciding::stored::{is_plain_name, read_matrix, read_result};
 use crate::deciding::verification::Verification;
 use crate::numbers::counted;
-use crate::rendering::comparison::{Page, charts, read_latencies, run_table};
+use crate::rendering::comparison::{Page, charts, run_table};
 use crate::rendering::document::{self, Format};
-use crate::rendering::files::{PAGE, is_plain_name, write_file, write_html};
+use crate::rendering::files::{PAGE, write_file, write_html};
 use crate::rendering::html::CLASSES;
-use crate::rendering::index::{read_matrix, read_result};
-use crate::rendering::junit::JUnit;
+use crate::rendering::junit;
 use crate::rendering::matrix::curves::curves;
-use crate::rendering::matrix::variants::{Variant, variants};
 use crate::rendering::matrix::{MATRIX, MatrixResult, MatrixRow, blocks};
 use crate::rendering::verification_text::{full_report, markdown};
 
@@ -81,7 +82,7 @@ fn write_junit(directory: &Path, matrix: &MatrixResult) -> Result<(), ReportErro
     let results: Vec<Option<RunResult>> =
         matrix.rows.iter().map(|row| result_of(row, directory).map(|result| with_escaped_text(&result))).collect();
     let made = matrix.rows.iter().zip(&results).map(|(row, result)| (row.directory.as_str(), result.as_ref()));
-    let junit = JUnit::of_several(made.chain(matrix.not_run.iter().map(|name| (name.as_str(), None))));
+    let junit = junit::of_runs(made.chain(matrix.not_run.iter().map(|name| (name.as_str(), None))));
     write_file(&directory.join("junit.xml"), &|output| write!(output, "{junit}"))
 }
 

@@ -2,7 +2,8 @@
 
 use ticketcd_base::settings::metric::{Clock, Metric, Unit};
 
-use super::{ChangeOutcome, Comparison, MetricChange, REPETITIONS_MIN};
+use super::{ChangeOutcome, Comparison, MetricChange};
+use crate::deciding::matrix::ranking::REPETITIONS_MIN;
 use crate::measuring::figure::Figure;
 use crate::numbers::{count, milliseconds, tenths};
 

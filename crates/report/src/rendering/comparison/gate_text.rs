@@ -1,15 +1,15 @@
 //! A gate's decision in words. Every output takes its sentences from here, so that they all agree.
 
 use itertools::Itertools as _;
+use quick_junit::TestCaseStatus;
 use ticketcd_base::terminal::{Screen, TITLE};
 
-use super::Comparison;
 use super::change_text::{difference, explain_lower_bound, figures, interval};
-use super::gate::{Gate, GateCheck, GateOutcome, GateReason, GateSubject};
+use crate::deciding::comparison::{Comparison, Gate, GateCheck, GateOutcome, GateReason, GateSubject};
 use crate::deciding::result::RunVerdict;
 use crate::numbers::{counted, list};
 use crate::rendering::document::{Block, Format};
-use crate::rendering::junit::{Case, ERROR, FAILURE, JUnit, Problem, SKIPPED};
+use crate::rendering::junit;
 use crate::rendering::summary::verdict_word;
 use crate::table::{BAD, DOUBTFUL, GOOD, Outcome, Table};
 
@@ -125,15 +125,15 @@ fn shown(outcome: Option<GateOutcome>) -> Outcome {
 pub fn junit(comparison: &Comparison) -> Option<String> {
     let gate = comparison.gate.as_ref()?;
     let case = |class, name: &str, outcome, sentence: &str| {
-        let problem = match outcome {
-            Some(GateOutcome::Passed) => None,
-            Some(GateOutcome::Failed) => Some(Problem::new(FAILURE, "failed", sentence)),
-            Some(GateOutcome::Undecided) => Some(Problem::new(ERROR, "undecided", sentence)),
-            None => Some(Problem::new(SKIPPED, "", sentence)),
+        let status = match outcome {
+            Some(GateOutcome::Passed) => TestCaseStatus::success(),
+            Some(GateOutcome::Failed) => junit::failure("failed", sentence),
+            Some(GateOutcome::Undecided) => junit::error("undecided", sentence),
+            None => junit::skipped(sentence),
         };
-        Case { class, name: name.to_owned(), problem }
+        junit::case(class, name, status)
     };
     let checks = gate.checks.iter().map(|check| case(subject(check), &check.name, check.outcome, &explain(check, gate, comparison)));
-    let cases = [case("gate", "decision", Some(gate.outcome), &gate.summary)].into_iter().chain(checks).collect();
-    Some(JUnit::of_cases("regression gate", cases).to_string())
+    let cases = [case("gate", "decision", Some(gate.outcome), &gate.summary)].into_iter().chain(checks);
+    Some(junit::xml([junit::suite("regression gate", cases)]))
 }

@@ -7,8 +7,8 @@ use ticketcd_base::terminal::Screen;
 use ticketcd_history::annotation::Purpose;
 
 use super::Comparison;
-use super::side::{SecondLatencies, Side, quantile};
 use super::text::{blocks, sides};
+use crate::deciding::comparison::side::{SecondLatencies, Side, quantile};
 use crate::deciding::result::RunResult;
 use crate::measuring::latency::tag;
 use crate::measuring::series::SecondResult;

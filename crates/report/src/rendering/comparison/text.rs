@@ -6,18 +6,17 @@ use ticketcd_base::terminal::Screen;
 use ticketcd_history::run_info::Profile;
 
 use super::change_text::{difference, explain_lower_bound, figures, interval};
-use super::{
-    ChangeOutcome, ComparedRun, Comparison, Difference, MetricChange, Mismatch, REPETITIONS_MIN, SPREAD_OF_RUNS, Subject, gate_text,
-};
+use super::{ChangeOutcome, ComparedRun, Comparison, Difference, MetricChange, Mismatch, Subject, gate_text};
+use crate::deciding::matrix::VariedSetting;
+use crate::deciding::matrix::ranking::{REPETITIONS_MIN, SPREAD_OF_RUNS};
+use crate::deciding::matrix::variants::Variant;
 use crate::deciding::result::DEVELOPMENT_BUILD;
 use crate::numbers::{counted, counted_were, percent};
 use crate::rendering::document::{self, Block, Format};
-use crate::rendering::matrix::VariedSetting;
 use crate::rendering::matrix::answer::disturbance;
 use crate::rendering::matrix::choice::Choice;
 use crate::rendering::matrix::columns::title;
-use crate::rendering::matrix::variants::Variant;
-use crate::table::{BAD, Outcome, Table};
+use crate::table::{BAD, DOUBTFUL, GOOD, Outcome, Table};
 
 /// Sides that differ in more settings than this are called the baseline and the candidate.
 const NAMING_SETTINGS_MAX: usize = 2;
@@ -84,6 +83,16 @@ pub(super) fn blocks(comparison: &Comparison, format: Format, screen: Screen, sh
     blocks.extend(shows_all.then_some(Block::Folded { summary: "All metrics", is_open: false, blocks: all }));
     blocks.push(Block::Notes(notes(comparison, shows_all)));
     blocks
+}
+
+impl ChangeOutcome {
+    fn shown(self) -> Outcome {
+        match self {
+            Self::Improved => Outcome("improved", GOOD),
+            Self::Regressed => Outcome("regressed", BAD),
+            Self::Inconclusive => Outcome("inconclusive", DOUBTFUL),
+        }
+    }
 }
 
 fn with_outcome(comparison: &Comparison, outcome: ChangeOutcome) -> impl Iterator<Item = &MetricChange> {

@@ -1,25 +1,17 @@
-//! Which variant did best: the metric that decides, the sentence that says so, and what limits that statement.
+//! Which variant did best: the sentence that says so, and what limits that statement.
 
 use itertools::Itertools as _;
-use ticketcd_base::settings::metric::{Metric, Statistic, Timed};
+use ticketcd_base::settings::metric::Metric;
 
-use super::MatrixRow;
-use super::columns::{MEMORY, WRITE_OUTAGE, operations, response, speed};
-use super::ranking::{Ranking, Tested};
-use super::variants::{Variant, all_runs};
+use crate::deciding::matrix::MatrixRow;
+use crate::deciding::matrix::criteria::{Ceiling, SOLD_OUT_SHARE, UNSERVED_SHARE, criteria, rankings, sold_out_share};
+use crate::deciding::matrix::ranking::{Ranking, Tested};
+use crate::deciding::matrix::variants::{Variant, all_runs};
 use crate::deciding::result::RunVerdict;
 use crate::measuring::bottleneck::LimitKind;
-use crate::measuring::statistics::LoadModel;
 use crate::numbers::{counted, list, percent, precise_percent};
 use crate::rendering::summary::verdict_word;
 use crate::table::{BAD, DOUBTFUL, GOOD, Tone};
-
-/// If more orders than this found no tickets, the stock decided the sales. The fastest variant may even sell least, because it emptied
-/// the shop during the warm-up.
-const SOLD_OUT_SHARE: f64 = 0.1;
-
-/// A variant that left more of its operations unserved than this did not do what the load asked for.
-const UNSERVED_SHARE: f64 = 0.02;
 
 pub(super) struct Answer<'a> {
     /// The first one is the headline.
@@ -31,7 +23,7 @@ pub(super) struct Answer<'a> {
 
 pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested) -> Answer<'a> {
     let ranked: Vec<&Variant> = variants.iter().filter(|variant| variant.is_ranked()).collect();
-    let (metrics, why) = criteria(variants, &ranked);
+    let (metrics, ceiling) = criteria(variants, &ranked);
     let rankings = rankings(&ranked, metrics, tested);
     let has_excluded = variants.iter().any(|variant| variant.worst_run().is_some_and(|row| !row.is_correct()));
     let passed = variants.iter().filter(|variant| variant.worst_run().is_some_and(MatrixRow::is_correct));
@@ -48,7 +40,7 @@ pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested) -> Answer
         _ => {}
     }
     let scopes = [if has_excluded { " among the variants that passed" } else { "" }, " among these"];
-    sentences.extend(rankings.iter().zip(scopes).map(|(ranking, among)| ranking.sentence(among)).chain(why));
+    sentences.extend(rankings.iter().zip(scopes).map(|(ranking, among)| ranking.sentence(among)).chain(ceiling.map(explain)));
     let ranking = rankings.into_iter().next();
     let winners = ranking.iter().filter(|ranking| !ranking.beaten.is_empty()).flat_map(|ranking| &ranking.leaders);
     let mut doubts: Vec<String> = winners.clone().filter_map(|entry| unserved(entry.variant)).collect();
@@ -65,54 +57,17 @@ pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested) -> Answer
     Answer { sentences: [sentences, doubts].concat(), tone, ranking }
 }
 
-/// The metrics that can decide, the most telling first, and why throughput is no measure of speed, if it is not.
-fn criteria(variants: &[Variant], ranked: &[&Variant]) -> (Vec<Metric>, Option<String>) {
-    let (speed, runs) = (speed(variants), || ranked.iter().flat_map(|variant| variant.measured()));
-    if speed == Metric::Capacity {
-        return (vec![speed], None);
+fn explain(ceiling: Ceiling) -> String {
+    match ceiling {
+        Ceiling::Stock(share) => {
+            let why = "of the orders found their tickets sold out, so the sales measure the stock. To compare speed, sell more tickets";
+            format!("Up to {} {why} (dataset.stock).", percent(share))
+        }
+        Ceiling::Rate => "The cluster kept up with the load, so the throughput only shows the rate that was asked for.".to_owned(),
+        Ceiling::RateOf(paced) => {
+            format!("{} kept up with the load, and may be able to do more.", list(paced.into_iter().map(Variant::name), "and"))
+        }
     }
-    let is_paced = |row: &MatrixRow| {
-        row.load_model == Some(LoadModel::OpenLoop) && row.limited_by == Some(LimitKind::Nothing) && unserved_share(row) <= UNSERVED_SHARE
-    };
-    let paced: Vec<String> = ranked.iter().filter(|variant| variant.measured().all(is_paced)).map(|variant| variant.name()).collect();
-    let sold_out = sold_out_share(ranked);
-    let main = operations(variants).first().copied();
-    let (speed, operation, why) = if sold_out > SOLD_OUT_SHARE {
-        let why = "of the orders found their tickets sold out, so the sales measure the stock. To compare speed, sell more tickets";
-        (None, Some(Timed::SoldPurchase), Some(format!("Up to {} {why} (dataset.stock).", percent(sold_out))))
-    } else if paced.is_empty() {
-        (Some(speed), main, None)
-    } else if paced.len() == ranked.len() {
-        (None, main, Some("The cluster kept up with the load, so the throughput only shows the rate that was asked for.".to_owned()))
-    } else {
-        (Some(speed), main, Some(format!("{} kept up with the load, and may be able to do more.", list(paced.iter(), "and"))))
-    };
-    // A fixed rate under faults is how outages are measured. Between strategies, they differ only by the luck of the elections.
-    let is_about_outages =
-        runs().any(|row| !row.faults.is_empty() && row.stall_caveat.is_none()) && runs().map(|row| &row.strategy).all_equal();
-    let latencies = operation.into_iter().flat_map(|operation| [Statistic::P99, Statistic::P50].map(|of| response(operation, of)));
-    (is_about_outages.then_some(WRITE_OUTAGE).into_iter().chain(speed).chain(latencies).collect(), why)
-}
-
-fn sold_out_share(ranked: &[&Variant]) -> f64 {
-    ranked.iter().flat_map(|variant| variant.measured()).map(|row| row.sold_out_share).fold(0.0, f64::max)
-}
-
-/// The ranking by the first metric, and if that ends in a tie, the first one that breaks it.
-fn rankings<'a>(ranked: &[&'a Variant<'a>], metrics: Vec<Metric>, tested: &Tested) -> Vec<Ranking<'a>> {
-    let mut metrics = metrics.into_iter();
-    let Some(first) = metrics.find_map(|metric| Ranking::of(ranked, metric, tested)) else { return Vec::new() };
-    // Lower bounds are no tie: the true figures may be far apart.
-    if first.leaders.iter().any(|entry| entry.figure.is_lower_bound()) {
-        return vec![first];
-    }
-    let is_tied = |variant: &&Variant| first.leaders.iter().any(|entry| entry.variant.id == variant.id);
-    let tied: Vec<&Variant> = ranked.iter().copied().filter(is_tied).collect();
-    let mut others = metrics.chain([MEMORY]).filter_map(|metric| Ranking::of(&tied, metric, tested));
-    let Some(second) = others.find(|ranking| !ranking.beaten.is_empty()) else { return vec![first] };
-    // One of several metrics easily differs by chance, so it takes evidence to become the headline.
-    let is_confirmed = second.runs >= second.runs_needed || tested.iter().any(|(metric, _)| *metric == second.metric);
-    if first.beaten.is_empty() && is_confirmed && second.metric != MEMORY { vec![second, first] } else { vec![first, second] }
 }
 
 fn next_step(Ranking { runs, runs_needed, leaders, .. }: &Ranking) -> Option<String> {
@@ -120,10 +75,6 @@ fn next_step(Ranking { runs, runs_needed, leaders, .. }: &Ranking) -> Option<Str
         return Some(format!("So few runs can differ by chance. To be surer, repeat each variant with `--runs {runs_needed}`."));
     }
     (leaders.len() > 1).then(|| "A tie doesn't show that the variants are equal. Longer runs vary less, and may separate them.".to_owned())
-}
-
-fn unserved_share(row: &MatrixRow) -> f64 {
-    [Metric::FailedShare, Metric::ShedShare, Metric::ConflictShare].into_iter().filter_map(|share| row.figure(share)).sum()
 }
 
 /// Turning clients away is a cheap way to look fast.

@@ -7,8 +7,8 @@ use ticketcd_base::terminal::Screen;
 use super::answer::{Answer, answer};
 use super::columns::{FSYNC, metrics, title};
 use super::link;
-use super::ranking::Tested;
-use super::variants::{Variant, all_runs};
+use crate::deciding::matrix::ranking::Tested;
+use crate::deciding::matrix::variants::{Variant, all_runs};
 use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
 use crate::deciding::result::RunVerdict;
 use crate::measuring::bottleneck::LimitKind;
@@ -191,10 +191,8 @@ fn objectives(variants: &[Variant]) -> Vec<String> {
     all().map(name).unique().map(sentence).collect()
 }
 
-/// What limited most of a variant's runs.
 fn bottleneck(variant: &Variant) -> Option<&'static str> {
-    let limits = variant.measured().filter_map(|row| row.limited_by).collect_vec();
-    Some(match limits.iter().find(|limit| 2 * limits.iter().filter(|other| other == limit).count() > limits.len())? {
+    Some(match variant.bottleneck()? {
         LimitKind::Nothing => "none",
         LimitKind::OwnClient => "ticketcd",
         LimitKind::ServerCpu => "members' CPU",

@@ -1,21 +1,16 @@
 //! The metrics that matter for a choice between variants, and what people call them.
 
-use std::cmp::Reverse;
-
 use itertools::Itertools as _;
 use ticketcd_base::settings::metric::{Access, Clock, DiskWrite, Metric, Resource, Statistic, Timed};
-use ticketcd_history::annotation::Purpose;
 
-use super::variants::{Variant, all_runs};
-use crate::measuring::latency::is_load;
+use crate::deciding::matrix::criteria::{MEMORY, WRITE_OUTAGE, operations, response, speed};
+use crate::deciding::matrix::variants::{Variant, all_runs};
 use crate::rendering::operation_table::operation_title;
 
 /// The most kinds of operation whose latency is shown. `matrix.json` has all of them.
 const OPERATIONS_MAX: usize = 4;
 
 pub(super) const FSYNC: Metric = Metric::Members(Resource::Disk(DiskWrite::Fsync, Statistic::P99));
-pub(super) const MEMORY: Metric = Metric::Members(Resource::Memory);
-pub(super) const WRITE_OUTAGE: Metric = Metric::Outage(Access::Write);
 
 pub(crate) fn title(metric: Metric) -> String {
     let name = metric.to_string();
@@ -43,25 +38,6 @@ pub(crate) fn title(metric: Metric) -> String {
     title.to_owned()
 }
 
-pub(super) fn response(operation: Timed, statistic: Statistic) -> Metric {
-    Metric::Latency { operation, clock: Clock::Response, statistic }
-}
-
-/// The metric that says how much these variants got done.
-pub(super) fn speed(variants: &[Variant]) -> Metric {
-    let is_common = |metric: &Metric| variants.iter().flat_map(Variant::measured).all(|row| row.figure(*metric).is_some());
-    // A search may have found no rate for some of them.
-    let capacity = all_runs(variants).find_map(|row| row.figure(Metric::Capacity)).map(|_| Metric::Capacity);
-    capacity.or(Some(Metric::PurchasesPerSecond).filter(is_common)).unwrap_or(Metric::OperationsPerSecond)
-}
-
-/// The operations of the load: purchases, and then the most frequent.
-pub(super) fn operations(variants: &[Variant]) -> Vec<Timed> {
-    let timed = |operation: &Timed| all_runs(variants).filter_map(|row| row.timed.get(&operation.name())).max().copied();
-    let load = Metric::OPERATIONS.into_iter().filter(|operation| is_load(*operation) && timed(operation).is_some());
-    load.sorted_by_key(|operation| (*operation != Timed::All(Purpose::Purchase), Reverse(timed(operation)))).take(OPERATIONS_MAX).collect()
-}
-
 /// The metrics of the main table, and those for a closer look.
 pub(super) fn metrics(variants: &[Variant]) -> [Vec<Metric>; 2] {
     let values = |metric: Metric| all_runs(variants).filter_map(move |row| row.figure(metric));
@@ -69,7 +45,7 @@ pub(super) fn metrics(variants: &[Variant]) -> [Vec<Metric>; 2] {
     let (mut main, mut more) = (vec![speed(variants)], Vec::new());
     // A search goes through one rate after the other, so the figures of its whole load say nothing.
     if main != [Metric::Capacity] {
-        let operations = operations(variants);
+        let operations = operations(variants).into_iter().take(OPERATIONS_MAX).collect_vec();
         main.extend(operations.first().map(|operation| response(*operation, Statistic::P99)));
         main.extend([Metric::FailedShare, Metric::ShedShare, Metric::ConflictShare].into_iter().filter_map(|share| above(share, 0.0)));
         main.extend(above(Metric::AttemptsPerSuccess, 1.0));

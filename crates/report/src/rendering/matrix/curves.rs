@@ -4,9 +4,9 @@ use itertools::Itertools as _;
 use ticketcd_base::settings::metric::{Metric, Unit};
 use ticketcd_base::settings::units::Bound;
 
-use super::MatrixResult;
 use super::columns::{metrics, title};
-use super::variants::{Variant, variants};
+use crate::deciding::matrix::MatrixResult;
+use crate::deciding::matrix::variants::{Variant, variants};
 use crate::numbers::{MIB, list};
 use crate::rendering::html::{CLASSES, Chart, Line};
 use crate::table::capitalized;

@@ -2,6 +2,9 @@ use ticketcd_history::run_info::RunInfo;
 
 use super::*;
 use crate::deciding::build::describe;
+use crate::deciding::result::{RunResult, RunVerdict};
+use crate::measuring::bottleneck::LimitKind;
+use crate::measuring::statistics::LoadModel;
 
 /// A matrix over these keys, in which every variant is planned and none has run.
 fn planned(keys: &[&str], variants: &[&[&str]], repetitions: u32) -> MatrixResult {

@@ -14,10 +14,9 @@ use ticketcd_history::run_file::{self, RunFileError};
 use ticketcd_history::run_info::Profile;
 
 use super::intended::etcd_flag;
+use crate::deciding::matrix::MatrixRow;
 use crate::deciding::result::{RunResult, RunVerdict};
-use crate::rendering::files::is_plain_name;
-use crate::rendering::index::{FILE_BYTES_MAX, read_matrix};
-use crate::rendering::matrix::MatrixRow;
+use crate::deciding::stored::{FILE_BYTES_MAX, is_plain_name, read_matrix};
 
 /// A run that takes part in a comparison.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -51,12 +50,12 @@ pub struct ComparedRun {
 #[derive(Debug)]
 pub struct Run {
     pub(super) described: ComparedRun,
-    pub(super) result: RunResult,
+    pub(crate) result: RunResult,
     directory: PathBuf,
     /// The resolved scenario by dotted key, and its etcd flags by name.
     pub(super) settings: BTreeMap<String, String>,
     /// The latencies of each second, by tag: `purchase.response`.
-    pub(super) latency: SecondLatencies,
+    pub(crate) latency: SecondLatencies,
     /// The matrix or variant through which the run was given, if that lacks some of its planned runs.
     pub(super) incomplete_matrix: Option<String>,
 }
@@ -65,7 +64,7 @@ pub struct Run {
 pub(crate) type Latencies = Vec<(u64, u64)>;
 
 /// A quantile of latencies, microseconds. None of no latency.
-pub(super) fn quantile(latencies: &Latencies, share: f64) -> Option<f64> {
+pub(crate) fn quantile(latencies: &Latencies, share: f64) -> Option<f64> {
     let all: u64 = latencies.iter().map(|(_, count)| count).sum();
     let wanted = ((all as f64 * share).ceil() as u64).max(1);
     let mut seen = 0;
@@ -228,7 +227,7 @@ fn latency(log: &[u8]) -> Option<SecondLatencies> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rendering::matrix::MatrixResult;
+    use crate::deciding::matrix::MatrixResult;
 
     #[test]
     fn settings_have_dotted_keys() {

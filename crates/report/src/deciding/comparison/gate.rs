@@ -1,4 +1,4 @@
-//! The decision of `compare --gate`: whether a candidate passes, fails, or cannot be judged. `gate_text.rs` puts it into words.
+//! The decision of `compare --gate`: whether a candidate passes, fails, or cannot be judged.
 //!
 //! Each run and each gated metric gets a check. One failed check fails the gate. A pass needs at least one judged metric and no
 //! undecided check.

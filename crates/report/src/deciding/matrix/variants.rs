@@ -6,8 +6,8 @@ use ticketcd_base::settings::metric::Metric;
 use super::{INTERRUPTED, MatrixResult, MatrixRow, VariedSetting, worst_code};
 use crate::deciding::result::RunVerdict;
 use crate::deciding::spread::Median;
+use crate::measuring::bottleneck::LimitKind;
 use crate::measuring::figure::Figure;
-use crate::numbers::counted;
 
 pub(crate) struct Variant<'runs> {
     /// What it is called if it has no settings, and in a matrix the name of its directory.
@@ -28,69 +28,40 @@ pub(crate) fn variants(matrix: &MatrixResult) -> Vec<Variant<'_>> {
     all.unique_by(|(id, _)| *id).map(|(id, settings)| Variant { id, settings: settings.clone(), runs: runs(id) }).collect()
 }
 
-pub(super) fn all_runs<'a>(variants: &'a [Variant<'a>]) -> impl Iterator<Item = &'a MatrixRow> + Clone {
+pub(crate) fn all_runs<'a>(variants: &'a [Variant<'a>]) -> impl Iterator<Item = &'a MatrixRow> + Clone {
     variants.iter().flat_map(|variant| variant.runs.iter().copied())
 }
 
 impl Variant<'_> {
-    /// What a sentence calls it: `5 members`, `etcd 3.7.5`, or between backticks a strategy or `election_timeout=5s, clients=8`.
-    pub(crate) fn name(&self) -> String {
-        let pair = |setting: &VariedSetting| format!("{}={}", self.short_key(setting), setting.value);
-        match &self.settings[..] {
-            [] => format!("`{}`", self.id),
-            [only] => match (self.short_key(only), only.value.parse()) {
-                ("strategy", _) => format!("`{}`", only.value),
-                ("etcd", _) => format!("etcd {}", only.value),
-                (noun @ ("members" | "clients" | "watchers"), Ok(number)) => counted(number, noun.trim_end_matches('s')),
-                _ => format!("`{}`", pair(only)),
-            },
-            several => format!("`{}`", several.iter().map(pair).join(", ")),
-        }
-    }
-
-    /// What a legend calls it.
-    pub(crate) fn label(&self) -> String {
-        self.name().replace('`', "")
-    }
-
-    /// The shortest ending of a key that no other varied key has: `election_timeout` for `cluster.election_timeout`.
-    pub(super) fn short_key<'a>(&self, VariedSetting { key, .. }: &'a VariedSetting) -> &'a str {
-        // The flag, the alias and the summary all say "clients".
-        if key == "load.buyers" {
-            return "clients";
-        }
-        let is_unique = |ending: &str| self.settings.iter().filter(|other| other.key.ends_with(ending)).count() == 1;
-        let endings = key.rmatch_indices('.').map(|(at, _)| &key[at + 1..]);
-        // A word as short as `at` or `for` says too little on its own.
-        endings
-            .filter(|ending| ending.len() > 3 && !ending.starts_with(|letter: char| letter.is_ascii_digit()))
-            .find(|ending| is_unique(ending))
-            .unwrap_or(key)
-    }
-
     /// The run whose verdict stands for the variant. A Ctrl-C says nothing about a variant.
-    pub(super) fn worst_run(&self) -> Option<&MatrixRow> {
+    pub(crate) fn worst_run(&self) -> Option<&MatrixRow> {
         let judged = self.runs.iter().copied().filter(|row| row.exit_code != INTERRUPTED);
         let worst = worst_code(judged.clone().map(|row| row.exit_code).collect());
         judged.min_by_key(|row| (row.is_correct(), row.exit_code != worst))
     }
 
     /// The runs that have figures.
-    pub(super) fn measured(&self) -> impl Iterator<Item = &MatrixRow> {
+    pub(crate) fn measured(&self) -> impl Iterator<Item = &MatrixRow> {
         self.runs.iter().copied().filter(|row| !row.figures.is_empty())
     }
 
     /// Whether it may win. Speed is worth nothing unless every run was shown to be correct.
-    pub(super) fn is_ranked(&self) -> bool {
+    pub(crate) fn is_ranked(&self) -> bool {
         self.worst_run().is_some_and(MatrixRow::is_correct) && self.measured().next().is_some()
     }
 
-    pub(super) fn values(&self, metric: Metric) -> Vec<f64> {
+    pub(crate) fn values(&self, metric: Metric) -> Vec<f64> {
         self.runs.iter().filter_map(|row| row.figure(metric)).collect()
     }
 
+    /// What limited most of its runs.
+    pub(crate) fn bottleneck(&self) -> Option<LimitKind> {
+        let limits = self.measured().filter_map(|row| row.limited_by).collect_vec();
+        limits.iter().find(|limit| 2 * limits.iter().filter(|other| other == limit).count() > limits.len()).copied()
+    }
+
     /// The median of its runs, with every mark that one of them has.
-    pub(super) fn median(&self, metric: Metric) -> Option<Figure> {
+    pub(crate) fn median(&self, metric: Metric) -> Option<Figure> {
         let is_uncertain = self.measured().any(|row| match metric {
             Metric::Latency { operation, statistic, .. } => {
                 row.timed.get(&operation.name()).is_some_and(|timed| *timed < statistic.operations_min())
@@ -107,7 +78,7 @@ impl MatrixRow {
         self.figures.get(&metric.to_string()).copied()
     }
 
-    pub(super) fn is_correct(&self) -> bool {
+    pub(crate) fn is_correct(&self) -> bool {
         matches!(self.verdict, RunVerdict::Pass | RunVerdict::ObjectiveMissed) && !self.has_violation
     }
 }

@@ -42,7 +42,7 @@ pub struct Difference {
 }
 
 impl Difference {
-    pub(super) fn values(&self) -> [&str; 2] {
+    pub(crate) fn values(&self) -> [&str; 2] {
         [&self.baseline, &self.candidate].map(|value| value.as_deref().map_or("not set", |value| value.trim_matches('"')))
     }
 }
@@ -112,7 +112,7 @@ pub enum Mismatch {
 
 impl Mismatch {
     /// Whether the wrong runs were put side by side, as opposed to something going wrong during a run.
-    pub(super) fn is_in_setup(&self) -> bool {
+    pub(crate) fn is_in_setup(&self) -> bool {
         match self {
             Self::SidesDiffer(_) | Self::RunsOfOneSideDiffer { .. } | Self::Repeated { .. } => true,
             Self::Invalid { .. } | Self::Interrupted { .. } | Self::Slowed { .. } | Self::Disturbed { .. } => false,

@@ -1,0 +1,106 @@
+//! Which metric decides between the variants of a matrix, or the sides of a comparison.
+
+use std::cmp::Reverse;
+
+use itertools::Itertools as _;
+use ticketcd_base::settings::metric::{Access, Clock, Metric, Resource, Statistic, Timed};
+use ticketcd_history::annotation::Purpose;
+
+use super::MatrixRow;
+use super::ranking::{Ranking, Tested};
+use super::variants::{Variant, all_runs};
+use crate::measuring::bottleneck::LimitKind;
+use crate::measuring::latency::is_load;
+use crate::measuring::statistics::LoadModel;
+
+/// If more orders than this found no tickets, the stock decided the sales. The fastest variant may even sell least, because it emptied
+/// the shop during the warm-up.
+pub(crate) const SOLD_OUT_SHARE: f64 = 0.1;
+
+/// A variant that left more of its operations unserved than this did not do what the load asked for.
+pub(crate) const UNSERVED_SHARE: f64 = 0.02;
+
+pub(crate) const MEMORY: Metric = Metric::Members(Resource::Memory);
+pub(crate) const WRITE_OUTAGE: Metric = Metric::Outage(Access::Write);
+
+/// Why throughput is no measure of speed.
+pub(crate) enum Ceiling<'a> {
+    /// Up to this share of the orders found their tickets sold out.
+    Stock(f64),
+    /// Every variant kept up with the load.
+    Rate,
+    /// These variants kept up with the load, and others did not.
+    RateOf(Vec<&'a Variant<'a>>),
+}
+
+/// The metrics that can decide, the most telling first, and why throughput is no measure of speed, if it is not.
+pub(crate) fn criteria<'a>(variants: &[Variant], ranked: &[&'a Variant<'a>]) -> (Vec<Metric>, Option<Ceiling<'a>>) {
+    let (speed, runs) = (speed(variants), || ranked.iter().flat_map(|variant| variant.measured()));
+    if speed == Metric::Capacity {
+        return (vec![speed], None);
+    }
+    let is_paced = |row: &MatrixRow| {
+        row.load_model == Some(LoadModel::OpenLoop) && row.limited_by == Some(LimitKind::Nothing) && unserved_share(row) <= UNSERVED_SHARE
+    };
+    let paced: Vec<&Variant> = ranked.iter().copied().filter(|variant| variant.measured().all(is_paced)).collect();
+    let sold_out = sold_out_share(ranked);
+    let main = operations(variants).first().copied();
+    let (speed, operation, why) = if sold_out > SOLD_OUT_SHARE {
+        (None, Some(Timed::SoldPurchase), Some(Ceiling::Stock(sold_out)))
+    } else if paced.is_empty() {
+        (Some(speed), main, None)
+    } else if paced.len() == ranked.len() {
+        (None, main, Some(Ceiling::Rate))
+    } else {
+        (Some(speed), main, Some(Ceiling::RateOf(paced)))
+    };
+    // A fixed rate under faults is how outages are measured. Between strategies, they differ only by the luck of the elections.
+    let is_about_outages =
+        runs().any(|row| !row.faults.is_empty() && row.stall_caveat.is_none()) && runs().map(|row| &row.strategy).all_equal();
+    let latencies = operation.into_iter().flat_map(|operation| [Statistic::P99, Statistic::P50].map(|of| response(operation, of)));
+    (is_about_outages.then_some(WRITE_OUTAGE).into_iter().chain(speed).chain(latencies).collect(), why)
+}
+
+pub(crate) fn sold_out_share(ranked: &[&Variant]) -> f64 {
+    ranked.iter().flat_map(|variant| variant.measured()).map(|row| row.sold_out_share).fold(0.0, f64::max)
+}
+
+/// The ranking by the first metric, and if that ends in a tie, the first one that breaks it.
+pub(crate) fn rankings<'a>(ranked: &[&'a Variant<'a>], metrics: Vec<Metric>, tested: &Tested) -> Vec<Ranking<'a>> {
+    let mut metrics = metrics.into_iter();
+    let Some(first) = metrics.find_map(|metric| Ranking::of(ranked, metric, tested)) else { return Vec::new() };
+    // Lower bounds are no tie: the true figures may be far apart.
+    if first.leaders.iter().any(|entry| entry.figure.is_lower_bound()) {
+        return vec![first];
+    }
+    let is_tied = |variant: &&Variant| first.leaders.iter().any(|entry| entry.variant.id == variant.id);
+    let tied: Vec<&Variant> = ranked.iter().copied().filter(is_tied).collect();
+    let mut others = metrics.chain([MEMORY]).filter_map(|metric| Ranking::of(&tied, metric, tested));
+    let Some(second) = others.find(|ranking| !ranking.beaten.is_empty()) else { return vec![first] };
+    // One of several metrics easily differs by chance, so it takes evidence to become the headline.
+    let is_confirmed = second.runs >= second.runs_needed || tested.iter().any(|(metric, _)| *metric == second.metric);
+    if first.beaten.is_empty() && is_confirmed && second.metric != MEMORY { vec![second, first] } else { vec![first, second] }
+}
+
+fn unserved_share(row: &MatrixRow) -> f64 {
+    [Metric::FailedShare, Metric::ShedShare, Metric::ConflictShare].into_iter().filter_map(|share| row.figure(share)).sum()
+}
+
+pub(crate) fn response(operation: Timed, statistic: Statistic) -> Metric {
+    Metric::Latency { operation, clock: Clock::Response, statistic }
+}
+
+/// The metric that says how much these variants got done.
+pub(crate) fn speed(variants: &[Variant]) -> Metric {
+    let is_common = |metric: &Metric| variants.iter().flat_map(Variant::measured).all(|row| row.figure(*metric).is_some());
+    // A search may have found no rate for some of them.
+    let capacity = all_runs(variants).find_map(|row| row.figure(Metric::Capacity)).map(|_| Metric::Capacity);
+    capacity.or(Some(Metric::PurchasesPerSecond).filter(is_common)).unwrap_or(Metric::OperationsPerSecond)
+}
+
+/// The operations of the load: purchases, and then the most frequent.
+pub(crate) fn operations(variants: &[Variant]) -> Vec<Timed> {
+    let timed = |operation: &Timed| all_runs(variants).filter_map(|row| row.timed.get(&operation.name())).max().copied();
+    let load = Metric::OPERATIONS.into_iter().filter(|operation| is_load(*operation) && timed(operation).is_some());
+    load.sorted_by_key(|operation| (*operation != Timed::All(Purpose::Purchase), Reverse(timed(operation)))).collect()
+}
