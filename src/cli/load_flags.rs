@@ -42,7 +42,7 @@ pub(super) struct LoadFlags {
     /// Price of a ticket, such as 49.90 or 20..80
     #[arg(long, allow_negative_numbers = true)]
     price: Option<String>,
-    /// Sell the tickets in this CSV or .xlsx file, which has the columns event, price and quantity
+    /// Sell the tickets in this CSV or .xlsx file. It needs the columns event, price and quantity
     #[arg(long, alias = "catalog", value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     catalogue: Option<String>,
     /// Run the scenario without its faults. Objectives about those faults are dropped too

@@ -71,7 +71,7 @@ pub(super) struct Pages {
 }
 
 pub(super) fn man(args: &Pages) -> Result<Exit, Failure> {
-    let mut command = Cli::command().disable_help_subcommand(true);
+    let mut command = Cli::command().mut_subcommands(help::group_flags).disable_help_subcommand(true);
     // Names the subcommands in full: `ticketcd run`.
     command.build();
     let Some(directory) = &args.directory else {

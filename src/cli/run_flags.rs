@@ -198,7 +198,7 @@ pub(super) struct RunFlags {
     pub etcd: Vec<String>,
     #[command(flatten)]
     pub backend: BackendFlags,
-    /// Purchase strategy. With several values, separated by commas, the scenario runs once for each
+    /// Purchase strategy, such as naive, optimistic or batched. With several values, separated by commas, the scenario runs once for each
     #[arg(long, value_delimiter = ',', value_parser = offered::strategy())]
     pub strategy: Vec<String>,
     #[command(flatten)]
@@ -311,7 +311,7 @@ const TOKEN_LENGTH_MIN: usize = 8;
 
 #[derive(Clone, Copy, Default, clap::Args)]
 pub(super) struct LiveFlags {
-    /// Watch the run in a browser, and inject faults from there. ADDR is PORT, localhost:PORT or IP:PORT. To let other machines watch, set
+    /// Watch the run and inject faults in a browser. ADDR is PORT, localhost:PORT or IP:PORT. To let other machines watch, set
     /// TICKETCD_LIVE_TOKEN [default: 8099]
     #[arg(long, value_name = "ADDR", num_args = 0..=1, require_equals = true, default_missing_value = "8099")]
     #[arg(value_parser = listen_address)]

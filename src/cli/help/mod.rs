@@ -54,7 +54,24 @@ pub(super) fn lay_out(program: Command, length: Length, screen: Screen) -> Comma
         Length::Full => format!("{}Options:\n{{options}}", grouped_commands(&program, screen)),
     };
     let template = format!("{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{}{{after-help}}", commands.trim_end());
+    let program = if length == Length::Full { program.mut_subcommands(group_flags) } else { program };
     lay_out_command(program, "ticketcd", length, screen).help_template(template)
+}
+
+/// Puts the flags of a command that runs a scenario under headings.
+pub(super) fn group_flags(mut command: Command) -> Command {
+    if !["run", "capacity", "exec", "rehearse", "grade"].contains(&command.get_name()) {
+        return command;
+    }
+    // clap orders the headings by their first flags, and `mut_arg` moves a flag to the end.
+    let flags = command.get_arguments().cloned().collect_vec();
+    for (heading, names) in pages::FLAG_GROUPS {
+        for (order, flag) in names.iter().filter_map(|name| flags.iter().find(|flag| flag.get_long() == Some(name))).enumerate() {
+            command = command.mut_arg(flag.get_id(), |flag| flag.help_heading(*heading).display_order(order));
+        }
+    }
+    let with_own_heading = flags.iter().filter(|flag| flag.get_help_heading().is_some() && !flag.is_positional());
+    with_own_heading.fold(command, |command, flag| command.mut_arg(flag.get_id(), |flag| flag))
 }
 
 /// `path` is the command as it is typed, such as `ticketcd etcd list`.
@@ -119,6 +136,30 @@ mod tests {
             let listed = list.matches(&format!("\n  {:<11}  ", command.get_name())).count();
             assert_eq!(listed, usize::from(!command.is_hide_set()), "{}: {list}", command.get_name());
         }
+    }
+
+    fn help_of_run(flag: &str) -> String {
+        let program = lay_out(Cli::command(), Length::requested_by(&[flag.into()]), Screen::plain(100));
+        program.try_get_matches_from(["ticketcd", "run", flag]).unwrap_err().to_string()
+    }
+
+    #[test]
+    fn the_full_help_of_run_leaves_only_general_flags_without_a_heading() {
+        let help = help_of_run("--help");
+        let options = help.split_once("\nOptions:\n").unwrap().1;
+        let headings = options.lines().filter(|line| !line.starts_with(' ')).filter_map(|line| line.strip_suffix(':')).join(", ");
+        assert_eq!(
+            headings,
+            "Shop, Load, Faults, Verdict, Stopping early, Several runs, Output, Cluster, Existing cluster, Kubernetes, Examples"
+        );
+        let general = options.split_once("\nShop:\n").unwrap().0.lines().filter_map(|line| line.strip_prefix("      --"));
+        assert_eq!(general.collect_vec(), ["seed <SEED>", "set <KEY=VALUE>", "dry-run"]);
+    }
+
+    #[test]
+    fn the_short_help_of_run_shows_how_to_sell_and_to_watch() {
+        let help = help_of_run("-h");
+        assert!(["--strategy", "--catalogue", "--live"].iter().all(|flag| help.contains(flag)), "{help}");
     }
 
     #[test]

@@ -1,11 +1,28 @@
-//! What the help of each command shows besides its doc comments: the flags that `-h` lists, and the examples.
+//! What the help of each command shows besides its doc comments: the flags that `-h` lists, their headings, and the examples.
 
 /// What an example does, and its command line. A line must fit 78 columns; a longer command continues after a backslash.
 type Example = (&'static str, &'static str);
 
 /// The flags that `-h` lists, for commands that have too many for one screen.
 pub(super) const COMMON_FLAGS: &[(&str, &[&str])] = &[
-    ("ticketcd run", &["clients", "rate", "duration", "no-faults", "set", "vary", "objective", "endpoints", "etcd", "dry-run"]),
+    (
+        "ticketcd run",
+        &[
+            "clients",
+            "rate",
+            "duration",
+            "no-faults",
+            "set",
+            "vary",
+            "objective",
+            "endpoints",
+            "etcd",
+            "strategy",
+            "catalogue",
+            "live",
+            "dry-run",
+        ],
+    ),
     ("ticketcd verify", &["etcd", "endpoints", "budget", "jobs", "backend", "seed", "out", "json"]),
     ("ticketcd capacity", &["objective", "endpoints", "etcd", "clients", "duration", "set", "out", "dry-run"]),
     ("ticketcd exec", &["instances", "duration", "no-faults", "set", "fail-on-warnings", "etcd", "dry-run"]),
@@ -19,6 +36,18 @@ pub(super) const COMMON_FLAGS: &[(&str, &[&str])] = &[
     ("ticketcd query purchases", &["endpoints", "prefix", "json"]),
     ("ticketcd query revenue", &["endpoints", "prefix", "json"]),
     ("ticketcd query search", &["type", "location", "text", "endpoints", "prefix", "json"]),
+];
+
+/// The headings of `--help` and the flags below them, in order, for the commands that run a scenario.
+pub(super) const FLAG_GROUPS: &[(&str, &[&str])] = &[
+    ("Shop", &["strategy", "catalogue", "stock", "price"]),
+    ("Load", &["clients", "rate", "duration", "total", "target-leader", "drivers"]),
+    ("Faults", &["faults", "no-faults", "skip-unavailable-faults"]),
+    ("Verdict", &["objective", "waive", "fail-on-warnings", "expect"]),
+    ("Stopping early", &["budget", "abort-if", "fail-fast"]),
+    ("Several runs", &["runs", "vary", "with"]),
+    ("Output", &["out", "live", "json", "verbose"]),
+    ("Cluster", &["etcd", "members", "backend", "image", "etcd-flag", "etcd-config"]),
 ];
 
 const EXAMPLES: &[(&str, &[Example])] = &[
@@ -58,9 +87,8 @@ const EXAMPLES: &[(&str, &[Example])] = &[
             ("Sell tickets on a local cluster while members fail", "ticketcd run quickstart --clients 50"),
             (
                 "Send 500 puts and reads per second, and fail if puts are too slow",
-                "ticketcd run kv --endpoints 127.0.0.1:2379 --rate 500 \\\n--objective 'put.response.p99 below 50ms'",
+                "ticketcd run kv --rate 500 --objective 'put.response.p99 below 50ms'",
             ),
-            ("Validate your own scenario", "ticketcd run mine.toml --dry-run"),
         ],
     ),
     (
