@@ -95,6 +95,9 @@ async fn execute_step(step: &Step, args: &Args, directory: &Path, page: Option<P
     let options = RunOptions { page, ..RunOptions::new(scenario, args.seed, Some(directory.to_owned())) };
     let finished = run::run(options).await?;
     let result = &with_escaped_text(&finished.result);
+    if step.directory == STEPS[0].directory {
+        print(&format!("{}\n", screen.wrapped("  ", &format!("The demo uses etcd {}.", result.etcd.version))))?;
+    }
     print(&format!("{}\n{}\n", summary::brief(result, screen), summary::last_line(result, &finished.directory, screen)))?;
     if result.interrupted {
         return Ok(None);

@@ -61,7 +61,11 @@ pub(super) fn execute(command: Command) -> Result<Exit, Failure> {
 }
 
 async fn install(request: String) -> Result<Exit, Failure> {
-    note(format_args!("installing etcd {request} …"));
+    note(if request == "latest" {
+        "looking for the newest good etcd release …".to_owned()
+    } else {
+        format!("installing etcd {request} …")
+    });
     let interrupted = interruptible("removing what was downloaded or built so far")?;
     let (asked, token) = (request.clone(), interrupted.clone());
     let installed = blocking(move || release::install_until(&asked, &token)).await;
@@ -70,7 +74,7 @@ async fn install(request: String) -> Result<Exit, Failure> {
         installed => installed?,
     };
     if request.trim_start_matches('v') != binary.version.to_string() {
-        note(format_args!("{request} is etcd {}", binary.version));
+        note(format_args!("etcd {} is installed", binary.version));
     }
     if let Some(reason) = &binary.known_bad {
         note_wrapped(&format!("warning: etcd {} {reason}", binary.version));

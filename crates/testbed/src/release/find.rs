@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use itertools::Itertools as _;
 use serde::Serialize;
+use ticketcd_base::terminal::announce;
 use ticketcd_history::known_bugs::{KnownBug, bugs_of};
 
 use super::install::{Request, install};
@@ -104,10 +105,11 @@ fn by_default(environment: &Environment) -> Result<EtcdBinary, ReleaseError> {
     }
     // One that is there and does not start is what the user meant: another one would hide what is wrong with it.
     let does_not_start = |error: &ReleaseError| matches!(error, ReleaseError::NotEtcd { .. });
-    match candidates(environment).into_iter().find_map(|(_, path)| EtcdBinary::at(&path).err().filter(does_not_start)) {
-        Some(error) => Err(error),
-        None => install(environment, &Request::Latest),
+    if let Some(error) = candidates(environment).into_iter().find_map(|(_, path)| EtcdBinary::at(&path).err().filter(does_not_start)) {
+        return Err(error);
     }
+    announce(&format!("found no good etcd release on this machine; installing one into {} …", environment.cache.display()));
+    install(environment, &Request::Latest)
 }
 
 fn newest_present(environment: &Environment, is_wanted: impl Fn(&Version) -> bool) -> Option<EtcdBinary> {
