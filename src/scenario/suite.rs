@@ -94,12 +94,12 @@ pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> 
         notes.push(format!("The canaries that need their own {flag} were skipped."));
         false
     });
+    let mut unavailable = Vec::new();
     for scenario in scenarios.iter_mut() {
-        let skipped = |(fault, why): (&str, _)| format!("The fault {} was skipped, because {why}.", fault.replace('_', " "));
         // Whether a cluster can be restored depends on the settings of each run.
         let can_restore = scenario.cluster.backend == Backend::Local && !scenario.cluster.record_protocol;
         let capabilities = target.capabilities.with(Capability::Restore, can_restore);
-        notes.extend(scenario.leave_out_unavailable(&capabilities).into_iter().map(skipped));
+        unavailable.extend(scenario.leave_out_unavailable(&capabilities));
         scenario.leave_out_housekeeping(&target.capabilities);
         if let Some(release) = target.etcd.release() {
             scenario.fit_release(release);
@@ -108,6 +108,7 @@ pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> 
         notes.extend(scenario.leave_out_impossible_crash_points(target.etcd.release()));
         scenario.known.extend(target.open_bugs.iter().flat_map(|bug| waivers::of_signature(bug)));
     }
+    notes.extend(skipped_faults(&unavailable));
     if !scenarios.iter().any(|scenario| scenario.cluster.record_protocol) {
         notes.push("Raft and the WAL were not checked, because only the backend local records them.".to_owned());
     } else if !target.capabilities.has(Capability::StorageFaults) {
@@ -123,6 +124,20 @@ pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> 
     });
     scenarios.sort_by_key(|scenario| !reproduces_serious_bug(scenario, target.etcd));
     notes.into_iter().unique().collect()
+}
+
+/// One sentence for each reason, with the faults that were skipped for that reason.
+fn skipped_faults(unavailable: &[(&str, String)]) -> Vec<String> {
+    let sentence = |reason: &String| {
+        let mut names = unavailable.iter().filter(|(_, why)| why == reason).map(|(name, _)| format!("`{name}`")).unique().collect_vec();
+        let last = names.pop().unwrap_or_default();
+        if names.is_empty() {
+            format!("The fault {last} was skipped, because {reason}.")
+        } else {
+            format!("The faults {} and {last} were skipped, because {reason}.", names.join(", "))
+        }
+    };
+    unavailable.iter().map(|(_, reason)| reason).unique().map(sentence).collect()
 }
 
 /// The name of a flag of the scenario to which the user has given another value.
@@ -340,9 +355,18 @@ mod tests {
     }
 
     #[test]
+    fn faults_that_are_skipped_for_one_reason_share_a_sentence() {
+        let skipped = [("power_cut", "A"), ("pause", "B"), ("crash_points", "A"), ("power_cut", "A")];
+        assert_eq!(
+            skipped_faults(&skipped.map(|(name, why)| (name, why.to_owned()))),
+            ["The faults `power_cut` and `crash_points` were skipped, because A.", "The fault `pause` was skipped, because B."]
+        );
+    }
+
+    #[test]
     fn a_fault_that_the_testbed_lacks_is_named_once() {
         let (scenarios, notes) = adapted("3.7.5", local::CAPABILITIES.with(Capability::ShapePeerLinks, false));
-        assert_eq!(notes.iter().filter(|note| note.starts_with("The fault partition was skipped")).count(), 1, "{notes:?}");
+        assert_eq!(notes.iter().filter(|note| note.contains("`partition`") && note.contains("skipped, because")).count(), 1, "{notes:?}");
         assert!(scenarios.iter().flat_map(|scenario| &scenario.faults).all(|fault| fault.inject.name() != "partition"));
     }
 }

@@ -75,6 +75,12 @@ impl Setting {
         if key.split('.').any(|step| step.trim_start_matches('-').is_empty() || step.contains(char::is_whitespace)) {
             return Err(format!("the text before the `=` is not a key; {example}"));
         }
+        if key == "--etcd-config" {
+            return Err(format!(
+                "configuration files cannot be varied. Pass one file with --etcd-config and vary the settings that differ, as in {flag} \
+                 election-timeout=1000,2500, or run once with each file and use `ticketcd compare`"
+            ));
+        }
         let values = Override::split_values(list)?;
         if values.len() < 2 {
             return Err(format!(

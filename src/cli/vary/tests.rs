@@ -87,6 +87,7 @@ fn a_mistake_is_reported_with_what_to_do() {
     for (flags, words) in [
         ("--vary load.buyers", "the `=` is missing"),
         ("--vary =1,2", "is not a key"),
+        ("--vary etcd-config=a.yml,b.yml", "Pass one file with --etcd-config"),
         ("--vary load.buyers=8", "use --set"),
         ("--vary load.buyers=8,,9", "value 2 is empty"),
         ("--vary load.buyers=[8,9", "`[` at character 1 of the values is never closed"),
