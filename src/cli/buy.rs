@@ -11,7 +11,7 @@ use ticketcd_model::Cents;
 use ticketcd_shop::shop::purchase::{OptimisticSettings, ShardedSettings, Strategy, StrategyContext};
 use ticketcd_shop::shop::queries::names::exists;
 use ticketcd_shop::shop::queries::{Found, FoundEvent, Named, event_of};
-use ticketcd_shop::shop::{Order, PurchaseResult, Shop, StockCache};
+use ticketcd_shop::shop::{BuyerState, Order, PurchaseResult, Shop};
 
 use super::connection::{Access, COMMAND_TIMEOUT, ShopSession};
 use super::exit::CodeMeaning;
@@ -95,9 +95,9 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
         date: purchase_date().into(),
         strategy: strategy(&event).start(&StrategyContext::of(1)),
     };
-    let mut cache = StockCache::new(stream(milliseconds, "back-off", order.key.buyer));
+    let mut state = BuyerState::new(stream(milliseconds, "back-off", order.key.buyer));
     // When the time is up, what was sent may have been applied.
-    let bought = deadline.reached_by(shop.buy(&mut session.caller, &mut cache, &order)).await;
+    let bought = deadline.reached_by(shop.buy(&mut session.caller, &mut state, &order)).await;
     let bought = bought.unwrap_or(PurchaseResult { outcome: OrderOutcome::Unknown, paid: Cents(0), attempts: 0 });
     let left = match bought.outcome {
         OrderOutcome::SoldOut => Some(deadline.bound(session.ask(async |keys, caller| event_of(keys, caller, &order.event).await)).await?),

@@ -23,7 +23,7 @@ use ticketcd_history::{Nanos, OrderKey};
 use ticketcd_shop::dataset::Catalogue;
 // A scenario has the shop's settings directly in `[load]`, so that table needs their types.
 pub use ticketcd_shop::shop::purchase::{Alternatives, OptimisticSettings, Strategy};
-use ticketcd_shop::shop::{Cancel, Cancelling, Order, PurchaseResult, RetryPolicy, Shop, StockCache, queries};
+use ticketcd_shop::shop::{BuyerState, Cancel, Cancelling, Order, PurchaseResult, RetryPolicy, Shop, queries};
 pub use watch_workload::WatchWorkload;
 
 use self::crowds::{CrowdOrder, Crowds};
@@ -107,7 +107,7 @@ impl ActiveWorkload for ShopWorkload {
             number,
             shared: Arc::clone(&self),
             client,
-            cache: StockCache::new(stream(self.seed, "back-off", number)).with_intentions(stream(self.seed, "intentions", number)),
+            state: BuyerState::new(stream(self.seed, "back-off", number)).with_intentions(stream(self.seed, "intentions", number)),
             cancellable: CancellableOrders::default(),
             rng: stream(self.seed, "choices", number),
             order_count: 0,
@@ -121,12 +121,12 @@ impl ActiveWorkload for ShopWorkload {
     }
 }
 
-/// One client of the shop. It keeps its stock cache and its counters across all phases of a run.
+/// One client of the shop. It keeps its state and its counters across all phases of a run.
 struct Buyer {
     number: u32,
     shared: Arc<ShopWorkload>,
     client: RecordingClient,
-    cache: StockCache,
+    state: BuyerState,
     cancellable: CancellableOrders,
     rng: ChaCha8Rng,
     /// How many orders and cancellations this buyer has placed.
@@ -175,7 +175,7 @@ impl Buyer {
         if let Some(sale) = sink.sale() {
             sale.order_placed(key, order.items.iter().map(|(_, quantity)| quantity.unsigned_abs()).sum());
         }
-        let result = shared.shop.buy(&mut self.client, &mut self.cache, &order).await;
+        let result = shared.shop.buy(&mut self.client, &mut self.state, &order).await;
         if let Some(sale) = sink.sale() {
             sale.order_closed(key);
         }
@@ -204,7 +204,7 @@ impl Buyer {
         let cancel = Cancel { key: self.next_order_key(), order, due };
         let sink = self.client.sink().clone();
         sink.record(Event::CancelPlaced(cancel.placed(sink.now()))).await;
-        let result = shared.cancelling.cancel(&shared.shop, &mut self.client, &mut self.cache, &cancel).await;
+        let result = shared.cancelling.cancel(&shared.shop, &mut self.client, &mut self.state, &cancel).await;
         // A conflict wrote nothing, so the order can still be cancelled later.
         if result.outcome == OrderOutcome::Conflict {
             self.cancellable.add(cancel.order);
@@ -253,10 +253,10 @@ impl Worker for Buyer {
         Box::pin(self.run_random_operation(due))
     }
 
-    /// Revokes the lease that the buyer's cache may hold for locks, and marks the buyer's part of the history as complete.
+    /// Revokes the lease that the buyer may hold for locks, and marks the buyer's part of the history as complete.
     fn close(mut self: Box<Self>) -> Pending<'static, ()> {
         Box::pin(async move {
-            self.cache.close(&mut self.client).await;
+            self.state.close(&mut self.client).await;
             self.client.close().await;
         })
     }

@@ -24,7 +24,7 @@ use ticketcd_model::records::{Purchase, PurchasedTicket, parse_purchases};
 use super::purchase::refusal::rejected;
 use super::purchase::stock::{ReadError, Stock, fetch, reads_with_parts};
 use super::purchase::write::{Change, append, change, price_of, put_if_unchanged};
-use super::purchase::{PurchaseResult, RetryPolicy, Sale, StockCache, TxnOutcome, send};
+use super::purchase::{BuyerState, PurchaseResult, RetryPolicy, Sale, TxnOutcome, send};
 use super::{Order, Shop, json, put};
 
 /// A cancellation of an order.
@@ -58,14 +58,14 @@ pub struct Cancelling(pub RetryPolicy);
 
 impl Cancelling {
     /// Cancels the order. `Sold` means that the cancellation was applied; the amount paid is then negative.
-    pub async fn cancel(&self, shop: &Shop, caller: &mut RecordingClient, cache: &mut StockCache, cancel: &Cancel) -> PurchaseResult {
-        cache.forget_cancelled(&cancel.order.event);
+    pub async fn cancel(&self, shop: &Shop, caller: &mut RecordingClient, state: &mut BuyerState, cancel: &Cancel) -> PurchaseResult {
+        state.forget_cancelled(&cancel.order.event);
         let reads = || reads_with_parts(&shop.keys, &cancel.order.event, &cancel.order.user);
         let mut attempts = 0;
         let cancelling = async {
             let mut responses = fetch(caller, Purpose::Cancel, reads(), true).await?;
             while attempts < self.0.attempts_max {
-                self.0.back_off(attempts, cache).await;
+                self.0.back_off(attempts, state).await;
                 let (changes, paid) = work_out(shop, &Stock::parse(&shop.keys, &responses)?, cancel)?;
                 attempts += 1;
                 // The failure branch reads what the next attempt needs.

@@ -8,7 +8,7 @@ pub mod queries;
 mod requests;
 
 pub use cancel::{Cancel, Cancelling};
-pub use purchase::{ActiveStrategy, Checkout, PurchaseResult, RetryPolicy, StockCache, StrategyContext, StrategyError, Supervision};
+pub use purchase::{ActiveStrategy, BuyerState, Checkout, PurchaseResult, RetryPolicy, StrategyContext, StrategyError, Supervision};
 pub use requests::{created, json, unchanged};
 pub use ticketcd_history::request::{delete, get, put, scan};
 
@@ -34,8 +34,8 @@ pub struct Shop {
 
 impl Shop {
     /// Buys an order. Nothing is written unless the outcome is `Sold` or `Unknown`.
-    pub async fn buy(&self, caller: &mut RecordingClient, cache: &mut StockCache, order: &Order) -> PurchaseResult {
-        let mut checkout = Checkout::new(self, caller, cache, order);
+    pub async fn buy(&self, caller: &mut RecordingClient, state: &mut BuyerState, order: &Order) -> PurchaseResult {
+        let mut checkout = Checkout::new(self, caller, state, order);
         let sale = self.strategy.buy(&mut checkout).await;
         PurchaseResult::new(sale, checkout.attempts)
     }
@@ -111,3 +111,6 @@ impl Order {
         }
     }
 }
+
+#[deprecated(note = "renamed to `BuyerState`")]
+pub type StockCache = BuyerState;

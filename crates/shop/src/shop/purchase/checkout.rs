@@ -51,8 +51,8 @@ type Decision<T> = Result<T, OrderOutcome>;
 pub struct Checkout<'a> {
     pub shop: &'a Shop,
     pub caller: &'a mut RecordingClient,
-    /// What the buyer remembers of the stock.
-    pub cache: &'a mut StockCache,
+    /// What the buyer keeps between orders.
+    pub cache: &'a mut BuyerState,
     pub order: &'a Order,
     /// Writing transactions sent for the order.
     pub attempts: u32,
@@ -76,7 +76,7 @@ pub enum TxnOutcome {
 }
 
 impl<'a> Checkout<'a> {
-    pub fn new(shop: &'a Shop, caller: &'a mut RecordingClient, cache: &'a mut StockCache, order: &'a Order) -> Self {
+    pub fn new(shop: &'a Shop, caller: &'a mut RecordingClient, cache: &'a mut BuyerState, order: &'a Order) -> Self {
         let reads_latest = !caller.reads_may_be_stale();
         cache.forget_if_restored(caller.sink().restore_count());
         Self {
@@ -119,7 +119,7 @@ impl<'a> Checkout<'a> {
     ///
     /// # Errors
     /// The refusal, once it is final; a conflict when no attempt is left.
-    pub async fn decide<T>(&mut self, retries: RetryPolicy, mut work_out: impl FnMut(&mut Stock) -> Decision<T>) -> Decision<T> {
+    pub async fn next_attempt<T>(&mut self, retries: RetryPolicy, mut work_out: impl FnMut(&mut Stock) -> Decision<T>) -> Decision<T> {
         let has_paused = self.attempts < retries.attempts_max && self.wait_out_overload(retries).await;
         while self.attempts < retries.attempts_max {
             let mut stock = if let Some(stock) = self.cache.take(&self.order.event) { stock } else { self.read().await? };
@@ -138,6 +138,11 @@ impl<'a> Checkout<'a> {
             }
         }
         Err(OrderOutcome::Conflict)
+    }
+
+    #[deprecated(note = "renamed to `next_attempt`")]
+    pub async fn decide<T>(&mut self, retries: RetryPolicy, work_out: impl FnMut(&mut Stock) -> Decision<T>) -> Decision<T> {
+        self.next_attempt(retries, work_out).await
     }
 
     /// Pauses if the last conflicts show an overload, and returns whether it did. The stock is forgotten then: it will have changed.
@@ -185,9 +190,9 @@ const EVENTS_MAX: usize = 4;
 /// The same for stock that is split into parts: few others write the part of a buyer.
 const SPLIT_EVENTS_MAX: usize = 64;
 
-/// The stock as one buyer last read or wrote it. Buyers do not share it. Compares make a purchase safe; the cache only saves the
-/// read before it.
-pub struct StockCache {
+/// What one buyer keeps between orders: its lease, its random streams, and the stock as it last read or wrote it. Compares make a
+/// purchase safe; the cached stock only saves the read before it.
+pub struct BuyerState {
     /// Events and their stock, the most recently used first.
     stocks: VecDeque<(String, Stock)>,
     random: ChaCha8Rng,
@@ -199,8 +204,8 @@ pub struct StockCache {
     restore_count: u32,
 }
 
-impl StockCache {
-    /// An empty cache. The random stream is for the pauses after conflicts.
+impl BuyerState {
+    /// A buyer that has read nothing yet. The random stream is for the pauses after conflicts.
     pub fn new(random: ChaCha8Rng) -> Self {
         Self { stocks: VecDeque::new(), intentions: random.clone(), random, session: None, restore_count: 0 }
     }
@@ -268,9 +273,9 @@ impl RetryPolicy {
     }
 
     /// Pauses after this number of conflicts, for a random time.
-    pub async fn back_off(&self, conflicts: u32, cache: &mut StockCache) {
+    pub async fn back_off(&self, conflicts: u32, state: &mut BuyerState) {
         if conflicts > 0 {
-            tokio::time::sleep(self.pause(conflicts, cache.random.random())).await;
+            tokio::time::sleep(self.pause(conflicts, state.random.random())).await;
         }
     }
 

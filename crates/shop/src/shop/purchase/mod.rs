@@ -24,7 +24,7 @@ mod sharded;
 mod two_step;
 
 pub(super) use checkout::send;
-pub use checkout::{Checkout, PurchaseResult, RetryPolicy, Sale, StockCache, TxnOutcome};
+pub use checkout::{BuyerState, Checkout, PurchaseResult, RetryPolicy, Sale, TxnOutcome};
 pub use fenced_lock::Stall;
 pub use strategy::*;
 pub use table::*;
@@ -34,3 +34,6 @@ pub type Answered = TxnOutcome;
 
 #[deprecated(note = "renamed to `StrategyGenerator`")]
 pub type StrategyDraws<'a> = StrategyGenerator<'a>;
+
+#[deprecated(note = "renamed to `BuyerState`")]
+pub type StockCache = BuyerState;

@@ -113,7 +113,7 @@ impl ActiveStrategy for OptimisticSettings {
             let (shop, order) = (checkout.shop, checkout.order);
             let buying = async {
                 loop {
-                    let write = checkout.decide(retries, |stock| decide(shop, stock, order, None)).await?;
+                    let write = checkout.next_attempt(retries, |stock| decide(shop, stock, order, None)).await?;
                     if let Some(Span(pause)) = self.pause.filter(|pause| !pause.0.is_zero()) {
                         tokio::time::sleep(pause).await;
                     }

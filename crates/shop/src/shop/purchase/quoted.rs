@@ -88,7 +88,7 @@ impl ActiveStrategy for QuotedSettings {
                 Ok(write)
             };
             loop {
-                let write = checkout.decide(retries, &mut work_out).await?;
+                let write = checkout.next_attempt(retries, &mut work_out).await?;
                 // That the revision is compacted leaves the outcome unknown: see above.
                 match checkout.send(write.txn).await? {
                     TxnOutcome::Applied(revision) => return Ok(checkout.sold(revision, write.after, write.paid)),

@@ -126,7 +126,7 @@ impl ActiveStrategy for ShardedSettings {
             loop {
                 let write = match from_home.take() {
                     Some(write) => write,
-                    None => checkout.decide(retries, |stock| work_out(shop, stock, order, home, true)).await?,
+                    None => checkout.next_attempt(retries, |stock| work_out(shop, stock, order, home, true)).await?,
                 };
                 match checkout.send(write.txn).await? {
                     TxnOutcome::Applied(revision) => return Ok(checkout.sold(revision, write.after, write.paid)),

@@ -9,7 +9,7 @@ use ticketcd_model::{Cents, Keyspace};
 
 use super::stock::{Seen, Stock, reads};
 use super::write::{Write, decide};
-use super::{OptimisticSettings, StockCache, naive};
+use super::{BuyerState, OptimisticSettings, naive};
 use crate::shop::{Order, Shop};
 
 pub(super) fn shop() -> Shop {
@@ -169,7 +169,7 @@ fn naive_writes_the_same_but_compares_nothing() {
 
 #[test]
 fn a_buyer_forgets_what_it_has_not_met_for_longest() {
-    let mut cache = StockCache::new(stream(1, "back-off", 0));
+    let mut cache = BuyerState::new(stream(1, "back-off", 0));
     for number in 0..4 {
         cache.put(&format!("e{number}"), stock(None));
     }

@@ -216,7 +216,7 @@ impl Hold {
         let retries = RetryPolicy::new(self.settings.attempts, self.settings.back_off);
         let (shop, order) = (checkout.shop, checkout.order);
         loop {
-            let reservation = checkout.decide(retries, |stock| Reservation::of(shop, stock, order)).await?;
+            let reservation = checkout.next_attempt(retries, |stock| Reservation::of(shop, stock, order)).await?;
             let lease = match lease {
                 Some(lease) => lease,
                 None => lease.insert(Lease::grant(checkout.caller, self.settings.ttl.0).await?),
