@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use ticketcd_base::settings::units::ReleaseLine;
 use ticketcd_history::io_reason;
+use ticketcd_history::version::MalformedVersion;
 use tokio_rustls::rustls::CertificateError;
 
 use super::Version;
@@ -45,6 +46,12 @@ pub enum ReleaseError {
 /// A line for each source.
 fn listed(tried: &[String]) -> String {
     tried.iter().map(|source| format!("  {source}")).collect::<Vec<_>>().join("\n")
+}
+
+impl From<MalformedVersion> for ReleaseError {
+    fn from(error: MalformedVersion) -> Self {
+        Self::Malformed(error.text)
+    }
 }
 
 impl ReleaseError {

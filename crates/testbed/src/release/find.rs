@@ -8,7 +8,7 @@ use ticketcd_base::terminal::announce;
 use ticketcd_history::known_bugs::{KnownBug, bugs_of};
 
 use super::install::{Request, install};
-use super::versions::{fixed_by, is_good, may_be_default};
+use super::versions::{is_good, may_be_default};
 use super::{Environment, EtcdBinary, ReleaseError, Version, cache};
 
 /// Where an installed binary was found.
@@ -54,7 +54,7 @@ impl Installed {
     fn new(source: Origin, binary: EtcdBinary) -> Self {
         let EtcdBinary { path, version, git_sha, go_version, known_bad, .. } = binary;
         let describe = |bug: &KnownBug| {
-            let fixed_in = fixed_by(bug, &version);
+            let fixed_in = bug.next_fix(&version.to_string());
             Bug { issue: bug.name, title: bug.title, severity: bug.severity.as_str(), fixed_in }
         };
         let known_bugs = bugs_of(&version.to_string()).into_iter().map(describe).collect();

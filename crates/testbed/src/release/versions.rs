@@ -2,7 +2,7 @@
 
 use itertools::Itertools as _;
 use ticketcd_base::settings::units::ReleaseLine;
-use ticketcd_history::known_bugs::{KnownBug, Severity, serious_bugs};
+use ticketcd_history::known_bugs::{NEWEST_RELEASES, Severity, serious_bugs};
 
 use super::Version;
 
@@ -14,19 +14,10 @@ pub fn known_bad(version: &Version) -> Option<String> {
     let effects = [(Severity::LosesData, "can lose data or let members differ"), (Severity::StaleReads, "can serve stale reads")];
     let effects = effects.map(|(severity, effect)| (names(severity), effect));
     let effects = effects.iter().filter(|(names, _)| !names.is_empty()).map(|(names, effect)| format!("{effect} ({names})")).join(" and ");
-    let fixed = serious.iter().filter_map(|bug| fixed_by(bug, version)).max();
+    let fixed = serious.iter().filter_map(|bug| bug.next_fix(&version.to_string())).max();
     let fixed = fixed.map(|fixed| format!("; {fixed} is the first release without that")).unwrap_or_default();
     (!serious.is_empty()).then(|| format!("{effects}{fixed}"))
 }
-
-/// The first release without a bug that a cluster of this release can move to.
-pub(super) fn fixed_by(bug: &KnownBug, version: &Version) -> Option<Version> {
-    let (minor, patch) = bug.fixed_by(&version.to_string())?;
-    Some(Version::new(version.major, minor.try_into().ok()?, patch.try_into().ok()?))
-}
-
-/// The newest release of each supported line when this was written, the newest line last.
-const NEWEST: [Version; 4] = [Version::new(3, 4, 45), Version::new(3, 5, 37), Version::new(3, 6, 18), Version::new(3, 7, 5)];
 
 /// The first line that a cluster can leave for an older one.
 pub const DOWNGRADES_FROM: ReleaseLine = ReleaseLine { major: 3, minor: 6 };
@@ -36,7 +27,7 @@ pub const NEWEST_KNOWN_GOOD: Version = Version::new(3, 7, 5);
 
 /// The newest release of a line, as far as this program knows; `None` when the line is not supported.
 pub(super) fn newest_of(line: ReleaseLine) -> Option<Version> {
-    NEWEST.into_iter().find(|version| version.line() == line)
+    NEWEST_RELEASES.into_iter().find(|version| version.line() == line)
 }
 
 /// The oldest line that etcd still maintains: 3.4 ended with 3.4.45.
@@ -44,7 +35,7 @@ const MAINTAINED_FROM: ReleaseLine = ReleaseLine { major: 3, minor: 5 };
 
 /// Whether a version may be chosen when its line was asked for: a release of a known line, without a serious known bug.
 pub fn is_good(version: &Version) -> bool {
-    version.pre_release.is_none() && NEWEST.iter().any(|newest| newest.line() == version.line()) && known_bad(version).is_none()
+    version.pre_release.is_none() && NEWEST_RELEASES.iter().any(|newest| newest.line() == version.line()) && known_bad(version).is_none()
 }
 
 /// Whether a version may be chosen when none was asked for: a good release of a line that etcd maintains.
@@ -73,9 +64,7 @@ pub const DEBIAN_SUITES_FOR_NEWEST: [&str; 3] = ["forky", "trixie", "bookworm"];
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_history::known_bugs::NEWEST_IN_TABLE;
-
-    use super::{NEWEST, NEWEST_KNOWN_GOOD, is_good, known_bad, may_be_default};
+    use super::{NEWEST_KNOWN_GOOD, NEWEST_RELEASES, is_good, known_bad, may_be_default};
 
     #[test]
     fn bad_versions_are_known_and_never_a_default() {
@@ -88,8 +77,7 @@ mod tests {
         for text in ["3.6.0-rc.1", "2.3.8", "3.3.27", "3.4.45", "3.5.27", "3.8.0", "4.0.0"] {
             assert!(!may_be_default(&text.parse().unwrap()), "{text}");
         }
-        assert!(NEWEST.iter().all(is_good) && may_be_default(&NEWEST_KNOWN_GOOD) && NEWEST.contains(&NEWEST_KNOWN_GOOD));
-        assert_eq!(NEWEST.map(|newest| (u64::from(newest.minor), u64::from(newest.patch))), NEWEST_IN_TABLE);
+        assert!(NEWEST_RELEASES.iter().all(is_good) && may_be_default(&NEWEST_KNOWN_GOOD) && NEWEST_RELEASES.contains(&NEWEST_KNOWN_GOOD));
     }
 
     #[test]
