@@ -33,17 +33,29 @@ pub struct AnomalyKind {
     pub names_its_bug: bool,
     /// If set, later findings of checks with this basis are treated as consequences of an anomaly of this kind.
     pub explains: Option<Basis>,
+    /// If set, an anomaly of this kind can be the consequence of a known bug that has this symptom.
+    pub shows: Option<Symptom>,
     /// What an anomaly of this kind means on a shared cluster.
     pub if_shared: SharedMeaning,
     /// Whether a request that is missing from the history could make a correct etcd appear to have this anomaly.
     pub needs_every_request: bool,
 }
 
+/// What a known bug leaves behind, whichever check notices it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Symptom {
+    MembersDiffer,
+    RejectedButApplied,
+    CorruptionReported,
+    MemberExited,
+    NoRecovery,
+}
+
 impl AnomalyKind {
     /// A kind that is always a violation and explains no other findings.
     pub const fn new(name: &'static str, meaning: &'static str) -> Self {
         let if_shared = SharedMeaning::Violation;
-        Self { name, meaning, details: "", names_its_bug: false, explains: None, if_shared, needs_every_request: false }
+        Self { name, meaning, details: "", names_its_bug: false, explains: None, shows: None, if_shared, needs_every_request: false }
     }
 
     /// Adds the sentences that follow the meaning wherever there is room for them.
@@ -65,6 +77,11 @@ impl AnomalyKind {
     /// a shared cluster.
     pub const fn explaining(self, basis: Basis) -> Self {
         Self { explains: Some(basis), ..self }
+    }
+
+    /// Declares that this kind is a sign of `symptom`. The waiver of a known bug may then cover more findings.
+    pub const fn showing(self, symptom: Symptom) -> Self {
+        Self { shows: Some(symptom), ..self }
     }
 
     /// Declares that on a shared cluster, another client could produce this anomaly by doing `cause`, which is not recorded.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use itertools::Itertools;
 
 use crate::core::anomalies::{Anomalies, evidence};
-use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::anomaly_kind::{AnomalyKind, Symptom};
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::evidence::Evidence;
 use crate::core::excerpt::{excerpt, first_difference};
@@ -30,7 +30,7 @@ pub static CHECK: CheckInfo = CheckInfo {
 pub static DELIVERIES_COMPARED: Evidence = Evidence::new(&CHECK, "deliveries_compared");
 
 static MEMBERS_DISAGREE: AnomalyKind =
-    AnomalyKind::new("members_disagree", "Two members delivered different content for the same revision.");
+    AnomalyKind::new("members_disagree", "Two members delivered different content for the same revision.").showing(Symptom::MembersDiffer);
 static REVISION_REWRITTEN: AnomalyKind = AnomalyKind::new(
     "revision_rewritten",
     "A member delivered the same revision twice with different content, before any other member had delivered it.",
@@ -38,7 +38,8 @@ static REVISION_REWRITTEN: AnomalyKind = AnomalyKind::new(
 .with_details(
     "If another member delivered it first, this is reported as `members_disagree` instead. The exception is a cluster that rolled \
      back to an earlier revision in between and whose members agree in the end.",
-);
+)
+.showing(Symptom::MembersDiffer);
 
 /// Disagreements that other members may still join.
 const PENDING_MAX: usize = 1_024;

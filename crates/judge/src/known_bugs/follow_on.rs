@@ -10,7 +10,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{DIVERGES_ON_OLD_READS, FollowOnFailures, KnownBug, QuotesLogs as _, SNAPSHOT_INSTALL};
+use crate::core::anomaly_kind::Symptom;
 use crate::core::cause::Cause;
+use crate::core::check::CheckInfo;
 use crate::core::verdict::{Anomaly, AnomalyGroup, Finding};
 use ticketcd_history::api_error::ApiError;
 use ticketcd_history::call::Invoke;
@@ -78,8 +80,8 @@ impl Triggers {
     }
 
     /// Names the bug in each group of anomalies that follows from it. Of two bugs, the earlier one is named.
-    pub(crate) fn attribute(&self, findings: &mut [Finding], info: &RunInfo) {
-        let triggered = self.triggered(info).filter(|trigger| self.has_effect(trigger, findings));
+    pub(crate) fn attribute(&self, findings: &mut [Finding], info: &RunInfo, checks: &[&CheckInfo]) {
+        let triggered = self.triggered(info).filter(|trigger| self.has_effect(trigger, findings, checks));
         let mut occurred: Vec<Trigger> = triggered.chain(logged_exits(findings)).collect();
         occurred.sort_by(|one, other| one.at_seconds.total_cmp(&other.at_seconds));
         for trigger in occurred {
@@ -88,7 +90,7 @@ impl Triggers {
             let can_diverge = trigger.bug.follow_on == Some(FollowOnFailures::MembersDiffer);
             let diverged_before = groups(findings).any(|(check, group)| check == "divergence" && !trigger.precedes(group));
             for Finding { name, anomalies, .. } in findings.iter_mut() {
-                for group in anomalies.iter_mut().filter(|group| trigger.can_cause(name, group, exits)) {
+                for group in anomalies.iter_mut().filter(|group| trigger.can_cause(name, group, symptom(checks, group), exits)) {
                     // A request that was in flight at the trigger is dated before it, but its revision is after the divergence.
                     let follows = can_diverge && !diverged_before && matches!(group.cause, Some(Cause::Divergence { .. }));
                     if trigger.precedes(group) || follows {
@@ -107,25 +109,23 @@ impl Triggers {
     }
 
     /// Whether an anomaly after the trigger shows what the bug does.
-    fn has_effect(&self, trigger: &Trigger, findings: &[Finding]) -> bool {
+    fn has_effect(&self, trigger: &Trigger, findings: &[Finding], checks: &[&CheckInfo]) -> bool {
         let is_on_reverted = |anomaly: &Anomaly| anomaly.members.iter().any(|member| self.reverted.contains(member));
         groups(findings).filter(|(_, group)| trigger.precedes(group)).any(|(_, group)| {
-            let kind = group.kind.as_str();
+            let shown = symptom(checks, group);
             if trigger.bug.name == SNAPSHOT_INSTALL {
-                let has_old_data = MEMBERS_DIFFER.contains(&kind) || trigger.is_logged_in(group);
+                let has_old_data = shown == Some(Symptom::MembersDiffer) || trigger.is_logged_in(group);
                 has_old_data && [&group.first, &group.worst, &group.last].into_iter().any(is_on_reverted)
             } else {
-                MEMBERS_DIFFER.contains(&kind) || REJECTED_BUT_APPLIED.contains(&kind)
+                matches!(shown, Some(Symptom::MembersDiffer | Symptom::RejectedButApplied))
             }
         })
     }
 }
 
-/// The kinds of anomalies that show members with different data.
-const MEMBERS_DIFFER: [&str; 5] = ["members_disagree", "revision_rewritten", "different_hash", "different_content", "different_revision"];
-
-/// Those that show a rejected transaction that was applied.
-const REJECTED_BUT_APPLIED: [&str; 2] = ["refused_but_written", "refused_but_applied"];
+fn symptom(checks: &[&CheckInfo], group: &AnomalyGroup) -> Option<Symptom> {
+    checks.iter().flat_map(|check| check.kinds).filter(|kind| kind.name == group.kind).find_map(|kind| kind.shows)
+}
 
 /// A bug that has follow-on failures, and when it was triggered.
 struct Trigger {
@@ -145,15 +145,15 @@ impl Trigger {
     }
 
     /// Whether the bug can cause these anomalies, in a run in which members logged its fatal error `exits` times.
-    fn can_cause(&self, check: &str, group: &AnomalyGroup, exits: u64) -> bool {
+    fn can_cause(&self, check: &str, group: &AnomalyGroup, shown: Option<Symptom>, exits: u64) -> bool {
         let is_listed = self.bug.checks.contains(&check);
-        match (check, group.kind.as_str()) {
+        match (check, shown) {
             // An exit beyond those has another cause.
-            ("recovery", "crashed") => group.count <= exits,
-            ("recovery", "not_recovered" | "not_restarted") => is_listed || exits > 0,
+            ("recovery", Some(Symptom::MemberExited)) => group.count <= exits,
+            ("recovery", Some(Symptom::NoRecovery)) => is_listed || exits > 0,
             ("recovery", _) => false,
             // Members that compare their hashes notice that they differ.
-            ("logs", "corruption") => is_listed && self.bug.follow_on == Some(FollowOnFailures::MembersDiffer),
+            ("logs", Some(Symptom::CorruptionReported)) => is_listed && self.bug.follow_on == Some(FollowOnFailures::MembersDiffer),
             ("logs", _) => self.is_logged_in(group),
             _ => is_listed,
         }
@@ -199,7 +199,7 @@ mod tests {
     fn attributed<const N: usize>(triggers: &Triggers, version: &str, mut findings: [Finding; N]) -> [String; N] {
         let mut info = run_info(&Shape { members: 3, ..Shape::default() });
         info.etcd.version = version.to_owned();
-        triggers.attribute(&mut findings, &info);
+        triggers.attribute(&mut findings, &info, &check_infos());
         findings.map(|finding| finding.anomalies[0].known_bug.clone().unwrap_or_default())
     }
 
@@ -298,10 +298,12 @@ mod tests {
     }
 
     #[test]
-    fn the_effects_are_kinds_that_exist() {
-        let kinds: Vec<&str> = check_infos().iter().flat_map(|info| info.kinds).map(|kind| kind.name).collect();
-        for kind in MEMBERS_DIFFER.iter().chain(&REJECTED_BUT_APPLIED) {
-            assert!(kinds.contains(kind), "{kind}");
-        }
+    fn only_these_kinds_show_that_a_bug_occurred() {
+        let showing = |symptom| -> BTreeSet<&str> {
+            check_infos().into_iter().flat_map(|info| info.kinds).filter(|kind| kind.shows == Some(symptom)).map(|kind| kind.name).collect()
+        };
+        let members_differ = ["members_disagree", "revision_rewritten", "different_hash", "different_content", "different_revision"];
+        assert_eq!(showing(Symptom::MembersDiffer), BTreeSet::from(members_differ));
+        assert_eq!(showing(Symptom::RejectedButApplied), BTreeSet::from(["refused_but_written", "refused_but_applied"]));
     }
 }

@@ -2,6 +2,7 @@
 
 pub mod answers;
 pub mod changes;
+pub mod consequences;
 pub mod conservation;
 pub mod holds;
 pub mod indexes;

@@ -10,6 +10,7 @@ use crate::core::check::{Basis, CheckInfo, End};
 use crate::core::shared_cluster::{SharedMeaning, SharedScope};
 use crate::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
 use crate::explain::drivers_of_orders;
+use crate::known_bugs::Triggers;
 use ticketcd_history::Revision;
 use ticketcd_history::integrity::RecordFlaw;
 
@@ -92,8 +93,8 @@ impl Consequences<'_> {
         }
     }
 
-    /// Gives a cause to each anomaly that is a consequence, adds the faults in force, and moves root causes to the front.
-    pub(super) fn assign_causes(&self, findings: &mut [Finding]) {
+    /// Gives each consequence its cause and its known bug, adds the faults in force, and moves root causes to the front.
+    pub(super) fn assign_causes(&self, findings: &mut [Finding], triggers: &Triggers) {
         // A group keeps the first cause that it is given, so the most fundamental cause, a divergence, comes first.
         let log = self.end.log;
         let causes = [
@@ -106,7 +107,7 @@ impl Consequences<'_> {
             others.for_each(|finding| blame_from_revision(finding, from, &cause));
         }
         self.blame_invented_revision(findings);
-        for finding in findings {
+        for finding in findings.iter_mut() {
             finding
                 .anomalies
                 .iter_mut()
@@ -122,6 +123,7 @@ impl Consequences<'_> {
                 finding.anomalies.iter_mut().for_each(|group| group.known_bug = None);
             }
         }
+        triggers.attribute(findings, self.end.info, self.checks);
     }
 
     fn check_of(&self, finding: &Finding) -> Option<&'static CheckInfo> {

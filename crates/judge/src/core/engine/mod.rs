@@ -179,8 +179,7 @@ impl Judge {
         if self.info.program.is_some() {
             consequences.allow_for_unrecorded_requests(&mut findings);
         }
-        consequences.assign_causes(&mut findings);
-        triggers.attribute(&mut findings, &self.info);
+        consequences.assign_causes(&mut findings, &triggers);
         let verdict = findings.iter().map(|finding| finding.verdict).max().unwrap_or(Verdict::Unknown);
         Judgement {
             verdict: if flaws.is_empty() { verdict } else { verdict.max(Verdict::Unknown) },

@@ -35,7 +35,7 @@ use content::{content_hash, difference_to_response, missing_version};
 
 use super::calls::Call;
 use crate::core::anomalies::{Anomalies, evidence};
-use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::anomaly_kind::{AnomalyKind, Symptom};
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind, ReplayedCall, SequencedRevision};
 use crate::core::evidence::Evidence;
 use crate::core::excerpt::first_few;
@@ -77,7 +77,8 @@ static TWO_AUTHORS: AnomalyKind = AnomalyKind::new("two_authors", "Two writes we
 static ACKNOWLEDGED_BUT_ABSENT: AnomalyKind =
     AnomalyKind::new("acknowledged_but_absent", "A write was acknowledged with a revision that does not exist.");
 static REFUSED_BUT_WRITTEN: AnomalyKind =
-    AnomalyKind::new("refused_but_written", "A request was applied even though it was rejected with a definite error.");
+    AnomalyKind::new("refused_but_written", "A request was applied even though it was rejected with a definite error.")
+        .showing(Symptom::RejectedButApplied);
 
 /// A revision that is still unclaimed after this many more will probably stay so.
 const CLAIMED_WITHIN: Revision = threshold(4_096) as Revision;

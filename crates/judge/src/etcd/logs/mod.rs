@@ -24,7 +24,7 @@ use serde::Deserialize;
 
 use self::precursors::Precursors;
 use crate::core::anomalies::{Anomalies, one_reason};
-use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::anomaly_kind::{AnomalyKind, Symptom};
 use crate::core::check::{Basis, Check, CheckInfo, End, FaultWindow, Observation, ObservationKind};
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding, LogLine};
@@ -100,8 +100,9 @@ static RECREATED_KEY_COMPACTED: AnomalyKind = AnomalyKind::new(
 )
 .describing_its_bug("A compaction at that revision drops the value. This is etcd#22376.")
 .undetectable_if_shared(NO_LOGS);
-pub static CORRUPTION: AnomalyKind =
-    AnomalyKind::new("corruption", "A member reported corrupt data in its log or through an alarm.").undetectable_if_shared(NO_LOGS);
+pub static CORRUPTION: AnomalyKind = AnomalyKind::new("corruption", "A member reported corrupt data in its log or through an alarm.")
+    .undetectable_if_shared(NO_LOGS)
+    .showing(Symptom::CorruptionReported);
 
 /// Lines are read up to this many bytes; the rest of a longer one is skipped.
 const LINE_BYTES_MAX: usize = 64 * 1024;

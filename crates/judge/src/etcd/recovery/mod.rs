@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 
 use self::loss_limit::{LossLimit, STALE_SNAPSHOT, SURVIVOR_LOST_WRITES};
 use crate::core::anomalies::{Anomalies, evidence, one_reason};
-use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::anomaly_kind::{AnomalyKind, Symptom};
 use crate::core::check::{Basis, Check, CheckInfo, End, FaultWindow, Observation, ObservationKind};
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
@@ -49,12 +49,13 @@ pub static CHECK: CheckInfo = CheckInfo {
 };
 
 static CRASHED: AnomalyKind = AnomalyKind::new("crashed", "A member's process exited without being stopped.")
-    .undetectable_if_shared("the processes of the members are not observed");
+    .undetectable_if_shared("the processes of the members are not observed")
+    .showing(Symptom::MemberExited);
 static NOT_RESTARTED: AnomalyKind = AnomalyKind::new(
     "not_restarted",
     "A member was started again after a fault, and did not respond within 60 s, although the other members had a leader and responded within 1 s.",
 )
-.undetectable_if_shared("the processes of the members are not observed");
+.undetectable_if_shared("the processes of the members are not observed").showing(Symptom::NoRecovery);
 static VOTE_WITHOUT_PROMOTION: AnomalyKind =
     AnomalyKind::new("vote_without_promotion", "The cluster lists a learner as a voting member although nobody promoted it.").with_details(
         "etcd then refuses to promote the learner, so it never votes, and the cluster tolerates fewer failures than it appears to.",
@@ -63,7 +64,8 @@ static PROMOTED_UNSTARTED: AnomalyKind = AnomalyKind::new("promoted_unstarted", 
     .with_details("etcd must reject the promotion until the learner has caught up.");
 pub static NOT_RECOVERED: AnomalyKind =
     AnomalyKind::new("not_recovered", "The cluster made no progress within 60 s after a fault was healed.")
-        .with_details("The verdict is unknown in this case, because etcd does not promise how quickly it recovers.");
+        .with_details("The verdict is unknown in this case, because etcd does not promise how quickly it recovers.")
+        .showing(Symptom::NoRecovery);
 
 /// How long after healing an operation may take before the cluster counts as not recovered: 60 s.
 pub const RECOVERY_MAX: Nanos = 60_000_000_000;

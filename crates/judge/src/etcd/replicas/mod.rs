@@ -26,7 +26,7 @@ use rustc_hash::FxHashMap;
 use self::admission::AdmissionComparer;
 use self::contents::{Contents, Holders};
 use crate::core::anomalies::{Anomalies, evidence, one_reason};
-use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::anomaly_kind::{AnomalyKind, Symptom};
 use crate::core::audits::{Audits, member_bit, stage_name};
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::evidence::Evidence;
@@ -66,11 +66,14 @@ pub static MEMBERS_RESTARTED: Evidence = Evidence::new(&CHECK, "members_restarte
 pub static COMPARISONS: Evidence = Evidence::new(&CHECK, "comparisons");
 
 pub static DIFFERENT_HASH: AnomalyKind = AnomalyKind::new("different_hash", "Members have different hashes at the same revision.")
-    .undetectable_if_shared("a hash covers the keys of all clients, and computing it reads the whole database");
-pub static DIFFERENT_CONTENT: AnomalyKind = AnomalyKind::new("different_content", "Idle members have different values for a key.");
+    .undetectable_if_shared("a hash covers the keys of all clients, and computing it reads the whole database")
+    .showing(Symptom::MembersDiffer);
+pub static DIFFERENT_CONTENT: AnomalyKind =
+    AnomalyKind::new("different_content", "Idle members have different values for a key.").showing(Symptom::MembersDiffer);
 static DIFFERENT_REVISION: AnomalyKind =
     AnomalyKind::new("different_revision", "Idle members are at different revisions despite having the same applied index.")
-        .undetectable_if_shared("other clients write during the audit, so that no member is quiescent");
+        .undetectable_if_shared("other clients write during the audit, so that no member is quiescent")
+        .showing(Symptom::MembersDiffer);
 static DIFFERENT_LEASES: AnomalyKind = AnomalyKind::new("different_leases", "Idle members have different leases.")
     .undetectable_if_shared("leases of other clients are granted and expire during the audit");
 static DIFFERENT_MEMBERS: AnomalyKind = AnomalyKind::new("different_members", "Members have different member lists.")

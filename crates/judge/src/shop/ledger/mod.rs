@@ -36,7 +36,7 @@ use self::order::{Acknowledgement, Names, ReplicaSet, content, content_of};
 use self::orders::Orders;
 use super::{Demand, anomaly};
 use crate::core::anomalies::Anomalies;
-use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::anomaly_kind::{AnomalyKind, Symptom};
 use crate::core::anomaly_table::AnomalyTable;
 use crate::core::audits::{Audits, member_bit, stage_name};
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
@@ -89,9 +89,11 @@ pub static PHANTOM_ORDER: AnomalyKind =
 pub static ALTERED_ORDER: AnomalyKind = AnomalyKind::new("altered_order", "A purchase differs from what was ordered.")
     .with_details("Record exactly the types and quantities that were ordered, under the order's user and event.");
 pub static REFUSED_BUT_APPLIED: AnomalyKind =
-    AnomalyKind::new("refused_but_applied", "An order was written even though it was rejected with a definite error.").with_details(
-        "Refuse an order only if it cannot have been written. After a lost response, look for its id first, or answer `unknown`.",
-    );
+    AnomalyKind::new("refused_but_applied", "An order was written even though it was rejected with a definite error.")
+        .with_details(
+            "Refuse an order only if it cannot have been written. After a lost response, look for its id first, or answer `unknown`.",
+        )
+        .showing(Symptom::RejectedButApplied);
 pub static DIVERGENT_ORDER: AnomalyKind =
     AnomalyKind::new("divergent_order", "A purchase exists on some members and is missing on others.")
         .with_details("Look at the findings of the checks `replicas` and `divergence`, because a shop cannot make members differ.");

@@ -5,59 +5,14 @@ use ticketcd_judge::checks::is_of_shop;
 use ticketcd_judge::core::anomaly_kind::AnomalyKind;
 use ticketcd_judge::core::verdict::Verdict;
 use ticketcd_judge::etcd::{authorship, real_time, replicas};
-use ticketcd_judge::shop::answers::{CONFIRMED_BEYOND_STOCK, FALSE_SOLD_OUT, WRONG_AMOUNT};
-use ticketcd_judge::shop::conservation::{EVENT_COUNTER, LOST_UPDATE, SURPLUS_TICKETS, VANISHED_TICKETS};
-use ticketcd_judge::shop::holds::{CONFIRMED_AFTER_EXPIRY, DOUBLE_RELEASE};
-use ticketcd_judge::shop::ledger::{
-    ALTERED_ORDER, CANCELLED_TWICE, CANCELLED_UNBOUGHT, DIVERGENT_ORDER, DUPLICATE_ORDER, LOST_ORDER, PHANTOM_ORDER, REFUSED_BUT_APPLIED,
-    UNREADABLE_VALUE,
-};
-use ticketcd_judge::shop::locks::{FENCE_PASSED, WRITES_AFTER_LOCK_WAS_LOST};
-use ticketcd_judge::shop::oversell::{NEGATIVE_STOCK, OVER_RESERVED, OVERSOLD, STOCK_ABOVE_TOTAL};
-use ticketcd_judge::shop::refusal::REFUSED_THOUGH_AVAILABLE;
-use ticketcd_judge::shop::revenue::{COUNTERS_DIFFER_FROM_RECORDS, RECEIPTS_DIFFER_FROM_RECORDS};
+use ticketcd_judge::shop::consequences::CONSEQUENCES;
+use ticketcd_judge::shop::conservation::{LOST_UPDATE, SURPLUS_TICKETS, VANISHED_TICKETS};
+use ticketcd_judge::shop::ledger::{DIVERGENT_ORDER, DUPLICATE_ORDER, LOST_ORDER};
+use ticketcd_judge::shop::locks::WRITES_AFTER_LOCK_WAS_LOST;
+use ticketcd_judge::shop::oversell::OVERSOLD;
 
 use super::Cause;
 use crate::deciding::result::RunResult;
-
-type Kinds = &'static [&'static AnomalyKind];
-
-/// The anomalies that follow when the stock no longer matches the purchases.
-static WRONG_STOCK: Kinds = &[
-    &OVERSOLD,
-    &OVER_RESERVED,
-    &NEGATIVE_STOCK,
-    &STOCK_ABOVE_TOTAL,
-    &SURPLUS_TICKETS,
-    &VANISHED_TICKETS,
-    &EVENT_COUNTER,
-    &COUNTERS_DIFFER_FROM_RECORDS,
-    &REFUSED_THOUGH_AVAILABLE,
-    &CONFIRMED_BEYOND_STOCK,
-    &FALSE_SOLD_OUT,
-];
-
-/// Kinds of anomalies, each with the kinds that it leads to. A kind can only follow from one that is listed before it.
-static CONSEQUENCES: &[(&AnomalyKind, &[Kinds])] = &[
-    (&UNREADABLE_VALUE, &[&[&WRONG_AMOUNT]]),
-    (&FENCE_PASSED, &[WRONG_STOCK, &[&LOST_UPDATE, &LOST_ORDER, &RECEIPTS_DIFFER_FROM_RECORDS]]),
-    (&DOUBLE_RELEASE, &[WRONG_STOCK]),
-    (&CONFIRMED_AFTER_EXPIRY, &[WRONG_STOCK]),
-    (&CANCELLED_TWICE, &[WRONG_STOCK, &[&RECEIPTS_DIFFER_FROM_RECORDS]]),
-    // The write that overwrites the stock also overwrites the user's other purchases.
-    (&LOST_UPDATE, &[WRONG_STOCK, &[&LOST_ORDER, &CANCELLED_UNBOUGHT, &RECEIPTS_DIFFER_FROM_RECORDS]]),
-    (&DUPLICATE_ORDER, &[WRONG_STOCK, &[&ALTERED_ORDER, &REFUSED_BUT_APPLIED, &RECEIPTS_DIFFER_FROM_RECORDS]]),
-    (&LOST_ORDER, &[WRONG_STOCK, &[&CANCELLED_UNBOUGHT, &RECEIPTS_DIFFER_FROM_RECORDS]]),
-    (&REFUSED_BUT_APPLIED, &[&[&RECEIPTS_DIFFER_FROM_RECORDS, &FALSE_SOLD_OUT]]),
-    (&PHANTOM_ORDER, &[WRONG_STOCK, &[&RECEIPTS_DIFFER_FROM_RECORDS]]),
-    (&ALTERED_ORDER, &[WRONG_STOCK, &[&WRONG_AMOUNT, &RECEIPTS_DIFFER_FROM_RECORDS]]),
-    (&SURPLUS_TICKETS, &[WRONG_STOCK]),
-    (&VANISHED_TICKETS, &[WRONG_STOCK]),
-    (&OVERSOLD, &[WRONG_STOCK]),
-    (&OVER_RESERVED, &[WRONG_STOCK]),
-    (&REFUSED_THOUGH_AVAILABLE, &[&[&FALSE_SOLD_OUT]]),
-    (&WRONG_AMOUNT, &[&[&COUNTERS_DIFFER_FROM_RECORDS, &RECEIPTS_DIFFER_FROM_RECORDS]]),
-];
 
 /// The anomalies that follow from no other one that was found.
 pub(super) fn root_causes<'run>(found: &[Cause<'run>], result: &RunResult) -> Vec<Cause<'run>> {
