@@ -10,8 +10,8 @@ use itertools::Itertools;
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{CheckInfo, FaultWindow};
 use crate::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
-use crate::known_bugs::KnownBug;
 use ticketcd_history::Nanos;
+use ticketcd_history::known_bugs::KnownBug;
 
 /// The anomalies of a check, grouped by kind. They may be added in any order.
 #[derive(Debug, Default)]

@@ -3,6 +3,7 @@
 
 use itertools::Itertools;
 
+use super::follow_on::Triggers;
 use crate::core::anomalies::{add_faults_in_force, by_time};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::cause::Cause;
@@ -10,7 +11,6 @@ use crate::core::check::{Basis, CheckInfo, End};
 use crate::core::shared_cluster::{SharedMeaning, SharedScope};
 use crate::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
 use crate::explain::drivers_of_orders;
-use crate::known_bugs::Triggers;
 use ticketcd_history::Revision;
 use ticketcd_history::integrity::RecordFlaw;
 

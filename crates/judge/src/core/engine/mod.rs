@@ -4,6 +4,7 @@ mod batch;
 mod call_ids;
 mod check_group;
 mod consequences;
+mod follow_on;
 mod groups;
 mod log_reader;
 mod pool;

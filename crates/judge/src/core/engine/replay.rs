@@ -5,11 +5,11 @@ use rustc_hash::FxHashMap;
 
 use super::batch::{CallRequest, EntryEvents, Events, Fact, Implied, LogEntry};
 use super::call_ids::CallIds;
+use super::follow_on::Triggers;
 use crate::core::audits::{MemberSet, member_bit};
 use crate::core::check::{FaultWindow, View};
 use crate::core::revision_log::{Offer, RevisionLog};
 use crate::explain::fault_name;
-use crate::known_bugs::Triggers;
 use ticketcd_history::Revision;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};

@@ -1,8 +1,5 @@
 //! Recognises etcd's known bugs in the findings of a run. The table of the bugs is in [`ticketcd_history::known_bugs`].
 
-mod follow_on;
-
-pub(crate) use follow_on::Triggers;
 pub use ticketcd_history::known_bugs::*;
 
 use crate::core::verdict::{Anomaly, Finding};

@@ -9,7 +9,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{DIVERGES_ON_OLD_READS, FollowOnFailures, KnownBug, QuotesLogs as _, SNAPSHOT_INSTALL};
 use crate::core::anomaly_kind::Symptom;
 use crate::core::cause::Cause;
 use crate::core::check::CheckInfo;
@@ -18,6 +17,7 @@ use ticketcd_history::api_error::ApiError;
 use ticketcd_history::call::Invoke;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};
 use ticketcd_history::fault::FaultEffect;
+use ticketcd_history::known_bugs::{DIVERGES_ON_OLD_READS, FollowOnFailures, KnownBug, QuotesLogs as _, SNAPSHOT_INSTALL};
 use ticketcd_history::protocol::{ProtocolEvent, Step};
 use ticketcd_history::request::{Request, TxnOp};
 use ticketcd_history::run_info::RunInfo;
