@@ -10,7 +10,7 @@ TICKETCD = target/debug/ticketcd
 DIST_BINARY ?= target/dist/ticketcd
 EXAMPLES = reports/example
 
-.PHONY: seeded-bugs bench-compare demo install test test-quick test-cluster test-extended test-waiting test-load test-docker test-seeded test-docs test-kubernetes test-all build-tests install-releases releases release-scenarios release-rehearsal fuzz hunt build etcd check check-macos format schemas anomalies snapshots figures samples example dist target/dist/ticketcd clean
+.PHONY: seeded-bugs bench-compare demo install test test-quick test-cluster test-extended test-waiting test-load test-docker test-seeded test-docs test-ignored test-fuzz test-kubernetes test-all build-tests install-releases install-stores releases release-scenarios release-rehearsal fuzz hunt build etcd check check-macos format schemas anomalies snapshots figures samples example dist target/dist/ticketcd clean
 
 # Who runs these for the first time waits for the compiler: what only a second build would use is not written. `cargo build` writes it.
 demo test test-all: export CARGO_INCREMENTAL ?= 0
@@ -23,38 +23,46 @@ demo: build
 install:
 	$(CARGO) install --locked --profile dist --path . --force $(if $(PREFIX),--root $(PREFIX))
 
-# What to run on every change: all tests that need no cluster, and the main ones on real clusters. tests/stages has the stages.
-test: etcd
-	tools/run-tests quick,core
+# What to run on every change: all tests that need no cluster, and the main ones on real clusters.
+test: test-quick etcd
+	$(CARGO) test --locked --test cluster -- smoke:: exec::warnings:: every_fault::the_table_is_complete
 
-test-quick: build-tests
-	tools/run-tests quick
+test-quick:
+	$(CARGO) test --locked --no-fail-fast
 
+test-docs:
+	$(CARGO) test --locked --doc
+
+# The tests without a cluster that `cargo test` leaves out. Each gives its reason.
+test-ignored:
+	$(CARGO) test --locked --no-fail-fast --tests -- --ignored
+
+test-fuzz:
+	fuzz/run.sh regressions
+
+# These need cargo-nextest, and .config/nextest.toml has a profile for each. TESTS=failover:: selects tests by name.
+NEXTEST = $(CARGO) nextest run --locked --profile $(@:test-%=%)
 test-cluster test-extended test-waiting test-load test-docker test-seeded: etcd
-	tools/run-tests $(@:test-%=%)
+	$(NEXTEST) --test cluster $(TESTS)
 
-test-docs: etcd
-	$(CARGO) test --locked --workspace --doc --quiet
+test-cluster test-extended test-waiting: install-stores
+test-extended: NEXTEST += --run-ignored only
+test-cluster test-extended test-waiting: export TICKETCD_TEST_RELEASES ?= $(shell find $(CURDIR)/$(RELEASES)/etcd -name etcd -type f 2>/dev/null | paste -sd, -)
 
 # Runs on a real Kubernetes of one node, which lives in namespaces of its own: it needs root, and the programs that tools/one-node names.
-test-kubernetes: build-tests
-	$(CARGO) test --locked --workspace --test kubernetes --no-run
-	tools/one-node $(TICKETCD) "$$($(TICKETCD) etcd install $(ETCD_GOOD))" tools/run-tests kubernetes --test kubernetes
+test-kubernetes: build
+	$(NEXTEST) --test kubernetes --no-run
+	tools/one-node $(TICKETCD) "$$($(TICKETCD) etcd install $(ETCD_GOOD))" $(NEXTEST) --test kubernetes $(TESTS)
 
 # Every stage, one after the other. The tests that mix releases find them through TICKETCD_TEST_RELEASES.
 test-all:
 	$(MAKE) test
 	$(MAKE) --old-file=build releases
-	$(MAKE) test-cluster test-extended test-waiting test-load test-docker test-seeded test-docs
-	$(MAKE) test-kubernetes
-
-# A test on a cluster waits for elections and timeouts most of the time.
-test-cluster test-extended test-waiting: export TEST_JOBS ?= $(shell echo $$((2 * $$(nproc))))
-test-cluster test-extended: export TICKETCD_TEST_RELEASES ?= $(shell find $(CURDIR)/$(RELEASES)/etcd -name etcd -type f 2>/dev/null | paste -sd, -)
+	$(MAKE) test-ignored test-fuzz test-cluster test-extended test-waiting test-load test-docker test-seeded test-kubernetes
 
 # This builds the program too.
 build-tests:
-	$(CARGO) test --locked --workspace --tests --no-run
+	$(CARGO) test --locked --lib --test '*' --no-run
 
 # The tests switch on more features of some dependencies. With --examples, Cargo selects those features here too, so that the tests reuse
 # this build instead of compiling the program again.
@@ -75,7 +83,7 @@ seeded-bugs: build
 	tools/seeded-bugs $(TICKETCD) target/seeded-bugs $(BUGS)
 
 # The newest known-good release for the tests, and a known-bad one whose bug the tests must detect.
-etcd: build-tests
+etcd: build
 	$(TICKETCD) etcd install $(ETCD_GOOD)
 	$(TICKETCD) etcd install $(ETCD_BAD)
 
@@ -97,9 +105,14 @@ RELEASE_RUNS = $(addprefix api@,$(OLDER_LINES)) kubernetes@$(NEWEST_LINE) holds@
 AS_IN_VERIFY = --set cluster.assertions=true --set cluster.record_protocol=true --set cluster.check_availability=true
 # No release of etcd has fixed this one, and the scenario kubernetes meets it now and then. When the waiver expires, look whether one has.
 WAIVED = known=[{issue="etcd/prev-kv-at-creation",check="watch",until="2027-06-30"}]
-releases install-releases release-scenarios release-rehearsal: export TICKETCD_CACHE = $(CURDIR)/$(RELEASES)
+releases install-releases install-stores release-scenarios release-rehearsal: export TICKETCD_CACHE = $(CURDIR)/$(RELEASES)
 install-releases: build
 	for line in $(RELEASE_LINES); do $(TICKETCD) etcd install $$line || exit; done
+
+# The tests also need kine and etcd 3.4, which Go does not build. This release is in Debian.
+install-stores: install-releases
+	$(TICKETCD) etcd install 3.4.23
+	tools/kine target/tmp
 
 releases: install-releases
 	rm -rf $(RELEASES)/runs
@@ -122,7 +135,7 @@ release-rehearsal:
 
 check:
 	$(CARGO) fmt --all --check
-	$(CARGO) clippy --locked --workspace --all-targets --test kubernetes --features parquet,ticketcd-fuzz/targets -- -D warnings
+	$(CARGO) clippy --locked --workspace --lib --bins --examples --benches --test '*' --features parquet,ticketcd-fuzz/targets -- -D warnings
 	@# With the same features, and with --examples for those of the tests, this reuses the dependencies that Clippy has checked.
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps --lib --examples --features parquet,ticketcd-fuzz/targets
 

@@ -386,9 +386,12 @@ mod tests {
 
     /// Scenarios of several hunts.
     fn many() -> impl Iterator<Item = GeneratedScenario> {
-        (0..4_u64)
-            .flat_map(|seed| (1..=1_250).map(move |index| (seed, index)))
-            .map(|(seed, index)| generate(seed, index).unwrap_or_else(|error| panic!("run {index} of seed {seed}: {error}")))
+        static MANY: std::sync::LazyLock<Vec<GeneratedScenario>> = std::sync::LazyLock::new(|| {
+            itertools::iproduct!(0..4_u64, 1..=1_250)
+                .map(|(seed, index)| generate(seed, index).unwrap_or_else(|error| panic!("run {index} of seed {seed}: {error}")))
+                .collect()
+        });
+        MANY.iter().cloned()
     }
 
     #[test]

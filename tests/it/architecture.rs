@@ -189,7 +189,8 @@ fn reexports(lib: &str) -> BTreeMap<String, String> {
         };
         items.into_iter().map(|item| (item, module.to_owned())).collect::<Vec<_>>()
     };
-    uses.flat_map(items).collect()
+    // `use super::…` is in an inline module that keeps an old name, and would hide every use of the module that it names.
+    uses.filter(|(module, _)| *module != "super").flat_map(items).collect()
 }
 
 /// The modules that are left when each is taken away that uses none of the others.
@@ -284,7 +285,7 @@ fn what_judges_etcd_knows_no_shop() {
 fn only_the_support_module_locates_the_binary() {
     // Written in two parts so that this file does not contain it.
     let variable = concat!("CARGO_BIN_", "EXE_ticketcd");
-    assert_eq!(files_containing(&root().join("tests"), variable), [root().join("tests/it/support/program.rs")]);
+    assert_eq!(files_containing(&root().join("tests"), variable), [root().join("tests/support/program.rs")]);
 }
 
 #[test]

@@ -146,6 +146,7 @@ fn is_whole(scenario: &Scenario, what: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_damaged_scenario_is_read_or_refused_with_a_place_in_it() {
     let (mut read, mut refused, mut elsewhere) = (0, 0, 0);
     on_damaged(1, COPIES, |embedded, copy, bytes| {
@@ -195,6 +196,7 @@ fn a_damaged_file_is_read_or_refused_by_its_name() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_damaged_override_is_applied_or_refused() {
     let overrides =
         ["load.buyers=500", "name=\"mine\"", "fault.0.at=\"3s\"", "load.arrivals.constant={ rate = \"50%\" }", "cluster.flags=[\"--x=1\"]"];

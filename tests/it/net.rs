@@ -293,10 +293,9 @@ async fn a_proxy_opens_no_connection_to_an_address_that_its_member_has_left() {
 
 /// The ports are open to every user of the machine: a connection of another one never reaches the member. Only root can be another.
 #[tokio::test]
+#[ignore = "needs root"]
 async fn a_connection_of_another_user_is_refused() {
-    if !require(Prerequisite::Root) {
-        return;
-    }
+    require(Prerequisite::Root);
     let bench = Bench::new(Side::Clients).await;
     let address = bench.proxy.address();
     let dial = |user: u32| {

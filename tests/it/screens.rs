@@ -344,7 +344,7 @@ fn the_short_help_of_each_command_fits_one_screen_and_its_examples_are_accepted(
         let examples = |help: &str| help.split_once("Examples:\n").unwrap().1.split("\n\n").next().unwrap().trim_end().replace("\\\n", "");
         assert_eq!(examples(&help), examples(&full));
         for example in examples(&help).lines().map(str::trim).filter(|line| !line.starts_with('#')) {
-            let words = crate::documented_commands::words(example);
+            let words = crate::support::manual::words(example);
             assert!(
                 words.starts_with(&[&["ticketcd"], &command[..]].concat().into_iter().map(str::to_owned).collect::<Vec<_>>()),
                 "{example}"

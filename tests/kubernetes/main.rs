@@ -6,7 +6,7 @@ mod cluster;
 mod deletion;
 mod existing;
 #[allow(dead_code, reason = "these tests need only a part of it")]
-#[path = "../it/support/program.rs"]
+#[path = "../support/program.rs"]
 mod program;
 mod stateful_set;
 

@@ -29,6 +29,7 @@ fn judged(info: &RunInfo, size: &Size, mutation: Option<Mutation>) -> Judgement 
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_valid_run_passes_every_check() {
     for strategy in Strategy::ALL {
         for size in [size(20_000, 1), size(20_000, 30), size(20_000, 7), size(300, 1), size(1, 1)] {

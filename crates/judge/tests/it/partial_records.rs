@@ -85,6 +85,7 @@ fn a_revision_that_nobody_delivered_is_found_by_the_versions_of_its_keys() {
 
 /// It is noticed only when one of its keys changes again. Until then, correct responses differ from the log.
 #[test]
+#[ignore = "slow"]
 fn no_response_is_blamed_for_a_revision_that_nobody_delivered() {
     let mut accused = Vec::new();
     for strategy in Strategy::ALL {

@@ -2,7 +2,7 @@
 //!
 //! A mutation counts as detected only when its check reports its kind of anomaly; a false alarm
 //! is any anomaly in a valid run. The valid runs are of every strategy in turn, so that every layout of the stock is among
-//! them. `cargo test mutation_score -- --nocapture` shows the table.
+//! them. `cargo test mutation_score -- --ignored --nocapture` shows the table.
 
 #![allow(clippy::print_stdout, reason = "it prints for developers")]
 
@@ -19,6 +19,7 @@ const RUNS_PER_KIND: u64 = 10;
 const VALID_RUNS: u64 = 1_000;
 
 #[test]
+#[ignore = "slow"]
 fn every_mutation_is_detected() {
     println!("\n{:<24} {:<13} {:<14} {:>5} {:>7} {:>6}", "mutation", "check", "strategy", "runs", "caught", "score");
     let (mut runs, mut caught) = (0, 0);
@@ -41,6 +42,7 @@ fn every_mutation_is_detected() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_valid_run_raises_an_alarm() {
     let mut alarms: Vec<String> = Vec::new();
     for (seed, strategy) in (1..=VALID_RUNS).zip(Strategy::ALL.into_iter().cycle()) {

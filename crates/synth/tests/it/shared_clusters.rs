@@ -24,6 +24,7 @@ fn judged(info: &RunInfo, size: &Size, mutation: Option<Mutation>) -> Judgement 
 }
 
 #[test]
+#[ignore = "slow"]
 fn valid_runs_pass_whoever_else_writes() {
     for (seed, strategy) in (1..=VALID_RUNS).zip(Strategy::ALL.into_iter().cycle()) {
         let size = size(seed);

@@ -1,4 +1,4 @@
-//! The readers on small files that are built here. `tests/it/snapshot.rs` runs them on the files of a real etcd.
+//! The readers on small files that are built here. `tests/cluster/snapshot.rs` runs them on the files of a real etcd.
 
 use std::fs;
 use std::io::Write as _;

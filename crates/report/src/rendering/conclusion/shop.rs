@@ -46,8 +46,8 @@ pub(super) fn conclude<'run>(result: &'run RunResult, causes: Vec<Cause<'run>>, 
     let what = mistake.map_or("is at fault", mistake_in_words);
     // This strategy is safe with its default settings.
     let is_blind = matches!(mistake, Some(Mistake::BlindRetry)) && result.strategy == "optimistic" && result.program.is_none();
-    let seller = if is_blind { format!("with retry = \"blind\", {seller}") } else { seller };
-    let blame = Some(format!("{} {what}. etcd kept its guarantees.", capitalized(&seller)));
+    let setting = if is_blind { ", as it does with retry = \"blind\"" } else { "" };
+    let blame = Some(format!("{} {what}{setting}. etcd kept its guarantees.", capitalized(&seller)));
     let advice = causes.iter().flat_map(|cause| advice(cause, result)).unique().collect();
     Some(Conclusion { headline, blame, causes, advice, ..Conclusion::default() })
 }

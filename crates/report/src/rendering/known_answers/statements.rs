@@ -178,6 +178,7 @@ fn assert_statements_agree(run: &Run, mix: &[Purpose]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn statements_agree_and_less_evidence_never_meets_an_objective() {
     for (seed, (mix, arrivals, fault)) in (0..).zip(iproduct!(MIXES, LOOPS, FAULTS_MS)) {
         // A program's orders are not recorded.

@@ -1,0 +1,229 @@
+//! A run in a browser while it happens.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::thread::JoinHandle;
+
+use crate::browser::OpenPage;
+use crate::support::{Running, chromium, read_json, ticketcd, ticketcd_binary};
+
+/// A projector.
+const SIZE: (u32, u32) = (1280, 720);
+
+/// Set to a directory to keep pictures of the page.
+const PICTURES: &str = "TICKETCD_TEST_PICTURES";
+
+/// A run with a page.
+struct Run {
+    process: Running,
+    url: String,
+    /// Reads the rest of standard error, so that the run never waits for us.
+    log: Option<JoinHandle<String>>,
+}
+
+impl Run {
+    fn start(arguments: &[&str], out: &Path, token: Option<&str>) -> Self {
+        // Flags come before the `--` of `exec`.
+        let command = ticketcd(&[arguments[0], "--live=0", "--out"]).arg(out).args(&arguments[1..]);
+        let token = token.map(|token| ("TICKETCD_LIVE_TOKEN", token));
+        let mut process = command.envs(token.as_slice()).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
+        let mut log = BufReader::new(process.stderr.take().unwrap());
+        let mut line = String::new();
+        while !line.contains("live: http://") {
+            line.clear();
+            assert!(log.read_line(&mut line).unwrap() > 0, "it ended without a page");
+        }
+        let url = line.trim().trim_start_matches("live: ").to_owned();
+        let log = std::thread::spawn(move || {
+            let mut rest = String::new();
+            let _ = log.read_to_string(&mut rest);
+            rest
+        });
+        Self { process, url, log: Some(log) }
+    }
+
+    /// Asks the page's server; returns status and content.
+    fn request(&self, head: &str, host: Option<&str>) -> (u16, String) {
+        let address = self.url.trim_start_matches("http://").split('/').next().unwrap();
+        let mut stream = TcpStream::connect(address).unwrap();
+        let host = host.unwrap_or(address);
+        write!(stream, "{head} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\ncontent-length: 0\r\n\r\n").unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        (response.split(' ').nth(1).unwrap().parse().unwrap(), response)
+    }
+
+    /// Ends the load, as Ctrl-C does.
+    fn interrupt(&self) {
+        assert!(Command::new("kill").args(["-INT", &self.process.id().to_string()]).status().unwrap().success());
+    }
+
+    /// Waits until it exits with this code, and returns its standard error.
+    fn end(mut self, expected: i32) -> String {
+        let code = self.process.wait().unwrap().code();
+        let log = self.log.take().unwrap().join().unwrap();
+        assert_eq!(code, Some(expected), "{log}");
+        log
+    }
+}
+
+impl Drop for Run {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+/// Keeps a picture of a page, where somebody wants to look at it.
+fn keep(page: &mut OpenPage, name: &str) {
+    if let Some(directory) = std::env::var_os(PICTURES) {
+        page.picture(&Path::new(&directory).join(name));
+    }
+}
+
+#[test]
+fn a_viewer_sees_sales_rise_kills_the_leader_and_sees_the_next_one_and_the_verdict() {
+    let chromium = chromium();
+    let directory = tempfile::tempdir().unwrap();
+    let out = directory.path().join("run");
+    // Far longer than it takes to look: it is interrupted.
+    let arguments = ["run", "quickstart", "--seed", "1", "--set", "fault=[]", "--set", "load.duration=5m"];
+    let run = Run::start(&arguments, &out, None);
+    let mut page = OpenPage::open(&chromium, &run.url, SIZE, false);
+    let sold = "Number(document.getElementById('sold').textContent.replaceAll(',', ''))";
+    page.wait_for(&format!("{sold} > 0"));
+    let before = page.evaluate(sold).as_f64().unwrap();
+    page.wait_for(&format!("{sold} > {before}"));
+    let leader = "[...document.querySelectorAll('#cluster g')].findIndex((member) => member.classList.contains('leads'))";
+    page.wait_for(&format!("{leader} >= 0"));
+    let killed = page.evaluate(leader).as_u64().unwrap();
+    let button = format!("document.getElementById('kill-m{}')", killed + 1);
+    page.wait_for(&format!("!{button}.disabled"));
+    page.evaluate(&format!("{button}.click()"));
+    page.wait_for("document.querySelector('#cluster .down') !== null");
+    page.wait_for("document.querySelector('#sale .fault')?.textContent.includes('kill') === true");
+    keep(&mut page, "leader-killed.png");
+    page.wait_for(&format!("{leader} >= 0 && {leader} !== {killed}"));
+    // The fault also ends by itself, so only the request shows that the button works.
+    page.evaluate("performance.clearResourceTimings(); document.getElementById('heal').click()");
+    page.wait_for("performance.getEntriesByType('resource').some(({ name }) => name.includes('/heal?'))");
+    page.wait_for("document.querySelector('#cluster .down') === null");
+    keep(&mut page, "healed.png");
+    page.evaluate(&format!("document.getElementById('cut-off-m{}').click()", killed + 1));
+    page.wait_for(&format!("document.querySelectorAll('#cluster g')[{killed}].textContent.endsWith('partitioned')"));
+    assert_eq!(page.evaluate("document.querySelectorAll('#cluster .partitioned').length"), 1, "the others still have a quorum");
+    assert_eq!(page.evaluate("document.querySelector('#load .rate') !== null"), true, "the chart has a scale");
+    keep(&mut page, "partitioned.png");
+    page.evaluate(&format!("document.getElementById('cut-off-m{}').click()", (killed + 1) % 3 + 1));
+    // Without a majority, the counter must stand still for two seconds.
+    page.evaluate(&format!("var last, since; setInterval(() => {{ if ({sold} !== last) [last, since] = [{sold}, Date.now()]; }}, 50)"));
+    page.wait_for("Date.now() - since > 2000 && document.querySelectorAll('#cluster .partitioned').length === 3");
+    keep(&mut page, "no-majority.png");
+    let stopped_at = page.evaluate(sold).as_f64().unwrap();
+    page.evaluate("document.getElementById('heal').click()");
+    page.wait_for(&format!("{sold} > {stopped_at}"));
+    run.interrupt();
+    // The report takes the place of the page, and stays when the program has ended.
+    page.wait_for("document.querySelector('.verdict strong') !== null && document.getElementById('throughput') !== null");
+    let log = run.end(130);
+    assert!(page.evaluate("document.body.innerText").as_str().unwrap().contains("kill"), "the fault is part of the report");
+    let result = read_json(&out.join("result.json"));
+    assert_eq!(result["faults"].as_array().unwrap().len(), 3, "{:#}", result["faults"]);
+    assert!(result["write_without_majority"].is_null(), "{}", result["reasons"]);
+    let verdict = page.evaluate("document.querySelector('.verdict strong').textContent");
+    assert_eq!(verdict.as_str().unwrap(), result["verdict"].as_str().unwrap().replace('_', " "), "{log}");
+}
+
+#[test]
+#[ignore = "extended"]
+fn the_buttons_inject_faults_into_the_load_of_a_program_and_of_drivers() {
+    let chromium = chromium();
+    let calm = ["--set", "fault=[]", "--set", "load.duration=5m"];
+    let program = ticketcd_binary();
+    // It reads until it is stopped.
+    let reading = [program.to_str().unwrap(), "query", "search", "--type", "concert", "--endpoints", "{endpoints}"];
+    let exec =
+        [&["exec", "exec-shop"], &calm[..], &["--", "sh", "-c", "while sleep 0.1; do \"$@\" >/dev/null; done", "sh"], &reading].concat();
+    let drivers = [&["run", "kv", "--drivers", "2", "--set", "load.buyers=4"], &calm[..]].concat();
+    for (name, arguments) in [("exec", exec), ("drivers", drivers)] {
+        let directory = tempfile::tempdir().unwrap();
+        let out = directory.path().join("run");
+        let run = Run::start(&arguments, &out, None);
+        let mut page = OpenPage::open(&chromium, &run.url, SIZE, false);
+        page.wait_for("document.getElementById('kill-m2')?.disabled === false");
+        page.evaluate("document.getElementById('kill-m2').click()");
+        page.wait_for("document.querySelector('#cluster .down') !== null");
+        keep(&mut page, &format!("{name}.png"));
+        run.interrupt();
+        page.wait_for("document.querySelector('.verdict strong') !== null");
+        let log = run.end(130);
+        let result = read_json(&out.join("result.json"));
+        assert_eq!(result["faults"][0]["kind"], "kill", "{name}: {log}");
+    }
+}
+
+#[test]
+fn a_page_is_for_this_machine_or_for_who_knows_the_token() {
+    let directory = tempfile::tempdir().unwrap();
+    let short = ["run", "quickstart", "--seed", "1", "--set", "fault=[]", "--set", "objective=[]", "--set", "load.duration=3s"];
+    let run = Run::start(&short, &directory.path().join("open"), None);
+    assert_eq!(run.request("GET /picture", None).0, 200);
+    let (status, figures) = run.request("GET /metrics", None);
+    assert!(status == 200 && figures.contains("\nticketcd_orders_total{outcome=\"sold\"} "), "{figures}");
+    assert!(figures.contains("# TYPE ticketcd_response_seconds summary\nticketcd_response_seconds{quantile=\"0.5\"} "), "{figures}");
+    assert_eq!(run.request("GET /picture", Some("localhost:9000")).0, 200, "a forwarded port");
+    assert_eq!(run.request("GET /picture", Some("rebound.example:80")).0, 403, "another name that leads here");
+    assert_eq!(run.request("POST /heal", None).0, 403, "a foreign page cannot break anything");
+    assert_eq!(run.request("GET /report.html", None).0, 404, "there is none yet");
+    // Nobody looks at the page any more: it is not waited for.
+    run.end(0);
+
+    let run = Run::start(&short, &directory.path().join("guarded"), Some("correct-horse"));
+    assert!(run.url.ends_with("/?token=correct-horse"), "{}", run.url);
+    assert_eq!(run.request("GET /picture", None).0, 403);
+    assert_eq!(run.request("GET /picture?token=wrong", None).0, 403);
+    assert_eq!(run.request("GET /picture?token=correct-horse", Some("teacher.example:80")).0, 200);
+    run.end(0);
+}
+
+#[test]
+fn other_machines_see_nothing_without_a_token() {
+    ticketcd(&["run", "quickstart", "--live=0.0.0.0:0"]).run().expect_code(64).expect_stderr("set TICKETCD_LIVE_TOKEN");
+}
+
+#[test]
+fn an_address_is_a_port_with_or_without_a_host() {
+    // The message about a port that is taken shows the address that was understood.
+    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = taken.local_addr().unwrap().port();
+    let understood = format!("cannot listen on 127.0.0.1:{port}");
+    for (address, code, part) in [
+        (format!("{port}"), 6, understood.as_str()),
+        (format!("localhost:{port}"), 6, &understood),
+        (format!("127.0.0.1:{port}"), 6, &understood),
+        ("localhost".to_owned(), 64, "expected PORT, localhost:PORT or IP:PORT"),
+        ("65536".to_owned(), 64, "up to 65535"),
+    ] {
+        ticketcd(&["run", "quickstart", &format!("--live={address}")]).env("COLUMNS", "200").run().expect_code(code).expect_stderr(part);
+    }
+}
+
+#[test]
+#[ignore = "extended"]
+fn the_projector_shows_the_double_charges_and_the_reason_for_a_majority() {
+    let chromium = chromium();
+    for (lesson, id, point) in [("retry", "twice", "Charged twice"), ("quorum", "majority", "sell the same ticket")] {
+        let directory = tempfile::tempdir().unwrap();
+        let run = Run::start(&["lesson", lesson, "--no-wait"], &directory.path().join("run"), None);
+        let mut page = OpenPage::open(&chromium, &run.url, SIZE, false);
+        let element = format!("document.getElementById('{id}')");
+        page.wait_for(&format!("{element}?.checkVisibility() === true && {element}.textContent.includes('{point}')"));
+        assert_eq!(page.evaluate(&format!("{element}.getBoundingClientRect().bottom <= innerHeight")), true, "{lesson}");
+        keep(&mut page, &format!("lesson-{lesson}.png"));
+        page.wait_for("document.body.classList.contains('answered')");
+        keep(&mut page, &format!("lesson-{lesson}-answered.png"));
+        run.end(0);
+    }
+}
