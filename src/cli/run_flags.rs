@@ -311,8 +311,8 @@ const TOKEN_LENGTH_MIN: usize = 8;
 
 #[derive(Clone, Copy, Default, clap::Args)]
 pub(super) struct LiveFlags {
-    /// Watch the run and inject faults in a browser. ADDR is PORT, localhost:PORT or IP:PORT. To let other machines watch, set
-    /// TICKETCD_LIVE_TOKEN [default: 8099]
+    /// Watch the run and inject faults in a browser. ADDR is PORT, localhost:PORT or IP:PORT; --live alone uses port 8099.
+    /// To let other machines watch, set TICKETCD_LIVE_TOKEN
     #[arg(long, value_name = "ADDR", num_args = 0..=1, require_equals = true, default_missing_value = "8099")]
     #[arg(value_parser = listen_address)]
     pub live: Option<SocketAddr>,

@@ -116,7 +116,8 @@ impl Progress {
 
     /// Also shows how far each long phase of this scenario has got.
     #[must_use]
-    pub fn with_totals(self, scenario: &Scenario, audit: AuditProgress) -> Self {
+    pub fn with_totals(mut self, scenario: &Scenario, audit: AuditProgress) -> Self {
+        self.state.skips_warm_up = scenario.load.warm_up.0.is_zero();
         Self { totals: Totals::new(scenario, audit), ..self }
     }
 

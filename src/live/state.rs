@@ -91,6 +91,8 @@ pub(super) struct State {
     audit: AuditStep,
     /// Whether the members begin with a snapshot.
     pub(super) is_restoring: bool,
+    /// Whether the warm-up has a length of zero. Its phase is recorded even then.
+    pub(super) skips_warm_up: bool,
     /// The member whose keys of the snapshot are being read, and how many were.
     reading: Option<(MemberIndex, u64)>,
 }
@@ -187,6 +189,7 @@ impl State {
         Some(match phase {
             // Most loads end at once: what came of it is said when the drain begins.
             Phase::LoadOver => return None,
+            Phase::WarmUp if self.skips_warm_up => return None,
             Phase::Measurement if !self.before.is_empty() => {
                 format!("{name}: the counts restart at 0 (the warm-up sold {})", counted(self.before.sold, "order"))
             }
@@ -223,7 +226,8 @@ impl State {
             return vec![if has_total { activity.to_owned() } else { format!("{activity}: {}", counted(self.responses, "response")) }];
         }
         let is_selling = !matches!(self.phase, Some(Phase::Drain | Phase::Audit));
-        let mut parts = if is_selling { self.orders_in_words(Some(rate)) } else { vec![activity.to_owned()] };
+        let rate = (self.phase != Some(Phase::LoadOver)).then_some(rate);
+        let mut parts = if is_selling { self.orders_in_words(rate) } else { vec![activity.to_owned()] };
         if is_selling {
             parts[0] = format!("{activity}: {}", parts[0]);
         }
@@ -282,7 +286,7 @@ fn name(phase: Phase) -> &'static str {
         Phase::Measurement => "measuring",
         Phase::Recovery => "recovery: all faults healed",
         Phase::LoadOver => "finishing operations in flight",
-        Phase::Drain => "waiting for in-flight requests",
+        Phase::Drain => "letting etcd apply or drop any pending requests",
         Phase::Audit => "auditing every member",
     }
 }
@@ -323,6 +327,7 @@ mod tests {
     fn the_warm_up_is_counted_apart_and_the_last_numbers_are_those_of_the_summary() {
         let mut state = State::default();
         assert_eq!(phase(&mut state, Phase::WarmUp, 1), "warming up");
+        assert_eq!(State { skips_warm_up: true, ..State::default() }.describe_phase(Phase::WarmUp), None);
         order(&mut state, 1, 2, OrderOutcome::Sold { revision: 7 });
         assert_eq!(state.describe(2.0).join(" · "), "warming up: 1 order sold (2.0/s)");
         assert_eq!(phase(&mut state, Phase::Measurement, 10), "measuring: the counts restart at 0 (the warm-up sold 1 order)");
@@ -331,8 +336,10 @@ mod tests {
         order(&mut state, 3, 10, OrderOutcome::Sold { revision: 9 });
         order(&mut state, 4, 11, OrderOutcome::SoldOut);
         assert_eq!(state.orders().sold, 1);
+        state.observe(&Event::Phase(PhaseBegan { phase: Phase::LoadOver, at: 15 }), None);
+        assert_eq!(state.describe(2.0)[0], "finishing operations in flight: 1 order sold");
         let drained = phase(&mut state, Phase::Drain, 20);
-        assert_eq!(drained, "waiting for in-flight requests; in the measurement window: 1 order sold, 1 sold out");
+        assert_eq!(drained, "letting etcd apply or drop any pending requests; in the measurement window: 1 order sold, 1 sold out");
     }
 
     fn exited(member: u8) -> Event {

@@ -47,7 +47,10 @@ pub enum RunError {
     #[error("{fault}. Skip what the cluster does not allow with --skip-unavailable-faults{remedy}", remedy = what_allows(.fault, *.has_pods))]
     Unavailable { fault: UnavailableFault, has_pods: bool },
     /// The testbed does not allow the load's housekeeping.
-    #[error("{0}; allow it with --allow, set load.housekeeping to 0s, or skip it with --skip-unavailable-faults")]
+    #[error(
+        "{0}; allow it with --allow {step}, set load.housekeeping.{step}_every to 0s, or skip it with --skip-unavailable-faults",
+        step = housekeeping_step(*.0)
+    )]
     NotAllowed(#[from] MissingCapability),
     /// The history cannot be written to the run directory.
     #[error("cannot record in {}: {}", directory.display(), io_reason(error))]
@@ -64,6 +67,11 @@ pub enum RunError {
     /// A bug in ticketcd.
     #[error("{0}")]
     Internal(String),
+}
+
+/// The name of a housekeeping step, both in `--allow` and in its scenario key.
+fn housekeeping_step(missing: MissingCapability) -> &'static str {
+    if missing.0 == Capability::Compact { "compact" } else { "defragment" }
 }
 
 /// How to allow a fault on an existing cluster, as the end of a sentence.

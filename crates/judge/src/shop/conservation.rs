@@ -33,7 +33,7 @@ pub static TICKETS_STILL_RESERVED: Evidence = Evidence::new(&CHECK, "tickets_sti
 pub static LOST_UPDATE: AnomalyKind = AnomalyKind::new("lost_update", "A write based on an outdated stock count overwrote another write.")
     .with_details("Write only if the key's mod_revision is unchanged since the read.");
 pub static VANISHED_TICKETS: AnomalyKind =
-    AnomalyKind::new("vanished_tickets", "Tickets were taken from the stock but are neither reserved nor sold.")
+    AnomalyKind::new("vanished_tickets", "A transaction took tickets from the stock without reserving or selling them.")
         .with_details("Lower the stock by exactly what the purchase records, in one transaction, unless the shop declares `reserves_for`.");
 pub static SURPLUS_TICKETS: AnomalyKind =
     AnomalyKind::new("surplus_tickets", "The remaining, reserved and sold tickets add up to more than the total.")
@@ -116,7 +116,7 @@ fn judge_ticket(case: &Case<'_>, ticket: &TicketStock) -> Option<(&'static Anoma
     anomaly.table = Some(conflict.map_or_else(
         || {
             let caption = if now < before {
-                "Tickets left the stock, but were neither sold nor reserved."
+                "Tickets left the stock in a write that neither sold nor reserved them."
             } else {
                 "Tickets appeared that did not exist before."
             };

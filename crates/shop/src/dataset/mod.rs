@@ -46,7 +46,7 @@ pub enum DatasetError {
     #[error("{0}")]
     Unsuitable(String),
     #[error(
-        "there are {keys} keys under the prefix {prefix:?} already ({what}); nothing was changed. \
+        "the prefix {prefix:?} has keys already ({keys} in total; {what}); nothing was changed. \
              Choose another prefix, remove them with `ticketcd dataset clean`, or replace them with --force"
     )]
     NotEmpty { prefix: String, keys: i64, what: String },

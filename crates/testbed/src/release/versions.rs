@@ -15,7 +15,7 @@ pub fn known_bad(version: &Version) -> Option<String> {
     let effects = effects.map(|(severity, effect)| (names(severity), effect));
     let effects = effects.iter().filter(|(names, _)| !names.is_empty()).map(|(names, effect)| format!("{effect} ({names})")).join(" and ");
     let fixed = serious.iter().filter_map(|bug| bug.next_fix(&version.to_string())).max();
-    let fixed = fixed.map(|fixed| format!("; {fixed} is the first release without that")).unwrap_or_default();
+    let fixed = fixed.map(|fixed| format!("; this is fixed in {fixed}")).unwrap_or_default();
     (!serious.is_empty()).then(|| format!("{effects}{fixed}"))
 }
 
@@ -83,9 +83,9 @@ mod tests {
     #[test]
     fn a_bug_is_named_with_the_first_release_without_it() {
         let says = |text: &str| known_bad(&text.parse().unwrap()).unwrap();
-        assert_eq!(says("3.6.8"), "can serve stale reads (etcd#20418); 3.6.9 is the first release without that");
+        assert_eq!(says("3.6.8"), "can serve stale reads (etcd#20418); this is fixed in 3.6.9");
         let old = says("3.5.1");
         assert!(old.starts_with("can lose data or let members differ (etcd#13766, etcd#14370,"), "{old}");
-        assert!(old.ends_with(" and can serve stale reads (etcd#20418); 3.5.28 is the first release without that"), "{old}");
+        assert!(old.ends_with(" and can serve stale reads (etcd#20418); this is fixed in 3.5.28"), "{old}");
     }
 }

@@ -156,7 +156,7 @@ impl BoxOffice {
         let (Some(what), Some(first)) = (what, lines.first()) else { return };
         let (id, event) = (OrderId { run: self.run_tag.clone(), key: closed.order }.to_string(), &self.tallies[first.tally].event);
         let ordered = lines.iter().map(|line| format!("{} {}", line.quantity, self.tallies[line.tally].kind)).join(" + ");
-        let sentence = format!("At {:.3} s, order {id} for {ordered} of event {event} {what}.", seconds(closed.done));
+        let sentence = format!("At {:.3} s, order {id} for tickets ({ordered}) to event {event} {what}.", seconds(closed.done));
         self.anomalies.add(kind, closed.done, anomaly(None, &[], vec![id], vec![sentence]));
     }
 

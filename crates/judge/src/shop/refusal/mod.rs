@@ -177,7 +177,10 @@ impl Refusal {
         let (user, event, kind) = (placed.user.to_text(), placed.event.to_text(), kind.to_text());
         let ordered = placed.items.iter().map(|(kind, quantity)| format!("{quantity} {}", kind.to_text())).join(" + ");
         let explanation = vec![
-            format!("Order {id} of user {user} for {ordered} of event {event} was rejected as sold out at {:.3} s.", seconds(done)),
+            format!(
+                "Order {id} of user {user} for tickets ({ordered}) to event {event} was rejected as sold out at {:.3} s.",
+                seconds(done)
+            ),
             format!(
                 "It was placed at {:.3} s, when some client had already received revision {from}; when it was rejected, the highest \
                  revision that any client had received was {until}. At every revision from the first to the second, enough tickets of \

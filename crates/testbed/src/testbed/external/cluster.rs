@@ -132,7 +132,7 @@ impl Prepared {
             (count, "") => {
                 format!("this cluster has keys already ({count}), and with an empty prefix a run cannot tell its own from those of others")
             }
-            (count, prefix) => format!("there are {count} keys below the prefix {prefix:?}"),
+            (count, prefix) => format!("the prefix {prefix:?} has keys already ({count})"),
         };
         Err(ExternalError(format!("{reason}: omit --prefix, so that the run has a dedicated prefix")).into())
     }

@@ -145,7 +145,7 @@ pub(super) async fn of_everyone(client: &Client) -> Vec<Leftover> {
         }
         if let Some(keys @ 1..) = count(client, &prefix).await {
             let (keys, removal) = (counted(keys, "key"), removal(client, &prefix, None));
-            left.push(Leftover(format!("there are {keys} of another run below {prefix}: unless it is still going on, {removal}")));
+            left.push(Leftover(format!("another run has {keys} below {prefix}: unless it is still going on, {removal}")));
         }
     }
     left
