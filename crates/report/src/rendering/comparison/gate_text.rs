@@ -99,7 +99,7 @@ pub(super) fn blocks(gate: &Gate, comparison: &Comparison, warnings: Vec<String>
     } else {
         blocks.push(Block::Answer { headline: gate.summary.clone(), tone: shown(Some(gate.outcome)).1, sentences });
     }
-    let mut table = Table::new(&["metric", "#baseline", "#candidate", "#change", "!gate"]);
+    let mut table = Table::new(&["metric", "#baseline", "#candidate", "#confidence interval", "!gate"]);
     for check in metrics(gate).filter(|check| !gate.rule.metrics.is_empty() || !is_plain(check)) {
         let (Outcome(outcome, tone), change) = (shown(check.outcome), comparison.change(&check.name));
         let [before, after] = change.map_or_else(|| ["-"; 2].map(str::to_owned), figures);

@@ -14,7 +14,7 @@ use crate::deciding::result::DEVELOPMENT_BUILD;
 use crate::numbers::{counted, counted_were, percent};
 use crate::rendering::document::{self, Block, Format};
 use crate::rendering::matrix::answer::disturbance;
-use crate::rendering::matrix::choice::Choice;
+use crate::rendering::matrix::choice::{Choice, unmeasured};
 use crate::rendering::matrix::columns::title;
 use crate::table::{BAD, DOUBTFUL, GOOD, Outcome, Table};
 
@@ -75,7 +75,8 @@ pub(super) fn blocks(comparison: &Comparison, format: Format, screen: Screen, sh
         choice.sentences.extend(comparison.mismatches.iter().filter(|mismatch| !is_in_answer(mismatch)).map(warning));
     }
     blocks.extend(choice.blocks(format, screen));
-    let text = format!("From {} to {}, {}.", sides[0].label(), sides[1].label(), tally(comparison));
+    let mut text = format!("From {} to {}, {}.", sides[0].label(), sides[1].label(), tally(comparison));
+    text.extend(unmeasured(&sides).map(|runs| format!(" Don't rely on these changes, because they include {runs}.")));
     blocks.extend([Block::Notes(choice.notes()), Block::Heading("Changes"), Block::Gap, Block::Line { lead: String::new(), text }]);
     let changes = changes(comparison, unconfirmed);
     blocks.extend((!changes.is_empty()).then_some([Block::Gap, Block::Table(changes, 0)]).into_iter().flatten());
@@ -177,7 +178,10 @@ fn notes(comparison: &Comparison, shows_all: bool) -> Vec<String> {
     }
     notes.extend((comparison.smallest_change > 0.0).then(|| {
         let smallest = percent(comparison.smallest_change);
-        format!("With fewer than {REPETITIONS_MIN} runs on a side, a change is conclusive only if its whole interval is beyond {smallest}.")
+        let is_overruled = comparison.gate.as_ref().is_some_and(|gate| gate.rule.threshold < comparison.smallest_change);
+        let despite = if is_overruled { ", even though the gate's threshold is lower" } else { "" };
+        let rule = "a change is conclusive only if its whole interval is beyond";
+        format!("With fewer than {REPETITIONS_MIN} runs on a side, {rule} {smallest}{despite}.")
     }));
     let runs = comparison.baseline.iter().chain(&comparison.candidate);
     let development = runs.clone().filter(|run| run.tool_profile == Some(Profile::Dev)).count();

@@ -30,7 +30,7 @@ pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested) -> Answer
     let mut sentences = Vec::new();
     match ranked[..] {
         [only] if variants.len() > 1 => sentences.push(format!("Only {} was measured and passed the checks.", only.name())),
-        [] if variants.len() == 1 => sentences.push("Not every run was measured and passed the checks.".to_owned()),
+        [] if variants.len() == 1 => sentences.push("At least one run was invalid, did not finish or did not pass the checks.".to_owned()),
         [] => sentences.push("No variant was measured and passed the checks.".to_owned()),
         // A sale that sells out is a test of correctness more than of speed.
         _ if has_excluded && sold_out_share(&ranked) > SOLD_OUT_SHARE => {
@@ -60,7 +60,7 @@ pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested) -> Answer
 fn explain(ceiling: Ceiling) -> String {
     match ceiling {
         Ceiling::Stock(share) => {
-            let why = "of the orders found their tickets sold out, so the sales measure the stock. To compare speed, sell more tickets";
+            let why = "of the orders found their tickets sold out, so the stock limited the sales. To compare speed, add tickets";
             format!("Up to {} {why} (dataset.stock).", percent(share))
         }
         Ceiling::Rate => "The cluster kept up with the load, so the throughput only shows the rate that was asked for.".to_owned(),
@@ -97,12 +97,14 @@ fn verdicts(variants: &[Variant]) -> Vec<String> {
     let excluded = if variants.len() > 1 { ", and cannot win" } else { "" };
     let flaw = |variant: &Variant| {
         let row = variant.worst_run()?;
+        let alike = variant.runs.iter().filter(|other| (other.verdict, other.exit_code) == (row.verdict, row.exit_code)).count() as u64;
+        let runs = if alike == 1 { "a run".to_owned() } else { counted(alike, "run") };
         Some(match row.verdict {
             RunVerdict::Pass if row.is_correct() => return None,
             RunVerdict::ObjectiveMissed if row.is_correct() => "missed an objective".to_owned(),
             RunVerdict::Pass | RunVerdict::ObjectiveMissed => format!("had a waived violation{excluded}"),
             RunVerdict::Violation => format!("had a violation{excluded}"),
-            verdict => format!("had a run with the verdict \"{}\"{excluded}", verdict_word(verdict)),
+            verdict => format!("had {runs} with the verdict \"{}\"{excluded}", verdict_word(verdict)),
         })
     };
     let names = |what: &String| list(variants.iter().filter(|variant| flaw(variant).as_ref() == Some(what)).map(Variant::name), "and");

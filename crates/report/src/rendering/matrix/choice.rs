@@ -127,6 +127,11 @@ impl<'a> Choice<'a> {
                 list(runs.iter().copied().map(count), "or")
             )
         }));
+        for variant in self.variants.iter().filter(|variant| variant.measured().next().is_some()) {
+            notes.extend(
+                unmeasured(std::slice::from_ref(variant)).map(|runs| format!("The figures of {} leave out {runs}.", variant.name())),
+            );
+        }
         let shown = [&self.main[..], &self.more].concat();
         let meanings = [
             (Metric::ConflictShare, "gave up: the share of orders whose buyers stopped retrying, or stopped waiting for a lock"),
@@ -191,8 +196,16 @@ fn objectives(variants: &[Variant]) -> Vec<String> {
     all().map(name).unique().map(sentence).collect()
 }
 
+/// The runs that have no figures, if there are any: `2 invalid or unfinished runs`.
+pub(crate) fn unmeasured(variants: &[Variant]) -> Option<String> {
+    let runs = all_runs(variants).filter(|row| row.figures.is_empty()).count() as u64;
+    (runs > 0).then(|| counted(runs, "invalid or unfinished run"))
+}
+
 fn bottleneck(variant: &Variant) -> Option<&'static str> {
+    let has_shed = variant.median(Metric::ShedShare).is_some_and(|shed| shed.value > 0.0);
     Some(match variant.bottleneck()? {
+        LimitKind::Nothing if has_shed && variant.measured().any(|row| !row.faults.is_empty()) => "none outside faults",
         LimitKind::Nothing => "none",
         LimitKind::OwnClient => "ticketcd",
         LimitKind::ServerCpu => "members' CPU",

@@ -81,6 +81,9 @@ fn a_variant_without_figures_says_why() {
     let text = render(&matrix, Screen::none());
     assert!(text.contains("bytes=1 (invalid): The quota was exceeded."), "{text}");
     assert!(curves::curves(&matrix).is_none());
+    matrix.add(MatrixRow { verdict: RunVerdict::Invalid, exit_code: 4, ..run("1", &[]) });
+    matrix.add(MatrixRow { faults: ["kill".to_owned()].into(), limited_by: Some(LimitKind::Nothing), ..run("1", &[("shed_share", 0.3)]) });
+    assert_says(&matrix, "No variant", &["had 2 runs with the verdict", "leave out 2 invalid or unfinished runs", "none outside faults"]);
 }
 
 #[test]

@@ -24,6 +24,11 @@ fn gate_of(baseline: &[PathBuf], candidate: &[PathBuf], metrics: &[&str], is_for
     assert_eq!(render(&comparison, false, Screen::plain(60)).lines().next(), Some(summary.as_str()));
     assert!(markdown(&comparison).starts_with(&format!("### {beginning}")));
     assert!(page(&comparison, &baseline, &candidate).unwrap().contains(&format!("<p class=\"headline\">{beginning}")));
+    let text = markdown(&comparison);
+    assert_eq!(text.contains("threshold is lower"), comparison.smallest_change > rule.threshold, "{text}");
+    if comparison.candidate.iter().any(|run| run.verdict == RunVerdict::Invalid) {
+        assert!(text.contains("rely on these changes"), "{text}");
+    }
     (exit_code, summary)
 }
 
