@@ -23,7 +23,8 @@ pub struct Figure {
     pub(crate) is_uncertain: bool,
     /// The member that the value is from, if it is the highest of several.
     pub(crate) member: Option<String>,
-    pub(crate) stall_caveat: Option<&'static str>,
+    /// What the figure does not show, although a reader might expect it to.
+    pub(crate) caveat: Option<&'static str>,
 }
 
 /// How far the true value can be from the measured one, and why.
@@ -109,10 +110,10 @@ impl Unmeasured {
         Some(phrases.collect_vec().join(" and ")).filter(|text| !text.is_empty())
     }
 
-    /// `12 rejected operations are left out`; none if there are none.
+    /// `12 failed operations are left out`; none if there are none.
     pub fn left_out(&self) -> Option<String> {
         let verb = if self.rejected == 1 { "is" } else { "are" };
-        let noun = if self.declined > 0 { "rejected or declined operation" } else { "rejected operation" };
+        let noun = if self.declined > 0 { "failed or declined operation" } else { "failed operation" };
         (self.rejected > 0).then(|| format!("{} {verb} left out", counted(self.rejected, noun)))
     }
 
@@ -128,7 +129,7 @@ impl Figure {
         "≥ at least: operations that timed out or were shed count with the time that they had waited";
 
     pub(crate) fn exact(value: f64, unit: Unit) -> Self {
-        Self { value, unit, samples: None, precision: Precision::Exact, is_uncertain: false, member: None, stall_caveat: None }
+        Self { value, unit, samples: None, precision: Precision::Exact, is_uncertain: false, member: None, caveat: None }
     }
 
     pub(crate) fn milliseconds(value: f64) -> Self {

@@ -167,13 +167,8 @@ impl Latencies<'_> {
     fn figure(&self, value: f64, samples: u64, statistic: Statistic, precision: Precision) -> Figure {
         let Self { statistics, window, operation, .. } = self;
         let is_disturbed = !matches!(operation, Timed::Delivery(_)) && statistics.timeline.disturbed(window.from, window.until, 0);
-        let stall_caveat = statistics.model.and_then(LoadModel::stall_caveat).filter(|_| is_disturbed);
-        Figure {
-            precision,
-            is_uncertain: samples < statistic.operations_min(),
-            stall_caveat,
-            ..Figure::milliseconds(value).based_on(samples)
-        }
+        let caveat = statistics.model.and_then(LoadModel::stall_caveat).filter(|_| is_disturbed);
+        Figure { precision, is_uncertain: samples < statistic.operations_min(), caveat, ..Figure::milliseconds(value).based_on(samples) }
     }
 
     fn timeout(&self) -> Timeout {

@@ -244,7 +244,8 @@ impl LoadResult {
             _ => return Err(NotMeasured::NotStored),
         };
         let part = part.ok_or(NotMeasured::NotStored)?;
-        if all == 0 { Err(if_none) } else { Ok(Figure::exact(part as f64 / all as f64, metric.unit()).based_on(all)) }
+        let caveat = (metric == Metric::FailedShare && self.shed > 0).then_some("shed operations are not counted");
+        if all == 0 { Err(if_none) } else { Ok(Figure { caveat, ..Figure::exact(part as f64 / all as f64, metric.unit()).based_on(all) }) }
     }
 }
 

@@ -8,6 +8,7 @@ use ticketcd_judge::core::verdict::Finding;
 use ticketcd_judge::etcd::leases::LEASES;
 use ticketcd_judge::explain::Explain;
 use ticketcd_judge::shop::ledger::{ACKNOWLEDGED, UNKNOWN, UNKNOWN_ABSENT, UNKNOWN_APPLIED};
+use ticketcd_judge::shop::refusal::NONE_LEFT;
 
 use crate::deciding::result::{RunKind, RunResult, TicketsResult, revenue_by_source};
 use crate::deciding::statement::most_often;
@@ -22,6 +23,8 @@ use crate::table::Table;
 
 /// Causes of failures that are named; `result.json` has more.
 const CAUSES_MAX: usize = 6;
+
+const ONE_BUYER: &str = "1 buyer, so no two orders overlapped and races between orders were not tested";
 
 /// A label, and the parts of what stands behind it. Without a label it continues the line before.
 pub(crate) type Line = (&'static str, Vec<String>);
@@ -144,7 +147,13 @@ fn tickets(result: &RunResult) -> Option<String> {
         None => format!("{} of {} sold", count(tickets.sold), count(tickets.stock)),
     };
     let warm_up = if result.load.warm_up.sold > 0 { " (warm-up included)" } else { "" };
-    Some([format!("{sold}{warm_up}")].into_iter().chain(sold_out(tickets)).join("; "))
+    // Fewer tickets than orders would look like a mistake.
+    let net = if result.load.cancelled > 0 && tickets.sold < result.load.sold { ", net of cancellations" } else { "" };
+    let reserved = NONE_LEFT.count_in(&result.checks).filter(|_| result.strategy == "hold");
+    let reserved = reserved.map(|_| "reservations caused temporary sell-outs".to_owned());
+    // A shop that oversells may never have told a buyer that it was sold out.
+    let ending = sold_out(tickets).or(reserved).filter(|_| oversold(result).is_none());
+    Some([format!("{sold}{net}{warm_up}")].into_iter().chain(ending).join("; "))
 }
 
 /// `412 of 9,000 ticket types sold out, 131 during faults`; none if no type sold out.
@@ -190,7 +199,9 @@ fn outcomes(load: &LoadResult) -> Vec<Line> {
         return vec![("Operations", vec![as_sum(load.achieved + unfinished + load.shed, &parts)])];
     }
     let parts = [nonzero_counts(&[(load.sold, "sold")]), load.order_counts().unsold()].concat();
-    let shed = (load.shed > 0).then(|| format!("{} {busy}", counted_were(load.shed, "more operation")));
+    let is_cold = load.script_copies.is_some() && load.warm_up.sold == 0;
+    let start_up = if is_cold { "; to leave out the script's start-up, raise load.warm_up" } else { "" };
+    let shed = (load.shed > 0).then(|| format!("{} {busy}{start_up}", counted_were(load.shed, "more operation")));
     vec![("Orders", vec![as_sum(load.orders(), &parts)]), ("Shed", Vec::from_iter(shed))]
 }
 
@@ -204,7 +215,7 @@ fn failed_share(load: &LoadResult) -> Option<String> {
     let (total, orders) = (failed(load, &[]).into_iter().next()?, load.order_counts().failed);
     Some(match load.failed_operations.filter(|_| load.orders() > 0 && load.achieved > load.orders()) {
         Some(all) if all <= orders => format!("{total}, all of them orders"),
-        Some(all) => format!("{total} = {} + {} other", counted(orders, "order"), count(all - orders)),
+        Some(all) => format!("{total} = {} + {}", counted(orders, "order"), counted(all - orders, "other operation")),
         None => total,
     })
 }
@@ -232,6 +243,7 @@ fn attempts(load: &LoadResult) -> Option<String> {
 fn concurrency(load: &LoadResult) -> Option<String> {
     let buyers = match (load.fairness.buyers_tried, load.script_copies) {
         (0, _) => String::new(),
+        (1, _) if load.in_flight_peak?.orders <= 1 => return Some(ONE_BUYER.to_owned()),
         (buyers, Some(1)) => format!("{} served by one copy of the script, with ", counted(buyers, "buyer")),
         (buyers, Some(copies)) => format!("{} served by {copies} copies of the script, with ", counted(buyers, "buyer")),
         (buyers, None) => format!("{}, with ", counted(buyers, "buyer")),
@@ -350,9 +362,11 @@ pub(crate) fn whole_run(result: &RunResult) -> String {
 
 #[cfg(test)]
 mod tests {
+    use ticketcd_base::settings::metric::Metric;
     use ticketcd_judge::core::verdict::{RevenueRow, Verdict};
 
     use super::*;
+    use crate::measuring::in_flight::InFlight;
     use crate::testing::finding;
 
     #[test]
@@ -368,7 +382,18 @@ mod tests {
         let orders = LoadResult { sold: 100, sold_out: 58, rejected: 46, unknown: 5, ..LoadResult::default() };
         let load = LoadResult { achieved: 604, failed: 10, failed_operations: Some(55), ..orders };
         assert_eq!(outcomes(&load)[0].1, ["209 = 100 sold + 58 sold out + 6 declined + 45 failed"]);
-        assert_eq!(failed_share(&load).unwrap(), "55 of 604 operations = 45 orders + 10 other");
+        assert_eq!(failed_share(&load).unwrap(), "55 of 604 operations = 45 orders + 10 other operations");
+        let mut script = LoadResult { shed: 9, script_copies: Some(1), ..load };
+        assert!(outcomes(&script)[1].1[0].ends_with("start-up, raise load.warm_up"));
+        assert_eq!(script.quotient(Metric::FailedShare).ok().unwrap().caveat, Some("shed operations are not counted"));
+        script.fairness.buyers_tried = 1;
+        script.in_flight_peak = Some(InFlight { orders: 1, transactions: 1, requests: 1 });
+        assert_eq!(concurrency(&script).unwrap(), ONE_BUYER);
+        let sales = TicketsResult { stock: 210, sold: 83, types: 3, types_sold_out: 0, types_sold_out_in_faults: 0 };
+        let checks = vec![finding("refusal", Verdict::Pass, &[("refused_with_none_left", 58)])];
+        let load = LoadResult { cancelled: 40, ..script };
+        let held = RunResult { tickets: Some(sales), strategy: "hold".to_owned(), checks, load, ..RunResult::default() };
+        assert_eq!(tickets(&held).unwrap(), "83 of 210 sold, net of cancellations; reservations caused temporary sell-outs");
         let benchmark = LoadResult { achieved: 90, failed_operations: Some(2), shed: 10, ..LoadResult::default() };
         assert_eq!(outcomes(&benchmark)[0].1, ["100 = 88 succeeded + 2 failed + 10 shed (never sent, because every client was busy)"]);
     }

@@ -475,7 +475,7 @@ impl<'run> Summary<'run> {
         // The most important operation comes first.
         let Some(main) = lines.first().map(|line| line.operation) else { return };
         let is_any_left_out = result.load.rejected > 0 || result.load.failed_operations.is_some_and(|failed| failed > 0);
-        let left_out = if is_any_left_out { "; rejected operations are not counted" } else { "" };
+        let left_out = if is_any_left_out { "; errors and rejections are left out" } else { "" };
         let title = format!("{} in ms, from when an operation was due{left_out}", self.screen.paint(TITLE, "Response time"));
         self.blocks.extend([Block::Gap, Block::Paragraph(title)]);
         let is_sale = result.kind() == RunKind::Sale;

@@ -27,7 +27,7 @@ use ticketcd_judge::explain::Explain as _;
 
 use self::requests::{Gap, Subject};
 use crate::deciding::objective_result::ObjectiveResult;
-use crate::deciding::result::kind_of;
+use crate::deciding::result::{RunResult, kind_of};
 use crate::deciding::waivers::{WaiverResult, WaiverState};
 use crate::measuring::environment_failures::{EnvironmentFailure, Stopped};
 use crate::measuring::failure_causes::{FailureCause, REQUESTED_ALARM};
@@ -69,6 +69,7 @@ pub(crate) enum Statement<'run> {
     MostShed {
         shed: u64,
         offered: u64,
+        result: &'run RunResult,
         per_second: f64,
     },
     MostFailed {
@@ -195,14 +196,16 @@ impl fmt::Display for Statement<'_> {
                     if orders.is_empty() { "no order was placed".to_owned() } else { orders.join(", ") }
                 )
             }
-            Self::MostShed { shed, offered, per_second } => write!(
+            Self::MostShed { shed, offered, result, per_second } => write!(
                 out,
-                "In the whole seconds that no fault disturbed, {} of {} operations were shed because every client was busy, and a run \
+                "{}{} of {} operations were shed because every client was busy, and a run \
                  needs to send at least half of its load. This run managed {}, so try a lower --rate. More --clients help only if the \
-                 cluster has room to spare.",
+                 cluster has room to spare.{}",
+                if result.faults.is_empty() { "" } else { "While no fault was active, " },
                 count(*shed),
                 count(*offered),
-                rate(*per_second)
+                rate(*per_second),
+                result.load.script_copies.map_or("", |_| " If your script is slow to start, make load.warm_up longer than its start-up.")
             ),
             Self::MostFailed { failed, all, load } => write!(
                 out,
@@ -259,11 +262,12 @@ pub(crate) fn most_often(load: &LoadResult) -> String {
     let Some(error) = load.main_error() else { return String::new() };
     let groups = || load.failures.iter().filter(|group| group.example.ends_with(error));
     let failed_by = |cause| load.failures.iter().filter(|group| group.cause == cause).map(|group| group.operations).sum::<u64>();
+    let with = if load.failed_operations == Some(1) { "with" } else { "most often with" };
     // The text would only name a socket or a port.
     if load.failures.iter().map(|group| group.cause).max_by_key(|cause| failed_by(*cause)) == Some(FailureCause::Down) {
-        return ", most often with a member that was down".to_owned();
+        return format!(", {with} a member that was down");
     }
     let is_on_purpose = groups().map(|group| group.cause).dedup().eq([FailureCause::RequestedAlarm]);
     let cause = if is_on_purpose { format!(" ({REQUESTED_ALARM})") } else { String::new() };
-    format!(", most often with \"{error}\"{cause}")
+    format!(", {with} \"{error}\"{cause}")
 }

@@ -105,7 +105,10 @@ impl fmt::Display for Note<'_> {
             }
             Self::Skipped { parts, reason } => {
                 let name = |part: &&Skipped| match part.kind {
-                    RequestKind::Fault => format!("the {} fault", part.name),
+                    RequestKind::Fault => match parts.iter().filter(|other| other.name == part.name).count() {
+                        1 => format!("the {} fault", part.name),
+                        faults => format!("{faults} {} faults", part.name),
+                    },
                     RequestKind::Objective => format!("the objective {}", part.name),
                     RequestKind::Load => part.name.clone(),
                 };

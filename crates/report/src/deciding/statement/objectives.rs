@@ -53,7 +53,7 @@ impl fmt::Display for Judged<'_> {
         let value = figure.bucket().map_or_else(exact, BucketBounds::in_words);
         let place = figure.member.as_ref().map(|member| format!(" on {member}")).unwrap_or_default();
         let remarks =
-            self.doubt(figure).into_iter().chain(figure.unmeasured().left_out()).chain(figure.stall_caveat.map(str::to_owned)).join("; ");
+            self.doubt(figure).into_iter().chain(figure.unmeasured().left_out()).chain(figure.caveat.map(str::to_owned)).join("; ");
         let remarks = if remarks.is_empty() { remarks } else { format!(" ({remarks})") };
         let void = match self.void {
             Some(Void::Slowed) => ", but ticketcd slowed the load down to protect the cluster's other clients",
@@ -88,7 +88,7 @@ impl fmt::Display for NotMeasured {
             Self::NoDiskWrites(write) => return write!(out, "no member's metrics show a {} in that phase", write.title()),
             Self::NoLoad => "the load did not begin",
             Self::NoLatency => "no such operation completed in that phase",
-            Self::NothingTimed => "every such operation in that phase was rejected or shed",
+            Self::NothingTimed => "every such operation in that phase failed, was declined or was shed",
             Self::NoDuration => "the load has no duration",
             Self::NoSearch => "the load has not searched for it (load.arrivals.search)",
             Self::NoRequest => "the load sent no write and no linearizable read in that phase",

@@ -38,7 +38,9 @@ pub(crate) fn for_unserved_orders(result: &RunResult) -> Vec<String> {
         "batched" | "command" => FEWER_RIVALS,
         _ => "Try --strategy batched, which combines the orders for an event in one transaction.",
     };
+    let is_from_faults = load.failures.iter().all(|group| group.cause != FailureCause::Timeout || group.fault.is_some());
+    let advice = if is_from_faults { " during or just after a fault. To wait for the recovery," } else { ". Use fewer --buyers, or" };
     let timeouts = failed_by(FailureCause::Timeout)
-        .map(|failed| format!("{failed} timed out. Use fewer --buyers, or give requests more time with --set load.timeout=TIME."));
+        .map(|failed| format!("{failed} timed out{advice} give requests more time with --set load.timeout=TIME."));
     [down, contention.map(|cause| format!("{cause} {remedy}")), timeouts].into_iter().flatten().collect()
 }

@@ -74,7 +74,7 @@ fn damage(cause: &Cause<'_>, result: &RunResult) -> String {
     let is_of_sums = cause.is_from_outside(result) && cause.example.orders.is_empty();
     match cause {
         _ if cause.is(&conservation::LOST_UPDATE) => format!("The stock is wrong: one sale overwrote another {}.", times(number)),
-        _ if cause.is(&ledger::DUPLICATE_ORDER) => format!("{orders} carried out twice."),
+        _ if cause.is(&ledger::DUPLICATE_ORDER) => format!("{orders} carried out more than once."),
         _ if cause.is(&conservation::VANISHED_TICKETS) && is_of_sums => "The stock fell by more than the orders explain.".to_owned(),
         _ if cause.is(&ledger::LOST_ORDER) && is_of_sums => "Confirmed orders were lost.".to_owned(),
         _ if cause.is(&ledger::PHANTOM_ORDER) && is_of_sums => "The shop has orders that its answers do not explain.".to_owned(),

@@ -171,7 +171,7 @@ fn an_operation_has_timed_out_whichever_of_its_requests_did() {
 fn rejected_operations_are_left_out_and_the_objective_says_so() {
     let run = freeze(|history, due| history.query(Purpose::Put, due, due + 1_000, &[refusal()])).into_run();
     let result = run.decide("put.response.max below 250ms");
-    assert_eq!(result.sentence, "put.response.max was 1.0 ms; required: below 250 ms (600 rejected operations are left out)");
+    assert_eq!(result.sentence, "put.response.max was 1.0 ms; required: below 250 ms (600 failed operations are left out)");
     assert_outcomes(&run, &[("put.response.max below 250ms", Met), ("put.response.max below 250ms during fault 1", Unknown)]);
 }
 

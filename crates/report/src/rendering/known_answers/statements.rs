@@ -160,7 +160,8 @@ fn assert_statements_agree(run: &Run, mix: &[Purpose]) {
     assert_eq!(run.report.statistics.reliance.has(Guarantee::LinearizableReads), has_reads, "{text}");
     assert!(availability.read_outage.is_some() || !has_reads, "{text}");
     assert_eq!(text.contains("no request failed"), load.failed_operations == Some(0), "{text}");
-    assert_eq!(text.contains("most often with"), load.failed_operations != Some(0), "{text}");
+    assert_eq!(text.contains("most often with"), load.failed_operations > Some(1), "{text}");
+    assert_eq!(crate::deciding::statement::most_often(load).starts_with(", with "), load.failed_operations == Some(1), "{text}");
     assert_eq!(load.attempts.is_some(), mix.contains(&Purpose::Update) || mix.contains(&Purpose::Purchase), "{text}");
     let untested = result.coverage.summary().unwrap_or_default();
     let unused = untested.split('.').find(|sentence| sentence.contains("did not exercise")).unwrap_or_default();
