@@ -14,6 +14,8 @@ if (mode !== "naive" && mode !== "guarded") {
 const etcd = new Etcd3({
   hosts: process.env.ETCDCTL_ENDPOINTS.split(","),
   defaultCallOptions: () => ({ deadline: Date.now() + 2000 }),
+  // By default, three errors make the client avoid a member for five seconds, and the shop would sit out the next fault.
+  faultHandling: { host: () => ({ execute: async (call) => call() }) },
 });
 
 /** Sells one ticket, whose key is ticket:EVENT:TYPE, unless it is sold out or another buyer comes first. */
