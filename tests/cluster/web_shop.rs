@@ -97,7 +97,10 @@ fn a_shop_with_our_keys_must_store_what_it_confirms() {
 fn a_first_page_and_unclear_answers_neither_accuse_nor_pass() {
     let capped = Sale::at("none", &["shop.orders.request.route=GET /orders?limit=20", "shop.orders.complete=true"]);
     capped.output.expect_code(2).expect_unwrapped("exactly 20 entries");
-    Sale::at("mumbles", &["load.total=20"]).output.expect_code(2).expect_unwrapped("no rule matches the response (status 500)");
+    Sale::at("mumbles", &["load.total=20"])
+        .output
+        .expect_code(2)
+        .expect_unwrapped("no rule in [shop.buy] matches the response (status 500)");
 }
 
 #[test]

@@ -7,42 +7,25 @@
             <property name="etcd" value="3.7.5"/>
             <property name="members" value="3"/>
             <property name="ticketcd" value="0.1.0"/>
-            <property name="scenario_sha256" value="f7555aff64ea3639bc01a55e5e450aad1c348e661ed56fd456dba90c93023441"/>
+            <property name="scenario_sha256" value="dd59e57987937259b17eefcb0ca5a5c1cb28e615abdb101aa7f49632f64ccb29"/>
         </properties>
-        <testcase name="divergence" classname="check" time="0.000">
-        </testcase>
-        <testcase name="collectors" classname="check" time="0.000">
-        </testcase>
-        <testcase name="oversell" classname="check" time="0.000">
-        </testcase>
-        <testcase name="conservation" classname="check" time="0.000">
-        </testcase>
-        <testcase name="revenue" classname="check" time="0.000">
-        </testcase>
-        <testcase name="ledger" classname="check" time="0.000">
-        </testcase>
-        <testcase name="answers" classname="check" time="0.000">
-        </testcase>
-        <testcase name="indexes" classname="check" time="0.000">
-        </testcase>
-        <testcase name="real_time" classname="check" time="0.000">
-        </testcase>
-        <testcase name="authorship" classname="check" time="0.000">
-        </testcase>
-        <testcase name="branch" classname="check" time="0.000">
-        </testcase>
-        <testcase name="reads" classname="check" time="0.000">
-        </testcase>
-        <testcase name="sessions" classname="check" time="0.000">
-        </testcase>
-        <testcase name="responses" classname="check" time="0.000">
-        </testcase>
-        <testcase name="replicas" classname="check" time="0.000">
-        </testcase>
-        <testcase name="recovery" classname="check" time="0.000">
-        </testcase>
-        <testcase name="logs" classname="check" time="0.000">
-        </testcase>
+        <testcase name="divergence" classname="check" time="0.000"/>
+        <testcase name="collectors" classname="check" time="0.000"/>
+        <testcase name="oversell" classname="check" time="0.000"/>
+        <testcase name="conservation" classname="check" time="0.000"/>
+        <testcase name="revenue" classname="check" time="0.000"/>
+        <testcase name="ledger" classname="check" time="0.000"/>
+        <testcase name="answers" classname="check" time="0.000"/>
+        <testcase name="indexes" classname="check" time="0.000"/>
+        <testcase name="real_time" classname="check" time="0.000"/>
+        <testcase name="authorship" classname="check" time="0.000"/>
+        <testcase name="branch" classname="check" time="0.000"/>
+        <testcase name="reads" classname="check" time="0.000"/>
+        <testcase name="sessions" classname="check" time="0.000"/>
+        <testcase name="responses" classname="check" time="0.000"/>
+        <testcase name="replicas" classname="check" time="0.000"/>
+        <testcase name="recovery" classname="check" time="0.000"/>
+        <testcase name="logs" classname="check" time="0.000"/>
         <testcase name="holds" classname="check" time="0.000">
             <skipped message="not checked: no ticket was reserved">not checked: no ticket was reserved</skipped>
         </testcase>
@@ -88,7 +71,6 @@
         <testcase name="availability" classname="check" time="0.000">
             <skipped message="not checked: no probes were sent (cluster.check_availability)">not checked: no probes were sent (cluster.check_availability)</skipped>
         </testcase>
-        <testcase name="example-pass" classname="run" time="0.000">
-        </testcase>
+        <testcase name="example-pass" classname="run" time="0.000"/>
     </testsuite>
 </testsuites>

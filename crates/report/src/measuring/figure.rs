@@ -113,7 +113,11 @@ impl Unmeasured {
     /// `12 failed operations are left out`; none if there are none.
     pub fn left_out(&self) -> Option<String> {
         let verb = if self.rejected == 1 { "is" } else { "are" };
-        let noun = if self.declined > 0 { "failed or declined operation" } else { "failed operation" };
+        let noun = match self.declined {
+            0 => "failed operation",
+            declined if declined == self.rejected => "declined operation",
+            _ => "failed or declined operation",
+        };
         (self.rejected > 0).then(|| format!("{} {verb} left out", counted(self.rejected, noun)))
     }
 

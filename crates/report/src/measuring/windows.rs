@@ -123,6 +123,8 @@ fn aim(target: &FaultTarget, members: &[MemberIndex]) -> String {
         *role = TargetRole::Member(*only);
     }
     let roles = match &target {
+        ClientsOf(TargetRole::All) => return "on all client links".to_owned(),
+        PeersOf(TargetRole::All) => return "on all peer links".to_owned(),
         // A forced new cluster affects every member, and its target is the one that survives.
         Survivor(_) | Instances(_) | Buyers => return target.in_words(),
         Members(role) | Isolate(role) | PeersOf(role) | ClientsOf(role) => vec![*role],
@@ -596,6 +598,7 @@ mod tests {
         assert_eq!(aim(&FaultTarget::PeersOf(Any), &[m3]), "peers of m3");
         assert_eq!(aim(&FaultTarget::Members(Majority), &[m1, m3]), "majority (m1, m3)");
         assert_eq!(aim(&FaultTarget::Members(All), &[m1, m3]), "all");
+        assert_eq!(aim(&FaultTarget::ClientsOf(All), &[m1, m3]), "on all client links");
         assert_eq!(aim(&FaultTarget::OneWay { from: Member(m1), to: Member(m3) }, &[m1, m3]), "m1→m3");
         assert_eq!(aim(&FaultTarget::Survivor(Leader), &[m1, m3]), "from leader");
     }

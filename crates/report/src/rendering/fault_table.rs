@@ -131,10 +131,18 @@ pub(crate) fn in_flight_cell(fault: &FaultResult, result: &RunResult) -> Option<
 
 /// `kill leader m2`, `partition m1`, `kill majority (m1, m3)`.
 pub(crate) fn fault_name(fault: &FaultResult) -> String {
+    let instances = match fault.target.as_str() {
+        "any" => "one instance",
+        "all" => "all instances",
+        other => other,
+    };
     match fault.kind.as_str() {
         // These steps have no target to choose.
         "compact" => fault.kind.clone(),
         RECOVER_NOSPACE => "recover from NOSPACE".to_owned(),
+        "lose_responses" => format!("lose responses to {}", instances.trim_start_matches("to ")),
+        "break_watches" => format!("break watches of {instances}"),
+        kind if kind.ends_with("_instance") => format!("{} {instances}", kind.trim_end_matches("_instance")),
         kind => format!("{} {}", kind.replace('_', " "), fault.aim.as_ref().unwrap_or(&fault.target)),
     }
 }

@@ -41,7 +41,8 @@ pub(crate) fn overview(result: &RunResult) -> Vec<Line> {
         lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| result.faults.is_empty()))));
         lines.push(("Concurrency", Vec::from_iter(concurrency(load))));
         lines.push(("Clocks", Vec::from_iter(placement::clocks(&result.drivers))));
-        lines.push(("Bottleneck", Vec::from_iter(result.limited_by.shown().map(str::to_owned))));
+        let doubt = if has_cold_script(load) && load.shed > 0 { "possibly the script's start-up; otherwise " } else { "" };
+        lines.push(("Bottleneck", Vec::from_iter(result.limited_by.shown().map(|limit| format!("{doubt}{limit}")))));
         lines.push(("Disturbed", Vec::from_iter(disturbed(result))));
         let incidents = incidents::lines(result);
         let has_faults = !incidents.is_empty() || result.faults.iter().any(|fault| fault.start_seconds.is_some());
@@ -68,8 +69,7 @@ pub(crate) fn details(result: &RunResult) -> Vec<Line> {
     if !has_load(load) {
         return Vec::new();
     }
-    let mut lines: Vec<Line> =
-        limited_by.also.iter().map(|sentence| ("Resources", vec![format!("also near its limit: {sentence}")])).collect();
+    let mut lines: Vec<Line> = limited_by.also.iter().map(|sentence| ("Resources", vec![format!("near its limit: {sentence}")])).collect();
     if load.recorder_wait_seconds > 0.01 * load.seconds {
         lines.push((
             "Recorder",
@@ -82,7 +82,8 @@ pub(crate) fn details(result: &RunResult) -> Vec<Line> {
     }
     lines.push(("Load", vec![offered(load)]));
     lines.push(("Failures", failed(load, &result.faults).into_iter().skip(1).collect()));
-    let rejections = load.rejected_by.iter().map(|rejected| format!("{} {}", count(rejected.orders), rejected.cause.in_words())).join(", ");
+    let rejections =
+        load.rejected_by.iter().map(|rejected| format!("{} × {}", count(rejected.orders), rejected.cause.in_words())).join(", ");
     lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| !result.faults.is_empty()))));
     lines.push(("Causes", Vec::from_iter((!rejections.is_empty()).then(|| format!("of failed or declined orders: {rejections}")))));
     lines.extend((load.unknown > 0).then(|| match result.web_shop() {
@@ -92,7 +93,7 @@ pub(crate) fn details(result: &RunResult) -> Vec<Line> {
     lines.extend(load.members.map(|mode| ("Clients", vec![clients(mode).to_owned()])));
     // After an incident, the overview shows the outage.
     lines.push(("Outage", Vec::from_iter(outage(result).filter(|_| incidents::lines(result).is_empty()))));
-    lines.extend(load.start_lateness.as_ref().map(|lateness| ("Starts", vec![lateness.sentence()])));
+    lines.extend(load.start_lateness.as_ref().map(|lateness| ("Start delay", vec![lateness.sentence()])));
     lines.push(("Warm-up", Vec::from_iter(warm_up(&load.warm_up))));
     lines.push(("Buyers", Vec::from_iter(fairness(load))));
     let members = resources.members.iter().map(|member| format!("{}: {} CPU", member.name, percent(member.cpu_percent / 100.0)));
@@ -199,10 +200,14 @@ fn outcomes(load: &LoadResult) -> Vec<Line> {
         return vec![("Operations", vec![as_sum(load.achieved + unfinished + load.shed, &parts)])];
     }
     let parts = [nonzero_counts(&[(load.sold, "sold")]), load.order_counts().unsold()].concat();
-    let is_cold = load.script_copies.is_some() && load.warm_up.sold == 0;
-    let start_up = if is_cold { "; to leave out the script's start-up, raise load.warm_up" } else { "" };
+    let start_up = if has_cold_script(load) { "; to leave out the script's start-up, raise load.warm_up" } else { "" };
     let shed = (load.shed > 0).then(|| format!("{} {busy}{start_up}", counted_were(load.shed, "more operation")));
     vec![("Orders", vec![as_sum(load.orders(), &parts)]), ("Shed", Vec::from_iter(shed))]
+}
+
+/// Whether the start-up of a purchase script may have been measured as load.
+fn has_cold_script(load: &LoadResult) -> bool {
+    load.script_copies.is_some() && load.warm_up.sold == 0
 }
 
 /// Who makes the load.
@@ -236,7 +241,7 @@ fn attempts(load: &LoadResult) -> Option<String> {
     let attempts = load.attempts.filter(|attempts| attempts.failed_compares > 0)?;
     let each = attempts.per_success().map_or_else(|| "none succeeded".to_owned(), |each| format!("{} per success", tenths(each)));
     let (failed, most) = (count(attempts.failed_compares), attempts.failed_in_a_row_max);
-    let in_a_row = if most > 1 { format!(", up to {} in a row", count(most)) } else { String::new() };
+    let in_a_row = if most > 1 { format!(", up to {} in a row for one client", count(most)) } else { String::new() };
     Some(format!("{each}: compares failed in {failed} of {}{in_a_row}", counted(attempts.all(), "transaction")))
 }
 
@@ -275,9 +280,9 @@ fn warm_up(&WarmUpResult { sold, cancelled }: &WarmUpResult) -> Option<String> {
 
 fn fairness(load: &LoadResult) -> Option<String> {
     let fairness = &load.fairness;
-    let most = fairness.largest_share.map(|share| format!("; busiest buyer: {:.1}% of orders", share * 100.0)).unwrap_or_default();
+    let most = fairness.largest_share.map(|share| format!("; busiest buyer: {:.1}% of the sales", share * 100.0)).unwrap_or_default();
     let [served, tried] = [fairness.buyers_served, fairness.buyers_tried].map(count);
-    (fairness.buyers_tried > 0).then(|| format!("{served} of {tried} got at least one order{most}"))
+    (fairness.buyers_tried > 0).then(|| format!("{served} of {tried} bought tickets{most}"))
 }
 
 /// Which member each request went to: the cost of a fault depends on it.
@@ -314,16 +319,17 @@ fn offered(load: &LoadResult) -> String {
     let (offered, completed) = (counted(load.offered, "operation"), count(load.achieved));
     let mut text = format!("measured from {began} to {ended}: {offered} offered, {completed} completed");
     if others > 0 && load.orders() > 0 {
-        text.push_str(&format!(": {} and {} queries and cancellations", counted(load.orders(), "order"), count(others)));
+        text.push_str(&format!(" ({} + {} other)", counted(load.orders(), "order"), count(others)));
     }
-    // The rate is that of the operations that succeeded.
-    let succeeded = if load.succeeded() < load.achieved { format!(", {} succeeded", count(load.succeeded())) } else { String::new() };
-    let late =
-        if load.succeeded_late > 0 { format!(" without the {} that ended later", count(load.succeeded_late)) } else { String::new() };
-    text.push_str(&format!("{succeeded} ({}{late})", rate(load.operations_per_second)));
     if load.shed > 0 {
         text.push_str(&format!(", {} shed because every {} was busy", count(load.shed), actor(load)));
     }
+    text.push_str(&format!(
+        "; {} ended without an error in that time ({})",
+        count(load.succeeded_in_time()),
+        rate(load.operations_per_second)
+    ));
+    text.extend((load.succeeded_late > 0).then(|| format!(", and {} more afterwards", count(load.succeeded_late))));
     text.extend(load.calibrated_per_second.map(|calibrated| format!("; 100% = {}", rate(calibrated))));
     text
 }

@@ -49,7 +49,8 @@ pub(crate) fn legend(result: &RunResult) -> Vec<String> {
         result.leader_changes.zip(seen).filter(|(all, seen)| all > seen && !result.member_outages.is_empty()).map(|(all, _)| {
             format!("The cluster had {}. A member can miss some while it is out of service.", counted(all, "leader change"))
         });
-    explain_marks(&figures).into_iter().chain(buckets).chain(left_out).chain(unseen).collect()
+    let late = (seen == Some(0) && !result.faults.is_empty()).then(|| "Leader changes after the load are not counted.".to_owned());
+    explain_marks(&figures).into_iter().chain(buckets).chain(left_out).chain(unseen.or(late)).collect()
 }
 
 fn left_out(result: &RunResult) -> Option<String> {
@@ -60,7 +61,7 @@ fn left_out(result: &RunResult) -> Option<String> {
     let kept: u64 = members().map(|member| counted_in(member.latency_with_quorum.as_ref().unwrap_or(&member.latency))).sum();
     (kept < all).then(|| {
         let (some, all) = (count(all - kept), count(all));
-        format!("The members' latencies leave out {some} of {all} operations, which ran without a quorum or just afterwards.")
+        format!("The members' latencies leave out {some} of {all} timed operations, which ran without a quorum or just afterwards.")
     })
 }
 

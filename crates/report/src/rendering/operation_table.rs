@@ -69,7 +69,9 @@ pub(crate) fn legend(result: &RunResult) -> Vec<String> {
     let uncounted = uncounted.map(|(_, kinds)| format!("{kinds} are not part of the load's totals."));
     let is_of_collectors = result.watchers.is_none() && measured_lines(result).any(|line| line.operation == Timed::Delivery(None));
     let collectors = is_of_collectors.then(|| format!("Watch latency is measured on {OWN_WATCHES}, for acknowledged writes only."));
-    explain_marks(&figures).into_iter().chain(uncounted).chain(collectors).collect()
+    let orders = result.load.order_counts();
+    let unsold = (orders.sold_out + orders.declined > 0).then(|| "Sold-out and declined orders count as succeeded.".to_owned());
+    explain_marks(&figures).into_iter().chain(unsold).chain(uncounted).chain(collectors).collect()
 }
 
 /// A line for each mark that any of these figures has.

@@ -475,7 +475,8 @@ impl<'run> Summary<'run> {
         // The most important operation comes first.
         let Some(main) = lines.first().map(|line| line.operation) else { return };
         let is_any_left_out = result.load.rejected > 0 || result.load.failed_operations.is_some_and(|failed| failed > 0);
-        let left_out = if is_any_left_out { "; errors and rejections are left out" } else { "" };
+        let left_out =
+            if is_any_left_out || result.load.shed > 0 { "; every row includes timeouts and shed operations, but not errors" } else { "" };
         let title = format!("{} in ms, from when an operation was due{left_out}", self.screen.paint(TITLE, "Response time"));
         self.blocks.extend([Block::Gap, Block::Paragraph(title)]);
         let is_sale = result.kind() == RunKind::Sale;
@@ -689,8 +690,8 @@ mod tests {
         let text = verbose(&RunResult { load, checks, ..describe(RunInfo::default()) }, Screen::plain(200));
         for part in [
             "  Orders       209 = 100 sold + 58 sold out + 51 failed\n",
-            "  Causes       of failed or declined orders: 40 member unavailable, 6 reserved but not paid\n",
-            "measured from 2.5 s to 12.5 s: 209 operations offered, 604 completed: 209 orders and 395 queries and cancellations",
+            "  Causes       of failed or declined orders: 40 × member unavailable, 6 × reserved but not paid\n",
+            "measured from 2.5 s to 12.5 s: 209 operations offered, 604 completed (209 orders + 395 other)",
             "  Warm-up      7 orders sold and 1 cancelled before the measurement window",
             "(of the whole run: 111 orders acknowledged = 100 sold + 3 cancelled + 7 sold in the warm-up + 1 cancelled in the warm-up)",
         ] {

@@ -175,9 +175,10 @@ impl WebShop {
             },
             Some(Meaning::SoldOut) => Answer::SoldOut,
             Some(Meaning::Refused) => Answer::Refused(response.status),
-            None => {
-                Answer::Unknown { reason: format!("no rule matches the response (status {})", response.status.as_u16()), timed_out: false }
-            }
+            None => Answer::Unknown {
+                reason: format!("no rule in [shop.buy] matches the response (status {})", response.status.as_u16()),
+                timed_out: false,
+            },
         }
     }
 

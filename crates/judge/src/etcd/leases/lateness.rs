@@ -141,7 +141,7 @@ impl LeaseExpiry {
     pub fn sentence(&self) -> String {
         let expired = self.expired.map(|group| format!("{} expired, {}.", counted(group.count, "lease"), group.in_words()));
         let extended = self.expired_after_leader_change.map(|group| {
-            format!("{} expired after a leader change, which restarts every TTL, {}.", counted(group.count, "lease"), group.in_words())
+            format!("{} expired, {}, after a new leader restarted every TTL.", counted(group.count, "lease"), group.in_words())
         });
         let overdue = self.overdue.map(|Lateness { count: leases, max_ms, .. }| {
             let late = duration(max_ms * MILLISECOND);

@@ -199,8 +199,8 @@ impl fmt::Display for Statement<'_> {
             Self::MostShed { shed, offered, result, per_second } => write!(
                 out,
                 "{}{} of {} operations were shed because every client was busy, and a run \
-                 needs to send at least half of its load. This run managed {}, so try a lower --rate. More --clients help only if the \
-                 cluster has room to spare.{}",
+                 needs to send at least half of its load. Operations of all kinds were answered at {}, so try a lower --rate. \
+                 More --clients help only if the cluster has room to spare.{}",
                 if result.faults.is_empty() { "" } else { "While no fault was active, " },
                 count(*shed),
                 count(*offered),
@@ -266,6 +266,10 @@ pub(crate) fn most_often(load: &LoadResult) -> String {
     // The text would only name a socket or a port.
     if load.failures.iter().map(|group| group.cause).max_by_key(|cause| failed_by(*cause)) == Some(FailureCause::Down) {
         return format!(", {with} a member that was down");
+    }
+    // The recorded text is the same for a request that never reached etcd.
+    if error.ends_with("a fault dropped the response") {
+        return format!(", {with} a request or response that a fault dropped");
     }
     let is_on_purpose = groups().map(|group| group.cause).dedup().eq([FailureCause::RequestedAlarm]);
     let cause = if is_on_purpose { format!(" ({REQUESTED_ALARM})") } else { String::new() };

@@ -342,7 +342,7 @@ fn the_first_member_that_returns_is_not_shown_as_slow_for_the_outage_of_all() {
         summary::render(&run.report.result, Screen::plain(200)).split_whitespace().collect::<Vec<_>>().join(" ")
     };
     let (all, one) = (text(&[0, 1, 2]), text(&[1]));
-    assert!(all.contains("m2 4.0 ms") && all.contains("leave out 82 of 154 operations, which ran without a quorum"), "{all}");
+    assert!(all.contains("m2 4.0 ms") && all.contains("leave out 82 of 154 timed operations, which ran without a quorum"), "{all}");
     assert!(one.contains("m2 2.0 s") && !one.contains("without a quorum"), "{one}");
 }
 

@@ -129,7 +129,8 @@ impl<'a> Choice<'a> {
         }));
         for variant in self.variants.iter().filter(|variant| variant.measured().next().is_some()) {
             notes.extend(
-                unmeasured(std::slice::from_ref(variant)).map(|runs| format!("The figures of {} leave out {runs}.", variant.name())),
+                unmeasured(std::slice::from_ref(variant))
+                    .map(|runs| format!("In the table of variants, the figures of {} leave out {runs}.", variant.name())),
             );
         }
         let shown = [&self.main[..], &self.more].concat();
@@ -146,7 +147,7 @@ impl<'a> Choice<'a> {
         let rejected = |variant: &Variant| {
             let sum = variant.measured().map(|row| row.rejected_operations).fold(0, u64::saturating_add);
             let whose = if self.variants.len() > 1 { format!(" of {}", variant.name()) } else { String::new() };
-            (sum > 0).then(|| counted(sum, "rejected operation") + &whose)
+            (sum > 0).then(|| counted(sum, "failed or declined operation") + &whose)
         };
         let rejected = list(self.variants.iter().filter_map(rejected), "and");
         notes.extend((!rejected.is_empty()).then(|| format!("The latencies leave out {rejected}.")));
