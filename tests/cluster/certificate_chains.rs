@@ -28,7 +28,6 @@ struct Server {
 
 impl Server {
     async fn start(flags: &[&str]) -> Self {
-        require(Prerequisite::Go);
         require(Prerequisite::Openssl);
         let directory = tempfile::tempdir().unwrap();
         let served = directory.path().join("served.pem");

@@ -271,10 +271,7 @@ fn a_failed_test_is_repeated_only_if_every_failure_blames_the_machine() {
 #[test]
 fn a_missing_prerequisite_fails_the_test() {
     let mut tests = Command::new(std::env::current_exe().unwrap());
-    tests
-        .args(["--exact", "seeded_bugs::leases_that_never_expire_are_detected", "--nocapture"])
-        .env("PATH", "/nonexistent")
-        .env_remove("CI");
+    tests.args(["--exact", "seeded_bugs::leases_that_never_expire_are_detected", "--nocapture"]).env("PATH", "/nonexistent");
     let output = tests.output().unwrap();
     assert!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains("this test needs Go"), "{output:?}");
 }

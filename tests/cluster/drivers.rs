@@ -11,7 +11,7 @@ use ticketcd_history::event::Event;
 use ticketcd_history::reader::HistoryReader;
 
 use crate::seeded_bugs::seeded_etcd;
-use crate::support::{Prerequisite, Ticketcd, eventually, find_check, require, ticketcd, unwrapped};
+use crate::support::{Ticketcd, eventually, find_check, ticketcd, unwrapped};
 
 const SKEW: &str = "2000:200,-2000:-200,0:0";
 
@@ -79,7 +79,6 @@ fn drivers_share_an_open_loop_rate() {
 /// With one buyer each, two calls of different buyers are of different drivers.
 #[test]
 fn a_stale_read_across_drivers_is_detected() {
-    require(Prerequisite::Go);
     let directory = tempfile::tempdir().unwrap();
     let lag = r#"fault=[{at="500ms",inject.latency={on={peers="follower"},delay="300ms",for="4s"}}]"#;
     let settings = ["load.buyers=3", "load.duration=5s", "load.workload.kv.range=100", "load.workload.kv.key_space_size=10", lag];

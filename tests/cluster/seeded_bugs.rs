@@ -110,7 +110,6 @@ fn assert_detected(detections: &[Detection]) {
 
 #[test]
 fn without_a_bug_nothing_is_reported_and_every_part_of_the_api_is_covered() {
-    require(Prerequisite::Go);
     let result = run("api", "", 8);
     assert_eq!(result["verdict"], "pass", "{}", result["reasons"]);
     assert_eq!(
@@ -121,19 +120,16 @@ fn without_a_bug_nothing_is_reported_and_every_part_of_the_api_is_covered() {
 
 #[test]
 fn bugs_of_ranges_writes_transactions_and_compactions_are_detected() {
-    require(Prerequisite::Go);
     assert_detected(&OF_KEYS);
 }
 
 #[test]
 fn bugs_of_leases_and_watches_are_detected() {
-    require(Prerequisite::Go);
     assert_detected(&OF_LEASES_AND_WATCHES);
 }
 
 #[test]
 fn leases_that_never_expire_are_detected() {
-    require(Prerequisite::Go);
     let detect = |seconds| reports(&run("api", "lease-never-expires", seconds), "leases", "late_expiry").then_some(());
     with_retries("detecting lease-never-expires", &[10, 25], detect).unwrap();
 }
@@ -155,7 +151,6 @@ fn explanation(bug: &str, settings: &[&str], check: &str, kind: &str) -> String 
 
 #[test]
 fn a_valid_request_that_always_fails_is_detected() {
-    require(Prerequisite::Go);
     let settings = ["cluster.members=1", "load.duration=1s", "cluster.check_availability=true"];
     let explanation = explanation("user-get-fails", &settings, "availability", "request_fails");
     assert!(explanation.contains("UserGet failed through m1") && explanation.contains("user name not found"), "{explanation}");
@@ -163,7 +158,6 @@ fn a_valid_request_that_always_fails_is_detected() {
 
 #[test]
 fn a_member_that_an_invalid_request_crashes_is_detected() {
-    require(Prerequisite::Go);
     let settings = ["cluster.members=1", "load.duration=1s", "cluster.check_availability=true"];
     let explanation = explanation("sort-target-panics", &settings, "logs", "panic");
     assert!(explanation.contains("unknown sort target"), "{explanation}");
@@ -171,14 +165,12 @@ fn a_member_that_an_invalid_request_crashes_is_detected() {
 
 #[test]
 fn a_cluster_that_cannot_grow_is_detected() {
-    require(Prerequisite::Go);
     let explanation = explanation("promote-refused", &["cluster.members=2", "cluster.grows=true"], "availability", "request_fails");
     assert!(explanation.contains("MemberPromote failed through m1"), "{explanation}");
 }
 
 #[test]
 fn a_member_whose_hash_differs_after_a_crash_point_is_detected() {
-    require(Prerequisite::Go);
     require(Prerequisite::Fuse);
     let crash = r#"fault=[{at="0s",inject.crash_points={during="defragment",time_limit="1ms"}}]"#;
     let explanation = explanation("hash-kv-differs", &["load.ends_with_faults=true", crash], "replicas", "different_hash");
@@ -188,7 +180,6 @@ fn a_member_whose_hash_differs_after_a_crash_point_is_detected() {
 /// The workload `api` is the program. The bugs are in responses, so only what the proxy has recorded shows them.
 #[test]
 fn exec_reports_bugs_of_etcd_in_the_requests_of_a_program() {
-    require(Prerequisite::Go);
     let exec = |bug: &str, seconds: u64| {
         let directory = tempfile::tempdir().unwrap();
         ticketcd(&["exec", "--json", "--set", "fault=[]", "--set", "load.duration=5m", "--etcd"])

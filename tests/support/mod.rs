@@ -161,6 +161,7 @@ pub fn go_build(package: &str, name: &str) -> PathBuf {
 
 /// The same for any module.
 pub fn go_build_in(module: &Path, package: &str, name: &str) -> PathBuf {
+    require(Prerequisite::Go);
     let binary = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let _building = lock(name);
     // As `etcd install` builds etcd, so that Go compiles what they share once.

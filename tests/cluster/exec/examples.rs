@@ -20,7 +20,6 @@ fn example(name: &str) -> PathBuf {
 
 fn go_shop() -> [&'static str; 1] {
     static BUILT: OnceLock<PathBuf> = OnceLock::new();
-    require(Prerequisite::Go);
     [BUILT.get_or_init(|| go_build_in(&example("shop-go"), ".", "shop-go")).to_str().unwrap()]
 }
 

@@ -9,13 +9,12 @@ use ticketcd_history::member::ProcessExit;
 use ticketcd_history::program::{ProgramChange, ProgramEvent};
 
 use super::{CALM, Ended, Run};
-use crate::support::{Prerequisite, go_build_in, require};
+use crate::support::go_build_in;
 
 /// Runs `docs/examples/service-go`.
 fn service(arguments: &[&str], roles: &[&str]) -> Ended {
     static BUILT: OnceLock<PathBuf> = OnceLock::new();
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/examples/service-go");
-    require(Prerequisite::Go);
     let program = BUILT.get_or_init(|| go_build_in(&source, ".", "service-go")).to_str().unwrap();
     Run::start(&[&["--instances", "3", "--fail-on-warnings"], arguments].concat(), &[&[program], roles].concat()).wait()
 }
