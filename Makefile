@@ -23,7 +23,7 @@ demo: build
 install:
 	$(CARGO) install --locked --profile dist --path . --force $(if $(PREFIX),--root $(PREFIX))
 
-# What to run on every change: all tests that need no cluster, and the main ones on real clusters.
+# What to run on every change: the quick tests, and the main ones on real clusters.
 test: test-quick etcd
 	$(CARGO) test --locked --test cluster -- smoke:: exec::warnings:: every_fault::the_table_is_complete
 

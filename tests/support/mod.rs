@@ -179,7 +179,7 @@ pub fn lock(name: &str) -> File {
     file
 }
 
-/// The newest installed etcd 3.`minor`, if there is the tool that restores its snapshots.
+/// The newest installed etcd 3.`minor`. The test fails if the tool that restores its snapshots is missing.
 pub fn restoring(minor: u16) -> EtcdBinary {
     require(Prerequisite::Etcdutl(minor));
     find_newest_of_line(minor).unwrap()

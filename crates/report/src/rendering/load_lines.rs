@@ -152,7 +152,7 @@ fn tickets(result: &RunResult) -> Option<String> {
     let net = if result.load.cancelled > 0 && tickets.sold < result.load.sold { ", net of cancellations" } else { "" };
     let reserved = NONE_LEFT.count_in(&result.checks).filter(|_| result.strategy == "hold");
     let reserved = reserved.map(|_| "reservations caused temporary sell-outs".to_owned());
-    // A shop that oversells may never have told a buyer that it was sold out.
+    // After an oversell, "sold out" could be false, because the shop may have kept selling.
     let ending = sold_out(tickets).or(reserved).filter(|_| oversold(result).is_none());
     Some([format!("{sold}{net}{warm_up}")].into_iter().chain(ending).join("; "))
 }

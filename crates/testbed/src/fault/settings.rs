@@ -13,7 +13,7 @@ use ticketcd_history::restore::RESTORES_MAX;
 use super::Inject;
 use crate::protocol::trigger::{Trigger, TriggerEvent};
 
-/// The shortest time between random faults, also when the scenario allows less. It bounds their number.
+/// Random faults are at least this far apart, even if the scenario asks for less. This limits how many a run can have.
 pub(super) const GAP_MIN: Duration = Duration::from_millis(100);
 
 /// A scheduled fault.
