@@ -27,7 +27,9 @@ pub fn fault_name(kind: &str, members: &[MemberIndex], actions: &[FaultAction], 
     }
     let is_leader = |member: &MemberIndex| leader.is_some_and(|leader| leader.member == *member);
     let name = |member: &MemberIndex| format!("{}{}", member.name(), if is_leader(member) { " (leader)" } else { "" });
-    format!("{kind} of {}", members.iter().map(name).join(", "))
+    let is_on_client_links = matches!(actions, [FaultAction::Links { links, .. }, ..] if !links.is_empty() && !links.iter().any(|link| matches!(link, Link::Peer { .. })));
+    let place = if is_on_client_links { " on the client links" } else { "" };
+    format!("{kind}{place} of {}", members.iter().map(name).join(", "))
 }
 
 /// What an injection did, and whether it hit the leader.
@@ -419,6 +421,8 @@ mod tests {
         let delayed = FaultAction::Links { links, change: LinkChange::Delaying { delay: 40_000_000, jitter: 20_000_000 } };
         assert_eq!(applied(&[delayed], &[M1], leader), "delaying traffic m1→m2, m1→clients by 40 ms, with up to 20 ms of jitter");
         assert_eq!(fault_name("black_hole", &[M1], &[], leader), "black hole of m1");
+        let reset = |link| fault_name("reset", &[M1], &[FaultAction::Links { links: vec![link], change: LinkChange::Reset }], leader);
+        assert_eq!([Link::ToMember(M1), Link::Peer { from: M1, to: M2 }].map(reset), ["reset on the client links of m1", "reset of m1"]);
     }
 
     #[test]
