@@ -198,7 +198,7 @@ fn reasons_invalid<'run>(
     let (offered, shed) = statistics.undisturbed_offer();
     if offered > 0 && shed as f64 > SHED_SHARE_MAX * offered as f64 {
         // An operation is shed a little after it was due, so the two counts do not cover quite the same seconds.
-        reasons.push(Statement::MostShed { shed: shed.min(offered), offered, result, per_second: load.operations_per_second });
+        reasons.push(Statement::MostShed { shed: shed.min(offered), offered, result });
     }
     reasons
 }

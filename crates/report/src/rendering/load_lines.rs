@@ -41,8 +41,7 @@ pub(crate) fn overview(result: &RunResult) -> Vec<Line> {
         lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| result.faults.is_empty()))));
         lines.push(("Concurrency", Vec::from_iter(concurrency(load))));
         lines.push(("Clocks", Vec::from_iter(placement::clocks(&result.drivers))));
-        let doubt = if has_cold_script(load) && load.shed > 0 { "possibly the script's start-up; otherwise " } else { "" };
-        lines.push(("Bottleneck", Vec::from_iter(result.limited_by.shown().map(|limit| format!("{doubt}{limit}")))));
+        lines.push(("Bottleneck", Vec::from_iter(result.limited_by.shown().map(|limit| limit.to_string()))));
         lines.push(("Disturbed", Vec::from_iter(disturbed(result))));
         let incidents = incidents::lines(result);
         let has_faults = !incidents.is_empty() || result.faults.iter().any(|fault| fault.start_seconds.is_some());
@@ -200,14 +199,10 @@ fn outcomes(load: &LoadResult) -> Vec<Line> {
         return vec![("Operations", vec![as_sum(load.achieved + unfinished + load.shed, &parts)])];
     }
     let parts = [nonzero_counts(&[(load.sold, "sold")]), load.order_counts().unsold()].concat();
-    let start_up = if has_cold_script(load) { "; to leave out the script's start-up, raise load.warm_up" } else { "" };
+    let has_cold_script = load.script_copies.is_some() && load.warm_up.sold == 0;
+    let start_up = if has_cold_script { "; if your script is slow to start, raise load.warm_up" } else { "" };
     let shed = (load.shed > 0).then(|| format!("{} {busy}{start_up}", counted_were(load.shed, "more operation")));
     vec![("Orders", vec![as_sum(load.orders(), &parts)]), ("Shed", Vec::from_iter(shed))]
-}
-
-/// Whether the start-up of a purchase script may have been measured as load.
-fn has_cold_script(load: &LoadResult) -> bool {
-    load.script_copies.is_some() && load.warm_up.sold == 0
 }
 
 /// Who makes the load.
@@ -390,7 +385,7 @@ mod tests {
         assert_eq!(outcomes(&load)[0].1, ["209 = 100 sold + 58 sold out + 6 declined + 45 failed"]);
         assert_eq!(failed_share(&load).unwrap(), "55 of 604 operations = 45 orders + 10 other operations");
         let mut script = LoadResult { shed: 9, script_copies: Some(1), ..load };
-        assert!(outcomes(&script)[1].1[0].ends_with("start-up, raise load.warm_up"));
+        assert!(outcomes(&script)[1].1[0].ends_with("if your script is slow to start, raise load.warm_up"));
         assert_eq!(script.quotient(Metric::FailedShare).ok().unwrap().caveat, Some("shed operations are not counted"));
         script.fairness.buyers_tried = 1;
         script.in_flight_peak = Some(InFlight { orders: 1, transactions: 1, requests: 1 });

@@ -70,7 +70,6 @@ pub(crate) enum Statement<'run> {
         shed: u64,
         offered: u64,
         result: &'run RunResult,
-        per_second: f64,
     },
     MostFailed {
         failed: u64,
@@ -196,16 +195,15 @@ impl fmt::Display for Statement<'_> {
                     if orders.is_empty() { "no order was placed".to_owned() } else { orders.join(", ") }
                 )
             }
-            Self::MostShed { shed, offered, result, per_second } => write!(
+            Self::MostShed { shed, offered, result } => write!(
                 out,
                 "{}{} of {} operations were shed because every client was busy, and a run \
                  needs to send at least half of its load. Operations of all kinds were answered at {}, so try a lower --rate. \
-                 More --clients help only if the cluster has room to spare.{}",
+                 More --clients help only if the cluster has room to spare.",
                 if result.faults.is_empty() { "" } else { "While no fault was active, " },
                 count(*shed),
                 count(*offered),
-                rate(*per_second),
-                result.load.script_copies.map_or("", |_| " If your script is slow to start, make load.warm_up longer than its start-up.")
+                rate(result.load.operations_per_second)
             ),
             Self::MostFailed { failed, all, load } => write!(
                 out,
