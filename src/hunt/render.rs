@@ -2,7 +2,7 @@
 
 use itertools::Itertools;
 use ticketcd_base::terminal::Screen;
-use ticketcd_report::numbers::{count, counted};
+use ticketcd_report::numbers::{count, counted, counted_of};
 
 use super::record::{Outcome, Record};
 use super::summary::{Count, Coverage, Group, Place, Summary, generate_again};
@@ -76,8 +76,7 @@ fn bug(issue: Option<&String>, resembles: Option<&String>) -> Option<String> {
 fn groups(title: &str, groups: &[Group], has_commands: bool, screen: Screen) -> String {
     let group = |group: &Group| {
         let bug = bug(group.issue.as_ref(), group.resembles.as_ref()).map(|bug| format!(" ({bug})")).unwrap_or_default();
-        let anomalies = if group.count == 1 { "anomaly" } else { "anomalies" };
-        let seen = format!("{}, {} {anomalies}", counted(group.runs, "run"), count(group.count));
+        let seen = format!("{}, {}", counted(group.runs, "run"), counted_of(group.count, "anomalies"));
         let sentence = format!("{}: {}{bug} · {seen} · first in run {}", group.check, group.kind, group.first_run);
         let command = if has_commands { format!("      rerun: {}\n", group.again) } else { String::new() };
         format!("{}{command}", screen.wrapped("    ", &sentence))

@@ -4,6 +4,7 @@ use itertools::Itertools as _;
 use ticketcd_history::run_info::EtcdInfo;
 use ticketcd_judge::known_bugs::{DIVERGES_ON_OLD_READS, KnownBug, serious_bugs};
 use ticketcd_load::table::Workload;
+use ticketcd_report::numbers::list;
 use ticketcd_testbed::release::Version;
 use ticketcd_testbed::testbed::{Backend, Capabilities, Capability, Cluster};
 
@@ -129,13 +130,9 @@ pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> 
 /// One sentence for each reason, with the faults that were skipped for that reason.
 fn skipped_faults(unavailable: &[(&str, String)]) -> Vec<String> {
     let sentence = |reason: &String| {
-        let mut names = unavailable.iter().filter(|(_, why)| why == reason).map(|(name, _)| format!("`{name}`")).unique().collect_vec();
-        let last = names.pop().unwrap_or_default();
-        if names.is_empty() {
-            format!("The fault {last} was skipped, because {reason}.")
-        } else {
-            format!("The faults {} and {last} were skipped, because {reason}.", names.join(", "))
-        }
+        let names = unavailable.iter().filter(|(_, why)| why == reason).map(|(name, _)| format!("`{name}`")).unique().collect_vec();
+        let (faults, were) = if names.len() == 1 { ("fault", "was") } else { ("faults", "were") };
+        format!("The {faults} {} {were} skipped, because {reason}.", list(names.iter(), "and"))
     };
     unavailable.iter().map(|(_, reason)| reason).unique().map(sentence).collect()
 }

@@ -114,7 +114,7 @@ pub(crate) fn nonzero_counts(counts: &[(u64, &str)]) -> Vec<String> {
 }
 
 /// `a, b and c`.
-pub(crate) fn list(items: impl Iterator<Item = impl AsRef<str>>, conjunction: &str) -> String {
+pub fn list(items: impl Iterator<Item = impl AsRef<str>>, conjunction: &str) -> String {
     let items: Vec<String> = items.map(|item| item.as_ref().to_owned()).collect();
     match items.split_last() {
         Some((last, others)) if !others.is_empty() => format!("{} {conjunction} {last}", others.join(", ")),
@@ -129,7 +129,7 @@ pub(crate) fn rounded(value: f64) -> String {
 }
 
 /// A count and what is counted, given in the plural, as evidence is named: `1 delivery compared`, `2 deliveries compared`.
-pub(super) fn counted_of(number: u64, many: &str) -> String {
+pub fn counted_of(number: u64, many: &str) -> String {
     let plural = many.split(' ').find(|word| number == 1 && word.ends_with('s') && !word.ends_with("ss"));
     let one = plural.map(|word| many.replacen(word, &singular(word), 1));
     format!("{} {}", count(number), one.as_deref().unwrap_or(many))

@@ -18,6 +18,7 @@ use std::fmt;
 use itertools::Itertools as _;
 use ticketcd_base::settings::metric::Timed;
 use ticketcd_history::annotation::RejectionCause;
+use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::LoadStopped;
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_judge::checks::is_of_shop;
@@ -266,7 +267,7 @@ pub(crate) fn most_often(load: &LoadResult) -> String {
         return format!(", {with} a member that was down");
     }
     // The recorded text is the same for a request that never reached etcd.
-    if error.ends_with("a fault dropped the response") {
+    if matches!(CallOutcome::lost(), CallOutcome::Unknown { message, .. } if error.ends_with(message.as_str())) {
         return format!(", {with} a request or response that a fault dropped");
     }
     let is_on_purpose = groups().map(|group| group.cause).dedup().eq([FailureCause::RequestedAlarm]);
