@@ -122,7 +122,8 @@ fn the_counts_add_up_and_all_outputs_agree() {
         assert!(text.contains(&rate(stored.load.purchases_per_second)), "{text}");
         let orders = stored.load.order_counts();
         assert_eq!(orders.sold + orders.sold_out + orders.declined + orders.failed, stored.load.orders());
-        assert_eq!(text.contains("declined operation"), orders.declined > 0, "{text}");
+        // The orders that fail here all time out, so only the declined ones lack a latency.
+        assert_eq!(text.contains(&format!(" {} declined operation", orders.declined)), orders.declined > 0, "{text}");
         let row = text.lines().find(|line| line.starts_with("  purchase ")).unwrap();
         assert_eq!(row.split_whitespace().nth(2), Some(orders.failed.to_string().as_str()), "a declined order has not failed: {text}");
     }
