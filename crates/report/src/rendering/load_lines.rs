@@ -36,6 +36,7 @@ pub(crate) fn overview(result: &RunResult) -> Vec<Line> {
     if has_load(load) {
         lines.extend(outcomes(load));
         lines.push(("Failed", Vec::from_iter(failed_share(load).map(|share| share + &most_often(load)))));
+        lines.push(("Unknown", Vec::from_iter(result.web_shop().and_then(|_| unknown_orders(load)))));
         lines.push(("Throughput", vec![throughput(load)]));
         lines.push(("Latency", if result.kind() == RunKind::Benchmark { Vec::new() } else { latency(result) }));
         lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| result.faults.is_empty()))));
@@ -85,10 +86,7 @@ pub(crate) fn details(result: &RunResult) -> Vec<Line> {
         load.rejected_by.iter().map(|rejected| format!("{} × {}", count(rejected.orders), rejected.cause.in_words())).join(", ");
     lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| !result.faults.is_empty()))));
     lines.push(("Causes", Vec::from_iter((!rejections.is_empty()).then(|| format!("of failed or declined orders: {rejections}")))));
-    lines.extend((load.unknown > 0).then(|| match result.web_shop() {
-        Some(_) => ("Unknown", vec![format!("{} got no clear answer", counted(load.unknown, "order"))]),
-        None => ("No response", vec![without_response(load.unknown, checks)]),
-    }));
+    lines.extend((load.unknown > 0 && result.web_shop().is_none()).then(|| ("No response", vec![without_response(load.unknown, checks)])));
     lines.extend(load.members.map(|mode| ("Clients", vec![clients(mode).to_owned()])));
     // After an incident, the overview shows the outage.
     lines.push(("Outage", Vec::from_iter(outage(result).filter(|_| incidents::lines(result).is_empty()))));
@@ -218,6 +216,11 @@ fn failed_share(load: &LoadResult) -> Option<String> {
         Some(all) => format!("{total} = {} + {}", counted(orders, "order"), counted(all - orders, "other operation")),
         None => total,
     })
+}
+
+/// A web shop's orders that count as failed, although the shop did not refuse them.
+fn unknown_orders(load: &LoadResult) -> Option<String> {
+    (load.unknown > 0).then(|| format!("{} got no clear response and may have been carried out", counted(load.unknown, "failed order")))
 }
 
 /// The rate with the count that it is computed from, which leaves out what ended after the measurement window.
@@ -384,6 +387,7 @@ mod tests {
         let load = LoadResult { achieved: 604, failed: 10, failed_operations: Some(55), ..orders };
         assert_eq!(outcomes(&load)[0].1, ["209 = 100 sold + 58 sold out + 6 declined + 45 failed"]);
         assert_eq!(failed_share(&load).unwrap(), "55 of 604 operations = 45 orders + 10 other operations");
+        assert_eq!(unknown_orders(&load).unwrap(), "5 failed orders got no clear response and may have been carried out");
         let mut script = LoadResult { shed: 9, script_copies: Some(1), ..load };
         assert!(outcomes(&script)[1].1[0].ends_with("if your script is slow to start, raise load.warm_up"));
         assert_eq!(script.quotient(Metric::FailedShare).ok().unwrap().caveat, Some("shed operations are not counted"));
