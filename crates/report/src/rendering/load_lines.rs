@@ -103,7 +103,13 @@ pub(crate) fn details(result: &RunResult) -> Vec<Line> {
 /// Nothing if ticketcd slowed the load down, because the gaps may then be its own.
 fn outage(result: &RunResult) -> Option<String> {
     let whose = if result.web_shop().is_some() { "between the shop and etcd, " } else { "" };
-    result.availability.as_ref().filter(|_| !result.was_slowed()).map(|availability| format!("{whose}{}", availability.sentence()))
+    let availability = result.availability.as_ref().filter(|_| !result.was_slowed())?;
+    let why = match (availability.whole.failed_requests, result.load.failed_operations) {
+        (requests, Some(operations)) if requests > operations => " (an operation can send several requests)",
+        (requests @ 1.., Some(operations)) if requests < operations => " (operations also failed for other reasons)",
+        _ => "",
+    };
+    Some(format!("{whose}{}{why}", availability.sentence()))
 }
 
 /// The overview and the details.
@@ -388,6 +394,11 @@ mod tests {
         assert_eq!(outcomes(&load)[0].1, ["209 = 100 sold + 58 sold out + 6 declined + 45 failed"]);
         assert_eq!(failed_share(&load).unwrap(), "55 of 604 operations = 45 orders + 10 other operations");
         assert_eq!(unknown_orders(&load).unwrap(), "5 failed orders got no clear response and may have been carried out");
+        for (requests, ending) in [(60, "can send several requests)"), (55, "55 requests failed"), (38, "failed for other reasons)")] {
+            let mut result = RunResult { load: load.clone(), ..RunResult::default() };
+            result.availability.get_or_insert_default().whole.failed_requests = requests;
+            assert!(outage(&result).unwrap().ends_with(ending), "{requests}");
+        }
         let mut script = LoadResult { shed: 9, script_copies: Some(1), ..load };
         assert!(outcomes(&script)[1].1[0].ends_with("if your script is slow to start, raise load.warm_up"));
         assert_eq!(script.quotient(Metric::FailedShare).ok().unwrap().caveat, Some("shed operations are not counted"));
