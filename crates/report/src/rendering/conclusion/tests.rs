@@ -84,6 +84,7 @@ fn each_mistake_has_its_own_advice_and_independent_causes_are_all_explained() {
     assert!(conclusion(&lock).advice[1].ends_with("Try --strategy fenced-lock."));
     let two_step = violated("two-step", vec![found("conservation", &["vanished_tickets", "surplus_tickets"], &[])]);
     assert_eq!(kinds(&conclusion(&two_step)), ["vanished_tickets"]);
+    assert!(conclusion(&two_step).details[0].starts_with("A later transaction may have recorded the sale"));
     let script = violated("command", vec![lost_update(), found("ledger", &["lost_order", "duplicate_order"], &[])]);
     let conclusion = conclusion(&script);
     assert_eq!(kinds(&conclusion), ["lost_update", "duplicate_order"]);
