@@ -14,7 +14,7 @@ use crate::deciding::result::DEVELOPMENT_BUILD;
 use crate::numbers::{counted, counted_were, percent};
 use crate::rendering::document::{self, Block, Format};
 use crate::rendering::matrix::answer::disturbance;
-use crate::rendering::matrix::choice::{Choice, unmeasured};
+use crate::rendering::matrix::choice::Choice;
 use crate::rendering::matrix::columns::title;
 use crate::table::{BAD, DOUBTFUL, GOOD, Outcome, Table};
 
@@ -76,7 +76,11 @@ pub(super) fn blocks(comparison: &Comparison, format: Format, screen: Screen, sh
     }
     blocks.extend(choice.blocks(format, screen));
     let mut text = format!("From {} to {}, {}.", sides[0].label(), sides[1].label(), tally(comparison));
-    text.extend(unmeasured(&sides).map(|runs| format!(" Don't rely on these changes, because they include {runs}.")));
+    let runs = comparison.baseline.iter().chain(&comparison.candidate);
+    let unsound = runs.filter(|run| run.row.as_ref().is_some_and(|row| row.figures.is_empty())).map(|run| &run.directory).join(", ");
+    text.extend(
+        (!unsound.is_empty()).then(|| format!(" Don't rely on these changes, because they include invalid or unfinished runs: {unsound}.")),
+    );
     blocks.extend([Block::Notes(choice.notes()), Block::Heading("Changes"), Block::Gap, Block::Line { lead: String::new(), text }]);
     let changes = changes(comparison, unconfirmed);
     blocks.extend((!changes.is_empty()).then_some([Block::Gap, Block::Table(changes, 0)]).into_iter().flatten());

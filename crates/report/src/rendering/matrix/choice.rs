@@ -198,7 +198,7 @@ fn objectives(variants: &[Variant]) -> Vec<String> {
 }
 
 /// The runs that have no figures, if there are any: `2 invalid or unfinished runs`.
-pub(crate) fn unmeasured(variants: &[Variant]) -> Option<String> {
+fn unmeasured(variants: &[Variant]) -> Option<String> {
     let runs = all_runs(variants).filter(|row| row.figures.is_empty()).count() as u64;
     (runs > 0).then(|| counted(runs, "invalid or unfinished run"))
 }

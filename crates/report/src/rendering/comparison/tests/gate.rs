@@ -27,7 +27,7 @@ fn gate_of(baseline: &[PathBuf], candidate: &[PathBuf], metrics: &[&str], is_for
     let text = markdown(&comparison);
     assert_eq!(text.contains("threshold is lower"), comparison.smallest_change > rule.threshold, "{text}");
     if comparison.candidate.iter().any(|run| run.verdict == RunVerdict::Invalid) {
-        assert!(text.contains("rely on these changes"), "{text}");
+        assert!(text.contains("rely on these changes, because they include invalid or unfinished runs: "), "{text}");
     }
     (exit_code, summary)
 }
