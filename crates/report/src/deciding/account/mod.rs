@@ -14,6 +14,7 @@ use crate::deciding::long_run::listed_faults;
 use crate::deciding::objective_result::{ObjectiveOutcome, ObjectiveResult};
 use crate::deciding::requested::{RequestStatus, Requested};
 use crate::deciding::result::{RunResult, RunVerdict};
+use crate::deciding::statement::notes::Note;
 use crate::deciding::statement::requests::{Gap, Subject};
 use crate::deciding::terms::Amounts;
 use crate::measuring::statistics::{LoadModel, Statistics};
@@ -93,10 +94,22 @@ pub(crate) fn record(result: &mut RunResult, statistics: &Statistics, amounts: A
             requested.push(entry.to_result());
         }
     }
+    result.notes.extend(planned_end(result, statistics, amounts).map(|note| note.to_string()));
     result.requested.splice(0..0, requested);
     result.stopped_early = stopped_early;
     for (index, reason) in untested {
         result.faults[index].untested = Some(reason);
+    }
+}
+
+/// What ended the load, if that was a condition that the user set, and not its duration.
+fn planned_end(result: &RunResult, statistics: &Statistics, amounts: Amounts) -> Option<Note<'static>> {
+    let is_sold_out = result.tickets.as_ref().is_some_and(|tickets| tickets.sold >= tickets.stock);
+    match load(result, statistics, amounts) {
+        Outcome::Skipped(Gap::StoppedAtFailure) => Some(Note::StoppedAtFailure),
+        Outcome::Tested | Outcome::NotTested(Gap::Short { .. }, _) if amounts.ends_sold_out && is_sold_out => Some(Note::SoldOut),
+        Outcome::Tested => amounts.total.map(u64::from).filter(|total| result.load.offered == *total).map(Note::TotalReached),
+        _ => None,
     }
 }
 

@@ -15,7 +15,9 @@ use ticketcd_history::{MemberIndex, Nanos};
 use super::*;
 use crate::deciding::requested::RequestStatus::{NotTested, Skipped, Tested};
 use crate::deciding::result::RunVerdict::{Invalid, Unknown};
+use crate::deciding::result::TicketsResult;
 use crate::measuring::majority::Majority;
+use crate::testing::finding;
 
 const MEMBERS: [MemberIndex; 3] = [MemberIndex(0), MemberIndex(1), MemberIndex(2)];
 const LEADER: MemberIndex = MEMBERS[0];
@@ -132,6 +134,13 @@ fn a_load_that_ends_before_its_duration_or_total_is_marked_whatever_stopped_it()
         record(&mut result, &statistics, amounts);
         assert_eq!((result.stopped_early, result.was_cut_short()), (is_marked, is_marked), "{amounts:?}");
     }
+    let tickets = Some(TicketsResult { stock: 5, sold: 5, types: 1, types_sold_out: 1, types_sold_out_in_faults: 0 });
+    let result = RunResult { tickets, checks: vec![finding("ledger", Verdict::Violation, &[])], ..RunResult::default() };
+    let note = |amounts| planned_end(&result, &statistics(&[]), amounts).map(|note| note.to_string());
+    assert_eq!(note(lasting(10)), None);
+    assert!(note(lasting(60)).unwrap().contains("stopped early, after a violation"));
+    assert!(note(Amounts { ends_sold_out: true, ..Amounts::default() }).unwrap().contains("every ticket was sold"));
+    assert_eq!(Note::TotalReached(300).to_string(), "The load ended when it reached 300 operations (load.total).");
 }
 
 /// Whether a write lacked a majority, and if so, whether the proxies prove that.

@@ -26,6 +26,9 @@ pub(crate) enum Note<'run> {
     NotCompared(Gateway),
     Lists(Lists),
     StoppedEarly(&'run LoadStopped),
+    SoldOut,
+    TotalReached(u64),
+    StoppedAtFailure,
     TotalMissed {
         offered: u64,
         total: u64,
@@ -100,6 +103,9 @@ impl fmt::Display for Note<'_> {
                  read. Serializable reads may come from the proxy's cache, so they were not compared with earlier reads (check: \
                  serializable).",
             ),
+            Self::SoldOut => out.write_str("The load ended when every ticket was sold (load.ends_sold_out)."),
+            Self::TotalReached(total) => write!(out, "The load ended when it reached {} (load.total).", counted(*total, "operation")),
+            Self::StoppedAtFailure => out.write_str("The load was stopped early, after a violation or a missed objective."),
             Self::TotalMissed { offered, total } => {
                 write!(out, "The load ended after only {} of {} (load.total).", count(*offered), counted(*total, "operation"))
             }
