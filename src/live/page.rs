@@ -143,7 +143,9 @@ impl Page {
         self.introduce(scenario);
         self.state.lock().is_shop = is_shop;
         self.state.lock().lasts = (0..).zip(&plan.faults).map(|(number, planned)| (number, planned.inject.lasts())).collect();
-        Viewer { painter: Painter::new(plan), began: Instant::now(), drawn: Instant::now(), page: self.clone() }
+        let mut painter = Painter::new(plan);
+        painter.state.skips_warm_up = scenario.load.warm_up.0.is_zero();
+        Viewer { painter, began: Instant::now(), drawn: Instant::now(), page: self.clone() }
     }
 
     /// Shows what is on sale.

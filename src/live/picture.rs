@@ -123,7 +123,7 @@ struct LiveFault {
 /// Draws the picture of a run.
 #[derive(Default)]
 pub(super) struct Painter {
-    state: State,
+    pub(super) state: State,
     open: FxHashMap<OrderKey, OpenOrder>,
     /// Tickets that are certainly sold: an order without a response does not count, and one that is being cancelled no longer does.
     sold: FxHashMap<(Blob, Blob), i64>,

@@ -206,6 +206,7 @@ impl State {
             Some(Phase::Audit) if self.audit == AuditStep::Stopping => "stopping every member",
             Some(Phase::Audit) if self.audit == AuditStep::Restarted => "auditing every member again after the restart",
             Some(Phase::Recovery) => "recovery",
+            Some(Phase::WarmUp) if self.skips_warm_up => "starting",
             Some(phase) => name(phase),
             None => "starting",
         }
@@ -328,6 +329,7 @@ mod tests {
         let mut state = State::default();
         assert_eq!(phase(&mut state, Phase::WarmUp, 1), "warming up");
         assert_eq!(State { skips_warm_up: true, ..State::default() }.describe_phase(Phase::WarmUp), None);
+        assert_eq!(State { skips_warm_up: true, phase: Some(Phase::WarmUp), ..State::default() }.activity(), "starting");
         order(&mut state, 1, 2, OrderOutcome::Sold { revision: 7 });
         assert_eq!(state.describe(2.0).join(" · "), "warming up: 1 order sold (2.0/s)");
         assert_eq!(phase(&mut state, Phase::Measurement, 10), "measuring: the counts restart at 0 (the warm-up sold 1 order)");
