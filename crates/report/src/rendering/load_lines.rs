@@ -42,7 +42,7 @@ pub(crate) fn overview(result: &RunResult) -> Vec<Line> {
         lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| result.faults.is_empty()))));
         lines.push(("Concurrency", Vec::from_iter(concurrency(load))));
         lines.push(("Clocks", Vec::from_iter(placement::clocks(&result.drivers))));
-        lines.push(("Bottleneck", Vec::from_iter(result.limited_by.shown().map(|limit| limit.to_string()))));
+        lines.push(("Bottleneck", Vec::from_iter(result.limited_by.shown().map(str::to_owned))));
         lines.push(("Disturbed", Vec::from_iter(disturbed(result))));
         let incidents = incidents::lines(result);
         let has_faults = !incidents.is_empty() || result.faults.iter().any(|fault| fault.start_seconds.is_some());

@@ -49,7 +49,7 @@ pub(super) fn conclude<'run>(result: &'run RunResult, causes: Vec<Cause<'run>>, 
     let setting = if is_blind { ", as it does with retry = \"blind\"" } else { "" };
     let blame = Some(format!("{} {what}{setting}. etcd kept its guarantees.", capitalized(&seller)));
     let advice = causes.iter().flat_map(|cause| advice(cause, result)).unique().collect();
-    let is_split = matches!(mistake, Some(Mistake::SplitTransaction)) && !first.is_from_outside(result);
+    let is_split = matches!(mistake, Some(Mistake::SplitTransaction));
     let later = "A later transaction may have recorded the sale, but the tickets must add up at every revision.";
     let details = Vec::from_iter(is_split.then(|| later.to_owned()));
     Some(Conclusion { headline, blame, details, causes, advice, ..Conclusion::default() })
