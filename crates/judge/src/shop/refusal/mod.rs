@@ -68,6 +68,8 @@ pub struct Refusal {
     run_tag: Box<str>,
     keys: Keyspace,
     available: Availability,
+    /// The title of each event, by its id.
+    titles: FxHashMap<Blob, String>,
     /// Only for a user's script. When a built-in strategy gives up, that is a result of the benchmark.
     standstills: Option<Standstills>,
     revealed: Reached,
@@ -128,6 +130,11 @@ impl Refusal {
         for change in replay::changes(revision) {
             self.malformed += u64::from(matches!(change, ShopChange::Malformed { .. }));
             self.available.apply(revision.revision, change);
+            if let ShopChange::Event { event, after: Some(after) } = change
+                && !self.titles.contains_key(event)
+            {
+                self.titles.insert(event.clone(), after.name.to_text());
+            }
             if let (Some(standstills), ShopChange::Purchases { user, event, .. }) = (&mut self.standstills, change) {
                 standstills.sold(event, user, revision.revision, revision.at);
             }
@@ -176,9 +183,10 @@ impl Refusal {
         let id = OrderId { run: self.run_tag.clone(), key: placed.order }.to_string();
         let (user, event, kind) = (placed.user.to_text(), placed.event.to_text(), kind.to_text());
         let ordered = placed.items.iter().map(|(kind, quantity)| format!("{quantity} {}", kind.to_text())).join(" + ");
+        let title = self.titles.get(&placed.event).map(|title| format!(" ‘{title}’")).unwrap_or_default();
         let explanation = vec![
             format!(
-                "Order {id} of user {user} for tickets ({ordered}) to event {event} was rejected as sold out at {:.3} s.",
+                "Order {id} of user {user} for tickets ({ordered}) to event {event}{title} was rejected as sold out at {:.3} s.",
                 seconds(done)
             ),
             format!(

@@ -51,9 +51,11 @@ fn a_refusal_of_what_was_there_all_the_time_is_rejected() {
     let anomaly = &finding.anomalies[0].first;
     assert_eq!((&anomaly.orders, anomaly.revision, anomaly.severity), (&vec!["r1-1-1".to_owned()], Some(until), 7));
     let explanation = anomaly.explanation.join(" ");
-    for words in
-        ["of user ann for tickets (2 pink + 6 yellow) to event e1", "never fewer than 7 yellow", "had already received revision 5;"]
-    {
+    for words in [
+        "of user ann for tickets (2 pink + 6 yellow) to event e1 ‘Concert 1’",
+        "never fewer than 7 yellow",
+        "had already received revision 5;",
+    ] {
         assert!(explanation.contains(words), "{words} is not in: {explanation}");
     }
 }
