@@ -27,7 +27,8 @@ pub fn fault_name(kind: &str, members: &[MemberIndex], actions: &[FaultAction], 
     }
     let is_leader = |member: &MemberIndex| leader.is_some_and(|leader| leader.member == *member);
     let name = |member: &MemberIndex| format!("{}{}", member.name(), if is_leader(member) { " (leader)" } else { "" });
-    let is_on_client_links = matches!(actions, [FaultAction::Links { links, .. }, ..] if !links.is_empty() && !links.iter().any(|link| matches!(link, Link::Peer { .. })));
+    let is_of_client = |link: &Link| !matches!(link, Link::Peer { .. });
+    let is_on_client_links = matches!(actions, [FaultAction::Links { links, .. }] if !links.is_empty() && links.iter().all(is_of_client));
     let place = if is_on_client_links { " on the client links" } else { "" };
     format!("{kind}{place} of {}", members.iter().map(name).join(", "))
 }
