@@ -120,6 +120,8 @@ fn the_counts_add_up_and_all_outputs_agree() {
         assert_metrics_agree(&run, &stored);
         let text = summary::render_with(&stored, Verbosity::Verbose, Screen::plain(400));
         assert!(text.contains(&rate(stored.load.purchases_per_second)), "{text}");
+        let page = std::fs::read_to_string(run.directory.path().join("report.html")).unwrap();
+        assert!(page.contains("include timeouts and shed operations in every row"));
         let orders = stored.load.order_counts();
         assert_eq!(orders.sold + orders.sold_out + orders.declined + orders.failed, stored.load.orders());
         // The orders that fail here all time out, so only the declined ones lack a latency.
