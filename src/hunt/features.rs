@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use itertools::Itertools;
 use ticketcd_judge::known_bugs::{Condition, KnownBug};
-use ticketcd_testbed::fault::{Inject, Plan, PlannedFault};
+use ticketcd_testbed::fault::{Disk, DiskTrouble, Inject, Plan, PlannedFault};
 use ticketcd_testbed::testbed::NameOrder;
 
 use crate::scenario::types::{Arrivals, Load, Pinning, ReadMode, Retry, Scenario};
@@ -57,7 +57,9 @@ pub fn can_meet(scenario: &Scenario, bug: &KnownBug) -> bool {
         Condition::Compaction => compacts(scenario),
         Condition::Defragmentation => defragments(scenario),
         Condition::EarlierReads => scenario.load.workload_settings().behaviours().reads_old_revisions_in_writes,
-        Condition::Pause => injected(scenario).any(|inject| matches!(inject, Inject::Pause(_) | Inject::SlowCpu(_))),
+        Condition::Pause => injected(scenario).any(|inject| {
+            matches!(inject, Inject::Pause(_) | Inject::SlowCpu(_) | Inject::Disk(Disk { trouble: DiskTrouble::SlowSync(_), .. }))
+        }),
         Condition::PowerCut => injected(scenario).any(|inject| matches!(inject, Inject::PowerLoss(_))),
         Condition::UnorderedNames => {
             injected(scenario).any(|inject| matches!(inject, Inject::PowerLoss(cut) if cut.names == NameOrder::Unordered))

@@ -62,7 +62,7 @@ pub enum Condition {
     Defragmentation,
     /// Transactions that write and also read an earlier revision.
     EarlierReads,
-    /// A member's process is stopped for a while.
+    /// A member's process is stopped for a while, or waits for its disk.
     Pause,
     PowerCut,
     /// A power cut that undoes renames which ext4 and XFS keep.
@@ -376,7 +376,7 @@ pub const KNOWN_BUGS: [KnownBug; 49] = [
         .without_canary(SHOWN_BY_VERIFY),
     // The open rest of etcd#15247: `ensureLeadership` of etcdserver/server.go asks nobody when the member has ticked just before, as it
     // has once it was resumed. See docs/findings/resumed-leader-revokes-leases.md.
-    bug("etcd/resumed-leader", "a leader that was paused revokes leases that are alive", LEASES, &[])
+    bug("etcd/resumed-leader", "a leader that was paused or stalled revokes leases that are alive", LEASES, &[])
         .needing(&[SeveralMembers, Pause])
         .recognised_by("revoked_after_pause")
         .without_canary("it shows in few runs"),

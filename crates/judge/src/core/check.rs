@@ -211,6 +211,8 @@ pub struct FaultWindow {
     pub refusing_disks: Vec<MemberIndex>,
     /// Whether its members were frozen, and continue with what they knew before.
     pub is_pause: bool,
+    /// How long it delays each sync of the member that was the leader.
+    pub leader_sync_delay: Option<Nanos>,
     /// Whether it ended the term of the leader at once, by ending its process or by a transfer: no deposed leader acts afterwards.
     pub ends_term: bool,
     pub from: Nanos,

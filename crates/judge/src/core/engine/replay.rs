@@ -205,6 +205,10 @@ impl ReplayState {
                     members: members.clone(),
                     refusing_disks: refusing_disks.collect(),
                     is_pause: kind == "pause",
+                    leader_sync_delay: actions.iter().find_map(|action| match action {
+                        FaultAction::Disk { change: DiskChange::Slow { delay }, .. } if hits_leader => Some(*delay),
+                        _ => None,
+                    }),
                     ends_term: kind == "move_leader" || ["kill", "power_loss"].contains(&kind) && hits_leader,
                     from: at,
                     until: None,

@@ -4,13 +4,21 @@ use std::collections::BTreeMap;
 
 use super::book::SECOND;
 use crate::core::check::FaultWindow;
+use ticketcd_history::known_bugs::KnownBug;
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
 /// How long after a fault or an election a deposed leader may still respond to keep-alives and requests for the TTL.
 const DEPOSED_FOR: Nanos = 2 * SECOND;
 
+/// A sync that takes this long holds a leader up as a pause does. It is etcd's default election timeout.
+const STALL_MIN: Nanos = SECOND;
+
 #[derive(Default)]
 pub(super) struct Conditions {
+    /// Whether the release is said to contain the fix of etcd#15247.
+    confirms_leadership: bool,
+    /// When each member first acknowledged a keep-alive in an outdated term, after a number of elections.
+    outdated_renewals: BTreeMap<(usize, MemberIndex), Nanos>,
     newest_term: u64,
     term_last_seen: Nanos,
     /// The intervals in which the term increased. A term has one leader at most.
@@ -33,6 +41,16 @@ struct Writes {
 }
 
 impl Conditions {
+    pub(super) fn new(version: &str) -> Self {
+        Self { confirms_leadership: KnownBug::named("etcd#15247").is_some_and(|bug| !bug.is_in(version)), ..Self::default() }
+    }
+
+    pub(super) fn note_keep_alive(&mut self, member: MemberIndex, term: u64, sent: Nanos, done: Nanos) {
+        if term < self.newest_term && self.elections.last().is_some_and(|(_, first_of_new)| *first_of_new < sent) {
+            self.outdated_renewals.entry((self.elections.len(), member)).or_insert(done);
+        }
+    }
+
     pub(super) fn note_term(&mut self, member: MemberIndex, term: u64, at: Nanos) {
         if term > self.newest_term {
             if self.newest_term > 0 {
@@ -106,9 +124,21 @@ impl Conditions {
         !self.may_elect_within(from, until) && !self.faults.iter().any(|fault| fault.is_in_force(from, until))
     }
 
-    /// From when until when a leader was paused and replaced, and may have acted on its old state after it resumed.
+    /// Whether a fault stalled the disk of a leader that has the fix of etcd#15247. Such a leader can revoke live leases only as it does after
+    /// a pause. One that goes on acknowledging keep-alives during the stall lacks the fix, whatever its version says.
+    fn stalls_fixed_leader(&self, fault: &FaultWindow) -> bool {
+        let Some(delay) = fault.leader_sync_delay.filter(|delay| self.confirms_leadership && *delay >= STALL_MIN) else { return false };
+        let stall = fault.from..fault.from.saturating_add(delay);
+        !self.outdated_renewals.iter().any(|((_, member), at)| fault.members.contains(member) && stall.contains(at))
+    }
+
+    /// From when until when a leader was paused or stalled, was replaced, and may have acted on its old state after it resumed.
     pub(super) fn paused_leaders(&self) -> impl Iterator<Item = (Nanos, Nanos)> {
-        let pauses = self.faults.iter().filter(|fault| fault.is_pause).filter_map(|fault| Some((fault.from, fault.until?)));
+        let pauses = self
+            .faults
+            .iter()
+            .filter(|fault| fault.is_pause || self.stalls_fixed_leader(fault))
+            .filter_map(|fault| Some((fault.from, fault.until?)));
         let with_election = pauses.filter(|(from, until)| self.may_elect_within(*from, *until));
         with_election.map(|(from, until)| (from, until.saturating_add(DEPOSED_FOR)))
     }

@@ -30,6 +30,7 @@ use crate::explain::quantity::counted;
 use ticketcd_history::audit::AuditClosed;
 use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::event::{Event, MemberSample};
+use ticketcd_history::request::Request;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::store::Feature;
 use ticketcd_history::{MemberIndex, Nanos, Revision};
@@ -59,7 +60,7 @@ static LOST_LEASE: AnomalyKind =
         .needing_every_request();
 static REVOKED_AFTER_PAUSE: AnomalyKind = AnomalyKind::new(
     "revoked_after_pause",
-    "A lease was revoked early by a leader that resumed after a pause and had missed the lease's keep-alives.",
+    "A lease was revoked early by a leader that resumed after a pause or a stalled fsync, and had missed the lease's keep-alives.",
 )
 .describing_its_bug("Every etcd release does this occasionally. You can waive it in a scenario as `etcd/resumed-leader`.")
 .ambiguous_if_shared(BY_ANOTHER_CLIENT)
@@ -147,6 +148,9 @@ impl Check for Leases {
                 self.book.call(invoke, *returned);
                 if let Some(Return { done, outcome: CallOutcome::Ok(response), .. }) = returned {
                     self.conditions.note_term(invoke.member, response.raft_term, *done);
+                    if matches!(invoke.request, Request::LeaseKeepAlive { .. }) {
+                        self.conditions.note_keep_alive(invoke.member, response.raft_term, invoke.sent, *done);
+                    }
                     if self.book.has_leases() && response.wrote() {
                         self.conditions.note_write(invoke.sent, *done, response.revision);
                     }
@@ -207,7 +211,12 @@ impl Check for Leases {
 
 impl Leases {
     pub fn new(info: &RunInfo) -> Self {
-        Self { is_unsupported: !info.etcd.supports(Feature::Leases), run_tag: info.run_tag.clone(), ..Self::default() }
+        Self {
+            is_unsupported: !info.etcd.supports(Feature::Leases),
+            run_tag: info.run_tag.clone(),
+            conditions: Conditions::new(&info.etcd.version),
+            ..Self::default()
+        }
     }
 
     fn review(&self, mut entries: Entries, end: &End<'_>) -> Review<'_> {

@@ -5,10 +5,10 @@ use crate::core::engine::Judge;
 use crate::core::verdict::{Finding, Verdict};
 use crate::testing::{Etcd, Record, RequestOutcome, Shape, Simulation, anomalies_of};
 use ticketcd_history::annotation::Purpose;
-use ticketcd_history::call::CallOutcome;
+use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::election::{ElectionRequest, LeaderKey};
 use ticketcd_history::event::Event;
-use ticketcd_history::fault::{FaultEvent, FaultStage, FaultTarget, TargetRole};
+use ticketcd_history::fault::{DiskChange, FaultAction, FaultEvent, FaultStage, FaultTarget, Leadership, TargetRole};
 use ticketcd_history::request::{Delete, Put, Request, ResponseBody};
 use ticketcd_history::{Blob, MemberIndex};
 
@@ -115,6 +115,45 @@ fn an_early_end_is_that_of_a_resumed_leader_only_if_the_lease_had_expired_for_it
     assert_eq!(ended_after("pause", 12, 4), ["early_expiry"]);
     assert_eq!(ended_after("pause", 8, 0), ["early_expiry"]);
     assert_eq!(ended_after("kill", 12, 0), ["early_expiry"]);
+}
+
+#[test]
+fn a_stalled_fsync_counts_as_a_pause_only_on_a_leader_that_confirms_its_leadership() {
+    let ended_on = |version: &str, delay: u64, renews_while_stalled: bool| {
+        let member = MemberIndex(2);
+        let mut shop = Simulation::new(&Shape::default());
+        let lease = locked(&mut shop);
+        let fault = shop.inject("disk", member);
+        shop.change_leader();
+        shop.sample();
+        shop.wait(6 * SECOND);
+        shop.keep_alive(1, lease);
+        shop.wait(6 * SECOND);
+        shop.heal(fault, member);
+        shop.expire_at_once(lease);
+        shop.sample();
+        let mut record = shop.finish();
+        record.info.etcd.version = version.to_owned();
+        let mut outdated = None;
+        for event in &mut record.events {
+            match event {
+                Event::Fault(FaultEvent { stage: FaultStage::Injected { actions, leader, .. }, .. }) => {
+                    actions.push(FaultAction::Disk { member, change: DiskChange::Slow { delay } });
+                    *leader = Some(Leadership { member, term: 1 });
+                }
+                Event::Invoke(invoke) if renews_while_stalled && matches!(invoke.request, Request::LeaseKeepAlive { .. }) => {
+                    (invoke.member, outdated) = (member, Some(invoke.id));
+                }
+                Event::Return(Return { id, outcome: CallOutcome::Ok(response), .. }) if outdated == Some(*id) => response.raft_term = 1,
+                _ => {}
+            }
+        }
+        anomalies_of(&record, "leases")
+    };
+    assert_eq!(ended_on("3.7.5", 12 * SECOND, false), ["revoked_after_pause"]);
+    assert_eq!(ended_on("3.5.12", 12 * SECOND, false), ["early_expiry"], "etcd#15247");
+    assert_eq!(ended_on("3.7.5", 12 * SECOND, true), ["early_expiry"], "etcd#15247 is back");
+    assert_eq!(ended_on("3.7.5", SECOND / 10, false), ["early_expiry"], "the disk was merely slow");
 }
 
 /// If a client may have deleted the key, its lease is not at fault.
