@@ -3,6 +3,7 @@
 //! An order that the shop declines has not failed. It found too few tickets or lost them to another buyer, which is correct processing.
 
 use std::cmp::Reverse;
+use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 
 use itertools::Itertools as _;
@@ -20,6 +21,7 @@ use ticketcd_history::web_shop::WebShopEvent;
 use ticketcd_history::{MemberIndex, Nanos, OrderKey};
 
 use crate::measuring::failure_causes::{FailedAttempt, FailureCause};
+use crate::measuring::windows::SECOND;
 
 /// Different errors that are counted, at most: the text of an error may hold anything.
 const ERRORS_MAX: usize = 100;
@@ -27,6 +29,8 @@ const ERRORS_MAX: usize = 100;
 const ERRORS_REPORTED_MAX: usize = 5;
 /// Failed requests without an order that are remembered for the orders that they make fail, which are closed right after them.
 const UNCLAIMED_MAX: usize = 1_024;
+/// An order that fails because of a read is closed within this time of it.
+const CLOSING_TIME: Nanos = SECOND / 4;
 
 /// How an operation failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -213,6 +217,18 @@ impl Failures {
         let is_of_query = |call: &LastCall| !call.is_of_sale() && Metric::OPERATIONS.contains(&Timed::All(call.purpose));
         let calls = std::mem::take(&mut self.calls).into_values();
         calls.filter(|call| !call.has_returned && is_of_query(call)).map(|call| (call.purpose, call.sent)).collect()
+    }
+
+    /// Gives an order without a failed write the read that failed just before it was closed. A script may report an unknown outcome after
+    /// a failed read, and then quotes no error. The earliest read is taken, because later ones may belong to later orders.
+    pub(crate) fn claim_read(&mut self, order: OrderKey, sent: Nanos, done: Nanos) {
+        let Entry::Vacant(entry) = self.orders.entry(order) else { return };
+        let fits = |read: FailedAttempt| read.sent >= sent && done.saturating_sub(read.done) <= CLOSING_TIME;
+        let free = self.unclaimed.iter_mut().filter(|(failed, is_claimed)| !*is_claimed && failed.attempt.is_some_and(fits));
+        if let Some((failed, is_claimed)) = free.min_by_key(|(failed, _)| failed.attempt.map(|read| read.sent)) {
+            *is_claimed = true;
+            entry.insert(failed.clone());
+        }
     }
 
     /// How an order or a cancellation that is closed now failed, if it did.

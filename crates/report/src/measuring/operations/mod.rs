@@ -272,6 +272,9 @@ impl Operations {
     }
 
     fn close_order(&mut self, closed: &OrderClosed) -> Option<EndedOperation> {
+        if let (OrderOutcome::Unknown, Some((_, _, sent))) = (&closed.outcome, self.open.get(&closed.order)) {
+            self.failures.claim_read(closed.order, *sent, closed.done);
+        }
         let failed = self.failures.of_order(closed.order, &closed.outcome);
         let member = self.attribution.close_order(closed.order);
         let (purpose, due, sent) = self.open.remove(&closed.order)?;

@@ -272,3 +272,13 @@ fn a_latency_objective_is_not_met_by_the_few_operations_that_succeeded() {
         assert_eq!(history.into_run().decide("put.response.p99 below 1s").outcome, outcome);
     }
 }
+
+#[test]
+fn an_unknown_order_fails_with_the_error_of_its_read() {
+    let mut history = History::lasting(1_000 * MS);
+    history.order(0, MS, OrderOutcome::Unknown, &[failure("Unavailable", "http2 error")], false);
+    // A read explains only one order.
+    history.order(0, 2 * MS, OrderOutcome::Unknown, &[], false);
+    let expected = OutcomeCounts { errors: 1, timed_out: 1, ..OutcomeCounts::default() };
+    assert_eq!(history.into_run().report.result.load.outcomes, Some(expected));
+}
