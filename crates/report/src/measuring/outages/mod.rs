@@ -63,6 +63,8 @@ pub(crate) struct Outages {
     /// By worker, the waits that ended without success. If the operation then succeeds, its client gave up on purpose.
     ended_waits: FxHashMap<u32, FailedAttempt>,
     retried: u64,
+    /// When the load sent its first request.
+    first_sent: Option<Nanos>,
     is_of_program: bool,
 }
 
@@ -98,6 +100,7 @@ impl Outages {
     }
 
     fn invoked(&mut self, invoke: &Invoke) {
+        self.first_sent = Some(self.first_sent.map_or(invoke.sent, |first| first.min(invoke.sent)));
         // A program that waits for a lock waits for another one, not for etcd.
         let access = access(&invoke.request).filter(|_| !self.is_of_program || invoke.request.queues_at().is_none());
         if let Some(access) = access {
@@ -237,6 +240,8 @@ impl Outages {
         if service.requests(from, until) == 0 {
             return None;
         }
+        // A purchase script may be slow to start. A program's idle time is handled below.
+        let from = self.first_sent.filter(|_| !self.is_of_program).map_or(from, |first| from.max(first.min(until)));
         let waited = |gap| if self.is_of_program { service.waited(gap, longest_pauses[access as usize], load, timeline) } else { gap };
         let gaps = || service.gaps(from, until, disruptions).map(waited);
         if until < load.until {

@@ -366,3 +366,13 @@ fn an_outage_that_a_fault_begins_just_before_the_end_of_the_load_is_followed_to_
     load.call(put(), (9_960, 11_450), ok(), false);
     assert_eq!(figures(&load.statistics(), "steady").0, Some(1_500));
 }
+
+#[test]
+fn no_outage_begins_before_the_first_request() {
+    let mut load = Load::default();
+    load.fault(1, 3_000);
+    load.call(put(), (1_200, 1_500), ok(), false);
+    load.serve(put, 1_510, 10_000);
+    let statistics = load.statistics();
+    assert_eq!(["steady", "during fault 1"].map(|window| figures(&statistics, window).0), [Some(300); 2]);
+}
