@@ -270,6 +270,7 @@ fn add_member_figures(result: &mut RunResult, statistics: &Statistics) {
         statistics,
         resources: &evidence(result, statistics),
         outages: &result.member_outages,
+        attempts_lost_share: statistics.attempts_lost_share(),
         operation: result.measured_main(Clock::Service).map(|line| line.operation),
     };
     (result.member_remarks, result.drift) = (members.remarks(), drift::measure(statistics, members.operation));

@@ -33,7 +33,7 @@ const PROPOSAL_TIME_SHARE: f64 = 0.5;
 const ROUND_TRIPS_OF_A_PROPOSAL: f64 = 2.0;
 
 /// When more transactions are lost to other buyers than succeed, buyers slow each other down.
-const ATTEMPTS_LOST_SHARE: f64 = 0.5;
+pub(super) const ATTEMPTS_LOST_SHARE: f64 = 0.5;
 
 /// Buyers that wait for our recorder for more than a tenth of the time are slowed visibly.
 const RECORDER_WAIT_SHARE: f64 = 0.1;

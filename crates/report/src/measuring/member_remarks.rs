@@ -7,7 +7,9 @@ use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::{Clock, DiskWrite, Statistic, Timed};
+use ticketcd_history::annotation::Purpose;
 
+use crate::measuring::bottleneck::ATTEMPTS_LOST_SHARE;
 use crate::measuring::disk_latency::{BucketBounds, DiskLatency};
 use crate::measuring::figure::Figure;
 use crate::measuring::growth::Growth;
@@ -151,6 +153,8 @@ pub(crate) struct Evidence<'run> {
     pub(crate) outages: &'run [MemberOutage],
     /// The operation by whose latency members are compared.
     pub(crate) operation: Option<Timed>,
+    /// The share of transactions whose compares failed.
+    pub(crate) attempts_lost_share: f64,
 }
 
 impl Evidence<'_> {
@@ -172,6 +176,10 @@ impl Evidence<'_> {
     /// Compares service times, because the wait for a free client is not the member's doing.
     fn slow_responses(&self, window: &Window) -> Vec<Remark> {
         let Some(operation) = self.operation else { return Vec::new() };
+        // Under contention, the time of a purchase shows how often its buyer had to retry, not how fast the member responded.
+        if matches!(operation, Timed::SoldPurchase | Timed::All(Purpose::Purchase)) && self.attempts_lost_share >= ATTEMPTS_LOST_SHARE {
+            return Vec::new();
+        }
         let timeline = &self.statistics.timeline;
         let elections = timeline.leadership.elections().sorted().collect_vec();
         // Each outage's beginning, with the latest end of any outage that had begun by then.

@@ -17,8 +17,8 @@ use crate::deciding::objectives::ObjectiveOutcome::{Met, Missed, Unknown};
 use crate::measuring::bottleneck::LimitKind;
 use crate::measuring::disk_latency::BucketBounds;
 use crate::measuring::failure_causes::FailureCause;
-use crate::measuring::latency::Clock;
-use crate::measuring::member_remarks::RemarkKind;
+use crate::measuring::latency::{Clock, Timed};
+use crate::measuring::member_remarks::{Evidence, RemarkKind};
 use crate::rendering::{export, summary};
 
 const SECOND: Nanos = 1_000 * MS;
@@ -393,4 +393,18 @@ fn a_recovery_that_never_ends_is_a_lower_bound_and_one_within_the_healing_is_not
     assert_eq!(outcomes(FaultStage::NotRecovered { actions: Vec::new(), reason }), [Missed, Unknown]);
     let crash = FaultAction::CrashPoint { member: MemberIndex(0), operation: String::new(), step: String::new(), steps: Vec::new() };
     assert_eq!(outcomes(healed(vec![crash])), [Unknown; 2]);
+}
+
+#[test]
+fn purchases_that_mostly_conflict_make_no_member_slow() {
+    let mut history = cluster([FAST; 3], 30, [4, 200, 5]);
+    for event in &mut history.events {
+        if let Event::QueryClosed(query) = event {
+            query.purpose = Purpose::Purchase;
+        }
+    }
+    let report = history.into_run().report;
+    let (statistics, resources, operation) = (&report.statistics, &report.result.resources, Some(Timed::All(Purpose::Purchase)));
+    let found = |attempts_lost_share| Evidence { statistics, resources, outages: &[], operation, attempts_lost_share }.remarks().len();
+    assert_eq!([0.1, 0.8].map(found), [1, 0]);
 }
