@@ -48,8 +48,13 @@ impl fmt::Display for Judged<'_> {
             (Err(reason), _) => return write!(out, "{name} (required: {wanted}) was not measured: {reason}"),
             (_, None) => return write!(out, "{name} was not measured: the objective has no bound"),
         };
-        let at_least = if figure.is_lower_bound() { "at least " } else { "" };
-        let exact = || format!("{at_least}{}", describe_value(figure.value, limit, self.unit));
+        // Only the upper end of its range can show that a figure is below the limit.
+        let (mark, shown) = match figure.range() {
+            _ if !figure.is_lower_bound() => ("", figure.value),
+            [_, most] if most < limit => ("at most ", most),
+            _ => ("at least ", figure.value),
+        };
+        let exact = || format!("{mark}{}", describe_value(shown, limit, self.unit));
         let value = figure.bucket().map_or_else(exact, BucketBounds::in_words);
         let place = figure.member.as_ref().map(|member| format!(" on {member}")).unwrap_or_default();
         let remarks =

@@ -1,7 +1,9 @@
 //! What to change when most orders of a sale failed or were lost to conflicts.
 
+use ticketcd_base::settings::metric::Unit;
 use ticketcd_base::settings::types::Pinning;
 
+use crate::deciding::objective_result::ObjectiveOutcome;
 use crate::deciding::result::RunResult;
 use crate::measuring::failure_causes::FailureCause;
 use crate::numbers::{count, counted, percent};
@@ -40,7 +42,11 @@ pub(crate) fn for_unserved_orders(result: &RunResult) -> Vec<String> {
     };
     let is_from_faults = load.failures.iter().all(|group| group.cause != FailureCause::Timeout || group.fault.is_some());
     let advice = if is_from_faults { " during or just after a fault. To wait for the recovery," } else { ". Use fewer --buyers, or" };
+    // Waiting longer shortens neither a latency nor an outage.
+    let was_too_slow =
+        result.objectives.iter().any(|objective| objective.outcome == ObjectiveOutcome::Missed && objective.unit == Unit::Milliseconds);
     let timeouts = failed_by(FailureCause::Timeout)
+        .filter(|_| !was_too_slow)
         .map(|failed| format!("{failed} timed out{advice} give requests more time with --set load.timeout=TIME."));
     [down, contention.map(|cause| format!("{cause} {remedy}")), timeouts].into_iter().flatten().collect()
 }

@@ -8,6 +8,7 @@ use ticketcd_history::event::ShedOperation;
 use super::history::{History, MS, OPEN_LOOP, Run, failure, refusal, timeout};
 use crate::deciding::objectives::ObjectiveOutcome::{self, Met, Missed, Unknown};
 use crate::deciding::spread::lower_bounds;
+use crate::deciding::statement::remedies::for_unserved_orders;
 use crate::measuring::latency::{Clock, Statistic};
 use crate::measuring::operations::OutcomeCounts;
 use crate::measuring::statistics::LoadModel;
@@ -281,4 +282,24 @@ fn an_unknown_order_fails_with_the_error_of_its_read() {
     history.order(0, 2 * MS, OrderOutcome::Unknown, &[], false);
     let expected = OutcomeCounts { errors: 1, timed_out: 1, ..OutcomeCounts::default() };
     assert_eq!(history.into_run().report.result.load.outcomes, Some(expected));
+}
+
+#[test]
+fn an_objective_that_is_met_despite_timeouts_shows_the_upper_bound() {
+    let mut history = History::lasting(1_000 * MS);
+    for (ms, failures) in [(1, vec![timeout()]), (20, Vec::new()), (40, Vec::new())] {
+        history.query(Purpose::Put, 0, ms * MS, &failures);
+    }
+    let sentence = history.into_run().decide("put.response.p50 below 1s").sentence;
+    assert!(sentence.starts_with("put.response.p50 was at most 40 ms; required: below 1 s"), "{sentence}");
+}
+
+#[test]
+fn a_longer_timeout_is_no_remedy_for_a_missed_latency_objective() {
+    let mut history = History::lasting(1_000 * MS);
+    history.order(0, 500 * MS, OrderOutcome::Unknown, &[timeout()], true);
+    let mut run = history.into_run();
+    assert!(for_unserved_orders(&run.report.result).concat().contains("load.timeout"));
+    run.report.result.objectives = vec![run.decide("purchase.response.max below 100ms")];
+    assert_eq!(for_unserved_orders(&run.report.result).concat(), "");
 }
