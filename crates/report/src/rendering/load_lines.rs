@@ -37,7 +37,7 @@ pub(crate) fn overview(result: &RunResult) -> Vec<Line> {
         lines.extend(outcomes(load));
         lines.push(("Failed", Vec::from_iter(failed_share(load).map(|share| share + &most_often(load)))));
         lines.push(("Unknown", Vec::from_iter(result.web_shop().and_then(|_| unknown_orders(load)))));
-        lines.push(("Throughput", vec![throughput(load)]));
+        lines.push(("Throughput", vec![throughput(load) + after_sell_out(result)]));
         lines.push(("Latency", if result.kind() == RunKind::Benchmark { Vec::new() } else { latency(result) }));
         lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| result.faults.is_empty()))));
         lines.push(("Concurrency", Vec::from_iter(concurrency(load))));
@@ -176,12 +176,17 @@ pub(crate) fn sold_out(tickets: &TicketsResult) -> Option<String> {
 /// One amount if its sources agree, and otherwise that of each source.
 fn revenue(result: &RunResult) -> Vec<String> {
     let sources = revenue_by_source(result);
-    match sources.iter().map(|(_, cents)| *cents).all_equal_value() {
+    let mut parts = match sources.iter().map(|(_, cents)| *cents).all_equal_value() {
         Ok(cents) if sources.len() > 1 => {
             vec![format!("{} ({} agree)", money(cents), list(sources.iter().map(|(source, _)| source), "and"))]
         }
         _ => sources.iter().map(|(source, cents)| format!("{} by {source}", money(*cents))).collect(),
+    };
+    let unconfirmed: i128 = result.revenue.iter().map(|row| i128::from(row.unknown_cents)).sum();
+    if unconfirmed > 0 && sources.iter().any(|(source, _)| *source == "receipts") {
+        parts.push(format!("includes {} from orders that failed for the buyer but were written", money(unconfirmed)));
     }
+    parts
 }
 
 /// A total as the sum of its parts: `209 = 100 sold + 109 sold out`, or `209 sold` if it has only one.
@@ -238,6 +243,12 @@ fn throughput(load: &LoadResult) -> String {
     let late = all.saturating_sub(in_time);
     let late = if late > 0 { format!(", and {} more after the load ended", count(late)) } else { String::new() };
     format!("{} ({} {verb} in {}{late})", rate(per_second), counted(in_time, unit), seconds(load.seconds))
+}
+
+/// A rate of sales says little about speed if the load went on with nothing left to sell.
+fn after_sell_out(result: &RunResult) -> &'static str {
+    let is_sold_out = result.tickets.as_ref().is_some_and(|tickets| tickets.sold == tickets.stock);
+    if is_sold_out && result.load.sold_out > 0 { ", including the time after the sell-out" } else { "" }
 }
 
 /// Nothing if no compare failed.
@@ -384,7 +395,8 @@ mod tests {
         let row =
             RevenueRow { counters_cents: 60_025, records_cents: 70_005, receipts_cents: 70_000, unknown_cents: 5, ..RevenueRow::default() };
         let result = RunResult { revenue: vec![row.clone(), row], ..RunResult::default() };
-        assert_eq!(revenue(&result), ["1,200.50 by stock counters", "1,400.10 by purchase records", "1,400.10 by receipts"]);
+        let written = "includes 0.10 from orders that failed for the buyer but were written";
+        assert_eq!(revenue(&result), ["1,200.50 by stock counters", "1,400.10 by purchase records", "1,400.10 by receipts", written]);
     }
 
     #[test]
@@ -428,5 +440,14 @@ mod tests {
             "{whole}"
         );
         assert_eq!(without_response(2, &[]), "2 orders got no response");
+    }
+
+    #[test]
+    fn the_throughput_says_when_it_includes_time_without_stock() {
+        let remark = |sold| {
+            let tickets = Some(TicketsResult { stock: 10, sold, types: 1, types_sold_out: 0, types_sold_out_in_faults: 0 });
+            after_sell_out(&RunResult { tickets, load: LoadResult { sold_out: 5, ..LoadResult::default() }, ..RunResult::default() })
+        };
+        assert_eq!([9, 10].map(remark), ["", ", including the time after the sell-out"]);
     }
 }

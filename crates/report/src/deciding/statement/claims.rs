@@ -103,7 +103,12 @@ fn sentence(claims: &[Claim], result: &RunResult) -> Option<String> {
     let is_untested = matches!(claims, [Claim::NoOversell, ..]) && result.tickets.as_ref().is_some_and(|tickets| tickets.types_sold_out == 0)
  // Reservations can take the last ticket too.
  && refusal::NONE_LEFT.count_in(&result.checks).is_none();
-    let limit = if is_untested { ", but nothing sold out, so the last ticket was never at stake" } else { "" };
+    let has_one_buyer = result.load.fairness.buyers_tried == 1 && result.load.in_flight_peak.is_some_and(|peak| peak.orders <= 1);
+    let limit = match claims {
+        _ if is_untested => ", but nothing sold out, so the last ticket was never at stake",
+        [Claim::NoOversell, ..] if has_one_buyer => ", but there was only one buyer, so races were not tested",
+        _ => "",
+    };
     Some(format!("{}{limit}.", capitalized(&text)))
 }
 
@@ -117,6 +122,7 @@ mod tests {
     use super::*;
     use crate::deciding::build::describe;
     use crate::measuring::coverage::Exercised;
+    use crate::measuring::in_flight::InFlight;
     use crate::measuring::statistics::Statistics;
 
     const SIZE: Size = Size { operations: 900, tickets: 3, buyers: 12, seed: 5 };
@@ -172,5 +178,13 @@ mod tests {
         info.testbed.gateway = Some(Gateway::Balancer);
         let not_compared = "Members were not compared, because all members were reached through one address.";
         assert_eq!(sentences(&judged(info)), [SALE, "Reads were linearizable.", &scope, not_compared]);
+    }
+
+    #[test]
+    fn a_single_buyer_races_with_nobody() {
+        let mut result = judged(own());
+        result.load.fairness.buyers_tried = 1;
+        result.load.in_flight_peak = Some(InFlight { orders: 1, transactions: 1, requests: 1 });
+        assert!(sentences(&result)[0].ends_with("adds up, but there was only one buyer, so races were not tested."));
     }
 }
