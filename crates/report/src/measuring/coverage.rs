@@ -371,7 +371,7 @@ mod tests {
         assert!(lines[1].1.starts_with("The verdict does not cover ticket sales, compares, serializable reads, "), "{lines:?}");
         let end = "the Raft protocol or WAL durability. No pauses, partitions or power losses were tested.";
         assert!(lines[1].1.contains("the election API") && lines[1].1.ends_with(end), "{lines:?}");
-        assert_eq!(covered(Verdict::Pass).summary().unwrap(), "This run did not exercise watches, leases, locks or permissions.");
+        assert_eq!(covered(Verdict::Pass).summary().unwrap(), "The load did not exercise watches, leases, locks or permissions.");
     }
 
     #[test]

@@ -143,7 +143,11 @@ pub(crate) fn fault_name(fault: &FaultResult) -> String {
         "lose_responses" => format!("lose responses to {}", instances.trim_start_matches("to ")),
         "break_watches" => format!("break watches of {instances}"),
         kind if kind.ends_with("_instance") => format!("{} {instances}", kind.trim_end_matches("_instance")),
-        kind => format!("{} {}", kind.replace('_', " "), fault.aim.as_ref().unwrap_or(&fault.target)),
+        kind => {
+            let aim = fault.aim.as_ref().unwrap_or(&fault.target);
+            let to = if kind == "latency" && (aim.starts_with("peers of") || aim.starts_with("clients of")) { "to " } else { "" };
+            format!("{} {to}{aim}", kind.replace('_', " "))
+        }
     }
 }
 
@@ -171,5 +175,11 @@ mod tests {
         let text = fault_table(&RunResult { faults: vec![fault; 8], load, ..RunResult::default() }).on(Screen::none(), 0);
         let column: Vec<u64> = text.lines().skip(1).map(|line| line.rsplit(' ').next().unwrap().parse().unwrap()).collect();
         assert_eq!(column, [10, 10, 10, 10, 10, 10, 20, 7], "{text}");
+    }
+
+    #[test]
+    fn a_latency_fault_reads_as_a_phrase() {
+        let fault = FaultResult { kind: "latency".to_owned(), aim: Some("peers of leader m1".to_owned()), ..FaultResult::default() };
+        assert_eq!(fault_name(&fault), "latency to peers of leader m1");
     }
 }

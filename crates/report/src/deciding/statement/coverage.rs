@@ -77,7 +77,7 @@ impl Coverage {
         let (used, unused): (Vec<_>, Vec<_>) = missing.partition(|guarantee| self.used_but_unchecked.contains(guarantee));
         let [used, unused] =
             [(used, "and"), (unused, "or")].map(|(some, conjunction)| list(some.into_iter().map(Guarantee::name), conjunction));
-        let unused = (!unused.is_empty()).then(|| format!("This run did not exercise {unused}."));
+        let unused = (!unused.is_empty()).then(|| format!("The load did not exercise {unused}."));
         let used = (!used.is_empty()).then(|| format!("The load used {used}, but they could not be checked."));
         self.missed_line().into_iter().chain(unused).chain(used).reduce(|first, second| format!("{first} {second}"))
     }

@@ -93,7 +93,7 @@ impl fmt::Display for Gap<'_> {
             ),
             Self::Trouble(reason) => out.write_str(reason.unwrap_or("the run ended before the fault was due")),
             Self::AfterLoad => out.write_str("it came after the load had ended, so it does not count as tested"),
-            Self::AfterSale => out.write_str("the sale was already over, so no purchase met it"),
+            Self::AfterSale => out.write_str("the sale was already over, so the fault could not interrupt it"),
             Self::NotSoldOut { sold, stock } => write!(out, "it ended with {} of {} sold", count(*sold), counted(*stock, "ticket")),
             Self::NoEffect => out.write_str("it had no effect, so it does not count as tested"),
             Self::Silenced { by } => write!(out, "it had no effect while fault {by} was in the way, so it does not count as tested"),

@@ -18,6 +18,7 @@ use super::history::{History, MS, OPEN_LOOP, Run, failure, timeout};
 use crate::deciding::objectives::ObjectiveOutcome::{Met, Missed, Unknown};
 use crate::deciding::spread::figures;
 use crate::deciding::statement::claims;
+use crate::deciding::statement::requests::Gap;
 use crate::measuring::attempts::AttemptsResult;
 use crate::measuring::bottleneck::LimitKind;
 use crate::measuring::coverage::Guarantee;
@@ -247,4 +248,9 @@ fn the_same_error_at_two_members_counts_as_one() {
         (0..times).for_each(|_| history.query(Purpose::Put, MS, 2 * MS, std::slice::from_ref(&outcome)));
     }
     assert_eq!(history.into_run().report.result.load.main_error(), Some("Connection refused"));
+}
+
+#[test]
+fn a_fault_after_the_sale_is_not_said_to_have_met_no_purchase() {
+    assert_eq!(Gap::AfterSale.to_string(), "the sale was already over, so the fault could not interrupt it");
 }
