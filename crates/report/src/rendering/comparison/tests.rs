@@ -109,7 +109,7 @@ fn runs_of_a_development_build_are_compared_with_a_warning() {
         let mut candidate = Made::new(2);
         candidate.result.tool_profile = Some(profile);
         let text = render(&compared(&[Made::new(1)], &[candidate], false).unwrap().0, true, Screen::plain(300));
-        text.contains("in 1 of 2 runs, the load comes from a development build")
+        text.contains("Warning: in 1 of 2 runs, the load comes from a development build")
     };
     assert_eq!([Profile::Dev, Profile::Release].map(warning), [true, false]);
 }
@@ -383,7 +383,7 @@ fn a_large_change_is_shown_even_if_it_needs_more_runs_or_begins_at_zero() {
     let text = render(&comparison, false, Screen::plain(120));
     let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(words.contains("without leader +1.9 s (needs 6 runs) inconclusive"), "{text}");
-    assert!(words.contains("1 large change was not confirmed"), "{text}");
+    assert!(words.contains("1 large difference may be due to chance"), "{text}");
 }
 
 #[test]

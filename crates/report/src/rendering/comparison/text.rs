@@ -11,7 +11,7 @@ use crate::deciding::matrix::VariedSetting;
 use crate::deciding::matrix::ranking::{REPETITIONS_MIN, SPREAD_OF_RUNS};
 use crate::deciding::matrix::variants::Variant;
 use crate::deciding::result::DEVELOPMENT_BUILD;
-use crate::numbers::{counted, counted_were, percent};
+use crate::numbers::{counted, percent};
 use crate::rendering::document::{self, Block, Format};
 use crate::rendering::matrix::answer::disturbance;
 use crate::rendering::matrix::choice::Choice;
@@ -164,7 +164,7 @@ fn tally(comparison: &Comparison) -> String {
     };
     match comparison.metrics.iter().filter(|metric| is_large_but_open(metric)).count() as u64 {
         0 => decided,
-        large => format!("{decided}; {} not confirmed", counted_were(large, "large change")),
+        large => format!("{decided}; {} may be due to chance", counted(large, "large difference")),
     }
 }
 
@@ -189,7 +189,7 @@ fn notes(comparison: &Comparison, shows_all: bool) -> Vec<String> {
     }));
     let runs = comparison.baseline.iter().chain(&comparison.candidate);
     let development = runs.clone().filter(|run| run.tool_profile == Some(Profile::Dev)).count();
-    notes.extend((development > 0).then(|| format!("warning: in {development} of {} runs, {DEVELOPMENT_BUILD}", runs.count())));
+    notes.extend((development > 0).then(|| format!("Warning: in {development} of {} runs, {DEVELOPMENT_BUILD}", runs.count())));
     notes.extend(comparison.differences.iter().map(|difference| format!("varied: {difference}")));
     notes.extend([format!("baseline: {}", side(&comparison.baseline)), format!("candidate: {}", side(&comparison.candidate))]);
     notes.extend((!shows_all).then(|| "Add --verbose to list every metric with its figures.".to_owned()));

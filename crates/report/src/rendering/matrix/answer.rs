@@ -29,9 +29,9 @@ pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested) -> Answer
     let passed = variants.iter().filter(|variant| variant.worst_run().is_some_and(MatrixRow::is_correct));
     let mut sentences = Vec::new();
     match ranked[..] {
-        [only] if variants.len() > 1 => sentences.push(format!("Only {} was measured and passed the checks.", only.name())),
+        [only] if variants.len() > 1 => sentences.push(format!("Only {} can be ranked.", only.name())),
         [] if variants.len() == 1 => sentences.push("At least one run was invalid, did not finish or did not pass the checks.".to_owned()),
-        [] => sentences.push("No variant was measured and passed the checks.".to_owned()),
+        [] => sentences.push("No variant can be ranked.".to_owned()),
         // A sale that sells out is a test of correctness more than of speed.
         _ if has_excluded && sold_out_share(&ranked) > SOLD_OUT_SHARE => {
             sentences.push(format!("Only {} passed the checks.", list(passed.map(Variant::name), "and")));
@@ -61,7 +61,7 @@ fn explain(ceiling: Ceiling) -> String {
     match ceiling {
         Ceiling::Stock(share) => {
             let why = "of the orders found their tickets sold out, so the stock limited the sales. To compare speed, add tickets";
-            format!("Up to {} {why} (dataset.stock).", percent(share))
+            format!("Up to {} {why} (dataset.stock).", precise_percent(share))
         }
         Ceiling::Rate => "The cluster kept up with the load, so the throughput only shows the rate that was asked for.".to_owned(),
         Ceiling::RateOf(paced) => {

@@ -18,8 +18,7 @@ use crate::rendering::document::{Block, Format};
 use crate::rendering::summary::verdict_word;
 use crate::table::{Table, Tone, capitalized};
 
-const LOWER_BOUND: &str =
-    "≥ at least: operations timed out or were shed, an outage had not ended, a search found no limit, or a member was not measured";
+const LOWER_BOUND: &str = "≥ at least: the true value may be higher, for example because operations timed out or were shed";
 const SOLD_LATE: &str = "The rates leave out orders that were sold after the load had ended. A longer --duration makes them matter less.";
 
 pub(crate) struct Choice<'a> {

@@ -58,7 +58,7 @@ fn the_table_begins_with_the_values_and_has_the_marked_median_of_each_figure() {
     ];
     assert!(words(&text).windows(4).any(|table| table == expected), "{text}");
     assert_says(&matrix, "Judging by only 3 runs, `election_timeout=5s", &["had at least 5.8 times the write outage of", "--runs 6"]);
-    assert!(text.contains("≥ at least") && text.contains("~ approximate"), "{text}");
+    assert!(text.contains("≥ at least: the true value may be higher") && text.contains("~ approximate"), "{text}");
     assert_eq!(matrix.rows[0].settings[0].to_string(), "cluster.election_timeout=5s");
 }
 
@@ -198,10 +198,14 @@ fn throughput_decides_nothing_where_the_rate_or_the_stock_sets_it() {
     // Buyers who give up keep pace with any rate.
     matrix.rows[0].figures.insert("conflict_share".to_owned(), 0.9);
     assert_says(&matrix, "`batched` sold the most", &["`batched` and `sharded` kept up"]);
-    matrix.rows[0].sold_out_share = 0.9;
-    assert_says(&matrix, "The runs have no figure", &["Up to 90% of the orders found their tickets sold out"]);
+    matrix.rows[0].sold_out_share = 0.9965;
+    assert_says(&matrix, "The runs have no figure", &["Up to 99.6% of the orders found their tickets sold out"]);
     matrix.rows.iter_mut().filter(|row| row.variant == "batched").for_each(|row| row.verdict = RunVerdict::Violation);
     assert_says(&matrix, "Only `hold` and `sharded` passed the checks.", &[]);
+    for (undecided, headline) in [("hold", "Only `sharded` can be ranked."), ("sharded", "No variant can be ranked.")] {
+        matrix.rows.iter_mut().filter(|row| row.variant == undecided).for_each(|row| row.verdict = RunVerdict::Unknown);
+        assert_says(&matrix, headline, &[]);
+    }
 }
 
 #[test]
