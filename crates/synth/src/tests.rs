@@ -72,7 +72,7 @@ fn runs_of_every_strategy_have_what_its_checks_look_at() {
 
 #[test]
 fn every_mutation_is_detected_by_its_check() {
-    for mutation in Mutation::all() {
+    let check = |mutation: Mutation| {
         for size in [size(6_000, 12), Size { operations: 200, tickets: 1, buyers: 3, seed: 3 }] {
             let judgement = judged(&run_info(&size, Some(mutation)), &size, Some(mutation));
             let finding = judgement.findings.iter().find(|finding| finding.name == mutation.check()).unwrap();
@@ -80,7 +80,12 @@ fn every_mutation_is_detected_by_its_check() {
             let found = finding.anomalies.iter().any(|group| group.kind == mutation.anomaly());
             assert!(found, "{mutation} of {size:?} is no {}: {finding:#?}", mutation.anomaly());
         }
-    }
+    };
+    // On one thread, this would outlast all other tests of the package.
+    std::thread::scope(|scope| {
+        scope.spawn(|| Mutation::all().step_by(2).for_each(check));
+        Mutation::all().skip(1).step_by(2).for_each(check);
+    });
 }
 
 #[test]
