@@ -176,15 +176,18 @@ pub(crate) fn sold_out(tickets: &TicketsResult) -> Option<String> {
 /// One amount if its sources agree, and otherwise that of each source.
 fn revenue(result: &RunResult) -> Vec<String> {
     let sources = revenue_by_source(result);
+    let unconfirmed: i128 = result.revenue.iter().map(|row| i128::from(row.unknown_cents)).sum();
+    let has_unconfirmed = unconfirmed > 0 && sources.iter().any(|(source, _)| *source == "receipts");
     let mut parts = match sources.iter().map(|(_, cents)| *cents).all_equal_value() {
+        // The shorter form keeps both parts on one line.
+        Ok(cents) if has_unconfirmed => vec![format!("{} (all sources agree)", money(cents))],
         Ok(cents) if sources.len() > 1 => {
             vec![format!("{} ({} agree)", money(cents), list(sources.iter().map(|(source, _)| source), "and"))]
         }
         _ => sources.iter().map(|(source, cents)| format!("{} by {source}", money(*cents))).collect(),
     };
-    let unconfirmed: i128 = result.revenue.iter().map(|row| i128::from(row.unknown_cents)).sum();
-    if unconfirmed > 0 && sources.iter().any(|(source, _)| *source == "receipts") {
-        parts.push(format!("includes {} from orders that failed for the buyer but were written", money(unconfirmed)));
+    if has_unconfirmed {
+        parts.push(format!("includes {} written by failed orders", money(unconfirmed)));
     }
     parts
 }
@@ -395,8 +398,10 @@ mod tests {
         let row =
             RevenueRow { counters_cents: 60_025, records_cents: 70_005, receipts_cents: 70_000, unknown_cents: 5, ..RevenueRow::default() };
         let result = RunResult { revenue: vec![row.clone(), row], ..RunResult::default() };
-        let written = "includes 0.10 from orders that failed for the buyer but were written";
+        let written = "includes 0.10 written by failed orders";
         assert_eq!(revenue(&result), ["1,200.50 by stock counters", "1,400.10 by purchase records", "1,400.10 by receipts", written]);
+        let row = RevenueRow { counters_cents: 30, records_cents: 30, receipts_cents: 20, unknown_cents: 10, ..RevenueRow::default() };
+        assert_eq!(revenue(&RunResult { revenue: vec![row], ..result }), ["0.30 (all sources agree)", written]);
     }
 
     #[test]
