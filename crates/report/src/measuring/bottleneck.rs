@@ -504,7 +504,7 @@ mod tests {
         };
         assert_limit(&busy(60.0, 100.0), &pressed(), LimitKind::ServerCpu, &["95% of 4", "members 75%", "ticketcd 15%"]);
         assert_limit(&busy(240.0, 40.0), &pressed(), LimitKind::OwnClient, &["ticketcd 60%"]);
-        assert_limit(&busy(20.0, 20.0), &pressed(), LimitKind::OtherPrograms, &["other programs 75%"]);
+        assert_limit(&busy(20.0, 20.0), &pressed(), LimitKind::OtherPrograms, &["probably", "other programs 75%"]);
         assert_limit(
             &busy(20.0, 0.0),
             &pressed(),

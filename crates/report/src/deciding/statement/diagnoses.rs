@@ -86,7 +86,7 @@ fn host_cpu(shares: CpuShares) -> String {
         LimitKind::OwnClient => "ticketcd's CPU time",
         LimitKind::ServerCpu => "the members' CPU time",
         _ if shares.lacks_a_member => "CPU time of the members or of other programs on this machine",
-        _ => "CPU time of other programs on this machine",
+        _ => "probably CPU time of other programs on this machine",
     };
     let members = if shares.members > 0.0 { format!("members {}, ", percent(shares.members)) } else { String::new() };
     let rest = if shares.lacks_a_member { "unmeasured members and other programs" } else { "other programs" };
