@@ -115,7 +115,14 @@ impl Outcome {
         }
         let is_own = |finding: &&Finding| bug.checks.contains(&finding.name.as_str());
         let has_evidence = result.checks.iter().filter(is_own).any(|finding| finding.verdict != Verdict::Unknown);
-        if has_evidence && !result.stopped_early && result.verdict != RunVerdict::Invalid { Self::NotShown } else { Self::NoEvidence }
+        // The open rest of etcd#15247 can look exactly like the bug itself.
+        let is_masked =
+            result.checks.iter().filter(is_own).flat_map(causes).any(|group| group.known_bug.as_deref() == Some("etcd/resumed-leader"));
+        if has_evidence && !is_masked && !result.stopped_early && result.verdict != RunVerdict::Invalid {
+            Self::NotShown
+        } else {
+            Self::NoEvidence
+        }
     }
 }
 
@@ -202,6 +209,15 @@ pub(crate) mod tests {
         assert_eq!(code(&[("etcd#22294", Shown), ("etcd#13766", NotShown)]), 0, "every release has it");
         assert_eq!(code(&[("etcd#13766", NotShown), ("etcd#18667", NoEvidence)]), 2);
         assert_eq!(code(&[]), 2, "nothing was shown, and nothing was looked for");
+    }
+
+    #[test]
+    fn leases_that_a_resumed_leader_revoked_do_not_show_that_their_canary_is_fixed() {
+        let mut leases = Finding { name: "leases".to_owned(), ..crate::testing::found_by_ledger("revoked_after_pause", "") };
+        leases.anomalies[0].known_bug = Some("etcd/resumed-leader".to_owned());
+        let result = RunResult { verdict: RunVerdict::Violation, checks: vec![leases], ..RunResult::default() };
+        let canary = Canary { bug: String::new(), anomalies: Vec::new() };
+        assert_eq!(Outcome::of(&result, &canary, KnownBug::named("etcd#15247").unwrap()), Outcome::NoEvidence);
     }
 
     #[test]

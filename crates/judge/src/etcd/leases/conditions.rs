@@ -134,11 +134,11 @@ impl Conditions {
 
     /// From when until when a leader was paused or stalled, was replaced, and may have acted on its old state after it resumed.
     pub(super) fn paused_leaders(&self) -> impl Iterator<Item = (Nanos, Nanos)> {
-        let pauses = self
-            .faults
-            .iter()
-            .filter(|fault| fault.is_pause || self.stalls_fixed_leader(fault))
-            .filter_map(|fault| Some((fault.from, fault.until?)));
+        let pauses = self.faults.iter().filter(|fault| fault.is_pause || self.stalls_fixed_leader(fault)).filter_map(|fault| {
+            // However long its disk stays slow, a leader learns of its successor after a few syncs.
+            let longest = fault.leader_sync_delay.map_or(Nanos::MAX, |delay| delay.saturating_mul(3));
+            Some((fault.from, fault.until?.min(fault.from.saturating_add(longest))))
+        });
         let with_election = pauses.filter(|(from, until)| self.may_elect_within(*from, *until));
         with_election.map(|(from, until)| (from, until.saturating_add(DEPOSED_FOR)))
     }

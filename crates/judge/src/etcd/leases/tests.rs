@@ -153,6 +153,7 @@ fn a_stalled_fsync_counts_as_a_pause_only_on_a_leader_that_confirms_its_leadersh
     assert_eq!(ended_on("3.7.5", 12 * SECOND, false), ["revoked_after_pause"]);
     assert_eq!(ended_on("3.5.12", 12 * SECOND, false), ["early_expiry"], "etcd#15247");
     assert_eq!(ended_on("3.7.5", 12 * SECOND, true), ["early_expiry"], "etcd#15247 is back");
+    assert_eq!(ended_on("3.7.5", SECOND, false), ["early_expiry"], "it had stepped down long before");
     assert_eq!(ended_on("3.7.5", SECOND / 10, false), ["early_expiry"], "the disk was merely slow");
 }
 
