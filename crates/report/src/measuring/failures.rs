@@ -133,6 +133,8 @@ pub struct Failures {
     unclaimed: VecDeque<(FailedOperation, bool)>,
     /// The last failed request of each worker, and when it failed.
     workers: FxHashMap<u32, (Nanos, FailedOperation)>,
+    /// The worker that last wrote for each buyer.
+    writers: FxHashMap<u32, u32>,
     /// When a request of each worker last timed out.
     timeouts: FxHashMap<u32, Nanos>,
     /// Workers whose last failed request got an error that a working etcd responds with. If they go on, they have expected it.
@@ -151,6 +153,7 @@ impl Failures {
             (Event::Invoke(Invoke { id, member, sent, purpose, orders, .. }), _) => {
                 let call = LastCall { member: *member, sent: *sent, orders: orders.clone(), purpose: *purpose, has_returned: false };
                 self.calls.insert(id.worker, call);
+                self.writers.extend(orders.iter().map(|order| (order.buyer, id.worker)));
             }
             (Event::Return(returned), failed) => {
                 let worker = returned.id.worker;
@@ -223,7 +226,11 @@ impl Failures {
     /// a failed read, and then quotes no error. The earliest read is taken, because later ones may belong to later orders.
     pub(crate) fn claim_read(&mut self, order: OrderKey, sent: Nanos, done: Nanos) {
         let Entry::Vacant(entry) = self.orders.entry(order) else { return };
-        let fits = |read: FailedAttempt| read.sent >= sent && done.saturating_sub(read.done) <= CLOSING_TIME;
+        // A script that hangs must keep its timeout, even if the reads of other buyers fail meanwhile.
+        if self.writers.get(&order.buyer).is_some_and(|worker| self.workers.get(worker).is_none_or(|(at, _)| *at < sent)) {
+            return;
+        }
+        let fits = |read: FailedAttempt| read.sent >= sent && done.checked_sub(read.done).is_some_and(|gap| gap <= CLOSING_TIME);
         let free = self.unclaimed.iter_mut().filter(|(failed, is_claimed)| !*is_claimed && failed.attempt.is_some_and(fits));
         if let Some((failed, is_claimed)) = free.min_by_key(|(failed, _)| failed.attempt.map(|read| read.sent)) {
             *is_claimed = true;

@@ -103,7 +103,7 @@ impl fmt::Display for Note<'_> {
                  read. Serializable reads may come from the proxy's cache, so they were not compared with earlier reads (check: \
                  serializable).",
             ),
-            Self::SoldOut => out.write_str("The load ended when every ticket was sold (load.ends_sold_out)."),
+            Self::SoldOut => out.write_str("The load was set to end soon after every ticket was sold (load.ends_sold_out)."),
             Self::TotalReached(total) => write!(out, "The load ended when it reached {} (load.total).", counted(*total, "operation")),
             Self::StoppedAtFailure => out.write_str("The load was stopped early, after a violation or a missed objective."),
             Self::TotalMissed { offered, total } => {

@@ -45,8 +45,10 @@ pub(crate) fn for_unserved_orders(result: &RunResult) -> Vec<String> {
     // Waiting longer shortens neither a latency nor an outage.
     let was_too_slow =
         result.objectives.iter().any(|objective| objective.outcome == ObjectiveOutcome::Missed && objective.unit == Unit::Milliseconds);
-    let timeouts = failed_by(FailureCause::Timeout)
-        .filter(|_| !was_too_slow)
-        .map(|failed| format!("{failed} timed out{advice} give requests more time with --set load.timeout=TIME."));
+    let timeouts = failed_by(FailureCause::Timeout).map(|failed| match (was_too_slow, is_from_faults) {
+        (true, true) => format!("{failed} timed out during or just after a fault."),
+        (true, false) => format!("{failed} timed out. Use fewer --buyers."),
+        (false, _) => format!("{failed} timed out{advice} give requests more time with --set load.timeout=TIME."),
+    });
     [down, contention.map(|cause| format!("{cause} {remedy}")), timeouts].into_iter().flatten().collect()
 }

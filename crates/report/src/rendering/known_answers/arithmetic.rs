@@ -1,9 +1,10 @@
 //! Histories whose true percentiles and rates follow from arithmetic.
 
 use ticketcd_history::Nanos;
-use ticketcd_history::annotation::{OrderOutcome, Purpose, RejectionCause};
+use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose, RejectionCause};
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::event::ShedOperation;
+use ticketcd_history::event::{Event, ShedOperation};
+use ticketcd_history::request::{Response, ResponseBody};
 
 use super::history::{History, MS, OPEN_LOOP, Run, failure, refusal, timeout};
 use crate::deciding::objectives::ObjectiveOutcome::{self, Met, Missed, Unknown};
@@ -275,6 +276,23 @@ fn a_latency_objective_is_not_met_by_the_few_operations_that_succeeded() {
 }
 
 #[test]
+fn a_script_that_hangs_after_its_write_does_not_take_the_failed_read_of_another_buyer() {
+    let mut history = History::lasting(1_000 * MS);
+    let order = history.place_order(0);
+    let written = Response { member_id: 1, revision: 2, raft_term: 1, body: ResponseBody::Put { prev_kv: None } };
+    history.requests(Purpose::Purchase, &[order], 0, MS, &[CallOutcome::Ok(written)]);
+    history.requests(Purpose::Purchase, &[], 400 * MS, 450 * MS, &[failure("Unavailable", "http2 error")]);
+    history.events.push(Event::OrderClosed(OrderClosed {
+        order,
+        done: 500 * MS,
+        outcome: OrderOutcome::Unknown,
+        paid_cents: 0,
+        attempts: 1,
+    }));
+    assert_eq!(history.into_run().report.result.load.outcomes, Some(OutcomeCounts { timed_out: 1, ..OutcomeCounts::default() }));
+}
+
+#[test]
 fn an_unknown_order_fails_with_the_error_of_its_read() {
     let mut history = History::lasting(1_000 * MS);
     history.order(0, MS, OrderOutcome::Unknown, &[failure("Unavailable", "http2 error")], false);
@@ -301,5 +319,5 @@ fn a_longer_timeout_is_no_remedy_for_a_missed_latency_objective() {
     let mut run = history.into_run();
     assert!(for_unserved_orders(&run.report.result).concat().contains("load.timeout"));
     run.report.result.objectives = vec![run.decide("purchase.response.max below 100ms")];
-    assert_eq!(for_unserved_orders(&run.report.result).concat(), "");
+    assert!(for_unserved_orders(&run.report.result).concat().ends_with("timed out. Use fewer --buyers."));
 }

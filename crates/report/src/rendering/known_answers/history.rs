@@ -97,7 +97,7 @@ impl History {
         self.events.extend([(from, injected), (until, healed)].map(|(at, stage)| Event::Fault(FaultEvent { fault: 0, at, stage })));
     }
 
-    fn requests(&mut self, purpose: Purpose, orders: &[OrderKey], sent: Nanos, done: Nanos, outcomes: &[CallOutcome]) {
+    pub(super) fn requests(&mut self, purpose: Purpose, orders: &[OrderKey], sent: Nanos, done: Nanos, outcomes: &[CallOutcome]) {
         self.workers += 1;
         for (outcome, sequence) in outcomes.iter().zip(1..) {
             let id = self.invoke(sequence, purpose, orders, sent);
