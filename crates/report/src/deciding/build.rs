@@ -281,7 +281,14 @@ fn evidence(result: &RunResult, Statistics { timeline, resources, .. }: &Statist
     // The owner of an existing cluster may have frozen a member that stopped responding.
     let silent = result.member_outages.iter().filter(|outage| result.impact.is_some() && outage.state == OutageState::Unresponsive);
     let silent: Vec<_> = silent.map(|outage| outage.member.clone()).collect();
-    timeline.load().map(|load| resources.as_evidence(&load, timeline).without_disks_of(&silent)).unwrap_or_default()
+    let mut evidence = timeline.load().map(|load| resources.as_evidence(&load, timeline).without_disks_of(&silent)).unwrap_or_default();
+    // etcd reports a moving average that starts at zero, so its first probe shows only an eighth of the round trip.
+    if let Some(added_ms) = result.peer_round_trip.map(|added| added.shortest_ns as f64 / 1e6) {
+        for member in &mut evidence.members {
+            member.peer_round_trip_ms = Some(added_ms.max(member.peer_round_trip_ms.unwrap_or_default()));
+        }
+    }
+    evidence
 }
 
 /// Adds the figures that are known only if ticketcd generated the load itself.

@@ -224,10 +224,11 @@ impl Demand {
     pub(crate) fn of_open_loop(outcomes: OutcomeCounts, succeeded_late: u64, undisturbed: Option<(u64, u64)>) -> Self {
         let (due, overdue) = (outcomes.due(), succeeded_late + outcomes.timed_out + outcomes.unfinished);
         let exceeds = |part: u64, share: f64, all: u64| part as f64 > share * all as f64;
+        let failed_in_faults = undisturbed.is_some() && exceeds(outcomes.errors, OVERDUE_SHARE, due);
         match undisturbed {
             // Failing quickly is not keeping up.
             _ if due == 0 || outcomes.errors > due / 2 => Self::NotKnown,
-            _ if !exceeds(outcomes.shed, SHED_SHARE, due) && !exceeds(overdue, OVERDUE_SHARE, due) => {
+            _ if !failed_in_faults && !exceeds(outcomes.shed, SHED_SHARE, due) && !exceeds(overdue, OVERDUE_SHARE, due) => {
                 Self::KeptUp { offered: due, shed: outcomes.shed, excludes_faults: false }
             }
             None => Self::Exceeded,
@@ -286,6 +287,9 @@ pub fn decide(resources: &ResourcesResult, pressure: &Pressure) -> LimitResult {
     let quota = quota(&resources.members);
     // A full quota refuses writes, however few there are.
     let demand = if quota.is_some() { Demand::Exceeded } else { pressure.demand };
+    let network = network(resources);
+    // Other programs take whatever CPU time is left while the members wait for each other.
+    let cpu = cpu.filter(|cpu| network.is_none() || cpu.largest() != LimitKind::OtherPrograms);
     // Causes before their effects: a full quota refuses instead of slowing down, and conflicts keep CPUs busy.
     let near = [
         quota,
@@ -299,7 +303,7 @@ pub fn decide(resources: &ResourcesResult, pressure: &Pressure) -> LimitResult {
         member_processors(&resources.members),
         disk(&resources.members, pressure),
         apply_loop(resources),
-        network(resources),
+        network,
     ];
     let mut near = near.into_iter().flatten();
     let limit = match demand {
@@ -454,6 +458,8 @@ mod tests {
         assert_limit(&calm(), &open(57, 0, Some((120, 0))), LimitKind::NotKnown, &[]);
         assert_limit(&calm(), &open(57, 0, Some((600, 0))), LimitKind::Nothing, &["0 of 600", "not counting faults"]);
         assert_limit(&calm(), &open(57, 0, Some((600, 30))), LimitKind::ResponseTime, &[]);
+        let refused = OutcomeCounts { succeeded: 600, errors: 400, ..OutcomeCounts::default() };
+        assert_eq!(Demand::of_open_loop(refused, 0, Some((120, 0))), Demand::NotKnown);
     }
 
     #[test]
@@ -540,7 +546,10 @@ mod tests {
             resources.members.iter_mut().for_each(|member| (member.status_ms, member.peer_round_trip_ms) = (Some(status_ms), Some(21.0)));
             resources
         };
-        assert_limit(&slow(60.0, 4.0), &pressed(), LimitKind::Network, &["takes 60 ms, of which only 5.0 ms", "takes 21 ms"]);
+        assert_limit(&slow(60.0, 4.0), &pressed(), LimitKind::Network, &["takes 60 ms, of which only 5.0 ms", "takes at least 21 ms"]);
+        let mut beside_others = slow(60.0, 4.0);
+        beside_others.host.as_mut().unwrap().busy_percent = 100.0;
+        assert_limit(&beside_others, &pressed(), LimitKind::Network, &[]);
         // Busy members make proposals wait, too.
         assert_limit(&slow(60.0, 40.0), &pressed(), LimitKind::ResponseTime, &[]);
         assert_limit(&slow(4.0, 0.1), &pressed(), LimitKind::ResponseTime, &[]);
