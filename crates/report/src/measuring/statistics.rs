@@ -60,7 +60,7 @@ impl LoadModel {
     pub fn stall_caveat(self) -> Option<&'static str> {
         match self {
             Self::OpenLoop => None,
-            Self::ClosedLoop => Some("closed-loop latencies understate stalls, as stuck clients send nothing; use --rate"),
+            Self::ClosedLoop => Some("the latencies understate stalls, because a stuck client sends nothing; use --rate"),
             Self::Program => {
                 Some("only the requests that the program sent are timed, so a stall that kept it from sending is not measured")
             }

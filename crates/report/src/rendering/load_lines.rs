@@ -187,7 +187,7 @@ fn revenue(result: &RunResult) -> Vec<String> {
         _ => sources.iter().map(|(source, cents)| format!("{} by {source}", money(*cents))).collect(),
     };
     if has_unconfirmed {
-        parts.push(format!("includes a net {} that no response confirmed", money(unconfirmed)));
+        parts.push(format!("{} of it from writes that got no response", money(unconfirmed)));
     }
     parts
 }
@@ -398,7 +398,7 @@ mod tests {
         let row =
             RevenueRow { counters_cents: 60_025, records_cents: 70_005, receipts_cents: 70_000, unknown_cents: 5, ..RevenueRow::default() };
         let result = RunResult { revenue: vec![row.clone(), row], ..RunResult::default() };
-        let written = "includes a net 0.10 that no response confirmed";
+        let written = "0.10 of it from writes that got no response";
         assert_eq!(revenue(&result), ["1,200.50 by stock counters", "1,400.10 by purchase records", "1,400.10 by receipts", written]);
         let row = RevenueRow { counters_cents: 30, records_cents: 30, receipts_cents: 20, unknown_cents: 10, ..RevenueRow::default() };
         assert_eq!(revenue(&RunResult { revenue: vec![row], ..result }), ["0.30 (all sources agree)", written]);

@@ -16,7 +16,7 @@ use crate::measuring::figure::Figure;
 use crate::measuring::latency::{Clock, LatencyLine, Statistic, Timed};
 use crate::measuring::upgrade;
 use crate::measuring::windows::FaultResult;
-use crate::numbers::{count, counted, money, whole};
+use crate::numbers::{count, counted, money, seconds, whole};
 use crate::rendering::conclusion::{Cause, Conclusion, conclusion};
 use crate::rendering::document::{self, Block, Format, labelled, spaced_table};
 use crate::rendering::evidence_phrases::evidence;
@@ -424,6 +424,10 @@ impl<'run> Summary<'run> {
 
     fn fault_table(&mut self) {
         self.blocks.extend(spaced_table(fault_table(self.result)));
+        let began = self.result.load.began_seconds;
+        if began > 0.0 && listed_faults(self.result).iter().any(|(_, fault)| fault.start_seconds.is_some()) {
+            self.line("  ", &format!("Times count from the start of the run. The measurement began at {}.", seconds(began)));
+        }
         self.blocks.extend(kind_legend(self.result).into_iter().flat_map(|legend| [Block::Gap, Block::Paragraph(legend)]));
         self.blocks.extend(kind_remarks(self.result).into_iter().map(Block::Paragraph));
     }

@@ -325,8 +325,7 @@ fn the_notes_say_what_the_latencies_leave_out() {
     candidate.result.faults = vec![FaultResult::default()];
     let text = render(&compared(&[Made::new(1)], &[candidate], false).unwrap().0, false, Screen::plain(200));
     assert!(
-        text.contains("leave out 1 failed or declined operation of `candidate`")
-            && text.contains("Closed-loop latencies understate stalls"),
+        text.contains("leave out 1 failed or declined operation of `candidate`") && text.contains("The latencies understate stalls"),
         "{text}"
     );
 }

@@ -181,7 +181,7 @@ fn rejected_operations_are_left_out_and_the_objective_says_so() {
 fn an_objective_under_faults_says_that_a_closed_loop_cannot_measure_a_stall() {
     let mut run = freeze(|_, _| {}).into_run();
     run.report.statistics.model = Some(LoadModel::ClosedLoop);
-    let has_caveat = |objective| run.decide(objective).sentence.contains("closed-loop latencies understate stalls");
+    let has_caveat = |objective| run.decide(objective).sentence.contains("the latencies understate stalls");
     assert_eq!(["put.response.p99 below 1s", "put.response.p99 below 1s after fault 1"].map(has_caveat), [true, false]);
 }
 

@@ -1,7 +1,7 @@
 //! A choice between variants, as a matrix and `compare` show it in every output: the answer, then a row for each variant.
 
 use itertools::Itertools as _;
-use ticketcd_base::settings::metric::Metric;
+use ticketcd_base::settings::metric::{Metric, Timed};
 use ticketcd_base::terminal::Screen;
 
 use super::answer::{Answer, answer};
@@ -139,6 +139,8 @@ impl<'a> Choice<'a> {
             (FSYNC, "fsync p99: taken from the slowest member's histogram, and only as exact as its buckets"),
         ];
         notes.extend(meanings.into_iter().filter(|(metric, _)| shown.contains(metric)).map(|(_, meaning)| meaning.to_owned()));
+        let shows_sold = shown.iter().any(|metric| matches!(metric, Metric::Latency { operation: Timed::SoldPurchase, .. }));
+        notes.extend(shows_sold.then(|| "sold purchase: the latency of orders, without those that found no tickets or gave up".to_owned()));
         let medians = self.variants.iter().cartesian_product(&shown).filter_map(|(variant, metric)| variant.median(*metric)).collect_vec();
         notes.extend(medians.iter().any(|median| median.is_uncertain && !median.is_lower_bound()).then(Figure::legend));
         notes.extend(medians.iter().any(Figure::is_lower_bound).then(|| LOWER_BOUND.to_owned()));
