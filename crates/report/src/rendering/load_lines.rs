@@ -167,7 +167,7 @@ pub(crate) fn sold_out(tickets: &TicketsResult) -> Option<String> {
     }
     let in_faults = match tickets.types_sold_out_in_faults {
         0 => String::new(),
-        types => format!(", {} of them during faults", count(types)),
+        types => format!(", {} during faults", count(types)),
     };
     (tickets.types_sold_out > 0)
         .then(|| format!("{} of {} sold out{in_faults}", count(tickets.types_sold_out), counted(tickets.types, "ticket type")))
