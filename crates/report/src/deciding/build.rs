@@ -149,6 +149,7 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
         result.load.members = terms.map(|terms| terms.members);
         result.limited_by =
             bottleneck::decide(&evidence(&result, &statistics), &pressure(&result, &statistics, terms, members_on_this_host));
+        result.notes.extend(script_start_up(&result, &statistics).map(|took| Note::ScriptStartUp(took).to_string()));
     }
     if let Some(terms) = terms {
         apply_terms(&mut result, &mut statistics, terms, kind);
@@ -380,6 +381,12 @@ fn read_terms<E: Display>(run: &RunDir, terms: fn(&str, &str) -> Result<Terms, E
     terms(&path.display().to_string(), &text).map_err(|error| error.to_string())
 }
 
+/// The seconds until a purchase script's first request, if they are more than a tenth of the measurement.
+fn script_start_up(result: &RunResult, statistics: &Statistics) -> Option<f64> {
+    let took = ticketcd_history::seconds(statistics.outages.first_sent?) - result.load.began_seconds;
+    (result.load.script_copies.is_some() && took > result.load.seconds / 10.0).then_some(took)
+}
+
 /// How loaded the cluster was. Without a readable scenario the load model is not known.
 fn pressure(result: &RunResult, statistics: &Statistics, terms: Option<&Terms>, members_on_this_host: bool) -> Pressure {
     let load = &result.load;
@@ -388,6 +395,7 @@ fn pressure(result: &RunResult, statistics: &Statistics, terms: Option<&Terms>, 
     let buyers_waited = f64::from(in_flight.unwrap_or(0)) * load.seconds;
     let window = statistics.timeline.load().unwrap_or_default();
     let demand = match terms {
+        _ if script_start_up(result, statistics).is_some() => None,
         Some(terms) if terms.arrivals.is_closed() => {
             in_flight.map(|waiting| Demand::of_closed_loop(f64::from(waiting) / f64::from(terms.buyers)))
         }

@@ -46,11 +46,13 @@ pub(crate) fn fault_table(result: &RunResult) -> Table {
     }
     let (listed, unlisted) = faults.split_at(faults.len().min(ROWS_MAX));
     for (number, fault) in listed {
+        // An ordinary gap between two writes is not the cost of a fault that did nothing.
+        let did_nothing = fault.untested.is_some() && fault.failed_operations == Some(0);
         let mut figures = vec![
             fault.start_seconds.map(|start| seconds(result.load.began_seconds + start)),
             in_flight_cell(fault, result),
             fault.without_leader().map(Outage::length),
-            fault.availability.as_ref().and_then(|cost| cost.write_outage).map(Outage::length),
+            fault.availability.as_ref().and_then(|cost| cost.write_outage).filter(|_| !did_nothing).map(Outage::length),
             fault.failed_operations.map(count),
         ];
         if has_maintenance {

@@ -4,6 +4,7 @@ pub(crate) mod incidents;
 
 use itertools::Itertools as _;
 use ticketcd_base::settings::types::Pinning;
+use ticketcd_history::annotation::RejectionCause;
 use ticketcd_judge::core::verdict::Finding;
 use ticketcd_judge::etcd::leases::LEASES;
 use ticketcd_judge::explain::Explain;
@@ -211,10 +212,10 @@ fn outcomes(load: &LoadResult) -> Vec<Line> {
         return vec![("Operations", vec![as_sum(load.achieved + unfinished + load.shed, &parts)])];
     }
     let parts = [nonzero_counts(&[(load.sold, "sold")]), load.order_counts().unsold()].concat();
-    let has_cold_script = load.script_copies.is_some() && load.warm_up.sold == 0;
-    let start_up = if has_cold_script { "; if your script is slow to start, raise load.warm_up" } else { "" };
-    let shed = (load.shed > 0).then(|| format!("{} {busy}{start_up}", counted_were(load.shed, "more operation")));
-    vec![("Orders", vec![as_sum(load.orders(), &parts)]), ("Shed", Vec::from_iter(shed))]
+    let unpaid = load.rejected_by.iter().find(|rejected| rejected.cause == RejectionCause::NotPaid);
+    let unpaid = unpaid.map(|rejected| format!("{} of the declined ones reserved tickets but did not pay", count(rejected.orders)));
+    let shed = (load.shed > 0).then(|| format!("{} {busy}", counted_were(load.shed, "more operation")));
+    vec![("Orders", [as_sum(load.orders(), &parts)].into_iter().chain(unpaid).collect()), ("Shed", Vec::from_iter(shed))]
 }
 
 /// Who makes the load.
@@ -417,7 +418,8 @@ mod tests {
             assert!(outage(&result).unwrap().ends_with(ending), "{requests}");
         }
         let mut script = LoadResult { shed: 9, script_copies: Some(1), ..load };
-        assert!(outcomes(&script)[1].1[0].ends_with("if your script is slow to start, raise load.warm_up"));
+        script.rejected_by = vec![crate::measuring::statistics::RejectedOrders { cause: RejectionCause::NotPaid, orders: 6 }];
+        assert_eq!(outcomes(&script)[0].1[1], "6 of the declined ones reserved tickets but did not pay");
         assert_eq!(script.quotient(Metric::FailedShare).ok().unwrap().caveat, Some("shed operations are not counted"));
         script.fairness.buyers_tried = 1;
         script.in_flight_peak = Some(InFlight { orders: 1, transactions: 1, requests: 1 });

@@ -26,6 +26,8 @@ pub(crate) enum Note<'run> {
     NotCompared(Gateway),
     Lists(Lists),
     StoppedEarly(&'run LoadStopped),
+    /// The seconds of the measurement that passed before a purchase script sent its first request.
+    ScriptStartUp(f64),
     SoldOut,
     TotalReached(u64),
     StoppedAtFailure,
@@ -102,6 +104,11 @@ impl fmt::Display for Note<'_> {
                 "A grpc-proxy responded for the cluster, so the members were not compared (check: replicas), and their metrics were not \
                  read. Serializable reads may come from the proxy's cache, so they were not compared with earlier reads (check: \
                  serializable).",
+            ),
+            Self::ScriptStartUp(took) => write!(
+                out,
+                "Your script sent nothing for the first {}, which distorts the figures. If it is slow to start, raise load.warm_up.",
+                seconds(*took)
             ),
             Self::SoldOut => out.write_str("The load was set to end soon after every ticket was sold (load.ends_sold_out)."),
             Self::TotalReached(total) => write!(out, "The load ended when it reached {} (load.total).", counted(*total, "operation")),

@@ -49,12 +49,16 @@ impl fmt::Display for Judged<'_> {
             (_, None) => return write!(out, "{name} was not measured: the objective has no bound"),
         };
         // Only the upper end of its range can show that a figure is below the limit.
-        let (mark, shown) = match figure.range() {
-            _ if !figure.is_lower_bound() => ("", figure.value),
-            [_, most] if most < limit => ("at most ", most),
-            _ => ("at least ", figure.value),
+        let exact = || {
+            let describe = |value| describe_value(value, limit, self.unit);
+            let least = describe(figure.value);
+            match figure.range() {
+                _ if !figure.is_lower_bound() => least,
+                [_, most] if most >= limit => format!("at least {least}"),
+                [_, most] if describe(most) == least => least,
+                [_, most] => format!("between {least} and {}", describe(most)),
+            }
         };
-        let exact = || format!("{mark}{}", describe_value(shown, limit, self.unit));
         let value = figure.bucket().map_or_else(exact, BucketBounds::in_words);
         let place = figure.member.as_ref().map(|member| format!(" on {member}")).unwrap_or_default();
         let remarks =

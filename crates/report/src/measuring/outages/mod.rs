@@ -64,7 +64,7 @@ pub(crate) struct Outages {
     ended_waits: FxHashMap<u32, FailedAttempt>,
     retried: u64,
     /// When the load sent its first request.
-    first_sent: Option<Nanos>,
+    pub(crate) first_sent: Option<Nanos>,
     is_of_program: bool,
 }
 

@@ -293,6 +293,18 @@ fn a_script_that_hangs_after_its_write_does_not_take_the_failed_read_of_another_
 }
 
 #[test]
+fn the_start_up_of_a_script_is_named_if_it_took_much_of_the_measurement() {
+    let notes = |first_ms: Nanos| {
+        let mut history = History::lasting(5_000 * MS);
+        history.script_copies = Some(1);
+        history.order(first_ms * MS, 4_000 * MS, OrderOutcome::Unknown, &[timeout()], true);
+        history.into_run().report.result.notes.concat()
+    };
+    assert!(notes(3_500).contains("Your script sent nothing for the first 3.5 s"));
+    assert!(!notes(100).contains("Your script"));
+}
+
+#[test]
 fn an_unknown_order_fails_with_the_error_of_its_read() {
     let mut history = History::lasting(1_000 * MS);
     history.order(0, MS, OrderOutcome::Unknown, &[failure("Unavailable", "http2 error")], false);
@@ -309,7 +321,7 @@ fn an_objective_that_is_met_despite_timeouts_shows_the_upper_bound() {
         history.query(Purpose::Put, 0, ms * MS, &failures);
     }
     let sentence = history.into_run().decide("put.response.p50 below 1s").sentence;
-    assert!(sentence.starts_with("put.response.p50 was at most 40 ms; required: below 1 s"), "{sentence}");
+    assert!(sentence.starts_with("put.response.p50 was between 20 ms and 40 ms; required: below 1 s"), "{sentence}");
 }
 
 #[test]

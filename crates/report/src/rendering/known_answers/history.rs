@@ -32,6 +32,7 @@ pub(super) struct History {
     pub(super) arrivals: Option<&'static str>,
     /// Whether the load is a user's program.
     pub(super) is_program: bool,
+    pub(super) script_copies: Option<u32>,
 }
 
 pub(super) fn failure(code: &str, message: &str) -> CallOutcome {
@@ -56,6 +57,7 @@ impl History {
             members: Vec::new(),
             arrivals: None,
             is_program: false,
+            script_copies: None,
         }
     }
 
@@ -116,7 +118,14 @@ impl History {
         let directory = tempfile::tempdir().unwrap();
         let run = RunDir::new(directory.path());
         let program = self.is_program.then(|| ProgramInfo { name: "program".to_owned(), ..ProgramInfo::default() });
-        run.write_info(&RunInfo { format_version: FORMAT_VERSION, members: self.members, program, ..RunInfo::default() }).unwrap();
+        run.write_info(&RunInfo {
+            format_version: FORMAT_VERSION,
+            members: self.members,
+            program,
+            script_copies: self.script_copies,
+            ..RunInfo::default()
+        })
+        .unwrap();
         std::fs::write(run.scenario(), self.arrivals.unwrap_or_default()).unwrap();
         self.events.push(Event::Ended(Ended { at: self.length + 1_000 * MS, interrupted: false, stopped: None }));
         let mut history = HistoryWriter::create(&run.history()).unwrap();

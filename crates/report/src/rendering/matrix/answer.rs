@@ -63,7 +63,7 @@ fn explain(ceiling: Ceiling) -> String {
             let why = "of the orders found their tickets sold out, so the stock limited the sales. To compare speed, add tickets";
             format!("Up to {} {why} (dataset.stock).", precise_percent(share))
         }
-        Ceiling::Rate => "The cluster kept up with the load, so the throughput only shows the rate that was asked for.".to_owned(),
+        Ceiling::Rate => "The ranked runs kept up with the load, so their throughput only shows the requested rate.".to_owned(),
         Ceiling::RateOf(paced) => {
             format!("{} kept up with the load, and may be able to do more.", list(paced.into_iter().map(Variant::name), "and"))
         }

@@ -140,7 +140,7 @@ impl<'a> Choice<'a> {
         ];
         notes.extend(meanings.into_iter().filter(|(metric, _)| shown.contains(metric)).map(|(_, meaning)| meaning.to_owned()));
         let shows_sold = shown.iter().any(|metric| matches!(metric, Metric::Latency { operation: Timed::SoldPurchase, .. }));
-        notes.extend(shows_sold.then(|| "sold purchase: the latency of orders, without those that found no tickets or gave up".to_owned()));
+        notes.extend(shows_sold.then(|| "sale latency: the latency of orders, without those that found no tickets or gave up".to_owned()));
         let medians = self.variants.iter().cartesian_product(&shown).filter_map(|(variant, metric)| variant.median(*metric)).collect_vec();
         notes.extend(medians.iter().any(|median| median.is_uncertain && !median.is_lower_bound()).then(Figure::legend));
         notes.extend(medians.iter().any(Figure::is_lower_bound).then(|| LOWER_BOUND.to_owned()));

@@ -14,8 +14,10 @@ pub(super) const FSYNC: Metric = Metric::Members(Resource::Disk(DiskWrite::Fsync
 
 pub(crate) fn title(metric: Metric) -> String {
     let name = metric.to_string();
+    let statistic = name.rsplit('.').next().unwrap_or_default();
     let title = match metric {
-        Metric::Latency { operation, .. } => &format!("{} {}", operation_title(operation), name.rsplit('.').next().unwrap_or_default()),
+        Metric::Latency { operation: Timed::SoldPurchase, .. } => &format!("{statistic} sale latency"),
+        Metric::Latency { operation, .. } => &format!("{} {statistic}", operation_title(operation)),
         Metric::Capacity => "capacity",
         Metric::OperationsPerSecond => "throughput",
         Metric::PurchasesPerSecond => "orders sold",
