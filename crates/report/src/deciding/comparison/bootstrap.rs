@@ -212,7 +212,9 @@ pub(super) fn change(measure: &Measure, level: f64) -> Option<MetricChange> {
     };
     let (before, after) = (baseline.figure()?, candidate.figure()?);
     let mut random = ChaCha8Rng::seed_from_u64(1);
-    let changes = (0..RESAMPLES).filter_map(|_| change(baseline.resample(&mut random)?, candidate.resample(&mut random)?));
+    // With one figure on each side, all resamples are the same.
+    let resamples = if [baseline, candidate].iter().all(|side| side.runs.iter().flatten().count() == 1) { 1 } else { RESAMPLES };
+    let changes = (0..resamples).filter_map(|_| change(baseline.resample(&mut random)?, candidate.resample(&mut random)?));
     let changes: Vec<f64> = changes.sorted_by(f64::total_cmp).collect();
     let quantile = |share: f64| changes.get((share * (changes.len().saturating_sub(1)) as f64).round() as usize).copied();
     let tail = (1.0 - level) / 2.0;
