@@ -212,7 +212,10 @@ fn outcomes(load: &LoadResult) -> Vec<Line> {
         return vec![("Operations", vec![as_sum(load.achieved + unfinished + load.shed, &parts)])];
     }
     let parts = [nonzero_counts(&[(load.sold, "sold")]), load.order_counts().unsold()].concat();
-    let unpaid = load.rejected_by.iter().find(|rejected| rejected.cause == RejectionCause::NotPaid);
+    let unpaid = load
+        .rejected_by
+        .iter()
+        .find(|rejected| rejected.cause == RejectionCause::NotPaid && rejected.orders <= load.order_counts().declined);
     let unpaid = unpaid.map(|rejected| format!("{} of the declined ones reserved tickets but did not pay", count(rejected.orders)));
     let shed = (load.shed > 0).then(|| format!("{} {busy}", counted_were(load.shed, "more operation")));
     vec![("Orders", [as_sum(load.orders(), &parts)].into_iter().chain(unpaid).collect()), ("Shed", Vec::from_iter(shed))]

@@ -189,7 +189,7 @@ fn throughput_decides_nothing_where_the_rate_or_the_stock_sets_it() {
     matrix.rows.iter_mut().for_each(|row| row.limited_by = Some(LimitKind::Nothing));
     assert_says(&matrix, "`batched` sold the most", &[]);
     matrix.rows.iter_mut().for_each(|row| row.load_model = Some(LoadModel::OpenLoop));
-    assert_says(&matrix, "`hold` had the lowest purchase p99: 10 ms, against 20 ms for `batched`", &["the rate that was asked for"]);
+    assert_says(&matrix, "`hold` had the lowest purchase p99: 10 ms, against 20 ms for `batched`", &["The ranked runs kept up"]);
     matrix.rows[0].lower_bounds.insert("purchase.response.p99".to_owned());
     for row in &mut matrix.rows {
         row.figures.insert("purchase.response.p50".to_owned(), if row.variant == "sharded" { 1.0 } else { 5.0 });
