@@ -194,7 +194,3 @@ fn events_can_be_judged_without_files() {
     judge.observe_batch(&Arc::new(events));
     assert!(judge.finish(None).findings.iter().all(|finding| finding.verdict != Verdict::Violation));
 }
-
-/// The checks allocate a lot, and the program runs them with this allocator too.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

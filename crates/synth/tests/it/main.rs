@@ -5,7 +5,3 @@ mod online;
 mod shared_clusters;
 mod stripped;
 mod valid_runs;
-
-/// The checks allocate a lot, and the program runs them with this allocator too.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
