@@ -394,7 +394,10 @@ fn pressure(result: &RunResult, statistics: &Statistics, terms: Option<&Terms>, 
     // Without a median nothing was in flight, and no share is computed.
     let buyers_waited = f64::from(in_flight.unwrap_or(0)) * load.seconds;
     let window = statistics.timeline.load().unwrap_or_default();
+    // Clients that spent most of the load waiting for a leader show no limit of the cluster.
+    let leaderless = result.availability.as_ref().and_then(|availability| availability.whole.leader_outage);
     let demand = match terms {
+        _ if leaderless.is_some_and(|outage| outage.seconds > load.seconds / 2.0) => None,
         _ if script_start_up(result, statistics).is_some() => None,
         Some(terms) if terms.arrivals.is_closed() => {
             in_flight.map(|waiting| Demand::of_closed_loop(f64::from(waiting) / f64::from(terms.buyers)))

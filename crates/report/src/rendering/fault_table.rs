@@ -52,7 +52,11 @@ pub(crate) fn fault_table(result: &RunResult) -> Table {
             fault.start_seconds.map(|start| seconds(result.load.began_seconds + start)),
             in_flight_cell(fault, result),
             fault.without_leader().map(Outage::length),
-            fault.availability.as_ref().and_then(|cost| cost.write_outage).filter(|_| !did_nothing).map(Outage::length),
+            fault
+                .availability
+                .as_ref()
+                .filter(|_| !did_nothing)
+                .map(|cost| cost.write_outage.map_or_else(|| "none sent".to_owned(), Outage::length)),
             fault.failed_operations.map(count),
         ];
         if has_maintenance {
@@ -177,6 +181,16 @@ mod tests {
         let text = fault_table(&RunResult { faults: vec![fault; 8], load, ..RunResult::default() }).on(Screen::none(), 0);
         let column: Vec<u64> = text.lines().skip(1).map(|line| line.rsplit(' ').next().unwrap().parse().unwrap()).collect();
         assert_eq!(column, [10, 10, 10, 10, 10, 10, 20, 7], "{text}");
+    }
+
+    #[test]
+    fn a_fault_that_met_no_write_says_so_unless_it_did_nothing() {
+        let says_so = |failed| {
+            let mut fault = FaultResult { untested: Some(String::new()), failed_operations: Some(failed), ..FaultResult::default() };
+            fault.availability.get_or_insert_default();
+            fault_table(&RunResult { faults: vec![fault], ..RunResult::default() }).on(Screen::none(), 0).contains("none sent")
+        };
+        assert_eq!([135, 0].map(says_so), [true, false]);
     }
 
     #[test]

@@ -292,7 +292,8 @@ fn latency(result: &RunResult) -> Vec<String> {
     let figures = [format!("{operation}: p50 {p50}"), format!("p95 {p95}"), format!("p99 {p99}"), format!("max {max}")];
     // A web shop's error does not mean that it has rejected the order.
     let of_web_shop = result.web_shop().map(|_| "errors and declined orders are left out".to_owned());
-    figures.into_iter().chain(line.unmeasured.left_out().map(|left_out| of_web_shop.unwrap_or(left_out))).collect()
+    let mostly_unsold = (result.load.sold_out > result.load.orders() / 2).then(|| "mostly sold-out responses".to_owned());
+    figures.into_iter().chain(mostly_unsold).chain(line.unmeasured.left_out().map(|left_out| of_web_shop.unwrap_or(left_out))).collect()
 }
 
 fn warm_up(&WarmUpResult { sold, cancelled }: &WarmUpResult) -> Option<String> {

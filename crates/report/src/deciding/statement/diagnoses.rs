@@ -69,8 +69,8 @@ impl fmt::Display for Limit<'_> {
             Self::Network { round_trip_ms, proposal_ms, own_ms } => {
                 let [round_trip, proposal, own] = [round_trip_ms, proposal_ms, own_ms].map(milliseconds);
                 format!(
-                    "the network: a round trip between members takes at least {round_trip}, and a proposal takes {proposal}, of which only \
-                     {own} is a member's own work"
+                    "the network: a round trip between members takes at least {round_trip}, and replicating a write takes {proposal}, \
+                     of which only {own} is spent inside a member"
                 )
             }
             Self::NoneNear => "not known: no measured resource was near its limit".to_owned(),

@@ -184,7 +184,8 @@ fn notes(comparison: &Comparison, shows_all: bool) -> Vec<String> {
         let smallest = percent(comparison.smallest_change);
         let is_overruled = comparison.gate.as_ref().is_some_and(|gate| gate.rule.threshold < comparison.smallest_change);
         let despite = if is_overruled { ", even though the gate's threshold is lower" } else { "" };
-        let rule = "a change is conclusive only if its uncertainty is known and even its smallest estimate exceeds";
+        let rule = "only throughput, shares and response times have a margin of error. \
+                    After allowing for it, a conclusive change must exceed";
         format!("With fewer than {REPETITIONS_MIN} runs on a side, {rule} {smallest}{despite}.")
     }));
     let runs = comparison.baseline.iter().chain(&comparison.candidate);

@@ -305,6 +305,14 @@ fn the_start_up_of_a_script_is_named_if_it_took_much_of_the_measurement() {
 }
 
 #[test]
+fn a_latency_says_when_it_is_mostly_that_of_refusals() {
+    let mut history = History::lasting(1_000 * MS);
+    history.order(0, MS, OrderOutcome::SoldOut, &[], false);
+    let lines = crate::rendering::load_lines::overview(&history.into_run().report.result);
+    assert!(lines.iter().any(|(label, parts)| *label == "Latency" && parts.concat().contains("mostly sold-out")), "{lines:?}");
+}
+
+#[test]
 fn an_unknown_order_fails_with_the_error_of_its_read() {
     let mut history = History::lasting(1_000 * MS);
     history.order(0, MS, OrderOutcome::Unknown, &[failure("Unavailable", "http2 error")], false);
