@@ -3,6 +3,7 @@
 //! What cannot be decoded is recorded as such, so that the checks report unknown and not a violation.
 
 pub(crate) mod log_lines;
+mod memo;
 mod peer_tap;
 pub(crate) mod raftpb;
 mod storage_tap;

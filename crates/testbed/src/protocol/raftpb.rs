@@ -5,6 +5,15 @@ use prost::bytes::Bytes;
 use ticketcd_history::fault;
 use ticketcd_history::protocol::{self, Command, LogPosition, MessageBody, hash};
 
+use super::memo::Memo;
+
+/// The hash and the command of recent large requests.
+///
+/// Each entry passes every member's disk and every follower's link, and the members wait while it is hashed. The history's format fixes
+/// SHA-256, which takes milliseconds per megabyte on a processor without instructions for it.
+static LARGE_REQUESTS: Memo<(u64, Option<Command>)> = Memo::new();
+const LARGE_REQUEST_BYTES: usize = 16 << 10;
+
 /// etcd rejects a longer message.
 pub(super) const MESSAGE_BYTES_MAX: u64 = 512 << 20;
 
@@ -208,7 +217,10 @@ impl RaftMessage {
 impl Entry {
     pub(super) fn recorded(&self) -> protocol::Entry {
         let position = LogPosition { term: self.term, index: self.index };
-        protocol::Entry { position, hash: hash(&[&self.data]), is_conf_change: self.kind != REQUEST, command: self.command() }
+        let identify = || (hash(&[&self.data]), self.command());
+        let is_large_request = self.kind == REQUEST && self.data.len() >= LARGE_REQUEST_BYTES;
+        let (hash, command) = if is_large_request { LARGE_REQUESTS.get_or_compute(&self.data, identify) } else { identify() };
+        protocol::Entry { position, hash, is_conf_change: self.kind != REQUEST, command }
     }
 
     fn command(&self) -> Option<Command> {
@@ -224,6 +236,27 @@ impl Entry {
                 by_kind.get(usize::try_from(kind).ok()?).map(|command| command(member_id))
             }
             _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn copies_of_a_large_entry_are_recorded_by_their_own_content_and_position() {
+        for (index, middle_byte) in [(7, 0), (7, 0), (7, 1), (8, 0)] {
+            let mut value = vec![0; 2 * LARGE_REQUEST_BYTES];
+            value[LARGE_REQUEST_BYTES] = middle_byte;
+            let command = Some(Command::write(b"key", &value));
+            let put = Some(Put { key: "key".into(), value: value.into() });
+            let data = InternalRaftRequest { put, txn: Txn::default() }.encode_to_vec();
+            let position = LogPosition { term: 2, index };
+            let expected = protocol::Entry { position, hash: hash(&[&data]), is_conf_change: false, command };
+            let entry = Entry { kind: REQUEST, term: 2, index, data: data.into() };
+            assert_eq!(entry.recorded(), expected);
+            assert_ne!(Entry { kind: CONF_CHANGE, ..entry }.recorded().command, command);
         }
     }
 }
