@@ -323,7 +323,7 @@ mod tests {
     fn a_time_that_the_user_sets_keeps_its_meaning() {
         let adapts = |settings: &[&str]| with("verify-backlog", settings).adapts_to_machine();
         for setting in [
-            "load.duration=4500ms",
+            "load.duration=4800ms",
             "cluster.election_timeout=1s",
             "fault.1.inject.kill.restart_after=1s",
             "fault=[{ at = '1s', inject.move_leader = {} }]",
