@@ -19,13 +19,15 @@ impl Scenario {
         let load = &self.load;
         if load.timeout < self.cluster.effective_election_timeout() {
             advice.push(format!(
-                "Requests time out after {}, before the cluster can notice that it has lost its leader ({}). Set load.timeout higher than cluster.election_timeout.",
-                load.timeout, self.cluster.effective_election_timeout()
+                "The scenario's load.timeout ({0}) is shorter than its election timeout ({1}), so requests time out before the cluster \
+                 can notice that it has lost its leader. Set load.timeout higher than {1}.",
+                load.timeout,
+                self.cluster.effective_election_timeout()
             ));
         }
         if let Some(too_short) = self.too_short() {
             advice.push(format!(
-                "The load ends after {}, but {}. Set load.duration to {} or longer.",
+                "In the scenario, the load ends after {}, but {}. Set load.duration to {} or longer.",
                 load.duration, too_short.reason, too_short.enough
             ));
         }
@@ -156,7 +158,7 @@ mod tests {
     fn the_last_flag_decides_the_election_timeout_and_auto_compaction() {
         let mut scenario = Scenario::new("plain");
         scenario.cluster.flags = vec!["--election-timeout=50000".to_owned(), "--auto-compaction-mode=periodic".to_owned()];
-        assert!(scenario.advice().concat().contains("lost its leader (50s)") && !scenario.cluster.compacts_by_itself());
+        assert!(scenario.advice().concat().contains("election timeout (50s)") && !scenario.cluster.compacts_by_itself());
         for (retention, compacts) in [("10m", true), ("0", false), ("0.5h", true), ("0s", false)] {
             scenario.cluster.flags.push(format!("--auto-compaction-retention={retention}"));
             assert_eq!(scenario.cluster.compacts_by_itself(), compacts, "{retention}");

@@ -27,7 +27,7 @@ use crate::deciding::result::{MemberResult, ReleaseResult, RunKind, RunResult, R
 use crate::deciding::rollback::Revisions;
 use crate::deciding::statement::notes::Note;
 use crate::deciding::terms::Terms;
-use crate::deciding::waivers::{WaiverResult, WaiverState};
+use crate::deciding::waivers::WaiverResult;
 use crate::deciding::{account, capacity, flaws, long_run, objectives};
 use crate::measuring::bottleneck::{self, Demand, Pressure, Slowdown};
 use crate::measuring::coverage_points::{CoveragePoint, CoveragePoints};
@@ -278,7 +278,7 @@ fn add_member_figures(result: &mut RunResult, statistics: &Statistics) {
 }
 
 /// What the diagnoses of the whole load may rest on.
-fn evidence(result: &RunResult, Statistics { timeline, resources, .. }: &Statistics) -> ResourcesResult {
+pub(crate) fn evidence(result: &RunResult, Statistics { timeline, resources, .. }: &Statistics) -> ResourcesResult {
     // The owner of an existing cluster may have frozen a member that stopped responding.
     let silent = result.member_outages.iter().filter(|outage| result.impact.is_some() && outage.state == OutageState::Unresponsive);
     let silent: Vec<_> = silent.map(|outage| outage.member.clone()).collect();
@@ -322,7 +322,7 @@ fn apply_terms(result: &mut RunResult, statistics: &mut Statistics, terms: &Term
         let missed = terms.amounts.total.map(u64::from).filter(|total| offered < *total);
         result.notes.extend(missed.map(|total| Note::TotalMissed { offered, total }.to_string()));
     }
-    result.notes.extend(result.known.iter().filter(|waiver| waiver.state == WaiverState::Unused).map(WaiverResult::sentence));
+    result.notes.extend(WaiverResult::notes_on_unused(&result.known));
     if result.capacity.is_some() && result.tool_profile == Some(Profile::Dev) {
         result.notes.push(Note::DevelopmentBuild.to_string());
     }
@@ -400,7 +400,7 @@ fn pressure(result: &RunResult, statistics: &Statistics, terms: Option<&Terms>, 
         _ if leaderless.is_some_and(|outage| outage.seconds > load.seconds / 2.0) => None,
         _ if script_start_up(result, statistics).is_some() => None,
         Some(terms) if terms.arrivals.is_closed() => {
-            in_flight.map(|waiting| Demand::of_closed_loop(f64::from(waiting) / f64::from(terms.buyers)))
+            in_flight.map(|waiting| Demand::of_closed_loop(f64::from(waiting) / f64::from(terms.buyers), load.outcomes.unwrap_or_default()))
         }
         Some(_) => {
             let has_faults = statistics.timeline.disturbed(window.from, window.until, 0);

@@ -216,8 +216,15 @@ pub enum Demand {
 
 impl Demand {
     /// `waiting_share` is the share of the clients that were waiting for a response in the middle of the load.
-    pub(crate) fn of_closed_loop(waiting_share: f64) -> Self {
-        if waiting_share < WAITING_SHARE { Self::Thinking { waiting_share } } else { Self::Exceeded }
+    pub(crate) fn of_closed_loop(waiting_share: f64, outcomes: OutcomeCounts) -> Self {
+        if waiting_share >= WAITING_SHARE {
+            Self::Exceeded
+        } else if (outcomes.errors + outcomes.timed_out) as f64 > OVERDUE_SHARE * outcomes.due() as f64 {
+            // Clients also think after a failure, so their idleness does not show that the cluster kept up.
+            Self::NotKnown
+        } else {
+            Self::Thinking { waiting_share }
+        }
     }
 
     /// `undisturbed` are the operations that were offered and shed away from faults, if there were any faults.
@@ -439,8 +446,15 @@ mod tests {
     }
 
     #[test]
+    fn clients_that_think_after_many_failures_do_not_show_that_the_cluster_kept_up() {
+        let demand =
+            |errors| Demand::of_closed_loop(0.2, OutcomeCounts { succeeded: 90, timed_out: 5, errors, ..OutcomeCounts::default() });
+        assert!(matches!([5, 6].map(demand), [Demand::Thinking { .. }, Demand::NotKnown]));
+    }
+
+    #[test]
     fn a_load_that_was_met_was_limited_by_nothing() {
-        let thinking = Pressure { demand: Demand::of_closed_loop(0.2), ..pressed() };
+        let thinking = Pressure { demand: Demand::of_closed_loop(0.2, OutcomeCounts::default()), ..pressed() };
         assert_limit(&calm(), &thinking, LimitKind::Nothing, &["20% of the clients"]);
         assert_limit(&calm(), &open(10, 0, None), LimitKind::Nothing, &["(10 of 1,000 operations shed)"]);
         assert_limit(&calm(), &open(11, 0, None), LimitKind::ResponseTime, &[]);
@@ -474,7 +488,7 @@ mod tests {
     fn resources_near_their_limit_are_named_although_the_load_was_reached() {
         let mut resources = calm();
         resources.host.as_mut().unwrap().busy_percent = 95.0;
-        let limit = decide(&resources, &Pressure { demand: Demand::of_closed_loop(0.2), ..pressed() });
+        let limit = decide(&resources, &Pressure { demand: Demand::of_closed_loop(0.2, OutcomeCounts::default()), ..pressed() });
         assert_eq!((limit.by, limit.also.len()), (LimitKind::Nothing, 1));
         assert!(limit.also[0].contains("95% of 4 CPUs"), "{limit:?}");
     }
@@ -595,7 +609,7 @@ mod tests {
         let waiting = Pressure { recorder_wait_share: 0.2, ..losing };
         assert_limit(&resources, &waiting, LimitKind::OwnClient, &["20% of their time"]);
         resources.members[1].no_space = true;
-        let met = Pressure { demand: Demand::of_closed_loop(0.1), ..pressed() };
+        let met = Pressure { demand: Demand::of_closed_loop(0.1, OutcomeCounts::default()), ..pressed() };
         assert_limit(&resources, &met, LimitKind::Quota, &["m2 raised its NOSPACE alarm at 10 MiB of 2,048 MiB"]);
         let mut near = calm();
         near.members[0].database_mib = 2000.0;

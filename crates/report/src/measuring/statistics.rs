@@ -167,6 +167,11 @@ pub struct LoadResult {
 const NEGLIGIBLE_ONE_IN: u64 = 20;
 
 impl LoadResult {
+    /// Whether one buyer placed all orders, one after the other, so that none could race with another.
+    pub(crate) fn has_one_buyer(&self) -> bool {
+        self.fairness.buyers_tried == 1 && self.in_flight_peak.is_some_and(|peak| peak.orders <= 1)
+    }
+
     /// How many orders were rejected for this cause.
     pub fn rejected_because(&self, cause: RejectionCause) -> u64 {
         self.rejected_by.iter().filter(|rejected| rejected.cause == cause).map(|rejected| rejected.orders).sum()

@@ -270,7 +270,7 @@ fn attempts(load: &LoadResult) -> Option<String> {
 fn concurrency(load: &LoadResult) -> Option<String> {
     let buyers = match (load.fairness.buyers_tried, load.script_copies) {
         (0, _) => String::new(),
-        (1, _) if load.in_flight_peak?.orders <= 1 => return Some(ONE_BUYER.to_owned()),
+        _ if load.has_one_buyer() => return Some(ONE_BUYER.to_owned()),
         (buyers, Some(1)) => format!("{} served by one copy of the script, with ", counted(buyers, "buyer")),
         (buyers, Some(copies)) => format!("{} served by {copies} copies of the script, with ", counted(buyers, "buyer")),
         (buyers, None) => format!("{}, with ", counted(buyers, "buyer")),

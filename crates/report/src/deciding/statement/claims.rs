@@ -100,13 +100,13 @@ fn sentence(claims: &[Claim], result: &RunResult) -> Option<String> {
         (only, []) => only.clone(),
         (last, others) => format!("{}, and {last}", others.join(", ")),
     };
-    let is_untested = matches!(claims, [Claim::NoOversell, ..]) && result.tickets.as_ref().is_some_and(|tickets| tickets.types_sold_out == 0)
- // Reservations can take the last ticket too.
- && refusal::NONE_LEFT.count_in(&result.checks).is_none();
-    let has_one_buyer = result.load.fairness.buyers_tried == 1 && result.load.in_flight_peak.is_some_and(|peak| peak.orders <= 1);
+    // Reservations can take the last ticket too, and then only the refusals show it.
+    let is_untested = matches!(claims, [Claim::NoOversell, ..])
+        && result.tickets.as_ref().is_some_and(|tickets| tickets.types_sold_out == 0)
+        && refusal::NONE_LEFT.count_in(&result.checks).is_none();
     let limit = match claims {
         _ if is_untested => ", but nothing sold out, so the last ticket was never at stake",
-        [Claim::NoOversell, ..] if has_one_buyer => ", but there was only one buyer, so races were not tested",
+        [Claim::NoOversell, ..] if result.load.has_one_buyer() => ", but there was only one buyer, so races were not tested",
         _ => "",
     };
     Some(format!("{}{limit}.", capitalized(&text)))

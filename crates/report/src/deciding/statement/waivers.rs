@@ -1,10 +1,28 @@
 //! What became of a waiver.
 
+use itertools::Itertools as _;
 use ticketcd_base::settings::types::Known;
+use ticketcd_judge::known_bugs::KnownBug;
 
-use crate::deciding::waivers::{WaiverResult, WaiverState, cut_short_by};
+use crate::deciding::waivers::{BY_DESIGN, WaiverResult, WaiverState, cut_short_by};
+use crate::numbers::list;
 
 impl WaiverResult {
+    /// The notes on waivers that matched nothing. `verify`, `hunt` and `--waive` generate many, so those share one sentence.
+    pub(crate) fn notes_on_unused(waivers: &[Self]) -> Vec<String> {
+        let (unused, used): (Vec<_>, Vec<_>) = waivers.iter().partition(|waiver| waiver.state == WaiverState::Unused);
+        let (generated, written): (Vec<_>, Vec<_>) = unused.into_iter().partition(|waiver| waiver.looks_generated());
+        let bugs = generated.iter().map(|waiver| &waiver.issue).unique().filter(|bug| used.iter().all(|waiver| waiver.issue != **bug));
+        let bugs = list(bugs, "and");
+        let shared = (!bugs.is_empty()).then(|| format!("Known etcd bugs that were waived but matched no finding: {bugs}."));
+        written.into_iter().map(Self::sentence).chain(shared).collect()
+    }
+
+    fn looks_generated(&self) -> bool {
+        let is_for = |bug: &KnownBug| self.check == Known::ANY_CHECK || bug.checks.contains(&self.check.as_str());
+        self.until == Known::forever(&self.issue, &self.check).until && KnownBug::named(&self.issue).is_some_and(is_for)
+    }
+
     pub fn sentence(&self) -> String {
         let Self { issue, check, until, state } = self;
         if check == Known::ANY_CHECK {
@@ -26,6 +44,7 @@ impl WaiverResult {
                 "The waiver \"{issue}\" had no effect. It covers an oversell only in a scenario that `hunt` generated for an \
                  unsafe strategy."
             ),
+            WaiverState::Unused if issue == BY_DESIGN => format!("The waiver \"{issue}\" matched no finding of {check}."),
             WaiverState::Unused if check == "oversell" => {
                 format!(
                     "The waiver of {issue} has no effect, because an oversell cannot be waived. To expect one, use \
@@ -36,5 +55,36 @@ impl WaiverResult {
                 "The waiver of {issue} (until {until}) matched no finding of {check}. If the bug is fixed, remove it from [[known]]."
             ),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unused_generated_waivers_share_a_note_that_leaves_out_bugs_that_occurred() {
+        let mut known = [
+            ("etcd#22376", "logs"),
+            ("etcd#22376", "any"),
+            ("etcd#20426", "logs"),
+            ("etcd#20426", "any"),
+            ("etcd#22294", "watch"),
+            ("etcd#22028", "logs"),
+            ("etcd#22294", "oversell"),
+            (BY_DESIGN, "ledger"),
+        ]
+        .map(|(issue, check)| Known::forever(issue, check));
+        known[5].until = "2030-01-01".to_owned();
+        let mut waivers = WaiverResult::all(&known, &[], None, "2027-01-01T00:00:00Z");
+        waivers[0].state = WaiverState::Waived;
+        let expected = [
+            "The waiver of etcd#22028 (until 2030-01-01) matched no finding of logs. If the bug is fixed, remove it from [[known]].",
+            "The waiver of etcd#22294 has no effect, because an oversell cannot be waived. To expect one, use --expect violation:oversell.",
+            "The waiver \"unsafe by design\" matched no finding of ledger.",
+            "Known etcd bugs that were waived but matched no finding: etcd#20426 and etcd#22294.",
+        ];
+        assert_eq!(WaiverResult::notes_on_unused(&waivers), expected);
+        assert!(WaiverResult::notes_on_unused(&waivers[..2]).is_empty());
     }
 }

@@ -7,12 +7,13 @@ use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberSample, Membe
 use ticketcd_history::fault::{FaultAction, NotRecovered, ProcessOperation};
 use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceRequest};
 use ticketcd_history::member::{MemberChange, MemberEvent, ProcessExit};
-use ticketcd_history::metrics::{Bucket, MemberMetrics, MetricsSample};
+use ticketcd_history::metrics::{Bucket, MemberMetrics, MetricsSample, Timer};
 use ticketcd_history::request::{Put, Request};
-use ticketcd_history::run_info::MemberInfo;
+use ticketcd_history::run_info::{MemberInfo, RoundTrips};
 use ticketcd_history::{MemberIndex, Nanos, OrderKey};
 
-use super::history::{History, MS, Run, failure, refusal, timeout};
+use super::history::{History, MS, OPEN_LOOP, Run, failure, refusal, timeout};
+use crate::deciding::build::evidence;
 use crate::deciding::objectives::ObjectiveOutcome::{Met, Missed, Unknown};
 use crate::measuring::bottleneck::LimitKind;
 use crate::measuring::disk_latency::BucketBounds;
@@ -407,4 +408,46 @@ fn purchases_that_mostly_conflict_make_no_member_slow() {
     let (statistics, resources, operation) = (&report.statistics, &report.result.resources, Some(Timed::All(Purpose::Purchase)));
     let found = |attempts_lost_share| Evidence { statistics, resources, outages: &[], operation, attempts_lost_share }.remarks().len();
     assert_eq!([0.1, 0.8].map(found), [1, 0]);
+}
+
+#[test]
+fn a_load_that_was_mostly_without_a_leader_shows_no_bottleneck() {
+    let limit = |elected_at| {
+        let mut history = cluster([FAST; 3], 30, [4; 3]);
+        history.arrivals = Some(OPEN_LOOP);
+        for (second, member) in itertools::iproduct!(0..=10, 0..3) {
+            let leader_and_term = match second {
+                0 => (1, 2),
+                _ if second < elected_at => (0, 2),
+                _ => (1, 3),
+            };
+            history.status(member, second * SECOND, Some(leader_and_term));
+        }
+        history.into_run().report.result.limited_by.by
+    };
+    assert_eq!([3, 9].map(limit), [LimitKind::Nothing, LimitKind::NotKnown]);
+}
+
+#[test]
+fn a_script_that_was_slow_to_start_shows_no_bottleneck() {
+    let limit = |first_ms: u64| {
+        let mut history = cluster([FAST; 3], 0, [0; 3]);
+        (history.arrivals, history.script_copies) = (Some(OPEN_LOOP), Some(1));
+        (first_ms..9_000).step_by(100).for_each(|ms| history.put(ms * MS, &[(0, 4)], true));
+        history.into_run().report.result.limited_by.by
+    };
+    assert_eq!([900, 1_100].map(limit), [LimitKind::Nothing, LimitKind::NotKnown]);
+}
+
+#[test]
+fn a_diagnosis_assumes_at_least_the_round_trip_that_the_scenario_added() {
+    let mut history = History::lasting(10 * SECOND);
+    for (member, sum_us) in [(0, 5_000), (1, 60_000)] {
+        history.metrics(member, 1, 0, MemberMetrics::default());
+        history.metrics(member, 1, 9, MemberMetrics { peer_round_trip: Timer { count: 1, sum_us }, ..MemberMetrics::default() });
+    }
+    let mut report = history.into_run().report;
+    report.result.peer_round_trip = Some(RoundTrips { shortest_ns: 40 * MS, longest_ns: 80 * MS });
+    let members = evidence(&report.result, &report.statistics).members;
+    assert_eq!(Vec::from_iter(members.iter().map(|member| member.peer_round_trip_ms)), [Some(40.0), Some(60.0)]);
 }
