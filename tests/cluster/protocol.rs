@@ -150,8 +150,17 @@ fn a_fault_waits_for_a_line_in_the_log_and_hits_the_member_that_wrote_it() {
         _ => None,
     };
     let Some(FaultStage::Injected { members, .. }) = run.events().into_iter().find_map(injected) else { panic!("{}", run.text) };
-    let log = run.file(&format!("members/{}.log", members[0].name()));
-    assert!(members[0].name() != "m1" && log.contains("became leader"), "{members:?}");
+    let mut leaders = std::collections::BTreeMap::new();
+    for name in ["m1", "m2", "m3"] {
+        for rest in run.file(&format!("members/{name}.log")).split("became leader at term ").skip(1) {
+            let term: String = rest.chars().take_while(char::is_ascii_digit).collect();
+            leaders.insert(term.parse::<u64>().unwrap(), name);
+        }
+    }
+    // The first election precedes the fault. No move goes to m1, but it can win an unplanned election before them.
+    let later: Vec<&str> = leaders.values().copied().skip(1).collect();
+    let hit = members[0].name();
+    assert!(later.contains(&hit.as_str()) && (hit != "m1" || later[0] == "m1"), "{hit}, with the leaders {leaders:?}\n{}", run.text);
 }
 
 #[test]
