@@ -219,7 +219,7 @@ impl Demand {
     pub(crate) fn of_closed_loop(waiting_share: f64, outcomes: OutcomeCounts) -> Self {
         if waiting_share >= WAITING_SHARE {
             Self::Exceeded
-        } else if (outcomes.errors + outcomes.timed_out) as f64 > OVERDUE_SHARE * outcomes.due() as f64 {
+        } else if outcomes.failed() as f64 > OVERDUE_SHARE * outcomes.due() as f64 {
             // Clients also think after a failure, so their idleness does not show that the cluster kept up.
             Self::NotKnown
         } else {

@@ -256,6 +256,7 @@ mod tests {
             let expected = protocol::Entry { position, hash: hash(&[&data]), is_conf_change: false, command };
             let entry = Entry { kind: REQUEST, term: 2, index, data: data.into() };
             assert_eq!(entry.recorded(), expected);
+            assert_eq!(LARGE_REQUESTS.get_or_compute(&entry.data, || panic!("hashed again")), (expected.hash, command));
             assert_ne!(Entry { kind: CONF_CHANGE, ..entry }.recorded().command, command);
         }
     }
