@@ -173,6 +173,7 @@ figures:
 bench-compare: build
 	$(TICKETCD) etcd install $(ETCD_GOOD)
 	$(CARGO) bench --locked --bench driver -- $(CURDIR)/docs/reference/performance.md
+	$(CARGO) bench --locked --bench seats -- $(CURDIR)/docs/reference/performance.md
 	$(CARGO) bench --locked --bench peers -- $(CURDIR)/docs/reference/performance.md
 	$(CARGO) bench --locked --bench benchmark -- $(CURDIR)/docs/reference/performance.md
 	$(CARGO) bench --locked --bench failover -- $(CURDIR)/docs/reference/performance.md

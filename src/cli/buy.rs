@@ -1,5 +1,6 @@
 //! `ticketcd buy`.
 
+use itertools::Itertools as _;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 use ticketcd_base::printable;
@@ -8,7 +9,7 @@ use ticketcd_base::settings::streams::stream;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::{OrderKey, Revision};
 use ticketcd_model::Cents;
-use ticketcd_shop::shop::purchase::{OptimisticSettings, ShardedSettings, Strategy, StrategyContext};
+use ticketcd_shop::shop::purchase::{OptimisticSettings, SeatsSettings, ShardedSettings, Strategy, StrategyContext};
 use ticketcd_shop::shop::queries::names::exists;
 use ticketcd_shop::shop::queries::{Found, FoundEvent, Named, event_of};
 use ticketcd_shop::shop::{BuyerState, Order, PurchaseResult, Shop};
@@ -77,6 +78,8 @@ struct Line<'response> {
     #[serde(rename = "type")]
     kind: &'response str,
     quantity: i64,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    seats: Vec<u32>,
 }
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
@@ -93,12 +96,12 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
         keys: session.keys.clone(),
         run_tag: run_tag(milliseconds, &order.user).into(),
         date: purchase_date().into(),
-        strategy: strategy(&event).start(&StrategyContext::of(1)),
+        strategy: strategy(&event, &order).start(&StrategyContext::of(1)),
     };
     let mut state = BuyerState::new(stream(milliseconds, "back-off", order.key.buyer));
     // When the time is up, what was sent may have been applied.
     let bought = deadline.reached_by(shop.buy(&mut session.caller, &mut state, &order)).await;
-    let bought = bought.unwrap_or(PurchaseResult { outcome: OrderOutcome::Unknown, paid: Cents(0), attempts: 0 });
+    let bought = bought.unwrap_or(PurchaseResult::new(Err(OrderOutcome::Unknown), 0));
     let left = match bought.outcome {
         OrderOutcome::SoldOut => Some(deadline.bound(session.ask(async |keys, caller| event_of(keys, caller, &order.event).await)).await?),
         _ => None,
@@ -115,7 +118,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
         user: &order.user,
         event: &order.event,
         event_name: event.record.as_ref().map(|record| record.name.as_str()),
-        tickets: order.items.iter().map(|(kind, quantity)| Line { kind, quantity: *quantity }).collect(),
+        tickets: order.items.iter().map(|(kind, quantity)| Line { kind, quantity: *quantity, seats: seats_of(&bought, kind) }).collect(),
         paid: bought.paid,
         attempts: bought.attempts,
     };
@@ -124,9 +127,16 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     Ok(exit)
 }
 
-/// How to buy: from where the stock is. A sale that splits it into shards sells from them, and so does whoever buys
+fn seats_of(bought: &PurchaseResult, kind: &str) -> Vec<u32> {
+    bought.seats.iter().filter(|(of, _)| of.as_bytes() == kind.as_bytes()).map(|(_, seat)| *seat).collect()
+}
+
+/// How to buy: from where the stock is. A sale that splits it into shards or seats sells from them, and so does whoever buys
 /// meanwhile, or after a sale that was cut off and never put them back. What is reserved is out of reach in any layout.
-fn strategy(event: &FoundEvent) -> Strategy {
+fn strategy(event: &FoundEvent, order: &Order) -> Strategy {
+    if order.items.iter().any(|(kind, _)| event.tickets.get(kind).is_some_and(|ticket| ticket.has_hall)) {
+        return Strategy::Seats(SeatsSettings { attempts: ATTEMPTS_MAX });
+    }
     // An event without tickets has no shards either.
     let shards = event.tickets.values().map(|ticket| ticket.shards).max().unwrap_or(0);
     match u8::try_from(shards).unwrap_or(u8::MAX) {
@@ -187,7 +197,12 @@ fn shortage(order: &Order, left: Option<&Found>) -> String {
 }
 
 fn sentence(bought: &PurchaseResult, reason: Option<&str>, id: &str, order: &Order, event: &FoundEvent) -> String {
-    let items: Vec<String> = order.items.iter().map(|(kind, quantity)| format!("{quantity} {kind}")).collect();
+    let item = |(kind, quantity): &(String, i64)| match seats_of(bought, kind).as_slice() {
+        [] => format!("{quantity} {kind}"),
+        [seat] => format!("{quantity} {kind} (seat {seat})"),
+        seats => format!("{quantity} {kind} (seats {})", seats.iter().join(", ")),
+    };
+    let items: Vec<String> = order.items.iter().map(item).collect();
     let name = printable::cell(event.record.as_ref().map_or(order.event.as_str(), |record| record.name.as_str()));
     let what = format!("{} of “{name}” for {}", items.join(" and "), order.user);
     let reason = reason.unwrap_or_default();
@@ -220,14 +235,15 @@ mod tests {
 
     #[test]
     fn an_event_is_bought_from_where_its_stock_is() {
-        let ticket = |shards| TicketStock { total: 9, left: 9, held: 0, shards, price: Cents(1) };
+        let ticket = |shards| TicketStock { total: 9, left: 9, held: 0, shards, has_hall: false, price: Cents(1) };
         let event = |shards: [u32; 2]| FoundEvent {
             id: "e1".into(),
             record: None,
             tickets: [("gold".to_owned(), ticket(shards[0])), ("pink".to_owned(), ticket(shards[1]))].into(),
         };
-        assert_eq!(strategy(&event([0, 0])).name(), "optimistic");
-        let Strategy::Sharded(sharded) = strategy(&event([0, 16])) else { panic!("not from the shards") };
+        let order = Order { key: OrderKey { buyer: 1, sequence: 1 }, user: "ann".into(), event: "e1".into(), items: Vec::new(), due: 0 };
+        assert_eq!(strategy(&event([0, 0]), &order).name(), "optimistic");
+        let Strategy::Sharded(sharded) = strategy(&event([0, 16]), &order) else { panic!("not from the shards") };
         assert_eq!(sharded.shards, 16);
     }
 
@@ -243,7 +259,7 @@ mod tests {
         let event = FoundEvent { id: "e1".into(), record: None, tickets: std::collections::BTreeMap::new() };
         let shown = |outcome: OrderOutcome| {
             let (exit, _, reason) = ended(&outcome, &order, None);
-            let bought = PurchaseResult { outcome, paid: Cents(0), attempts: 1 };
+            let bought = PurchaseResult { outcome, paid: Cents(0), attempts: 1, seats: Vec::new() };
             (exit.0, sentence(&bought, reason.as_deref(), "c1-1-1", &order, &event))
         };
         let (code, text) = shown(OrderOutcome::Unknown);

@@ -281,9 +281,12 @@ impl Cli {
 
 /// The runtime of all commands, with a thread for every second processor. The recorder has one of its own, and the members of a local
 /// cluster need the rest: with more threads, tasks wake each other across processors and take time from the members.
+///
+/// When thousands of clients are ready at once, most of them overflow into tokio's global queue. It is served first, because they have
+/// waited longest. Otherwise a few hundred clients would keep a busy thread to themselves, and the others would send nothing.
 pub fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    tokio::runtime::Builder::new_multi_thread().worker_threads(processors.div_ceil(2)).enable_all().build()
+    tokio::runtime::Builder::new_multi_thread().worker_threads(processors.div_ceil(2)).global_queue_interval(1).enable_all().build()
 }
 
 fn block_on(work: impl Future<Output = Result<Exit, Failure>>) -> Result<Exit, Failure> {

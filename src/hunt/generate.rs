@@ -489,8 +489,9 @@ mod tests {
     fn only_what_breaks_promises_by_itself_is_waived() {
         for generated in many() {
             let Scenario { load, known, .. } = &generated.scenario;
-            let is_unsafe = matches!(load.strategy, Strategy::Naive(_) | Strategy::Lock(_) | Strategy::TwoStep(_))
-                || load.strategy.retry() == Retry::Blind;
+            let is_unsafe =
+                matches!(load.strategy, Strategy::Naive(_) | Strategy::NaiveSeats(_) | Strategy::Lock(_) | Strategy::TwoStep(_))
+                    || load.strategy.retry() == Retry::Blind;
             assert_eq!(!known.is_empty(), is_unsafe, "{}", generated.scenario.name);
         }
     }

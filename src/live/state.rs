@@ -321,7 +321,10 @@ mod tests {
         let order = OrderKey { buyer: 1, sequence };
         let (user, event): (Blob, Blob) = ("ann".into(), "e1".into());
         state.observe(&Event::OrderPlaced(OrderPlaced { order, user, event, items: Vec::new(), due, sent: due }), None);
-        state.observe(&Event::OrderClosed(OrderClosed { order, done: due + 1, outcome, paid_cents: 0, attempts: 1 }), None);
+        state.observe(
+            &Event::OrderClosed(OrderClosed { order, done: due + 1, outcome, paid_cents: 0, attempts: 1, seats: Vec::new() }),
+            None,
+        );
     }
 
     #[test]

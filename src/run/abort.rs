@@ -210,7 +210,7 @@ mod tests {
             let (user, event) = ("ann".into(), "e1".into());
             abort.observe(&Event::OrderPlaced(OrderPlaced { order, user, event, items: Vec::new(), due, sent: due })).unwrap();
             let outcome = if sequence % 10 == 0 { tenth.clone() } else { OrderOutcome::Sold { revision: 7 } };
-            let closed = OrderClosed { order, done: due + latency, outcome, paid_cents: 0, attempts: 1 };
+            let closed = OrderClosed { order, done: due + latency, outcome, paid_cents: 0, attempts: 1, seats: Vec::new() };
             abort.observe(&Event::OrderClosed(closed)).unwrap();
         }
         stop.is_cancelled()

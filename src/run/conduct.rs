@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use ticketcd_base::terminal::{Screen, note};
 use ticketcd_client::etcd::Client;
-use ticketcd_client::record::sale::SaleProgress;
 use ticketcd_client::record::{Recorder, Sink};
 use ticketcd_history::event::{Ended, Event, Invalid, LoadStopped};
 use ticketcd_history::impact::Obstacle;
@@ -18,7 +17,7 @@ use super::context::{failed, start_drivers, start_testbed};
 use super::control_plane::ControlPlane;
 use super::guard::Guard;
 use super::phases::run_phases;
-use super::sale::TicketCounter;
+use super::sale::{self, TicketCounter};
 use super::setup::{LoadOrigin, RunError, Setup};
 use super::{capacity, interrupt, readers};
 use crate::live::Progress;
@@ -35,7 +34,7 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, watches_ctrl_c: bool)
     let (steps, outcomes) = capacity::step_judge(&setup.options.scenario);
     let mut readers = readers::readers(setup, progress, &stop).map_err(unrecordable)?;
     readers.extend(steps);
-    let sale = setup.options.scenario.follows_sale().then(|| Arc::new(SaleProgress::new(setup.plan.sale_points())));
+    let sale = setup.options.scenario.follows_sale().then(|| Arc::new(sale::progress(setup.plan.sale_points(), &setup.info)));
     // A web shop's sales are counted from its answers.
     readers
         .extend(sale.clone().filter(|_| setup.info.web_shop().is_none()).map(|sale| Box::new(TicketCounter::new(&setup.info, sale)) as _));

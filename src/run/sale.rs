@@ -3,15 +3,25 @@
 use std::io;
 use std::sync::Arc;
 
+use ticketcd_base::settings::units::Share;
 use ticketcd_client::record::losses::Lost;
 use ticketcd_client::record::sale::SaleProgress;
 use ticketcd_client::record::{Reader, Sink};
 use ticketcd_history::event::Event;
 use ticketcd_history::fault::{FaultAction, FaultEffect, FaultTarget, InstanceOperation, InstanceRole};
-use ticketcd_history::run_info::RunInfo;
+use ticketcd_history::run_info::{RunInfo, StockLayout};
 use ticketcd_judge::shop::changes::{ShopChange, ShopChanges};
 use ticketcd_model::records::Purchase;
 use ticketcd_testbed::fault::{Healing, Injection, Instances, OnInstances, Pending};
+
+/// Drivers cannot keep the last seats back for a fault, and thousands of their claims are in flight. A later fault would miss the sale.
+const LATEST_WITH_DRIVERS: Share = Share::percent(98);
+
+/// Follows the sale for the faults that wait for these shares of it.
+pub(super) fn progress(points: impl Iterator<Item = (u32, Share)>, info: &RunInfo) -> SaleProgress {
+    let cannot_hold = !info.drivers.is_empty() && info.layout == StockLayout::Seated;
+    SaleProgress::new(points.map(|(fault, share)| (fault, if cannot_hold { share.min(LATEST_WITH_DRIVERS) } else { share })))
+}
 
 /// Reports each change of the purchase records to the sale's progress.
 pub(super) struct TicketCounter {

@@ -73,6 +73,7 @@ mod strategies_command;
 mod strategies_hold;
 mod strategies_locks;
 mod strategies_retry;
+mod strategies_seats;
 mod strategies_sharded;
 mod strategies_stale;
 mod strategies_two_step;

@@ -1,15 +1,19 @@
 //! Faults that wait for the sale, and what a run says about the sale that it tested. The figures are counted from the history.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
 
+use itertools::Itertools as _;
+use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};
 use ticketcd_history::reader::HistoryReader;
+use ticketcd_history::request::{Request, TxnOp};
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::watch::{WatchBatch, WatchBody};
 use ticketcd_model::records::{Ticket, parse};
 
-use crate::support::{Output, ticketcd};
+use crate::support::orders::reconciled_orders;
+use crate::support::{Output, Ticketcd, ticketcd};
 
 fn run(arguments: &str, out: &Path) -> Output {
     ticketcd(&["run", "--seed", "1", "--out"]).arg(out).args(&arguments.split_whitespace().collect::<Vec<_>>()).run()
@@ -38,12 +42,136 @@ fn at_faults(run: &Path) -> (Vec<(usize, i64)>, i64) {
 }
 
 #[test]
-fn the_concert_sells_out_and_every_fault_meets_thousands_of_orders() {
+fn the_batched_concert_sells_out_and_every_fault_meets_thousands_of_orders() {
     let out = tempfile::tempdir().unwrap();
-    run("concert", out.path()).expect_code(0).expect_unwrapped("5,000 of 5,000 sold").expect_unwrapped("249,500.00");
+    run("concert --strategy batched", out.path()).expect_code(0).expect_unwrapped("5,000 of 5,000 sold").expect_unwrapped("249,500.00");
     let (faults, left) = at_faults(out.path());
     assert!(matches!(faults[..], [(2_000.., 2_500..3_750), (2_000.., 1_000..2_250), (2_000.., 1..750)]), "{faults:?}");
     assert_eq!(left, 0);
+}
+
+/// A sale by seat, as its history shows it.
+struct SeatSale {
+    /// The purchase transactions in flight and the seats sold when each fault began.
+    at_faults: Vec<(usize, usize)>,
+    /// The keys of the seats, in the order in which they were written.
+    seats: Vec<String>,
+    /// The transactions that tried to write one of the last five.
+    for_last_five: usize,
+}
+
+impl SeatSale {
+    fn of(run: &Path) -> Self {
+        let (mut transactions, mut seats, mut faults) = (HashMap::new(), BTreeMap::new(), Vec::new());
+        for event in HistoryReader::open(&RunDir::new(run).history()).unwrap() {
+            match event.unwrap() {
+                Event::Invoke(invoke) if !invoke.orders.is_empty() => {
+                    let Request::Txn(txn) = invoke.request else { panic!("{invoke:?}") };
+                    let keys =
+                        txn.success.iter().filter_map(|write| if let TxnOp::Put(put) = write { Some(put.key.to_text()) } else { None });
+                    transactions.insert(invoke.id, (invoke.sent..u64::MAX, keys.collect_vec()));
+                }
+                Event::Return(returned) if matches!(returned.outcome, CallOutcome::Refused { .. }) => {
+                    drop(transactions.remove(&returned.id))
+                }
+                Event::Return(returned) => drop(transactions.entry(returned.id).and_modify(|(open, _)| open.end = returned.done)),
+                Event::Fault(FaultEvent { at, stage: FaultStage::Injected { .. }, .. }) => faults.push(at),
+                Event::WatchBatch(WatchBatch { at, body: WatchBody::Events(events), .. }) => {
+                    for event in events.iter().filter(|event| event.kv.key.as_bytes().starts_with(b"seat:")) {
+                        seats.entry((event.kv.mod_revision, event.kv.key.to_text())).or_insert(at);
+                    }
+                }
+                _ => {}
+            }
+        }
+        let in_flight = |at| transactions.values().filter(|(open, _)| open.contains(&at)).count();
+        let at_faults = faults.into_iter().map(|at| (in_flight(at), seats.values().filter(|sold| **sold <= at).count())).collect();
+        let seats = seats.into_keys().map(|(_, key)| key).collect_vec();
+        let last_five = &seats[seats.len() - 5..];
+        let for_last_five = transactions.values().filter(|(_, keys)| keys.iter().any(|key| last_five.contains(key))).count();
+        Self { at_faults, seats, for_last_five }
+    }
+}
+
+mod alone {
+    use ticketcd_report::numbers::count;
+
+    use super::*;
+
+    #[test]
+    fn the_concert_sells_each_seat_once_with_thousands_of_transactions_in_flight() {
+        let out = tempfile::tempdir().unwrap();
+        let directory = out.path().join("run");
+        let output = run("concert", &directory);
+        output.expect_code(0).expect_unwrapped("5,000 of 5,000 sold").expect_unwrapped("249,500.00");
+        let SeatSale { at_faults, seats, for_last_five } = SeatSale::of(&directory);
+        assert!(matches!(at_faults[..], [(2_000.., 1..5_000), (2_000.., 1..5_000), (2_000.., 4_000..5_000)]), "{at_faults:?}");
+        assert!(seats.len() == 5_000 && seats.iter().all_unique());
+        assert!(for_last_five >= 1_000, "{for_last_five}");
+        output.expect_unwrapped(&format!("{} transactions raced for the last five seats", count(for_last_five as u64)));
+
+        let rows = reconciled_orders(&directory);
+        let listed = rows.iter().filter(|row| !row["seats"].is_empty());
+        let numbers =
+            listed.flat_map(|row| serde_json::from_str::<BTreeMap<String, Vec<u32>>>(&row["seats"]).unwrap().into_values().flatten());
+        assert!(numbers.sorted_unstable().eq(1..=5_000));
+        let page = std::fs::read_to_string(directory.join("report.html")).unwrap();
+        assert!(page.contains("5,000 of 5,000 seats sold") && page.contains("<path class=\"hit "));
+    }
+
+    #[test]
+    fn four_drivers_sell_each_seat_once_and_every_fault_meets_the_sale() {
+        let out = tempfile::tempdir().unwrap();
+        run("concert --drivers 4", out.path()).expect_code(0).expect_unwrapped("5,000 of 5,000 sold");
+        let SeatSale { at_faults, seats, .. } = SeatSale::of(out.path());
+        assert!(matches!(at_faults[..], [(1.., 1..5_000), (1.., 1..5_000), (1.., 1..5_000)]), "{at_faults:?}");
+        assert!(seats.len() == 5_000 && seats.iter().all_unique());
+    }
+}
+
+/// Runs a small concert with ten seeds, and asserts that each oversells and has all these sentences.
+pub fn assert_oversold_with_ten_seeds(concert: impl Fn(Ticketcd) -> Ticketcd, sentences: &[&str]) {
+    for seed in 1..=10 {
+        let out = tempfile::tempdir().unwrap();
+        let small = ticketcd(&[
+            "run",
+            "concert",
+            "--members",
+            "1",
+            "--stock",
+            "200",
+            "--buyers",
+            "150",
+            "--no-faults",
+            "--seed",
+            &seed.to_string(),
+        ]);
+        let small = small.set(&["cluster.election_timeout=100ms", "cluster.heartbeat_interval=10ms"]).arg("--out").arg(out.path());
+        let output = concert(small).run();
+        let sold = ticketcd_report::numbers::count(SeatSale::of(out.path()).seats.len() as u64);
+        output.expect_code(1).expect_unwrapped(&format!("{sold} tickets were sold, but only 200 exist."));
+        sentences.iter().for_each(|sentence| _ = output.expect_unwrapped(sentence));
+    }
+}
+
+#[test]
+fn looking_before_writing_oversells_and_the_strategy_is_blamed() {
+    assert_oversold_with_ten_seeds(
+        |concert| concert.args(&["--strategy", "naive-seats"]),
+        &[
+            "`naive-seats` sold seats that were already taken. etcd kept its guarantees.",
+            "Two buyers saw the same seat free",
+            "--strategy seats",
+        ],
+    );
+}
+
+#[test]
+fn seats_are_cancelled_and_resold_under_faults_while_queries_run() {
+    let out = tempfile::tempdir().unwrap();
+    let output = run("quickstart --strategy seats --set load.mix.cancel=15 --json", out.path());
+    let result = output.expect_code(0).json();
+    assert!(result["load"]["cancelled"].as_u64() > Some(0) && result["tickets"]["types_sold_out"].as_u64() > Some(0), "{}", result["load"]);
 }
 
 const SMALL: &str = "concert --members 1 --stock 60 --price 2.50 --buyers 30 --no-faults";

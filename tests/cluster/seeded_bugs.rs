@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use crate::crash_points::LIGHT_LOAD;
 use crate::retries::with_retries;
+use crate::sale::assert_oversold_with_ten_seeds;
 use crate::support::{Prerequisite, find_check, go_build, require, ticketcd, ticketcd_binary};
 
 /// A bug, and the check and the kind of anomaly that must report it.
@@ -132,6 +133,23 @@ fn bugs_of_leases_and_watches_are_detected() {
 fn leases_that_never_expire_are_detected() {
     let detect = |seconds| reports(&run("api", "lease-never-expires", seconds), "leases", "late_expiry").then_some(());
     with_retries("detecting lease-never-expires", &[10, 25], detect).unwrap();
+}
+
+#[test]
+fn an_etcd_whose_compares_are_not_atomic_oversells_the_concert_and_is_blamed() {
+    assert_oversold_with_ten_seeds(
+        |concert| concert.arg("--etcd").arg(seeded_etcd()).env("SEEDED_BUG", "txn-compare-not-atomic"),
+        &["etcd is at fault: it applied transactions whose compare was false.", "if it is free", "should have been refused"],
+    );
+}
+
+#[test]
+fn an_ignored_compare_is_the_headline_with_counters_too() {
+    let directory = tempfile::tempdir().unwrap();
+    let run = ticketcd(&["run", "quickstart", "--seed", "1", "--etcd"]).arg(seeded_etcd()).env("SEEDED_BUG", "txn-compare-not-atomic");
+    let output = run.current_dir(&directory).run();
+    output.expect_code(1).expect_unwrapped("etcd is at fault: it applied transactions whose compare was false.");
+    assert!(output.unwrapped().contains("oversold. ") || output.unwrapped().contains("tickets were sold, but only"), "{}", output.stdout);
 }
 
 /// Runs a short `kv` load on etcd with this bug, and returns the explanation of the first anomaly of a check.

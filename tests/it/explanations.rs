@@ -14,7 +14,7 @@ fn the_tables_of_random_broken_sales_show_only_what_happened() {
         write_run(run.path(), &run_info(&size, Some(mutation)), &size, Some(mutation)).unwrap();
         checked.extend(assert_tables_are_recorded(run.path(), &check_run(run.path()).unwrap().findings));
     }
-    for action in ["reads", "buys", "writes the same order", "is told"] {
+    for action in ["reads", "buys", "looks at seat", "buys seat", "writes the same order", "is told"] {
         assert!(checked.iter().any(|row| row.starts_with(action)), "no row begins with {action:?}");
     }
 }

@@ -9,10 +9,10 @@ use ticketcd_history::annotation::{OrderClosed, OrderOutcome};
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
 use ticketcd_history::reader::HistoryReader;
-use ticketcd_history::request::{KeyValue, Request, ResponseBody, ResponseOp};
+use ticketcd_history::request::{KeyValue, Request, ResponseBody, ResponseOp, TxnOp};
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::watch::{WatchBatch, WatchBody};
-use ticketcd_history::{Nanos, Revision, seconds};
+use ticketcd_history::{Nanos, OrderId, Revision, seconds};
 use ticketcd_judge::checks::is_of_shop;
 use ticketcd_judge::core::anomaly_table::AnomalyRow;
 use ticketcd_judge::core::verdict::{Anomaly, Finding};
@@ -124,6 +124,16 @@ impl History {
                     && is_actor(invoke)
                     && read.iter().any(|kv| is_stock(&kv.key.to_text()) && stock.parse() == Ok(left(kv)))
             }),
+            ["looks", "at", "seat", ..] => self.calls.iter().any(|(invoke, _, read)| {
+                let asks = |operation: &TxnOp| matches!(operation, TxnOp::Range(range) if range.key.to_text() == key);
+                let has_asked = matches!(&invoke.request, Request::Txn(txn) if txn.success.iter().any(asks));
+                is_then(invoke.sent) && is_actor(invoke) && has_asked && read.iter().all(|kv| kv.key.to_text() != key)
+            }),
+            ["buys", "seat", seat, ..] => {
+                let owner = |kv: &KeyValue| json(kv)["order"].as_str()?.parse::<OrderId>().ok().map(|id| id.key.buyer.to_string());
+                key.ends_with(&format!(":{seat:0>10}"))
+                    && delivered.any(|revision| self.versions[key].get(&revision).and_then(owner) == Some(row.state.replace(',', "")))
+            }
             ["buys" | "reserves" | "releases", quantity, ref rest @ ..] | ["gives", "back", quantity, ref rest @ ..] => {
                 rest.last().is_none_or(|written| *written == row.state)
                     && delivered.any(|revision| shows_stock(revision) && self.moves(revision, quantity.parse().unwrap()))

@@ -132,9 +132,12 @@ pub struct OrderClosed {
     pub paid_cents: i64,
     /// Transactions sent for it.
     pub attempts: u32,
+    /// The seats on the receipt, each with its ticket type. Empty unless seats were sold.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub seats: Vec<(Blob, u32)>,
 }
 
-recorded!(OrderClosed { order, done, outcome, paid_cents, attempts });
+recorded!(OrderClosed { order, done, outcome, paid_cents, attempts; seats });
 
 /// The revision of an order that a script confirmed without a response to show for it. The script may have found the order later, or lied.
 pub const NO_REVISION: Revision = 0;

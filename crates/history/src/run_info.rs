@@ -194,6 +194,8 @@ pub enum StockLayout {
     Sharded,
     /// Partly in holds.
     Held,
+    /// In the ticket's `current_quantity`, less a key for each seat that is taken.
+    Seated,
 }
 
 /// [`EtcdInfo::path`] of a synthetic run.

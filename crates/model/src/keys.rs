@@ -1,5 +1,6 @@
 //! The keys of the shop: how they are built and parsed.
 
+use std::borrow::Cow;
 use std::fmt::{Display, Write as _};
 
 use ticketcd_history::Blob;
@@ -40,10 +41,25 @@ pub enum ShopKey<'key> {
     Lock(&'key str),
     /// `shard:{event}:{type}:{number}`, a part of a hot ticket's stock, numbered from 0
     Shard { event: &'key str, kind: &'key str, number: u32 },
+    /// `seat:{event}:{type}:{number}`, a seat that is taken, numbered from 1
+    Seat { event: &'key str, kind: SeatKind<'key>, number: u32 },
+    /// `meta:hall:{event}:{type}`, which exists while a ticket type is sold by seat
+    Hall { event: &'key str, kind: &'key str },
     /// `meta:…`: data of the tool itself
     Meta(&'key str),
     /// Under the prefix, but not a key of the shop
     Other(&'key str),
+}
+
+/// A ticket type as the key of a seat spells it. Its colons are doubled there, so that the range of the seats of "Entry 19" does not
+/// include those of "Entry 19:00".
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct SeatKind<'key>(&'key str);
+
+impl<'key> SeatKind<'key> {
+    pub fn name(self) -> Cow<'key, str> {
+        if self.0.contains(':') { self.0.replace("::", ":").into() } else { self.0.into() }
+    }
 }
 
 impl Keyspace {
@@ -143,6 +159,33 @@ impl Keyspace {
         self.key(format_args!("shard:{event}:{kind}:"))
     }
 
+    /// `seat:{event}:{type}:{number}`. The number is padded with zeros, so that the keys are in the order of the seats.
+    pub fn seat(&self, event: impl Display, kind: &str, number: u32) -> Blob {
+        self.key(format_args!("seat:{event}:{}:{number:010}", kind.replace(':', "::")))
+    }
+
+    /// A read of the taken seats of a ticket type that have these numbers.
+    pub fn seats(&self, event: &str, kind: &str, numbers: std::ops::Range<u32>) -> Range {
+        Range { key: self.seat(event, kind, numbers.start), range_end: self.seat(event, kind, numbers.end), ..Range::default() }
+    }
+
+    /// A read that counts all taken seats of a ticket type. etcd walks its index for them, but loads no value.
+    pub fn count_seats(&self, event: &str, kind: &str) -> Range {
+        Range { count_only: true, ..self.seats(event, kind, 0..u32::MAX) }
+    }
+
+    pub fn hall(&self, event: impl Display, kind: impl Display) -> Blob {
+        self.key(format_args!("meta:hall:{event}:{kind}"))
+    }
+
+    /// `meta:hall:{event}:`, the prefix of all halls of an event; of all events without one
+    pub fn halls_of(&self, event: Option<&str>) -> Blob {
+        match event {
+            Some(event) => self.hall(event, ""),
+            None => self.key("meta:hall:"),
+        }
+    }
+
     /// `meta:{name}`: data of the tool itself
     pub fn meta(&self, name: impl Display) -> Blob {
         self.key(format_args!("meta:{name}"))
@@ -197,7 +240,15 @@ fn shop_key(rest: &str) -> Option<ShopKey<'_>> {
             let (event, kind) = at_first_colon(ticket)?;
             Some(ShopKey::Shard { event, kind, number: number.parse().ok()? })
         }
-        "meta" => Some(ShopKey::Meta(name)),
+        "seat" => {
+            let (ticket, number) = pair().filter(|(_, number)| number.len() == 10)?;
+            let (event, kind) = at_first_colon(ticket)?;
+            Some(ShopKey::Seat { event, kind: SeatKind(kind), number: number.parse().ok()? })
+        }
+        "meta" => match name.strip_prefix("hall:").and_then(at_first_colon) {
+            Some((event, kind)) => Some(ShopKey::Hall { event, kind }),
+            None => Some(ShopKey::Meta(name)),
+        },
         _ => None,
     }
 }
@@ -210,6 +261,22 @@ fn around(text: &str, place: usize) -> Option<(&str, &str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_range_of_a_halls_seats_contains_no_seat_of_another_ticket_type() {
+        let keys = Keyspace::new("shop/");
+        let kinds = ["Entry 19", "Entry 19:00", "Entry 19:", "Entry 19:0000000001", "Entry 190", "Entry 19::0"];
+        for kind in kinds {
+            let Range { key: first, range_end, .. } = keys.count_seats("e-1", kind);
+            for (other, number) in kinds.into_iter().flat_map(|other| [(other, 1), (other, 1_000_000_000)]) {
+                let seat = keys.seat("e-1", other, number);
+                assert_eq!(first <= seat && seat < range_end, other == kind, "{} among the seats of {kind}", seat.to_text());
+                let Some(ShopKey::Seat { event, kind, number: parsed }) = keys.parse(seat.as_bytes()) else { panic!("{seat:?}") };
+                assert_eq!((event, &*kind.name(), parsed), ("e-1", other, number));
+            }
+            assert_eq!(keys.parse(keys.hall("e-1", kind).as_bytes()), Some(ShopKey::Hall { event: "e-1", kind }));
+        }
+    }
 
     #[test]
     fn keys_are_taken_apart_as_they_were_built() {

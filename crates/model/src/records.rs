@@ -5,6 +5,7 @@ use std::borrow::Cow;
 
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::value::RawValue;
 
 use super::money::Cents;
 
@@ -85,7 +86,22 @@ pub struct Shard {
     pub current_quantity: i64,
 }
 
+/// The value of `meta:hall:{event}:{type}`. While this key exists, the ticket type is sold by seat: its `current_quantity` is the number
+/// of seats, and each `seat:` key is one of them that is taken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hall {
+    /// False while the taken seats are counted at the end of the sale.
+    pub is_open: bool,
+}
+
+/// The value of `seat:{event}:{type}:{number}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Seat {
+    /// The id of the order that owns it.
+    pub order: String,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PurchasedTicket {
     #[serde(rename = "type")]
     pub kind: String,
@@ -94,6 +110,9 @@ pub struct PurchasedTicket {
     /// The price of one when it was sold; the original has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub price: Option<Cents>,
+    /// The numbers of its seats, if it was sold by seat.
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "seat_numbers")]
+    pub seats: Vec<u32>,
 }
 
 /// The value of a `purchase:` key: an array, or the single object the original sometimes wrote. An order that was written as one entry
@@ -124,6 +143,12 @@ pub fn parse<'value, Record: Deserialize<'value>>(value: &'value [u8]) -> Result
         Ok(text) => serde_json::from_str(text),
         Err(_) => serde_json::from_slice(value),
     }
+}
+
+/// Another shop may describe its seats in a field of the same name, in its own way. That must not make its purchases unreadable.
+fn seat_numbers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u32>, D::Error> {
+    let seats = Box::<RawValue>::deserialize(deserializer)?;
+    Ok(serde_json::from_str(seats.get()).unwrap_or_default())
 }
 
 /// A quantity as a number or, as the original wrote it, as a string.
@@ -160,6 +185,14 @@ mod tests {
         let purchases = parse_purchases(value).unwrap();
         assert_eq!(purchases.len(), 1);
         assert_eq!((purchases[0].tickets[0].quantity, purchases[0].id.as_deref()), (2, None));
+    }
+
+    #[test]
+    fn seats_that_are_not_numbers_are_ignored() {
+        for (written, seats) in [("[4, 17]", vec![4, 17]), (r#"["A4"]"#, vec![]), ("2", vec![]), ("null", vec![])] {
+            let value = format!(r#"[{{"date":"2024-05-01","tickets":[{{"type":"pink","quantity":2,"seats":{written}}}]}}]"#);
+            assert_eq!(parse_purchases(value.as_bytes()).unwrap()[0].tickets[0].seats, seats);
+        }
     }
 
     #[test]

@@ -12,6 +12,8 @@ pub enum Strategy {
     #[default]
     Optimistic,
     Sharded,
+    /// A key for each seat.
+    Seats,
     /// Reserved under a lease, then confirmed, given up, or released when it ran out.
     Hold,
     /// Under a lock, without a fence.
@@ -21,13 +23,14 @@ pub enum Strategy {
 }
 
 impl Strategy {
-    pub const ALL: [Self; 5] = [Self::Optimistic, Self::Sharded, Self::Hold, Self::Lock, Self::FencedLock];
+    pub const ALL: [Self; 6] = [Self::Optimistic, Self::Sharded, Self::Hold, Self::Lock, Self::FencedLock, Self::Seats];
 
     /// Its name on the command line, and in scenarios.
     pub fn name(self) -> &'static str {
         match self {
             Self::Optimistic => "optimistic",
             Self::Sharded => "sharded",
+            Self::Seats => "seats",
             Self::Hold => "hold",
             Self::Lock => "lock",
             Self::FencedLock => "fenced-lock",
@@ -39,6 +42,7 @@ impl Strategy {
         match self {
             Self::Optimistic | Self::Lock | Self::FencedLock => StockLayout::Plain,
             Self::Sharded => StockLayout::Sharded,
+            Self::Seats => StockLayout::Seated,
             Self::Hold => StockLayout::Held,
         }
     }

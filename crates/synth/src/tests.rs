@@ -58,6 +58,7 @@ fn runs_of_every_strategy_have_what_its_checks_look_at() {
             Strategy::Sharded => &[("oversell", "shards", 16), ("branch", "failed", 20)],
             Strategy::Hold => &[("holds", "confirmed", 100), ("holds", "given_up", 20), ("holds", "released", 20)],
             Strategy::Lock => &[("locks", "unfenced_writes", 200)],
+            Strategy::Seats => &[("oversell", "seat_sales", 200), ("oversell", "cancellations", 5), ("refusal", "judged", 5)],
             Strategy::FencedLock => &[("locks", "fenced_writes", 200), ("leases", "expiries_judged", 20)],
         };
         for (check, name, least) in least.iter().chain(&[("watch", "watches", 3), ("watch", "events", 40), ("watch", "bookmarks", 3)]) {

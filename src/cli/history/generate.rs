@@ -36,7 +36,7 @@ pub struct Args {
     /// Plant this bug in the history. `--mutation list` prints the choices
     #[arg(long, alias = "plant", value_name = "NAME", value_parser = offered::mutation(), hide_possible_values = true)]
     mutation: Option<String>,
-    /// Purchase strategy: optimistic, sharded, hold, lock or fenced-lock [default: the one that the mutation needs]
+    /// Purchase strategy: optimistic, sharded, seats, hold, lock or fenced-lock [default: the one that the mutation needs]
     #[arg(long, value_name = "NAME", value_parser = offered::synthetic_strategy(), hide_possible_values = true)]
     strategy: Option<String>,
     /// Output directory. It must be new or empty

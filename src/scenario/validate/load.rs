@@ -33,7 +33,7 @@ pub(super) fn load(Scenario { load, dataset, cluster, .. }: &Scenario) -> Checke
     span("load.timeout", load.timeout, limits::TIMEOUT_MAX)?;
     keep_alive(load)?;
     let txn_operations_max = cluster.txn_operations_max();
-    strategy("load.strategy", &load.strategy, load.types_max, txn_operations_max)?;
+    strategy("load.strategy", &load.strategy, load, txn_operations_max)?;
     alternatives(load, txn_operations_max)?;
     operations(load)?;
     housekeeping(&load.housekeeping)?;
@@ -124,8 +124,9 @@ pub(super) fn workload(scenario: &Scenario) -> Checked {
 }
 
 /// The settings of a strategy, which stand in the table with its name at `path`.
-fn strategy(path: &str, strategy: &Strategy, types_max: u32, txn_operations_max: u32) -> Checked {
-    strategy.check(&StrategyScope { path: &format!("{path}.{}", strategy.name()), types_max, txn_operations_max })
+fn strategy(path: &str, strategy: &Strategy, load: &Load, txn_operations_max: u32) -> Checked {
+    let Load { types_max, quantity_max, .. } = *load;
+    strategy.check(&StrategyScope { path: &format!("{path}.{}", strategy.name()), types_max, quantity_max, txn_operations_max })
 }
 
 /// The settings of the strategies that the scenario does not run with by itself.
@@ -139,7 +140,7 @@ fn alternatives(load: &Load, txn_operations_max: u32) -> Checked {
             return Err(Problem::new(format!("load.alternatives.{own}"), message)
                 .help(format!("write strategy.{own} = {{ ... }} in [load]; load.alternatives is for the other strategies")));
         }
-        strategy("load.alternatives", &alternative, load.types_max, txn_operations_max)?;
+        strategy("load.alternatives", &alternative, load, txn_operations_max)?;
     }
     Ok(())
 }

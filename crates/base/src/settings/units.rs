@@ -196,6 +196,10 @@ pub struct Share(u32);
 impl Share {
     const WHOLE: u32 = 1_000_000;
 
+    pub const fn percent(percent: u8) -> Self {
+        Self(percent as u32 * (Self::WHOLE / 100))
+    }
+
     /// This share of a number, rounded up.
     pub fn of(self, all: u64) -> u64 {
         (u128::from(all) * u128::from(self.0)).div_ceil(Self::WHOLE.into()) as u64

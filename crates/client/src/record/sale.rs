@@ -3,8 +3,12 @@
 //! The count comes from the purchase records in etcd, so it includes the orders whose response was lost. That count is a little late, and
 //! one batch can sell hundreds of tickets. So a fault is triggered by the purchase transaction that *could* reach its point. Later
 //! transactions wait until the fault is in place, and so does that one if it could carry the sale far past the point, or to its end.
+//!
+//! A sale by seat is different: its transactions in flight can claim most of the hall long before they have sold it, and making them
+//! wait would leave the fault nothing to meet. There a fault is triggered by the sales themselves. Only the claims for the last few
+//! seats wait, so that the sale cannot end first, and they trigger the fault before they have become many.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::OnceLock;
 use std::time::Instant;
 
@@ -18,6 +22,10 @@ use tokio_util::sync::CancellationToken;
 
 /// A sale may pass a point by a twentieth of its stock.
 const OVERSHOOT_DIVISOR: u64 = 20;
+/// The most seats that stay unclaimed until every fault is in place.
+const WITHHELD_SEATS_MAX: u64 = 5;
+/// A fault is triggered once one claim in this many waits for it.
+const WAITING_ONE_IN: u64 = 5;
 
 #[derive(Debug)]
 pub struct SaleProgress {
@@ -53,6 +61,13 @@ struct Tally {
     rivals: HashMap<Blob, Rivals>,
     /// The tickets that the transactions in flight can sell.
     in_flight_tickets: u64,
+    /// The keys of the seats that each open order is about to claim.
+    chosen: HashMap<OrderKey, Vec<Blob>>,
+    /// The seats that have been claimed, and not cancelled since. No others can have been sold.
+    claimed: HashSet<Blob>,
+    /// The claims that are in flight or wait for a fault, and those that wait.
+    claims: u64,
+    waiting_claims: u64,
 }
 
 #[derive(Debug, Default)]
@@ -110,18 +125,74 @@ impl SaleProgress {
     }
 
     pub fn order_closed(&self, order: OrderKey) {
-        self.tally.lock().orders.remove(&order);
+        let mut tally = self.tally.lock();
+        tally.orders.remove(&order);
+        tally.chosen.remove(&order);
+    }
+
+    /// The next transactions of this order claim the seats with these keys.
+    pub fn seats_chosen<'key>(&self, order: OrderKey, seats: impl Iterator<Item = &'key Blob>) {
+        if self.pending_points().next().is_some() {
+            self.tally.lock().chosen.insert(order, seats.cloned().collect());
+        }
+    }
+
+    /// The seats with these keys have been cancelled.
+    pub fn seats_returned<'key>(&self, seats: impl Iterator<Item = &'key Blob>) {
+        let mut tally = self.tally.lock();
+        seats.for_each(|seat| _ = tally.claimed.remove(seat));
+    }
+
+    fn pending_points(&self) -> impl Iterator<Item = &Point> {
+        self.points.iter().filter(|point| !point.released.is_cancelled())
     }
 
     /// Counts a transaction as in flight, and waits for the faults whose points it can reach.
     pub(crate) async fn admit(&self, orders: &[OrderKey], txn: &Txn) -> Admitted<'_> {
-        self.admit_rival(orders, txn.compares.first().map(|compare| compare.key.clone())).await
+        let seats = orders.first().and_then(|order| self.tally.lock().chosen.get(order).cloned());
+        match seats {
+            Some(seats) => self.admit_claim(orders, seats).await,
+            None => self.admit_rival(orders, txn.compares.first().map(|compare| compare.key.clone())).await,
+        }
+    }
+
+    async fn admit_claim(&self, orders: &[OrderKey], seats: Vec<Blob>) -> Admitted<'_> {
+        let mut admitted = self.add_in_flight(orders, None).0;
+        admitted.claim = Some(Claim::Sent);
+        self.tally.lock().claims += 1;
+        for point in self.pending_points() {
+            {
+                let mut tally = self.tally.lock();
+                let withheld = (self.stock() - point.share.of(self.stock())).clamp(1, WITHHELD_SEATS_MAX);
+                let new = seats.iter().filter(|seat| !tally.claimed.contains(*seat)).count();
+                if new == 0 || (tally.claimed.len() + new) as u64 + withheld <= self.stock() {
+                    tally.claimed.extend(seats);
+                    break;
+                }
+                (tally.waiting_claims, admitted.claim) = (tally.waiting_claims + 1, Some(Claim::Waiting));
+                self.trigger_by_claims(&tally);
+            }
+            point.held_since.get_or_init(Instant::now);
+            point.released.cancelled().await;
+            self.tally.lock().waiting_claims -= 1;
+            admitted.claim = Some(Claim::Sent);
+        }
+        admitted
+    }
+
+    /// Triggers the next fault of a sale by seat, if it is time.
+    fn trigger_by_claims(&self, tally: &Tally) {
+        let Some(next) = self.pending_points().next() else { return };
+        let is_draining = tally.waiting_claims > 0 && tally.waiting_claims * WAITING_ONE_IN >= tally.claims;
+        if is_draining || tally.sold() >= next.share.of(self.stock()) {
+            next.reached.cancel();
+        }
     }
 
     /// The same for any purchase. Those that compete for the same thing, `compared`, are taken to succeed one at a time.
     pub async fn admit_rival(&self, orders: &[OrderKey], compared: Option<Blob>) -> Admitted<'_> {
         let (admitted, reach) = self.add_in_flight(orders, compared);
-        for point in self.points.iter().filter(|point| !point.released.is_cancelled()) {
+        for point in self.pending_points() {
             let (stock, needed) = (self.stock(), point.share.of(self.stock()));
             let is_close = (needed..stock.min(needed.saturating_add(stock / OVERSHOOT_DIVISOR))).contains(&reach);
             if is_close && !point.reached.is_cancelled() && stock - needed > stock / OVERSHOOT_DIVISOR {
@@ -148,7 +219,7 @@ impl SaleProgress {
             rivals.transactions += 1;
         }
         tally.in_flight_tickets += added;
-        (Admitted { sale: self, compared, tickets, written_at: None }, tally.sold().saturating_add(tally.in_flight_tickets))
+        (Admitted { sale: self, compared, tickets, written_at: None, claim: None }, tally.sold().saturating_add(tally.in_flight_tickets))
     }
 
     /// The point of a fault, if it has one.
@@ -163,6 +234,14 @@ pub struct Admitted<'sale> {
     compared: Option<Blob>,
     tickets: u64,
     written_at: Option<Revision>,
+    /// `None` unless it claims seats.
+    claim: Option<Claim>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Claim {
+    Waiting,
+    Sent,
 }
 
 impl Admitted<'_> {
@@ -184,6 +263,11 @@ impl Drop for Admitted<'_> {
             None => tally.in_flight_tickets -= self.tickets,
             Some((_, Rivals { transactions: 1, tickets_max })) => tally.in_flight_tickets -= tickets_max,
             Some((key, rivals)) => drop(tally.rivals.insert(key, Rivals { transactions: rivals.transactions - 1, ..rivals })),
+        }
+        if let Some(claim) = self.claim {
+            tally.claims -= 1;
+            tally.waiting_claims -= u64::from(claim == Claim::Waiting);
+            self.sale.trigger_by_claims(tally);
         }
     }
 }
@@ -220,6 +304,7 @@ impl Drop for SalePoint<'_> {
 
 #[cfg(test)]
 mod tests {
+    use std::pin::Pin;
     use std::time::Duration;
 
     use ticketcd_history::request::{Compare, CompareTarget, Relation};
@@ -251,6 +336,47 @@ mod tests {
         assert!(buy(&sale, "green", 4).await.is_none());
         drop(sale.point(0));
         assert!(buy(&sale, "green", 4).await.is_some());
+    }
+
+    /// Lets a buyer claim a seat.
+    fn claim<'sale>(sale: &'sale SaleProgress, buyer: u32, seat: u32) -> Pin<Box<impl Future<Output = Admitted<'sale>>>> {
+        let order = OrderKey { buyer, sequence: 1 };
+        sale.order_placed(order, 1);
+        sale.seats_chosen(order, [Blob::from(format!("seat {seat}"))].iter());
+        Box::pin(async move { sale.admit(&[order], &Txn::default()).await })
+    }
+
+    async fn is_done(future: impl Future) -> bool {
+        timeout(Duration::ZERO, future).await.is_ok()
+    }
+
+    #[tokio::test]
+    async fn seats_trigger_a_fault_by_their_sales_and_the_last_five_wait_for_every_fault() {
+        let sale = SaleProgress::new([(0, "10%".parse().unwrap()), (1, "75%".parse().unwrap())]);
+        sale.open(20);
+        let (early, late) = (sale.point(0).unwrap(), sale.point(1).unwrap());
+        let mut in_flight = Vec::new();
+        for seat in 1..=15 {
+            in_flight.push(timeout(Duration::ZERO, claim(&sale, seat, seat)).await.unwrap());
+        }
+        assert!(!is_done(early.reached()).await, "nothing is sold yet");
+        for revision in [5, 6] {
+            in_flight.pop().unwrap().written_at = Some(revision);
+        }
+        assert!(is_done(early.reached()).await);
+        drop(early);
+
+        assert!(is_done(claim(&sale, 16, 1)).await, "a rival for a claimed seat cannot end the sale");
+        let mut waiting = Vec::new();
+        for seat in 16..=19 {
+            assert!(!is_done(late.reached()).await, "13 claims are in flight, and {} wait", waiting.len());
+            assert!(!is_done(waiting.push_mut(claim(&sale, seat + 1, seat))).await);
+        }
+        assert!(is_done(late.reached()).await);
+        drop(late);
+        for claim in waiting {
+            assert!(is_done(claim).await);
+        }
     }
 
     #[tokio::test]

@@ -218,7 +218,7 @@ mod tests {
         let order = OrderKey { buyer: 1, sequence: 1 };
         let sent = HOUR + 30 * MILLISECOND;
         let placed = OrderPlaced { order, user: "ann".into(), event: "e".into(), items: Vec::new(), due: sent, sent };
-        let closed = OrderClosed { order, done: sent + 777, outcome: OrderOutcome::SoldOut, paid_cents: 0, attempts: 1 };
+        let closed = OrderClosed { order, done: sent + 777, outcome: OrderOutcome::SoldOut, paid_cents: 0, attempts: 1, seats: Vec::new() };
         let mut clock = DriverClock::new(probe(20 * MILLISECOND, 10 * MILLISECOND));
         let begin = clock.place([Event::OrderPlaced(placed)]).unwrap()[0].event.time().unwrap();
         clock.observe(probe(50 * MILLISECOND, 1_000)).unwrap();

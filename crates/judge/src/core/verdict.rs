@@ -63,6 +63,31 @@ pub struct TicketSales {
     pub curve: Vec<SalePoint>,
     /// The ticket type that was oversold by the most tickets at any revision.
     pub worst: Option<Box<OversoldType>>,
+    /// The ticket types that were sold by seat, or a few of them if there are many.
+    pub halls: Vec<HallSales>,
+}
+
+/// The seats of one ticket type at the end of a sale.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HallSales {
+    /// The name of its event.
+    pub event: String,
+    pub kind: String,
+    pub seats: u64,
+    /// The seats that have an owner, and those that have had two at once.
+    pub sold: u64,
+    pub sold_twice: u64,
+    /// In a large hall, one place stands for this many consecutive seats.
+    pub seats_per_place: u64,
+    pub places: Vec<Place>,
+}
+
+/// What became of the first seat of a place, unless any of its seats was sold twice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Place {
+    Free,
+    Sold(Nanos),
+    SoldTwice,
 }
 
 /// How many tickets had been sold after a revision.

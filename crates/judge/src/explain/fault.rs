@@ -312,7 +312,7 @@ impl Explain for FaultEffect {
                 format!("{} and {} never reached etcd", counted(*reads, "read"), counted(*writes, "write"))
             }
             Self::SaleReached { sold, stock, held } => {
-                let held = if *held > 0 { format!(", and purchases waited {} for it", duration(*held)) } else { String::new() };
+                let held = if *held > 0 { format!(", and purchases waited up to {} for it", duration(*held)) } else { String::new() };
                 format!("it began with {} of {} sold{held}", count(*sold), counted(*stock, "ticket"))
             }
             Self::Compacted { revision } => format!("compacted at revision {revision}"),

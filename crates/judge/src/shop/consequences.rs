@@ -1,14 +1,15 @@
 //! Which of the shop's anomalies lead to which. A report uses this to choose what it explains. These consequences get no
 //! [`Cause`](crate::core::cause::Cause), because each of them breaks a rule of the shop and must fail the run on its own.
 
-use super::answers::{CONFIRMED_BEYOND_STOCK, FALSE_SOLD_OUT, WRONG_AMOUNT};
+use super::answers::{CONFIRMED_BEYOND_STOCK, FALSE_SOLD_OUT, SEAT_CONFIRMED_TWICE, WRONG_AMOUNT};
 use super::conservation::{EVENT_COUNTER, LOST_UPDATE, SURPLUS_TICKETS, VANISHED_TICKETS};
 use super::holds::{CONFIRMED_AFTER_EXPIRY, DOUBLE_RELEASE};
 use super::ledger::{
     ALTERED_ORDER, CANCELLED_TWICE, CANCELLED_UNBOUGHT, DUPLICATE_ORDER, LOST_ORDER, PHANTOM_ORDER, REFUSED_BUT_APPLIED, UNREADABLE_VALUE,
+    WRONG_SEATS,
 };
 use super::locks::FENCE_PASSED;
-use super::oversell::{NEGATIVE_STOCK, OVER_RESERVED, OVERSOLD, STOCK_ABOVE_TOTAL};
+use super::oversell::{NEGATIVE_STOCK, OVER_RESERVED, OVERSOLD, SEAT_SOLD_TWICE, STOCK_ABOVE_TOTAL};
 use super::refusal::REFUSED_THOUGH_AVAILABLE;
 use super::revenue::{COUNTERS_DIFFER_FROM_RECORDS, RECEIPTS_DIFFER_FROM_RECORDS};
 use crate::core::anomaly_kind::AnomalyKind;
@@ -34,6 +35,8 @@ static WRONG_STOCK: Kinds = &[
 pub static CONSEQUENCES: &[(&AnomalyKind, &[Kinds])] = &[
     (&UNREADABLE_VALUE, &[&[&WRONG_AMOUNT]]),
     (&FENCE_PASSED, &[WRONG_STOCK, &[&LOST_UPDATE, &LOST_ORDER, &RECEIPTS_DIFFER_FROM_RECORDS]]),
+    (&SEAT_SOLD_TWICE, &[WRONG_STOCK, &[&SEAT_CONFIRMED_TWICE]]),
+    (&WRONG_SEATS, &[WRONG_STOCK, &[&SEAT_CONFIRMED_TWICE]]),
     (&DOUBLE_RELEASE, &[WRONG_STOCK]),
     (&CONFIRMED_AFTER_EXPIRY, &[WRONG_STOCK]),
     (&CANCELLED_TWICE, &[WRONG_STOCK, &[&RECEIPTS_DIFFER_FROM_RECORDS]]),

@@ -14,6 +14,8 @@ pub mod oversell;
 pub mod refusal;
 mod replay;
 pub mod revenue;
+#[cfg(test)]
+mod seat_tests;
 mod stock;
 pub mod web;
 

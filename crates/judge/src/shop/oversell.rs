@@ -1,8 +1,8 @@
 //! Oversell: at every revision, for every ticket, no stock is below 0, no more than the total is left, and no more are sold,
-//! or reserved and sold together, than exist. Cancelled tickets are not sold.
+//! or reserved and sold together, than exist. Cancelled tickets are not sold. A seat has one owner at most.
 //!
 //! Source: the rule of the original TickETCD, that a ticket is sold once; the stock is where the run's strategy keeps it (the
-//! ticket's own record, its shards, holds).
+//! ticket's own record, its shards, holds, a hall).
 
 use itertools::Itertools;
 
@@ -15,9 +15,9 @@ use crate::core::verdict::{Anomaly, TicketSales};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "oversell",
-    promise: "At every revision, each ticket's stock is between zero and its total, and no more tickets are reserved or sold than exist.",
+    promise: "At every revision, each ticket's stock is between zero and its total, no more tickets are reserved or sold than exist, and no seat has two owners.",
     source: "the shop's rule that a ticket is sold once",
-    kinds: &[&NEGATIVE_STOCK, &STOCK_ABOVE_TOTAL, &TOTAL_CHANGED, &OVERSOLD, &OVER_RESERVED],
+    kinds: &[&NEGATIVE_STOCK, &STOCK_ABOVE_TOTAL, &TOTAL_CHANGED, &OVERSOLD, &OVER_RESERVED, &SEAT_SOLD_TWICE],
     online: true,
     ..super::SHOP_CHECK
 };
@@ -35,6 +35,14 @@ pub static OVERSOLD: AnomalyKind = AnomalyKind::new("oversold", "More tickets we
 pub static OVER_RESERVED: AnomalyKind =
     AnomalyKind::new("over_reserved", "Reserved and sold tickets together exceed the number that exist.")
         .with_details("Take reserved tickets from the stock in the transaction that creates the reservation.");
+pub static SEAT_SOLD_TWICE: AnomalyKind = AnomalyKind::new("seat_sold_twice", "A seat was sold although it had an owner.")
+    .with_details("Create a seat's key only if its create_revision is 0, in the transaction that records the purchase.");
+
+/// The evidence of a sale by seat.
+pub static SEAT_SALES: Evidence = Evidence::new(&CHECK, "seat_sales");
+pub static SEATS_SOLD_TWICE: Evidence = Evidence::new(&CHECK, "seats_sold_twice");
+/// The transactions that tried to buy one of the last five seats. Only a sale that sold out has last seats.
+pub static RACE_FOR_LAST_SEATS: Evidence = Evidence::new(&CHECK, "transactions_for_last_five_seats");
 
 /// The evidence about the ticket types that are oversold at the end of a run.
 pub static TYPES_OVERSOLD: Evidence = Evidence::new(&CHECK, "types_oversold");
@@ -49,7 +57,7 @@ pub struct NotOversold;
 impl StockRule for NotOversold {
     const CHECK: &'static CheckInfo = &CHECK;
     const AFTER_GAPS: bool = true;
-    const KEEPS_CURVES: bool = true;
+    const KEEPS_SALES: bool = true;
 
     fn anomalies(case: &Case<'_>) -> Vec<(&'static AnomalyKind, Anomaly)> {
         case.changed_tickets().flat_map(|ticket| judge_ticket(case, ticket)).collect()
@@ -58,7 +66,17 @@ impl StockRule for NotOversold {
     fn counts(book: &StockBook) -> Vec<(&'static str, u64)> {
         let sales = count_sales(book);
         let tickets = book.events.iter().flat_map(|event| &event.tickets).filter_map(|ticket| Some((ticket.total?, ticket.sold())));
-        [("tickets", sales.types), ("tickets_sold", sales.sold)].into_iter().chain(count_oversold(tickets)).collect()
+        let mut counts = [vec![("tickets", sales.types), ("tickets_sold", sales.sold)], count_oversold(tickets)].concat();
+        if let Some(seats) = &book.seats {
+            counts.extend([(SEAT_SALES.name, seats.sales), (SEATS_SOLD_TWICE.name, seats.sold_twice())]);
+            let race = seats.race_for_last_five().filter(|_| sales.sold == sales.stock && seats.sold_twice() == 0);
+            counts.extend(race.map(|transactions| (RACE_FOR_LAST_SEATS.name, transactions)));
+        }
+        counts
+    }
+
+    fn lacking(book: &StockBook) -> Option<String> {
+        book.seats.as_ref().filter(|seats| seats.sales == 0).map(|_| "No purchase lists its seats.".to_owned())
     }
 
     fn sales(book: &StockBook) -> Option<TicketSales> {
@@ -78,6 +96,7 @@ fn count_sales(book: &StockBook) -> TicketSales {
         sold_out_at: tickets().filter_map(|ticket| ticket.sold_out_at).sorted_unstable().collect(),
         curve: book.curves.of_shop(),
         worst: book.curves.worst(&book.events).map(Box::new),
+        halls: book.seats.as_ref().map(|seats| seats.halls(&book.events)).unwrap_or_default(),
     }
 }
 
@@ -116,8 +135,8 @@ fn judge_ticket(case: &Case<'_>, ticket: &TicketStock) -> Vec<(&'static AnomalyK
         anomaly.keys.extend(key.number.map(|number| case.keys.shard(case.event.id.to_text(), ticket.kind.to_text(), number).to_text()));
         found.push((&NEGATIVE_STOCK, anomaly));
     }
-    // The gap may have moved stock between the ticket and its shards.
-    let is_sum_known = !(case.revision.after_hole && ticket.is_sharded());
+    // The gap may have moved stock between the ticket and its shards, or sold seats.
+    let is_sum_known = !(case.revision.after_hole && (ticket.is_sharded() || ticket.has_hall));
     if let Some(available) = ticket.available().filter(|available| is_sum_known && *available > total.max(ticket.available_before())) {
         let what = format!("leaving {available} of {total}");
         found.push((&STOCK_ABOVE_TOTAL, describe(case, ticket, available.saturating_sub(total), &what, None)));

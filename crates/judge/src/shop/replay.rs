@@ -10,7 +10,7 @@ use crate::core::spill::ValueBudget;
 use ticketcd_history::Blob;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::watch::WatchEvent;
-use ticketcd_model::records::{EventRecord, HoldRecord, Purchase, Shard, TextOf, Ticket, parse, parse_purchases};
+use ticketcd_model::records::{EventRecord, HoldRecord, Purchase, Seat, Shard, TextOf, Ticket, parse, parse_purchases};
 use ticketcd_model::{Keyspace, ShopKey};
 
 /// A change of one key of the shop. `before` is what the replay had; `after` is `None` when the key was deleted.
@@ -28,6 +28,17 @@ pub enum ShopChange {
     HoldAlive { event: Blob, order: Blob, alive: bool },
     /// A part of a ticket's stock, by the tickets in it.
     Shard { event: Blob, kind: Blob, number: u32, before: Option<i64>, after: Option<i64> },
+    /// The key of a seat in a hall. `owner` is the order that it names, and `None` once it is deleted.
+    Seat {
+        event: Blob,
+        kind: Blob,
+        number: u32,
+        owner: Option<String>,
+        /// By how much this raises the taken seats that the ticket's counter does not include.
+        taken: i64,
+    },
+    /// The key of a hall. With its deletion, the ticket's counter includes the taken seats, so `taken` is their number, negated.
+    Hall { event: Blob, kind: Blob, taken: i64 },
     /// A key of a lock, named as etcd names it: `{event}/{lease}`.
     Lock { name: Blob, held: bool },
     /// A key of the shop whose value cannot be read. It replaces nothing.
@@ -70,6 +81,8 @@ pub(super) struct ShopReplay {
     tickets: FxHashMap<Blob, Ticket>,
     holds: FxHashMap<Blob, Arc<HoldRecord>>,
     shards: FxHashMap<Blob, i64>,
+    /// The taken seats of each hall, by its event and ticket type. `None` once it has been closed.
+    halls: FxHashMap<(Blob, Blob), Option<i64>>,
     /// Kept serialized: there is one for every buyer of every event.
     purchases: FxHashMap<Blob, Blob>,
     values: ValueBudget,
@@ -133,6 +146,21 @@ impl ShopReplay {
             Some(ShopKey::Shard { event, kind, number }) => {
                 let after = bytes.map(parse::<Shard>).transpose()?.map(|shard| shard.current_quantity);
                 ShopChange::Shard { event: part(event), kind: part(kind), number, before: replace(&mut self.shards, key, after), after }
+            }
+            Some(ShopKey::Hall { event, kind }) => {
+                let hall = self.halls.entry((event.into(), kind.into())).or_default();
+                let before = hall.unwrap_or(0);
+                *hall = (!change.deleted).then_some(before);
+                ShopChange::Hall { event: part(event), kind: part(kind), taken: hall.unwrap_or(0) - before }
+            }
+            Some(ShopKey::Seat { event, kind, number }) => {
+                let hall = (part(event), Blob::from(&*kind.name()));
+                // Without a hall, these are another shop's keys.
+                let Some(seats) = self.halls.get_mut(&hall) else { return Ok(ShopChange::Other) };
+                let taken = if change.deleted { -1 } else { i64::from(change.kv.create_revision == change.kv.mod_revision) };
+                *seats = seats.map(|seats| seats + taken);
+                let owner = bytes.map(|bytes| parse::<Seat>(bytes).map(|seat| seat.order).unwrap_or_default());
+                ShopChange::Seat { event: hall.0, kind: hall.1, number, owner, taken: if seats.is_some() { taken } else { 0 } }
             }
             Some(ShopKey::Lock(name)) => ShopChange::Lock { name: part(name), held: !change.deleted },
             _ => ShopChange::Other,

@@ -107,7 +107,9 @@ impl ActiveWorkload for ShopWorkload {
             number,
             shared: Arc::clone(&self),
             client,
-            state: BuyerState::new(stream(self.seed, "back-off", number)).with_intentions(stream(self.seed, "intentions", number)),
+            state: BuyerState::new(stream(self.seed, "back-off", number))
+                .with_intentions(stream(self.seed, "intentions", number))
+                .with_cancellations(self.has_cancellations),
             cancellable: CancellableOrders::default(),
             rng: stream(self.seed, "choices", number),
             order_count: 0,
@@ -222,7 +224,14 @@ impl Buyer {
     async fn record_order_end(&self, order: OrderKey, result: PurchaseResult) -> bool {
         let sink = self.client.sink();
         let responded = !matches!(result.outcome, OrderOutcome::Unknown | OrderOutcome::Rejected { .. });
-        let closed = OrderClosed { order, done: sink.now(), outcome: result.outcome, paid_cents: result.paid.0, attempts: result.attempts };
+        let closed = OrderClosed {
+            order,
+            done: sink.now(),
+            outcome: result.outcome,
+            paid_cents: result.paid.0,
+            attempts: result.attempts,
+            seats: result.seats,
+        };
         sink.record(Event::OrderClosed(closed)).await;
         responded
     }

@@ -9,6 +9,7 @@ use ticketcd_client::etcd::seeding::Target;
 use ticketcd_history::run_info::StockLayout;
 use ticketcd_history::store::Feature;
 use ticketcd_shop::dataset::{self, Catalogue, Dataset, DatasetError, LoadOptions};
+use ticketcd_shop::shop::purchase::LISTED_SEATS_MAX;
 use ticketcd_shop::shop::{Shop, StrategyContext};
 
 use super::{Crowds, OrderGenerator, ShopWorkload, Strategy, WatchWorkload};
@@ -20,6 +21,8 @@ use crate::workload::{
 
 /// The approximate bytes that one purchase writes: a ticket, the event and the user's purchases, plus etcd's overhead for each.
 const PURCHASE_BYTES: u64 = 2_000;
+/// The approximate bytes that each seat adds to a purchase: its key, its value, its number in the purchases and etcd's overhead.
+const SEAT_BYTES: u64 = 300;
 /// The usual length of the key of a user's purchases.
 const KEY_BYTES: u32 = 64;
 /// The usual bytes of a key of the dataset, with its value and etcd's overhead.
@@ -57,6 +60,29 @@ impl ShopSettings<'_> {
     /// The share of the operations that write.
     fn order_share(&self) -> f64 {
         fraction_of_mix(self.mix.purchase + self.mix.range_compare + self.mix.cancel, &self.weights())
+    }
+
+    /// The most keys for seats that one order creates.
+    fn seats_per_order(&self) -> u64 {
+        if self.strategy.layout() == StockLayout::Seated { u64::from(self.types_max) * u64::from(self.quantity_max) } else { 0 }
+    }
+
+    /// The space that the keys of seats add to a sale of this many tickets.
+    fn with_seats(&self, space: Space, tickets: f64) -> Space {
+        let per_order = self.seats_per_order();
+        let (per_operation, at_most) = (self.order_share() * per_order as f64, if per_order > 0 { tickets } else { 0.0 });
+        let add = |amount: Amount, each: f64| Amount {
+            per_operation: amount.per_operation + per_operation * each,
+            added_max: amount.added_max + at_most * each,
+            ..amount
+        };
+        Space {
+            bytes: add(space.bytes, SEAT_BYTES as f64),
+            keys: add(space.keys, 1.0),
+            operation_bytes_max: space.operation_bytes_max + per_order * SEAT_BYTES,
+            request_bytes: space.request_bytes + per_order * SEAT_BYTES,
+            ..space
+        }
     }
 
     /// Starts the purchase strategy, and returns a shop that sells with it.
@@ -128,17 +154,22 @@ impl WorkloadSettings for ShopSettings<'_> {
         let purchase_keys = tickets.min(u64::from(plan.dataset.users) * dataset.catalogue.events.len() as u64);
         let per_operation = |of_orders: Amount| Amount { per_operation: of_orders.per_operation * orders, ..of_orders };
         let Leases { expiring, renewed } = self.strategy.leases(self.buyers);
+        let query_bytes = if self.mix.revenue > 0 { bytes.min(QUERY_PAGE_BYTES) } else { PURCHASE_BYTES };
+        let listed_seats = if self.seats_per_order() > 0 { tickets.min(LISTED_SEATS_MAX.into()) } else { 0 };
         Ok(Footprint {
-            space: Space {
-                bytes: Amount::growing(bytes as f64, orders * PURCHASE_BYTES as f64).adding_at_most((tickets * PURCHASE_BYTES) as f64),
-                operation_bytes_max: operation_bytes_max(PURCHASE_BYTES * u64::from(self.types_max), largest_value),
-                request_bytes: PURCHASE_BYTES,
-                keys: Amount::growing(dataset.entries.len() as f64, orders).adding_at_most(purchase_keys as f64),
-                key_bytes: KEY_BYTES,
-            },
+            space: self.with_seats(
+                Space {
+                    bytes: Amount::growing(bytes as f64, orders * PURCHASE_BYTES as f64).adding_at_most((tickets * PURCHASE_BYTES) as f64),
+                    operation_bytes_max: operation_bytes_max(PURCHASE_BYTES * u64::from(self.types_max), largest_value),
+                    request_bytes: PURCHASE_BYTES,
+                    keys: Amount::growing(dataset.entries.len() as f64, orders).adding_at_most(purchase_keys as f64),
+                    key_bytes: KEY_BYTES,
+                },
+                tickets as f64,
+            ),
             leases: Leases { expiring: per_operation(expiring), renewed: per_operation(renewed) },
             watches: self.watches().map_or(0, |watches| watches.open_max),
-            read_bytes: if self.mix.revenue > 0 { bytes.min(QUERY_PAGE_BYTES) } else { PURCHASE_BYTES },
+            read_bytes: query_bytes.max(listed_seats * SEAT_BYTES),
             blocked: Blocked::None,
         })
     }
@@ -154,13 +185,14 @@ impl WorkloadSettings for ShopSettings<'_> {
         let scarce = dataset.scarce();
         let keys = users + 2.0 * events + all_types + f64::from(scarce.events) * (2.0 + f64::from(scarce.ticket_types));
         let (orders, purchase_bytes) = (self.order_share(), PURCHASE_BYTES as f64);
-        Space {
+        let space = Space {
             bytes: Amount::growing(keys * ENTRY_BYTES, orders * purchase_bytes).adding_at_most(tickets * purchase_bytes),
             operation_bytes_max: PURCHASE_BYTES,
             request_bytes: PURCHASE_BYTES,
             keys: Amount::growing(keys, orders).adding_at_most(tickets.min(users * events)),
             key_bytes: KEY_BYTES,
-        }
+        };
+        self.with_seats(space, tickets)
     }
 
     /// Writes the dataset, lets the strategy move the stock to the keys that it sells from, and starts the workload.

@@ -372,7 +372,7 @@ mod tests {
         let mut statistics = Statistics::default();
         let order = OrderKey { buyer: 1, sequence: 1 };
         let placed = |due| OrderPlaced { order, user: "ann".into(), event: "e1".into(), items: Vec::new(), due, sent: due };
-        let closed = |done, outcome| OrderClosed { order, done, outcome, paid_cents: 0, attempts: 1 };
+        let closed = |done, outcome| OrderClosed { order, done, outcome, paid_cents: 0, attempts: 1, seats: Vec::new() };
         // What was sold in the warm-up does not count.
         let sold = OrderOutcome::Sold { revision: 2 };
         let events = [

@@ -116,7 +116,7 @@ mod tests {
             let due = u64::from(number) * SECOND;
             let placed = OrderPlaced { order, user: "u".into(), event: "e".into(), items: Vec::new(), due, sent: due };
             let outcome = if number < 8 { OrderOutcome::Sold { revision: 1 } } else { OrderOutcome::Conflict };
-            let closed = OrderClosed { order, done: due + SECOND / 10, outcome, paid_cents: 0, attempts: 1 };
+            let closed = OrderClosed { order, done: due + SECOND / 10, outcome, paid_cents: 0, attempts: 1, seats: Vec::new() };
             events.extend([Event::OrderPlaced(placed), Event::OrderClosed(closed)]);
         }
         let fault = |at, stage| Event::Fault(FaultEvent { fault: 0, at, stage });

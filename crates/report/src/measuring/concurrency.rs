@@ -197,7 +197,8 @@ mod tests {
         let order = key(buyer);
         let placed =
             OrderPlaced { order, user: Blob::default(), event: Blob::default(), items: Vec::new(), due: 0, sent: sent * RESOLUTION };
-        let closed = OrderClosed { order, done: done * RESOLUTION, outcome: OrderOutcome::Unknown, paid_cents: 0, attempts: 1 };
+        let closed =
+            OrderClosed { order, done: done * RESOLUTION, outcome: OrderOutcome::Unknown, paid_cents: 0, attempts: 1, seats: Vec::new() };
         let read = call(buyer, Purpose::Purchase, Request::Range(Range::default()), sent, Some(sent + 10));
         let write = call(buyer, Purpose::Purchase, Request::Put(Put::default()), sent + 10, Some(done));
         [vec![Event::OrderPlaced(placed)], read, write, vec![Event::OrderClosed(closed)]].concat()

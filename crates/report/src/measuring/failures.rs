@@ -415,7 +415,7 @@ mod tests {
                     CallOutcome::Refused { .. } => OrderOutcome::Rejected { reason: String::new(), cause: RejectionCause::Unavailable },
                     CallOutcome::Unknown { .. } => OrderOutcome::Unknown,
                 };
-                Event::OrderClosed(OrderClosed { order, done, outcome, paid_cents: 0, attempts: 1 })
+                Event::OrderClosed(OrderClosed { order, done, outcome, paid_cents: 0, attempts: 1, seats: Vec::new() })
             } else {
                 Event::QueryClosed(QueryClosed { worker: 3, purpose, due: sent, sent, done, responded })
             });

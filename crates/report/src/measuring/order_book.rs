@@ -40,6 +40,8 @@ pub(crate) struct Order {
     pub(crate) cents: i128,
     /// The price of each ticket type in its records.
     pub(crate) prices: BTreeMap<String, Cents>,
+    /// The seats of each ticket type in its records. For a cancellation, these are the seats that it gave back.
+    pub(crate) seats: BTreeMap<String, Vec<u32>>,
     /// A web shop's records cannot be joined with its orders, so `tickets`, `cents` and `prices` are those of its confirmation.
     pub(crate) is_by_answer: bool,
     pub(crate) is_unknown: bool,
@@ -77,6 +79,7 @@ impl Order {
             self.revision = later.revision;
         }
         self.prices.extend(later.prices);
+        self.seats.extend(later.seats);
         Self {
             result: self.result.or(later.result),
             is_unknown: self.is_unknown || later.is_unknown,
@@ -231,6 +234,7 @@ fn of_record(Purchase { id, tickets, cancels, .. }: Purchase, sign: i64, at: Nan
         order.tickets = order.tickets.saturating_add(quantity);
         order.cents = order.cents.saturating_add(line.price.unwrap_or_default().times(quantity));
         order.prices.extend(line.price.map(|price| (line.kind.clone(), price)));
+        order.seats.extend((!line.seats.is_empty()).then(|| (line.kind.clone(), line.seats)));
         let ordered = order.request.quantities.entry(line.kind).or_default();
         *ordered = ordered.saturating_add(line.quantity);
     }

@@ -126,13 +126,28 @@ fn has_recovered_slowly(fault: &FaultResult, result: &RunResult) -> bool {
     fault.recovery.is_some_and(|recovery| recovery.seconds >= slow_seconds)
 }
 
-pub(crate) fn in_flight_heading(result: &RunResult) -> &'static str {
-    if result.kind() == RunKind::Sale { "#orders in flight" } else { "#requests in flight" }
+/// An order that waits inside ticketcd tests nothing, so a sale counts what etcd has been sent. A web shop's transactions cannot be told
+/// from its other requests.
+fn counts_transactions(result: &RunResult) -> bool {
+    result.kind() == RunKind::Sale && result.web_shop().is_none()
 }
 
-/// How many orders of a sale, or requests of any other load, were in flight when the fault began.
+pub(crate) fn in_flight_heading(result: &RunResult) -> &'static str {
+    match result.kind() {
+        _ if counts_transactions(result) => "#transactions in flight",
+        RunKind::Sale => "#orders in flight",
+        _ => "#requests in flight",
+    }
+}
+
+/// What was in flight when the fault began: see [`in_flight_heading`].
 pub(crate) fn in_flight_cell(fault: &FaultResult, result: &RunResult) -> Option<String> {
-    fault.in_flight.map(|in_flight| count(if result.kind() == RunKind::Sale { in_flight.orders } else { in_flight.requests }))
+    let in_flight = fault.in_flight?;
+    Some(count(match result.kind() {
+        _ if counts_transactions(result) => in_flight.transactions,
+        RunKind::Sale => in_flight.orders,
+        _ => in_flight.requests,
+    }))
 }
 
 /// `kill leader m2`, `partition m1`, `kill majority (m1, m3)`.

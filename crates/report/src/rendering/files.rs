@@ -13,7 +13,7 @@ use crate::deciding::capacity::CapacityFile;
 use crate::deciding::result::with_escaped_text;
 use crate::measuring::latency::write_log;
 use crate::measuring::restores::LOST_WRITES;
-use crate::rendering::html::{Page, SaleChart};
+use crate::rendering::html::{HallPlan, Page, SaleChart};
 use crate::rendering::junit;
 use crate::rendering::summary::markdown;
 use crate::rendering::surroundings;
@@ -37,7 +37,7 @@ pub fn write(report: &Report, directory: &Path) -> Result<(), ReportError> {
     file("junit.xml", &|output| output.write_all(junit::of_runs([(result.scenario.as_str(), Some(result))]).as_bytes()))?;
     let unreadable = |error| ReportError::File { path: directory.join(PAGE), error: io::Error::other(error) };
     let surroundings = &surroundings::gather(&report.directory, &exact.checks).map_err(unreadable)?;
-    write_html(directory.join(PAGE), &Page::new(result, surroundings, SaleChart::of(report)))?;
+    write_html(directory.join(PAGE), &Page::new(result, surroundings, SaleChart::of(report)).with_hall(HallPlan::of(report)))?;
     file("summary.md", &|output| output.write_all(markdown(result).as_bytes()))?;
     CapacityFile::of(exact).map_or(Ok(()), |capacity| file("capacity.json", &|output| write_json(&capacity, output)))
 }

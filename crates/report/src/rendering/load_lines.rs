@@ -9,6 +9,7 @@ use ticketcd_judge::core::verdict::Finding;
 use ticketcd_judge::etcd::leases::LEASES;
 use ticketcd_judge::explain::Explain;
 use ticketcd_judge::shop::ledger::{ACKNOWLEDGED, UNKNOWN, UNKNOWN_ABSENT, UNKNOWN_APPLIED};
+use ticketcd_judge::shop::oversell::RACE_FOR_LAST_SEATS;
 use ticketcd_judge::shop::refusal::NONE_LEFT;
 
 use crate::deciding::result::{RunKind, RunResult, TicketsResult, revenue_by_source};
@@ -158,7 +159,11 @@ fn tickets(result: &RunResult) -> Option<String> {
     let reserved = reserved.map(|_| "reservations caused temporary sell-outs".to_owned());
     // After an oversell, "sold out" could be false, because the shop may have kept selling.
     let ending = sold_out(tickets).or(reserved).filter(|_| oversold(result).is_none());
-    Some([format!("{sold}{net}{warm_up}")].into_iter().chain(ending).join("; "))
+    let race = RACE_FOR_LAST_SEATS.count_in(&result.checks).filter(|transactions| *transactions > 5);
+    let race = race.map(|transactions| format!("{} raced for the last five seats", counted(transactions, "transaction")));
+    // "5,000 of 5,000" says that they are sold out, and both remarks would not fit on the line.
+    let ending = if tickets.types == 1 && race.is_some() { None } else { ending };
+    Some([format!("{sold}{net}{warm_up}")].into_iter().chain(ending).chain(race).join("; "))
 }
 
 /// `412 of 9,000 ticket types sold out, 131 during faults`; none if no type sold out.

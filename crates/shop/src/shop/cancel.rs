@@ -6,7 +6,7 @@
 //!
 //! **Where the tickets go.** To where the stock is when it is read: to a shard of the ticket while its stock is split into
 //! shards (the ticket and the event's count stay as they are, as in a purchase from a shard), else to the ticket and the
-//! event.
+//! event. The keys of its seats are deleted, and while their hall is open that is all it takes to put them on sale again.
 //!
 //! **Compares.** As in the optimistic purchase, the transaction compares the revision of the last write of *every* key that it
 //! writes. The purchase array is one of them: that the order is there and not yet cancelled is known of the very value
@@ -17,15 +17,16 @@
 
 use ticketcd_client::etcd::RecordingClient;
 use ticketcd_history::annotation::{CancelPlaced, OrderOutcome, Purpose, RejectionCause};
+use ticketcd_history::request::{KeyValue, Txn, TxnOp};
 use ticketcd_history::{Blob, Nanos, OrderKey};
 use ticketcd_model::Cents;
-use ticketcd_model::records::{Purchase, PurchasedTicket, parse_purchases};
+use ticketcd_model::records::{Hall, Purchase, PurchasedTicket, parse_purchases};
 
 use super::purchase::refusal::rejected;
-use super::purchase::stock::{ReadError, Stock, fetch, reads_with_parts};
-use super::purchase::write::{Change, append, change, price_of, put_if_unchanged};
+use super::purchase::stock::{ReadError, Stock, fetch, found, reads_with_parts, record};
+use super::purchase::write::{append, change, price_of, put_if_unchanged};
 use super::purchase::{BuyerState, PurchaseResult, RetryPolicy, Sale, TxnOutcome, send};
-use super::{Order, Shop, json, put};
+use super::{Order, Shop, delete, get, json, put, scan, unchanged};
 
 /// A cancellation of an order.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,17 +61,23 @@ impl Cancelling {
     /// Cancels the order. `Sold` means that the cancellation was applied; the amount paid is then negative.
     pub async fn cancel(&self, shop: &Shop, caller: &mut RecordingClient, state: &mut BuyerState, cancel: &Cancel) -> PurchaseResult {
         state.forget_cancelled(&cancel.order.event);
-        let reads = || reads_with_parts(&shop.keys, &cancel.order.event, &cancel.order.user);
+        let Order { event, user, .. } = &cancel.order;
+        let reads = || [reads_with_parts(&shop.keys, event, user), vec![TxnOp::Range(scan(shop.keys.halls_of(Some(event))))]].concat();
         let mut attempts = 0;
         let cancelling = async {
             let mut responses = fetch(caller, Purpose::Cancel, reads(), true).await?;
             while attempts < self.0.attempts_max {
                 self.0.back_off(attempts, state).await;
-                let (changes, paid) = work_out(shop, &Stock::parse(&shop.keys, &responses)?, cancel)?;
+                let halls = found(responses.last().ok_or(ReadError::Shape)?)?;
+                let Refund { txn, tickets, seats, paid } = work_out(shop, &Stock::parse(&shop.keys, &responses)?, halls, cancel)?;
                 attempts += 1;
                 // The failure branch reads what the next attempt needs.
-                match send(caller, Purpose::Cancel, cancel.key, put_if_unchanged(changes, reads())).await? {
-                    TxnOutcome::Applied(revision) => return Ok(Sale { revision, paid }),
+                match send(caller, Purpose::Cancel, cancel.key, Txn { failure: reads(), ..txn }).await? {
+                    TxnOutcome::Applied(revision) => {
+                        shop.strategy.cancelled(event, &tickets);
+                        caller.sink().sale().into_iter().for_each(|sale| sale.seats_returned(seats.iter()));
+                        return Ok(Sale { revision, paid });
+                    }
                     TxnOutcome::Conflict(now) => responses = now,
                 }
             }
@@ -80,8 +87,16 @@ impl Cancelling {
     }
 }
 
-/// What a cancellation writes, and what is paid back, as a negative amount.
-fn work_out(shop: &Shop, stock: &Stock, cancel: &Cancel) -> Result<(Vec<Change>, Cents), OrderOutcome> {
+/// A computed cancellation, before it is sent. Its quantities and its amount are negative.
+struct Refund {
+    txn: Txn,
+    tickets: Vec<PurchasedTicket>,
+    /// The keys of the seats that it frees.
+    seats: Vec<Blob>,
+    paid: Cents,
+}
+
+fn work_out(shop: &Shop, stock: &Stock, halls: &[KeyValue], cancel: &Cancel) -> Result<Refund, OrderOutcome> {
     let order = &cancel.order;
     let bought = tickets_of(shop, stock, cancel)?;
     let missing = |key: &Blob| rejected(RejectionCause::NotFound, format!("{} does not exist", key.to_text()));
@@ -89,7 +104,7 @@ fn work_out(shop: &Shop, stock: &Stock, cancel: &Cancel) -> Result<(Vec<Change>,
     let event_key = shop.keys.event(&order.event);
     let mut event = stock.event.clone().ok_or_else(|| missing(&event_key))?;
     let left = event.value.current_quantity;
-    let (mut changes, mut lines) = (Vec::new(), Vec::new());
+    let (mut changes, mut lines, mut open_halls) = (Vec::new(), Vec::new(), Vec::new());
     for line in bought {
         // Data of the original project has none.
         line.price.ok_or_else(|| rejected(RejectionCause::UnreadableValue, "the price paid for the order is not recorded"))?;
@@ -97,7 +112,13 @@ fn work_out(shop: &Shop, stock: &Stock, cancel: &Cancel) -> Result<(Vec<Change>,
         let parts: Vec<_> = stock.parts_of(&line.kind).collect();
         // Any part is correct. Cancellations are spread over the parts to avoid conflicts.
         let turn = (cancel.key.buyer.wrapping_add(cancel.key.sequence) as usize).checked_rem(parts.len());
-        if let Some(mut part) = turn.map(|turn| parts[turn].clone()) {
+        let hall_key = shop.keys.hall(&order.event, &line.kind);
+        if let Some(hall) = halls.iter().find(|hall| hall.key == hall_key) {
+            if !record::<Hall>(hall)?.value.is_open {
+                return Err(rejected(RejectionCause::StrategyEnded, "the seats are being counted at the end of the sale"));
+            }
+            open_halls.push(unchanged(hall_key, hall.mod_revision));
+        } else if let Some(mut part) = turn.map(|turn| parts[turn].clone()) {
             part.left = more(part.left)?;
             changes.push(part.change(&shop.keys, &order.event));
         } else {
@@ -117,7 +138,13 @@ fn work_out(shop: &Shop, stock: &Stock, cancel: &Cancel) -> Result<(Vec<Change>,
     let element = Purchase { id, date: shop.date.to_string(), tickets: lines, cancels };
     let purchases = append(stock.purchases.value.as_bytes(), json(&element).as_bytes())?;
     changes.push((put(shop.keys.purchase(&order.user, &order.event), purchases), stock.purchases.mod_revision));
-    Ok((changes, paid))
+    let mut txn = put_if_unchanged(changes, Vec::new());
+    txn.compares.extend(open_halls);
+    // The purchases show that the seats are still this order's, so they need no compare.
+    let seats = element.tickets.iter().flat_map(|line| line.seats.iter().map(|seat| shop.keys.seat(&order.event, &line.kind, *seat)));
+    let seats: Vec<Blob> = seats.collect();
+    txn.success.extend(seats.iter().map(|key| TxnOp::Delete(delete(get(key.clone())))));
+    Ok(Refund { txn, tickets: element.tickets, seats, paid })
 }
 
 /// The tickets of the order, if it is entered and not cancelled.

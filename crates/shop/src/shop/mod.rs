@@ -37,7 +37,7 @@ impl Shop {
     pub async fn buy(&self, caller: &mut RecordingClient, state: &mut BuyerState, order: &Order) -> PurchaseResult {
         let mut checkout = Checkout::new(self, caller, state, order);
         let sale = self.strategy.buy(&mut checkout).await;
-        PurchaseResult::new(sale, checkout.attempts)
+        PurchaseResult { seats: checkout.seats, ..PurchaseResult::new(sale, checkout.attempts) }
     }
 
     /// Moves the stock of `events` to where the strategy sells it from: see [`ActiveStrategy::prepare`].

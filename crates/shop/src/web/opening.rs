@@ -199,9 +199,9 @@ impl WebShop {
         let answer = self.answer_in(&exchange);
         // If the description does not fit, the order stays open, so that nothing is concluded from a misread answer.
         let id = self.accept_trial_answer(&exchange, &answer, price)?;
-        let PurchaseResult { outcome, paid, attempts } = PurchaseResult::new(self.conclude(order, vec![answer]).await, 1);
+        let PurchaseResult { outcome, paid, attempts, seats } = PurchaseResult::new(self.conclude(order, vec![answer]).await, 1);
         self.sink
-            .record(Event::OrderClosed(OrderClosed { order: TRIAL, done: self.sink.now(), outcome, paid_cents: paid.0, attempts }))
+            .record(Event::OrderClosed(OrderClosed { order: TRIAL, done: self.sink.now(), outcome, paid_cents: paid.0, attempts, seats }))
             .await;
         Ok(id)
     }

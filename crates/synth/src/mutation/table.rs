@@ -161,6 +161,18 @@ mutations! {
     /// A ticket is lost when stock is moved between shards.
     ShardLeak: Sharded, "shard-leak", "conservation", "vanished_tickets",
         "Tickets get lost when stock is moved between shards: seats stay empty.";
+    /// Two buyers see the same seat free, and the second writes it without a compare.
+    SeatSoldTwice: Seats, "seat-sold-twice", "oversell", "seat_sold_twice",
+        "Two people arrive with a ticket for the same seat, although the hall may still have free ones.";
+    /// A buyer gets one seat, and a receipt for a seat that belongs to another buyer.
+    SeatConfirmedTwice: Seats, "seat-confirmed-twice", "answers", "seat_confirmed_twice",
+        "The stored data is right, but two people have been promised the same seat.";
+    /// A purchase records one seat, and creates the key of another.
+    WrongSeatKey: Seats, "wrong-seat-key", "ledger", "wrong_seats",
+        "The buyer's seat is still on sale, and another seat is blocked although nobody owns it.";
+    /// A transaction without a response takes a seat although its compare says that the seat must be free.
+    SeatCompareIgnored: Seats, "seat-compare-ignored", "authorship", "written_despite_compare",
+        "The shop did everything right and still sold a seat twice, because etcd ignored the compare.";
     /// A linearizable read returns an older state, and its header says so.
     StaleRead: Optimistic, "stale-read", "real_time", "stale_read",
         "A buyer whose purchase was just acknowledged still sees the old stock, and any decision based on that read uses outdated data.";

@@ -7,6 +7,7 @@ mod ending;
 mod hold;
 mod lock;
 mod reads;
+mod seats;
 mod sharded;
 mod tickets;
 
@@ -83,7 +84,7 @@ impl<'sink> Sale<'sink> {
         let orders = size.operations
             / match strategy {
                 Strategy::Optimistic => 8,
-                Strategy::Sharded => 3,
+                Strategy::Sharded | Strategy::Seats => 3,
                 Strategy::Hold | Strategy::Lock | Strategy::FencedLock => 6,
             };
         let stock = ((orders * 5 / 4) as i64 / i64::from(size.tickets)).max(6);
@@ -112,8 +113,10 @@ impl<'sink> Sale<'sink> {
 
     pub(crate) fn run(mut self) -> io::Result<Generated> {
         self.mutate_dataset();
-        if self.strategy == Strategy::Sharded {
-            self.events.iter().for_each(|event| self.shop.open(event, sharded::SHARDS));
+        match self.strategy {
+            Strategy::Sharded => self.events.iter().for_each(|event| self.shop.open(event, sharded::SHARDS)),
+            Strategy::Seats => self.events.iter().for_each(|event| self.shop.open_halls(event)),
+            _ => {}
         }
         while !self.is_over() {
             let mutation = self.writer.plan.due().filter(|mutation| mutation.is_in_a_step());
@@ -133,8 +136,10 @@ impl<'sink> Sale<'sink> {
         self.end_reservations();
         self.flush();
         self.sample_load();
-        if self.strategy == Strategy::Sharded {
-            self.events.iter().for_each(|event| self.shop.settle(event));
+        match self.strategy {
+            Strategy::Sharded => self.events.iter().for_each(|event| self.shop.settle(event)),
+            Strategy::Seats => self.events.iter().for_each(|event| self.shop.close_halls(event)),
+            _ => {}
         }
         self.close();
         self.writer.finish()?;
@@ -146,6 +151,7 @@ impl<'sink> Sale<'sink> {
         match self.strategy {
             Strategy::Optimistic => self.search_and_buy(),
             Strategy::Sharded => self.sell_from_shards(),
+            Strategy::Seats => self.sell_seats(),
             Strategy::Hold => self.sell_by_reservation(),
             Strategy::Lock | Strategy::FencedLock => self.sell_under_lock(),
         }
@@ -156,6 +162,7 @@ impl<'sink> Sale<'sink> {
         match self.strategy {
             Strategy::Optimistic => self.mutate_sale(mutation),
             Strategy::Sharded => self.mutate_shards(mutation),
+            Strategy::Seats => self.mutate_seats(mutation),
             Strategy::Hold => self.mutate_reservation(mutation),
             Strategy::Lock | Strategy::FencedLock => self.mutate_lock(mutation),
         }

@@ -1,7 +1,7 @@
 //! A small shop on the simulated cluster, operated step by step: by the sales of whole runs, and by the tests of single checks.
 //!
 //! [`Etcd`] records every call. `orders` is how anything is bought, whatever the layout of the stock; the files beside it are what
-//! reservations, locks and shards need besides.
+//! reservations, locks, shards and seats need besides.
 
 mod etcd;
 mod holds;
@@ -9,6 +9,7 @@ mod locks;
 mod members;
 mod orders;
 mod records;
+mod seats;
 mod shards;
 
 use std::collections::BTreeMap;

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use super::etcd::Caller;
 use super::locks::LockHolder;
-use super::records::{append, quantity, with_quantity};
+use super::records::{append, json, quantity, with_quantity};
 use super::{PRICE, Simulation};
 use ticketcd_history::annotation::{CancelPlaced, OrderClosed, OrderOutcome, OrderPlaced, Purpose, RejectionCause};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{Compare, CompareTarget, Delete, KeyValue, Put, Range, Relation, Request, Txn, TxnOp};
 use ticketcd_history::{Blob, OrderKey, Revision};
-use ticketcd_model::records::{Purchase, PurchasedTicket};
+use ticketcd_model::records::{Purchase, PurchasedTicket, Seat};
 
 /// What becomes of the transaction of an order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,6 +46,8 @@ pub struct Basket {
     pub(crate) items: Vec<(String, i64)>,
     /// Where it takes its tickets from, and how many.
     pub(crate) takes: Vec<(Blob, i64)>,
+    /// The seats that it buys or gives back, each with its ticket type.
+    pub(crate) seats: Vec<(String, u32)>,
     cancels: Option<OrderKey>,
     seen: BTreeMap<Blob, Option<KeyValue>>,
     /// The lock whose key its transaction compares, instead of the keys that were read.
@@ -141,13 +143,14 @@ impl Simulation {
         if let Some(outcome) = outcome {
             let tickets: i64 = basket.items.iter().map(|(_, quantity)| quantity).sum();
             let paid_cents = if matches!(outcome, OrderOutcome::Sold { .. }) { PRICE.0.saturating_mul(tickets) } else { 0 };
-            self.close(basket.order, outcome, paid_cents, attempts);
+            let seats = basket.seats.iter().filter(|_| paid_cents > 0).map(|(kind, seat)| (kind.as_str().into(), *seat)).collect();
+            self.etcd.record(|done| Event::OrderClosed(OrderClosed { order: basket.order, done, outcome, paid_cents, attempts, seats }));
         }
         basket.order
     }
 
     pub(super) fn close(&mut self, order: OrderKey, outcome: OrderOutcome, paid_cents: i64, attempts: u32) {
-        self.etcd.record(|done| Event::OrderClosed(OrderClosed { order, done, outcome, paid_cents, attempts }));
+        self.etcd.record(|done| Event::OrderClosed(OrderClosed { order, done, outcome, paid_cents, attempts, seats: Vec::new() }));
     }
 
     /// Whether the entry of an order is there.
@@ -171,6 +174,10 @@ impl Simulation {
         let (user, event) = (basket.user.as_str().into(), basket.event.as_str().into());
         let placed = CancelPlaced { order: basket.order, cancels, user, event, items: blobs(&basket.items), due: 0, sent: 0 };
         self.etcd.record(|sent| Event::CancelPlaced(CancelPlaced { due: sent, sent, ..placed }));
+        if !basket.seats.is_empty() {
+            let purchases = self.keys.purchase(&basket.user, &basket.event);
+            return self.fill(basket, [purchases], false);
+        }
         let is_sharded = self.value(&self.keys.shard(&basket.event, &basket.items[0].0, 0)).is_some();
         let place =
             |kind: &String| if is_sharded { self.keys.shard(&basket.event, kind, 0) } else { self.keys.ticket(&basket.event, kind) };
@@ -204,6 +211,9 @@ impl Simulation {
     /// What an order writes, computed from what was seen.
     pub(crate) fn changes(&self, basket: &Basket) -> Vec<TxnOp> {
         let mut changes = self.stock_changes(basket);
+        let owner = json(&Seat { order: self.order_id(basket.order) });
+        let seats = basket.seats.iter().map(|(kind, seat)| self.keys.seat(&basket.event, kind, *seat));
+        changes.extend(seats.map(|key| if basket.cancels.is_some() { delete(&key) } else { put(key, owner.clone()) }));
         changes.push(self.entry(basket));
         changes
     }
@@ -217,10 +227,11 @@ impl Simulation {
     /// The purchases with the order's entry appended.
     pub(super) fn entry(&self, basket: &Basket) -> TxnOp {
         let key = self.keys.purchase(&basket.user, &basket.event);
+        let seats = |kind: &str| basket.seats.iter().filter(|(of, _)| of == kind).map(|(_, seat)| *seat).collect();
         let entry = Purchase {
             id: Some(self.order_id(basket.order)),
             date: "01-05-2026 20:00".to_owned(),
-            tickets: lines(&basket.items),
+            tickets: lines(&basket.items).into_iter().map(|line| PurchasedTicket { seats: seats(&line.kind), ..line }).collect(),
             cancels: basket.cancels.map(|order| self.order_id(order)),
         };
         let value = append(basket.seen.get(&key).and_then(Option::as_ref), &entry);
@@ -284,7 +295,18 @@ impl Simulation {
 impl Basket {
     pub(super) fn new(order: OrderKey, purpose: Purpose) -> Self {
         let (user, event) = (String::new(), String::new());
-        Self { order, purpose, user, event, items: Vec::new(), takes: Vec::new(), cancels: None, seen: BTreeMap::new(), fence: None }
+        Self {
+            order,
+            purpose,
+            user,
+            event,
+            items: Vec::new(),
+            takes: Vec::new(),
+            seats: Vec::new(),
+            cancels: None,
+            seen: BTreeMap::new(),
+            fence: None,
+        }
     }
 
     /// The same, to be written on the condition that a lock is still held.
@@ -339,7 +361,10 @@ pub(super) fn unchanged(key: Blob, revision: Revision) -> Compare {
 
 /// Items as the lines of an entry or a hold.
 pub(super) fn lines(items: &[(String, i64)]) -> Vec<PurchasedTicket> {
-    items.iter().map(|(kind, quantity)| PurchasedTicket { kind: kind.clone(), quantity: *quantity, price: Some(PRICE) }).collect()
+    items
+        .iter()
+        .map(|(kind, quantity)| PurchasedTicket { kind: kind.clone(), quantity: *quantity, price: Some(PRICE), seats: Vec::new() })
+        .collect()
 }
 
 fn blobs(items: &[(String, i64)]) -> Vec<(Blob, i64)> {

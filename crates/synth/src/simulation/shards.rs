@@ -107,16 +107,16 @@ impl Simulation {
         self.write(vec![(key, Some(json(&Shard { current_quantity })))])
     }
 
-    fn look_as_settler(&mut self, keys: impl IntoIterator<Item = Blob>) -> Basket {
+    pub(super) fn look_as_settler(&mut self, keys: impl IntoIterator<Item = Blob>) -> Basket {
         self.fill(Basket::new(OrderKey { buyer: SEEDER, sequence: 0 }, Purpose::Settle), keys, false)
     }
 
-    fn settle_as(&mut self, basket: &Basket, changes: Vec<TxnOp>) {
+    pub(super) fn settle_as(&mut self, basket: &Basket, changes: Vec<TxnOp>) {
         self.transact(basket.caller(), basket.compares(), changes, RequestOutcome::Responded);
     }
 
     /// The tickets or the shards under the prefix of an event: type and key.
-    fn under(&self, prefix: Blob) -> Vec<(String, Blob)> {
+    pub(super) fn under(&self, prefix: Blob) -> Vec<(String, Blob)> {
         let kind = |key: &Blob| key.to_text()[prefix.len()..].split(':').next().unwrap_or_default().to_owned();
         let found = self.etcd.cluster.keys.range(&prefix, &prefix_end(prefix.as_bytes()));
         found.iter().map(|kv| (kind(&kv.key), kv.key.clone())).collect()

@@ -12,7 +12,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use serde::{Deserialize, Serialize};
 
 use super::content::{Way, difference, event_anchors, lock_name, sent_anchor, ways};
-use super::{ALTERED, REFUSED_BUT_WRITTEN, TWICE_APPLIED, UNAUTHORED};
+use super::{ALTERED, REFUSED_BUT_WRITTEN, TWICE_APPLIED, UNAUTHORED, WRITTEN_DESPITE_COMPARE};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::compare::{describe_compares, find_failure, is_decidable};
 use crate::core::key_space::{KeyRange, Versions};
@@ -65,7 +65,11 @@ enum Fit {
     Fits,
     Later,
     Differs(String),
-    Forbidden(String),
+    /// It sent this content, but in a branch that its compares did not allow.
+    Forbidden {
+        was_compare_false: bool,
+        reason: String,
+    },
 }
 
 /// The attempts so far. They wait on disk, because every outage adds thousands, and few of them turn out to have written anything.
@@ -174,7 +178,14 @@ impl Attempts {
                     let explanation = format!("It was written by {who}, whose outcome is unknown, but {difference}.");
                     altered = Some((&ALTERED, author, explanation));
                 }
-                (Fit::Forbidden(reason), _) => {
+                (Fit::Forbidden { was_compare_false: true, reason }, _) => {
+                    excluded.get_or_insert((
+                        &WRITTEN_DESPITE_COMPARE,
+                        author,
+                        format!("No request of the run was allowed to write it: {who}, {reason}."),
+                    ));
+                }
+                (Fit::Forbidden { reason, .. }, _) => {
                     let explanation = format!("No request of the run can have written it. The closest one, {who}, {reason}.");
                     excluded.get_or_insert((&UNAUTHORED, author, explanation));
                 }
@@ -258,7 +269,7 @@ impl Attempt {
             is_unknown |= kept.is_none();
             find_failure(compare, std::iter::once(kept?).filter(|kept| !kept.is_bare()))
         });
-        let reason = match first_failed {
+        let reason = match &first_failed {
             Some(failed) if !same.contains(&false) => format!("sent this content, but {}", failed.describe(before)),
             None if !is_unknown && !same.contains(&true) => {
                 let compares = if self.compares.is_empty() { "it has no compares".to_owned() } else { describe_compares(&self.compares) };
@@ -267,7 +278,7 @@ impl Attempt {
             _ => return Fit::Fits,
         };
         let end = if self.refused { "which failed with a definite error" } else { "whose outcome is unknown" };
-        Fit::Forbidden(format!("{end}, {reason}"))
+        Fit::Forbidden { was_compare_false: first_failed.is_some(), reason: format!("{end}, {reason}") }
     }
 }
 

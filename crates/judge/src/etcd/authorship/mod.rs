@@ -56,7 +56,7 @@ pub static CHECK: CheckInfo = CheckInfo {
     name: "authorship",
     promise: "Every revision was written by exactly one author (a request or a lease expiry), and contains exactly what that author sent.",
     source: "etcd's API guarantees (operations are atomic and durable)",
-    kinds: &[&UNAUTHORED, &ALTERED, &TWICE_APPLIED, &TWO_AUTHORS, &ACKNOWLEDGED_BUT_ABSENT, &REFUSED_BUT_WRITTEN],
+    kinds: &[&UNAUTHORED, &ALTERED, &TWICE_APPLIED, &TWO_AUTHORS, &ACKNOWLEDGED_BUT_ABSENT, &REFUSED_BUT_WRITTEN, &WRITTEN_DESPITE_COMPARE],
     basis: Basis::Log,
     view: None,
     online: false,
@@ -79,6 +79,11 @@ static ACKNOWLEDGED_BUT_ABSENT: AnomalyKind =
 static REFUSED_BUT_WRITTEN: AnomalyKind =
     AnomalyKind::new("refused_but_written", "A request was applied even though it was rejected with a definite error.")
         .showing(Symptom::RejectedButApplied);
+/// The check `branch` finds the same in a transaction that got its response.
+pub static WRITTEN_DESPITE_COMPARE: AnomalyKind = AnomalyKind::new(
+    "written_despite_compare",
+    "A transaction that was never acknowledged was applied although one of its compares did not hold.",
+);
 
 /// A revision that is still unclaimed after this many more will probably stay so.
 const CLAIMED_WITHIN: Revision = threshold(4_096) as Revision;
@@ -160,7 +165,7 @@ impl Check for Authorship {
             }
             let contradiction = attempts.closest(delivered, end.versions, &self.run_tag);
             // The record was truncated, so its last requests are unknown.
-            if !end.complete && contradiction.as_ref().is_none_or(|(kind, ..)| **kind == UNAUTHORED) {
+            if !end.complete && contradiction.as_ref().is_none_or(|(kind, ..)| [&UNAUTHORED, &WRITTEN_DESPITE_COMPARE].contains(kind)) {
                 unexplained += 1;
                 continue;
             }

@@ -341,7 +341,7 @@ fn compares_that_did_not_hold_exclude_an_attempt() {
     };
     for (refused, end) in [(false, "whose outcome is unknown"), (true, "which failed with a definite error")] {
         let finding = denied(compare_and_set("k", "1", "1"), refused);
-        assert_eq!(kinds(&finding), (Verdict::Violation, vec![("unauthored", 1)]));
+        assert_eq!(kinds(&finding), (Verdict::Violation, vec![("written_despite_compare", 1)]));
         let explanation = explanation_of(&finding);
         for words in ["call 2/3 (worker/call) at m3", end, "required the value of k = `1`; at revision", "k was version 1", "held `3`."] {
             assert!(explanation.contains(words), "{words}: {explanation}");
@@ -375,7 +375,8 @@ fn a_transaction_writes_the_branch_that_its_compares_determine() {
             assert_eq!(kinds(&finding), (Verdict::Pass, vec![]));
             continue;
         }
-        assert_eq!(kinds(&finding), (Verdict::Violation, vec![("unauthored", 1)]));
+        let kind = if there == "1" { "unauthored" } else { "written_despite_compare" };
+        assert_eq!(kinds(&finding), (Verdict::Violation, vec![(kind, 1)]));
         let words = if there == "1" { "all of them held: the value of k = `1`." } else { "required the value of k = `1`" };
         assert!(explanation_of(&finding).contains(words), "{}", explanation_of(&finding));
     }
@@ -406,7 +407,7 @@ fn attempts_share_revisions_as_their_compares_allow() {
         assert_eq!(finding.evidence["resolved_attempts"], 8 + 3);
     }
     // Three for three revisions, and none of them for the last one; then only two for three.
-    assert_eq!(kinds(&shared(&[low.clone(), low.clone(), lowest.clone()])), (Verdict::Violation, vec![("unauthored", 1)]));
+    assert_eq!(kinds(&shared(&[low.clone(), low.clone(), lowest.clone()])), (Verdict::Violation, vec![("written_despite_compare", 1)]));
     assert_eq!(kinds(&shared(&[any.clone(), low.clone()])), (Verdict::Violation, vec![("twice_applied", 1)]));
     // One for the last, two for the first: the second has no author.
     let finding = shared(&[any, lowest.clone(), lowest]);

@@ -35,7 +35,7 @@ pub static CHECK: CheckInfo = CheckInfo {
     if_shared: SharedScope::Full("the transactions of the run refer only to keys under the prefix"),
 };
 
-static COMPARE_IGNORED: AnomalyKind =
+pub static COMPARE_IGNORED: AnomalyKind =
     AnomalyKind::new("guard_ignored", "A transaction took its success branch although one of its compares did not hold.");
 static COMPARES_HELD: AnomalyKind =
     AnomalyKind::new("guards_held", "A transaction took its failure branch although all of its compares held.");

@@ -9,7 +9,8 @@ use ticketcd_history::web_shop::REQUESTS_PER_ORDER_MAX;
 use ticketcd_history::{Blob, OrderId, OrderKey, seconds};
 use ticketcd_model::{Cents, Total};
 
-use super::{CONFIRMED_BEYOND_STOCK, FALSE_SOLD_OUT, WRONG_AMOUNT};
+use super::seats::{ConfirmedSeats, SharedSeat};
+use super::{CONFIRMED_BEYOND_STOCK, FALSE_SOLD_OUT, SEAT_CONFIRMED_TWICE, WRONG_AMOUNT};
 use crate::core::anomalies::Anomalies;
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::shop::anomaly;
@@ -35,6 +36,7 @@ pub(super) struct BoxOffice {
     positions: FxHashMap<Blob, FxHashMap<Blob, usize>>,
     tallies: Vec<Tally>,
     open: FxHashMap<OrderKey, Vec<Line>>,
+    seats: ConfirmedSeats,
     pub(super) is_web_shop: bool,
     /// The open orders that were confirmed with an amount of zero.
     pub(super) free: FxHashSet<OrderKey>,
@@ -100,6 +102,7 @@ impl BoxOffice {
     }
 
     pub(super) fn cancel(&mut self, placed: &CancelPlaced) {
+        self.seats.cancel(placed);
         for (kind, negated) in &placed.items {
             let position = self.position(&placed.event, kind);
             self.tallies[position].confirmed += i128::from(*negated);
@@ -121,12 +124,30 @@ impl BoxOffice {
         }
         if matches!(closed.outcome, OrderOutcome::Sold { .. }) {
             self.confirmations += 1;
+            for (kind, seat) in &closed.seats {
+                let line = lines.iter().find(|line| self.tallies[line.tally].kind.as_bytes() == kind.as_bytes());
+                line.into_iter().for_each(|line| self.seats.confirm(line.tally, *seat, closed));
+            }
             self.report(&CONFIRMED_BEYOND_STOCK, closed, &lines, self.beyond_stock(&lines));
             let paid = closed.receipt().or_else(|| self.free.remove(&closed.order).then_some(0));
             self.report(&WRONG_AMOUNT, closed, &lines, paid.and_then(|paid| self.wrong_amount(&lines, paid)));
         } else if closed.outcome == OrderOutcome::SoldOut && self.has_one_clock {
             self.refusals += 1;
             self.report(&FALSE_SOLD_OUT, closed, &lines, self.false_sold_out(&lines));
+        }
+    }
+
+    /// Call this at the end, when every cancellation is known.
+    pub(super) fn report_shared_seats(&mut self) {
+        for SharedSeat { tally, seat, first, second } in self.seats.shared(self.has_one_clock) {
+            let Tally { event, kind, .. } = &self.tallies[*tally];
+            let [earlier, later] =
+                [first, second].map(|confirmation| OrderId { run: self.run_tag.clone(), key: confirmation.order }.to_string());
+            let explanation = vec![
+                format!("At {:.3} s, order {later} was confirmed with {kind} seat {seat} of event {event}.", seconds(second.at)),
+                format!("Order {earlier} had been confirmed with that seat at {:.3} s, and had not been cancelled.", seconds(first.at)),
+            ];
+            self.anomalies.add(&SEAT_CONFIRMED_TWICE, second.at, anomaly(None, &[], vec![earlier, later], explanation));
         }
     }
 

@@ -1,8 +1,9 @@
 //! Answers: the shop's answers to its buyers must be consistent, whatever it has stored.
 //!
-//! The rules are in `box_office.rs`, and know no key. This file only tells it what is on sale.
+//! The rules are in `box_office.rs` and `seats.rs`, and know no key. This file only tells them what is on sale.
 
 mod box_office;
+mod seats;
 
 use ticketcd_history::event::Event;
 use ticketcd_history::run_info::RunInfo;
@@ -18,9 +19,9 @@ use crate::core::verdict::Finding;
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "answers",
-    promise: "The shop confirms no more tickets than exist, charges the list price, and answers \"sold out\" only if other orders could have taken the tickets.",
+    promise: "The shop confirms no more tickets than exist and no seat to two buyers, charges the list price, and answers \"sold out\" only if other orders could have taken the tickets.",
     source: "the shop's promises to its buyers",
-    kinds: &[&CONFIRMED_BEYOND_STOCK, &WRONG_AMOUNT, &FALSE_SOLD_OUT],
+    kinds: &[&CONFIRMED_BEYOND_STOCK, &WRONG_AMOUNT, &FALSE_SOLD_OUT, &SEAT_CONFIRMED_TWICE],
     ..super::SHOP_CHECK
 };
 
@@ -32,6 +33,9 @@ pub static WRONG_AMOUNT: AnomalyKind = AnomalyKind::new("wrong_amount", "A buyer
 pub static FALSE_SOLD_OUT: AnomalyKind =
     AnomalyKind::new("false_sold_out", "A buyer heard \"sold out\", although all other orders together cannot have taken the tickets.")
         .with_details("Answer \"sold out\" only if tickets are really short, and return those of orders that failed.");
+pub static SEAT_CONFIRMED_TWICE: AnomalyKind =
+    AnomalyKind::new("seat_confirmed_twice", "Two buyers had a confirmation for the same seat at the same time.")
+        .with_details("Confirm a seat only after a transaction has taken it on the condition that it was free.");
 
 pub struct Answers(BoxOffice);
 
@@ -87,7 +91,8 @@ impl Check for Answers {
         self.0.confirmations + self.0.refusals > 0
     }
 
-    fn finish(self: Box<Self>, _: &End<'_>) -> Finding {
+    fn finish(mut self: Box<Self>, _: &End<'_>) -> Finding {
+        self.0.report_shared_seats();
         let counts = evidence([("confirmations", self.0.confirmations), ("refusals", self.0.refusals)]);
         self.0.anomalies.into_finding(&CHECK, counts, None)
     }

@@ -5,7 +5,8 @@
 //! * unknown ⇒ zero or one, the same everywhere;
 //! * nothing is present that was not ordered, nothing twice, and nothing other than what was ordered;
 //! * a cancellation is an order like any other, whose entry returns what the cancelled order bought: all of it, once, and only
-//!   if it exists.
+//!   if it exists;
+//! * in a sale by seat, an order's entry, the keys that it wrote and its buyer's receipt name the same seats.
 //!
 //! Source: etcd's API guarantees (a completed operation is durable; a transaction with a failed compare writes nothing), and
 //! the rules of the shop: an order's id is unique and stays the same over all its attempts, and a confirmed order is never
@@ -23,6 +24,7 @@ mod ids;
 mod judgement;
 mod order;
 mod orders;
+mod seats;
 mod steps;
 #[cfg(test)]
 mod tests;
@@ -34,6 +36,7 @@ use self::audit::ValueCache;
 use self::ids::OrderIds;
 use self::order::{Acknowledgement, Names, ReplicaSet, content, content_of};
 use self::orders::Orders;
+use self::seats::SeatRecords;
 use super::{Demand, anomaly};
 use crate::core::anomalies::Anomalies;
 use crate::core::anomaly_kind::{AnomalyKind, Symptom};
@@ -48,7 +51,7 @@ use ticketcd_history::annotation::{CancelPlaced, OrderClosed, OrderOutcome, Purp
 use ticketcd_history::audit::AuditStage;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
-use ticketcd_history::run_info::RunInfo;
+use ticketcd_history::run_info::{RunInfo, StockLayout};
 use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{Blob, MemberIndex, Nanos, OrderKey, Revision, seconds};
 use ticketcd_model::Keyspace;
@@ -68,6 +71,7 @@ pub static CHECK: CheckInfo = CheckInfo {
         &CANCELLED_TWICE,
         &CANCELLED_UNBOUGHT,
         &UNREADABLE_VALUE,
+        &WRONG_SEATS,
     ],
     if_shared: SharedScope::Full("all keys of the shop are under the prefix, and every member is read at the same revision"),
     ..super::SHOP_CHECK
@@ -104,6 +108,9 @@ pub static CANCELLED_UNBOUGHT: AnomalyKind =
         .with_details("Cancel only an order that is in the user's purchases.");
 pub static UNREADABLE_VALUE: AnomalyKind = AnomalyKind::new("unreadable_value", "The shop stored a value that cannot be read.")
     .with_details("Keep the format in docs/reference/strategies.md, with whole quantities and prices of at most two decimals.");
+pub static WRONG_SEATS: AnomalyKind =
+    AnomalyKind::new("wrong_seats", "An order's purchase record, its seat keys and its receipt do not name the same seats.")
+        .with_details("Write the seats' keys in the transaction that records the purchase, and confirm the seats that the record lists.");
 
 const BASKETS_MAX: usize = 4096;
 
@@ -122,6 +129,8 @@ pub struct Ledger {
     first_cancellations: FxHashMap<OrderKey, OrderKey>,
     /// The lines behind the first fingerprints, in words. Buyers choose from few baskets.
     baskets: FxHashMap<u64, String>,
+    /// `None` unless the run sells by seat.
+    seats: Option<SeatRecords>,
     /// The last order of each buyer.
     last_placed: FxHashMap<u32, u32>,
     users: Names,
@@ -212,6 +221,7 @@ impl Ledger {
             ids: OrderIds::new(info),
             may_withdraw: info.has_script() || info.program.is_some(),
             keys: Keyspace::new(info.prefix.as_str()),
+            seats: (info.layout == StockLayout::Seated).then(SeatRecords::default),
             ..Self::default()
         }
     }
@@ -249,6 +259,7 @@ impl Ledger {
             OrderOutcome::Unknown => order.acknowledgement = Acknowledgement::Unknown,
         }
         self.now = self.now.max(closed.done);
+        self.compare_receipt(closed);
     }
 
     fn revision(&mut self, revision: &SequencedRevision<'_>) {
@@ -267,7 +278,10 @@ impl Ledger {
             }
             for purchase in added {
                 match self.ids.of(user.as_bytes(), event.as_bytes(), purchase) {
-                    Some(key) => self.added(revision.revision, revision.at, &occurrence(key, purchase)),
+                    Some(key) => {
+                        self.added(revision.revision, revision.at, &occurrence(key, purchase));
+                        self.compare_seats(revision, &occurrence(key, purchase));
+                    }
                     None => self.other_elements += 1,
                 }
             }

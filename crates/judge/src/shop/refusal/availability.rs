@@ -18,7 +18,8 @@ struct Ticket {
     kind: Blob,
     /// In its own record.
     current: i64,
-    in_shards: i64,
+    /// What is left in its shards, less the taken seats of its hall.
+    elsewhere: i64,
     /// The revisions that changed the sum, with the sum from then on.
     history: Vec<(Revision, i64)>,
 }
@@ -29,15 +30,19 @@ impl Availability {
         if let ShopChange::Malformed { event, is_purchase: false, .. } = change {
             self.events.remove(event);
         }
-        let (ShopChange::Ticket { event, kind, .. } | ShopChange::Shard { event, kind, .. }) = change else { return };
+        let (event, kind, moved) = match change {
+            ShopChange::Ticket { event, kind, .. } => (event, kind, 0),
+            ShopChange::Shard { event, kind, before, after, .. } => (event, kind, after.unwrap_or(0).saturating_sub(before.unwrap_or(0))),
+            ShopChange::Seat { event, kind, taken, .. } | ShopChange::Hall { event, kind, taken } => (event, kind, -taken),
+            _ => return,
+        };
         let tickets = self.events.entry(event.clone()).or_default();
         let ticket = find_or_add(tickets, |ticket| ticket.kind == *kind, || Ticket { kind: kind.clone(), ..Ticket::default() });
         if let ShopChange::Ticket { after, .. } = change {
             ticket.current = after.as_ref().map_or(0, |after| after.current_quantity);
-        } else if let ShopChange::Shard { before, after, .. } = change {
-            ticket.in_shards = ticket.in_shards.saturating_add(after.unwrap_or(0).saturating_sub(before.unwrap_or(0)));
         }
-        let available = ticket.current.saturating_add(ticket.in_shards);
+        ticket.elsewhere = ticket.elsewhere.saturating_add(moved);
+        let available = ticket.current.saturating_add(ticket.elsewhere);
         match ticket.history.last_mut() {
             Some((last, value)) if *last == revision => *value = available,
             Some((_, value)) if *value == available => {}

@@ -1,7 +1,7 @@
 //! Refusal: an order that was refused as sold out was sold out at some time during the call.
 //!
 //! There must be a revision, current at some time between the placing of the order and its outcome, at which fewer of some
-//! ticket were available than ordered: in the ticket's record and its shards together. Held tickets are not available.
+//! ticket were available than ordered: in the ticket's record and its shards together. Held tickets and taken seats are not available.
 //!
 //! Source: linearizability (Herlihy and Wing): a call takes effect at a time between call and return. The relevant revisions
 //! are those from the highest that any client had received before the order was placed, which every read since then must

@@ -1,7 +1,7 @@
 //! Revenue, counted in three ways that must agree to the cent, for each event:
 //!
 //! * counters: Σ price × (total − current) over its tickets, less what is in shards or held, which is neither left in the
-//!   ticket nor sold;
+//!   ticket nor sold, plus the taken seats of a hall that is still open;
 //! * records: Σ price × quantity over the purchases in the data, where cancellations have negative quantities;
 //! * receipts: Σ of the buyers' receipts for purchases less those for refunds, plus the orders with an unknown outcome that
 //!   are in the data (resolved by order id), plus purchases that are not of this run.
@@ -252,6 +252,11 @@ impl Revenue {
                     let moved = after.unwrap_or(0).saturating_sub(before.unwrap_or(0));
                     let book = self.book(event);
                     book.put_aside(kind.as_bytes(), moved, None);
+                    book.record_stock(second);
+                }
+                ShopChange::Seat { event, kind, taken, .. } | ShopChange::Hall { event, kind, taken } => {
+                    let book = self.book(event);
+                    book.put_aside(kind.as_bytes(), -taken, None);
                     book.record_stock(second);
                 }
                 ShopChange::Hold { event, before, after, .. } => {

@@ -66,15 +66,8 @@ impl SaleCurves {
         let ((crossing, peak), stock, (event, index), of_type) =
             oversold.min_by_key(|((_, peak), stock, position, _)| (stock.saturating_sub(peak.sold), peak.revision, *position))?;
         let event = &events[event];
-        let namesakes = events.iter().filter(|other| other.name == event.name).collect_vec();
-        let details = event
-            .location_and_date
-            .iter()
-            .enumerate()
-            .filter(|&(part, text)| !text.is_empty() && namesakes.iter().any(|other| other.location_and_date[part] != *text));
-        let name = std::iter::once(&event.name).chain(details.map(|(_, text)| text)).join(", ");
         Some(OversoldType {
-            event: if event.name.is_empty() { event.id.to_text() } else { name },
+            event: event.title(events),
             kind: event.tickets[index].kind.to_text(),
             stock,
             sold_before: of_type.sold_before,

@@ -1,4 +1,4 @@
-//! The stock of every ticket by the log of revisions, in every layout: in the ticket's own record, in shards, in holds; and
+//! The stock of every ticket by the log of revisions, in every layout: in the ticket's own record, in shards, in holds, in a hall; and
 //! the sales that were computed from an outdated stock.
 //!
 //! All of these keys count in every layout, so a stock that a strategy keeps in the wrong key is still counted once.
@@ -9,6 +9,7 @@ mod expired_lock;
 #[cfg(test)]
 mod layout_tests;
 mod reservations;
+mod seats;
 mod sightings;
 pub(super) mod steps;
 #[cfg(test)]
@@ -24,6 +25,7 @@ pub(super) use self::conflict::Conflict;
 use self::curves::SaleCurves;
 use self::expired_lock::{ExpiredLock, LockTrail};
 pub(super) use self::reservations::Reservations;
+use self::seats::SeatBook;
 use self::sightings::Sightings;
 pub(super) use self::ticket::{Balance, TicketStock};
 use super::{Demand, NO_SINGLE_LOG, anomaly, find_or_add, gaps};
@@ -42,8 +44,8 @@ pub trait StockRule: Send {
     const CHECK: &'static CheckInfo;
     /// Whether revisions after a gap in the log are judged, too.
     const AFTER_GAPS: bool;
-    /// Whether the book keeps the sales over time.
-    const KEEPS_CURVES: bool = false;
+    /// Whether the book keeps the sales over time, and the owner of each seat.
+    const KEEPS_SALES: bool = false;
     /// Whether its anomalies have the tables of conflicts, which need the history of the locks.
     const SHOWS_CONFLICTS: bool = false;
 
@@ -120,6 +122,7 @@ impl<Rule: StockRule> StockCheck<Rule> {
             run_tag: info.run_tag.as_str().into(),
             sightings: Sightings::new(Keyspace::new(info.prefix.as_str())),
             is_of_program: info.program.is_some(),
+            seats: (Rule::KEEPS_SALES && info.layout == StockLayout::Seated).then(|| SeatBook::new(info)),
             reservations: info.reservation_nanos.map(Reservations::new),
             ..StockBook::default()
         };
@@ -137,6 +140,14 @@ impl<Rule: StockRule> StockCheck<Rule> {
         let plain = Some(steps::conflict_table(&lock.conflict));
         for (_, anomaly) in self.anomalies.shown_mut().filter(|(_, anomaly)| anomaly.table == plain) {
             anomaly.table = Some(steps::expired_lock_table(lock));
+        }
+    }
+
+    fn follow_seats(&mut self, revision: &SequencedRevision<'_>) {
+        let Some(seats) = &mut self.book.seats else { return };
+        for sale in seats.revision(revision) {
+            let event = self.book.by_id.get(&sale.event).map(|index| self.book.events[*index].name_in_words()).unwrap_or_default();
+            self.anomalies.add(&super::oversell::SEAT_SOLD_TWICE, revision.at, sale.anomaly(&self.keys, &event));
         }
     }
 
@@ -164,14 +175,18 @@ impl<Rule: StockRule> Check for StockCheck<Rule> {
             Observation::Event(event) => {
                 self.book.demand.observe(event);
                 self.book.sightings.observe(event);
+                if let Some(seats) = &mut self.book.seats {
+                    seats.observe(event);
+                }
                 if let Some(reservations) = &mut self.book.reservations {
                     reservations.observe(event);
                 }
             }
             Observation::Revision(revision) if Rule::AFTER_GAPS || !revision.after_hole => {
                 self.book.apply(revision);
+                self.follow_seats(revision);
                 for touched in &self.book.touched {
-                    if Rule::KEEPS_CURVES {
+                    if Rule::KEEPS_SALES {
                         self.book.curves.record(*touched, &self.book.events[*touched], revision);
                     }
                     let (event, reserves) = (&self.book.events[*touched], self.book.reservations.is_some());
@@ -188,6 +203,9 @@ impl<Rule: StockRule> Check for StockCheck<Rule> {
             }
             Observation::Call(invoke, Some(returned)) => {
                 self.book.sightings.call(invoke, returned);
+                if let Some(seats) = &mut self.book.seats {
+                    seats.call(invoke, returned);
+                }
                 if Rule::SHOWS_CONFLICTS && observation.kind() == ObservationKind::Call {
                     self.locks.call(invoke, returned).iter().for_each(|lock| self.show(lock));
                 }
@@ -240,6 +258,8 @@ pub struct StockBook {
     pub(super) curves: SaleCurves,
     /// `None` unless the shop has declared that it reserves first.
     pub(super) reservations: Option<Reservations>,
+    /// `None` unless the run sells by seat and the check follows the owners.
+    pub(super) seats: Option<SeatBook>,
     sightings: Sightings,
     by_id: FxHashMap<Blob, usize>,
     /// The events that the last revision changed.
@@ -300,6 +320,9 @@ impl StockBook {
                 self.shards += u64::from(before.is_none() && after.is_some());
                 self.ticket(event, kind.as_bytes(), revision).write_shard(*number, *after);
             }
+            ShopChange::Seat { event, kind, taken, .. } | ShopChange::Hall { event, kind, taken } => {
+                self.ticket(event, kind.as_bytes(), revision).take_seats(*taken);
+            }
             ShopChange::Event { event, after } => {
                 let stock = self.touch(event);
                 stock.current = after.as_ref().map(|after| after.current_quantity);
@@ -333,14 +356,15 @@ impl StockBook {
     /// The summary shows an anomaly's table without its explanation, so the caption has to say which tickets it is about.
     fn name_tickets_in_table(&self, keys: &Keyspace, anomaly: &mut Anomaly) {
         let (event, subject) = match anomaly.keys.first().and_then(|key| keys.parse(key.as_bytes())) {
-            Some(ShopKey::Ticket { event, kind }) => (event, format!("{kind} tickets")),
-            Some(ShopKey::Event(event)) => (event, "counter".to_owned()),
+            Some(ShopKey::Ticket { event, kind }) => (event, format!("the {kind} tickets")),
+            Some(ShopKey::Seat { event, kind, .. }) => (event, format!("one of the {} seats", kind.name())),
+            Some(ShopKey::Event(event)) => (event, "the counter".to_owned()),
             _ => return,
         };
         if let Some(name) = self.by_id.get(&Blob::from(event)).map(|index| &self.events[*index].name).filter(|name| !name.is_empty())
             && let Some(table) = &mut anomaly.table
         {
-            table.caption = format!("{} The table shows the {subject} of ‘{name}’.", table.caption);
+            table.caption = format!("{} The table shows {subject} of ‘{name}’.", table.caption);
         }
     }
 
@@ -414,6 +438,18 @@ impl EventStock {
     pub(super) fn owed(&self) -> Option<i64> {
         let is_sharded = self.tickets.iter().any(TicketStock::is_sharded);
         if is_sharded { None } else { self.tickets.iter().map(|ticket| ticket.own.current).sum() }
+    }
+
+    /// The event's name, with its location or date if other events have the same name.
+    pub(super) fn title(&self, events: &[Self]) -> String {
+        if self.name.is_empty() {
+            return self.id.to_text();
+        }
+        let namesakes = events.iter().filter(|other| other.name == self.name).collect_vec();
+        let tells_apart =
+            |(part, text): &(usize, &String)| !text.is_empty() && namesakes.iter().any(|other| other.location_and_date[*part] != **text);
+        let details = self.location_and_date.iter().enumerate().filter(tells_apart);
+        std::iter::once(&self.name).chain(details.map(|(_, text)| text)).join(", ")
     }
 
     /// The event in words: its id and name.

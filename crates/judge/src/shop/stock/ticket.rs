@@ -1,4 +1,4 @@
-//! The stock of one ticket: its own record, its shards, what is held and what is sold.
+//! The stock of one ticket: its own record, its shards, its taken seats, what is held and what is sold.
 
 use std::collections::VecDeque;
 
@@ -25,6 +25,11 @@ pub(in crate::shop) struct TicketStock {
     pub(in crate::shop) own: StockKey,
     /// Its shards, in the order in which they were first seen. One that was removed stays, empty.
     pub(in crate::shop) shards: Vec<StockKey>,
+    /// Whether it is, or was, sold by seat.
+    pub(in crate::shop) has_hall: bool,
+    /// The taken seats that its record does not include yet, and how many of them the last revision added.
+    seats_taken: i64,
+    seats_in_revision: i64,
     /// What is reserved and not bought yet.
     pub(in crate::shop) held: i64,
     /// By the purchases in the data.
@@ -98,6 +103,7 @@ impl TicketStock {
         if self.revision != revision {
             self.revision = revision;
             (self.sold_in_revision, self.held_in_revision, self.others_in_revision, self.total_changed) = (0, 0, 0, false);
+            self.seats_in_revision = 0;
         }
     }
 
@@ -113,6 +119,12 @@ impl TicketStock {
     pub(super) fn write_shard(&mut self, number: u32, after: Option<i64>) {
         let new = || StockKey { number: Some(number), ..StockKey::default() };
         find_or_add(&mut self.shards, |shard| shard.number == Some(number), new).write(self.revision, after);
+    }
+
+    pub(super) fn take_seats(&mut self, seats: i64) {
+        self.has_hall = true;
+        self.seats_taken += seats;
+        self.seats_in_revision += seats;
     }
 
     pub(super) fn count_sold(&mut self, quantity: i64, is_own: bool) {
@@ -176,7 +188,7 @@ impl TicketStock {
     /// before, and a later purchase of another run that leaves the stock unchanged belongs to such a sale.
     fn account_for_what_was_before(&mut self) {
         let (Some(total), Some(accounted)) = (self.total, self.accounted()) else { return };
-        let is_untouched = self.held_in_revision == 0 && self.written().all(|key| key.before == key.current);
+        let is_untouched = self.held_in_revision == 0 && self.seats_in_revision == 0 && self.written().all(|key| key.before == key.current);
         if self.sold_before.is_none() {
             self.sold_before = Some(total.saturating_sub(accounted));
         } else if is_untouched {
@@ -205,9 +217,9 @@ impl TicketStock {
         self.shards.iter().filter_map(|shard| shard.current).fold(0, i64::saturating_add)
     }
 
-    /// The available stock: in its own record and in all shards. None while it has no record.
+    /// The available stock: in its own record and in all shards, less the taken seats. None while it has no record.
     pub(in crate::shop) fn available(&self) -> Option<i64> {
-        self.own.current.map(|current| current.saturating_add(self.in_shards()))
+        self.own.current.map(|current| current.saturating_add(self.in_shards()).saturating_sub(self.seats_taken))
     }
 
     /// How many are sold, by the purchases and before the first of them.
@@ -223,7 +235,7 @@ impl TicketStock {
     /// The available stock before the last revision.
     pub(in crate::shop) fn available_before(&self) -> i64 {
         let before = |key: &StockKey| if key.written == self.revision { key.before } else { key.current };
-        self.keys().filter_map(before).fold(0, i64::saturating_add)
+        self.keys().filter_map(before).fold(self.seats_in_revision - self.seats_taken, i64::saturating_add)
     }
 
     /// What is left, held and sold.

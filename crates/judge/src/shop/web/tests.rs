@@ -38,7 +38,7 @@ fn judge(by: MatchedBy, orders: &[(i64, OrderOutcome)], listed: &[(u32, i64)], l
         events.extend(
             (outcome == SOLD).then(|| of_shop(WebShopEvent::Confirmed { order, ids: Vec::from_iter(id(sequence)), is_free: false })),
         );
-        events.push(Event::OrderClosed(OrderClosed { order, done: 2, outcome, paid_cents: 0, attempts: 1 }));
+        events.push(Event::OrderClosed(OrderClosed { order, done: 2, outcome, paid_cents: 0, attempts: 1, seats: Vec::new() }));
     }
     events.extend(left.map(|tickets| of_shop(WebShopEvent::Left { offer: 0, tickets })));
     for &(sequence, quantity) in listed {

@@ -8,7 +8,7 @@ use ticketcd_judge::core::anomaly_kind::AnomalyKind;
 use ticketcd_judge::core::cause::Standing;
 use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
 use ticketcd_judge::etcd::replicas::{DIFFERENT_CONTENT, DIFFERENT_HASH};
-use ticketcd_judge::etcd::{logs, recovery};
+use ticketcd_judge::etcd::{authorship, branch, logs, recovery};
 
 use self::shop::Doubt;
 use crate::deciding::result::{RunResult, groups, kind_of};
@@ -77,6 +77,11 @@ impl<'run> Cause<'run> {
         result.web_shop().is_some() && self.example.revision.is_none()
     }
 
+    /// Whether it is a transaction that etcd applied although a compare was false.
+    pub(crate) fn is_ignored_compare(&self) -> bool {
+        self.is(&branch::COMPARE_IGNORED) || self.is(&authorship::WRITTEN_DESPITE_COMPARE)
+    }
+
     /// Whether it is the end of a member, as the member's log shows it.
     pub(crate) fn is_crash(&self) -> bool {
         !self.example.members.is_empty() && self.example.log_line.is_some() && !self.is(&logs::CORRUPTION)
@@ -96,7 +101,11 @@ impl<'run> Cause<'run> {
 fn root_causes_in_store<'run>(found: &[Cause<'run>]) -> Vec<Cause<'run>> {
     let has_crash = found.iter().any(Cause::is_crash);
     // `recovery` sees the same crash from outside, without its message.
-    let distinct = found.iter().copied().filter(|cause| !(has_crash && cause.finding.is(&recovery::CHECK)));
+    // Compares are judged by the log. If each revision holds exactly what a request sent, an ignored compare follows from nothing else.
+    let is_log_sound = found.iter().all(|cause| !cause.finding.is(&authorship::CHECK) || cause.is_ignored_compare());
+    let rank =
+        |cause: &&Cause<'_>| if is_log_sound && cause.is_ignored_compare() { u8::from(cause.finding.is(&authorship::CHECK)) } else { 2 };
+    let distinct = found.iter().sorted_by_key(rank).copied().filter(|cause| !(has_crash && cause.finding.is(&recovery::CHECK)));
     // A hash only shows that members differ. The key in which they differ is more useful.
     let content_of = |hash: &Cause<'_>| {
         found.iter().find(|other| hash.is(&DIFFERENT_HASH) && other.is(&DIFFERENT_CONTENT) && other.group.known_bug == hash.group.known_bug)

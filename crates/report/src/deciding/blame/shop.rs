@@ -9,13 +9,13 @@ use ticketcd_judge::shop::consequences::CONSEQUENCES;
 use ticketcd_judge::shop::conservation::{LOST_UPDATE, SURPLUS_TICKETS, VANISHED_TICKETS};
 use ticketcd_judge::shop::ledger::{DIVERGENT_ORDER, DUPLICATE_ORDER, LOST_ORDER};
 use ticketcd_judge::shop::locks::WRITES_AFTER_LOCK_WAS_LOST;
-use ticketcd_judge::shop::oversell::OVERSOLD;
+use ticketcd_judge::shop::oversell::{OVERSOLD, SEAT_SOLD_TWICE};
 
 use super::Cause;
 use crate::deciding::result::RunResult;
 
 /// The anomalies that follow from no other one that was found.
-pub(super) fn root_causes<'run>(found: &[Cause<'run>], result: &RunResult) -> Vec<Cause<'run>> {
+pub(crate) fn root_causes<'run>(found: &[Cause<'run>], result: &RunResult) -> Vec<Cause<'run>> {
     let listed = |cause: &Cause<'_>| CONSEQUENCES.iter().position(|(kind, _)| cause.is(kind));
     // A purchase in two steps first loses tickets and then finds them again, so of these two kinds the earlier one is the cause.
     let rank = |cause: &Cause<'_>| listed(cause).map_or(usize::MAX, |position| position - usize::from(cause.is(&VANISHED_TICKETS)));
@@ -30,6 +30,13 @@ pub(super) fn root_causes<'run>(found: &[Cause<'run>], result: &RunResult) -> Ve
         explained.extend(listed(cause).into_iter().flat_map(|position| CONSEQUENCES[position].1.concat()));
     }
     roots
+}
+
+/// Whether compares that etcd ignored are the only explanation for a cause. Purchase code that is unsafe, or a user's, may have done the
+/// harm by itself, and so may a blind retry.
+pub(crate) fn is_harm_of_compares(cause: &Cause<'_>, result: &RunResult) -> bool {
+    let may_be_unsafe = matches!(result.strategy.as_str(), "naive" | "naive-seats" | "lock" | "two-step" | "command");
+    !may_be_unsafe && result.program.is_none() && !cause.is(&DUPLICATE_ORDER)
 }
 
 /// Why the checks do not rule out that etcd is behind a cause.
@@ -58,6 +65,7 @@ impl<'run> Doubt<'run> {
 #[derive(Clone, Copy)]
 pub(crate) enum Mistake {
     LostUpdate,
+    TakenSeat,
     UnfencedLock,
     BlindRetry,
     SplitTransaction,
@@ -76,6 +84,7 @@ impl Mistake {
             // After a long stall, the overwritten sale is too old to be known, and only the surplus shows.
             (Self::UnfencedLock, has_lost_lock && (cause.is(&LOST_UPDATE) || cause.is(&SURPLUS_TICKETS))),
             (Self::LostUpdate, cause.is(&LOST_UPDATE)),
+            (Self::TakenSeat, cause.is(&SEAT_SOLD_TWICE)),
             (Self::BlindRetry, cause.is(&DUPLICATE_ORDER)),
             (Self::SplitTransaction, cause.is(&VANISHED_TICKETS) && cause.example.orders.is_empty()),
             (Self::EmptyPromise, cause.is(&LOST_ORDER) && cause.example.revision.is_none()),

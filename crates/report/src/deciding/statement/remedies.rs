@@ -37,7 +37,7 @@ pub(crate) fn for_unserved_orders(result: &RunResult) -> Vec<String> {
     };
     let remedy = match strategy {
         _ if result.program.is_some() => FEWER_RIVALS,
-        "batched" | "command" => FEWER_RIVALS,
+        "batched" | "command" | "seats" | "naive-seats" => FEWER_RIVALS,
         _ => "Try --strategy batched, which combines the orders for an event in one transaction.",
     };
     let is_from_faults = load.failures.iter().all(|group| group.cause != FailureCause::Timeout || group.fault.is_some());

@@ -6,22 +6,27 @@
 //!
 //! Once a fault has begun that can stop the quorum, only a request that was sent after that moment ends an outage.
 //!
+//! While every request of ticketcd's own load hangs at a member that was partitioned from the majority, it is the load that waits, not etcd: see
+//! `stranded`.
+//!
 //! A user's program may be idle. Its outage begins with the first request that it sends after a success, unless a fault has silenced one
 //! that otherwise never pauses for a second: a client that cannot connect sends nothing.
 
 mod leaderless;
 mod service;
+mod stranded;
 
 use rustc_hash::FxHashMap;
 use ticketcd_base::settings::metric::Access;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::error_table::Cause;
-use ticketcd_history::event::{Event, Phase};
+use ticketcd_history::event::{Event, FaultEvent, FaultStage, Phase};
 use ticketcd_history::request::Request;
 use ticketcd_history::{MemberIndex, Nanos};
 
 use self::service::{Disruptions, Gap, Service, Success};
+use self::stranded::Stranded;
 use crate::measuring::availability::{AvailabilityResult, LoadAvailability, Outage, RequestCounts};
 use crate::measuring::failure_causes::{FailedAttempt, FailureCause};
 use crate::measuring::intervals::INTERVALS_MAX;
@@ -46,6 +51,8 @@ struct OpenRequest {
     access: Option<Access>,
     /// Whether it waits for a lock or an election, and its client may have planned to give up.
     may_be_given_up: bool,
+    /// Whether its member was partitioned from the majority while it was in flight.
+    is_stranded: bool,
 }
 
 /// Gathers the availability of the counted load from the event stream.
@@ -63,6 +70,7 @@ pub(crate) struct Outages {
     /// By worker, the waits that ended without success. If the operation then succeeds, its client gave up on purpose.
     ended_waits: FxHashMap<u32, FailedAttempt>,
     retried: u64,
+    stranded: Stranded,
     /// When the load sent its first request.
     pub(crate) first_sent: Option<Nanos>,
     is_of_program: bool,
@@ -73,6 +81,8 @@ struct Context<'run> {
     timeline: &'run Timeline,
     load: Window,
     disruptions: Disruptions,
+    /// When the load was stranded although the majority had a leader. Ascending.
+    stranded: Vec<Gap>,
     /// A program's longest pause between successes, by [`Access`].
     longest_pauses: [Option<Nanos>; 2],
 }
@@ -83,6 +93,13 @@ impl Outages {
         match event {
             Event::Invoke(invoke) if class.is_some_and(|class| class.origin.needs_service()) => self.invoked(invoke),
             Event::Program(_) => self.is_of_program = true,
+            Event::Fault(FaultEvent {
+                at,
+                stage: FaultStage::Injected { .. } | FaultStage::Assessed(_) | FaultStage::Healed { .. },
+                ..
+            }) => {
+                self.stranded.follow(timeline, *at, self.open.values_mut());
+            }
             Event::QueryClosed(query) => {
                 if let Some(wait) = self.ended_waits.remove(&query.worker).filter(|_| !query.responded) {
                     self.count_failure(wait, timeline.origin());
@@ -90,7 +107,7 @@ impl Outages {
             }
             Event::Return(returned) => {
                 let Some(request) = self.open.remove(&returned.id.worker) else { return };
-                self.leave(&request);
+                self.leave(&request, returned.done);
                 if let Some(origin) = timeline.began(Phase::Measurement).filter(|origin| returned.done >= *origin) {
                     self.returned(&request, returned, origin, timeline.began(Phase::LoadOver));
                 }
@@ -111,14 +128,16 @@ impl Outages {
             }
         }
         let may_be_given_up = matches!(invoke.purpose, Purpose::Lock | Purpose::Election) && invoke.request.queues_at().is_some();
-        let request = OpenRequest { sent: invoke.sent, member: invoke.member, access, may_be_given_up };
+        let mut request = OpenRequest { sent: invoke.sent, member: invoke.member, access, may_be_given_up, is_stranded: false };
+        self.stranded.begin(&mut request);
         // A call that was dropped has no return.
         if let Some(dropped) = self.open.insert(invoke.id.worker, request) {
-            self.leave(&dropped);
+            self.leave(&dropped, invoke.sent);
         }
     }
 
-    fn leave(&mut self, request: &OpenRequest) {
+    fn leave(&mut self, request: &OpenRequest, at: Nanos) {
+        self.stranded.end(request, at);
         if let Some(access) = request.access {
             self.services[access as usize].in_flight -= 1;
         }
@@ -159,6 +178,7 @@ impl Outages {
         if is_ok {
             let success = Success { sent: request.sent, done };
             own.record_success(success);
+            self.stranded.succeeded(done);
             self.with_quorum.record_success(success);
             if self.is_of_program && own.in_flight > 0 {
                 own.record_waiting(done);
@@ -197,7 +217,11 @@ impl Outages {
         let (load, disruptions) = (timeline.load().unwrap_or_default(), Disruptions::new(timeline));
         let longest_pause =
             |service: &Service| if self.is_of_program { service.longest_pause(&load, timeline, &disruptions) } else { None };
-        Context { longest_pauses: self.services.each_ref().map(longest_pause), timeline, load, disruptions }
+        let leaderless = self.leaderless_times(&load, timeline, &disruptions).unwrap_or_default();
+        // Whether a program finds its way to the majority is part of what is tested.
+        let stranded = self.stranded.times().filter(|_| !self.is_of_program).flat_map(|time| time.without(&leaderless));
+        let stranded = stranded.filter(|time| time.length() > 0).collect();
+        Context { stranded, longest_pauses: self.services.each_ref().map(longest_pause), timeline, load, disruptions }
     }
 
     fn measure(&self, window: &Window, context: &Context<'_>) -> AvailabilityResult {
@@ -233,7 +257,7 @@ impl Outages {
 
     /// The longest gap between the successful requests of one kind. None if the load sent no such request in the window.
     fn outage(&self, access: Access, window: &Window, context: &Context<'_>) -> Option<Outage> {
-        let Context { timeline, load, disruptions, longest_pauses } = context;
+        let Context { timeline, load, disruptions, longest_pauses, stranded } = context;
         let service = &self.services[access as usize];
         let (from, until) = if window.fault.is_some() { service.widen(window, load, disruptions) } else { (window.from, window.until) };
         let until = until.min(load.until);
@@ -243,13 +267,16 @@ impl Outages {
         // A purchase script may be slow to start. A program's idle time is handled below.
         let from = self.first_sent.filter(|_| !self.is_of_program).map_or(from, |first| from.max(first.min(until)));
         let waited = |gap| if self.is_of_program { service.waited(gap, longest_pauses[access as usize], load, timeline) } else { gap };
-        let gaps = || service.gaps(from, until, disruptions).map(waited);
+        let gaps = || service.gaps(from, until, disruptions).map(waited).flat_map(|gap| gap.without(stranded));
         if until < load.until {
             return Some(longest_outage(gaps(), false, window, timeline));
         }
         let mut last = None;
         let earlier: Ranked = gaps().filter_map(|gap| last.replace(gap)).map(|gap| gap.length()).collect();
-        let (last, is_open) = self.follow_last_gap(service, last?, earlier.median().unwrap_or(0), context);
+        let (last, is_open) = match last? {
+            last if last.ended < until => (last, false),
+            last => self.follow_last_gap(service, last, earlier.median().unwrap_or(0), context),
+        };
         Some(longest_outage(gaps().take(earlier.count() as usize).chain([last]), is_open, window, timeline))
     }
 

@@ -22,6 +22,15 @@ impl Gap {
     pub(super) fn length(&self) -> Nanos {
         self.ended.saturating_sub(self.began)
     }
+
+    /// The parts of this gap outside `others`, which must be ascending. A gap that they cover leaves an empty part.
+    pub(super) fn without(self, others: &[Self]) -> impl Iterator<Item = Self> {
+        let first = others.partition_point(|other| other.ended <= self.began);
+        let overlapping = others[first..].iter().take_while(move |other| other.began < self.ended);
+        let cuts = overlapping.flat_map(move |other| [other.began.max(self.began), other.ended.min(self.ended)]);
+        let parts = [self.began].into_iter().chain(cuts).chain([self.ended]).tuples().map(|(began, ended)| Self { began, ended });
+        parts.enumerate().filter(|(index, part)| *index == 0 || part.length() > 0).map(|(_, part)| part)
+    }
 }
 
 /// A request that succeeded.

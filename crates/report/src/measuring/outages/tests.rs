@@ -2,7 +2,7 @@ use ticketcd_history::MemberIndex;
 use ticketcd_history::annotation::QueryClosed;
 use ticketcd_history::call::CallId;
 use ticketcd_history::event::{Ended, FaultEvent, FaultStage, MemberSample, MemberStatus, PhaseBegan};
-use ticketcd_history::fault::{Leadership, ProcessOperation};
+use ticketcd_history::fault::{FaultTarget, Leadership, ProcessOperation, TargetRole};
 use ticketcd_history::program::{ProgramChange, ProgramEvent};
 use ticketcd_history::request::{Put, Range, Response, ResponseBody};
 
@@ -375,4 +375,58 @@ fn no_outage_begins_before_the_first_request() {
     load.serve(put, 1_510, 10_000);
     let statistics = load.statistics();
     assert_eq!(["steady", "during fault 1"].map(|window| figures(&statistics, window).0), [Some(300); 2]);
+}
+
+/// One client writes through m1, which is partitioned from 2 s to 4 s. Its request hangs there until it times out at 5 s.
+fn stranded_client(leader: u64) -> Load {
+    let mut load = Load::default();
+    let target = FaultTarget::Isolate(TargetRole::Minority);
+    let planned = FaultStage::Planned { kind: "partition".to_owned(), target, due: 0, survivable: true };
+    load.events.push((0, Event::Fault(FaultEvent { fault: 0, at: 0, stage: planned })));
+    load.report(0, 1_999, Some((leader, 2)));
+    load.serve(put, 10, 1_990);
+    load.fault(2_000, 4_000);
+    load.call(put(), (1_995, 5_000), timeout(), false);
+    load.serve(put, 5_050, 9_990);
+    load
+}
+
+fn write_outage_ms(load: Load) -> f64 {
+    let statistics = load.statistics();
+    let during = statistics.outages.by_fault(&statistics.timeline).remove(0).unwrap().write_outage.unwrap().seconds;
+    assert_eq!(statistics.outages.of_load(&statistics.timeline).unwrap().whole.write_outage.unwrap().seconds, during);
+    (during * 1e3).round()
+}
+
+#[test]
+fn a_client_that_hangs_in_the_minority_is_not_an_outage() {
+    let mut load = stranded_client(2);
+    load.report(2_000, 9_999, Some((2, 2)));
+    assert_eq!(write_outage_ms(load), 10.0);
+}
+
+#[test]
+fn a_program_that_hangs_in_the_minority_is_out_of_service() {
+    let mut load = stranded_client(2);
+    load.report(2_000, 9_999, Some((2, 2)));
+    load.events.extend(load_of_program().events);
+    assert!(write_outage_ms(load) > 3_000.0);
+}
+
+#[test]
+fn a_request_that_the_majority_leaves_waiting_is_an_outage() {
+    let mut load = stranded_client(2);
+    load.report(2_000, 9_999, Some((2, 2)));
+    load.call(put(), (3_000, 4_500), ok(), false);
+    let Some((_, Event::Invoke(invoke))) = load.events.iter_mut().nth_back(1) else { panic!("no request") };
+    invoke.member = MemberIndex(1);
+    assert_eq!(write_outage_ms(load), 1_500.0);
+}
+
+#[test]
+fn the_time_without_a_leader_is_an_outage_wherever_the_clients_hang() {
+    let mut load = stranded_client(1);
+    load.report(2_200, 3_199, None);
+    load.report(3_200, 9_999, Some((2, 3)));
+    assert_eq!(write_outage_ms(load), 1_210.0);
 }

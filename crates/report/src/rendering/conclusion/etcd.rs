@@ -3,7 +3,9 @@
 use itertools::Itertools as _;
 use ticketcd_judge::known_bugs::KnownBug;
 
+use super::shop::harm;
 use super::{Cause, Conclusion, check_names};
+use crate::deciding::blame::shop::{is_harm_of_compares, root_causes};
 use crate::deciding::result::RunResult;
 use crate::numbers::seconds;
 
@@ -14,13 +16,25 @@ pub(super) fn rollback(result: &RunResult) -> Option<Conclusion<'static>> {
     Some(Conclusion { headline: rollback.sentence(), advice: vec![advice], ..Conclusion::default() })
 }
 
-/// None without causes. The violations `of_shop` are only mentioned.
-pub(super) fn conclude<'run>(result: &'run RunResult, causes: Vec<Cause<'run>>, of_shop: &[Cause<'run>]) -> Option<Conclusion<'run>> {
-    let first = causes.first()?;
+/// None without causes. The violations `of_shop` are only mentioned, unless they are the harm of an ignored compare.
+pub(super) fn conclude<'run>(result: &'run RunResult, mut causes: Vec<Cause<'run>>, of_shop: &[Cause<'run>]) -> Option<Conclusion<'run>> {
+    let first = *causes.first()?;
     let is_etcd = result.etcd.release().is_some();
     let store = if is_etcd { "etcd" } else { "The store" };
-    let headline = crash(first)
-        .map_or_else(|| format!("{store} violated a guarantee. {}", first.meaning()), |crash| format!("{store} crashed: {crash}"));
+    // Only a transaction of an order can have harmed the sale.
+    let harmed = root_causes(of_shop, result).into_iter().next().filter(|_| first.is_ignored_compare() && !first.example.orders.is_empty());
+    let is_explained = harmed.is_some_and(|harmed| is_harm_of_compares(&harmed, result));
+    let applied = format!("applied {} whose compare was false.", if first.group.count == 1 { "a transaction" } else { "transactions" });
+    let headline = match (crash(&first), harmed) {
+        (Some(crash), _) => format!("{store} crashed: {crash}"),
+        (None, Some(harmed)) if is_explained => format!("{} {store} is at fault: it {applied}", harm(&harmed, result)),
+        (None, Some(harmed)) => format!("{store} {applied} {}", harm(&harmed, result)),
+        (None, None) => format!("{store} violated a guarantee. {}", first.meaning()),
+    };
+    // The shop's table shows such a transaction in terms of tickets.
+    if let Some(harmed) = harmed.filter(|harmed| is_explained && harmed.example.table.is_some()) {
+        causes[0].example = harmed.example;
+    }
     let known = causes.iter().filter_map(|cause| KnownBug::named(cause.group.known_bug.as_deref()?)).map(|bug| bug.name).join(", ");
     let is_new = causes.iter().any(|cause| cause.group.known_bug.is_none());
     let blame = match (known.is_empty(), is_new) {
@@ -31,7 +45,8 @@ pub(super) fn conclude<'run>(result: &'run RunResult, causes: Vec<Cause<'run>>, 
     let shop = format!("The shop's checks failed too ({}), but that may be a consequence.", check_names(of_shop));
     let advice = "Run the command on the last line to see whether it happens again. To report the bug, attach the run directory.";
     let advice = Vec::from_iter(is_new.then(|| advice.to_owned()));
-    let details = result.rollback.iter().map(|rollback| rollback.sentence()).chain((!of_shop.is_empty()).then_some(shop)).collect();
+    let details =
+        result.rollback.iter().map(|rollback| rollback.sentence()).chain((!of_shop.is_empty() && !is_explained).then_some(shop)).collect();
     Some(Conclusion { headline, blame, details, causes, advice, ..Conclusion::default() })
 }
 

@@ -31,8 +31,7 @@ pub fn oversold(result: &RunResult) -> Option<Oversold> {
 /// None without causes.
 pub(super) fn conclude<'run>(result: &'run RunResult, causes: Vec<Cause<'run>>, doubt: Option<Doubt<'_>>) -> Option<Conclusion<'run>> {
     let first = causes.first()?;
-    let damage = oversell(result).unwrap_or_else(|| damage(first, result));
-    let headline = std::iter::once(damage).chain(revenue_error(result)).join(" ");
+    let headline = harm(first, result);
     let seller = seller(result);
     if let Some(doubt) = doubt {
         let doubt = match doubt {
@@ -53,6 +52,11 @@ pub(super) fn conclude<'run>(result: &'run RunResult, causes: Vec<Cause<'run>>, 
     let later = "A later transaction may have recorded the sale, but the tickets must add up at every revision.";
     let details = Vec::from_iter(is_split.then(|| later.to_owned()));
     Some(Conclusion { headline, blame, details, causes, advice, ..Conclusion::default() })
+}
+
+/// What a cause did to the sale.
+pub(super) fn harm(cause: &Cause<'_>, result: &RunResult) -> String {
+    std::iter::once(oversell(result).unwrap_or_else(|| damage(cause, result))).chain(revenue_error(result)).join(" ")
 }
 
 pub(super) fn oversell(result: &RunResult) -> Option<String> {
@@ -77,6 +81,9 @@ fn damage(cause: &Cause<'_>, result: &RunResult) -> String {
     let is_of_sums = cause.is_from_outside(result) && cause.example.orders.is_empty();
     match cause {
         _ if cause.is(&conservation::LOST_UPDATE) => format!("The stock is wrong: one sale overwrote another {}.", times(number)),
+        _ if cause.is(&oversell::SEAT_SOLD_TWICE) => {
+            format!("{} sold more than once.", counted_were(cause.finding.count(&oversell::SEATS_SOLD_TWICE).unwrap_or(1), "seat"))
+        }
         _ if cause.is(&ledger::DUPLICATE_ORDER) => format!("{orders} carried out more than once."),
         _ if cause.is(&conservation::VANISHED_TICKETS) && is_of_sums => "The stock fell by more than the orders explain.".to_owned(),
         _ if cause.is(&ledger::LOST_ORDER) && is_of_sums => "Confirmed orders were lost.".to_owned(),
@@ -113,6 +120,7 @@ fn seller(result: &RunResult) -> String {
 fn mistake_in_words(mistake: Mistake) -> &'static str {
     match mistake {
         Mistake::LostUpdate => "lost updates",
+        Mistake::TakenSeat => "sold seats that were already taken",
         Mistake::UnfencedLock => "kept writing after it had lost its lock",
         Mistake::BlindRetry => "repeated orders that had already been carried out",
         Mistake::SplitTransaction => "took tickets from the stock without recording their sale in the same transaction",
@@ -162,6 +170,7 @@ fn advice(cause: &Cause<'_>, result: &RunResult) -> impl Iterator<Item = String>
         (_, strategy) if is_program || strategy == "command" => None,
         (Mistake::BlindRetry, "optimistic") => Some("Try --set load.strategy.optimistic.retry=same-guard."),
         (Mistake::LostUpdate | Mistake::SplitTransaction, strategy) if strategy != "optimistic" => Some("Try --strategy optimistic."),
+        (Mistake::TakenSeat, strategy) if strategy != "seats" => Some("Try --strategy seats."),
         (Mistake::UnfencedLock, strategy) if strategy != "fenced-lock" => Some("Try --strategy fenced-lock."),
         _ => None,
     });

@@ -55,6 +55,24 @@ fn an_oversell_has_one_cause_and_its_headline_has_the_figures() {
 }
 
 #[test]
+fn an_ignored_compare_leads_the_headline_with_its_oversell_and_is_its_cause_only_in_safe_code() {
+    let broken = |strategy: &str, of_authorship: &[&str]| {
+        let mut result = RunResult { strategy: strategy.to_owned(), revenue: Vec::new(), ..naive(2) };
+        let mut branch = found("branch", &["guard_ignored"], &[]);
+        branch.anomalies[0].first.orders = vec!["r1-1-1".to_owned()];
+        result.checks.splice(3.., [found("real_time", &["stale_read"], &[]), found("authorship", of_authorship, &[]), branch]);
+        conclusion(&result).sentences().join(" ")
+    };
+    let (harm, applied) = ("183 tickets were sold, but only 88 exist.", "applied a transaction whose compare was false.");
+    let safe = broken("optimistic", &["written_despite_compare"]);
+    assert!(safe.contains(harm) && safe.contains(&format!(" is at fault: it {applied}")) && !safe.contains("may be"), "{safe}");
+    let script = broken("command", &[]);
+    assert!(script.contains(harm) && script.contains(applied) && !script.contains("at fault") && script.contains("may be a"), "{script}");
+    // If revisions differ from their requests, the compares were judged by a wrong log.
+    assert!(!broken("optimistic", &["altered"]).contains(applied));
+}
+
+#[test]
 fn the_key_that_differs_is_shown_instead_of_the_hash() {
     for found_kinds in [&["different_hash"][..], &["different_hash", "different_content"]] {
         let result = violated("optimistic", vec![found("replicas", found_kinds, &[])]);

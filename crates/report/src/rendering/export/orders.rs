@@ -18,7 +18,7 @@ use crate::measuring::orders::OrderResult;
 /// Makes a cell from an order, and from the name, type, location and date of its event.
 type Cell = fn(&Order, &[String; 4]) -> String;
 
-const COLUMNS: [(&str, Cell); 19] = [
+const COLUMNS: [(&str, Cell); 20] = [
     ("order", |order, _| text(&order.request.id)),
     ("buyer", |order, _| optional(order.placement.map(|placement| placement.buyer))),
     ("user", |order, _| text(&order.request.user)),
@@ -40,6 +40,7 @@ const COLUMNS: [(&str, Cell); 19] = [
     ("event_date", |_, [.., date]| text(date)),
     ("ordered", |order, _| json(&order.request.quantities)),
     ("prices", |order, _| json(&order.prices)),
+    ("seats", |order, _| optional((!order.seats.is_empty()).then(|| json(&order.seats)))),
 ];
 
 /// Writes a line for each order and cancellation of the whole run. The amounts add up to the revenue by the purchase records.

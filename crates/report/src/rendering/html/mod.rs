@@ -6,6 +6,7 @@ mod checks;
 mod evidence;
 mod faults;
 mod findings;
+mod hall;
 mod latency;
 mod members;
 mod program_swimlanes;
@@ -19,6 +20,7 @@ mod trends;
 use crate::rendering::document::with_code;
 
 pub(crate) use chart::{CLASSES, Chart, Intervals, Line, mean};
+pub(crate) use hall::HallPlan;
 pub(crate) use run::Page;
 pub use sale::SaleChart;
 

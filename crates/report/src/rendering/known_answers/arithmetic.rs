@@ -283,6 +283,7 @@ fn a_script_that_hangs_after_its_write_does_not_take_the_failed_read_of_another_
     history.requests(Purpose::Purchase, &[order], 0, MS, &[CallOutcome::Ok(written)]);
     history.requests(Purpose::Purchase, &[], 400 * MS, 450 * MS, &[failure("Unavailable", "http2 error")]);
     history.events.push(Event::OrderClosed(OrderClosed {
+        seats: Vec::new(),
         order,
         done: 500 * MS,
         outcome: OrderOutcome::Unknown,

@@ -72,7 +72,14 @@ impl History {
     pub(super) fn order(&mut self, due: Nanos, done: Nanos, outcome: OrderOutcome, failures: &[CallOutcome], has_written: bool) {
         let order = self.place_order(due);
         self.requests(Purpose::Purchase, &Vec::from_iter(has_written.then_some(order)), due, done, failures);
-        self.events.push(Event::OrderClosed(OrderClosed { order, done, outcome, paid_cents: 0, attempts: has_written.into() }));
+        self.events.push(Event::OrderClosed(OrderClosed {
+            order,
+            done,
+            outcome,
+            paid_cents: 0,
+            attempts: has_written.into(),
+            seats: Vec::new(),
+        }));
     }
 
     pub(super) fn place_order(&mut self, due: Nanos) -> OrderKey {

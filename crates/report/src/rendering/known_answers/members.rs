@@ -246,7 +246,14 @@ fn an_operation_belongs_to_the_member_that_it_waited_for_longest() {
     history.put(2, &[(0, 600), (1, 500)], false);
     let order = history.place_order(3);
     let done = history.send(Purpose::Purchase, &[order], 3, &[(2, 9), (0, 2)], &refusal());
-    history.events.push(Event::OrderClosed(OrderClosed { order, done, outcome: OrderOutcome::Conflict, paid_cents: 0, attempts: 2 }));
+    history.events.push(Event::OrderClosed(OrderClosed {
+        order,
+        done,
+        outcome: OrderOutcome::Conflict,
+        paid_cents: 0,
+        attempts: 2,
+        seats: Vec::new(),
+    }));
     history.shed(SECOND, 1, vec![ShedOperation { due: 4, waited: MS }]);
     history.unfinished_put(5);
     let run = history.into_run();

@@ -109,7 +109,8 @@ impl History {
             None => OrderOutcome::Unknown,
         };
         let query = QueryClosed { worker: self.workers, purpose, due: sent, sent, done, responded: compares_hold.is_some() };
-        let closed = order.map(|order| Event::OrderClosed(OrderClosed { order, done, outcome, paid_cents: 0, attempts: 1 }));
+        let closed =
+            order.map(|order| Event::OrderClosed(OrderClosed { order, done, outcome, paid_cents: 0, attempts: 1, seats: Vec::new() }));
         self.events.push(closed.unwrap_or(Event::QueryClosed(query)));
     }
 }

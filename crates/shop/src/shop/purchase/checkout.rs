@@ -10,7 +10,7 @@ use ticketcd_client::etcd::{CallError, RecordingClient};
 use ticketcd_history::annotation::{OrderOutcome, Purpose, RejectionCause};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Request, Response, ResponseBody, Txn, TxnResponse};
-use ticketcd_history::{OrderKey, Revision};
+use ticketcd_history::{Blob, OrderKey, Revision};
 use ticketcd_model::Cents;
 
 use super::refusal::refused;
@@ -25,6 +25,8 @@ pub struct PurchaseResult {
     pub paid: Cents,
     /// Writing transactions sent for it.
     pub attempts: u32,
+    /// The seats that were sold, each with its ticket type.
+    pub seats: Vec<(Blob, u32)>,
 }
 
 /// An order that was fulfilled.
@@ -38,8 +40,8 @@ pub struct Sale {
 impl PurchaseResult {
     pub fn new(sale: Result<Sale, OrderOutcome>, attempts: u32) -> Self {
         match sale {
-            Ok(Sale { revision, paid }) => Self { outcome: OrderOutcome::Sold { revision }, paid, attempts },
-            Err(outcome) => Self { outcome, paid: Cents(0), attempts },
+            Ok(Sale { revision, paid }) => Self { outcome: OrderOutcome::Sold { revision }, paid, attempts, seats: Vec::new() },
+            Err(outcome) => Self { outcome, paid: Cents(0), attempts, seats: Vec::new() },
         }
     }
 }
@@ -56,12 +58,16 @@ pub struct Checkout<'a> {
     pub order: &'a Order,
     /// Writing transactions sent for the order.
     pub attempts: u32,
+    /// The seats for the receipt, once they are sold.
+    pub seats: Vec<(Blob, u32)>,
     /// Whether the stock is read with the parts that it may be split into.
     pub reads_parts: bool,
     /// Whether the remembered stock was read for this order, as it was at that moment.
     is_current: bool,
     /// Whether the next read must show the stock as it is then.
     reads_latest: bool,
+    /// How long its last transaction took.
+    pub(super) last_round_trip: Duration,
     /// The round trips of its last two transactions; zero for one that was no conflict.
     conflicts_took: [Duration; 2],
 }
@@ -85,9 +91,11 @@ impl<'a> Checkout<'a> {
             cache,
             order,
             attempts: 0,
+            seats: Vec::new(),
             reads_parts: false,
             is_current: false,
             reads_latest,
+            last_round_trip: Duration::ZERO,
             conflicts_took: [Duration::ZERO; 2],
         }
     }
@@ -165,7 +173,8 @@ impl<'a> Checkout<'a> {
         self.attempts += 1;
         let began = Instant::now();
         let responded = send(self.caller, Purpose::Purchase, self.order.key, txn).await;
-        let took = if matches!(responded, Ok(TxnOutcome::Conflict(_))) { began.elapsed() } else { Duration::ZERO };
+        self.last_round_trip = began.elapsed();
+        let took = if matches!(responded, Ok(TxnOutcome::Conflict(_))) { self.last_round_trip } else { Duration::ZERO };
         self.conflicts_took = [self.conflicts_took[1], took];
         responded
     }
@@ -195,19 +204,26 @@ const SPLIT_EVENTS_MAX: usize = 64;
 pub struct BuyerState {
     /// Events and their stock, the most recently used first.
     stocks: VecDeque<(String, Stock)>,
-    random: ChaCha8Rng,
+    pub(super) random: ChaCha8Rng,
     /// The random stream that decides what the buyer does about a reservation.
     pub(super) intentions: ChaCha8Rng,
     /// The lease under which the buyer takes locks; none before the first lock.
     pub(super) session: Option<Session>,
+    /// Whether any buyer may cancel an order, so that a seat that was seen taken can be free again.
+    pub(super) seats_may_return: bool,
     /// How often the cluster had been restored when the current order began.
-    restore_count: u32,
+    pub(super) restore_count: u32,
 }
 
 impl BuyerState {
-    /// A buyer that has read nothing yet. The random stream is for the pauses after conflicts.
+    /// A buyer that has read nothing yet. The random stream is for the pauses after conflicts, and for choosing seats.
     pub fn new(random: ChaCha8Rng) -> Self {
-        Self { stocks: VecDeque::new(), intentions: random.clone(), random, session: None, restore_count: 0 }
+        Self { stocks: VecDeque::new(), intentions: random.clone(), random, session: None, seats_may_return: true, restore_count: 0 }
+    }
+
+    /// The same for a sale in which buyers are known to cancel orders, or not to.
+    pub fn with_cancellations(self, has_cancellations: bool) -> Self {
+        Self { seats_may_return: has_cancellations, ..self }
     }
 
     /// Forgets all stock after a restore. The cluster may use the lost revisions again, so a compare of one could succeed by coincidence.

@@ -3,6 +3,7 @@
 
 mod checkout;
 pub(super) mod refusal;
+mod resend;
 mod session;
 pub(super) mod stock;
 mod strategy;
@@ -18,14 +19,17 @@ mod fenced_lock;
 mod hold;
 mod lock;
 mod naive;
+mod naive_seats;
 mod optimistic;
 mod quoted;
+mod seats;
 mod sharded;
 mod two_step;
 
 pub(super) use checkout::send;
 pub use checkout::{BuyerState, Checkout, PurchaseResult, RetryPolicy, Sale, TxnOutcome};
 pub use fenced_lock::Stall;
+pub use seats::hall::LISTED_SEATS_MAX;
 pub use strategy::*;
 pub use table::*;
 

@@ -19,7 +19,6 @@
 //! whenever only the response was lost, and is there for demonstration.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -27,24 +26,14 @@ use ticketcd_base::settings::footprint::Leases;
 use ticketcd_base::settings::problem::Checked;
 use ticketcd_base::settings::types::{ATTEMPTS, BACK_OFF, ReadMode};
 use ticketcd_base::settings::units::Span;
-use ticketcd_history::annotation::{OrderOutcome, Purpose};
-use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::{Range, Request, Response, ResponseBody, Txn};
-use ticketcd_history::{Blob, Revision};
-use ticketcd_model::records::parse_purchases;
+use ticketcd_history::annotation::OrderOutcome;
+use ticketcd_history::request::Txn;
 
 use super::checkout::{Checkout, RetryPolicy, TxnOutcome};
-use super::stock::{Seen, Stock, raw};
+use super::resend::{find_entry, resend};
+use super::stock::Stock;
 use super::strategy::{ActiveStrategy, Buying, Retry, StrategyContext, StrategyGenerator, StrategyScope, StrategySettings};
 use super::write::decide;
-use crate::shop::get;
-
-/// Copies that are sent after the first.
-const COPIES_MAX: u32 = 4;
-/// Pause before the first copy; before each later one as much longer.
-const PAUSE: Duration = Duration::from_millis(100);
-/// Later writes of the purchases that are looked behind for the one that wrote the order.
-const LOOKS_MAX: usize = 64;
 
 /// Buys in one transaction whose compares verify that the stock has not changed. This is safe.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -120,7 +109,7 @@ impl ActiveStrategy for OptimisticSettings {
                     let copy = (self.retry == Retry::SameCompare).then(|| write.txn.clone());
                     let mut responded = checkout.send(write.txn).await;
                     if let Some(copy) = copy.filter(|_| responded == Err(OrderOutcome::Unknown)) {
-                        responded = resend(checkout, &copy).await.ok_or(OrderOutcome::Unknown);
+                        responded = settle(checkout, &copy).await.ok_or(OrderOutcome::Unknown);
                     }
                     match responded {
                         Ok(TxnOutcome::Applied(revision)) => return Ok(checkout.sold(revision, write.after, write.paid)),
@@ -135,59 +124,15 @@ impl ActiveStrategy for OptimisticSettings {
     }
 }
 
-/// Resends a purchase after its response was lost (`retry = "same-guard"`), until etcd responds; `None` when it stays unknown. Safe.
+/// Finds out what became of a purchase whose response was lost (`retry = "same-guard"`); `None` when it stays unknown.
 ///
-/// **Idea.** Send the *identical* transaction again. Its compares hold only as long as none of its keys has been written,
-/// the lost attempt included: of all the copies at most one can ever be written.
-///
-/// **What the response means.** It succeeded: this copy was the one. Its compares failed, and the order's id is among the
-/// purchases that the failure branch read: an earlier copy was. They failed and the id is not there: none was, and none can
-/// be any more, for a revision that has moved on never comes back, so it is an ordinary conflict. A refusal leaves the outcome
-/// of the copies before it unknown.
-///
-/// **Cost.** One round trip for each copy, and the pauses between them.
-async fn resend(checkout: &mut Checkout<'_>, txn: &Txn) -> Option<TxnOutcome> {
-    for copy in 1..=COPIES_MAX {
-        tokio::time::sleep(PAUSE * copy).await;
-        match checkout.send(txn.clone()).await {
-            Err(OrderOutcome::Unknown) => {}
-            Ok(TxnOutcome::Conflict(responses)) => {
-                let purchases = Stock::parse(&checkout.shop.keys, &responses).ok()?.purchases;
-                if !has(&purchases.value, &checkout.shop.order_id(checkout.order.key))? {
-                    return Some(TxnOutcome::Conflict(responses));
-                }
-                return written_at(checkout, purchases.mod_revision).await.map(TxnOutcome::Applied);
-            }
-            responded => return responded.ok(),
-        }
-    }
-    None
-}
-
-/// Whether an order is among purchases; `None` when they cannot be read.
-fn has(purchases: &Blob, id: &str) -> Option<bool> {
-    if purchases.is_empty() {
-        return Some(false);
-    }
-    let purchases = parse_purchases(purchases.as_bytes()).ok()?;
-    Some(purchases.iter().any(|purchase| purchase.id.as_deref() == Some(id)))
-}
-
-/// The revision that wrote an order which is there at `newest`, the last write of its user's purchases: the user may have
-/// bought again since, so this walks back write by write to the first that has it. `None` when it cannot be found out.
-async fn written_at(checkout: &mut Checkout<'_>, newest: Revision) -> Option<Revision> {
-    let (shop, order) = (checkout.shop, checkout.order);
-    let id = shop.order_id(order.key);
-    let mut first = newest;
-    for _ in 0..LOOKS_MAX {
-        let before = Range { revision: first - 1, ..get(shop.keys.purchase(&order.user, &order.event)) };
-        let outcome = checkout.caller.call(Purpose::Purchase, &[], Request::Range(before)).await;
-        let CallOutcome::Ok(Response { body: ResponseBody::Range(range), .. }) = outcome else { return None };
-        let Seen { value, mod_revision } = raw(&range.kvs);
-        if !has(&value, &id)? {
-            return Some(first);
-        }
-        first = mod_revision;
-    }
-    None
+/// If the compares of a copy fail and the order is not among the purchases, no copy was applied. None can be any more, for a revision
+/// that has moved on never comes back, so it is an ordinary conflict.
+async fn settle(checkout: &mut Checkout<'_>, txn: &Txn) -> Option<TxnOutcome> {
+    let responses = match resend(checkout, txn).await? {
+        TxnOutcome::Conflict(responses) => responses,
+        applied => return Some(applied),
+    };
+    let purchases = Stock::parse(&checkout.shop.keys, &responses).ok()?.purchases;
+    Some(find_entry(checkout, &purchases).await.ok()?.map_or(TxnOutcome::Conflict(responses), |entry| TxnOutcome::Applied(entry.revision)))
 }

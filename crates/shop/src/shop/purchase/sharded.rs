@@ -153,7 +153,7 @@ fn work_out(shop: &Shop, stock: &Stock, order: &Order, home: u32, all: bool) -> 
     for (kind, quantity) in &order.items {
         let key = shop.keys.ticket(&order.event, kind);
         let ticket = after.tickets.get_mut(kind).ok_or_else(no_ticket)?;
-        lines.push(PurchasedTicket { kind: kind.clone(), quantity: *quantity, price: Some(ticket.value.price) });
+        lines.push(PurchasedTicket { kind: kind.clone(), quantity: *quantity, price: Some(ticket.value.price), seats: Vec::new() });
         if take(&mut after.parts, kind, home, *quantity, all, &mut changed) {
             prices.push(unchanged(key, ticket.mod_revision));
             continue;

@@ -150,6 +150,14 @@ pub fn found(response: &TxnResponse) -> Result<&[KeyValue], ReadError> {
     }
 }
 
+/// How many keys a range of a transaction contains.
+pub fn counted(response: &TxnResponse) -> Result<i64, ReadError> {
+    match &response.body {
+        ResponseOp::Range(range) => Ok(range.count),
+        _ => Err(ReadError::Shape),
+    }
+}
+
 /// A value as it was found, byte for byte; empty with revision 0 when there is none.
 pub fn raw(kvs: &[KeyValue]) -> Seen<Blob> {
     kvs.first().map_or_else(Seen::default, |kv| Seen { value: kv.value.clone(), mod_revision: kv.mod_revision })

@@ -16,6 +16,7 @@ use ticketcd_base::settings::units::Span;
 use ticketcd_client::etcd::RecordingClient;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::run_info::StockLayout;
+use ticketcd_model::records::PurchasedTicket;
 use tokio_util::sync::CancellationToken;
 
 use super::checkout::{Checkout, Sale};
@@ -110,6 +111,9 @@ pub trait ActiveStrategy: fmt::Debug + Send + Sync {
 
     fn buy<'a>(&'a self, checkout: &'a mut Checkout<'_>) -> Buying<'a>;
 
+    /// Tells the strategy that a buyer of this process has cancelled these tickets.
+    fn cancelled(&self, _event: &str, _tickets: &[PurchasedTicket]) {}
+
     /// Moves the stock of `events` to where the strategy sells it from. Called once, after the dataset is written and before the
     /// load; its calls are recorded as `Purpose::Settle`.
     ///
@@ -155,6 +159,8 @@ pub struct StrategyScope<'a> {
     pub path: &'a str,
     /// Ticket types in one order, at most.
     pub types_max: u32,
+    /// Tickets of one type in one order, at most.
+    pub quantity_max: u32,
     /// Operations that etcd accepts in one transaction.
     pub txn_operations_max: u32,
 }

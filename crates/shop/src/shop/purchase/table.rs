@@ -99,6 +99,8 @@ strategies! {
     "lock" => lock::LockSettings as Lock,
     "fenced-lock" => fenced_lock::FencedLockSettings as FencedLock,
     "batched" => batched::BatchedSettings as Batched,
+    "seats" => seats::SeatsSettings as Seats,
+    "naive-seats" => naive_seats::NaiveSeatsSettings as NaiveSeats,
     "sharded" => sharded::ShardedSettings as Sharded,
     "hold" => hold::HoldSettings as Hold,
     "quoted" => quoted::QuotedSettings as Quoted,

@@ -50,7 +50,7 @@ impl Stock {
             event_left =
                 event_left.checked_sub(*quantity).ok_or_else(|| rejected(RejectionCause::Overflow, "the event's count overflows"))?;
             let price = quote.unwrap_or(&*self).tickets.get(kind).ok_or_else(no_ticket)?.value.price;
-            lines.push(PurchasedTicket { kind: kind.clone(), quantity: *quantity, price: Some(price) });
+            lines.push(PurchasedTicket { kind: kind.clone(), quantity: *quantity, price: Some(price), seats: Vec::new() });
         }
         let paid = price_of(&lines)?;
         for (kind, quantity) in &order.items {

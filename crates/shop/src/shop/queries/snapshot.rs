@@ -111,6 +111,16 @@ impl<'caller> Snapshot<'caller> {
         Ok(found)
     }
 
+    /// How many keys each of these ranges contains. They must be reads of the count only.
+    pub async fn counts(&mut self, ranges: &[Range]) -> Result<Vec<i64>, QueryError> {
+        let mut counts = Vec::with_capacity(ranges.len());
+        for ranges in ranges.chunks(OPERATIONS_MAX) {
+            let ranges = ranges.iter().map(|range| Range { revision: self.revision, ..range.clone() }).collect();
+            counts.extend(self.pages(ranges).await?.iter().map(|page| page.count));
+        }
+        Ok(counts)
+    }
+
     /// One page of each range, in one round trip.
     async fn pages(&mut self, ranges: Vec<Range>) -> Result<Vec<RangeResponse>, QueryError> {
         if let [range] = &ranges[..] {

@@ -1,4 +1,4 @@
-//! What is left of the tickets of events, wherever the stock is kept: in the ticket itself, in shards, or reserved.
+//! What is left of the tickets of events, wherever the stock is kept: in the ticket itself, in shards, reserved, or in a hall.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,12 +15,14 @@ use crate::shop::scan;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TicketStock {
     pub total: i128,
-    /// How many can be bought now: what the ticket and its shards count.
+    /// How many can be bought now: what the ticket and its shards count, less the taken seats of its hall.
     pub left: i128,
     /// How many are reserved, neither left nor sold.
     pub held: i128,
     /// Into how many shards its stock is split; 0 when the ticket keeps it all.
     pub shards: u32,
+    /// Whether it is being sold by seat.
+    pub has_hall: bool,
     pub price: Cents,
 }
 
@@ -40,9 +42,9 @@ pub type Stocks = BTreeMap<String, BTreeMap<String, TicketStock>>;
 
 /// What a query reads first to know whether there is stock beside the tickets. Most shops keep none there, so it is asked once, together
 /// with the first read, and not event by event.
-pub(super) fn elsewhere(keys: &Keyspace) -> [Range; 2] {
+pub(super) fn elsewhere(keys: &Keyspace) -> [Range; 3] {
     // Of a read of keys only, a snapshot returns the first.
-    [keys.key("shard:"), keys.holds_of(None)].map(|prefix| Range { keys_only: true, ..scan(prefix) })
+    [keys.key("shard:"), keys.holds_of(None), keys.halls_of(None)].map(|prefix| Range { keys_only: true, ..scan(prefix) })
 }
 
 /// The stock of `events` at the revision of the snapshot. `first` is what the first read has found.
@@ -56,7 +58,15 @@ pub(super) async fn stock_of(snapshot: &mut Snapshot<'_>, events: &BTreeSet<Stri
     if is_any_below(keys.holds_of(None)) {
         wanted.extend(events.iter().map(|event| scan(keys.holds_of(Some(event)))));
     }
-    count(keys, &snapshot.all(wanted).await?)
+    if is_any_below(keys.halls_of(None)) {
+        wanted.extend(events.iter().map(|event| scan(keys.halls_of(Some(event)))));
+    }
+    let mut stocks = count(keys, &snapshot.all(wanted).await?)?;
+    let tickets = stocks.iter_mut().flat_map(|(event, tickets)| tickets.iter_mut().map(move |(kind, stock)| (event, kind, stock)));
+    let (seats, halls): (Vec<_>, Vec<_>) =
+        tickets.filter(|(.., stock)| stock.has_hall).map(|(event, kind, stock)| (keys.count_seats(event, kind), stock)).unzip();
+    halls.into_iter().zip(snapshot.counts(&seats).await?).for_each(|(stock, taken)| stock.left -= i128::from(taken));
+    Ok(stocks)
 }
 
 /// Counts the stock from the keys that hold it. Shards and holds of a ticket that does not exist count nowhere.
@@ -66,7 +76,7 @@ fn count(keys: &Keyspace, found: &[KeyValue]) -> Result<Stocks, QueryError> {
         if let Some(ShopKey::Ticket { event, kind }) = keys.parse(kv.key.as_bytes()) {
             let ticket: Ticket = parse(kv)?;
             let (total, left) = (i128::from(ticket.total_quantity), i128::from(ticket.current_quantity));
-            let stock = TicketStock { total, left, held: 0, shards: 0, price: ticket.price };
+            let stock = TicketStock { total, left, held: 0, shards: 0, has_hall: false, price: ticket.price };
             stocks.entry(event.to_owned()).or_default().insert(kind.to_owned(), stock);
         }
     }
@@ -87,6 +97,7 @@ fn count(keys: &Keyspace, found: &[KeyValue]) -> Result<Stocks, QueryError> {
                     }
                 }
             }
+            Some(ShopKey::Hall { event, kind }) => ticket_of(&mut stocks, event, kind).into_iter().for_each(|stock| stock.has_hall = true),
             _ => {}
         }
     }

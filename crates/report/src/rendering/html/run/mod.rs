@@ -9,6 +9,7 @@ use itertools::Itertools as _;
 
 use super::checks::CheckRows;
 use super::findings::{self, FindingDetails};
+use super::hall::HallPlan;
 use super::sale::SaleChart;
 use super::timeline::Timeline;
 use super::{faults, latency, tiles, trends};
@@ -28,6 +29,7 @@ pub(crate) struct Page<'run> {
     result: &'run RunResult,
     conclusion: Conclusion<'run>,
     sale: Option<SaleChart>,
+    hall: Option<HallPlan>,
     timeline: Option<Timeline>,
     findings: Vec<FindingDetails<'run>>,
 }
@@ -38,9 +40,18 @@ impl<'run> Page<'run> {
             result,
             conclusion: conclusion(result),
             sale,
+            hall: None,
             timeline: Timeline::new(result),
             findings: findings::all(result, surroundings),
         }
+    }
+
+    pub(crate) fn with_hall(self, hall: Option<HallPlan>) -> Self {
+        Self { hall, ..self }
+    }
+
+    fn shows_double_sale(&self) -> bool {
+        self.hall.as_ref().is_some_and(|hall| hall.sold_twice > 0)
     }
 
     /// The word that heads the page.

@@ -249,7 +249,7 @@ impl Command {
         if !request.may_write() {
             return Ok(checkout.caller.read(Purpose::Purchase, request).await);
         }
-        let is_foreign = |key: ShopKey<'_>| self.settings.only_shop_keys && matches!(key, ShopKey::Other(_));
+        let is_foreign = |key: ShopKey<'_>| self.settings.only_shop_keys && matches!(key, ShopKey::Other(_) | ShopKey::Seat { .. });
         if let Some(key) = written(&txn).find(|key| shop.keys.parse(key.as_bytes()).is_none_or(is_foreign)) {
             return Err(ScriptError::ForeignKey { key: key.to_text() });
         }

@@ -1,0 +1,71 @@
+//! Settles a purchase whose response was lost.
+//!
+//! **Idea.** Send the *identical* transaction again. It compares the revision of the user's purchases and writes them, so of all the
+//! copies at most one can ever be applied.
+//!
+//! **What the response means.** If it succeeded, this copy was the one. If its compares failed and the order's id is among the purchases
+//! that the failure branch read, an earlier copy was. A refusal says nothing about the copies before it.
+
+use std::time::Duration;
+
+use ticketcd_history::annotation::{OrderOutcome, Purpose};
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::request::{Range, Request, Response, ResponseBody, Txn};
+use ticketcd_history::{Blob, Revision};
+use ticketcd_model::records::{Purchase, parse_purchases};
+
+use super::checkout::{Checkout, TxnOutcome};
+use super::stock::{Seen, raw};
+use crate::shop::get;
+
+/// Copies that are sent after the first.
+const COPIES_MAX: u32 = 4;
+/// The least time between a transaction and its first copy; before each later copy it is as much longer. A member that is down fails
+/// requests at once, whereas a buyer whose request has timed out has waited long enough.
+const PAUSE: Duration = Duration::from_millis(100);
+/// Later writes of the purchases that are looked behind for the one that wrote the order.
+const LOOKS_MAX: usize = 64;
+
+/// Sends copies of a transaction until etcd responds to one. `None` if it doesn't.
+pub(super) async fn resend(checkout: &mut Checkout<'_>, txn: &Txn) -> Option<TxnOutcome> {
+    for copy in 1..=COPIES_MAX {
+        tokio::time::sleep((PAUSE * copy).saturating_sub(checkout.last_round_trip)).await;
+        if let Ok(outcome) = checkout.send(txn.clone()).await {
+            return Some(outcome);
+        }
+    }
+    None
+}
+
+/// An order among its user's purchases.
+pub(super) struct Entry {
+    pub(super) purchase: Purchase,
+    /// The revision that wrote it.
+    pub(super) revision: Revision,
+}
+
+/// Looks for the order among its user's purchases. The user may have bought again since, so this walks back write by write to the one that
+/// appended the order.
+///
+/// # Errors
+/// `Unknown`, if the purchases or their earlier revisions cannot be read.
+pub(super) async fn find_entry(checkout: &mut Checkout<'_>, purchases: &Seen<Blob>) -> Result<Option<Entry>, OrderOutcome> {
+    let (shop, order) = (checkout.shop, checkout.order);
+    let id = shop.order_id(order.key);
+    let (mut seen, mut found) = (purchases.clone(), None);
+    for _ in 0..LOOKS_MAX {
+        let mut entries = if seen.value.is_empty() { Ok(Vec::new()) } else { parse_purchases(seen.value.as_bytes()) }
+            .map_err(|_| OrderOutcome::Unknown)?;
+        let Some(position) = entries.iter().position(|entry| entry.id.as_ref() == Some(&id)) else { return Ok(found) };
+        let is_last = position + 1 == entries.len();
+        found = Some(Entry { purchase: entries.swap_remove(position), revision: seen.mod_revision });
+        if is_last {
+            return Ok(found);
+        }
+        let before = Range { revision: seen.mod_revision - 1, ..get(shop.keys.purchase(&order.user, &order.event)) };
+        let outcome = checkout.caller.call(Purpose::Purchase, &[], Request::Range(before)).await;
+        let CallOutcome::Ok(Response { body: ResponseBody::Range(range), .. }) = outcome else { break };
+        seen = raw(&range.kvs);
+    }
+    Err(OrderOutcome::Unknown)
+}

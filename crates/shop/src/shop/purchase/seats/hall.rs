@@ -1,0 +1,299 @@
+//! What the buyers of one process know about the seats of a ticket type, as a shop's cache would.
+//!
+//! Mostly they learn from their own transactions. That leaves two things to a *survey*, a read that one buyer sends for all of them:
+//!
+//! * **"Sold out" has to be true**, and seats can come back. So it rests on a count of the taken seats that was sent after the order
+//!   began. Counting walks etcd's index, which is why the buyers share a count.
+//! * **Other processes sell too.** If the count shows that the map is far off, the survey lists the seats that the map has missed.
+//!
+//! The map only suggests seats. If it is wrong, a compare fails.
+
+use std::ops::Range as Numbers;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use rustc_hash::{FxHashMap, FxHashSet};
+use ticketcd_client::etcd::{CallError, RecordingClient};
+use ticketcd_history::annotation::{OrderOutcome, Purpose, RejectionCause};
+use ticketcd_history::request::{Range, Request, Response, ResponseBody, RevisionFilter, Txn, TxnOp};
+use ticketcd_history::{Blob, Revision};
+use ticketcd_model::records::{self, PurchasedTicket, Ticket};
+use ticketcd_model::{Cents, Keyspace, ShopKey};
+use tokio::sync::Notify;
+
+use super::seat_map::SeatMap;
+use crate::shop::get;
+use crate::shop::purchase::checkout::Checkout;
+use crate::shop::purchase::refusal::rejected;
+use crate::shop::purchase::stock::{ReadError, counted, found, record};
+use crate::shop::purchase::write::no_ticket;
+
+/// The seats that one request lists at most, because etcd builds a response in memory.
+pub const LISTED_SEATS_MAX: u32 = 16_384;
+/// Seats are listed once the map is wrong about one in this many of those that it offers.
+const WRONG_ONE_IN: u32 = 8;
+/// A survey is due after this many seats were unexpectedly taken, and one more for each `SEATS_PER_SURPRISE` that it has to count.
+const SURPRISES_MIN: u32 = 32;
+const SEATS_PER_SURPRISE: u32 = 256;
+/// The surveys that one attempt waits for. Each finds seats, but other buyers may be quicker to take them.
+const SURVEYS_MAX: u32 = 100;
+
+/// The surveys of a hall are numbered from 1, in the order in which they are sent.
+pub(super) type SurveyNumber = u64;
+
+/// The halls that the buyers of this process have ordered from.
+#[derive(Debug, Default)]
+pub(in crate::shop::purchase) struct Halls(Mutex<Visited>);
+
+#[derive(Debug, Default)]
+struct Visited {
+    by_event: FxHashMap<String, Vec<Arc<Hall>>>,
+    restore_count: u32,
+}
+
+impl Halls {
+    /// The hall of a ticket type of the order's event.
+    pub(super) fn of(&self, checkout: &Checkout<'_>, kind: &str) -> Arc<Hall> {
+        let (mut visited, event) = (self.0.lock(), &checkout.order.event);
+        // A restore of the cluster takes sales back.
+        if visited.restore_count < checkout.cache.restore_count {
+            *visited = Visited { restore_count: checkout.cache.restore_count, ..Visited::default() };
+        }
+        if let Some(hall) = visited.find(event, kind) {
+            return Arc::clone(hall);
+        }
+        let key = checkout.shop.keys.hall(event, kind);
+        let hall = Hall { event: event.clone(), kind: kind.to_owned(), key, known: Mutex::default(), surveyed: Notify::new() };
+        Arc::clone(visited.by_event.entry(event.clone()).or_default().push_mut(Arc::new(hall)))
+    }
+
+    /// The seats of these tickets are free again.
+    pub(in crate::shop::purchase) fn release(&self, event: &str, tickets: &[PurchasedTicket]) {
+        let visited = self.0.lock();
+        for (hall, line) in tickets.iter().filter_map(|line| Some((visited.find(event, &line.kind)?, line))) {
+            let mut known = hall.known.lock();
+            line.seats.iter().for_each(|seat| known.map.release(*seat));
+        }
+    }
+}
+
+impl Visited {
+    fn find(&self, event: &str, kind: &str) -> Option<&Arc<Hall>> {
+        self.by_event.get(event)?.iter().find(|hall| hall.kind == kind)
+    }
+}
+
+/// The seats of one ticket type of an event.
+#[derive(Debug)]
+pub(super) struct Hall {
+    pub(super) event: String,
+    pub(super) kind: String,
+    pub(super) key: Blob,
+    known: Mutex<Known>,
+    /// Notified when a survey has news, and when it ends.
+    surveyed: Notify,
+}
+
+/// The terms on which a hall sells.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Offer {
+    pub(super) price: Cents,
+    /// The `mod_revision` of the hall's key.
+    pub(super) opened_at: Revision,
+}
+
+#[derive(Debug, Default)]
+struct Known {
+    /// `None` until a survey has found the hall open.
+    offer: Option<Offer>,
+    map: SeatMap,
+    surveys_sent: SurveyNumber,
+    is_surveying: bool,
+    /// The last survey that counted the seats, and how many were free.
+    counted_by: SurveyNumber,
+    left: u32,
+    /// The map knows every seat that was taken up to this revision.
+    listed_until: Revision,
+    /// The seats that were unexpectedly taken since the last survey.
+    surprises: u32,
+}
+
+/// What a survey's first read found.
+struct Count {
+    offer: Offer,
+    seats: u32,
+    left: u32,
+    revision: Revision,
+}
+
+/// The right to send the next survey.
+struct Turn<'hall> {
+    hall: &'hall Hall,
+    number: SurveyNumber,
+    /// The seats that the map had as free before the survey was sent.
+    free_before: u32,
+}
+
+impl Drop for Turn<'_> {
+    fn drop(&mut self) {
+        self.hall.known.lock().is_surveying = false;
+        self.hall.surveyed.notify_waiters();
+    }
+}
+
+impl Hall {
+    pub(super) fn surveys_sent(&self) -> SurveyNumber {
+        self.known.lock().surveys_sent
+    }
+
+    pub(super) fn win(&self, seats: &[u32]) {
+        let mut known = self.known.lock();
+        for seat in seats {
+            // A loser's response overtook the winner's, so the seat had not gone to another process after all.
+            if !known.map.take(*seat) {
+                known.surprises = known.surprises.saturating_sub(1);
+            }
+        }
+    }
+
+    pub(super) fn lose(&self, seat: u32) {
+        let mut known = self.known.lock();
+        known.surprises += u32::from(known.map.take(seat));
+    }
+
+    pub(super) fn forget_offer(&self) {
+        self.known.lock().offer = None;
+    }
+
+    /// Makes `chosen` a list of `quantity` seats that nobody is known to have.
+    ///
+    /// # Errors
+    /// "Sold out" if a survey after `stale_until` has counted too few free seats, or why the hall cannot be read.
+    pub(super) async fn choose(
+        &self,
+        checkout: &mut Checkout<'_>,
+        quantity: u32,
+        stale_until: SurveyNumber,
+        chosen: &mut Vec<u32>,
+    ) -> Result<Offer, OrderOutcome> {
+        let keys = &checkout.shop.keys;
+        if let Some(turn) = self.turn_if_surprised() {
+            // The order can do without this survey.
+            let _ = turn.survey(keys, checkout.caller).await;
+        }
+        let (mut waiting_since, mut counted_by) = (tokio::time::Instant::now(), 0);
+        for _ in 0..SURVEYS_MAX {
+            let surveyed = self.surveyed.notified();
+            let turn = {
+                let mut known = self.known.lock();
+                if known.counted_by > stale_until && known.left < quantity {
+                    return Err(OrderOutcome::SoldOut);
+                }
+                if let Some(offer) = known.offer.filter(|_| known.map.choose(quantity, chosen, &mut checkout.cache.random)) {
+                    return Ok(offer);
+                }
+                if std::mem::replace(&mut counted_by, known.counted_by) != known.counted_by {
+                    waiting_since = tokio::time::Instant::now();
+                }
+                self.turn(&mut known)
+            };
+            match turn {
+                Some(turn) => turn.survey(keys, checkout.caller).await?,
+                None => {
+                    let late = |_| rejected(RejectionCause::TimedOut, "the free seats were not counted in time");
+                    tokio::time::timeout_at(waiting_since + checkout.caller.timeout(), surveyed).await.map_err(late)?;
+                }
+            }
+        }
+        Err(OrderOutcome::Conflict)
+    }
+
+    fn turn_if_surprised(&self) -> Option<Turn<'_>> {
+        let mut known = self.known.lock();
+        let is_due = known.surprises >= SURPRISES_MIN + (known.map.seats() - known.map.free()) / SEATS_PER_SURPRISE;
+        if is_due { self.turn(&mut known) } else { None }
+    }
+
+    /// `None` while another buyer's survey is in flight.
+    fn turn(&self, known: &mut Known) -> Option<Turn<'_>> {
+        if std::mem::replace(&mut known.is_surveying, true) {
+            return None;
+        }
+        (known.surveys_sent, known.surprises) = (known.surveys_sent + 1, 0);
+        let free_before = if known.offer.is_some() { known.map.free() } else { u32::MAX };
+        Some(Turn { hall: self, number: known.surveys_sent, free_before })
+    }
+
+    async fn count(&self, keys: &Keyspace, caller: &mut RecordingClient) -> Result<Count, OrderOutcome> {
+        let reads = [get(self.key.clone()), get(keys.ticket(&self.event, &self.kind)), keys.count_seats(&self.event, &self.kind)];
+        let request = Request::Txn(Txn { success: reads.map(TxnOp::Range).into(), ..Txn::default() });
+        let Response { revision, body, .. } = read(caller, request).await?;
+        let ResponseBody::Txn { responses, .. } = body else { return Err(ReadError::Shape.into()) };
+        let [hall, ticket, taken] = responses.as_slice() else { return Err(ReadError::Shape.into()) };
+        let ticket = record::<Ticket>(found(ticket)?.first().ok_or_else(no_ticket)?)?.value;
+        let hall = found(hall)?.first().map(record::<records::Hall>).transpose()?.filter(|hall| hall.value.is_open);
+        let hall = hall.ok_or_else(|| rejected(RejectionCause::StrategyEnded, format!("the sale of {} seats has ended", self.kind)))?;
+        let in_range = |seats: i64| seats.clamp(0, i64::from(u32::MAX - 1)) as u32;
+        let (seats, taken) = (in_range(ticket.current_quantity), in_range(counted(taken)?));
+        Ok(Count { offer: Offer { price: ticket.price, opened_at: hall.mod_revision }, seats, left: seats.saturating_sub(taken), revision })
+    }
+
+    /// The taken seats among these numbers that were sold after a revision.
+    async fn list(
+        &self,
+        keys: &Keyspace,
+        caller: &mut RecordingClient,
+        numbers: Numbers<u32>,
+        after: Revision,
+    ) -> Result<FxHashSet<u32>, ReadError> {
+        let filter = (after > 0).then(|| Box::new(RevisionFilter { min_create: after + 1, ..RevisionFilter::default() }));
+        let range = Range { keys_only: true, filter, ..keys.seats(&self.event, &self.kind, numbers) };
+        let ResponseBody::Range(found) = read(caller, Request::Range(range)).await?.body else { return Err(ReadError::Shape) };
+        let number = |key: &Blob| if let Some(ShopKey::Seat { number, .. }) = keys.parse(key.as_bytes()) { Some(number) } else { None };
+        Ok(found.kvs.iter().filter_map(|kv| number(&kv.key)).collect())
+    }
+}
+
+impl Turn<'_> {
+    async fn survey(self, keys: &Keyspace, caller: &mut RecordingClient) -> Result<(), OrderOutcome> {
+        let hall = self.hall;
+        let Count { offer, seats, left, revision } = hall.count(keys, caller).await?;
+        let after = {
+            let mut known = hall.known.lock();
+            if known.map.seats() != seats {
+                (known.map, known.listed_until) = (SeatMap::new(seats), 0);
+            }
+            (known.offer, known.counted_by, known.left) = (Some(offer), self.number, left);
+            let free = known.map.free();
+            if left == 0 {
+                known.map.take_all();
+                return Ok(());
+            } else if left > free.max(self.free_before) {
+                // Seats have come back, and only a complete list shows which.
+                0
+            } else if free.saturating_sub(left) > free / WRONG_ONE_IN {
+                known.listed_until
+            } else {
+                return Ok(());
+            }
+        };
+        hall.surveyed.notify_waiters();
+        for first in (1..=seats).step_by(LISTED_SEATS_MAX as usize) {
+            let numbers = first..first.saturating_add(LISTED_SEATS_MAX).min(seats + 1);
+            let taken = hall.list(keys, caller, numbers.clone(), after).await?;
+            let mut known = hall.known.lock();
+            if after == 0 && left > self.free_before {
+                numbers.filter(|seat| !taken.contains(seat)).for_each(|seat| known.map.release(seat));
+            }
+            for seat in taken {
+                known.map.take(seat);
+            }
+        }
+        hall.known.lock().listed_until = revision;
+        Ok(())
+    }
+}
+
+async fn read(caller: &mut RecordingClient, request: Request) -> Result<Response, ReadError> {
+    Ok(CallError::response(caller.call(Purpose::Purchase, &[], request).await)?)
+}
