@@ -86,10 +86,10 @@ fn owner(table: &str, local: (Ipv4Addr, u16), remote: (Ipv4Addr, u16)) -> Option
     table.lines().find_map(|line| {
         let mut fields = line.split_ascii_whitespace().skip(1);
         let is_it = fields.next()? == local && fields.next()? == remote;
-        // The state, the queues, the timer, and the retransmissions are between the addresses and the user. A socket in TIME_WAIT, with
-        // the state 06, has no user any more: the kernel shows 0.
-        let state = fields.next()?;
-        (is_it && state != "06").then(|| fields.nth(3)?.parse().ok()).flatten()
+        // The state, the queues, the timer, and the retransmissions are between the addresses and the user. A socket that its program has
+        // closed has no inode and no user any more: the kernel shows 0 for both.
+        let (user, inode) = (fields.nth(4)?, fields.nth(1)?);
+        user.parse().ok().filter(|_| is_it && inode != "0")
     })
 }
 
@@ -105,7 +105,8 @@ mod tests {
     const TABLE: &str = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n\
         \x20  0: 0100007F:0BB8 00000000:0000 0A 00000000:00000000 00:00000000 00000000  1000        0 21 1 0 100 0 0 10 0\n\
         \x20  1: 0100007F:1F90 0100007F:0BB8 01 00000000:00000000 00:00000000 00000000  1001        0 22 1 0 20 4 30 10 -1\n\
-        \x20  2: 0100007F:1F91 0100007F:0BB8 06 00000000:00000000 03:00000176 00000000     0        0 0 3 0\n";
+        \x20  2: 0100007F:1F91 0100007F:0BB8 06 00000000:00000000 03:00000176 00000000     0        0 0 3 0\n\
+        \x20  3: 0100007F:1F92 0100007F:0BB8 05 00000000:00000000 03:00001770 00000000     0        0 0 3 0\n";
 
     #[test]
     #[cfg(target_endian = "little")]
@@ -113,6 +114,7 @@ mod tests {
         let at = |port| (Ipv4Addr::LOCALHOST, port);
         assert_eq!(owner(TABLE, at(0x1f90), at(0xbb8)), Some(1001));
         assert_eq!(owner(TABLE, at(0x1f91), at(0xbb8)), None, "in TIME_WAIT");
+        assert_eq!(owner(TABLE, at(0x1f92), at(0xbb8)), None, "in FIN_WAIT2");
         assert_eq!(owner(TABLE, at(0xbb8), at(0x1f90)), None);
     }
 
