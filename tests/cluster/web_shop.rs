@@ -86,6 +86,21 @@ fn each_mistake_gets_its_anomaly() {
 }
 
 #[test]
+fn a_server_that_hangs_up_after_each_response_loses_no_request() {
+    let sale = Sale::at("hangs-up", &[]);
+    sale.output.expect_code(0).expect_stdout("61 of 61 sold");
+    assert_eq!(sale.json("run/result.json")["load"]["unknown"], 0);
+}
+
+#[test]
+fn a_buyer_logs_in_again_after_a_redirect_to_the_login_page() {
+    let sale = Sale::at("expires-sessions", &["load.buyers=1", "shop.buy.refused=[{ text = 'Please log in' }]"]);
+    sale.output.expect_code(0);
+    let seen = sale.json("seen.json");
+    assert!(seen["sold"] == 61 && seen["logins"].as_u64() > Some(10), "{seen}");
+}
+
+#[test]
 fn a_shop_with_our_keys_must_store_what_it_confirms() {
     let run = |quirk| Sale::at(quirk, &["program.sells=true", "load.buyers=1"]);
     run("stores").output.expect_code(0).expect_stdout("61 of 61 sold");

@@ -86,10 +86,17 @@ async def route(path: str, fields: dict[str, str], head: str) -> Response:
     if path == "/login" and fields["secret"] == os.environ["SHOP_SECRET"]:
         if QUIRK != "waits-for-fault":
             print(head.splitlines()[0], fields["secret"], flush=True)
+        seen["logins"] += 1
+        seen["since_login"] = 0
         return 200, f"Set-Cookie: {COOKIE}; HttpOnly", ""
     if COOKIE not in head:
         return 401, "", ""
+    if path == "/expired":
+        return 200, "", "Please log in"
     if path == "/buy":
+        seen["since_login"] += 1
+        if QUIRK == "expires-sessions" and seen["since_login"] > 10:
+            return 303, "Location: /expired", ""
         return await buy(fields["key"], int(fields["quantity"]))
     if path == "/receipt":
         return 200, "", f"Thank you, you paid {fields['paid']}"
@@ -104,6 +111,10 @@ async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
             path, _, query = head.split()[1].partition("?")
             status, header, text = await route(path, dict(parse_qsl(f"{query}&{body.decode()}")), head)
             writer.write(f"HTTP/1.1 {status} -\r\n{header or 'Server: shop'}\r\nContent-Length: {len(text)}\r\n\r\n{text}".encode())
+            if QUIRK == "hangs-up":
+                # As uWSGI does, without a Connection header.
+                await asyncio.sleep(0.005)
+                return writer.close()
     except (OSError, asyncio.IncompleteReadError):
         writer.close()
 

@@ -15,7 +15,7 @@ use hyper_util::rt::TokioIo;
 use itertools::Itertools as _;
 use ticketcd_history::io_reason;
 use tokio::net::TcpStream;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 use url::{Position, Url};
 
@@ -26,11 +26,15 @@ const REDIRECTS_MAX: usize = 5;
 /// Each connection keeps its buffer, which also limits the headers of a response.
 const BUFFER_BYTES_MAX: usize = 32 << 10;
 const COOKIES_MAX: usize = 50;
+/// How long a server may take to close a connection after its response.
+const CLOSING_TIME: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limits {
     pub(super) time: Duration,
     pub(super) response_bytes: usize,
+    /// A server may close a connection just as the next request is sent on it, and that request cannot be repeated.
+    pub(super) reuses_connection: bool,
 }
 
 /// Why there is no response. The messages are recorded, so they quote nothing that the shop has sent.
@@ -63,6 +67,7 @@ struct Connection {
     port: u16,
     host: HeaderValue,
     sender: SendRequest<Full<Bytes>>,
+    is_used: bool,
     _driver: AbortOnDropHandle<hyper::Result<()>>,
 }
 
@@ -84,9 +89,9 @@ impl Browser {
     ) -> Result<Response, NoResponse> {
         let deadline = Instant::now() + limits.time;
         if redirect_ports.is_empty() {
-            return self.exchange(port, request, deadline, limits.response_bytes).await;
+            return self.exchange(port, request, deadline, limits).await;
         }
-        let mut response = self.exchange(port, request.clone(), deadline, limits.response_bytes).await?;
+        let mut response = self.exchange(port, request.clone(), deadline, limits).await?;
         for _ in 0..=REDIRECTS_MAX {
             let location = response.header("location").next().filter(|_| response.status.is_redirection());
             let Some(target) = location.and_then(|location| resolve(port, &request.path, &location, redirect_ports)) else {
@@ -98,8 +103,9 @@ impl Browser {
                 request.headers.remove(CONTENT_TYPE);
             }
             // The first request has arrived, whatever happens to this one.
-            let next = self.exchange(port, request.clone(), deadline, limits.response_bytes).await;
+            let next = self.exchange(port, request.clone(), deadline, limits).await;
             response = next.map_err(|error| if error.may_have_arrived() { error } else { NoResponse::Redirect })?;
+            response.was_redirected = true;
             // A confirmation page that fails does not take the order back.
             if request.method == Method::GET && response.status >= StatusCode::BAD_REQUEST {
                 break;
@@ -111,6 +117,12 @@ impl Browser {
     pub(super) async fn connect(&mut self, port: u16, limits: Limits) -> Result<(), NoResponse> {
         self.connection = Some(self.take_connection(port, Instant::now() + limits.time).await?);
         Ok(())
+    }
+
+    /// Whether the server leaves the connection open after the last response. Some close it without saying so.
+    pub(super) async fn stays_connected(&self) -> bool {
+        sleep(CLOSING_TIME).await;
+        self.connection.as_ref().is_some_and(|open| !open.sender.is_closed())
     }
 
     async fn take_connection(&mut self, port: u16, deadline: Instant) -> Result<Connection, NoResponse> {
@@ -129,7 +141,9 @@ impl Browser {
     }
 
     /// The connection is kept only after a whole response, so a late one cannot be taken for that of the next order.
-    async fn exchange(&mut self, port: u16, request: Filled, deadline: Instant, bytes_max: usize) -> Result<Response, NoResponse> {
+    async fn exchange(&mut self, port: u16, request: Filled, deadline: Instant, limits: Limits) -> Result<Response, NoResponse> {
+        let bytes_max = limits.response_bytes;
+        self.connection.take_if(|open| open.is_used && !limits.reuses_connection);
         let mut connection = self.take_connection(port, deadline).await?;
         let request = self.with_usual_headers(request, &connection.host)?;
         let exchanging = async {
@@ -141,7 +155,7 @@ impl Browser {
             }
         };
         let response = timeout_at(deadline, exchanging).await.map_err(|_| NoResponse::TimedOut)??;
-        self.connection = Some(connection);
+        self.connection = Some(Connection { is_used: true, ..connection });
         self.keep_cookies(&response);
         Ok(response)
     }
@@ -184,7 +198,7 @@ impl Connection {
             .await
             .map_err(io::Error::other)?;
         let host = format!("127.0.0.1:{port}").try_into().map_err(io::Error::other)?;
-        Ok(Self { port, host, sender, _driver: AbortOnDropHandle::new(tokio::spawn(driver)) })
+        Ok(Self { port, host, sender, is_used: false, _driver: AbortOnDropHandle::new(tokio::spawn(driver)) })
     }
 }
 

@@ -80,7 +80,8 @@ impl ActiveStrategy for WebShop {
         Box::pin(async move {
             let order = checkout.order;
             let _admitted = match self.sink.sale() {
-                Some(sale) => Some(sale.admit_rival(&[order.key], Some(order.event.as_str().into())).await),
+                // A shop may grant all the orders that it has at once, so none of them is another's rival.
+                Some(sale) => Some(sale.admit_rival(&[order.key], None).await),
                 None => None,
             };
             let (event, own, lines) = self.parts_of(order);
@@ -153,8 +154,11 @@ impl WebShop {
         let is_served = matches!(answer, Answer::Sold { .. } | Answer::SoldOut);
         self.service.count(session.instance, is_served);
         // A shop sends a visitor whose session has expired to its login page.
-        let may_be_expiry = |status: StatusCode| status == StatusCode::UNAUTHORIZED || status.is_redirection();
-        if !is_served && exchange.response.is_ok_and(|response| may_be_expiry(response.status)) {
+        let may_be_expiry = match &exchange.response {
+            Ok(response) => response.status == StatusCode::UNAUTHORIZED || response.status.is_redirection() || response.was_redirected,
+            Err(error) => matches!(error, NoResponse::Redirect),
+        };
+        if !is_served && may_be_expiry {
             session.log_out();
         }
         answer
@@ -170,7 +174,7 @@ impl WebShop {
         };
         match buy.meaning_of(response) {
             Some(Meaning::Sold) => Answer::Sold {
-                id: buy.id.as_ref().and_then(|field| exchange.scope().ok()?.text(field)),
+                id: buy.id.as_ref().and_then(|field| exchange.scope().ok()?.id(field)),
                 cents: buy.amount.as_ref().and_then(|field| exchange.scope().ok()?.cents(field, self.api.amounts_in_cents)),
             },
             Some(Meaning::SoldOut) => Answer::SoldOut,

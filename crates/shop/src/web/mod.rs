@@ -39,7 +39,7 @@ use self::template::Named;
 use crate::dataset::Catalogue;
 
 /// For the requests before and after the sale, of which only a few are in flight at a time.
-const PATIENT: Limits = Limits { time: Duration::from_secs(15), response_bytes: 32 << 20 };
+const PATIENT: Limits = Limits { time: Duration::from_secs(15), response_bytes: 32 << 20, reuses_connection: false };
 
 /// How long a shop may take to show a change in its stock or in its list.
 const LAG_MAX: Duration = Duration::from_secs(3);

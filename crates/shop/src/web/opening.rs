@@ -56,8 +56,8 @@ impl WebShop {
         }
         for_each(shop.users.len(), |user| shop.register(user)).await?;
         shop.create_events().await?;
-        shop.try_description().await?;
-        let limits = Limits { time: opening.timeout, response_bytes: RESPONSE_BYTES_MAX };
+        let reuses_connection = shop.try_description().await?;
+        let limits = Limits { time: opening.timeout, response_bytes: RESPONSE_BYTES_MAX, reuses_connection };
         for_each(shop.buyers.len(), |buyer| shop.admit_buyer(buyer, limits)).await?;
         Ok(shop)
     }
@@ -158,18 +158,21 @@ impl WebShop {
         Ok(())
     }
 
-    /// Buys one ticket of the most plentiful type, and looks for it in the stock and in the list.
-    async fn try_description(&self) -> Result<(), Mismatch> {
+    /// Buys one ticket of the most plentiful type, and looks for it in the stock and in the list. Returns whether the shop keeps a
+    /// buyer's connection open.
+    async fn try_description(&self) -> Result<bool, Mismatch> {
         let tickets =
             self.catalogue.events.iter().enumerate().flat_map(|(position, event)| event.kinds.iter().map(move |ticket| (position, ticket)));
-        let Some(((event, ticket), offer)) = tickets.zip(0..).max_by_key(|((_, ticket), _)| ticket.total) else { return Ok(()) };
+        let Some(((event, ticket), offer)) = tickets.zip(0..).max_by_key(|((_, ticket), _)| ticket.total) else { return Ok(false) };
         let before =
             |_, total, left| (left != total).then(|| format!("before the sale, the shop has {left} tickets where the dataset has {total}"));
         eventually(LAG_MAX, || self.read_stock(&before)).await?;
 
         let (user, items) = (self.catalogue.users[self.trial_user()].clone(), vec![(ticket.kind.clone(), 1)]);
         let order = Order { key: TRIAL, user, event: self.catalogue.events[event].id.clone(), items, due: self.sink.now() };
-        let id = self.place_trial_order(&order, ticket.price.0).await?;
+        let mut session = Session::new(Visitor::User(self.trial_user()), 0, Limits { response_bytes: RESPONSE_BYTES_MAX, ..PATIENT });
+        let id = self.place_trial_order(&mut session, &order, ticket.price.0).await?;
+        let stays_connected = session.stays_connected().await;
 
         let after = |read, total, left| (read == offer && left == total).then(|| format!("`left` is still {left} after the trial order"));
         eventually(LAG_MAX, || self.read_stock(&after)).await?;
@@ -180,7 +183,8 @@ impl WebShop {
             lines: vec![(offer, 1)],
             amount_cents: Some(ticket.price.0),
         };
-        eventually(LAG_MAX, || self.find_trial_order(event, &expected)).await
+        eventually(LAG_MAX, || self.find_trial_order(event, &expected)).await?;
+        Ok(stays_connected)
     }
 
     /// The first user may be the one who reads the list, so the second user orders. This exposes a list of only the reader's own orders.
@@ -189,8 +193,7 @@ impl WebShop {
     }
 
     /// Returns the shop's id for it.
-    async fn place_trial_order(&self, order: &Order, price: i64) -> Result<Option<String>, Mismatch> {
-        let mut session = Session::new(Visitor::User(self.trial_user()), 0, Limits { response_bytes: RESPONSE_BYTES_MAX, ..PATIENT });
+    async fn place_trial_order(&self, session: &mut Session, order: &Order, price: i64) -> Result<Option<String>, Mismatch> {
         session.log_in(self).await?;
         let (event, own, lines) = self.parts_of(order);
         self.sink.record(Event::OrderPlaced(order.placed(self.sink.now()))).await;

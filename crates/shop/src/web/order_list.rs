@@ -173,7 +173,7 @@ impl WebShop {
         let amount = |field| entry.cents(field, self.api.amounts_in_cents).ok_or_else(|| exchange.lacks("amount"));
         let user = text(entry, "user", &listing.user)?.or_else(|| Some(self.catalogue.users[selection.user?].clone()));
         Ok(Some(ListedOrder {
-            id: text(entry, "id", &listing.id)?.map(Into::into),
+            id: listing.id.as_ref().map(|id| entry.id(id).ok_or_else(|| exchange.lacks("id"))).transpose()?.map(Into::into),
             order: text(entry, "key", &listing.key)?.and_then(|key| self.order_with_key(&key)),
             user: user.map(Into::into),
             lines,

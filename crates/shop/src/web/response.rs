@@ -10,22 +10,26 @@ use parking_lot::Mutex;
 use regex::Regex;
 use rustc_hash::FxHashMap;
 use serde_json::{Map, Value};
+use url::{Position, Url};
 
 use super::api::{Buy, Field, Rule, Step};
 use super::template::{Values, as_text, nested, unescaped};
+use crate::dataset::listing;
 
 #[derive(Debug, Default)]
 pub(super) struct Response {
     pub(super) status: StatusCode,
     pub(super) headers: HeaderMap,
     pub(super) body: Bytes,
+    /// Whether it is the page that a redirect led to.
+    pub(super) was_redirected: bool,
     /// Most responses are judged by their status, and are never parsed.
     json: OnceLock<Option<Value>>,
 }
 
 impl Response {
     pub(super) fn new(status: StatusCode, headers: HeaderMap, body: Bytes) -> Self {
-        Self { status, headers, body, json: OnceLock::new() }
+        Self { status, headers, body, ..Self::default() }
     }
 
     pub(super) fn text(&self) -> Cow<'_, str> {
@@ -149,8 +153,12 @@ impl<'a> Scope<'a> {
         })
     }
 
+    fn regex(self, pattern: &str) -> Option<Arc<Regex>> {
+        self.patterns.get(self.values.fill(pattern, |text| regex::escape(text).into()))
+    }
+
     fn matches(self, pattern: &str, source: &Value, limit: usize) -> Option<Vec<Value>> {
-        let regex = self.patterns.get(self.values.fill(pattern, |text| regex::escape(text).into()))?;
+        let regex = self.regex(pattern)?;
         let text = as_text(source);
         Some(regex.captures_iter(&text).filter_map(|groups| Some(groups.get(1).or(groups.get(0))?.as_str().into())).take(limit).collect())
     }
@@ -169,15 +177,22 @@ impl<'a> Scope<'a> {
         Some(as_text(&value).into_owned()).filter(|text| !text.is_empty())
     }
 
+    /// An order's id. A link loses its host and port, because each instance puts its own there.
+    pub(super) fn id(self, field: &Field) -> Option<String> {
+        let id = self.text(field)?;
+        let link = Url::parse(&id).ok().filter(|link| link.port().is_some());
+        Some(link.map_or(id, |link| link[Position::BeforePath..].to_owned()))
+    }
+
     pub(super) fn integer(self, field: &Field) -> Option<i64> {
         self.text(field)?.trim().trim_end_matches(".0").parse().ok()
     }
 
     /// Rounded, because 37.050000000000004 is 37.05 to a buyer.
     pub(super) fn cents(self, field: &Field, is_in_cents: bool) -> Option<i64> {
-        let text = self.text(field)?;
-        let without_separators = text.split_once('.').map(|(whole, fraction)| format!("{}.{fraction}", whole.replace(',', "")));
-        let amount: f64 = without_separators.unwrap_or(text).trim().parse().ok()?;
+        let read = |text: &str| text.trim().parse().ok().or_else(|| listing::amount(text));
+        let whole = || read(whole_number(&*self.regex(field.pattern.as_ref()?)?, &as_text(&*self.source(field)?))?);
+        let amount: f64 = whole().or_else(|| read(&self.text(field)?))?;
         amount.is_finite().then_some((amount * if is_in_cents { 1.0 } else { 100.0 }).round() as i64)
     }
 
@@ -195,11 +210,57 @@ impl<'a> Scope<'a> {
     }
 }
 
+/// The number that a pattern finds, with the digits that it leaves out: `([\d.]+)` finds only the 1 of 1,250.00.
+fn whole_number<'text>(pattern: &Regex, text: &'text str) -> Option<&'text str> {
+    const MARKS: [char; 4] = ['.', ',', '\'', '’'];
+    let is_part = |letter: char| letter.is_ascii_digit() || MARKS.contains(&letter);
+    let groups = pattern.captures(text)?;
+    let all = groups.get(0)?;
+    let found = groups.get(1).unwrap_or(all);
+    // Where the pattern itself says what is next to the number, that is no part of it.
+    let before = if found.start() == all.start() { &text[..found.start()] } else { "" };
+    let after = if found.end() == all.end() { &text[found.end()..] } else { "" };
+    let leading = before[before.trim_end_matches(is_part).len()..].trim_start_matches(MARKS);
+    let trailing = after[..after.len() - after.trim_start_matches(is_part).len()].trim_end_matches(MARKS);
+    Some(&text[found.start() - leading.len()..found.end() + trailing.len()])
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
     use super::*;
+
+    fn look_up<T>(body: &str, pattern: &str, read: impl Fn(Scope<'_>, &Field) -> T) -> T {
+        let response = Response::new(StatusCode::OK, HeaderMap::new(), body.to_owned().into());
+        let scope = Scope { response: &response, entry: None, values: Values::default(), patterns: &Patterns::default() };
+        read(scope, &serde_json::from_value(json!({ "pattern": pattern })).unwrap())
+    }
+
+    #[test]
+    fn an_amount_is_read_in_full_and_in_any_notation() {
+        for (body, pattern, cents) in [
+            ("Total: 1,250.00", r"Total: ([\d.]+)", Some(125_000)),
+            ("Total: 1.250,00 €", r"Total: ([\d.]+)", Some(125_000)),
+            ("Total: 12,50", r"Total: ([\d.]+)", Some(1_250)),
+            ("Total: 12.50. Thanks!", r"Total: ([\d.]+)", Some(1_250)),
+            ("Total: 1,250", r"Total: ([\d,]+)", Some(125_000)),
+            ("Paid,1'250.50 CHF", r"([\d.]+) CHF", Some(125_050)),
+            ("Total: $1,250.00<", r"Total: ([^<]+)", Some(125_000)),
+            ("7,12,50", r"7,(\d+),", Some(1_200)),
+            ("12.50,3", r"([\d.]+)", Some(1_250)),
+            ("Total: about 5k<", r"Total: ([^<]+)", None),
+        ] {
+            assert_eq!(look_up(body, pattern, |scope, field| scope.cents(field, false)), cents, "{body}");
+        }
+    }
+
+    #[test]
+    fn an_id_does_not_depend_on_the_instance() {
+        for (body, id) in [("http://127.0.0.1:7001/orders/3?v=1", "/orders/3?v=1"), ("/orders/3", "/orders/3"), ("order:3", "order:3")] {
+            assert_eq!(look_up(body, ".+", |scope, field| scope.id(field)).as_deref(), Some(id));
+        }
+    }
 
     #[test]
     fn the_most_specific_rule_decides_and_anything_else_is_unknown() {

@@ -13,6 +13,8 @@ use super::template::{Filled, Named, Values, as_text};
 
 /// How much of a body an error shows.
 const SHOWN_LETTERS_MAX: usize = 800;
+/// A shorter value occurs by chance, as 0 does in the status 202.
+const MASKED_BYTES_MIN: usize = 4;
 
 /// The shop did not respond as the scenario describes it.
 #[derive(Debug, thiserror::Error)]
@@ -64,6 +66,10 @@ impl Session {
 
     pub(super) async fn connect(&mut self, shop: &WebShop) -> Result<(), NoResponse> {
         self.browser.connect(self.port(shop)?, self.limits).await
+    }
+
+    pub(super) async fn stays_connected(&self) -> bool {
+        self.browser.stays_connected().await
     }
 
     /// While an instance is down, any other program may get its port.
@@ -166,8 +172,8 @@ impl Exchange<'_> {
             let headers = headers.iter().filter(|(name, _)| !["set-cookie", "date", "connection", "keep-alive"].contains(&name.as_str()));
             let headers = headers.map(|(name, value)| format!("{name}: {}", String::from_utf8_lossy(value.as_bytes())));
             for part in [first].into_iter().chain(headers).chain([String::from_utf8_lossy(body).into_owned()]) {
-                let mut part =
-                    self.shop.environment.iter().fold(part, |part, (name, value)| part.replace(&*as_text(value), &format!("{{{name}}}")));
+                let secrets = self.shop.environment.iter().filter(|(_, value)| as_text(value).len() >= MASKED_BYTES_MIN);
+                let mut part = secrets.fold(part, |part, (name, value)| part.replace(&*as_text(value), &format!("{{{name}}}")));
                 if let Some((end, _)) = part.char_indices().nth(SHOWN_LETTERS_MAX) {
                     part.replace_range(end.., "…");
                 }

@@ -26,6 +26,7 @@ use ticketcd_base::settings::catalogue::{ColumnNames, Listing};
 pub use columns::Column;
 use encoding::Decoded;
 pub use error::{CellProblem, ListingError, RowProblem, WorkbookProblem};
+pub(crate) use numbers::amount;
 use sheet::Sheet;
 
 const FILE_BYTES_MAX: usize = 4 << 20;

@@ -86,6 +86,12 @@ pub(super) fn read(sheet: &Sheet) -> Result<Vec<Numbers>, ListingError> {
     numbers.collect()
 }
 
+/// A single amount of money. No other number shows its notation, so three digits after its only mark are taken for thousands.
+pub(crate) fn amount(text: &str) -> Option<f64> {
+    let (Reading::Certain { value, .. } | Reading::Ambiguous { thousands: value, .. }) = reading(text, Column::Price).ok()?;
+    Some(value)
+}
+
 /// What the whole file shows about how it writes numbers.
 struct Notation {
     separator: Option<u8>,
