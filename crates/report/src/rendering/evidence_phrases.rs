@@ -26,6 +26,7 @@ static PHRASES: &[(&str, &str, &str)] = &[
     ("collectors", "revisions", "distinct revisions"),
     ("compaction", "reports_judged", "reports of a compacted revision checked"),
     ("conservation", "judged", "changes of stock checked"),
+    ("conservation", "tickets_taken_without_confirmation", "tickets taken without a confirmation"),
     ("divergence", "deliveries_compared", "deliveries compared between members"),
     ("durability", "syncs", "syncs of a WAL"),
     ("durability", "acknowledgements", "acknowledgements of entries"),

@@ -11,6 +11,7 @@ use ticketcd_judge::explain::Explain;
 use ticketcd_judge::shop::ledger::{ACKNOWLEDGED, UNKNOWN, UNKNOWN_ABSENT, UNKNOWN_APPLIED};
 use ticketcd_judge::shop::oversell::RACE_FOR_LAST_SEATS;
 use ticketcd_judge::shop::refusal::NONE_LEFT;
+use ticketcd_judge::shop::web::TICKETS_UNCONFIRMED;
 
 use crate::deciding::result::{RunKind, RunResult, TicketsResult, revenue_by_source};
 use crate::deciding::statement::most_often;
@@ -163,7 +164,9 @@ fn tickets(result: &RunResult) -> Option<String> {
     let race = race.map(|transactions| format!("{} raced for the last five seats", counted(transactions, "transaction")));
     // "5,000 of 5,000" says that they are sold out, and both remarks would not fit on the line.
     let ending = if tickets.types == 1 && race.is_some() { None } else { ending };
-    Some([format!("{sold}{net}{warm_up}")].into_iter().chain(ending).chain(race).join("; "))
+    let unconfirmed = TICKETS_UNCONFIRMED.count_in(&result.checks);
+    let unconfirmed = unconfirmed.map(|tickets| format!("{} more left the stock without a confirmation", count(tickets)));
+    Some([format!("{sold}{net}{warm_up}")].into_iter().chain(unconfirmed).chain(ending).chain(race).join("; "))
 }
 
 /// `412 of 9,000 ticket types sold out, 131 during faults`; none if no type sold out.

@@ -3,11 +3,16 @@
 use ticketcd_history::web_shop::WebShopInfo;
 
 use super::Rule;
+use super::oversell::sold;
 use super::sale::{Sale, TicketType, difference};
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::check::{CheckInfo, End};
+use crate::core::evidence::Evidence;
 use crate::core::verdict::Finding;
 use crate::shop::conservation::{CHECK, SURPLUS_TICKETS, VANISHED_TICKETS};
+
+/// The tickets that left the stock, but were neither confirmed to a buyer nor listed.
+pub static TICKETS_UNCONFIRMED: Evidence = Evidence::new(&CHECK, "tickets_taken_without_confirmation");
 
 #[derive(Default)]
 pub(super) struct Conservation;
@@ -24,7 +29,7 @@ impl Rule for Conservation {
         for kind @ &TicketType { confirmed, uncertain, listed, .. } in &sale.types {
             let (Some(left), Some(taken)) = (kind.left, kind.taken()) else { continue };
             let possible = confirmed.saturating_add(uncertain);
-            let (sold, by) = if taken < confirmed {
+            let (expected, by) = if taken < confirmed {
                 (confirmed, format!("{confirmed} were confirmed to buyers"))
             } else if taken < listed || is_list_complete && taken > listed {
                 (listed, format!("it lists orders for {listed}"))
@@ -35,14 +40,18 @@ impl Rule for Conservation {
             };
             let (total, name) = (kind.offer.total, kind.name());
             let sentence = format!("After the sale, the shop has {left} of {total} {name} left, so its stock fell by {taken}. But {by}.");
-            anomalies.add(if taken < sold { &SURPLUS_TICKETS } else { &VANISHED_TICKETS }, sale.now, difference(taken, sold, sentence));
+            anomalies.add(
+                if taken < expected { &SURPLUS_TICKETS } else { &VANISHED_TICKETS },
+                sale.now,
+                difference(taken, expected, sentence),
+            );
         }
         let is_list_short = sale.types.iter().any(|kind| kind.taken() > Some(kind.listed));
         let read = sale.types.iter().filter_map(TicketType::taken).count();
-        anomalies.into_finding(
-            &CHECK,
-            evidence([("ticket_types_read", read as u64)]),
-            sale.unread().or_else(|| sale.list_doubt().filter(|_| is_list_short)),
-        )
+        let unconfirmed = sale.types.iter().filter_map(|kind| u64::try_from(kind.taken()?.saturating_sub(sold(kind))).ok());
+        let unconfirmed = Some(unconfirmed.fold(0, u64::saturating_add)).filter(|tickets| *tickets > 0 && !sale.shop.uses_keys);
+        let mut counts = evidence([("ticket_types_read", read as u64)]);
+        counts.extend(unconfirmed.map(|tickets| (TICKETS_UNCONFIRMED.name.to_owned(), tickets)));
+        anomalies.into_finding(&CHECK, counts, sale.unread().or_else(|| sale.list_doubt().filter(|_| is_list_short)))
     }
 }

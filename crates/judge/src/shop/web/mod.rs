@@ -14,6 +14,7 @@ use ticketcd_history::event::Event;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::web_shop::{WebShopEvent, WebShopInfo};
 
+pub use self::conservation::TICKETS_UNCONFIRMED;
 pub use self::ledger::{COMPLETE_LISTS, MATCHED_BY_QUANTITY};
 pub use self::oversell::UNRESOLVED;
 use self::sale::{Order, Sale};

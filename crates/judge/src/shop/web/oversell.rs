@@ -109,7 +109,7 @@ impl Rule for Oversell {
 }
 
 /// The list also has the orders that took effect without a confirmation.
-fn sold(kind: &TicketType) -> i64 {
+pub(super) fn sold(kind: &TicketType) -> i64 {
     kind.confirmed.max(kind.listed)
 }
 
@@ -144,7 +144,7 @@ impl Oversell {
         let at_most = |line: &Line| sale.types[line.kind].unsold();
         let at_least = |line: &Line| at_most(line).saturating_sub(sale.types[line.kind].uncertain);
         let any = |is_so: &dyn Fn(&Line) -> bool| order.lines.iter().any(is_so);
-        let is_gone = any(&|line| line.unsold_before <= 0);
+        let is_gone = any(&|line| line.was_gone);
         let situations = [
             (&LOST_LAST_TICKET, any(&|line| line.unsold_before >= line.quantity && at_most(line) <= 0)),
             (&TOO_FEW_LEFT, any(&|line| line.unsold_before < line.quantity && at_least(line) > 0)),
@@ -162,6 +162,10 @@ impl Oversell {
         for (position, kind @ TicketType { confirmed, listed, offer, .. }) in sale.types.iter().enumerate() {
             if listed > confirmed {
                 self.advance(position, kind, listed.saturating_sub(*confirmed), last_sale);
+            }
+            // Orders without a confirmation may have taken the last tickets.
+            if kind.left.map_or(kind.gone_at.is_some(), |left| left <= 0 && offer.total > 0) {
+                self.types.entry(position).or_default().sold_out_at.get_or_insert(kind.gone_at.unwrap_or(last_sale));
             }
             if *listed > offer.total && *confirmed <= offer.total {
                 let sentence =

@@ -1,5 +1,7 @@
 //! Each listed order costs the price of its tickets, and the list, the stock and the receipts show the same revenue.
 
+use rustc_hash::FxHashMap;
+use ticketcd_history::OrderKey;
 use ticketcd_history::web_shop::{WebShopEvent, WebShopInfo};
 use ticketcd_model::Cents;
 
@@ -17,6 +19,9 @@ pub(super) struct Revenue {
     listed_cents: i64,
     receipts: u64,
     listed_amounts: u64,
+    /// What each order with an unknown outcome can still add to the list, and what such orders have added.
+    unknown: FxHashMap<OrderKey, i64>,
+    listed_unknown_cents: i64,
     anomalies: Anomalies,
 }
 
@@ -35,6 +40,8 @@ impl Rule for Revenue {
         if order.outcome == Outcome::Sold {
             self.receipts += u64::from(order.paid_cents.is_some());
             add(&mut self.paid_cents, order.paid_cents.unwrap_or_else(|| worth(sale, order.tickets())));
+        } else if order.outcome == Outcome::Unknown {
+            self.unknown.insert(order.key, worth(sale, order.tickets()));
         }
     }
 
@@ -44,6 +51,14 @@ impl Rule for Revenue {
         let listed = entry.amount_cents.unwrap_or(due);
         self.listed_amounts += u64::from(entry.amount_cents.is_some());
         add(&mut self.listed_cents, listed);
+        if let Some(open) = entry.order.and_then(|key| sale.open.get(&key)) {
+            self.unknown.entry(open.key).or_insert_with(|| worth(sale, open.tickets()));
+        }
+        if let Some(rest) = entry.order.and_then(|key| self.unknown.get_mut(&key)) {
+            let part = due.min(*rest).max(0);
+            *rest -= part;
+            add(&mut self.listed_unknown_cents, part);
+        }
         if listed != due {
             let tickets = sale.in_words(sale.tickets_in(entry));
             let sentence = format!("The shop lists an order for {tickets} at {}, but these tickets cost {}.", Cents(listed), Cents(due));
@@ -60,12 +75,13 @@ impl Rule for Revenue {
             return self.anomalies.into_finding(&CHECK, evidence([]), None);
         }
         let total = |tickets: fn(&TicketType) -> i64| worth(&sale, sale.types.iter().map(tickets).enumerate());
+        let unknown_by_quantity = total(|kind| kind.listed.saturating_sub(kind.confirmed).min(kind.uncertain).max(0));
         let row = RevenueRow {
             event_type: "all".to_owned(),
             counters_cents: total(|kind| kind.taken().unwrap_or(0)),
             records_cents: self.listed_cents,
             receipts_cents: self.paid_cents,
-            unknown_cents: total(|kind| kind.listed.saturating_sub(kind.confirmed).min(kind.uncertain).max(0)),
+            unknown_cents: if sale.shop.lists_keys { self.listed_unknown_cents } else { unknown_by_quantity },
             other_cents: 0,
         };
         let sources = [

@@ -40,6 +40,8 @@ pub(super) struct TicketType {
     pub(super) confirmed: i64,
     /// In orders that are open, or whose outcome is unknown.
     pub(super) uncertain: i64,
+    /// When a buyer was first told that not even one is left, if orders without a confirmation can have taken the rest.
+    pub(super) gone_at: Option<Nanos>,
     /// By the final reading.
     pub(super) left: Option<i64>,
     pub(super) listed: i64,
@@ -76,6 +78,8 @@ pub(super) struct Line {
     pub(super) quantity: i64,
     /// The tickets that had not been confirmed to anybody when the order was sent.
     pub(super) unsold_before: i64,
+    /// Whether none was known to be left then.
+    pub(super) was_gone: bool,
 }
 
 impl Order {
@@ -119,7 +123,8 @@ impl Sale {
         let line = |(kind, quantity): &(Blob, i64)| {
             let kind = *self.positions.get(&(placed.event.clone(), kind.clone()))?;
             add(&mut self.types[kind].uncertain, *quantity);
-            Some(Line { kind, quantity: *quantity, unsold_before: self.types[kind].unsold() })
+            let unsold_before = self.types[kind].unsold();
+            Some(Line { kind, quantity: *quantity, unsold_before, was_gone: unsold_before <= 0 || self.types[kind].gone_at.is_some() })
         };
         let (key, user, lines) = (placed.order, placed.user.clone(), placed.items.iter().filter_map(line).collect());
         self.open.insert(key, Order { key, user, lines, outcome: Outcome::Unknown, at: placed.sent, ids: Vec::new(), paid_cents: None });
@@ -137,6 +142,10 @@ impl Sale {
         for (kind, quantity) in order.tickets().filter(|_| outcome != Outcome::Unknown) {
             add(&mut self.types[kind].uncertain, quantity.saturating_neg());
             add(&mut self.types[kind].confirmed, if outcome == Outcome::Sold { quantity } else { 0 });
+        }
+        if let (Outcome::SoldOut, [Line { kind, quantity: 1, .. }]) = (outcome, order.lines.as_slice()) {
+            let kind = &mut self.types[*kind];
+            kind.gone_at = kind.gone_at.or((kind.unsold() <= kind.uncertain).then_some(closed.done));
         }
         self.now = self.now.max(closed.done);
         Some(Order { outcome, at: closed.done, paid_cents: order.paid_cents.or(closed.receipt()), ..order })

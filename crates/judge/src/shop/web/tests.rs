@@ -7,9 +7,11 @@ use ticketcd_history::program::ProgramInfo;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::web_shop::{ListedOrder, Offer, WebShopEvent, WebShopInfo};
 
+use super::TICKETS_UNCONFIRMED;
 use crate::checks::{is_of_shop, standard_checks};
 use crate::core::engine::Judge;
-use crate::core::verdict::Verdict;
+use crate::core::verdict::{Finding, Verdict};
+use crate::shop::refusal::NONE_LEFT;
 
 const SOLD: OrderOutcome = OrderOutcome::Sold { revision: NO_REVISION };
 const REFUSED: OrderOutcome = OrderOutcome::Conflict;
@@ -24,9 +26,26 @@ enum MatchedBy {
 
 const ALL: [MatchedBy; 3] = [MatchedBy::Key, MatchedBy::Id, MatchedBy::Quantity];
 
-/// The anomalies, and the checks whose verdict is unknown. An entry of `listed` is the position of an order, and a quantity.
+/// The anomalies, and the checks whose verdict is unknown.
 fn judge(by: MatchedBy, orders: &[(i64, OrderOutcome)], listed: &[(u32, i64)], left: Option<i64>, is_list_complete: bool) -> Vec<String> {
     let shop = WebShopInfo { lists_orders: true, lists_keys: by == MatchedBy::Key, reads_stock: left.is_some(), ..WebShopInfo::default() };
+    let mut found = Vec::new();
+    for finding in findings(shop, by, orders, listed, left, is_list_complete) {
+        found.extend((finding.verdict == Verdict::Unknown).then(|| format!("{} unknown", finding.name)));
+        found.extend(finding.anomalies.into_iter().map(|group| group.kind));
+    }
+    found
+}
+
+/// An entry of `listed` is the position of an order, and a quantity.
+fn findings(
+    shop: WebShopInfo,
+    by: MatchedBy,
+    orders: &[(i64, OrderOutcome)],
+    listed: &[(u32, i64)],
+    left: Option<i64>,
+    is_list_complete: bool,
+) -> Vec<Finding> {
     let info = RunInfo { program: Some(ProgramInfo { web_shop: Some(shop), ..ProgramInfo::default() }), ..RunInfo::default() };
     let (key, of_shop) = (|sequence| OrderKey { buyer: 1, sequence }, |event| Event::WebShop(Box::new(event)));
     let id = |sequence: u32| (by == MatchedBy::Id).then(|| sequence.to_string().into());
@@ -56,12 +75,7 @@ fn judge(by: MatchedBy, orders: &[(i64, OrderOutcome)], listed: &[(u32, i64)], l
     ]);
     let mut judge = Judge::new(&info, standard_checks(&info).into_iter().filter(|check| is_of_shop(check.info().name)).collect());
     events.iter().for_each(|event| judge.observe(event));
-    let mut found = Vec::new();
-    for finding in judge.finish(None).findings {
-        found.extend((finding.verdict == Verdict::Unknown).then(|| format!("{} unknown", finding.name)));
-        found.extend(finding.anomalies.into_iter().map(|group| group.kind));
-    }
-    found
+    judge.finish(None).findings
 }
 
 #[test]
@@ -107,4 +121,33 @@ fn an_unknown_order_oversells_only_if_it_is_listed() {
 #[test]
 fn mostly_unknown_answers_are_no_pass() {
     assert_eq!(judge(MatchedBy::Key, &[(1, SOLD), (1, UNKNOWN), (1, UNKNOWN)], &[(0, 1)], None, true), ["oversell unknown"]);
+}
+
+#[test]
+fn an_unknown_order_explains_revenue_only_if_the_list_can_mean_it() {
+    let revenue = |by, extra| {
+        let shop = WebShopInfo { lists_orders: true, lists_keys: by == MatchedBy::Key, reports_amounts: true, ..WebShopInfo::default() };
+        let all = findings(shop, by, &[(2, SOLD), (1, UNKNOWN), (1, REFUSED)], &[(0, 2), extra], None, true);
+        let revenue = all.into_iter().find(|finding| finding.name == "revenue").unwrap();
+        (revenue.verdict, revenue.revenue[0].unknown_cents)
+    };
+    assert_eq!(revenue(MatchedBy::Key, (1, 1)), (Verdict::Pass, 500));
+    assert_eq!(revenue(MatchedBy::Key, (1, 2)), (Verdict::Violation, 500), "it is listed twice");
+    assert_eq!(revenue(MatchedBy::Key, (2, 1)), (Verdict::Violation, 0), "the refused order is listed");
+    assert_eq!(revenue(MatchedBy::Quantity, (2, 1)), (Verdict::Pass, 500));
+    assert_eq!(revenue(MatchedBy::Quantity, (2, 2)), (Verdict::Violation, 500));
+}
+
+#[test]
+fn a_shop_sells_out_although_the_last_tickets_were_not_confirmed() {
+    let with = |unknown, left| {
+        let shop = WebShopInfo { reads_stock: true, ..WebShopInfo::default() };
+        let orders = [(7, SOLD), (unknown, UNKNOWN), (1, OrderOutcome::SoldOut), (2, OrderOutcome::SoldOut)];
+        let all = findings(shop, MatchedBy::Quantity, &orders, &[], Some(left), true);
+        let oversell = all.iter().find(|finding| finding.name == "oversell").unwrap();
+        let sold_out = oversell.sales.as_ref().unwrap().sold_out_at.len();
+        (sold_out, oversell.evidence.get(NONE_LEFT.name).copied(), TICKETS_UNCONFIRMED.count_in(&all))
+    };
+    assert_eq!(with(3, 0), (1, Some(1), Some(3)));
+    assert_eq!(with(2, 3), (0, None, None), "the refusals are false");
 }
