@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 
+use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 
 use super::steps::{Actor, Commits, Steps, key_and_value};
@@ -142,9 +143,11 @@ impl LostUpdates {
     /// Adds a warning for each lost update. This is done at the end, because the author of an overwritten write may become known only
     /// later. Returns the reason if no update could have been lost in this run.
     pub(super) fn add_warnings(&self, versions: &Versions, commits: &Commits, warnings: &mut Warnings) -> Option<Unchecked> {
+        // The worst is thus the first on the key that lost the most.
+        let by_key = self.lost.iter().counts_by(|lost| &lost.update.key);
         for lost in &self.lost {
             let at = commits.time_of(lost.revision).unwrap_or(lost.update.call.sent_at);
-            warnings.add(&KIND, at, lost.describe(versions, commits));
+            warnings.add(&KIND, at, Anomaly { severity: by_key[&lost.update.key] as u64, ..lost.describe(versions, commits) });
         }
         let updated = || self.writers.values().filter(|writers| writers.has_update);
         if updated().next().is_none() {

@@ -3,7 +3,7 @@
 use itertools::Itertools as _;
 use ticketcd_base::terminal::Screen;
 use ticketcd_judge::core::anomaly_kind::AnomalyKind;
-use ticketcd_judge::core::verdict::{AnomalyGroup, Verdict};
+use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Verdict};
 use ticketcd_judge::program::kinds;
 use ticketcd_judge::program::{NotChecked, NotCheckedCause, WARNINGS};
 
@@ -162,7 +162,7 @@ fn mistake(group: &AnomalyGroup) -> &'static str {
     mistakes.into_iter().find(|(kind, _)| group.is(kind)).map_or("made an unsafe request", |(_, words)| words)
 }
 
-/// Explains each kind of warning by its first instance. Only verbose output explains a lost update that has been explained already.
+/// Explains each kind of warning by an example. Only verbose output explains a lost update that has been explained already.
 pub(crate) fn explanations(result: &RunResult, verbosity: Verbosity, screen: Screen) -> String {
     let explained = warnings(result).iter().filter(|group| verbosity == Verbosity::Verbose || !is_explained_elsewhere(group, result));
     explained.map(|group| explain(group, verbosity, screen)).collect()
@@ -170,17 +170,23 @@ pub(crate) fn explanations(result: &RunResult, verbosity: Verbosity, screen: Scr
 
 /// Whether a lost update is the write of a stale holder, or the cause of a violation of the shop's rules.
 pub(crate) fn is_explained_elsewhere(group: &AnomalyGroup, result: &RunResult) -> bool {
-    let is_stale_write = |other: &AnomalyGroup| other.is(&kinds::STALE_HOLDER) && other.first.revision == group.first.revision;
+    let is_stale_write = |other: &AnomalyGroup| other.is(&kinds::STALE_HOLDER) && other.first.revision == example(group).revision;
     let mut violations = result.checks.iter().flat_map(|finding| &finding.anomalies);
     group.is(&kinds::LOST_UPDATE) && (warnings(result).iter().any(is_stale_write) || violations.any(|other| other.kind == group.kind))
 }
 
-/// A kind of warning: its first instance as a table, and the fix. Verbose output adds the process ids and the calls.
+/// The instance that explains a kind of warning. The first lost update is often a harmless race at start-up, so the key that lost the most
+/// stands for that kind.
+pub(crate) fn example(group: &AnomalyGroup) -> &Anomaly {
+    if group.is(&kinds::LOST_UPDATE) { &group.worst } else { &group.first }
+}
+
+/// A kind of warning: its example as a table, and the fix. Verbose output adds the process ids and the calls.
 pub(crate) fn explain(group: &AnomalyGroup, verbosity: Verbosity, screen: Screen) -> String {
     let title = screen.wrapped("  ", &format!("Warning: {}", group_title(group)));
-    let instance = match (&group.first.table, verbosity) {
+    let instance = match (&example(group).table, verbosity) {
         (Some(table), Verbosity::Normal) => anomaly_table::on_terminal(table, screen, 4),
-        _ => explanation(&group.first, screen),
+        _ => explanation(example(group), screen),
     };
     format!("\n{title}{instance}\n{}", screen.wrapped("    ", &format!("Fix: {}", fix(group))))
 }

@@ -362,7 +362,7 @@ impl<'run> Summary<'run> {
         }
         for group in program::warnings(self.result) {
             self.blocks.push(Block::Verbatim(format!("**Warning: {}**\n\n", plain(&group_title(group)))));
-            self.anomaly(&group.first);
+            self.anomaly(program::example(group));
             self.blocks.push(Block::Labelled("Fix", program::fix(group).to_owned()));
         }
     }

@@ -2,6 +2,7 @@
 
 use itertools::Itertools as _;
 use ticketcd_judge::core::verdict::Verdict;
+use ticketcd_judge::program::kinds;
 use ticketcd_judge::shop::oversell::{self, OVERSOLD, TICKETS_OF_OVERSOLD_TYPES, TICKETS_OVERSOLD, TYPES_OVERSOLD};
 use ticketcd_judge::shop::{answers, conservation, ledger, revenue};
 
@@ -9,6 +10,7 @@ use super::{Cause, Conclusion};
 use crate::deciding::blame::shop::{Doubt, Mistake};
 use crate::deciding::result::{RunResult, kind_of, revenue_by_source};
 use crate::numbers::{count, counted, counted_were, money, times};
+use crate::rendering::program;
 use crate::table::capitalized;
 
 /// The ticket types of which more was sold than exists, at the end of a run.
@@ -133,12 +135,17 @@ fn web_shop_advice(cause: &Cause<'_>, result: &RunResult) -> Option<&'static str
     const AFTER_LOST_RESPONSE: &str = "After a lost response from etcd, look for the order before you repeat or refuse it. If the shop \
                                        sends a response without knowing the outcome, remove it from shop.buy.refused.";
     const PRICES: &str = "Charge and record the price of each ticket type times its quantity.";
+    // The responses don't show why a shop sold too much. Only its requests to etcd can show that it lacks a compare.
+    let too_many = if program::warnings(result).iter().any(|group| group.is(&kinds::LOST_UPDATE)) {
+        "Write the stock only if its mod_revision is unchanged since you read it."
+    } else if result.program.iter().flat_map(|program| &program.instances).any(|instance| instance.restarts > 0) {
+        "An instance was restarted. Find out whether that refills the stock, for example by running again with --no-faults."
+    } else {
+        "No lost update was found. Look for an order that bypasses the stock check, or for a write that refills the stock."
+    };
     let advice = [
-        (&OVERSOLD, "Check that enough tickets are left, and write only if the stock's mod_revision is unchanged since that read."),
-        (
-            &conservation::SURPLUS_TICKETS,
-            "Lower the stock in the transaction that stores the order, and only if its mod_revision is unchanged since the read.",
-        ),
+        (&OVERSOLD, too_many),
+        (&conservation::SURPLUS_TICKETS, too_many),
         (
             &conservation::VANISHED_TICKETS,
             "Lower the stock in the transaction that stores the order, and don't repeat that blindly after a lost response.",

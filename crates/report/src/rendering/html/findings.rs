@@ -55,7 +55,7 @@ pub(super) fn summaries<'run>(result: &'run RunResult, causes: &[Cause<'run>]) -
         summary(cause.group, cause.example, log.into_iter().chain(known_bug(cause.group)).collect())
     });
     let warnings = program::warnings(result).iter().filter(|group| !program::is_explained_elsewhere(group, result));
-    let warnings = warnings.map(|group| summary(group, &group.first, vec![format!("Fix: {}", program::fix(group))]));
+    let warnings = warnings.map(|group| summary(group, program::example(group), vec![format!("Fix: {}", program::fix(group))]));
     causes.chain(warnings).take(SUMMARIES_MAX).collect()
 }
 
