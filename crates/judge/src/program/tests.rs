@@ -242,6 +242,24 @@ fn a_write_is_applied_twice_only_if_both_attempts_were_committed() {
 }
 
 #[test]
+fn the_same_write_after_a_new_step_is_no_retry() {
+    let sell = |history: &mut History, left: &str| {
+        let request = Request::Put(Put { key: "stock".into(), ..put(left) });
+        history.change("stock", Some(0)).call(1, request, Some(ResponseBody::Put { prev_kv: None }));
+    };
+    let again_after = |left: Option<&str>| {
+        let mut history = History::new();
+        sell(&mut history, "9");
+        history.commit("a").without_response(1, "a");
+        left.into_iter().for_each(|left| sell(&mut history, left));
+        history.put(1, "a").warnings()
+    };
+    assert_eq!(again_after(Some("8")), NONE);
+    assert_eq!(again_after(Some("9")), ["applied_twice"], "both steps were repeated");
+    assert_eq!(again_after(None), ["applied_twice"]);
+}
+
+#[test]
 fn a_watch_has_a_gap_only_if_its_process_never_learns_of_a_change() {
     let ended = |end: WatchEnd| {
         let mut history = History::new();
