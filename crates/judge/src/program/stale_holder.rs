@@ -4,11 +4,13 @@
 //! The history does not show which keys a lock protects, so we infer it: the lock protects a key or directory if its holders write there
 //! and no other process does. A write is *fenced*, and therefore safe, if its transaction compares any key other than the lock's own. A
 //! compare on the lock's own key does not count, because if it succeeded for a stale holder, it has fenced nothing.
+//!
+//! A process that never takes a lock writes for the process of its instance that last did, as a command does under `etcdctl lock`.
 
 use std::collections::BTreeMap;
 
 use itertools::Itertools as _;
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::holdings::{Holdings, LeasedKey, Moment};
 use super::repeated_write::{RepeatedWrites, hash_of_puts};
@@ -42,6 +44,8 @@ pub(super) struct StaleHolders {
 /// A request that changed keys without attaching them to a lease.
 struct Write {
     call: ProgramCall,
+    /// The process under whose lock it was made, if under any.
+    principal: Process,
     revision: Revision,
     keys: Vec<Blob>,
     compared_keys: Vec<Blob>,
@@ -95,12 +99,19 @@ impl StaleHolders {
         self.writes.extend(self.without_response.into_iter().filter_map(resolved));
         self.writes.retain(|write| write.revision <= last_revision);
         self.writes.sort_by_key(|write| write.revision);
-        let by_process = self.writes.iter().into_group_map_by(|write| write.call.process);
+        let lock_keys = holdings.leased_keys.iter().filter(|leased| leased.is_lock_key);
+        let contenders: FxHashSet<Process> = lock_keys.clone().map(|leased| leased.process).collect();
+        let by_instance = lock_keys.clone().filter_map(|leased| Some((leased.process.instance?, leased))).into_group_map();
+        for write in self.writes.iter_mut().filter(|write| !contenders.contains(&write.call.process)) {
+            let Some(turns) = write.call.process.instance.and_then(|instance| by_instance.get(&instance)) else { continue };
+            let earlier = &turns[..turns.partition_point(|leased| leased.created.revision < write.revision)];
+            write.principal = earlier.last().map_or(write.principal, |leased| leased.process);
+        }
+        let by_process = self.writes.iter().into_group_map_by(|write| write.principal);
         let mut by_key: BTreeMap<&[u8], Vec<&Write>> = BTreeMap::new();
         for write in &self.writes {
             write.keys.iter().for_each(|key| by_key.entry(key.as_bytes()).or_default().push(write));
         }
-        let lock_keys = holdings.leased_keys.iter().filter(|leased| leased.is_lock_key);
         for (name, leased_keys) in lock_keys.into_group_map_by(|leased| &leased.resource).into_iter().sorted_by_key(|(name, _)| *name) {
             let mut lock = Lock::new(name, &leased_keys, holdings, &by_key);
             for (leased, expiry) in leased_keys.iter().filter_map(|leased| Some((leased, holdings.loss(leased)?))) {
@@ -137,7 +148,7 @@ impl Write {
             ),
             _ => return None,
         };
-        (!keys.is_empty()).then_some(Self { call, revision, keys, compared_keys })
+        (!keys.is_empty()).then_some(Self { call, principal: call.process, revision, keys, compared_keys })
     }
 }
 
@@ -248,7 +259,7 @@ impl<'run> Lock<'run> {
     /// Finds what another process did that conflicts with a stale write of `key`. Also returns how many of the `unfenced` writes went to
     /// the same protected keys.
     fn find_rival(&mut self, key: &'run Blob, expiry: Moment, write: &Write, unfenced: &[&Write]) -> Option<(Rival<'run>, usize)> {
-        let process = write.call.process;
+        let process = write.principal;
         if self.is_key_of_lock(key) {
             let others = self.by_process.keys().copied().filter(|other| *other != process);
             let mut turns = others.filter_map(|other| self.last_turn(other, write.revision));
@@ -260,7 +271,7 @@ impl<'run> Lock<'run> {
         // a scope that the lock does not protect.
         for scope in [Scope::Key(key)].into_iter().chain(directories.map(Scope::Directory)) {
             let holder_writes = self.cached_holder_writes(scope)?;
-            let is_rival = |other: &&HolderWrite<'_>| other.write.call.process != process && other.write.revision > expiry.revision;
+            let is_rival = |other: &&HolderWrite<'_>| other.write.principal != process && other.write.revision > expiry.revision;
             let Some(rival) = holder_writes.iter().filter(is_rival).min_by_key(|other| other.write.revision) else { continue };
             let count = unfenced.iter().filter(|write| write.keys.iter().any(|key| scope.contains(key.as_bytes()))).count();
             // A single write of another key may be how a process announces that it has stepped down.
@@ -290,7 +301,7 @@ impl<'run> Lock<'run> {
                 continue;
             }
             for write in writes {
-                match self.role_at(write.call.process, write.revision) {
+                match self.role_at(write.principal, write.revision) {
                     Role::NonParticipant if write.compared_keys.is_empty() => return None,
                     Role::NonParticipant | Role::FutureCandidate => {}
                     role => holder_writes.push(HolderWrite { write, key, role }),
@@ -314,7 +325,7 @@ impl StaleWrite<'_> {
         };
         let was_delayed = call.sent_at < expiry.at;
         if was_delayed {
-            steps.add_step(call.sent_at, process, format!("sends a write of {key}"));
+            steps.add_step(call.sent_at, call.process, format!("sends a write of {key}"));
         }
         let (loss, caption) = if let Some((at, sender)) = unanswered_unlock {
             let author = commits.author_of(expiry.revision);
@@ -330,7 +341,7 @@ impl StaleWrite<'_> {
         };
         let (rival_revision, rival) = self.rival.describe(&lock, &mut steps);
         let action = if was_delayed { "has its delayed write applied".to_owned() } else { format!("writes {key}") };
-        steps.add_commit(*revision, process, action).remark("does not hold the lock");
+        steps.add_commit(*revision, call.process, action).remark("does not hold the lock");
         let table = Some(steps.into_table(caption));
 
         let role = if held.is_some() { "held" } else { "was waiting for" };
@@ -338,7 +349,8 @@ impl StaleWrite<'_> {
             format!("{process} {role} {lock} until {loss} at {:.3} s (revision {}).", seconds(expiry.at), expiry.revision),
             rival,
             format!(
-                "At revision {revision} {process} wrote {key} without a fence ({}, sent at {:.3} s).",
+                "At revision {revision} {} wrote {key} without a fence ({}, sent at {:.3} s).",
+                call.process,
                 call.name(),
                 seconds(call.sent_at)
             ),

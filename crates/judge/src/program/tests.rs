@@ -357,6 +357,24 @@ fn a_stale_holder_writes_what_only_holders_write() {
 }
 
 #[test]
+fn a_child_writes_under_the_lock_of_its_instance() {
+    let with_children = |is_standby_writing: bool| {
+        let mut history = History::new();
+        for (process, position) in [(1, 0), (2, 1), (3, 0), (4, 1)] {
+            history.record_change(ProgramChange::Belongs { process, instance: Instance { position } });
+            history.record_change(ProgramChange::Worker { worker: process, process });
+        }
+        history.queue(1, 1).queue(2, 2).put(3, "a");
+        if is_standby_writing {
+            history.put(4, "without the lock");
+        }
+        history.fault().change("lock/1", None).put(4, "b").put(3, "c").warnings()
+    };
+    assert_eq!(with_children(false), ["stale_holder"]);
+    assert_eq!(with_children(true), NONE, "the lock does not protect the key");
+}
+
+#[test]
 fn a_process_has_stalled_if_a_fault_ended_its_steady_work() {
     let working = || after(|history| history.get(1).get(1).get(1).get(1).get(1));
     assert_eq!(working().fault().without_response(1, "a").over(5, &[1]).warnings(), ["stalled"]);
