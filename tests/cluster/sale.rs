@@ -13,7 +13,7 @@ use ticketcd_history::watch::{WatchBatch, WatchBody};
 use ticketcd_model::records::{Ticket, parse};
 
 use crate::support::orders::reconciled_orders;
-use crate::support::{Output, Ticketcd, ticketcd};
+use crate::support::{Output, Ticketcd, find_check, ticketcd};
 
 fn run(arguments: &str, out: &Path) -> Output {
     ticketcd(&["run", "--seed", "1", "--out"]).arg(out).args(&arguments.split_whitespace().collect::<Vec<_>>()).run()
@@ -48,6 +48,22 @@ fn the_batched_concert_sells_out_and_every_fault_meets_thousands_of_orders() {
     let (faults, left) = at_faults(out.path());
     assert!(matches!(faults[..], [(2_000.., 2_500..3_750), (2_000.., 1_000..2_250), (2_000.., 1..750)]), "{faults:?}");
     assert_eq!(left, 0);
+}
+
+#[test]
+fn lost_updates_are_counted_however_many_buyers_there_are() {
+    let out = tempfile::tempdir().unwrap();
+    let output = run("contention --strategy naive --buyers 500 --total 2000 --set dataset.users=2000 --json", out.path());
+    let mut stock = BTreeMap::new();
+    for event in HistoryReader::open(&RunDir::new(out.path()).history()).unwrap() {
+        let Event::WatchBatch(WatchBatch { body: WatchBody::Events(events), .. }) = event.unwrap() else { continue };
+        stock.extend(events.iter().filter_map(|event| Some((event.kv.mod_revision, parse::<Ticket>(event.kv.value.as_bytes()).ok()?))));
+    }
+    let too_high = stock.values().tuple_windows().filter(|(before, after)| after.current_quantity >= before.current_quantity).count();
+    let result = output.expect_code(1).json();
+    let groups = find_check(&result, "conservation")["anomalies"].as_array().unwrap();
+    let reported = groups.iter().find(|group| group["kind"] == "lost_update").unwrap()["count"].as_u64().unwrap();
+    assert!(too_high > 500 && reported as usize >= too_high * 9 / 10, "{reported} of {too_high}");
 }
 
 /// A sale by seat, as its history shows it.

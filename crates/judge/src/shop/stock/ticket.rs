@@ -12,6 +12,8 @@ use ticketcd_model::records::Ticket;
 
 /// Sales that are kept per ticket, to find the two that conflict.
 const RECENT_SALES: usize = 64;
+/// The same once a ticket has had a conflict. A buyer's read can be as many sales old as there are buyers.
+const RECENT_SALES_IN_CONFLICT: usize = 16_384;
 
 #[derive(Default)]
 pub(in crate::shop) struct TicketStock {
@@ -155,7 +157,8 @@ impl TicketStock {
         if self.sold_in_revision > 0 && self.total.is_some_and(|total| self.sold() >= total) {
             self.sold_out_at.get_or_insert(at);
         }
-        self.sales.drain(..self.sales.len().saturating_sub(RECENT_SALES));
+        let kept = if self.conflicts == 0 { RECENT_SALES } else { RECENT_SALES_IN_CONFLICT };
+        self.sales.drain(..self.sales.len().saturating_sub(kept));
     }
 
     /// Checks whether the sale of the last revision was computed from the actual stock. Only a sale from a single key shows which
@@ -177,8 +180,8 @@ impl TicketStock {
             // In a program, the read of the current stock may be another thread's, so it is not shown.
             by.read_at = by.read_at.filter(|_| sender.is_none()).or_else(|| read_at(&by, erased.as_ref()?.replaced));
             let since = erased.as_ref().map_or(by.revision, |erased| erased.revision);
-            let is_between = |sale: &&Sale| since < sale.revision && sale.revision < by.revision && sale.shard == by.shard;
-            let sales_between = self.sales.iter().filter(is_between).count();
+            let later = self.sales.iter().rev().take_while(|sale| since < sale.revision);
+            let sales_between = later.filter(|sale| sale.revision < by.revision && sale.shard == by.shard).count();
             self.conflict = Some(Conflict { erased, by, really, sales_between });
             self.conflicts += 1;
         }
