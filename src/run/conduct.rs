@@ -39,6 +39,7 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, watches_ctrl_c: bool)
     readers
         .extend(sale.clone().filter(|_| setup.info.web_shop().is_none()).map(|sale| Box::new(TicketCounter::new(&setup.info, sale)) as _));
     let (sink, queues, recorder) = Recorder::with_drivers(readers, setup.info.drivers.len()).map_err(unrecordable)?;
+    sink.follow_interrupt(interrupted.clone());
     if let Some(sale) = sale {
         sink.follow_sale(sale);
     }

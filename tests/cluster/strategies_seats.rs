@@ -93,6 +93,18 @@ async fn buyers_in_two_processes_get_each_seat_once_and_the_counters_are_right_a
 }
 
 #[tokio::test]
+async fn after_ctrl_c_an_order_gets_no_second_attempt() {
+    // Without the user's purchases at hand, the second order of a user has a conflict.
+    let (fixture, sink) = (open(&[("pink", 3)]).await, Sink::discarding());
+    assert!(is_sold(&fixture.buy(&sink, order(0, 1, "ann", &[("pink", 1)])).await));
+    let retried = fixture.buy(&sink, order(1, 1, "ann", &[("pink", 1)])).await;
+    assert!(is_sold(&retried) && retried.attempts == 2, "{retried:?}");
+    sink.interrupted().cancel();
+    let stopped = fixture.buy(&sink, order(2, 1, "ann", &[("pink", 1)])).await;
+    assert_eq!((stopped.outcome, stopped.attempts, owners(&fixture).await.len()), (OrderOutcome::Conflict, 1, 2));
+}
+
+#[tokio::test]
 async fn an_order_gets_all_its_seats_or_none() {
     let fixture = open(&[("green", 2), ("pink", 5)]).await;
     let (sink, other) = (Sink::discarding(), another_process(&fixture));

@@ -12,6 +12,7 @@ use ticketcd_history::merging::clock::UNCERTAINTY_MAX;
 use ticketcd_history::restore::Restore;
 use ticketcd_history::{Nanos, nanos};
 use tokio::sync::{mpsc, watch};
+use tokio_util::sync::CancellationToken;
 
 mod backlog;
 pub mod clock;
@@ -59,6 +60,7 @@ struct Shared {
     guest: OnceLock<Guest>,
     losses: losses::Losses,
     sale: OnceLock<Arc<sale::SaleProgress>>,
+    interrupted: OnceLock<CancellationToken>,
     /// The scenario's `time_scale`.
     time_factor: OnceLock<f64>,
     /// Whether the events are merged with those of other processes.
@@ -240,6 +242,16 @@ impl Sink {
     /// `None` unless a fault or the end of the load depends on the sale.
     pub fn sale(&self) -> Option<&Arc<sale::SaleProgress>> {
         self.shared.sale.get()
+    }
+
+    /// Cancelled once the user has interrupted the run. This process's buyers then stop retrying.
+    pub fn interrupted(&self) -> &CancellationToken {
+        self.shared.interrupted.get_or_init(CancellationToken::new)
+    }
+
+    /// Sets the token of [`Self::interrupted`]. Call it before the first order.
+    pub fn follow_interrupt(&self, interrupted: CancellationToken) {
+        self.shared.interrupted.get_or_init(|| interrupted);
     }
 
     /// What the fault `lose_responses` does to this process's buyers.

@@ -128,8 +128,8 @@ impl<'a> Checkout<'a> {
     /// # Errors
     /// The refusal, once it is final; a conflict when no attempt is left.
     pub async fn next_attempt<T>(&mut self, retries: RetryPolicy, mut work_out: impl FnMut(&mut Stock) -> Decision<T>) -> Decision<T> {
-        let has_paused = self.attempts < retries.attempts_max && self.wait_out_overload(retries).await;
-        while self.attempts < retries.attempts_max {
+        let has_paused = self.may_try(retries.attempts_max) && self.wait_out_overload(retries).await;
+        while self.may_try(retries.attempts_max) {
             let mut stock = if let Some(stock) = self.cache.take(&self.order.event) { stock } else { self.read().await? };
             match work_out(&mut stock) {
                 Ok(write) => {
@@ -148,6 +148,11 @@ impl<'a> Checkout<'a> {
         Err(OrderOutcome::Conflict)
     }
 
+    /// Whether the order has an attempt left. After Ctrl-C, it gets no second one.
+    pub(super) fn may_try(&self, attempts_max: u32) -> bool {
+        self.attempts < attempts_max && (self.attempts == 0 || !self.caller.sink().interrupted().is_cancelled())
+    }
+
     #[deprecated(note = "renamed to `next_attempt`")]
     pub async fn decide<T>(&mut self, retries: RetryPolicy, work_out: impl FnMut(&mut Stock) -> Decision<T>) -> Decision<T> {
         self.next_attempt(retries, work_out).await
@@ -157,7 +162,8 @@ impl<'a> Checkout<'a> {
     async fn wait_out_overload(&mut self, retries: RetryPolicy) -> bool {
         let Some(limit) = retries.overload_pause(self.conflicts_took) else { return false };
         self.cache.take(&self.order.event);
-        tokio::time::sleep(limit.mul_f64(self.cache.random.random())).await;
+        let pause = tokio::time::sleep(limit.mul_f64(self.cache.random.random()));
+        self.caller.sink().interrupted().run_until_cancelled(pause).await;
         true
     }
 

@@ -30,6 +30,9 @@ const LOOKS_MAX: usize = 64;
 pub(super) async fn resend(checkout: &mut Checkout<'_>, txn: &Txn) -> Option<TxnOutcome> {
     for copy in 1..=COPIES_MAX {
         tokio::time::sleep((PAUSE * copy).saturating_sub(checkout.last_round_trip)).await;
+        if checkout.caller.sink().interrupted().is_cancelled() {
+            break;
+        }
         if let Ok(outcome) = checkout.send(txn.clone()).await {
             return Some(outcome);
         }

@@ -130,7 +130,7 @@ impl Seats {
         let mut basket = Basket::new(&self.halls, checkout)?;
         let mut stock = checkout.cache.take(&checkout.order.event).unwrap_or_default();
         let claiming = async {
-            while checkout.attempts < self.attempts_max {
+            while checkout.may_try(self.attempts_max) {
                 basket.choose(checkout).await?;
                 let mut after = stock.clone();
                 let (txn, compared) = transaction(checkout, &basket, &mut after)?;
