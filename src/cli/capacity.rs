@@ -1,14 +1,16 @@
 //! `ticketcd capacity`: how much a cluster holds.
 
 use clap::ValueHint;
+use ticketcd_base::settings::types::Objective;
 use ticketcd_history::run_info::Profile;
 use ticketcd_report::result::DEVELOPMENT_BUILD;
 
-use crate::scenario::{self, Override};
+use crate::scenario::{self, Override, Scenario};
 
 use super::load_flags::not_applicable;
 use super::output::Judged;
 use super::run_flags::{LiveFlags, RunFlags};
+use super::scenario_flags::objective;
 use super::{Exit, Failure, offered, run};
 
 /// Enough clients to keep up a rate while some of them wait for a response.
@@ -17,8 +19,11 @@ const BUYERS_MIN: u32 = 512;
 /// What is demanded when nothing is named.
 const BOUND: &str = "below 50ms";
 
-const OBJECTIVE_HELP: &str =
-    "An SLO to meet, such as 'put.response.p99 below 20ms'. You can repeat this flag [default: the main operation's p99 below 50ms]";
+/// If no rate meets the other objectives, the run has missed this one.
+const ANY_CAPACITY: &str = "capacity_per_second above 0";
+
+const OBJECTIVE_HELP: &str = "An SLO to meet, such as 'put.response.p99 below 20ms'. You can repeat this flag [default: the scenario's \
+                              objectives, or else the main operation's p99 below 50ms]";
 
 /// The load of a search that may take two minutes with everything around it.
 const DURATION: &str = "80s";
@@ -46,16 +51,21 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
         return Err(Failure::usage("`capacity` searches for the rate itself; to compare fixed rates, use `ticketcd run --vary rate=A,B`"));
     }
     let name = scenario.as_deref().unwrap_or(SHOP);
-    let load = scenario::load(name, &[])?.load;
-    let objectives = &mut flags.changes.objective;
-    if objectives.is_empty() {
-        objectives.push(format!("{}.response.p99 {BOUND}", load.workload_settings().main_operation()));
+    let Scenario { load, objectives, .. } = scenario::load(name, &[])?;
+    // The search has no faults, and it misses objectives on purpose.
+    let own = objectives.into_iter().filter(|own| !own.phase.contains("fault")).map(|own| Objective { abort: false, ..own });
+    let mut own = own.map(toml::Table::try_from).collect::<Result<Vec<_>, _>>().map_err(|error| Failure::Usage(error.to_string()))?;
+    if own.is_empty() {
+        own.push(objective(&format!("{}.response.p99 {BOUND}", load.workload_settings().main_operation()))?);
     }
-    // Without any such rate, the run has missed its objective.
-    objectives.push("capacity_per_second above 0".to_owned());
+    own.push(objective(ANY_CAPACITY)?);
+    if !flags.changes.objective.is_empty() {
+        flags.changes.objective.push(ANY_CAPACITY.to_owned());
+    }
     let duration = flags.budget.map_or_else(|| DURATION.to_owned(), |budget| budget.to_string());
     let shop = lasting_shop("capacity", "The highest rate that the cluster holds.").filter(|_| scenario.is_none());
     let search = [
+        Override::new("objective", own),
         Override::new("fault", toml::value::Array::new()),
         Override::new("load.arrivals.search", toml::Table::new()),
         Override::new("load.buyers", load.buyers.max(BUYERS_MIN)),

@@ -61,7 +61,7 @@ impl ScenarioFlags {
 }
 
 /// An objective as a scenario has it. `<` and `>` stand for `below` and `above`.
-fn objective(text: &str) -> Result<Table, Failure> {
+pub(super) fn objective(text: &str) -> Result<Table, Failure> {
     let spelled_out = text.replace('<', " below ").replace('>', " above ");
     let words: Vec<&str> = spelled_out.split_whitespace().collect();
     let [metric, phase @ .., side @ ("below" | "above"), bound] = words.as_slice() else {

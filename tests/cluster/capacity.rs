@@ -40,6 +40,18 @@ fn a_search_ends_with_a_rate_that_was_held_and_one_that_was_not() {
 }
 
 #[test]
+fn the_scenarios_objectives_hold_unless_a_flag_replaces_them() {
+    let directory = tempfile::tempdir().unwrap();
+    let scenario = directory.path().join("slo.toml");
+    std::fs::write(&scenario, "name = 'slo'\nload.workload.kv = {}\nobjective = [{ metric = 'range.response.p99', below = '7ms' }]")
+        .unwrap();
+    let plan = |flags: &[&str]| ticketcd(&["capacity", "--dry-run"]).arg(&scenario).args(flags).run().expect_code(0).stdout.clone();
+    let (own, replaced) = (plan(&[]), plan(&["--objective", "put.response.p99 below 9ms"]));
+    assert!(own.contains("range.response.p99 below 7ms") && !own.contains("put.response"), "{own}");
+    assert!(replaced.contains("put.response.p99 below 9ms") && !replaced.contains("range.response"), "{replaced}");
+}
+
+#[test]
 #[ignore = "extended"]
 fn a_member_with_a_slow_cpu_has_the_highest_status_latency() {
     let directory = tempfile::tempdir().unwrap();
