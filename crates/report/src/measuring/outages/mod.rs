@@ -7,12 +7,13 @@
 //! Once a fault has begun that can stop the quorum, only a request that was sent after that moment ends an outage.
 //!
 //! While every request of ticketcd's own load hangs at a member that was partitioned from the majority, it is the load that waits, not etcd: see
-//! `stranded`.
+//! `stranded`. Nor is it an outage if ticketcd itself is not running: see `own_pauses`.
 //!
 //! A user's program may be idle. Its outage begins with the first request that it sends after a success, unless a fault has silenced one
 //! that otherwise never pauses for a second: a client that cannot connect sends nothing.
 
 mod leaderless;
+mod own_pauses;
 mod service;
 mod stranded;
 
@@ -25,6 +26,7 @@ use ticketcd_history::event::{Event, FaultEvent, FaultStage, Phase};
 use ticketcd_history::request::Request;
 use ticketcd_history::{MemberIndex, Nanos};
 
+use self::own_pauses::OwnPauses;
 use self::service::{Disruptions, Gap, Service, Success};
 use self::stranded::Stranded;
 use crate::measuring::availability::{AvailabilityResult, LoadAvailability, Outage, RequestCounts};
@@ -71,6 +73,7 @@ pub(crate) struct Outages {
     ended_waits: FxHashMap<u32, FailedAttempt>,
     retried: u64,
     stranded: Stranded,
+    own_pauses: OwnPauses,
     /// When the load sent its first request.
     pub(crate) first_sent: Option<Nanos>,
     is_of_program: bool,
@@ -83,6 +86,8 @@ struct Context<'run> {
     disruptions: Disruptions,
     /// When the load was stranded although the majority had a leader. Ascending.
     stranded: Vec<Gap>,
+    /// When ticketcd was not running. Ascending.
+    own_pauses: Vec<Gap>,
     /// A program's longest pause between successes, by [`Access`].
     longest_pauses: [Option<Nanos>; 2],
 }
@@ -90,6 +95,7 @@ struct Context<'run> {
 impl Outages {
     /// `timeline` has observed every event up to this one.
     pub(crate) fn observe(&mut self, event: &Event, class: Option<Class>, timeline: &Timeline) {
+        self.own_pauses.observe(event);
         match event {
             Event::Invoke(invoke) if class.is_some_and(|class| class.origin.needs_service()) => self.invoked(invoke),
             Event::Program(_) => self.is_of_program = true,
@@ -221,7 +227,8 @@ impl Outages {
         // Whether a program finds its way to the majority is part of what is tested.
         let stranded = self.stranded.times().filter(|_| !self.is_of_program).flat_map(|time| time.without(&leaderless));
         let stranded = stranded.filter(|time| time.length() > 0).collect();
-        Context { stranded, longest_pauses: self.services.each_ref().map(longest_pause), timeline, load, disruptions }
+        let own_pauses = self.own_pauses.between_faults(timeline);
+        Context { stranded, own_pauses, longest_pauses: self.services.each_ref().map(longest_pause), timeline, load, disruptions }
     }
 
     fn measure(&self, window: &Window, context: &Context<'_>) -> AvailabilityResult {
@@ -235,7 +242,7 @@ impl Outages {
             read_outage: self.outage(Access::Read, window, context),
             leader_outage: self.leaderless_times(window, timeline, disruptions).map(|gaps| {
                 let is_open = gaps.last().is_some_and(|last| cut(*last).ended >= timeline.last.max(load.until));
-                longest_outage(gaps.into_iter().map(cut), is_open, window, timeline)
+                longest_outage(gaps.into_iter().map(cut).flat_map(|gap| gap.without(&context.own_pauses)), is_open, window, timeline)
             }),
             failed_requests: self.failed_requests(window, context),
         }
@@ -257,7 +264,7 @@ impl Outages {
 
     /// The longest gap between the successful requests of one kind. None if the load sent no such request in the window.
     fn outage(&self, access: Access, window: &Window, context: &Context<'_>) -> Option<Outage> {
-        let Context { timeline, load, disruptions, longest_pauses, stranded } = context;
+        let Context { timeline, load, disruptions, longest_pauses, stranded, own_pauses } = context;
         let service = &self.services[access as usize];
         let (from, until) = if window.fault.is_some() { service.widen(window, load, disruptions) } else { (window.from, window.until) };
         let until = until.min(load.until);
@@ -267,7 +274,8 @@ impl Outages {
         // A purchase script may be slow to start. A program's idle time is handled below.
         let from = self.first_sent.filter(|_| !self.is_of_program).map_or(from, |first| from.max(first.min(until)));
         let waited = |gap| if self.is_of_program { service.waited(gap, longest_pauses[access as usize], load, timeline) } else { gap };
-        let gaps = || service.gaps(from, until, disruptions).map(waited).flat_map(|gap| gap.without(stranded));
+        let of_etcd = |gap: Gap| gap.without(stranded).flat_map(|part| part.without(own_pauses));
+        let gaps = || service.gaps(from, until, disruptions).map(waited).flat_map(of_etcd);
         if until < load.until {
             return Some(longest_outage(gaps(), false, window, timeline));
         }

@@ -3,6 +3,7 @@ use ticketcd_history::annotation::QueryClosed;
 use ticketcd_history::call::CallId;
 use ticketcd_history::event::{Ended, FaultEvent, FaultStage, MemberSample, MemberStatus, PhaseBegan};
 use ticketcd_history::fault::{FaultTarget, Leadership, ProcessOperation, TargetRole};
+use ticketcd_history::metrics::HostSample;
 use ticketcd_history::program::{ProgramChange, ProgramEvent};
 use ticketcd_history::request::{Put, Range, Response, ResponseBody};
 
@@ -429,4 +430,21 @@ fn the_time_without_a_leader_is_an_outage_wherever_the_clients_hang() {
     load.report(2_200, 3_199, None);
     load.report(3_200, 9_999, Some((2, 3)));
     assert_eq!(write_outage_ms(load), 1_210.0);
+}
+
+#[test]
+fn a_pause_of_ticketcd_is_not_an_outage_unless_a_fault_was_in_force() {
+    let outage = |late_ms: u64, has_fault: bool| {
+        let mut load = Load::default();
+        load.serve(put, 10, 2_500);
+        load.serve(put, 8_520, 10_000);
+        for (at, late_ms) in [(2_000, 0), (8_500, late_ms)] {
+            load.events.push((at, Event::Host(HostSample { at: at * MILLISECOND, own_late_us: late_ms * 1_000, ..HostSample::default() })));
+        }
+        if has_fault {
+            load.fault(2_400, 8_000);
+        }
+        figures(&load.statistics(), "steady").0
+    };
+    assert_eq!([outage(6_000, false), outage(0, false), outage(6_000, true)], [Some(20), Some(6_020), Some(6_020)]);
 }
