@@ -104,7 +104,9 @@ impl History {
         let is_actor = |invoke: &Invoke| self.buyer_of_worker.get(&invoke.id.worker).is_none_or(|buyer| *buyer == row.actor);
         let shows_stock = |revision| {
             let parts = self.at(revision, is_stock).map(left).collect_vec();
-            row.state.parse().is_ok_and(|state: i64| parts.contains(&state) || parts.iter().sum::<i64>() == state)
+            let seats = format!("{}:", key.replacen("ticket:", "seat:", 1));
+            let taken = self.at(revision, |other| other.starts_with(&seats)).filter(|kv| kv.version > 0).count() as i64;
+            row.state.parse().is_ok_and(|state: i64| (taken == 0 && parts.contains(&state)) || parts.iter().sum::<i64>() - taken == state)
         };
         let copies = |revision| {
             let id = format!("\"{}\"", anomaly.orders[0]);
