@@ -126,6 +126,9 @@ mod alone {
         assert!(for_last_five >= 1_000, "{for_last_five}");
         output.expect_unwrapped(&format!("{} transactions raced for the last five seats", count(for_last_five as u64)));
 
+        let summary = ticketcd(&["check"]).arg(&directory).env("COLUMNS", "120").run().stdout;
+        assert!(summary.lines().count() <= 20 && summary.contains("sold by then"), "{summary}");
+
         let rows = reconciled_orders(&directory);
         let listed = rows.iter().filter(|row| !row["seats"].is_empty());
         let numbers =

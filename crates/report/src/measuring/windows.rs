@@ -87,6 +87,9 @@ pub struct FaultResult {
     /// How far the sale had come, in words, if the fault waited for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sale_point: Option<String>,
+    /// How many tickets were sold by then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tickets_sold: Option<u64>,
     /// What it achieved, if it is a maintenance step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<StepResult>,
@@ -496,8 +499,8 @@ impl FaultHistory {
                 self.effects.push(*effect);
                 let text = effect.in_words().to_string();
                 add_event(&text);
-                if matches!(effect, FaultEffect::SaleReached { .. }) {
-                    described.sale_point = Some(text.clone());
+                if let FaultEffect::SaleReached { sold, .. } = effect {
+                    (described.sale_point, described.tickets_sold) = (Some(text.clone()), Some(*sold));
                 }
                 described.effects.push(text);
             }

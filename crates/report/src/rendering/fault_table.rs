@@ -22,6 +22,11 @@ pub(crate) fn listed_faults(result: &RunResult) -> Vec<(usize, &FaultResult)> {
     numbered_faults(result).into_iter().take(if result.fault_kinds.is_empty() { ROWS_MAX } else { 0 }).collect()
 }
 
+/// Whether every fault waited for the sale, so that the tickets sold say more about it than the time.
+pub(crate) fn is_timed_by_sales(result: &RunResult) -> bool {
+    result.faults.iter().all(|fault| fault.tickets_sold.is_some())
+}
+
 /// A row for each fault. Further rows hold the remaining failed operations, so that the column adds up to the run's total.
 pub(crate) fn fault_table(result: &RunResult) -> Table {
     if !result.fault_kinds.is_empty() {
@@ -30,7 +35,9 @@ pub(crate) fn fault_table(result: &RunResult) -> Table {
     let faults = numbered_faults(result);
     // The scenario says how long other faults last, but the duration of a maintenance step is a result.
     let has_maintenance = faults.iter().any(|(_, fault)| fault.step.is_some());
-    let mut headings = vec!["Fault", "#at", in_flight_heading(result), "#without leader", "#write outage", "#failed operations"];
+    let is_by_sales = is_timed_by_sales(result);
+    let when = if is_by_sales { "#sold by then" } else { "#at" };
+    let mut headings = vec!["Fault", when, in_flight_heading(result), "#without leader", "#write outage", "#failed operations"];
     if has_maintenance {
         headings.insert(2, "#took");
     }
@@ -48,8 +55,9 @@ pub(crate) fn fault_table(result: &RunResult) -> Table {
     for (number, fault) in listed {
         // An ordinary gap between two writes is not the cost of a fault that did nothing.
         let did_nothing = fault.untested.is_some() && fault.failed_operations == Some(0);
+        let at = fault.start_seconds.map(|start| seconds(result.load.began_seconds + start));
         let mut figures = vec![
-            fault.start_seconds.map(|start| seconds(result.load.began_seconds + start)),
+            if is_by_sales { fault.tickets_sold.map(count) } else { at },
             in_flight_cell(fault, result),
             fault.without_leader().map(Outage::length),
             fault

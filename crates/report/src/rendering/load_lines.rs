@@ -15,6 +15,7 @@ use ticketcd_judge::shop::web::TICKETS_UNCONFIRMED;
 
 use crate::deciding::result::{RunKind, RunResult, TicketsResult, revenue_by_source};
 use crate::deciding::statement::most_often;
+use crate::deciding::statement::notes::Note;
 use crate::measuring::bottleneck::disturbance;
 use crate::measuring::latency::{Clock, Statistic};
 use crate::measuring::statistics::{LoadResult, WarmUpResult};
@@ -57,6 +58,22 @@ pub(crate) fn overview(result: &RunResult) -> Vec<Line> {
     lines.push(("Watchers", result.watchers.iter().map(|watchers| watchers.sentence()).collect()));
     lines.push(("Leases", Vec::from_iter(result.lease_expiry.as_ref().map(|expiry| expiry.sentence()).or_else(|| leases_held(result)))));
     lines.retain(|(_, parts)| !parts.is_empty());
+    lines
+}
+
+/// The overview without diagnoses, and without what the fault table says too.
+pub(crate) fn counted_facts(result: &RunResult) -> Vec<Line> {
+    let load = &result.load;
+    let mut lines = overview(result);
+    lines.retain_mut(|(label, parts)| {
+        parts.retain(|part| *label != "Latency" || !(part.starts_with("p95 ") || part.starts_with("max ")));
+        match *label {
+            "Bottleneck" | "Disturbed" | "Caveat" => false,
+            "Failed" => load.failed_operations != Some(load.order_counts().failed),
+            "Concurrency" => load.has_one_buyer(),
+            _ => true,
+        }
+    });
     lines
 }
 
@@ -263,7 +280,8 @@ fn throughput(load: &LoadResult) -> String {
 /// A rate of sales says little about speed if the load went on with nothing left to sell.
 fn after_sell_out(result: &RunResult) -> &'static str {
     let is_sold_out = result.tickets.as_ref().is_some_and(|tickets| tickets.sold == tickets.stock);
-    if is_sold_out && result.load.sold_out > 0 { ", including the time after the sell-out" } else { "" }
+    let has_gone_on = result.load.sold_out > 0 && !result.notes.contains(&Note::SoldOut.to_string());
+    if is_sold_out && has_gone_on { ", including the time after the sell-out" } else { "" }
 }
 
 /// Nothing if no compare failed.

@@ -10,6 +10,7 @@ use ticketcd_judge::core::verdict::{Anomaly, Verdict};
 use ticketcd_judge::known_bugs::KnownBug;
 
 use crate::deciding::result::{RunKind, RunResult, RunVerdict};
+use crate::deciding::statement::notes::Note;
 use crate::deciding::waivers;
 use crate::measuring::availability::AvailabilityResult;
 use crate::measuring::figure::Figure;
@@ -21,7 +22,7 @@ use crate::rendering::conclusion::{Cause, Conclusion, conclusion};
 use crate::rendering::document::{self, Block, Format, labelled, spaced_table};
 use crate::rendering::evidence_phrases::evidence;
 use crate::rendering::facts::{checks, diagram, explanations, frequency, group_title, known_bug, short_sentences, stale_reads};
-use crate::rendering::fault_table::{fault_table, kind_legend, kind_remarks, listed_faults, numbered_faults};
+use crate::rendering::fault_table::{fault_table, is_timed_by_sales, kind_legend, kind_remarks, listed_faults, numbered_faults};
 use crate::rendering::member_table::{self, member_table};
 use crate::rendering::operation_table::{self, operation_table, operation_title};
 use crate::rendering::{anomaly_table, impact, load_lines, program, synthetic};
@@ -46,8 +47,15 @@ pub fn render(result: &RunResult, screen: Screen) -> String {
 /// The same with a choice of how much it shows.
 pub fn render_with(result: &RunResult, verbosity: Verbosity, screen: Screen) -> String {
     let mut summary = Summary::new(result, Format::Terminal, screen);
+    summary.is_short = verbosity == Verbosity::Normal && is_only_about_correctness(result);
     summary.all_sections(verbosity);
     summary.write()
+}
+
+/// Whether this is a sale that passed under faults, and that nobody asked about its speed.
+fn is_only_about_correctness(result: &RunResult) -> bool {
+    let has_faults = result.faults.iter().any(|fault| fault.start_seconds.is_some());
+    result.verdict == RunVerdict::Pass && result.kind() == RunKind::Sale && has_faults && result.objectives.is_empty()
 }
 
 /// `summary.md`, for the step summary of a CI system.
@@ -161,12 +169,14 @@ struct Summary<'run> {
     result: &'run RunResult,
     format: Format,
     screen: Screen,
+    /// Whether it keeps to the verdict and the counted facts.
+    is_short: bool,
     blocks: Vec<Block>,
 }
 
 impl<'run> Summary<'run> {
     fn new(result: &'run RunResult, format: Format, screen: Screen) -> Self {
-        Self { result, format, screen, blocks: Vec::new() }
+        Self { result, format, screen, is_short: false, blocks: Vec::new() }
     }
 
     fn write(self) -> String {
@@ -224,7 +234,8 @@ impl<'run> Summary<'run> {
         self.upgrade();
         if is_terminal {
             self.terminal_details(verbosity);
-            self.label_all("Notes", &result.notes);
+            let is_obvious = |note: &String| self.is_short && *note == Note::SoldOut.to_string();
+            self.label_all("Notes", &result.notes.iter().filter(|note| !is_obvious(note)).cloned().collect_vec());
             self.impact();
         } else {
             let achieved = |(number, fault): (usize, &FaultResult)| Some(format!("fault {number}: {}", fault.step.as_ref()?.summary));
@@ -283,7 +294,7 @@ impl<'run> Summary<'run> {
     }
 
     fn overview(&mut self) {
-        let lines = load_lines::overview(self.result);
+        let lines = if self.is_short { load_lines::counted_facts(self.result) } else { load_lines::overview(self.result) };
         self.blocks.extend((!lines.is_empty()).then_some(Block::Gap));
         self.figures(lines);
     }
@@ -425,7 +436,8 @@ impl<'run> Summary<'run> {
     fn fault_table(&mut self) {
         self.blocks.extend(spaced_table(fault_table(self.result)));
         let began = self.result.load.began_seconds;
-        if began > 0.0 && listed_faults(self.result).iter().any(|(_, fault)| fault.start_seconds.is_some()) {
+        let explains_times = began > 0.0 && !self.is_short && !is_timed_by_sales(self.result);
+        if explains_times && listed_faults(self.result).iter().any(|(_, fault)| fault.start_seconds.is_some()) {
             self.line("  ", &format!("Times count from the start of the run. The measurement began at {}.", seconds(began)));
         }
         self.blocks.extend(kind_legend(self.result).into_iter().flat_map(|legend| [Block::Gap, Block::Paragraph(legend)]));
@@ -435,7 +447,8 @@ impl<'run> Summary<'run> {
     /// What kept faults from showing what they were meant to.
     fn fault_remarks(&mut self) {
         for (number, fault) in listed_faults(self.result) {
-            for remark in fault.remarks() {
+            let is_in_table = |remark: &str| self.is_short && fault.sale_point.as_deref() == Some(remark) && is_timed_by_sales(self.result);
+            for remark in fault.remarks().filter(|remark| !is_in_table(remark)).collect_vec() {
                 self.line(&format!("  Fault {number}: "), remark);
             }
         }
