@@ -17,6 +17,7 @@ use ticketcd_judge::core::verdict::{AnomalyGroup, EventStock, Finding, RevenueRo
 use ticketcd_judge::etcd::leases::lateness::LeaseExpiry;
 use ticketcd_judge::etcd::protocol::walkthrough::Walkthrough;
 use ticketcd_judge::program::WARNINGS;
+use ticketcd_judge::shop::revenue;
 
 use crate::deciding::objective_result::ObjectiveResult;
 use crate::deciding::program::ProgramResult;
@@ -319,6 +320,8 @@ pub(crate) fn revenue_by_source(result: &RunResult) -> Vec<(&'static str, i128)>
     let (has_counters, has_receipts) = result
         .web_shop()
         .map_or((true, result.program.is_none()), |shop| (shop.uses_keys || shop.reads_stock, !shop.uses_keys && shop.reports_amounts));
+    // The sum of the receipts is filled up with the purchases that have none, which only a conclusive check can account for.
+    let has_receipts = has_receipts && result.finding(&revenue::CHECK).is_none_or(|finding| finding.verdict != Verdict::Unknown);
     let sources = [
         has_counters.then(|| ("stock counters", sum(|row| row.counters_cents.into()))),
         Some(("purchase records", sum(|row| row.records_cents.into()))),

@@ -604,7 +604,7 @@ mod tests {
         let mut resources = calm();
         resources.host.as_mut().unwrap().busy_percent = 95.0;
         let losing = Pressure { attempts_lost_share: 0.6, ..pressed() };
-        assert_limit(&resources, &losing, LimitKind::Conflicts, &["60% of all transactions"]);
+        assert_limit(&resources, &losing, LimitKind::Conflicts, &["60% of the completed transactions"]);
         assert_eq!(decide(&resources, &losing).also.len(), 1);
         let waiting = Pressure { recorder_wait_share: 0.2, ..losing };
         assert_limit(&resources, &waiting, LimitKind::OwnClient, &["20% of their time"]);

@@ -56,6 +56,10 @@ pub(crate) struct Concurrency {
     orders: FxHashMap<OrderKey, Nanos>,
     /// By worker: its calls follow each other.
     requests: FxHashMap<u32, OpenRequest>,
+    /// When each buyer's last order and each worker's last call ended. A driver's times are widened by the error of its clock, so the next
+    /// one can seem to begin before that.
+    order_ends: FxHashMap<u32, Nanos>,
+    request_ends: FxHashMap<u32, Nanos>,
     /// By the full millisecond at which they first count.
     changes: Spool<(Nanos, Change)>,
 }
@@ -64,11 +68,13 @@ impl Concurrency {
     pub(crate) fn observe(&mut self, event: &Event, class: Option<Class>) {
         match event {
             Event::OrderPlaced(placed) if !self.orders.contains_key(&placed.order) => {
-                self.orders.insert(placed.order, placed.sent);
-                self.change(placed.sent).orders += 1;
+                let sent = placed.sent.max(self.order_ends.remove(&placed.order.buyer).unwrap_or(0));
+                self.orders.insert(placed.order, sent);
+                self.change(sent).orders += 1;
             }
             Event::OrderClosed(closed) => {
                 if let Some(sent) = self.orders.remove(&closed.order) {
+                    self.order_ends.insert(closed.order.buyer, closed.done.max(sent));
                     self.change(closed.done.max(sent)).orders -= 1;
                 }
             }
@@ -87,8 +93,9 @@ impl Concurrency {
     fn begin_request(&mut self, invoke: &Invoke) {
         let is_purchase_transaction = invoke.purpose == Purpose::Purchase && !invoke.orders.is_empty() && invoke.request.may_write();
         let is_queued = invoke.request.queues_at().is_some();
-        self.requests.insert(invoke.id.worker, OpenRequest { sent: invoke.sent, is_purchase_transaction, is_queued });
-        let change = self.change(invoke.sent);
+        let sent = invoke.sent.max(self.request_ends.remove(&invoke.id.worker).unwrap_or(0));
+        self.requests.insert(invoke.id.worker, OpenRequest { sent, is_purchase_transaction, is_queued });
+        let change = self.change(sent);
         change.requests += 1;
         change.requests_sent += 1;
         change.queued += i32::from(is_queued);
@@ -97,6 +104,7 @@ impl Concurrency {
 
     fn end_request(&mut self, worker: u32, done: Nanos) {
         let Some(request) = self.requests.remove(&worker) else { return };
+        self.request_ends.insert(worker, done.max(request.sent));
         let change = self.change(done.max(request.sent));
         change.requests -= 1;
         change.queued -= i32::from(request.is_queued);
@@ -227,6 +235,12 @@ mod tests {
         };
         assert_eq!(counts(curve.peak(&window(0, 120))), [2, 1, 2]);
         assert_eq!(counts(curve.peak(&window(150, 160))), [1; 3]);
+    }
+
+    #[test]
+    fn a_buyers_orders_do_not_overlap_although_their_recorded_times_do() {
+        let curve = curve(&[order(1, 100, 200), order(1, 195, 300)]);
+        assert_eq!(counts(curve.peak(&Window { until: SECOND, ..Window::default() })), [1; 3]);
     }
 
     #[test]

@@ -28,7 +28,8 @@ pub(crate) fn is_timed_by_sales(result: &RunResult) -> bool {
 }
 
 /// A row for each fault. Further rows hold the remaining failed operations, so that the column adds up to the run's total.
-pub(crate) fn fault_table(result: &RunResult) -> Table {
+/// A table that `is_short` has no column for the time without a leader.
+pub(crate) fn fault_table(result: &RunResult, is_short: bool) -> Table {
     if !result.fault_kinds.is_empty() {
         return kind_table(result);
     }
@@ -47,6 +48,8 @@ pub(crate) fn fault_table(result: &RunResult) -> Table {
         headings[2 + usize::from(has_maintenance)] = "#in flight";
         headings.insert(headings.len() - 1, "#recovery");
     }
+    let left_out = headings.iter().position(|heading| is_short && *heading == "#without leader");
+    left_out.into_iter().for_each(|column| _ = headings.remove(column));
     let mut table = Table::new(&headings);
     if faults.is_empty() {
         return table;
@@ -73,6 +76,7 @@ pub(crate) fn fault_table(result: &RunResult) -> Table {
         if has_slow_recovery {
             figures.insert(figures.len() - 1, fault.recovery.map(|recovery| recovery.figure().in_cell()));
         }
+        left_out.into_iter().for_each(|column| _ = figures.remove(column - 1));
         let figures = figures.into_iter().map(|cell| cell.unwrap_or_else(|| "–".to_owned()));
         table.row("", String::new(), [format!("{number} {}", fault_name(fault))].into_iter().chain(figures));
     }
@@ -192,7 +196,7 @@ mod tests {
         let text = |took| {
             let recovery = Some(crate::measuring::recovery::Recovery { seconds: took, is_lower_bound: false });
             let fault = FaultResult { start_seconds: Some(1.0), recovery, ..FaultResult::default() };
-            fault_table(&RunResult { faults: vec![fault], ..RunResult::default() }).on(Screen::plain(200), 0)
+            fault_table(&RunResult { faults: vec![fault], ..RunResult::default() }, false).on(Screen::plain(200), 0)
         };
         assert!(text(8.6).contains("recovery") && text(8.6).contains("8.6 s") && !text(0.3).contains("recovery"), "{}", text(8.6));
     }
@@ -201,7 +205,7 @@ mod tests {
     fn the_failed_operations_add_up_to_the_total_however_many_faults_there_are() {
         let fault = FaultResult { start_seconds: Some(1.0), failed_operations: Some(10), ..FaultResult::default() };
         let load = LoadResult { failed_operations: Some(87), ..LoadResult::default() };
-        let text = fault_table(&RunResult { faults: vec![fault; 8], load, ..RunResult::default() }).on(Screen::none(), 0);
+        let text = fault_table(&RunResult { faults: vec![fault; 8], load, ..RunResult::default() }, false).on(Screen::none(), 0);
         let column: Vec<u64> = text.lines().skip(1).map(|line| line.rsplit(' ').next().unwrap().parse().unwrap()).collect();
         assert_eq!(column, [10, 10, 10, 10, 10, 10, 20, 7], "{text}");
     }
@@ -211,7 +215,7 @@ mod tests {
         let says_so = |failed| {
             let mut fault = FaultResult { untested: Some(String::new()), failed_operations: Some(failed), ..FaultResult::default() };
             fault.availability.get_or_insert_default();
-            fault_table(&RunResult { faults: vec![fault], ..RunResult::default() }).on(Screen::none(), 0).contains("none sent")
+            fault_table(&RunResult { faults: vec![fault], ..RunResult::default() }, false).on(Screen::none(), 0).contains("none sent")
         };
         assert_eq!([135, 0].map(says_so), [true, false]);
     }

@@ -9,11 +9,11 @@ use ticketcd_judge::core::verdict::Finding;
 use ticketcd_judge::etcd::leases::LEASES;
 use ticketcd_judge::explain::Explain;
 use ticketcd_judge::shop::ledger::{ACKNOWLEDGED, UNKNOWN, UNKNOWN_ABSENT, UNKNOWN_APPLIED};
-use ticketcd_judge::shop::oversell::RACE_FOR_LAST_SEATS;
+use ticketcd_judge::shop::oversell::{RACE_FOR_LAST_SEATS, SEATS_SOLD_TWICE};
 use ticketcd_judge::shop::refusal::NONE_LEFT;
 use ticketcd_judge::shop::web::TICKETS_UNCONFIRMED;
 
-use crate::deciding::result::{RunKind, RunResult, TicketsResult, revenue_by_source};
+use crate::deciding::result::{RunKind, RunResult, RunVerdict, TicketsResult, revenue_by_source};
 use crate::deciding::statement::most_often;
 use crate::deciding::statement::notes::Note;
 use crate::measuring::bottleneck::disturbance;
@@ -157,7 +157,12 @@ fn tickets(result: &RunResult) -> Option<String> {
     if has_unreadable_values(result) {
         return Some("not counted, because some values cannot be read".to_owned());
     }
+    let sold_twice = SEATS_SOLD_TWICE.count_in(&result.checks).filter(|_| result.verdict == RunVerdict::Violation).unwrap_or(0);
     let sold = match oversold(result) {
+        // Some seats may have stayed free, so the stock does not show how many of the sales were real.
+        _ if sold_twice > 0 => {
+            format!("{} sold from a stock of {}, {} more than once", count(tickets.sold), count(tickets.stock), counted(sold_twice, "seat"))
+        }
         // "813 of 1,180 sold" would look healthy.
         Some(Oversold { excess, .. }) => {
             format!(
@@ -273,7 +278,7 @@ fn throughput(load: &LoadResult) -> String {
         _ => (load.purchases_per_second, "order", "sold", load.sold_in_time(), load.sold),
     };
     let late = all.saturating_sub(in_time);
-    let late = if late > 0 { format!(", and {} more after the load ended", count(late)) } else { String::new() };
+    let late = if late > 0 { format!(", and {} more later", count(late)) } else { String::new() };
     format!("{} ({} {verb} in {}{late})", rate(per_second), counted(in_time, unit), seconds(load.seconds))
 }
 
@@ -290,7 +295,7 @@ fn attempts(load: &LoadResult) -> Option<String> {
     let each = attempts.per_success().map_or_else(|| "none succeeded".to_owned(), |each| format!("{} per success", tenths(each)));
     let (failed, most) = (count(attempts.failed_compares), attempts.failed_in_a_row_max);
     let in_a_row = if most > 1 { format!(", up to {} in a row for one client", count(most)) } else { String::new() };
-    Some(format!("{each}: compares failed in {failed} of {}{in_a_row}", counted(attempts.all(), "transaction")))
+    Some(format!("{each}: compares failed in {failed} of {}{in_a_row}", counted(attempts.all(), "completed transaction")))
 }
 
 fn concurrency(load: &LoadResult) -> Option<String> {

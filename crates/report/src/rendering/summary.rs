@@ -434,7 +434,7 @@ impl<'run> Summary<'run> {
     }
 
     fn fault_table(&mut self) {
-        self.blocks.extend(spaced_table(fault_table(self.result)));
+        self.blocks.extend(spaced_table(fault_table(self.result, self.is_short)));
         let began = self.result.load.began_seconds;
         let explains_times = began > 0.0 && !self.is_short && !is_timed_by_sales(self.result);
         if explains_times && listed_faults(self.result).iter().any(|(_, fault)| fault.start_seconds.is_some()) {

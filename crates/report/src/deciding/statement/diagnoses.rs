@@ -40,7 +40,10 @@ impl fmt::Display for Limit<'_> {
                 )
             }
             Self::Conflicts(share) => {
-                format!("conflicts: {} of all transactions failed because another client changed the same keys first", percent(share))
+                format!(
+                    "conflicts: {} of the completed transactions failed because another client changed the same keys first",
+                    percent(share)
+                )
             }
             Self::OneMember { member, what, ms, others_ms } => {
                 let (role, [own, others]) = (if member.leads { "the leader" } else { "a follower" }, [ms, others_ms].map(milliseconds));

@@ -138,7 +138,7 @@ fn web_shop_advice(cause: &Cause<'_>, result: &RunResult) -> Option<&'static str
     // The responses don't show why a shop sold too much. Only its requests to etcd can show that it lacks a compare.
     let too_many = if program::warnings(result).iter().any(|group| group.is(&kinds::LOST_UPDATE)) {
         "Write the stock only if its mod_revision is unchanged since you read it."
-    } else if result.program.iter().flat_map(|program| &program.instances).any(|instance| instance.restarts > 0) {
+    } else if result.faults.iter().any(|fault| fault.kind == "kill_instance" && fault.start_seconds.is_some()) {
         "An instance was restarted. Find out whether that refills the stock, for example by running again with --no-faults."
     } else {
         "No lost update was found. Look for an order that bypasses the stock check, or for a write that refills the stock."

@@ -17,6 +17,8 @@ pub(in crate::shop::stock) struct DoubleSale {
     pub(super) seat: u32,
     pub(super) first: Owner,
     pub(super) second: Owner,
+    /// If not, the purchase records and the seat keys disagree, and the table's story of a taken key would be false.
+    pub(super) overwrote_key: bool,
 }
 
 impl DoubleSale {
@@ -33,7 +35,7 @@ impl DoubleSale {
             format!("Order {} had bought that seat at revision {}, and had not been cancelled.", first.order, first.revision),
         ];
         let (key, orders) = (keys.seat(self.event.to_text(), kind, *seat), vec![first.order.to_string(), second.order.to_string()]);
-        Anomaly { table: Some(self.table()), ..anomaly(Some(second.revision), &[key], orders, explanation) }
+        Anomaly { table: self.overwrote_key.then(|| self.table()), ..anomaly(Some(second.revision), &[key], orders, explanation) }
     }
 
     fn table(&self) -> AnomalyTable {

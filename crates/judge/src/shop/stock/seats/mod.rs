@@ -91,6 +91,7 @@ impl SeatBook {
                     }
                 } else if owners.iter().all(|owner| *owner.order != *id) {
                     let second = Owner { order: id.into(), at: revision.at, revision: revision.revision, claim };
+                    let key = self.keys.seat(event.to_text(), &line.kind, seat);
                     // The gap may have cancelled the earlier order.
                     if let Some(first) = owners.last().filter(|_| !revision.after_hole) {
                         found.push(DoubleSale {
@@ -99,12 +100,13 @@ impl SeatBook {
                             seat,
                             first: first.clone(),
                             second: second.clone(),
+                            overwrote_key: revision.events.iter().any(|written| written.kv.key == key && written.kv.version > 1),
                         });
                         hall.sold_twice.insert(seat);
                     }
                     owners.push(second);
                     self.sales += 1;
-                    self.race.sold(self.keys.seat(event.to_text(), &line.kind, seat));
+                    self.race.sold(key);
                 }
             }
         }
