@@ -55,7 +55,7 @@ pub(super) struct Entry {
 pub(super) async fn find_entry(checkout: &mut Checkout<'_>, purchases: &Seen<Blob>) -> Result<Option<Entry>, OrderOutcome> {
     let (shop, order) = (checkout.shop, checkout.order);
     let id = shop.order_id(order.key);
-    let (mut seen, mut found) = (purchases.clone(), None);
+    let (mut seen, mut found, mut lost_reads) = (purchases.clone(), None, 0);
     for _ in 0..LOOKS_MAX {
         let mut entries = if seen.value.is_empty() { Ok(Vec::new()) } else { parse_purchases(seen.value.as_bytes()) }
             .map_err(|_| OrderOutcome::Unknown)?;
@@ -66,9 +66,11 @@ pub(super) async fn find_entry(checkout: &mut Checkout<'_>, purchases: &Seen<Blo
             return Ok(found);
         }
         let before = Range { revision: seen.mod_revision - 1, ..get(shop.keys.purchase(&order.user, &order.event)) };
-        let outcome = checkout.caller.call(Purpose::Purchase, &[], Request::Range(before)).await;
-        let CallOutcome::Ok(Response { body: ResponseBody::Range(range), .. }) = outcome else { break };
-        seen = raw(&range.kvs);
+        match checkout.caller.call(Purpose::Purchase, &[], Request::Range(before)).await {
+            CallOutcome::Ok(Response { body: ResponseBody::Range(range), .. }) => seen = raw(&range.kvs),
+            CallOutcome::Unknown { .. } if lost_reads < COPIES_MAX => lost_reads += 1,
+            _ => break,
+        }
     }
     Err(OrderOutcome::Unknown)
 }
