@@ -19,7 +19,7 @@ use tables::spread;
 /// The name of each row, its strategy and its number of events. The first row is compared with the others.
 const CASES: [(&str, &str, u32); 3] = [
     ("`seats`, one event", "seats", 1),
-    ("`optimistic`, 50,000 events", "optimistic", 50_000),
+    ("`optimistic`, 30,000 events", "optimistic", 30_000),
     ("`optimistic`, one event", "optimistic", 1),
 ];
 
