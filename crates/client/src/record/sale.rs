@@ -24,8 +24,9 @@ use tokio_util::sync::CancellationToken;
 const OVERSHOOT_DIVISOR: u64 = 20;
 /// The most seats that stay unclaimed until every fault is in place.
 const WITHHELD_SEATS_MAX: u64 = 5;
-/// A fault is triggered once one claim in this many waits for it.
-const WAITING_ONE_IN: u64 = 10;
+/// A fault is triggered once one claim in this many waits for it. Any later, it meets too few transactions; any earlier, so many seats are
+/// left that few buyers race for the last ones.
+const WAITING_ONE_IN: u64 = 6;
 
 #[derive(Debug)]
 pub struct SaleProgress {
@@ -368,7 +369,7 @@ mod tests {
 
         assert!(is_done(claim(&sale, 16, 1)).await, "a rival for a claimed seat cannot end the sale");
         let mut waiting = Vec::new();
-        for seat in 16..=17 {
+        for seat in 16..=18 {
             assert!(!is_done(late.reached()).await, "13 claims are in flight, and {} wait", waiting.len());
             assert!(!is_done(waiting.push_mut(claim(&sale, seat + 1, seat))).await);
         }
