@@ -24,8 +24,8 @@ use tokio_util::sync::CancellationToken;
 const OVERSHOOT_DIVISOR: u64 = 20;
 /// The most seats that stay unclaimed until every fault is in place.
 const WITHHELD_SEATS_MAX: u64 = 5;
-/// A fault is triggered once one claim in this many waits for it. Any later, it meets too few transactions; any earlier, so many seats are
-/// left that few buyers race for the last ones.
+/// A fault begins when a sixth of the claims are waiting for it. If it began later, too few transactions would still be in flight. If it
+/// began earlier, the buyers would be spread over so many free seats that few would compete for the last five.
 const WAITING_ONE_IN: u64 = 6;
 
 #[derive(Debug)]

@@ -138,8 +138,8 @@ fn has_recovered_slowly(fault: &FaultResult, result: &RunResult) -> bool {
     fault.recovery.is_some_and(|recovery| recovery.seconds >= slow_seconds)
 }
 
-/// An order that waits inside ticketcd tests nothing, so a sale counts what etcd has been sent. A web shop's transactions cannot be told
-/// from its other requests.
+/// A sale counts transactions, because an order that is still queued in ticketcd doesn't test etcd. For a web shop we count orders, since
+/// we don't know which of its requests are purchases.
 fn counts_transactions(result: &RunResult) -> bool {
     result.kind() == RunKind::Sale && result.web_shop().is_none()
 }

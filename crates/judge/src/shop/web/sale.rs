@@ -40,7 +40,7 @@ pub(super) struct TicketType {
     pub(super) confirmed: i64,
     /// In orders that are open, or whose outcome is unknown.
     pub(super) uncertain: i64,
-    /// When a buyer was first told that not even one is left, if orders without a confirmation can have taken the rest.
+    /// When the shop first refused a single ticket as sold out. This counts only if unconfirmed orders could have bought the rest.
     pub(super) gone_at: Option<Nanos>,
     /// By the final reading.
     pub(super) left: Option<i64>,

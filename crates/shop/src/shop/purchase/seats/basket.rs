@@ -48,7 +48,7 @@ impl Basket {
         Ok(Self { lines: order.items.iter().map(line).collect::<Result<_, OrderOutcome>>()? })
     }
 
-    /// Fills the basket with seats that nobody is known to have. It keeps those of the last attempt that may still be free.
+    /// Chooses seats that we believe are free. Seats from the previous attempt are kept unless we have learnt that they are taken.
     ///
     /// # Errors
     /// The order's outcome, if a ticket type is sold out or cannot be read.
