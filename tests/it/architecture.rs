@@ -313,3 +313,13 @@ fn modules_are_found_in_groups_and_paths() {
     let source = "use crate::{fault::Plan, load::{self, drive}};\n// crate::comment\nlet x = crate::report::build();";
     assert_eq!(named_modules(source), ["fault", "load", "report"]);
 }
+
+/// A new kind of run must not need a new case in every check and sentence.
+#[test]
+fn the_checks_and_the_report_ask_for_evidence_and_not_for_the_kind_of_run() {
+    for source in ["crates/judge/src", "crates/report/src"] {
+        for question in ["web_shop()", "is_web_shop", "program.is_some()", "program.is_none()"] {
+            assert_eq!(files_containing(&root().join(source), question), [] as [PathBuf; 0], "use `sources()` instead of {question}");
+        }
+    }
+}

@@ -8,8 +8,8 @@
 //!
 //! The load may come from several processes ([`driver`]), whose events are merged ([`merging`]).
 //!
-//! A run directory ([`run_dir`], [`run_info`]) is what people share. Its history file is written ([`writer`]) and read
-//! ([`reader`], [`read_ahead`]) in frames, and the reader reports any change after the run ([`integrity`]).
+//! A run directory ([`run_dir`], [`run_info`]) is what people share, and [`sources`] says what evidence it has. Its history file is written
+//! ([`writer`]) and read ([`reader`], [`read_ahead`]) in frames, and the reader reports any change after the run ([`integrity`]).
 //!
 //! The package also holds what both the recording and the evaluating half need to know: etcd's [`known_bugs`], and how to print a [`quantity`].
 
@@ -59,6 +59,7 @@ pub mod run_file;
 pub mod run_info;
 pub mod shortage;
 pub mod snapshot;
+pub mod sources;
 pub mod spares;
 pub mod spill;
 pub mod spool;

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::Nanos;
 use crate::driver::DriverInfo;
 use crate::program::ProgramInfo;
+use crate::sources::{Author, Sources};
 use crate::store::{CompatibleStore, Feature};
 use crate::web_shop::WebShopInfo;
 
@@ -127,14 +128,19 @@ impl Profile {
 }
 
 impl RunInfo {
+    /// The evidence that this run has.
+    pub fn sources(&self) -> Sources {
+        self.program.as_ref().map_or_else(|| Sources::of_strategy(&self.strategy), |program| Sources::of_program(program.web_shop))
+    }
+
     /// Whether a user's purchase script served the buyers.
     pub fn has_script(&self) -> bool {
-        self.program.is_none() && self.strategy == "command"
+        self.sources().author == Author::Script
     }
 
     /// `None` unless the buyers ordered from a user's web shop.
     pub fn web_shop(&self) -> Option<WebShopInfo> {
-        self.program.as_ref()?.web_shop
+        self.sources().api
     }
 
     /// Whether others used the cluster too: then the record has only what happened under the prefix.

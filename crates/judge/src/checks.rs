@@ -30,11 +30,12 @@ enum Source {
 
 impl Source {
     fn is_available(self, info: &RunInfo) -> bool {
+        let sources = info.sources();
         info.workload == WorkloadKind::Shop
             && match self {
-                Self::Buyers => info.program.is_none() || info.web_shop().is_some(),
-                Self::Store => info.web_shop().is_none_or(|shop| shop.uses_keys),
-                Self::Conventions => info.program.is_none(),
+                Self::Buyers => sources.has_orders,
+                Self::Store => sources.has_shop_keys,
+                Self::Conventions => sources.has_planned_requests,
             }
     }
 }
@@ -87,8 +88,8 @@ const ETCD_CHECKS: [MakeCheck; 21] = [
 pub fn standard_checks(info: &RunInfo) -> Vec<Box<dyn Check>> {
     let available = SHOP_CHECKS.iter().filter(|check| check.needs.iter().all(|source| source.is_available(info)));
     let mut of_the_shop = available.map(|check| (check.make)(info)).collect();
-    if let Some(web_shop) = info.web_shop() {
-        of_the_shop = shop::web::with_buyers(info, web_shop, of_the_shop);
+    if let Some(api) = info.sources().api {
+        of_the_shop = shop::web::with_buyers(info, api, of_the_shop);
     }
     let make = |make: &MakeCheck| make(info);
     DELIVERY_CHECKS.iter().map(make).chain(of_the_shop).chain(ETCD_CHECKS.iter().map(make)).collect()

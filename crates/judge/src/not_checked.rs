@@ -42,7 +42,7 @@ pub fn set_aside(info: &RunInfo, findings: &mut Vec<Finding>) -> Vec<NotChecked>
 }
 
 fn reason(check: &CheckInfo, info: &RunInfo) -> &'static str {
-    let (gateway, records_protocol) = (info.testbed.gateway, info.testbed.records_protocol);
+    let (gateway, records_protocol, sources) = (info.testbed.gateway, info.testbed.records_protocol, info.sources());
     match (check.name, check.if_shared) {
         ("leases", _) if !info.etcd.supports(Feature::Leases) => "the store does not support leases",
         (_, SharedScope::NotPossible(why)) if info.is_shared() => why,
@@ -52,13 +52,12 @@ fn reason(check: &CheckInfo, info: &RunInfo) -> &'static str {
         ("raft", _) => "a single member sends no Raft messages",
         ("durability", _) => "the WAL was not recorded, because that needs FUSE",
         ("serializable", _) if gateway == Some(Gateway::Proxy) => "a grpc-proxy may serve serializable reads from its cache",
-        ("conservation", _) if info.web_shop().is_some() => "the stock was not read (shop.stock)",
-        ("ledger", _) if info.web_shop().is_some() => "the orders were not listed (shop.orders)",
-        ("revenue", _) if info.web_shop().is_some() => "it needs amounts, and a complete list of orders (shop.orders)",
-        ("answers", _) if info.web_shop().is_some() => "nothing was bought",
-        ("holds" | "locks" | "refusal" | "indexes", _) if info.web_shop().is_some() => "it does not apply to a web shop",
-        ("ledger", _) if info.program.is_some() => "no purchase record has an id",
-        ("answers" | "holds" | "locks" | "refusal" | "indexes", _) if info.program.is_some() => "it needs ticketcd's own buyers",
+        ("conservation", _) if !sources.has_stock => "the stock was not read (shop.stock)",
+        ("ledger", _) if sources.api.is_some() => "the orders were not listed (shop.orders)",
+        ("revenue", _) if sources.api.is_some() => "it needs amounts, and a complete list of orders (shop.orders)",
+        ("ledger", _) if !sources.has_order_ids => "no purchase record has an id",
+        ("answers", _) if !sources.has_orders => "it needs ticketcd's own buyers",
+        ("holds" | "locks" | "refusal" | "indexes", _) if !sources.has_planned_requests => "it needs ticketcd's own purchase code",
         (name, _) => missing_activity(name).unwrap_or("the run did nothing that it covers"),
     }
 }

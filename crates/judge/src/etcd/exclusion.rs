@@ -16,6 +16,7 @@ use ticketcd_history::election::{ElectionRequest, ElectionResponse, LeaderKey};
 use ticketcd_history::error_table::Cause;
 use ticketcd_history::request::{KeyValue, Request, ResponseBody, prefix_end};
 use ticketcd_history::run_info::RunInfo;
+use ticketcd_history::sources::Sources;
 use ticketcd_history::{Blob, Nanos, Revision};
 
 pub static CHECK: CheckInfo = CheckInfo {
@@ -46,7 +47,7 @@ pub struct Exclusion {
     run_tag: String,
     /// Whether these services were called. Most runs do not call them.
     is_used: bool,
-    is_of_program: bool,
+    sources: Sources,
     /// Whether the run owes evidence about them. A user's program owes none for calls that failed.
     owes_evidence: bool,
     bounds: RevisionBounds<Claim>,
@@ -80,7 +81,8 @@ impl Check for Exclusion {
             Observation::Call(invoke, returned) => {
                 if matches!(invoke.request, Request::Lock { .. } | Request::Unlock { .. } | Request::Election(_)) {
                     self.is_used = true;
-                    self.owes_evidence |= !self.is_of_program || matches!(returned, Some(Return { outcome: CallOutcome::Ok(_), .. }));
+                    self.owes_evidence |=
+                        self.sources.has_planned_requests || matches!(returned, Some(Return { outcome: CallOutcome::Ok(_), .. }));
                 }
                 if let Some(returned) = returned.filter(|_| self.is_used) {
                     self.ended(invoke, returned);
@@ -103,7 +105,7 @@ impl Check for Exclusion {
 
 impl Exclusion {
     pub fn new(info: &RunInfo) -> Self {
-        Self { run_tag: info.run_tag.clone(), is_of_program: info.program.is_some(), ..Self::default() }
+        Self { run_tag: info.run_tag.clone(), sources: info.sources(), ..Self::default() }
     }
 
     fn ended(&mut self, invoke: &Invoke, returned: &Return) {

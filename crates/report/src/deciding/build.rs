@@ -94,8 +94,8 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
 fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Result<Report, ReportError> {
     let info = RunDir::new(directory).read_info()?;
     let (terms, TestbedInfo { members_on_this_host, restored, .. }) = (scenario.as_ref().ok(), info.testbed);
-    let is_to_sell = info.program.as_ref().map_or(terms.is_some_and(|terms| terms.is_to_sell), |program| program.web_shop.is_some());
-    let kind = RunKind::new(info.program.is_some(), is_to_sell);
+    let sources = info.sources();
+    let kind = RunKind::new(sources, sources.api.is_some() || terms.is_some_and(|terms| terms.is_to_sell));
     let program_terms = terms.map(|terms| terms.program.clone()).unwrap_or_default();
     let mut program = info.program.clone().map(|info| ProgramRecord::new(info, program_terms));
     let (mut statistics, mut walkthroughs) = (Statistics::default(), Walkthroughs::default());
@@ -104,7 +104,7 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     let model = terms.map(|terms| if terms.arrivals.is_closed() { LoadModel::ClosedLoop } else { LoadModel::OpenLoop });
     statistics.model = if kind == RunKind::Program { Some(LoadModel::Program) } else { model };
     statistics.deliveries = Deliveries::new(&info);
-    statistics.concurrency.script_copies = info.script_copies;
+    (statistics.concurrency.script_copies, statistics.reliance.sources) = (info.script_copies, sources);
     let (mut majority, mut sale_points) = (Majority::new(&info), SalePoints::new(&info));
     let (mut judgement, restores) = judge_history(directory, &info, |event| {
         statistics.observe(event);
@@ -145,7 +145,7 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
         add_own_load(&mut result, &mut statistics, terms, members_on_this_host);
     }
     // What limits a user's program is mostly the program, of which nothing is measured.
-    if program.is_none() {
+    if sources.has_planned_requests {
         result.load.members = terms.map(|terms| terms.members);
         result.limited_by =
             bottleneck::decide(&evidence(&result, &statistics), &pressure(&result, &statistics, terms, members_on_this_host));

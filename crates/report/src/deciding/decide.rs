@@ -15,7 +15,7 @@ use crate::deciding::statement::Statement;
 use crate::deciding::statement::requests::Subject;
 use crate::deciding::terms::Amounts;
 use crate::deciding::waivers::{WaiverResult, cut_short_by, is_waived, standing};
-use crate::measuring::in_flight::InFlight;
+use crate::measuring::in_flight::Unit;
 use crate::measuring::statistics::{LoadModel, LoadResult, Statistics};
 
 /// A run that sheds more than this share of its undisturbed load did not test its scenario.
@@ -205,11 +205,7 @@ fn reasons_invalid<'run>(
 
 /// Why a run that lacks the concurrency that its scenario demands is invalid.
 fn too_few_in_flight(result: &RunResult, minimum: u32, is_sale: bool) -> Option<Statement<'static>> {
-    let (unit, number): (_, fn(InFlight) -> u64) = match (is_sale, result.web_shop()) {
-        (_, Some(_)) => ("order", |in_flight| in_flight.orders),
-        (true, None) => ("purchase transaction", |in_flight| in_flight.transactions),
-        (false, None) => ("request", |in_flight| in_flight.requests),
-    };
+    let Unit { noun: unit, count: number } = Unit::of(result.sources(), is_sale);
     let at_faults = (1..).zip(&result.faults).filter_map(|(position, fault)| Some((Some(position), number(fault.in_flight?))));
     let at_peak = result.load.in_flight_peak.map(|peak| (None, number(peak)));
     let (fault, in_flight) = at_faults.min_by_key(|(_, in_flight)| *in_flight).or(at_peak)?;

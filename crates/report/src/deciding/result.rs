@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use ticketcd_base::printable;
 use ticketcd_history::impact::Impact;
 use ticketcd_history::run_info::{EtcdInfo, HostInfo, PodInfo, Profile, RequestKind, StockLayout};
-use ticketcd_history::web_shop::WebShopInfo;
+use ticketcd_history::sources::Sources;
 use ticketcd_judge::checks::check_infos;
 use ticketcd_judge::core::anomaly_kind::AnomalyKind;
 use ticketcd_judge::core::check::CheckInfo;
@@ -262,11 +262,12 @@ impl RunResult {
     }
 
     pub(crate) fn kind(&self) -> RunKind {
-        RunKind::new(self.program.is_some(), self.load.orders() > 0)
+        RunKind::new(self.sources(), self.load.orders() > 0)
     }
 
-    pub(crate) fn web_shop(&self) -> Option<WebShopInfo> {
-        self.program.as_ref()?.web_shop
+    /// The evidence that the run had.
+    pub fn sources(&self) -> Sources {
+        self.program.as_ref().map_or_else(|| Sources::of_strategy(&self.strategy), |program| Sources::of_program(program.web_shop))
     }
 
     /// The first violation that counts in its own right, of this check or of any. Checks are in the order of their importance to a shop,
@@ -301,11 +302,11 @@ pub(crate) enum RunKind {
 }
 
 impl RunKind {
-    pub(crate) fn new(has_program: bool, has_orders: bool) -> Self {
-        match (has_program, has_orders) {
-            (true, false) => Self::Program,
-            (_, true) => Self::Sale,
-            (false, false) => Self::Benchmark,
+    pub(crate) fn new(sources: Sources, has_ordered: bool) -> Self {
+        match (sources.has_orders, has_ordered) {
+            (false, _) => Self::Program,
+            (true, true) => Self::Sale,
+            (true, false) => Self::Benchmark,
         }
     }
 }
@@ -316,14 +317,11 @@ pub(crate) fn revenue_by_source(result: &RunResult) -> Vec<(&'static str, i128)>
         return Vec::new();
     }
     let sum = |cents: fn(&RevenueRow) -> i128| result.revenue.iter().map(cents).sum::<i128>();
-    // With ticketcd's keys, the figures are those of the stored side, which knows no buyers.
-    let (has_counters, has_receipts) = result
-        .web_shop()
-        .map_or((true, result.program.is_none()), |shop| (shop.uses_keys || shop.reads_stock, !shop.uses_keys && shop.reports_amounts));
+    let Sources { has_stock, has_receipts, .. } = result.sources();
     // The sum of the receipts is filled up with the purchases that have none, which only a conclusive check can account for.
     let has_receipts = has_receipts && result.finding(&revenue::CHECK).is_none_or(|finding| finding.verdict != Verdict::Unknown);
     let sources = [
-        has_counters.then(|| ("stock counters", sum(|row| row.counters_cents.into()))),
+        has_stock.then(|| ("stock counters", sum(|row| row.counters_cents.into()))),
         Some(("purchase records", sum(|row| row.records_cents.into()))),
         has_receipts.then(|| ("receipts", sum(receipts_cents))),
     ];

@@ -17,6 +17,7 @@ use ticketcd_history::fault::{FaultAction, FaultEffect};
 use ticketcd_history::maintenance::MaintenanceRequest;
 use ticketcd_history::request::{Range, Request, TxnOp};
 use ticketcd_history::run_info::RunInfo;
+use ticketcd_history::sources::Sources;
 use ticketcd_history::watch::{WatchBatch, WatchBody};
 use ticketcd_judge::core::verdict::{Finding, Verdict};
 use ticketcd_judge::etcd::leases::EXPIRIES_JUDGED;
@@ -211,7 +212,7 @@ impl Coverage {
 pub(crate) struct Reliance {
     /// What the requests without a response yet rely on.
     open: FxHashMap<CallId, Guarantees>,
-    is_of_program: bool,
+    pub(crate) sources: Sources,
     slots: Spool<(Nanos, Guarantees)>,
 }
 
@@ -219,9 +220,8 @@ impl Reliance {
     pub(crate) fn observe(&mut self, event: &Event, class: Option<Class>) {
         match event {
             _ if class.is_some_and(|class| !class.earns_coverage()) => {}
-            Event::Program(_) => self.is_of_program = true,
             // A user's program places no orders: any of its writes may be a sale, and the check knows whether there were any.
-            Event::Invoke(invoke) if self.is_of_program && invoke.request.may_write() => {
+            Event::Invoke(invoke) if !self.sources.has_orders && invoke.request.may_write() => {
                 self.open.insert(invoke.id, relied_on(&invoke.request) | Guarantee::TicketSale.bit());
             }
             Event::Invoke(invoke) => drop(self.open.insert(invoke.id, relied_on(&invoke.request))),

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_history::sources::Sources;
 
 use crate::numbers::counted;
 
@@ -14,6 +15,24 @@ pub struct InFlight {
     pub transactions: u64,
     /// Requests of the load without a response yet, these transactions included.
     pub requests: u64,
+}
+
+/// Which of these counts shows the concurrency of a load.
+#[derive(Clone, Copy)]
+pub(crate) struct Unit {
+    pub(crate) noun: &'static str,
+    pub(crate) count: fn(InFlight) -> u64,
+}
+
+impl Unit {
+    /// A sale counts transactions if it can, because an order that is still queued in ticketcd doesn't test etcd.
+    pub(crate) fn of(sources: Sources, is_sale: bool) -> Self {
+        match (is_sale, sources.has_order_ids) {
+            (true, true) => Self { noun: "transaction", count: |in_flight| in_flight.transactions },
+            (true, false) => Self { noun: "order", count: |in_flight| in_flight.orders },
+            (false, _) => Self { noun: "request", count: |in_flight| in_flight.requests },
+        }
+    }
 }
 
 impl InFlight {

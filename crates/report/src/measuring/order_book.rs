@@ -122,7 +122,7 @@ impl<'run> OrderBook<'run> {
             operations: Operations::default(),
             orders: Orders {
                 run_tag: info.run_tag.clone(),
-                list_prices: info.web_shop().map(|_| FxHashMap::default()),
+                list_prices: info.sources().api.map(|_| FxHashMap::default()),
                 ..Orders::default()
             },
         }

@@ -3,6 +3,7 @@
 use crate::deciding::result::{RunKind, RunResult};
 use crate::measuring::availability::Outage;
 use crate::measuring::fault_kinds::FaultKindResult;
+use crate::measuring::in_flight::Unit;
 use crate::measuring::steps::RECOVER_NOSPACE;
 use crate::measuring::windows::FaultResult;
 use crate::numbers::{count, counted, counted_were, milliseconds, seconds};
@@ -27,6 +28,9 @@ pub(crate) fn is_timed_by_sales(result: &RunResult) -> bool {
     result.faults.iter().all(|fault| fault.tickets_sold.is_some())
 }
 
+/// A heading, whether the table has that column, and the cell of a fault.
+type Column<'run> = (&'run str, bool, &'run dyn Fn(&FaultResult) -> Option<String>);
+
 /// A row for each fault. Further rows hold the remaining failed operations, so that the column adds up to the run's total.
 /// A table that `is_short` has no column for the time without a leader.
 pub(crate) fn fault_table(result: &RunResult, is_short: bool) -> Table {
@@ -34,50 +38,28 @@ pub(crate) fn fault_table(result: &RunResult, is_short: bool) -> Table {
         return kind_table(result);
     }
     let faults = numbered_faults(result);
+    let (listed, unlisted) = faults.split_at(faults.len().min(ROWS_MAX));
+    let (is_by_sales, unit) = (is_timed_by_sales(result), in_flight_unit(result));
     // The scenario says how long other faults last, but the duration of a maintenance step is a result.
     let has_maintenance = faults.iter().any(|(_, fault)| fault.step.is_some());
-    let is_by_sales = is_timed_by_sales(result);
-    let when = if is_by_sales { "#sold by then" } else { "#at" };
-    let mut headings = vec!["Fault", when, in_flight_heading(result), "#without leader", "#write outage", "#failed operations"];
-    if has_maintenance {
-        headings.insert(2, "#took");
-    }
-    let has_slow_recovery = faults.iter().take(ROWS_MAX).any(|(_, fault)| has_recovered_slowly(fault, result));
-    if has_slow_recovery {
-        // The shorter heading makes room, so that the table still fits 100 columns.
-        headings[2 + usize::from(has_maintenance)] = "#in flight";
-        headings.insert(headings.len() - 1, "#recovery");
-    }
-    let left_out = headings.iter().position(|heading| is_short && *heading == "#without leader");
-    left_out.into_iter().for_each(|column| _ = headings.remove(column));
+    let has_slow_recovery = listed.iter().any(|(_, fault)| has_recovered_slowly(fault, result));
+    // The shorter heading makes room, so that the table still fits 100 columns.
+    let in_flight = if has_slow_recovery { "#in flight" } else { &format!("#{}s in flight", unit.noun) };
+    let columns: [Column<'_>; 8] = [
+        ("#sold by then", is_by_sales, &|fault| fault.tickets_sold.map(count)),
+        ("#at", !is_by_sales, &|fault| Some(seconds(result.load.began_seconds + fault.start_seconds?))),
+        ("#took", has_maintenance, &|fault| Some(milliseconds(fault.step.as_ref().filter(|step| step.seconds > 0.0)?.seconds * 1e3))),
+        (in_flight, true, &|fault| fault.in_flight.map(unit.count).map(count)),
+        ("#without leader", !is_short, &|fault| fault.without_leader().map(Outage::length)),
+        ("#write outage", true, &write_outage),
+        ("#recovery", has_slow_recovery, &|fault| Some(fault.recovery?.figure().in_cell())),
+        ("#failed operations", true, &|fault| fault.failed_operations.map(count)),
+    ];
+    let columns = columns.iter().filter(|(_, is_shown, _)| *is_shown);
+    let headings: Vec<&str> = ["Fault"].into_iter().chain(columns.clone().map(|(heading, ..)| *heading)).collect();
     let mut table = Table::new(&headings);
-    if faults.is_empty() {
-        return table;
-    }
-    let (listed, unlisted) = faults.split_at(faults.len().min(ROWS_MAX));
     for (number, fault) in listed {
-        // An ordinary gap between two writes is not the cost of a fault that did nothing.
-        let did_nothing = fault.untested.is_some() && fault.failed_operations == Some(0);
-        let at = fault.start_seconds.map(|start| seconds(result.load.began_seconds + start));
-        let mut figures = vec![
-            if is_by_sales { fault.tickets_sold.map(count) } else { at },
-            in_flight_cell(fault, result),
-            fault.without_leader().map(Outage::length),
-            fault
-                .availability
-                .as_ref()
-                .filter(|_| !did_nothing)
-                .map(|cost| cost.write_outage.map_or_else(|| "none sent".to_owned(), Outage::length)),
-            fault.failed_operations.map(count),
-        ];
-        if has_maintenance {
-            figures.insert(1, fault.step.as_ref().filter(|step| step.seconds > 0.0).map(|step| milliseconds(step.seconds * 1e3)));
-        }
-        if has_slow_recovery {
-            figures.insert(figures.len() - 1, fault.recovery.map(|recovery| recovery.figure().in_cell()));
-        }
-        left_out.into_iter().for_each(|column| _ = figures.remove(column - 1));
-        let figures = figures.into_iter().map(|cell| cell.unwrap_or_else(|| "–".to_owned()));
+        let figures = columns.clone().map(|(.., cell)| cell(fault).unwrap_or_else(|| "–".to_owned()));
         table.row("", String::new(), [format!("{number} {}", fault_name(fault))].into_iter().chain(figures));
     }
     let failed_in = |faults: &[(usize, &FaultResult)]| faults.iter().filter_map(|(_, fault)| fault.failed_operations).sum::<u64>();
@@ -89,11 +71,17 @@ pub(crate) fn fault_table(result: &RunResult, is_short: bool) -> Table {
         (in_steps > 0).then(|| ("upgrade steps".to_owned(), in_steps)),
         (unexplained > 0).then(|| ("not due to a fault".to_owned(), unexplained)),
     ];
-    for (name, failed) in rest.into_iter().flatten() {
+    for (name, failed) in rest.into_iter().flatten().filter(|_| !faults.is_empty()) {
         let blanks = vec![String::new(); headings.len() - 2];
         table.row("", String::new(), [format!("+ {name}")].into_iter().chain(blanks).chain([count(failed)]));
     }
     table
+}
+
+/// An ordinary gap between two writes is not the cost of a fault that did nothing.
+fn write_outage(fault: &FaultResult) -> Option<String> {
+    let cost = fault.availability.as_ref().filter(|_| fault.untested.is_none() || fault.failed_operations != Some(0))?;
+    Some(cost.write_outage.map_or_else(|| "none sent".to_owned(), Outage::length))
 }
 
 /// A row for each kind of fault.
@@ -138,28 +126,9 @@ fn has_recovered_slowly(fault: &FaultResult, result: &RunResult) -> bool {
     fault.recovery.is_some_and(|recovery| recovery.seconds >= slow_seconds)
 }
 
-/// A sale counts transactions, because an order that is still queued in ticketcd doesn't test etcd. For a web shop we count orders, since
-/// we don't know which of its requests are purchases.
-fn counts_transactions(result: &RunResult) -> bool {
-    result.kind() == RunKind::Sale && result.web_shop().is_none()
-}
-
-pub(crate) fn in_flight_heading(result: &RunResult) -> &'static str {
-    match result.kind() {
-        _ if counts_transactions(result) => "#transactions in flight",
-        RunKind::Sale => "#orders in flight",
-        _ => "#requests in flight",
-    }
-}
-
-/// What was in flight when the fault began: see [`in_flight_heading`].
-pub(crate) fn in_flight_cell(fault: &FaultResult, result: &RunResult) -> Option<String> {
-    let in_flight = fault.in_flight?;
-    Some(count(match result.kind() {
-        _ if counts_transactions(result) => in_flight.transactions,
-        RunKind::Sale => in_flight.orders,
-        _ => in_flight.requests,
-    }))
+/// What the column for the concurrency counts.
+pub(crate) fn in_flight_unit(result: &RunResult) -> Unit {
+    Unit::of(result.sources(), result.kind() == RunKind::Sale)
 }
 
 /// `kill leader m2`, `partition m1`, `kill majority (m1, m3)`.

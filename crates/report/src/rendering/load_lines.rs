@@ -40,7 +40,7 @@ pub(crate) fn overview(result: &RunResult) -> Vec<Line> {
     if has_load(load) {
         lines.extend(outcomes(load));
         lines.push(("Failed", Vec::from_iter(failed_share(load).map(|share| share + &most_often(load)))));
-        lines.push(("Unknown", Vec::from_iter(result.web_shop().and_then(|_| unknown_orders(load)))));
+        lines.push(("Unknown", Vec::from_iter(result.sources().api.and_then(|_| unknown_orders(load)))));
         lines.push(("Throughput", vec![throughput(load) + after_sell_out(result)]));
         lines.push(("Latency", if result.kind() == RunKind::Benchmark { Vec::new() } else { latency(result) }));
         lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| result.faults.is_empty()))));
@@ -106,7 +106,9 @@ pub(crate) fn details(result: &RunResult) -> Vec<Line> {
         load.rejected_by.iter().map(|rejected| format!("{} × {}", count(rejected.orders), rejected.cause.in_words())).join(", ");
     lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| !result.faults.is_empty()))));
     lines.push(("Causes", Vec::from_iter((!rejections.is_empty()).then(|| format!("of failed or declined orders: {rejections}")))));
-    lines.extend((load.unknown > 0 && result.web_shop().is_none()).then(|| ("No response", vec![without_response(load.unknown, checks)])));
+    lines.extend(
+        (load.unknown > 0 && result.sources().api.is_none()).then(|| ("No response", vec![without_response(load.unknown, checks)])),
+    );
     lines.extend(load.members.map(|mode| ("Clients", vec![clients(mode).to_owned()])));
     // After an incident, the overview shows the outage.
     lines.push(("Outage", Vec::from_iter(outage(result).filter(|_| incidents::lines(result).is_empty()))));
@@ -122,7 +124,7 @@ pub(crate) fn details(result: &RunResult) -> Vec<Line> {
 
 /// Nothing if ticketcd slowed the load down, because the gaps may then be its own.
 fn outage(result: &RunResult) -> Option<String> {
-    let whose = if result.web_shop().is_some() { "between the shop and etcd, " } else { "" };
+    let whose = if result.sources().api.is_some() { "between the shop and etcd, " } else { "" };
     let availability = result.availability.as_ref().filter(|_| !result.was_slowed())?;
     let why = match (availability.whole.failed_requests, result.load.failed_operations) {
         (requests, Some(operations)) if requests > operations => " (an operation can send several requests)",
@@ -311,7 +313,7 @@ fn concurrency(load: &LoadResult) -> Option<String> {
 
 pub(crate) fn disturbed(result: &RunResult) -> Option<String> {
     let share = percent(disturbance(&result.resources, result.members.len())?);
-    let others = if result.program.is_some() { "your program and others" } else { "other programs" };
+    let others = if result.sources().has_planned_requests { "other programs" } else { "your program and others" };
     Some(format!("{others} took {share} of the CPU time, so the timings are unreliable and `ticketcd compare` rejects this run"))
 }
 
@@ -322,7 +324,7 @@ fn latency(result: &RunResult) -> Vec<String> {
     let operation = line.operation.name().replace('_', " ");
     let figures = [format!("{operation}: p50 {p50}"), format!("p95 {p95}"), format!("p99 {p99}"), format!("max {max}")];
     // A web shop's error does not mean that it has rejected the order.
-    let of_web_shop = result.web_shop().map(|_| "errors and declined orders are left out".to_owned());
+    let of_web_shop = result.sources().api.map(|_| "errors and declined orders are left out".to_owned());
     let mostly_unsold = (result.load.sold_out > result.load.orders() / 2).then(|| "mostly sold-out responses".to_owned());
     figures.into_iter().chain(mostly_unsold).chain(line.unmeasured.left_out().map(|left_out| of_web_shop.unwrap_or(left_out))).collect()
 }

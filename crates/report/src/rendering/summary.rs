@@ -156,7 +156,7 @@ pub fn last_line(result: &RunResult, directory: &Path, screen: Screen) -> String
         Some(command) => parts.push(format!("rerun: {command} --out NEW_DIR")),
         None if synthetic::is_synthetic(&result.etcd) => {}
         // The command of a program is not recorded.
-        None if result.program.is_some() => {
+        None if !result.sources().has_planned_requests => {
             parts.push(format!("rerun: ticketcd exec {quoted}/scenario.toml --seed {} -- COMMAND", result.seed));
         }
         None => parts.push(format!("rerun: ticketcd rerun {quoted}")),
@@ -553,12 +553,13 @@ impl<'run> Summary<'run> {
 
     fn revenue(&mut self) {
         // A web shop's revenue has no parts, and is in the overview.
-        if self.result.revenue.is_empty() || self.result.web_shop().is_some() {
+        if self.result.revenue.is_empty() || !self.result.sources().has_shop_keys {
             return;
         }
-        let (sources, columns) = match self.result.kind() {
-            RunKind::Sale | RunKind::Benchmark => ("stock counters, purchase records and buyers' receipts", 4),
-            RunKind::Program => ("stock counters and purchase records", 2),
+        let (sources, columns) = if self.result.sources().has_receipts {
+            ("stock counters, purchase records and buyers' receipts", 4)
+        } else {
+            ("stock counters and purchase records", 2)
         };
         self.title("Revenue", &format!("by event type, from {sources}"));
         let rows = self.result.revenue.iter().map(|row| {

@@ -177,7 +177,7 @@ impl Judge {
         findings.sort_by_key(|finding| self.checks.iter().position(|info| info.name == finding.name));
         let consequences = Consequences { checks: &self.checks, end: &end, flaws: &flaws };
         let left_out = if self.info.is_shared() { consequences.allow_for_other_clients(&mut findings) } else { Vec::new() };
-        if self.info.program.is_some() {
+        if !self.info.sources().has_every_request {
             consequences.allow_for_unrecorded_requests(&mut findings);
         }
         consequences.assign_causes(&mut findings, &triggers);

@@ -172,7 +172,7 @@ impl Check for Authorship {
             let (kind, author, explanation) =
                 contradiction.unwrap_or_else(|| without_author(delivered, twins.get_or_init(|| self.twins())));
             // Another client may write what the run has written, too, unless it is unique to the run.
-            let may_be_foreign = end.info.program.is_some() || (end.info.is_shared() && !self.is_of_run(delivered));
+            let may_be_foreign = !end.info.sources().has_every_request || (end.info.is_shared() && !self.is_of_run(delivered));
             let kind = if may_be_foreign { &UNAUTHORED } else { kind };
             self.anomalies.add(kind, delivered.at, self.anomaly(delivered, author, explanation));
         }

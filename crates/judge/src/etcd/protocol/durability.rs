@@ -163,7 +163,7 @@ impl Durability {
         Self {
             responds_early: is_affected && info.members.len() == 1,
             run_tag: info.run_tag.clone(),
-            has_plain_values: info.program.is_none(),
+            has_plain_values: info.sources().has_plain_values,
             quorum: Quorum::new(info),
             first_indexes: BTreeMap::new(),
             wals: BTreeMap::new(),

@@ -30,6 +30,7 @@ use ticketcd_history::request::{
     Delete, KeyValue, Put, Range, RangeResponse, Request, ResponseBody, ResponseOp, TxnOp, TxnResponse, executed,
 };
 use ticketcd_history::run_info::RunInfo;
+use ticketcd_history::sources::Sources;
 use ticketcd_history::store::Feature;
 use ticketcd_history::{Blob, Revision, seconds};
 
@@ -69,8 +70,8 @@ static STREAM_NOT_PINNED: AnomalyKind = AnomalyKind::new(
 #[derive(Default)]
 pub struct Reads {
     records_every_write: bool,
-    /// Whether the load is a user's program, which need not read.
-    is_of_program: bool,
+    /// A user's program need not read.
+    sources: Sources,
     /// Whether the store returns previous values that were not requested. They must be right all the same.
     volunteers_previous: bool,
     run_tag: String,
@@ -112,7 +113,7 @@ impl Check for Reads {
     }
 
     fn applies(&self) -> bool {
-        self.ranges > 0 || (self.records_every_write && (!self.is_of_program || self.too_old > 0))
+        self.ranges > 0 || (self.records_every_write && (self.sources.has_planned_requests || self.too_old > 0))
     }
 
     fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
@@ -143,11 +144,10 @@ fn before_write(call: &ReplayedCall<'_>) -> View<'static> {
 
 impl Reads {
     pub fn new(info: &RunInfo) -> Self {
-        let is_of_program = info.program.is_some();
         let volunteers_previous = !info.etcd.supports(Feature::OptionalPrevKv);
         Self {
             records_every_write: info.records_every_write(),
-            is_of_program,
+            sources: info.sources(),
             volunteers_previous,
             run_tag: info.run_tag.clone(),
             ..Self::default()

@@ -30,6 +30,7 @@ use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{Request, Response};
 use ticketcd_history::run_info::RunInfo;
+use ticketcd_history::sources::Sources;
 use ticketcd_history::{Nanos, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
@@ -56,8 +57,8 @@ static WRITE_BEFORE_READ: AnomalyKind =
 #[derive(Default)]
 pub struct Sessions {
     run_tag: String,
-    /// Whether the load is a user's program, whose processes may send one request each.
-    is_of_program: bool,
+    /// The processes of a user's program may send one request each.
+    sources: Sources,
     workers: FxHashMap<u32, Session>,
     responders: Responders,
     /// Whether calls were widened by the error of a clock: then those of a worker seem to overlap, although they never do.
@@ -98,7 +99,7 @@ impl Check for Sessions {
     }
 
     fn applies(&self) -> bool {
-        !self.is_of_program || self.compared > 0
+        self.sources.has_planned_requests || self.compared > 0
     }
 
     fn finish(self: Box<Self>, _end: &End<'_>) -> Finding {
@@ -112,7 +113,7 @@ impl Sessions {
     pub fn new(info: &RunInfo) -> Self {
         Self {
             run_tag: info.run_tag.clone(),
-            is_of_program: info.program.is_some(),
+            sources: info.sources(),
             responders: Responders::new(info),
             are_calls_widened: !info.drivers.is_empty(),
             ..Self::default()

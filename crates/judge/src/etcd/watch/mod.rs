@@ -57,6 +57,7 @@ use ticketcd_history::call::Invoke;
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{Request, prefix_end};
 use ticketcd_history::run_info::{RunInfo, WorkloadKind};
+use ticketcd_history::sources::Sources;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchOpened, WatchRole};
 use ticketcd_history::{MemberIndex, Nanos, Revision, seconds};
 
@@ -160,8 +161,8 @@ pub struct Watch {
     dialect: Dialect,
     /// Whether others use the cluster too: then compactions and restarts are not recorded.
     is_shared: bool,
-    /// Whether the load is a user's program: it may watch keys that never change, and compact past the proxy.
-    is_of_program: bool,
+    /// A user's program may watch keys that never change, and compact past the proxy.
+    sources: Sources,
     /// Whether the load may ask for more events than the members can send.
     may_overload: bool,
     watches: FxHashMap<u32, ClientWatch>,
@@ -232,7 +233,7 @@ impl Check for Watch {
 
     fn applies(&self) -> bool {
         let has_received = || self.deliveries > 0 || !self.anomalies.is_empty();
-        self.opened > 0 && (!self.is_of_program || has_received())
+        self.opened > 0 && (self.sources.has_planned_requests || has_received())
     }
 
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
@@ -272,7 +273,7 @@ impl Watch {
             release: info.etcd.release().map(str::to_owned),
             dialect: Dialect::for_store(&info.etcd),
             is_shared: info.is_shared(),
-            is_of_program: info.program.is_some(),
+            sources: info.sources(),
             may_overload: info.workload == WorkloadKind::Kv,
             ..Self::default()
         }
@@ -367,7 +368,7 @@ impl Watch {
     fn message(&mut self, batch: &WatchBatch) {
         self.messages += 1;
         self.recall(batch.subscription);
-        let possible = if self.is_shared || self.is_of_program { Revision::MAX } else { self.members.compacted_max() };
+        let possible = if self.is_shared || !self.sources.has_every_request { Revision::MAX } else { self.members.compacted_max() };
         let Some(watch) = self.watches.get_mut(&batch.subscription) else { return };
         let message = match &batch.body {
             WatchBody::Created => {

@@ -69,12 +69,12 @@ impl BoxOffice {
     pub(super) fn new(info: &RunInfo) -> Self {
         let reserves = info.layout == StockLayout::Held || info.reservation_nanos.is_some();
         let reservations_max =
-            if reserves && info.web_shop().is_some_and(|shop| shop.repeats_orders) { REQUESTS_PER_ORDER_MAX.into() } else { 1 };
+            if reserves && info.sources().api.is_some_and(|shop| shop.repeats_orders) { REQUESTS_PER_ORDER_MAX.into() } else { 1 };
         Self {
             reservations_max,
             run_tag: info.run_tag.as_str().into(),
             reserves,
-            is_web_shop: info.web_shop().is_some(),
+            is_web_shop: info.sources().api.is_some(),
             has_one_clock: info.drivers.is_empty(),
             ..Self::default()
         }

@@ -24,7 +24,7 @@ struct ProgramId {
 
 impl OrderIds {
     pub(super) fn new(info: &RunInfo) -> Self {
-        Self { run_tag: info.run_tag.as_str().into(), are_of_program: info.program.is_some(), ..Self::default() }
+        Self { run_tag: info.run_tag.as_str().into(), are_of_program: !info.sources().has_order_ids, ..Self::default() }
     }
 
     /// `None` if the entry has no id, or one of another run.

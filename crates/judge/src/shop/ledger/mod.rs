@@ -52,6 +52,7 @@ use ticketcd_history::audit::AuditStage;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
 use ticketcd_history::run_info::{RunInfo, StockLayout};
+use ticketcd_history::sources::Author;
 use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{Blob, MemberIndex, Nanos, OrderKey, Revision, seconds};
 use ticketcd_model::Keyspace;
@@ -219,7 +220,7 @@ impl Ledger {
     pub fn new(info: &RunInfo) -> Self {
         Self {
             ids: OrderIds::new(info),
-            may_withdraw: info.has_script() || info.program.is_some(),
+            may_withdraw: info.sources().author != Author::Ticketcd,
             keys: Keyspace::new(info.prefix.as_str()),
             seats: (info.layout == StockLayout::Seated).then(SeatRecords::default),
             ..Self::default()

@@ -71,7 +71,8 @@ pub struct Revenue {
     demand: Demand,
     has_purchases: bool,
     reserves: bool,
-    is_web_shop: bool,
+    /// A web shop is tested unmodified, and may store its purchases without prices, as the original does.
+    may_omit_prices: bool,
     /// Receipts of cancellations.
     refunds: u64,
     revisions: u64,
@@ -139,8 +140,7 @@ impl Check for Revenue {
     }
 
     fn applies(&self) -> bool {
-        // A web shop is tested unmodified, and may store its purchases without prices, as the original does.
-        (self.demand.may_be() || self.has_purchases) && !(self.is_web_shop && self.unpriced_lines > 0)
+        (self.demand.may_be() || self.has_purchases) && !(self.may_omit_prices && self.unpriced_lines > 0)
     }
 
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
@@ -192,7 +192,7 @@ impl Revenue {
         Self {
             run_tag: info.run_tag.as_str().into(),
             keys: Keyspace::new(info.prefix.as_str()),
-            is_web_shop: info.web_shop().is_some(),
+            may_omit_prices: info.sources().api.is_some(),
             reserves: info.reservation_nanos.is_some(),
             ..Self::default()
         }
@@ -330,8 +330,8 @@ impl Revenue {
         when(self.revisions == 0, "No revision was delivered.");
         when(self.books.values().any(|book| book.is_unreadable), "The revenue of events with unreadable values was not checked.");
         // The buyers of a user's program are not recorded: it has counters and records, but no receipts.
-        when(self.receipts == 0 && self.unpriced_lines == 0 && end.info.program.is_none(), "No order was acknowledged.");
-        when(!self.has_purchases && end.info.program.is_some(), "No purchase was seen.");
+        when(self.receipts == 0 && self.unpriced_lines == 0 && end.info.sources().has_order_ids, "No order was acknowledged.");
+        when(!self.has_purchases && !end.info.sources().has_order_ids, "No purchase was seen.");
         when(end.log.missing > 0, "The log of revisions has a gap.");
         when(!end.complete, "The record is incomplete, so receipts cannot be compared with records.");
         when(self.last_acknowledged > self.last_revision, "The log ends before the last receipt.");

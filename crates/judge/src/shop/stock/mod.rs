@@ -121,7 +121,7 @@ impl<Rule: StockRule> StockCheck<Rule> {
         let book = StockBook {
             run_tag: info.run_tag.as_str().into(),
             sightings: Sightings::new(Keyspace::new(info.prefix.as_str())),
-            is_of_program: info.program.is_some(),
+            has_foreign_ids: !info.sources().has_order_ids,
             seats: (Rule::KEEPS_SALES && info.layout == StockLayout::Seated).then(|| SeatBook::new(info)),
             reservations: info.reservation_nanos.map(Reservations::new),
             ..StockBook::default()
@@ -253,7 +253,8 @@ impl<Rule: StockRule> Check for StockCheck<Rule> {
 pub struct StockBook {
     run_tag: Box<str>,
     /// Whether a user's program sells: then every purchase is of this run, whatever its id.
-    is_of_program: bool,
+    /// A user's program chooses its own order ids.
+    has_foreign_ids: bool,
     pub(super) events: Vec<EventStock>,
     pub(super) curves: SaleCurves,
     /// `None` unless the shop has declared that it reserves first.
@@ -299,7 +300,7 @@ impl StockBook {
         for change in replay::changes(revision) {
             self.change(revision.revision, change);
         }
-        let sender = if self.is_of_program { self.sightings.sender_of(revision.events) } else { None };
+        let sender = if self.has_foreign_ids { self.sightings.sender_of(revision.events) } else { None };
         for touched in &self.touched {
             let event = &mut self.events[*touched];
             event.close(revision.revision, revision.at, self.reservations.is_some());
@@ -390,7 +391,7 @@ impl StockBook {
 
     fn count_purchase(&mut self, revision: Revision, event: &Blob, user: &Blob, purchase: &Purchase, sign: i64) {
         let id = purchase.id.as_deref();
-        let is_own = self.is_of_program || id.and_then(|id| id.strip_prefix(&*self.run_tag)).is_some_and(|rest| rest.starts_with('-'));
+        let is_own = self.has_foreign_ids || id.and_then(|id| id.strip_prefix(&*self.run_tag)).is_some_and(|rest| rest.starts_with('-'));
         if let Some(reservations) = &mut self.reservations
             && let Some(order) = id.and_then(|id| OrderKey::in_run(&self.run_tag, id))
         {

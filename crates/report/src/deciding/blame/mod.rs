@@ -74,7 +74,7 @@ impl<'run> Cause<'run> {
 
     /// Whether it rests on a web shop's answers or books, and on no write in etcd.
     pub(crate) fn is_from_outside(&self, result: &RunResult) -> bool {
-        result.web_shop().is_some() && self.example.revision.is_none()
+        result.sources().api.is_some() && self.example.revision.is_none()
     }
 
     /// Whether it is a transaction that etcd applied although a compare was false.

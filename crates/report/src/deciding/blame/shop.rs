@@ -1,6 +1,7 @@
 //! Which of a shop's anomalies are causes, which mistake the evidence shows, and whether etcd is cleared.
 
 use itertools::Itertools as _;
+use ticketcd_history::sources::Author;
 use ticketcd_judge::checks::is_of_shop;
 use ticketcd_judge::core::anomaly_kind::AnomalyKind;
 use ticketcd_judge::core::verdict::Verdict;
@@ -35,8 +36,8 @@ pub(crate) fn root_causes<'run>(found: &[Cause<'run>], result: &RunResult) -> Ve
 /// Whether compares that etcd ignored are the only explanation for a cause. Purchase code that is unsafe, or a user's, may have done the
 /// harm by itself, and so may a blind retry.
 pub(crate) fn is_harm_of_compares(cause: &Cause<'_>, result: &RunResult) -> bool {
-    let may_be_unsafe = matches!(result.strategy.as_str(), "naive" | "naive-seats" | "lock" | "two-step" | "command");
-    !may_be_unsafe && result.program.is_none() && !cause.is(&DUPLICATE_ORDER)
+    let may_be_unsafe = matches!(result.strategy.as_str(), "naive" | "naive-seats" | "lock" | "two-step");
+    !may_be_unsafe && result.sources().author == Author::Ticketcd && !cause.is(&DUPLICATE_ORDER)
 }
 
 /// Why the checks do not rule out that etcd is behind a cause.
@@ -52,7 +53,7 @@ impl<'run> Doubt<'run> {
             return Some(Self::MembersDiffer);
         }
         // Without the first two, etcd may have invented a write or served a stale read. Only the third shows that it kept what was written.
-        let was_written = cause.is(&LOST_ORDER) && (cause.example.revision.is_some() || result.web_shop().is_some());
+        let was_written = cause.is(&LOST_ORDER) && (cause.example.revision.is_some() || result.sources().api.is_some());
         let needed = [&authorship::CHECK, &real_time::CHECK].into_iter().chain(was_written.then_some(&replicas::CHECK));
         let not_passed = result.checks.iter().filter(|finding| finding.verdict != Verdict::Pass && !is_of_shop(&finding.name));
         let mut open = not_passed.map(|finding| finding.name.as_str()).collect_vec();

@@ -5,7 +5,7 @@ use ticketcd_judge::core::verdict::Verdict;
 use ticketcd_judge::etcd::{authorship, divergence, reads, real_time, replicas};
 use ticketcd_judge::shop::{conservation, ledger, oversell, refusal, revenue};
 
-use crate::deciding::result::{RunKind, RunResult};
+use crate::deciding::result::RunResult;
 use crate::measuring::coverage::Guarantee;
 use crate::numbers::counted_were;
 use crate::table::capitalized;
@@ -88,7 +88,7 @@ fn limits(result: &RunResult) -> impl Iterator<Item = String> {
     let replicas = replicas.map(|check| format!("Members were not compared, because {}.", check.reason));
     let store =
         result.etcd.compatible.as_ref().map(|_| "This store is not etcd, and only the features that it supports were checked.".to_owned());
-    let program = (result.kind() == RunKind::Program).then(|| "This covers the requests that the proxy recorded.".to_owned());
+    let program = (!result.sources().has_orders).then(|| "This covers the requests that the proxy recorded.".to_owned());
     let reserved = conservation::TICKETS_STILL_RESERVED.count_in(&result.checks).filter(|tickets| *tickets > 0);
     let reserved = reserved.map(|tickets| format!("{} still reserved at the end.", counted_were(tickets, "ticket")));
     [super::web_shop::limit_of_pass(result), reserved, prefix, replicas, store, program].into_iter().flatten()

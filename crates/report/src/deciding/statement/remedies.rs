@@ -2,6 +2,7 @@
 
 use ticketcd_base::settings::metric::Unit;
 use ticketcd_base::settings::types::Pinning;
+use ticketcd_history::sources::Author;
 
 use crate::deciding::objective_result::ObjectiveOutcome;
 use crate::deciding::result::RunResult;
@@ -36,8 +37,8 @@ pub(crate) fn for_unserved_orders(result: &RunResult) -> Vec<String> {
         None => (orders.gave_up > orders.failed).then(|| format!("{} of the orders were given up.", count(orders.gave_up))),
     };
     let remedy = match strategy {
-        _ if result.program.is_some() => FEWER_RIVALS,
-        "batched" | "command" | "seats" | "naive-seats" => FEWER_RIVALS,
+        _ if result.sources().author != Author::Ticketcd => FEWER_RIVALS,
+        "batched" | "seats" | "naive-seats" => FEWER_RIVALS,
         _ => "Try --strategy batched, which combines the orders for an event in one transaction.",
     };
     let is_from_faults = load.failures.iter().all(|group| group.cause != FailureCause::Timeout || group.fault.is_some());

@@ -8,7 +8,7 @@ use crate::numbers::counted;
 
 /// A sentence for each gap.
 pub(crate) fn unchecked(result: &RunResult) -> Vec<String> {
-    let Some(shop) = result.web_shop().filter(|_| result.load.orders() > 0) else { return Vec::new() };
+    let Some(shop) = result.sources().api.filter(|_| result.load.orders() > 0) else { return Vec::new() };
     let has_amounts = shop.reports_amounts || shop.lists_amounts;
     let is_list_in_doubt = COMPLETE_LISTS.count_in(&result.checks) == Some(0);
     let gaps = [

@@ -145,7 +145,7 @@ fn objective_missed(result: &RunResult) -> Conclusion<'_> {
 }
 
 fn invalid(result: &RunResult) -> Conclusion<'_> {
-    if result.web_shop().is_some() && result.load.seconds == 0.0 && !result.members.is_empty() {
+    if result.sources().api.is_some() && result.load.seconds == 0.0 && !result.members.is_empty() {
         let advice = vec!["Check the shop's command and the scenario's [shop] tables; see docs/guides/your-shop.md.".to_owned()];
         return Conclusion { advice, ..with_reasons("The sale could not begin.", &result.reasons) };
     }

@@ -1,6 +1,7 @@
 //! The conclusion of a run in which the shop broke its rules, and etcd was not found to break any.
 
 use itertools::Itertools as _;
+use ticketcd_history::sources::Author;
 use ticketcd_judge::core::verdict::Verdict;
 use ticketcd_judge::program::kinds;
 use ticketcd_judge::shop::oversell::{self, OVERSOLD, TICKETS_OF_OVERSOLD_TYPES, TICKETS_OVERSOLD, TYPES_OVERSOLD};
@@ -46,7 +47,7 @@ pub(super) fn conclude<'run>(result: &'run RunResult, causes: Vec<Cause<'run>>, 
     let mistake = Mistake::behind(first, result);
     let what = mistake.map_or("is at fault", mistake_in_words);
     // This strategy is safe with its default settings.
-    let is_blind = matches!(mistake, Some(Mistake::BlindRetry)) && result.strategy == "optimistic" && result.program.is_none();
+    let is_blind = matches!(mistake, Some(Mistake::BlindRetry)) && built_in_strategy(result) == Some("optimistic");
     let setting = if is_blind { ", as it does with retry = \"blind\"" } else { "" };
     let blame = Some(format!("{} {what}{setting}. etcd kept its guarantees.", capitalized(&seller)));
     let advice = causes.iter().flat_map(|cause| advice(cause, result)).unique().collect();
@@ -111,12 +112,16 @@ pub(crate) fn has_unreadable_values(result: &RunResult) -> bool {
 }
 
 fn seller(result: &RunResult) -> String {
-    match result.strategy.as_str() {
-        _ if result.web_shop().is_some() => "your shop".to_owned(),
-        _ if result.program.is_some() => "your program".to_owned(),
-        "command" => "your purchase script".to_owned(),
-        strategy => format!("the purchase strategy `{strategy}`"),
+    match result.sources().author {
+        Author::WebShop => "your shop".to_owned(),
+        Author::Program => "your program".to_owned(),
+        Author::Script => "your purchase script".to_owned(),
+        Author::Ticketcd => format!("the purchase strategy `{}`", result.strategy),
     }
+}
+
+fn built_in_strategy(result: &RunResult) -> Option<&str> {
+    (result.sources().author == Author::Ticketcd).then_some(&result.strategy)
 }
 
 fn mistake_in_words(mistake: Mistake) -> &'static str {
@@ -162,7 +167,7 @@ fn web_shop_advice(cause: &Cause<'_>, result: &RunResult) -> Option<&'static str
 
 /// How to fix a cause, and for a built-in strategy how to see the fix at work.
 fn advice(cause: &Cause<'_>, result: &RunResult) -> impl Iterator<Item = String> + use<> {
-    let (mistake, is_program) = (Mistake::behind(cause, result), result.program.is_some());
+    let (mistake, is_script) = (Mistake::behind(cause, result), result.sources().author == Author::Script);
     let fix = match mistake {
         Some(Mistake::UnfencedLock) => Some("Fence the write: let its transaction check that the lock key still exists."),
         Some(Mistake::SplitTransaction) => Some("Change the stock and record the purchase in one transaction."),
@@ -171,14 +176,15 @@ fn advice(cause: &Cause<'_>, result: &RunResult) -> impl Iterator<Item = String>
         }
         _ => web_shop_advice(cause, result).or_else(|| kind_of(cause.finding, cause.group).map(|kind| kind.details)),
     };
-    let next = mistake.and_then(|mistake| match (mistake, result.strategy.as_str()) {
-        (Mistake::SplitTransaction, _) if is_program => Some("If it reserves on purpose, declare that with program.reserves_for."),
-        (Mistake::SplitTransaction, "command") => Some("If it reserves on purpose, declare that with load.strategy.command.reserves_for."),
-        (_, strategy) if is_program || strategy == "command" => None,
-        (Mistake::BlindRetry, "optimistic") => Some("Try --set load.strategy.optimistic.retry=same-guard."),
-        (Mistake::LostUpdate | Mistake::SplitTransaction, strategy) if strategy != "optimistic" => Some("Try --strategy optimistic."),
-        (Mistake::TakenSeat, strategy) if strategy != "seats" => Some("Try --strategy seats."),
-        (Mistake::UnfencedLock, strategy) if strategy != "fenced-lock" => Some("Try --strategy fenced-lock."),
+    let next = mistake.and_then(|mistake| match (mistake, built_in_strategy(result)) {
+        (Mistake::SplitTransaction, _) if is_script => {
+            Some("If it reserves on purpose, declare that with load.strategy.command.reserves_for.")
+        }
+        (Mistake::SplitTransaction, None) => Some("If it reserves on purpose, declare that with program.reserves_for."),
+        (Mistake::BlindRetry, Some("optimistic")) => Some("Try --set load.strategy.optimistic.retry=same-guard."),
+        (Mistake::LostUpdate | Mistake::SplitTransaction, Some(strategy)) if strategy != "optimistic" => Some("Try --strategy optimistic."),
+        (Mistake::TakenSeat, Some(strategy)) if strategy != "seats" => Some("Try --strategy seats."),
+        (Mistake::UnfencedLock, Some(strategy)) if strategy != "fenced-lock" => Some("Try --strategy fenced-lock."),
         _ => None,
     });
     fix.into_iter().chain(next).map(str::to_owned)

@@ -11,7 +11,7 @@ use crate::deciding::result::RunResult;
 use crate::measuring::availability::{AvailabilityResult, Outage};
 use crate::measuring::windows::{FaultResult, Timeline};
 use crate::numbers::{count, counted, milliseconds, seconds};
-use crate::rendering::fault_table::{fault_name, in_flight_cell, in_flight_heading};
+use crate::rendering::fault_table::{fault_name, in_flight_unit};
 use crate::table::Table;
 
 /// The largest number of rows in the swimlane of faults. Further overlapping faults share the last row.
@@ -78,7 +78,7 @@ pub(super) fn swimlane_of(marks: Vec<Mark<'_>>, axis: &Axis) -> Option<Swimlane>
 
 /// The first rows of the table, and the others.
 pub(super) fn tables(result: &RunResult) -> (Table, Table) {
-    let in_flight = in_flight_heading(result);
+    let in_flight = &format!("#{}s in flight", in_flight_unit(result).noun);
     let headings = ["fault", "#at", "#lasted", in_flight, "#without leader", "#write outage", "#read outage", "#failed operations"];
     let table = || Table::new(&headings).named("cards");
     let mut rows = (1..).zip(&result.faults).map(|(number, fault)| row(number, fault, result));
@@ -93,7 +93,7 @@ fn row(number: usize, fault: &FaultResult, result: &RunResult) -> [String; 8] {
         format!("{number} {}", fault_name(fault)),
         fault.start_seconds.map_or_else(|| "not injected".to_owned(), |start| seconds(result.load.began_seconds + start)),
         cell(fault.start_seconds.zip(fault.end_seconds).map(|(start, end)| length(end - start))),
-        cell(in_flight_cell(fault, result)),
+        cell(fault.in_flight.map(in_flight_unit(result).count).map(count)),
         cell(fault.without_leader().map(Outage::length)),
         writes,
         reads,

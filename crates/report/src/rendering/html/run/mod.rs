@@ -78,7 +78,7 @@ impl<'run> Page<'run> {
         let result = self.result;
         let kind = match result.kind() {
             RunKind::Program => "Program",
-            RunKind::Sale if result.program.is_some() => "Web shop",
+            _ if result.sources().api.is_some() => "Web shop",
             // A sale that was stopped before its first order still has its tickets.
             RunKind::Benchmark if result.tickets.is_none() => "Workload",
             RunKind::Benchmark | RunKind::Sale => "Purchase strategy",
@@ -112,7 +112,7 @@ impl<'run> Page<'run> {
     }
 
     fn revenue(&self) -> Table {
-        let columns = if self.result.kind() == RunKind::Program { 3 } else { 4 };
+        let columns = if self.result.sources().has_orders { 4 } else { 3 };
         let rows = self.result.revenue.iter().map(|row| {
             let [counters, records, receipts] = [row.counters_cents.into(), row.records_cents.into(), receipts_cents(row)].map(money);
             [row.event_type.clone(), counters, records, receipts].into_iter().take(columns)
