@@ -177,7 +177,7 @@ fn ended(outcome: &OrderOutcome, order: &Order, left: Option<&Found>) -> (Exit, 
         OrderOutcome::SoldOut => (Exit::NOT_SOLD, "sold_out", Some(shortage(order, left))),
         OrderOutcome::Rejected { reason, .. } => (Exit::NOT_SOLD, "rejected", Some(reason.clone())),
         OrderOutcome::Conflict => (Exit::NOT_SOLD, "conflict", Some(format!("all {ATTEMPTS_MAX} attempts conflicted with other buyers"))),
-        OrderOutcome::Unknown => (Exit::UNKNOWN, "unknown", Some("the response was lost".to_owned())),
+        OrderOutcome::Unknown | OrderOutcome::Accepted => (Exit::UNKNOWN, "unknown", Some("the response was lost".to_owned())),
     }
 }
 

@@ -30,7 +30,7 @@ impl Orders {
         self.outcomes.add(outcome, has_failed);
         match outcome {
             OrderOutcome::Sold { .. } => self.sold += 1,
-            OrderOutcome::Unknown => self.unknown += 1,
+            OrderOutcome::Unknown | OrderOutcome::Accepted => self.unknown += 1,
             OrderOutcome::SoldOut | OrderOutcome::Conflict | OrderOutcome::Rejected { .. } => self.not_sold += 1,
         }
     }

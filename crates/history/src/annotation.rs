@@ -167,9 +167,11 @@ pub enum OrderOutcome {
     Conflict,
     /// It may or may not have happened.
     Unknown,
+    /// A web shop has taken the order, and decides later. Only its list of orders shows whether the order was sold.
+    Accepted,
 }
 
-recorded!(enum OrderOutcome { 0 => Sold { revision }, 1 => SoldOut, 2 => Rejected { reason + cause }, 3 => Conflict, 4 => Unknown });
+recorded!(enum OrderOutcome { 0 => Sold { revision }, 1 => SoldOut, 2 => Rejected { reason + cause }, 3 => Conflict, 4 => Unknown, 5 => Accepted });
 
 /// Why an order was rejected. Nothing was written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, schemars::JsonSchema)]

@@ -1,7 +1,7 @@
 //! Which of the shop's anomalies lead to which. A report uses this to choose what it explains. These consequences get no
 //! [`Cause`](crate::core::cause::Cause), because each of them breaks a rule of the shop and must fail the run on its own.
 
-use super::answers::{CONFIRMED_BEYOND_STOCK, FALSE_SOLD_OUT, SEAT_CONFIRMED_TWICE, WRONG_AMOUNT};
+use super::answers::{CONFIRMED_BEYOND_STOCK, FALSE_SOLD_OUT, LIMIT_EXCEEDED, SEAT_CONFIRMED_TWICE, WRONG_AMOUNT};
 use super::conservation::{EVENT_COUNTER, LOST_UPDATE, SURPLUS_TICKETS, VANISHED_TICKETS};
 use super::holds::{CONFIRMED_AFTER_EXPIRY, DOUBLE_RELEASE};
 use super::ledger::{
@@ -42,7 +42,7 @@ pub static CONSEQUENCES: &[(&AnomalyKind, &[Kinds])] = &[
     (&CANCELLED_TWICE, &[WRONG_STOCK, &[&RECEIPTS_DIFFER_FROM_RECORDS]]),
     // The write that overwrites the stock also overwrites the user's other purchases.
     (&LOST_UPDATE, &[WRONG_STOCK, &[&LOST_ORDER, &CANCELLED_UNBOUGHT, &RECEIPTS_DIFFER_FROM_RECORDS]]),
-    (&DUPLICATE_ORDER, &[WRONG_STOCK, &[&ALTERED_ORDER, &REFUSED_BUT_APPLIED, &RECEIPTS_DIFFER_FROM_RECORDS]]),
+    (&DUPLICATE_ORDER, &[WRONG_STOCK, &[&ALTERED_ORDER, &REFUSED_BUT_APPLIED, &RECEIPTS_DIFFER_FROM_RECORDS, &LIMIT_EXCEEDED]]),
     (&LOST_ORDER, &[WRONG_STOCK, &[&CANCELLED_UNBOUGHT, &RECEIPTS_DIFFER_FROM_RECORDS]]),
     (&REFUSED_BUT_APPLIED, &[&[&RECEIPTS_DIFFER_FROM_RECORDS, &FALSE_SOLD_OUT]]),
     (&PHANTOM_ORDER, &[WRONG_STOCK, &[&RECEIPTS_DIFFER_FROM_RECORDS]]),

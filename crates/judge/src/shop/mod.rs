@@ -14,6 +14,7 @@ pub mod oversell;
 pub mod refusal;
 mod replay;
 pub mod revenue;
+mod sale;
 #[cfg(test)]
 mod seat_tests;
 mod stock;

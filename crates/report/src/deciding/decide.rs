@@ -68,7 +68,7 @@ pub(crate) fn decide_for(
     // The faults after the first one share its cause.
     open.extend(not_tested(&faults, RunVerdict::Unknown).next().filter(|_| waived_bug.is_none()));
     // Sales in the warm-up happen without faults, and those after the load without load.
-    let nothing_sold = is_to_sell && load.sold_in_time() == 0;
+    let nothing_sold = is_to_sell && load.sold_in_time() + load.accepted() == 0;
     open.extend(nothing_sold.then_some(Statement::NothingSold(load)));
     if waived_bug.is_none_or(|bug| bug.follow_on != Some(FollowOnFailures::MemberDown)) {
         open.extend(most_failed(statistics, load).or_else(|| nothing_succeeded(load).filter(|_| !nothing_sold)));

@@ -319,7 +319,9 @@ pub(crate) fn revenue_by_source(result: &RunResult) -> Vec<(&'static str, i128)>
     let sum = |cents: fn(&RevenueRow) -> i128| result.revenue.iter().map(cents).sum::<i128>();
     let Sources { has_stock, has_receipts, .. } = result.sources();
     // The sum of the receipts is filled up with the purchases that have none, which only a conclusive check can account for.
-    let has_receipts = has_receipts && result.finding(&revenue::CHECK).is_none_or(|finding| finding.verdict != Verdict::Unknown);
+    let has_receipts = has_receipts
+        && (result.load.accepted() == 0 || result.load.sold > 0)
+        && result.finding(&revenue::CHECK).is_none_or(|finding| finding.verdict != Verdict::Unknown);
     let sources = [
         has_stock.then(|| ("stock counters", sum(|row| row.counters_cents.into()))),
         Some(("purchase records", sum(|row| row.records_cents.into()))),

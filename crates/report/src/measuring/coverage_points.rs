@@ -165,6 +165,11 @@ impl CoveragePoint {
         self >= Self::LastTicketContested
     }
 
+    /// Whether only a refused order can show it.
+    pub(crate) fn is_refusal(self) -> bool {
+        matches!(self, Self::LastTicketContested | Self::MoreThanIsLeft | Self::AfterSellOut | Self::OneTypeSoldOut)
+    }
+
     pub fn of_etcd() -> impl Iterator<Item = Self> {
         Self::all().filter(|point| !point.is_of_sale())
     }

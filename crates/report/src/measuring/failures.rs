@@ -242,7 +242,7 @@ impl Failures {
     pub fn of_order(&mut self, order: OrderKey, outcome: &OrderOutcome) -> Option<FailedOperation> {
         let request = if self.orders.is_empty() { None } else { self.orders.remove(&order) };
         match outcome {
-            OrderOutcome::Sold { .. } | OrderOutcome::SoldOut | OrderOutcome::Conflict => None,
+            OrderOutcome::Sold { .. } | OrderOutcome::Accepted | OrderOutcome::SoldOut | OrderOutcome::Conflict => None,
             OrderOutcome::Unknown => {
                 let failed = request.unwrap_or(FailedOperation::NO_RESPONSE);
                 Some(FailedOperation { failure: if failed.failure.is_unknown() { failed.failure } else { Failure::NoResponse }, ..failed })

@@ -45,6 +45,8 @@ pub(crate) struct Order {
     /// A web shop's records cannot be joined with its orders, so `tickets`, `cents` and `prices` are those of its confirmation.
     pub(crate) is_by_answer: bool,
     pub(crate) is_unknown: bool,
+    /// The idempotency key that a web shop received.
+    pub(crate) key: Option<String>,
 }
 
 /// Who asked for what.
@@ -83,6 +85,7 @@ impl Order {
         Self {
             result: self.result.or(later.result),
             is_unknown: self.is_unknown || later.is_unknown,
+            key: self.key.or(later.key),
             receipt: self.receipt.or(later.receipt),
             records: self.records + later.records,
             tickets: self.tickets.saturating_add(later.tickets),
@@ -106,6 +109,8 @@ pub(crate) struct Orders {
     run_tag: String,
     /// The name, type, location and date of each event, by its id.
     pub(crate) events: FxHashMap<String, [String; 4]>,
+    /// The id by which a web shop knows each event.
+    pub(crate) sent_events: FxHashMap<String, String>,
     /// The prices of a web shop, by event and ticket type.
     list_prices: Option<FxHashMap<(String, String), Cents>>,
     /// The parts of this run's orders, by order.
@@ -157,15 +162,18 @@ impl<'run> OrderBook<'run> {
                 let result = Some(OrderResult::of(&closed.outcome, ended.failed.is_some()));
                 let revision = if let OrderOutcome::Sold { revision } = closed.outcome { Some(revision) } else { None };
                 let (revision, receipt) = (revision.filter(|revision| *revision != NO_REVISION), closed.receipt().map(Cents));
-                self.orders.add_part(
-                    closed.order,
-                    Order { result, receipt, revision, is_unknown: closed.outcome == OrderOutcome::Unknown, ..Order::default() },
-                );
+                let is_unknown = matches!(closed.outcome, OrderOutcome::Unknown | OrderOutcome::Accepted);
+                self.orders.add_part(closed.order, Order { result, receipt, revision, is_unknown, ..Order::default() });
+            }
+            Event::WebShop(event) if let WebShopEvent::Keyed { order, key } = &**event => {
+                self.orders.add_part(*order, Order { key: Some(key.to_text()), ..Order::default() });
             }
             Event::WebShop(event) => {
                 if let (WebShopEvent::Offered(offer), Some(prices)) = (&**event, &mut self.orders.list_prices) {
                     prices.insert((offer.event.to_text(), offer.kind.to_text()), Cents(offer.price_cents));
                     self.orders.events.entry(offer.event.to_text()).or_default()[0].clone_from(&offer.event_name);
+                    let sent = offer.sent_as.as_ref().filter(|sent| !sent.event.is_empty());
+                    self.orders.sent_events.extend(sent.map(|sent| (offer.event.to_text(), sent.event.clone())));
                 }
             }
             // Shed operations never became orders, and would only pile up.

@@ -10,6 +10,7 @@ use crate::numbers::nonzero_counts;
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(crate) enum OrderResult {
     Sold,
+    Accepted,
     SoldOut,
     GaveUp,
     Declined,
@@ -21,6 +22,7 @@ impl OrderResult {
     pub(crate) fn of(outcome: &OrderOutcome, has_failed: bool) -> Self {
         match outcome {
             OrderOutcome::Sold { .. } => Self::Sold,
+            OrderOutcome::Accepted => Self::Accepted,
             OrderOutcome::SoldOut => Self::SoldOut,
             OrderOutcome::Conflict => Self::GaveUp,
             OrderOutcome::Rejected { cause: RejectionCause::ScriptFailed, .. } if !has_failed => Self::ScriptFailed,
@@ -33,6 +35,7 @@ impl OrderResult {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Sold => "sold",
+            Self::Accepted => "accepted",
             Self::SoldOut => "sold_out",
             Self::GaveUp => "gave_up",
             Self::Declined => "declined",
@@ -47,6 +50,9 @@ impl OrderResult {
 pub struct OrderCounts {
     /// The buyer got the tickets.
     pub sold: u64,
+    /// A web shop took the order, and decided later.
+    #[serde(default)]
+    pub accepted: u64,
     /// Too few tickets were left.
     pub sold_out: u64,
     /// The buyer stopped trying, after conflicts with other buyers or in the queue for a lock.
@@ -66,6 +72,7 @@ impl OrderCounts {
     pub fn add(&mut self, outcome: &OrderOutcome, has_failed: bool) {
         *match OrderResult::of(outcome, has_failed) {
             OrderResult::Sold => &mut self.sold,
+            OrderResult::Accepted => &mut self.accepted,
             OrderResult::SoldOut => &mut self.sold_out,
             OrderResult::GaveUp => &mut self.gave_up,
             OrderResult::Declined => &mut self.declined,
@@ -77,6 +84,7 @@ impl OrderCounts {
     /// The counts other than `sold` that are not zero, each with its word: `58 sold out`, `3 failed`.
     pub fn unsold(&self) -> Vec<String> {
         nonzero_counts(&[
+            (self.accepted, "accepted"),
             (self.sold_out, "sold out"),
             (self.gave_up, "gave up"),
             (self.declined, "declined"),

@@ -179,7 +179,12 @@ impl LoadResult {
 
     /// How many orders the counted load had.
     pub fn orders(&self) -> u64 {
-        self.sold + self.sold_out + self.conflict + self.rejected + self.unknown
+        self.sold + self.sold_out + self.conflict + self.rejected + self.unknown + self.accepted()
+    }
+
+    /// How many of them a web shop accepted without deciding.
+    pub fn accepted(&self) -> u64 {
+        self.order_outcomes.map_or(0, |orders| orders.accepted)
     }
 
     /// What became of the orders. For a result of an earlier build, this is derived from its other counts.
@@ -524,6 +529,7 @@ impl Statistics {
             }
             OrderOutcome::Conflict => &mut self.outcomes.conflict,
             OrderOutcome::Unknown => &mut self.outcomes.unknown,
+            OrderOutcome::Accepted => return,
         } += 1;
     }
 

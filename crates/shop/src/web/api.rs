@@ -18,6 +18,9 @@ pub struct Api {
     /// Names for the generated ticket types, if the shop accepts only certain ones. By default, they are colours.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ticket_types: Vec<String>,
+    /// The most tickets that one user may buy for one event, if the shop promises such a limit.
+    #[schemars(range(min = 1))]
+    pub limit_per_user: Option<u32>,
     /// Repeated until it succeeds on every instance. Without it, an instance is ready once it accepts connections.
     pub ready: Option<Step>,
     /// Logs in whoever creates the events and reads the stock and the orders. Without it, the first user does these things.
@@ -93,7 +96,7 @@ pub struct Field {
 #[schemars(rename = "ShopStep")]
 pub struct Step {
     pub request: Request,
-    /// The responses that mean success. By default, that is any status below 400.
+    /// The responses that mean success. By default, that is any status below 400, except 307 and 308.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ok: Vec<Rule>,
     /// Values of the response that become placeholders, such as `save.token.json = "token"` in a login, or `save.event.json = "id"` in
@@ -108,16 +111,21 @@ pub struct Step {
 #[schemars(rename = "ShopBuy")]
 pub struct Buy {
     pub request: Request,
-    /// The responses that confirm the order.
+    /// The responses that confirm the order. Write `[]` if the shop only accepts orders.
     pub sold: Vec<Rule>,
+    /// The responses, such as 202, with which the shop takes the order and decides later. `shop.orders` then shows whether it was sold.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accepted: Vec<Rule>,
     /// The responses that mean that too few tickets are left. Write `[]` if the shop has none.
     pub sold_out: Vec<Rule>,
     /// The other responses that promise that nothing was bought. Write `[]` if the shop has none.
     pub refused: Vec<Rule>,
-    /// The shop's id of a confirmed order.
+    /// The shop's id of a confirmed or accepted order.
     pub id: Option<Field>,
     /// The amount that was charged for the whole order.
     pub amount: Option<Field>,
+    /// The seats of a confirmed order: a list, a single value, or all matches of a pattern.
+    pub seats: Option<Field>,
 }
 
 /// The request that reads the stock. It is sent for each event or ticket type if it has their placeholders.
@@ -167,7 +175,7 @@ pub struct OrderListing {
     pub user: Option<Field>,
     /// The event, unless the request names it or there is only one.
     pub event: Option<Field>,
-    /// The lines of an order, if it has a list of them. `type` and `quantity` are then looked up in each line.
+    /// The lines of an order, if it has a list of them. `type`, `quantity` and `seats` are then looked up in each line.
     pub lines: Option<Field>,
     /// The ticket type, unless each event has only one.
     #[serde(rename = "type")]
@@ -176,6 +184,8 @@ pub struct OrderListing {
     pub quantity: Option<Field>,
     /// The amount that was charged for the whole entry.
     pub amount: Option<Field>,
+    /// The seats, as in `shop.buy.seats`.
+    pub seats: Option<Field>,
 }
 
 impl Api {
@@ -191,6 +201,10 @@ impl Api {
             lists_orders: orders.is_some(),
             lists_amounts: orders.is_some_and(|orders| orders.amount.is_some()),
             lists_keys: orders.is_some_and(|orders| orders.key.is_some()),
+            accepts_orders: !self.buy.accepted.is_empty(),
+            reports_seats: self.buy.seats.is_some(),
+            lists_seats: orders.is_some_and(|orders| orders.seats.is_some()),
+            limit_per_user: self.limit_per_user,
         }
     }
 

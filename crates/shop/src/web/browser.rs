@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use cookie::Cookie;
-use http::header::{ACCEPT, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, HOST, USER_AGENT};
+use http::header::{ACCEPT, ACCEPT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, HOST, USER_AGENT};
 use http::{HeaderValue, Method, StatusCode};
 use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use hyper::client::conn::http1::{Builder, SendRequest};
@@ -164,12 +164,17 @@ impl Browser {
         let Filled { method, path, mut headers, body } = request;
         headers.entry(HOST).or_insert_with(|| host.clone());
         headers.entry(ACCEPT).or_insert(HeaderValue::from_static("*/*"));
+        // Without this header, a server may compress its response.
+        headers.entry(ACCEPT_ENCODING).or_insert(HeaderValue::from_static("identity"));
         headers.entry(USER_AGENT).or_insert(HeaderValue::from_static("ticketcd"));
         if !method.is_safe() {
             headers.insert(CONTENT_LENGTH, body.len().into());
         }
         if !self.cookies.is_empty() {
-            headers.append(COOKIE, self.cookies.iter().map(|(name, value)| format!("{name}={value}")).join("; ").try_into()?);
+            // A request has only one such header, so the scenario's cookies join those of the shop.
+            let described = headers.get(COOKIE).map(|cookies| String::from_utf8_lossy(cookies.as_bytes()).into_owned());
+            let cookies = described.into_iter().chain(self.cookies.iter().map(|(name, value)| format!("{name}={value}"))).join("; ");
+            headers.insert(COOKIE, cookies.try_into()?);
         }
         let mut request = http::Request::builder().method(method).uri(path).body(Full::new(body))?;
         *request.headers_mut() = headers;
@@ -213,6 +218,15 @@ pub(super) fn resolve(port: u16, path: &str, link: &str, ports: &[u16]) -> Optio
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn all_cookies_are_sent_in_one_header() {
+        let browser = Browser { cookies: [("session".to_owned(), "1".to_owned())].into(), ..Browser::default() };
+        let headers = http::HeaderMap::from_iter([(COOKIE, HeaderValue::from_static("consent=yes"))]);
+        let request = Filled { method: Method::GET, path: "/".to_owned(), headers, body: Bytes::new() };
+        let request = browser.with_usual_headers(request, &HeaderValue::from_static("shop")).unwrap();
+        assert_eq!(request.headers().get_all(COOKIE).iter().collect_vec(), ["consent=yes; session=1"]);
+    }
 
     #[test]
     fn a_link_leads_only_to_an_instance() {

@@ -57,7 +57,8 @@ pub(super) struct Buyer {
 
 /// What came of one request.
 pub(super) enum Answer {
-    Sold { id: Option<String>, cents: Option<i64> },
+    Sold { id: Option<String>, cents: Option<i64>, seats: Vec<Blob> },
+    Accepted { id: Option<String> },
     SoldOut,
     Refused(StatusCode),
     Unknown { reason: String, timed_out: bool },
@@ -151,7 +152,7 @@ impl WebShop {
         }
         let exchange = session.send(self, "buy", &self.api.buy.request, values, None).await;
         let answer = self.answer_in(&exchange);
-        let is_served = matches!(answer, Answer::Sold { .. } | Answer::SoldOut);
+        let is_served = matches!(answer, Answer::Sold { .. } | Answer::Accepted { .. } | Answer::SoldOut);
         self.service.count(session.instance, is_served);
         // A shop sends a visitor whose session has expired to its login page.
         let may_be_expiry = match &exchange.response {
@@ -172,9 +173,12 @@ impl WebShop {
             }
             Err(error) => return Answer::NotSent(error.to_string()),
         };
+        let id = || exchange.scope().ok()?.id(buy.id.as_ref()?);
         match buy.meaning_of(response) {
+            Some(Meaning::Accepted) => Answer::Accepted { id: id() },
             Some(Meaning::Sold) => Answer::Sold {
-                id: buy.id.as_ref().and_then(|field| exchange.scope().ok()?.id(field)),
+                id: id(),
+                seats: buy.seats.as_ref().and_then(|field| Some(exchange.scope().ok()?.seats(field))).unwrap_or_default(),
                 cents: buy.amount.as_ref().and_then(|field| exchange.scope().ok()?.cents(field, self.api.amounts_in_cents)),
             },
             Some(Meaning::SoldOut) => Answer::SoldOut,
@@ -186,12 +190,23 @@ impl WebShop {
         }
     }
 
-    /// Returns the order's outcome, and records the shop's ids for it or the reason why the outcome is unknown.
+    /// Returns the order's outcome, and records its key, and the shop's ids for it or the reason why the outcome is unknown.
     pub(super) async fn conclude(&self, order: &Order, answers: Vec<Answer>) -> Result<Sale, OrderOutcome> {
+        if self.form.has_idempotency_key {
+            self.record(WebShopEvent::Keyed { order: order.key, key: self.idempotency_key(order.key).to_string().into() }).await;
+        }
         Err(match decisive(&answers) {
+            Some(Answer::Accepted { id }) => {
+                // A shop may give each repetition an id of its own, and list the order under any of them.
+                if let (Some(id), 1) = (id, answers.len()) {
+                    let ids = vec![id.as_str().into()];
+                    self.record(WebShopEvent::Confirmed { order: order.key, ids, is_free: false, seats: Vec::new() }).await;
+                }
+                OrderOutcome::Accepted
+            }
             Some(Answer::Sold { .. }) => {
                 self.lower_unsold(order, |unsold, quantity| (unsold - quantity).max(0));
-                return Ok(self.confirm(order.key, &answers).await);
+                return Ok(self.confirm(order, &answers).await);
             }
             Some(Answer::Unknown { reason, timed_out }) => {
                 self.record(WebShopEvent::Unanswered { order: order.key, reason: reason.clone(), timed_out: *timed_out }).await;
@@ -213,18 +228,24 @@ impl WebShop {
         })
     }
 
-    async fn confirm(&self, order: OrderKey, answers: &[Answer]) -> Sale {
-        let receipts =
-            || answers.iter().filter_map(|answer| if let Answer::Sold { id, cents } = answer { Some((id, *cents)) } else { None });
-        let ids = receipts().filter_map(|(id, _)| id.as_deref()).dedup().map(Blob::from).collect_vec();
+    async fn confirm(&self, order: &Order, answers: &[Answer]) -> Sale {
+        let receipts = || {
+            answers
+                .iter()
+                .filter_map(|answer| if let Answer::Sold { id, cents, seats } = answer { Some((id, *cents, seats)) } else { None })
+        };
+        let ids = receipts().filter_map(|(id, ..)| id.as_deref()).dedup().map(Blob::from).collect_vec();
         // The response to a repetition may say that nothing more was charged.
-        let cents = receipts().filter_map(|(_, cents)| cents).max();
+        let cents = receipts().filter_map(|(_, cents, _)| cents).max();
         let is_free = cents == Some(0) && answers.len() == 1;
         if cents.is_none() && answers.len() == 1 && self.api.buy.amount.is_some() {
             self.service.count_missing_amount();
         }
-        if is_free || !ids.is_empty() {
-            self.record(WebShopEvent::Confirmed { order, ids, is_free }).await;
+        // Each ticket type may number its seats from 1, and a confirmation does not say which seat is of which type.
+        let seats =
+            receipts().map(|(.., seats)| seats).find(|seats| !seats.is_empty() && order.items.len() == 1).cloned().unwrap_or_default();
+        if is_free || !ids.is_empty() || !seats.is_empty() {
+            self.record(WebShopEvent::Confirmed { order: order.key, ids, is_free, seats }).await;
         }
         Sale { revision: NO_REVISION, paid: Cents(cents.unwrap_or(0)) }
     }
@@ -244,10 +265,11 @@ impl WebShop {
 fn decisive(answers: &[Answer]) -> Option<&Answer> {
     answers.iter().min_by_key(|answer| match answer {
         Answer::Sold { .. } => 0,
-        Answer::Unknown { timed_out: true, .. } => 1,
-        Answer::Unknown { .. } => 2,
-        Answer::Refused(_) => 3,
-        Answer::SoldOut => 4,
-        Answer::NotSent(_) => 5,
+        Answer::Accepted { .. } => 1,
+        Answer::Unknown { timed_out: true, .. } => 2,
+        Answer::Unknown { .. } => 3,
+        Answer::Refused(_) => 4,
+        Answer::SoldOut => 5,
+        Answer::NotSent(_) => 6,
     })
 }

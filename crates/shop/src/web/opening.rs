@@ -11,7 +11,7 @@ use ticketcd_client::record::Sink;
 use ticketcd_history::OrderKey;
 use ticketcd_history::annotation::OrderClosed;
 use ticketcd_history::event::Event;
-use ticketcd_history::web_shop::{ListedOrder, Offer, OfferIndex, WebShopEvent};
+use ticketcd_history::web_shop::{ListedOrder, Offer, OfferIndex, SentAs, WebShopEvent};
 use tokio::time::{Instant, sleep};
 
 use super::browser::Limits;
@@ -133,11 +133,21 @@ impl WebShop {
             }
             for ticket in &event.kinds {
                 let (event, event_name, kind) = (event.id.as_str().into(), self.events[position].name.clone(), ticket.kind.as_str().into());
-                self.record(WebShopEvent::Offered(Offer { event, event_name, kind, total: ticket.total, price_cents: ticket.price.0 }))
-                    .await;
+                let (total, price_cents, sent_as) = (ticket.total, ticket.price.0, Some(self.sent_as(position, &ticket.kind)));
+                self.record(WebShopEvent::Offered(Offer { event, event_name, kind, total, price_cents, sent_as })).await;
             }
         }
         self.learn_aliases()
+    }
+
+    /// How an order names these tickets, so that an explanation can use words that the shop knows.
+    fn sent_as(&self, event: usize, kind: &str) -> SentAs {
+        let request = &self.api.buy.request;
+        let saved = request.placeholders().map(|(_, name)| name).filter(|name| self.api.is_of_event(name));
+        let name = OF_EVENT.into_iter().filter(|name| request.mentions(name)).chain(saved).next();
+        let value = name.and_then(|name| Values { event: &self.events[event].placeholders, ..Values::default() }.get(name));
+        let kind = if request.mentions("type") { kind } else { "" };
+        SentAs { event: value.map(|value| as_text(&value).into_owned()).unwrap_or_default(), kind: kind.to_owned() }
     }
 
     /// Maps the ids and names that the shop may use in a list to their events.
@@ -175,15 +185,17 @@ impl WebShop {
         let stays_connected = session.stays_connected().await;
 
         let after = |read, total, left| (read == offer && left == total).then(|| format!("`left` is still {left} after the trial order"));
-        eventually(LAG_MAX, || self.read_stock(&after)).await?;
+        let lag = if self.api.buy.accepted.is_empty() { LAG_MAX } else { PATIENT.time };
+        eventually(lag, || self.read_stock(&after)).await?;
         let expected = ListedOrder {
             id: id.map(Into::into),
             order: Some(TRIAL),
             user: Some(order.user.into()),
             lines: vec![(offer, 1)],
             amount_cents: Some(ticket.price.0),
+            seats: Vec::new(),
         };
-        eventually(LAG_MAX, || self.find_trial_order(event, &expected)).await?;
+        eventually(lag, || self.find_trial_order(event, &expected)).await?;
         Ok(stays_connected)
     }
 
@@ -214,7 +226,8 @@ impl WebShop {
             Answer::Sold { id: None, .. } if self.api.buy.id.is_some() => exchange.lacks("id"),
             Answer::Sold { cents: None, .. } if self.api.buy.amount.is_some() => exchange.lacks("amount"),
             Answer::Sold { cents: Some(cents), .. } if is_in_another_unit(*cents, price) => exchange.mismatch(OTHER_UNIT),
-            Answer::Sold { id, .. } => return Ok(id.clone()),
+            Answer::Sold { seats, .. } if self.api.buy.seats.is_some() && seats.len() != 1 => exchange.mismatch(OTHER_SEATS),
+            Answer::Sold { id, .. } | Answer::Accepted { id } => return Ok(id.clone()),
             Answer::SoldOut => exchange.mismatch("the response to the trial order matches `sold_out`, although nothing has been sold"),
             Answer::Refused(_) => exchange.mismatch("the response to the trial order matches `refused`"),
             Answer::Unknown { reason, .. } | Answer::NotSent(reason) => {
@@ -237,6 +250,7 @@ impl WebShop {
             [found] if found.amount_cents.zip(expected.amount_cents).is_some_and(|(cents, price)| is_in_another_unit(cents, price)) => {
                 OTHER_UNIT
             }
+            [found] if listing.seats.is_some() && found.seats.len() != 1 => OTHER_SEATS,
             [_] => return Ok(()),
             _ => "the list has several entries after one trial order; check `each`, and that the request selects the right user and event",
         };
@@ -244,6 +258,7 @@ impl WebShop {
     }
 }
 
+const OTHER_SEATS: &str = "`seats` does not find exactly one seat for the one ticket of the trial order";
 const OTHER_UNIT: &str =
     "`amount` is off by a factor of 100; check shop.amounts_in_cents, and whether the shop takes {price} or {price_cents}";
 

@@ -2,10 +2,11 @@
 
 use std::slice;
 
+use http::StatusCode;
 use itertools::Itertools as _;
 use rustc_hash::FxHashSet;
 use serde_json::Value;
-use ticketcd_history::web_shop::ListedOrder;
+use ticketcd_history::web_shop::{ListedOrder, OfferIndex};
 
 use super::api::{Field, OrderListing};
 use super::browser::resolve;
@@ -24,6 +25,8 @@ pub(super) struct OrderList {
     pub(super) entries: Vec<ListedOrder>,
     /// Why it may not have every order.
     pub(super) doubt: Option<String>,
+    /// The only ticket types that the doubt is about. Empty if it is about all.
+    pub(super) doubted: Vec<OfferIndex>,
     pub(super) first_transcript: String,
 }
 
@@ -37,24 +40,30 @@ struct Paging {
     longest: usize,
     /// Whether the longest list came in one page.
     is_longest_unpaged: bool,
+    /// The events that have a list of that length, if the request selects by event.
+    longest_of: Vec<usize>,
     has_other_events: bool,
 }
 
 impl Paging {
-    fn doubt(&self, listing: &OrderListing) -> Option<String> {
+    /// Why orders may be missing, and the only events whose orders may be.
+    fn doubt(&self, listing: &OrderListing) -> Option<(String, &[usize])> {
         // Search engines limit even a paged list, though not to a few entries.
         let may_be_capped = USUAL_PAGE_SIZES.contains(&self.longest) && (self.is_longest_unpaged || self.longest >= 1_000);
-        Some(match () {
+        let reason = match () {
             () if self.is_cut_short => "a response points to more orders, or its pages overlap; check shop.orders.next".to_owned(),
             () if !self.works && !listing.complete => {
                 "describe its pages in shop.orders, or set `complete = true` if it has none".to_owned()
             }
-            () if may_be_capped => {
-                format!("it has exactly {} entries, which looks like a limit; if it is none, try another stock", self.longest)
-            }
             () if self.has_other_events => "some entries name an unknown event; check shop.orders.event".to_owned(),
+            // A limit cannot have cut the shorter lists.
+            () if may_be_capped => {
+                let reason = format!("it has exactly {} entries, which looks like a limit; if it is none, try another stock", self.longest);
+                return Some((reason, &self.longest_of));
+            }
             () => return None,
-        })
+        };
+        Some((reason, &[]))
     }
 }
 
@@ -81,7 +90,9 @@ impl WebShop {
                 self.read_pages(listing, &mut session, Selection { user, event: *event }, &mut list, &mut paging).await?;
             }
         }
-        Ok(OrderList { doubt: paging.doubt(listing), ..list })
+        let (doubt, events) = paging.doubt(listing).unzip();
+        let offers = |event: &usize| (self.events[*event].first_offer..).take(self.catalogue.events[*event].kinds.len());
+        Ok(OrderList { doubt, doubted: events.unwrap_or_default().iter().flat_map(offers).collect(), ..list })
     }
 
     async fn read_pages(
@@ -99,10 +110,21 @@ impl WebShop {
         let (mut cursor, mut link, mut offset) = (String::new(), None::<String>, 0);
         // Pages may overlap, and an entry that comes again is no second order.
         let mut earlier: FxHashSet<Value> = FxHashSet::default();
+        let mut previous = Vec::new();
         for page in 1..=ENTRIES_MAX {
             let own = named(OF_PAGE, [cursor.as_str().into(), page.into(), (page - 1).into(), offset.into()]);
             let values = Values { own: &own, user, event, ..Values::default() };
             let exchange = session.send(self, "orders", request, values, link.clone()).await;
+            // Servers also say "no orders" with 204, and with 404 for a page beyond the last or for a user or an event without orders.
+            let is_part = page > 1 && is_numbered || selection.user.is_some() || selection.event.is_some();
+            let status = exchange.scope()?.response.status;
+            if status == StatusCode::NO_CONTENT || status == StatusCode::NOT_FOUND && is_part && (page == 1 || is_numbered) {
+                paging.works |= page > 1;
+                if list.first_transcript.is_empty() {
+                    list.first_transcript = exchange.transcript();
+                }
+                return Ok(());
+            }
             let scope = exchange.successful()?;
             if list.first_transcript.is_empty() {
                 list.first_transcript = exchange.transcript();
@@ -110,6 +132,10 @@ impl WebShop {
             // Some encoders leave an empty list out.
             let omitted = || scope.response.json()?.as_object()?.is_empty().then(Default::default);
             let entries = scope.entries(&listing.each).or_else(omitted).ok_or_else(|| exchange.lacks("each"))?;
+            // Some paginators serve their last page for any higher number. Only after a second page is that not an ignored parameter.
+            if page > 2 && is_numbered && *entries == *previous && !entries.is_empty() {
+                return Ok(());
+            }
             let new = entries.iter().filter(|entry| !earlier.contains(entry)).collect_vec();
             for entry in new.iter().filter(|entry| has_fields(&listing.only, entry)) {
                 let order = self.listed_order(listing, &exchange, scope.within(entry), selection)?;
@@ -119,7 +145,9 @@ impl WebShop {
             offset += entries.len();
             if offset > paging.longest {
                 (paging.longest, paging.is_longest_unpaged) = (offset, page == 1 && !is_numbered);
+                paging.longest_of.clear();
             }
+            paging.longest_of.extend(selection.event.filter(|_| offset == paging.longest));
             // An unstable order repeats some entries and skips others.
             paging.is_cut_short |= new.len() < entries.len();
             paging.works |=
@@ -141,6 +169,7 @@ impl WebShop {
                 }
             }
             earlier.extend(new.into_iter().cloned());
+            previous = entries.into_owned();
         }
         paging.is_cut_short = true;
         Ok(())
@@ -160,14 +189,16 @@ impl WebShop {
         let event = text(entry, "event", &listing.event)?.map_or(selection.event.or(Some(0)), |event| self.aliases.get(&event).copied());
         let Some(event) = event else { return Ok(None) };
         let parts = listing.lines.as_ref().map(|lines| entry.entries(lines).ok_or_else(|| exchange.lacks("lines"))).transpose()?;
-        let mut lines = Vec::new();
+        let (mut lines, mut seats) = (Vec::new(), Vec::new());
         for line in parts.as_deref().or(entry.entry.map(slice::from_ref)).unwrap_or_default().iter().map(|line| entry.within(line)) {
             let quantity =
                 listing.quantity.as_ref().map_or(Some(1), |field| line.integer(field)).ok_or_else(|| exchange.lacks("quantity"))?;
             if quantity != 0 {
                 let kind = text(line, "type", &listing.kind)?.filter(|_| self.catalogue.events[event].kinds.len() > 1);
                 let offer = kind.map_or(Some(self.events[event].first_offer), |kind| self.offer(event, &kind));
-                lines.push((offer.ok_or_else(|| exchange.mismatch("`type` is none of the event's ticket types"))?, quantity));
+                let offer = offer.ok_or_else(|| exchange.mismatch("`type` is none of the event's ticket types"))?;
+                lines.push((offer, quantity));
+                seats.extend(listing.seats.iter().flat_map(|field| line.seats(field)).map(|seat| (offer, seat)));
             }
         }
         let amount = |field| entry.cents(field, self.api.amounts_in_cents).ok_or_else(|| exchange.lacks("amount"));
@@ -177,6 +208,7 @@ impl WebShop {
             order: text(entry, "key", &listing.key)?.and_then(|key| self.order_with_key(&key)),
             user: user.map(Into::into),
             lines,
+            seats,
             amount_cents: listing.amount.as_ref().map(amount).transpose()?,
         }))
     }
@@ -195,7 +227,7 @@ fn hints_at_more(response: &Response, entries: usize) -> bool {
         }
     };
     let fields = response.json().and_then(Value::as_object).into_iter().flatten().filter(|(_, value)| !value.is_array());
-    response.status == http::StatusCode::PARTIAL_CONTENT
+    response.status == StatusCode::PARTIAL_CONTENT
         || response.header("link").any(|link| link.contains("next"))
         || response.header("x-total-count").any(|total| total.parse().ok() > Some(entries))
         || response.text().contains("rel=\"next\"")

@@ -60,7 +60,7 @@ impl WebShop {
         for entry in list.entries {
             self.record(WebShopEvent::Listed(entry)).await;
         }
-        self.record(WebShopEvent::Read { list_doubt: list.doubt }).await;
+        self.record(WebShopEvent::Read { list_doubt: list.doubt, doubted: list.doubted }).await;
         Ok(())
     }
 

@@ -1,15 +1,17 @@
 //! What a response means, and the values in it.
 
 use std::borrow::Cow;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 
 use bytes::Bytes;
+use encoding_rs::{Encoding, UTF_8};
 use http::{HeaderMap, StatusCode};
 use itertools::Itertools as _;
 use parking_lot::Mutex;
-use regex::Regex;
+use regex::{Captures, Regex};
 use rustc_hash::FxHashMap;
 use serde_json::{Map, Value};
+use ticketcd_history::Blob;
 use url::{Position, Url};
 
 use super::api::{Buy, Field, Rule, Step};
@@ -32,12 +34,18 @@ impl Response {
         Self { status, headers, body, ..Self::default() }
     }
 
+    /// Some servers declare ISO-8859-1 whatever they send, so the declared charset counts only if the body is not UTF-8.
     pub(super) fn text(&self) -> Cow<'_, str> {
-        String::from_utf8_lossy(&self.body)
+        str::from_utf8(&self.body).map_or_else(|_| self.charset().unwrap_or(UTF_8).decode(&self.body).0, Cow::from)
+    }
+
+    fn charset(&self) -> Option<&'static Encoding> {
+        let content_type = self.header("content-type").next()?.to_lowercase();
+        Encoding::for_label(content_type.split_once("charset=")?.1.split(';').next()?.trim_matches('"').as_bytes())
     }
 
     pub(super) fn json(&self) -> Option<&Value> {
-        self.json.get_or_init(|| serde_json::from_str(self.text().trim_start_matches('\u{feff}')).ok()).as_ref()
+        self.json.get_or_init(|| serde_json::from_str(&with_long_integers_quoted(self.text().trim_start_matches('\u{feff}'))).ok()).as_ref()
     }
 
     pub(super) fn header(&self, name: &str) -> impl Iterator<Item = Cow<'_, str>> + use<'_> {
@@ -45,17 +53,35 @@ impl Response {
     }
 }
 
+/// serde_json rounds an integer beyond 64 bits, which would give different orders the same id.
+fn with_long_integers_quoted(json: &str) -> Cow<'_, str> {
+    const DIGITS_MIN: usize = 20;
+    static TOKEN: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new(r#""(?:[^"\\]|\\.)*"|-?[0-9][0-9.eE+-]*"#).ok());
+    let has_long_number = json.as_bytes().split(|byte| !byte.is_ascii_digit()).any(|digits| digits.len() >= DIGITS_MIN);
+    let Some(token) = TOKEN.as_ref().filter(|_| has_long_number) else { return json.into() };
+    token.replace_all(json, |found: &Captures<'_>| match &found[0] {
+        integer if integer.len() >= DIGITS_MIN && integer.bytes().all(|byte| byte.is_ascii_digit()) => format!("\"{integer}\""),
+        other => other.to_owned(),
+    })
+}
+
 /// Of two rules with equally many conditions, the later meaning wins: a refusal often looks like a confirmation with a remark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Meaning {
     Sold,
+    Accepted,
     Refused,
     SoldOut,
 }
 
 impl Buy {
-    pub(super) fn rules(&self) -> [(&'static str, Meaning, &[Rule]); 3] {
-        [("sold", Meaning::Sold, &self.sold), ("sold_out", Meaning::SoldOut, &self.sold_out), ("refused", Meaning::Refused, &self.refused)]
+    pub(super) fn rules(&self) -> [(&'static str, Meaning, &[Rule]); 4] {
+        [
+            ("sold", Meaning::Sold, &self.sold),
+            ("accepted", Meaning::Accepted, &self.accepted),
+            ("sold_out", Meaning::SoldOut, &self.sold_out),
+            ("refused", Meaning::Refused, &self.refused),
+        ]
     }
 
     /// The meaning of the matching rule that has the most conditions.
@@ -70,7 +96,13 @@ impl Buy {
 
 impl Step {
     pub(super) fn accepts(&self, response: &Response) -> bool {
-        if self.ok.is_empty() { response.status < StatusCode::BAD_REQUEST } else { self.ok.iter().any(|rule| rule.matches(response)) }
+        // These two ask for the request to be sent again elsewhere, so it was not carried out.
+        let is_passed_on = matches!(response.status, StatusCode::TEMPORARY_REDIRECT | StatusCode::PERMANENT_REDIRECT);
+        if self.ok.is_empty() {
+            response.status < StatusCode::BAD_REQUEST && !is_passed_on
+        } else {
+            self.ok.iter().any(|rule| rule.matches(response))
+        }
     }
 }
 
@@ -196,6 +228,16 @@ impl<'a> Scope<'a> {
         amount.is_finite().then_some((amount * if is_in_cents { 1.0 } else { 100.0 }).round() as i64)
     }
 
+    /// The elements of a list, the matches of a pattern, or a single value. An object, such as a row with a number, is one seat.
+    pub(super) fn seats(self, field: &Field) -> Vec<Blob> {
+        let found = match (&field.pattern, self.source(field).map(Cow::into_owned)) {
+            (Some(pattern), Some(source)) => self.matches(pattern, &source, usize::MAX).unwrap_or_default(),
+            (None, Some(Value::Array(seats))) => seats,
+            (_, seat) => Vec::from_iter(seat),
+        };
+        found.iter().filter(|seat| !seat.is_null() && *seat != "").map(|seat| as_text(seat).into_owned().into()).collect()
+    }
+
     /// The elements of an array, or the matches of a pattern. The fields of an object become entries with a `key` and a `value`.
     pub(super) fn entries(self, field: &Field) -> Option<Cow<'a, [Value]>> {
         match (&field.pattern, self.source(field)?) {
@@ -260,6 +302,32 @@ mod tests {
         for (body, id) in [("http://127.0.0.1:7001/orders/3?v=1", "/orders/3?v=1"), ("/orders/3", "/orders/3"), ("order:3", "order:3")] {
             assert_eq!(look_up(body, ".+", |scope, field| scope.id(field)).as_deref(), Some(id));
         }
+    }
+
+    #[test]
+    fn a_body_is_read_in_its_charset_and_a_long_id_keeps_its_digits() {
+        let headers = HeaderMap::from_iter([(http::header::CONTENT_TYPE, "text/html; charset=\"ISO-8859-1\"".parse().unwrap())]);
+        let text = |body: &'static [u8]| Response::new(StatusCode::OK, headers.clone(), body.into()).text().into_owned();
+        assert_eq!([text(b"Vielen Dank f\xfcr"), text("Vielen Dank für".as_bytes())], ["Vielen Dank für"; 2]);
+        let body = r#"{"id":123456789012345678901,"a\"123456789012345678901":0.123456789012345678901}"#;
+        let response = Response::new(StatusCode::OK, HeaderMap::new(), body.into());
+        assert_eq!(response.json().unwrap()["id"], "123456789012345678901");
+        assert!(response.json().unwrap()["a\"123456789012345678901"].is_f64());
+    }
+
+    #[test]
+    fn seats_are_a_list_a_single_value_or_the_matches_of_a_pattern() {
+        let seats = |body: &'static str, field| {
+            let response = Response::new(StatusCode::OK, HeaderMap::new(), body.into());
+            let scope = Scope { response: &response, entry: None, values: Values::default(), patterns: &Patterns::default() };
+            scope.seats(&serde_json::from_value(field).unwrap()).iter().map(Blob::to_text).join("|")
+        };
+        for (body, found) in
+            [(r#"{"s":[7,"A1"]}"#, "7|A1"), (r#"{"s":7}"#, "7"), (r#"{"s":{"row":1}}"#, r#"{"row":1}"#), (r#"{"s":null}"#, "")]
+        {
+            assert_eq!(seats(body, json!({ "json": "s" })), found);
+        }
+        assert_eq!(seats("Seats A1, A2", json!({ "pattern": r"A\d" })), "A1|A2");
     }
 
     #[test]

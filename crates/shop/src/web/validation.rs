@@ -67,7 +67,20 @@ impl Api {
     fn check_buy(&self, known: &[&str]) -> Checked {
         let buy = &self.buy;
         check_request("shop.buy", &buy.request, known)?;
-        require(!buy.sold.is_empty(), "shop.buy.sold", "no response would confirm an order", "write, for example, [{ status = 201 }]")?;
+        let can_sell = !buy.sold.is_empty() || !buy.accepted.is_empty();
+        require(can_sell, "shop.buy.sold", "no response would confirm an order", "write, for example, [{ status = 201 }]")?;
+        let can_settle = buy.accepted.is_empty() || self.orders.is_some();
+        require(can_settle, "shop.buy.accepted", "only the list of orders shows what became of an accepted order", "describe shop.orders")?;
+        if let Some(limit) = self.limit_per_user {
+            between("shop.limit_per_user", limit, 1, u32::MAX)?;
+            let knows_user = self.login.is_some() || OF_USER.into_iter().any(|name| buy.request.mentions(name));
+            require(
+                knows_user,
+                "shop.limit_per_user",
+                "the shop is not told who orders",
+                "describe shop.login, or send {user} in shop.buy",
+            )?;
+        }
         for (key, _, rules) in buy.rules() {
             check_rules(&format!("shop.buy.{key}"), rules)?;
         }
@@ -89,16 +102,16 @@ impl Api {
             "different orders would have the same idempotency key",
             "send {key}",
         )?;
-        check_fields("shop.buy", [("id", &buy.id), ("amount", &buy.amount)])
+        check_fields("shop.buy", [("id", &buy.id), ("amount", &buy.amount), ("seats", &buy.seats)])
     }
 
     fn check_orders(&self, orders: &OrderListing, known: &[&str]) -> Checked {
-        let OrderListing { request, next, each, only, id, key, user, event, lines, kind, quantity, amount, .. } = orders;
+        let OrderListing { request, next, each, only, id, key, user, event, lines, kind, quantity, amount, seats, .. } = orders;
         check_request("shop.orders", request, known)?;
         check_field("shop.orders.each", each, &[])?;
         check_wanted("shop.orders.only", only)?;
         check_fields("shop.orders", [("next", next), ("id", id), ("key", key), ("user", user), ("event", event)])?;
-        check_fields("shop.orders", [("lines", lines), ("type", kind), ("quantity", quantity), ("amount", amount)])?;
+        check_fields("shop.orders", [("lines", lines), ("type", kind), ("quantity", quantity), ("amount", amount), ("seats", seats)])?;
         let sends = |name| self.buy.request.mentions(name);
         require(
             quantity.is_some() || !sends("quantity"),

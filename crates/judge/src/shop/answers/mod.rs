@@ -1,27 +1,30 @@
-//! Answers: the shop's answers to its buyers must be consistent, whatever it has stored.
-//!
-//! The rules are in `box_office.rs` and `seats.rs`, and know no key. This file only tells them what is on sale.
+//! Answers: the shop's responses to its buyers must be consistent, whatever it has stored.
 
-mod box_office;
+mod limit;
 mod seats;
 
 use ticketcd_history::event::Event;
 use ticketcd_history::run_info::RunInfo;
-use ticketcd_history::web_shop::WebShopEvent;
-use ticketcd_model::Cents;
+use ticketcd_history::seconds;
+use ticketcd_history::web_shop::{Offer, WebShopEvent};
+use ticketcd_model::{Cents, Total};
 
-use self::box_office::{BoxOffice, Offer};
+use self::limit::Limit;
+use self::seats::ConfirmedSeats;
+use super::anomaly;
 use super::replay::{self, ShopChange};
-use crate::core::anomalies::evidence;
+use super::sale::{Line, Order, Outcome, Sale, own_offer};
+use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind};
+use crate::core::evidence::Evidence;
 use crate::core::verdict::Finding;
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "answers",
-    promise: "The shop confirms no more tickets than exist and no seat to two buyers, charges the list price, and answers \"sold out\" only if other orders could have taken the tickets.",
+    promise: "The shop confirms no more tickets than exist and no seat to two buyers, keeps its limit for each user, charges the list price, and answers \"sold out\" only if other orders could have taken the tickets.",
     source: "the shop's promises to its buyers",
-    kinds: &[&CONFIRMED_BEYOND_STOCK, &WRONG_AMOUNT, &FALSE_SOLD_OUT, &SEAT_CONFIRMED_TWICE],
+    kinds: &[&CONFIRMED_BEYOND_STOCK, &WRONG_AMOUNT, &FALSE_SOLD_OUT, &SEAT_CONFIRMED_TWICE, &LIMIT_EXCEEDED],
     ..super::SHOP_CHECK
 };
 
@@ -36,12 +39,92 @@ pub static FALSE_SOLD_OUT: AnomalyKind =
 pub static SEAT_CONFIRMED_TWICE: AnomalyKind =
     AnomalyKind::new("seat_confirmed_twice", "Two buyers had a confirmation for the same seat at the same time.")
         .with_details("Confirm a seat only after a transaction has taken it on the condition that it was free.");
+pub static LIMIT_EXCEEDED: AnomalyKind = AnomalyKind::new("limit_exceeded", "A user got more tickets for an event than the shop allows.")
+    .with_details("Keep each user's count in a key, and compare and raise it in the transaction that stores the order.");
 
-pub struct Answers(BoxOffice);
+/// The seats in confirmations.
+pub static SEATS_CONFIRMED: Evidence = Evidence::new(&CHECK, "seats_confirmed");
+/// The orders that asked for more than their user could still get. Without any, the limit was not tested.
+pub static ORDERS_BEYOND_LIMIT: Evidence = Evidence::new(&CHECK, "orders_beyond_limit");
+
+pub struct Answers {
+    sale: Sale,
+    /// A web shop may use ticketcd's keys in its own way, so only its offers say what is on sale.
+    reads_keys: bool,
+    /// Only on one clock is it certain which orders were sent before a response.
+    has_one_clock: bool,
+    seats: ConfirmedSeats,
+    limit: Option<Limit>,
+    /// The responses that were judged.
+    confirmations: u64,
+    refusals: u64,
+    anomalies: Anomalies,
+}
 
 impl Answers {
     pub fn new(info: &RunInfo) -> Self {
-        Self(BoxOffice::new(info))
+        let sale = Sale::new(info);
+        Self {
+            limit: sale.shop.limit_per_user.map(Limit::new),
+            sale,
+            reads_keys: info.sources().api.is_none(),
+            has_one_clock: info.drivers.is_empty(),
+            seats: ConfirmedSeats::default(),
+            confirmations: 0,
+            refusals: 0,
+            anomalies: Anomalies::default(),
+        }
+    }
+
+    fn judge(&mut self, order: &Order) {
+        if order.lines.is_empty() || order.lines.iter().any(|line| self.sale.types[line.kind].initial.is_none()) {
+            return;
+        }
+        let over_limit = self.limit.as_mut().and_then(|limit| limit.count_response(&self.sale, order));
+        self.report(&LIMIT_EXCEEDED, order, over_limit);
+        if order.outcome == Outcome::Sold {
+            self.confirmations += 1;
+            self.seats.confirm(&self.sale, order);
+            self.report(&CONFIRMED_BEYOND_STOCK, order, self.beyond_stock(order));
+            self.report(&WRONG_AMOUNT, order, self.wrong_amount(order));
+        } else if order.outcome == Outcome::SoldOut && self.has_one_clock {
+            self.refusals += 1;
+            self.report(&FALSE_SOLD_OUT, order, self.false_sold_out(order));
+        }
+    }
+
+    fn beyond_stock(&self, order: &Order) -> Option<String> {
+        let kind = order.lines.iter().map(|line| &self.sale.types[line.kind]).find(|kind| kind.unsold() < 0)?;
+        Some(format!(
+            "was confirmed, which brought the confirmed {}tickets to {} of {}",
+            kind.adjective(),
+            kind.confirmed,
+            kind.offer.total
+        ))
+    }
+
+    fn wrong_amount(&self, order: &Order) -> Option<String> {
+        let (paid, price) = (order.paid_cents?, |kind: usize| Cents(self.sale.types[kind].offer.price_cents));
+        let due = order.tickets().map(|(kind, quantity)| price(kind).times(quantity)).fold(0, i128::saturating_add);
+        (due != i128::from(paid)).then(|| format!("was charged {}, but these tickets cost {}", Cents(paid), Total(due)))
+    }
+
+    fn false_sold_out(&self, order: &Order) -> Option<String> {
+        let stock = |line: &Line| self.sale.types[line.kind].initial.unwrap_or(0);
+        let wanted = |line: &Line| self.sale.types[line.kind].ordered.saturating_sub(line.refused_before);
+        let line =
+            order.lines.iter().min_by_key(|line| stock(line).saturating_sub(wanted(line))).filter(|line| stock(line) >= wanted(line))?;
+        let (others, stock, kind) = (wanted(line).saturating_sub(line.quantity), stock(line), self.sale.types[line.kind].adjective());
+        Some(format!(
+            "was refused as sold out, but the responses to all other orders account for at most {others} of {stock} {kind}tickets"
+        ))
+    }
+
+    fn report(&mut self, kind: &'static AnomalyKind, order: &Order, what: Option<String>) {
+        let Some(what) = what else { return };
+        let (id, tickets) = (self.sale.known_as(order), self.sale.in_words(order.tickets()));
+        let sentence = format!("At {:.3} s, order {id} for {tickets} {what}.", seconds(order.at));
+        self.anomalies.add(kind, order.at, anomaly(None, &[], vec![self.sale.id(order.key)], vec![sentence]));
     }
 }
 
@@ -56,30 +139,19 @@ impl Check for Answers {
 
     fn observe(&mut self, observation: &Observation<'_>) {
         match observation {
-            Observation::Event(Event::OrderPlaced(placed)) => self.0.place(placed),
-            Observation::Event(Event::CancelPlaced(placed)) => self.0.cancel(placed),
-            Observation::Event(Event::OrderClosed(closed)) => self.0.answer(closed),
-            Observation::Event(Event::WebShop(event)) => match &**event {
-                WebShopEvent::Offered(offer) => {
-                    self.0.name(&offer.event, &offer.kind, &offer.event_name);
-                    self.0.offer(
-                        &offer.event,
-                        &offer.kind,
-                        Offer { total: offer.total, left: offer.total, price: Cents(offer.price_cents) },
-                    );
+            Observation::Event(event) => match (self.sale.observe(event), event) {
+                (Some(order), _) => self.judge(&order),
+                (None, Event::CancelPlaced(placed)) => self.seats.cancel(placed),
+                (None, Event::WebShop(event)) if let (WebShopEvent::Listed(entry), Some(limit)) = (&**event, &mut self.limit) => {
+                    limit.count_entry(&self.sale, entry);
                 }
-                WebShopEvent::Confirmed { order, is_free: true, .. } => drop(self.0.free.insert(*order)),
-                _ => {}
+                (None, _) => {}
             },
-            // A web shop may use the same keys in its own way.
-            Observation::Revision(revision) if !self.0.is_web_shop => {
+            Observation::Revision(revision) if self.reads_keys => {
                 for change in replay::changes(revision) {
                     if let ShopChange::Ticket { event, kind, before: None, after: Some(ticket) } = change {
-                        self.0.offer(
-                            event,
-                            kind,
-                            Offer { total: ticket.total_quantity, left: ticket.current_quantity, price: ticket.price },
-                        );
+                        let offer = Offer { total: ticket.total_quantity, price_cents: ticket.price.0, ..own_offer(event, kind) };
+                        self.sale.offer(offer, ticket.current_quantity);
                     }
                 }
             }
@@ -88,12 +160,16 @@ impl Check for Answers {
     }
 
     fn applies(&self) -> bool {
-        self.0.confirmations + self.0.refusals > 0
+        self.confirmations + self.refusals > 0 || self.limit.as_ref().is_some_and(Limit::has_sales)
     }
 
     fn finish(mut self: Box<Self>, _: &End<'_>) -> Finding {
-        self.0.report_shared_seats();
-        let counts = evidence([("confirmations", self.0.confirmations), ("refusals", self.0.refusals)]);
-        self.0.anomalies.into_finding(&CHECK, counts, None)
+        self.seats.report_shared(&self.sale, self.has_one_clock, &mut self.anomalies);
+        self.limit.iter().for_each(|limit| limit.report_listed(&self.sale, &mut self.anomalies));
+        let mut counts = evidence([("confirmations", self.confirmations), ("refusals", self.refusals)]);
+        let optional =
+            [(&SEATS_CONFIRMED, self.seats.confirmed), (&ORDERS_BEYOND_LIMIT, self.limit.as_ref().map_or(0, Limit::orders_beyond))];
+        counts.extend(optional.into_iter().filter(|(_, count)| *count > 0).map(|(evidence, count)| (evidence.name.to_owned(), count)));
+        self.anomalies.into_finding(&CHECK, counts, self.seats.doubt())
     }
 }

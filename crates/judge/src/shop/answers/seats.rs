@@ -2,31 +2,36 @@
 //! whatever its outcome.
 
 use rustc_hash::FxHashMap;
-use ticketcd_history::annotation::{CancelPlaced, OrderClosed};
-use ticketcd_history::{Nanos, OrderKey};
+use ticketcd_history::annotation::CancelPlaced;
+use ticketcd_history::{Nanos, OrderKey, seconds};
+
+use super::SEAT_CONFIRMED_TWICE;
+use crate::core::anomalies::Anomalies;
+use crate::shop::anomaly;
+use crate::shop::sale::{Order, Sale};
+
+/// The position of a ticket type in the sale, and the number of a seat.
+type Seat = (usize, u32);
 
 #[derive(Clone, Copy)]
-pub(super) struct Confirmation {
-    pub(super) order: OrderKey,
-    pub(super) at: Nanos,
-}
-
-pub(super) struct SharedSeat {
-    /// The position of its ticket type in the box office.
-    pub(super) tally: usize,
-    pub(super) seat: u32,
-    pub(super) first: Confirmation,
-    pub(super) second: Confirmation,
+struct Confirmation {
+    order: OrderKey,
+    at: Nanos,
 }
 
 #[derive(Default)]
 pub(super) struct ConfirmedSeats {
     /// The last confirmation of each seat.
-    holders: FxHashMap<(usize, u32), Confirmation>,
+    holders: FxHashMap<Seat, Confirmation>,
     /// When the first cancellation of each order was placed.
     cancelled: FxHashMap<OrderKey, Nanos>,
     /// The history may show a driver's cancellation later than another driver's sale, so these are judged at the end.
-    suspects: Vec<SharedSeat>,
+    suspects: Vec<(Seat, Confirmation, Confirmation)>,
+    /// What a web shop calls each order.
+    names: FxHashMap<OrderKey, String>,
+    pub(super) confirmed: u64,
+    /// A web shop's confirmations that do not have one seat for each ticket. The description probably misreads them.
+    miscounted: u64,
 }
 
 impl ConfirmedSeats {
@@ -34,17 +39,40 @@ impl ConfirmedSeats {
         self.cancelled.entry(placed.cancels).or_insert(placed.sent);
     }
 
-    pub(super) fn confirm(&mut self, tally: usize, seat: u32, closed: &OrderClosed) {
-        let second = Confirmation { order: closed.order, at: closed.done };
-        let first = self.holders.insert((tally, seat), second).filter(|first| !self.cancelled.contains_key(&first.order));
-        self.suspects.extend(first.map(|first| SharedSeat { tally, seat, first, second }));
+    pub(super) fn confirm(&mut self, sale: &Sale, order: &Order) {
+        if sale.shop.reports_seats && !order.seats.is_empty() {
+            if order.tickets().any(|(_, quantity)| quantity != order.seats.len() as i64) {
+                self.miscounted += 1;
+                return;
+            }
+            self.names.insert(order.key, sale.known_as(order));
+        }
+        self.confirmed += order.seats.len() as u64;
+        for seat in &order.seats {
+            let second = Confirmation { order: order.key, at: order.at };
+            let first = self.holders.insert(*seat, second).filter(|first| !self.cancelled.contains_key(&first.order));
+            self.suspects.extend(first.map(|first| (*seat, first, second)));
+        }
     }
 
-    /// On several clocks, a cancellation of either order may have come in between.
-    pub(super) fn shared(&self, has_one_clock: bool) -> impl Iterator<Item = &SharedSeat> {
-        let gave_way = move |one: &Confirmation, other: &Confirmation| {
-            self.cancelled.get(&one.order).is_some_and(|at| !has_one_clock || *at <= other.at)
-        };
-        self.suspects.iter().filter(move |seat| !gave_way(&seat.first, &seat.second) && !gave_way(&seat.second, &seat.first))
+    /// Call this at the end, when every cancellation is known. On several clocks, a cancellation of either order may have come in between.
+    pub(super) fn report_shared(&self, sale: &Sale, has_one_clock: bool, anomalies: &mut Anomalies) {
+        let gave_way =
+            |one: &Confirmation, other: &Confirmation| self.cancelled.get(&one.order).is_some_and(|at| !has_one_clock || *at <= other.at);
+        for ((kind, seat), first, second) in self.suspects.iter().filter(|(_, one, other)| !gave_way(one, other) && !gave_way(other, one)) {
+            let [earlier, later] =
+                [first.order, second.order].map(|order| self.names.get(&order).cloned().unwrap_or_else(|| sale.id(order)));
+            let explanation = vec![
+                format!("At {:.3} s, order {later} was confirmed with {}.", seconds(second.at), sale.seat_in_words(*kind, *seat)),
+                format!("Order {earlier} had been confirmed with that seat at {:.3} s, and had not been cancelled.", seconds(first.at)),
+            ];
+            let orders = vec![sale.id(first.order), sale.id(second.order)];
+            anomalies.add(&SEAT_CONFIRMED_TWICE, second.at, anomaly(None, &[], orders, explanation));
+        }
+    }
+
+    pub(super) fn doubt(&self) -> Option<String> {
+        let orders = Some(self.miscounted).filter(|orders| *orders > 0)?;
+        Some(format!("In {orders} of the confirmations, shop.buy.seats did not find one seat for each ticket."))
     }
 }

@@ -257,7 +257,7 @@ impl Ledger {
             OrderOutcome::SoldOut | OrderOutcome::Rejected { .. } | OrderOutcome::Conflict => {
                 order.acknowledgement = Acknowledgement::Refused
             }
-            OrderOutcome::Unknown => order.acknowledgement = Acknowledgement::Unknown,
+            OrderOutcome::Unknown | OrderOutcome::Accepted => order.acknowledgement = Acknowledgement::Unknown,
         }
         self.now = self.now.max(closed.done);
         self.compare_receipt(closed);

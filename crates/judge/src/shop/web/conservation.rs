@@ -3,13 +3,13 @@
 use ticketcd_history::web_shop::WebShopInfo;
 
 use super::Rule;
-use super::oversell::sold;
-use super::sale::{Sale, TicketType, difference};
+use super::books::difference;
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::check::{CheckInfo, End};
 use crate::core::evidence::Evidence;
 use crate::core::verdict::Finding;
 use crate::shop::conservation::{CHECK, SURPLUS_TICKETS, VANISHED_TICKETS};
+use crate::shop::sale::{Books, Sale, TicketType};
 
 /// The tickets that left the stock, but were neither confirmed to a buyer nor listed.
 pub static TICKETS_UNCONFIRMED: Evidence = Evidence::new(&CHECK, "tickets_taken_without_confirmation");
@@ -26,14 +26,15 @@ impl Rule for Conservation {
 
     fn finish(self, sale: Sale, _: &End<'_>) -> Finding {
         let (mut anomalies, is_list_complete) = (Anomalies::default(), sale.is_list_complete());
-        for kind @ &TicketType { confirmed, uncertain, listed, .. } in &sale.types {
-            let (Some(left), Some(taken)) = (kind.left, kind.taken()) else { continue };
+        for kind @ &TicketType { confirmed, uncertain, books: Books { listed, is_listed_in_full, .. }, .. } in &sale.types {
+            let (Some(left), Some(taken)) = (kind.books.left, kind.taken()) else { continue };
             let possible = confirmed.saturating_add(uncertain);
             let (expected, by) = if taken < confirmed {
                 (confirmed, format!("{confirmed} were confirmed to buyers"))
-            } else if taken < listed || is_list_complete && taken > listed {
+            } else if taken < listed || (is_list_complete || is_listed_in_full) && taken > listed {
                 (listed, format!("it lists orders for {listed}"))
-            } else if taken > possible {
+            } else if taken > possible.max(listed) {
+                // If the list has these tickets, the stock is right, and the ledger reports the orders.
                 (possible, format!("buyers can have bought at most {possible}"))
             } else {
                 continue;
@@ -46,9 +47,9 @@ impl Rule for Conservation {
                 difference(taken, expected, sentence),
             );
         }
-        let is_list_short = sale.types.iter().any(|kind| kind.taken() > Some(kind.listed));
+        let is_list_short = sale.types.iter().any(|kind| kind.taken() > Some(kind.books.listed));
         let read = sale.types.iter().filter_map(TicketType::taken).count();
-        let unconfirmed = sale.types.iter().filter_map(|kind| u64::try_from(kind.taken()?.saturating_sub(sold(kind))).ok());
+        let unconfirmed = sale.types.iter().filter_map(|kind| u64::try_from(kind.taken()?.saturating_sub(kind.sold())).ok());
         let unconfirmed = Some(unconfirmed.fold(0, u64::saturating_add)).filter(|tickets| *tickets > 0 && !sale.shop.uses_keys);
         let mut counts = evidence([("ticket_types_read", read as u64)]);
         counts.extend(unconfirmed.map(|tickets| (TICKETS_UNCONFIRMED.name.to_owned(), tickets)));

@@ -1,4 +1,4 @@
-//! A confirmed order is listed once, a refused one is not, an unknown one at most once, and nothing else is.
+//! A confirmed order is listed once, a refused one is not, an unknown or accepted one at most once, and nothing else is.
 //!
 //! Entries are matched with orders by the buyer's key or by the shop's id. The rest can only be compared by their sums for each ticket
 //! type and user. Everything is counted in tickets, because a shop may list an order in several entries.
@@ -11,19 +11,25 @@ use ticketcd_history::web_shop::{ListedOrder, WebShopEvent, WebShopInfo};
 use ticketcd_history::{Blob, OrderKey, seconds};
 
 use super::Rule;
-use super::sale::{Order, Outcome, Sale, add, difference};
+use super::books::difference;
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{CheckInfo, End};
 use crate::core::evidence::Evidence;
 use crate::core::verdict::Finding;
 use crate::shop::ledger::{ACKNOWLEDGED, ALTERED_ORDER, CHECK, DUPLICATE_ORDER, LOST_ORDER, PHANTOM_ORDER, REFUSED_BUT_APPLIED};
+use crate::shop::sale::{Order, Outcome, Sale, add};
 use crate::shop::{anomaly, gaps};
 
 /// The orders with an unknown outcome that could not be looked up. Each of them could hide a mistake in another order.
 pub static MATCHED_BY_QUANTITY: Evidence = Evidence::new(&CHECK, "unknown_orders_matched_by_quantity");
 /// 1 if the list is known to have every order, and otherwise 0.
 pub static COMPLETE_LISTS: Evidence = Evidence::new(&CHECK, "complete_lists");
+/// The accepted orders that were looked up in the list, by whether they are there.
+pub static ACCEPTED_LISTED: Evidence = Evidence::new(&CHECK, "accepted_orders_listed");
+pub static ACCEPTED_UNLISTED: Evidence = Evidence::new(&CHECK, "accepted_orders_not_listed");
+/// Of the orders that are not there, those whose tickets never sold out. An acceptance promises no sale, so this is not an anomaly.
+pub static ACCEPTED_UNLISTED_IN_STOCK: Evidence = Evidence::new(&CHECK, "accepted_orders_not_listed_despite_stock");
 
 #[derive(Default)]
 pub(super) struct Ledger {
@@ -31,6 +37,7 @@ pub(super) struct Ledger {
     entries: Vec<ListedOrder>,
     confirmed: u64,
     unknown: u64,
+    accepted: u64,
     findings: Findings,
 }
 
@@ -40,6 +47,10 @@ struct Findings {
     is_list_complete: bool,
     /// Whether something is missing from a list that may be only a first page.
     may_be_elsewhere: bool,
+    /// Numbers of accepted orders.
+    listed: u64,
+    unlisted: u64,
+    unlisted_in_stock: u64,
 }
 
 #[derive(PartialEq, Eq, Hash)]
@@ -79,11 +90,12 @@ impl Rule for Ledger {
     fn order_closed(&mut self, sale: &Sale, order: Order) {
         self.confirmed += u64::from(order.outcome == Outcome::Sold);
         self.unknown += u64::from(order.outcome == Outcome::Unknown);
+        self.accepted += u64::from(order.outcome == Outcome::Accepted);
         if let [first, second, ..] = order.ids.as_slice() {
             let what = format!("It was sent twice with one idempotency key, and became both {} and {}.", first.to_text(), second.to_text());
             self.findings.report(sale, &DUPLICATE_ORDER, &order, what);
         }
-        if sale.shop.lists_keys || sale.shop.lists_orders && matches!(order.outcome, Outcome::Sold | Outcome::Unknown) {
+        if sale.shop.lists_keys || sale.shop.lists_orders && matches!(order.outcome, Outcome::Sold | Outcome::Accepted | Outcome::Unknown) {
             self.orders.push(order);
         }
     }
@@ -104,18 +116,22 @@ impl Rule for Ledger {
         if sale.shop.lists_orders && lacking.is_none() {
             self.findings.is_list_complete = sale.is_list_complete();
             self.compare_with_list(&sale);
-            lacking = sale.list_doubt().filter(|_| self.findings.may_be_elsewhere);
+            lacking = sale.list_doubt().filter(|_| self.findings.may_be_elsewhere || self.accepted > self.findings.listed);
         }
         if sale.shop.uses_keys && self.findings.anomalies.is_empty() {
             lacking = lacking.or(self.compare_with_store(&sale, end).err());
         }
-        let by_quantity = if sale.shop.lists_keys { 0 } else { self.unknown };
+        let Findings { listed, unlisted, unlisted_in_stock, .. } = self.findings;
+        let by_quantity = if sale.shop.lists_keys { 0 } else { self.unknown + self.accepted - listed - unlisted };
         let counts = [
             (&ACKNOWLEDGED, self.confirmed),
             (&MATCHED_BY_QUANTITY, by_quantity),
             (&COMPLETE_LISTS, self.findings.is_list_complete.into()),
         ];
-        self.findings.anomalies.into_finding(&CHECK, evidence(counts.map(|(evidence, count)| (evidence.name, count))), lacking)
+        let mut counts = evidence(counts.map(|(evidence, count)| (evidence.name, count)));
+        let accepted = [(&ACCEPTED_LISTED, listed), (&ACCEPTED_UNLISTED, unlisted), (&ACCEPTED_UNLISTED_IN_STOCK, unlisted_in_stock)];
+        counts.extend(accepted.into_iter().filter(|_| listed + unlisted > 0).map(|(evidence, count)| (evidence.name.to_owned(), count)));
+        self.findings.anomalies.into_finding(&CHECK, counts, lacking)
     }
 }
 
@@ -154,7 +170,7 @@ impl Ledger {
             if accounts.is_empty() { "The shop's list" } else { "Apart from the orders that were found by their ids, the shop's list" };
         for ((kind, user), pool) in pools {
             let of_user = user.map(|user| format!(" for {}", user.to_text())).unwrap_or_default();
-            self.findings.judge_pool(sale, source, &(sale.types[kind].name() + &of_user), &pool);
+            self.findings.judge_pool(sale, source, kind, &of_user, &pool);
         }
     }
 
@@ -170,13 +186,13 @@ impl Ledger {
         if end.audited == 0 || end.log.unbroken_until < end.audited {
             return Err("The log of revisions may end before the last sale.".to_owned());
         }
-        if sale.types.iter().all(|kind| kind.stored == 0) {
+        if sale.types.iter().all(|kind| kind.books.stored == 0) {
             return Err("No purchase was stored in ticketcd's keys. Remove program.sells if the shop has keys of its own.".to_owned());
         }
         self.findings.is_list_complete = true;
-        for kind in &sale.types {
-            let pool = Pool { confirmed: kind.confirmed, unknown: kind.uncertain, listed: kind.stored };
-            self.findings.judge_pool(sale, "In its purchase records, etcd", &kind.name(), &pool);
+        for (position, kind) in sale.types.iter().enumerate() {
+            let pool = Pool { confirmed: kind.confirmed, unknown: kind.uncertain, listed: kind.books.stored };
+            self.findings.judge_pool(sale, "In its purchase records, etcd", position, "", &pool);
         }
         Ok(())
     }
@@ -196,11 +212,18 @@ impl Findings {
         let (ordered, listed) = (by_type(orders.iter().flat_map(|order| order.tickets())), by_type(listed.iter().copied()));
         let is_part = listed.iter().all(|(kind, quantity)| ordered.get(kind) >= Some(quantity));
         let is_repeated = ordered.iter().all(|(kind, quantity)| listed.get(kind) >= Some(&quantity.saturating_mul(2)));
+        if let [Order { outcome: Outcome::Accepted, .. }] = orders[..] {
+            let is_in_stock =
+                order.tickets().all(|(kind, quantity)| sale.types[kind].offer.total.saturating_sub(sale.types[kind].sold()) >= quantity);
+            self.unlisted_in_stock += u64::from(listed.is_empty() && is_in_stock);
+            *if listed.is_empty() { &mut self.unlisted } else { &mut self.listed } += 1;
+        }
         let kind = match order.outcome {
+            _ if is_part && orders.len() > 1 && orders.iter().any(|order| order.outcome == Outcome::Accepted) => return,
             outcome if outcome != Outcome::Sold && listed.is_empty() => return,
             Outcome::SoldOut | Outcome::Refused | Outcome::Unavailable => &REFUSED_BUT_APPLIED,
             _ if listed == ordered => return,
-            _ if is_part && !self.is_list_complete => {
+            _ if is_part && !ordered.keys().all(|kind| self.has_all_of(sale, *kind)) => {
                 self.may_be_elsewhere = true;
                 return;
             }
@@ -216,9 +239,13 @@ impl Findings {
         self.report(sale, kind, order, what);
     }
 
-    fn judge_pool(&mut self, sale: &Sale, source: &str, tickets: &str, &Pool { confirmed, unknown, listed }: &Pool) {
-        let possible = confirmed.saturating_add(unknown);
-        if listed < confirmed && !self.is_list_complete {
+    fn has_all_of(&self, sale: &Sale, kind: usize) -> bool {
+        self.is_list_complete || sale.types[kind].books.is_listed_in_full
+    }
+
+    fn judge_pool(&mut self, sale: &Sale, source: &str, kind: usize, of_user: &str, &Pool { confirmed, unknown, listed }: &Pool) {
+        let (possible, tickets) = (confirmed.saturating_add(unknown), sale.types[kind].name() + of_user);
+        if listed < confirmed && !self.has_all_of(sale, kind) {
             self.may_be_elsewhere = true;
         } else if listed < confirmed {
             let sentence = format!("{source} has {listed} of the {tickets}, but the shop confirmed {confirmed}.");
@@ -233,14 +260,17 @@ impl Findings {
     }
 
     fn report(&mut self, sale: &Sale, kind: &'static AnomalyKind, order: &Order, what: String) {
+        let id = sale.known_as(order);
+        let given_id = order.ids.first().map(Blob::to_text).filter(|given| *given != id);
         let outcome = match order.outcome {
-            Outcome::Sold => ["was confirmed".to_owned()].into_iter().chain(order.ids.first().map(Blob::to_text)).join(" as "),
+            Outcome::Sold => ["was confirmed".to_owned()].into_iter().chain(given_id).join(" as "),
+            Outcome::Accepted => "was accepted".to_owned(),
             Outcome::SoldOut => "was refused as sold out".to_owned(),
             Outcome::Refused | Outcome::Unavailable => "was refused".to_owned(),
-            Outcome::Unknown => "ended without a clear answer".to_owned(),
+            Outcome::Unknown => "ended without a clear response".to_owned(),
         };
-        let (id, user, tickets) = (sale.id(order), order.user.to_text(), sale.in_words(order.tickets()));
+        let (user, tickets) = (order.user.to_text(), sale.in_words(order.tickets()));
         let answer = format!("At {:.3} s, order {id} of {user} for {tickets} {outcome}.", seconds(order.at));
-        self.anomalies.add(kind, order.at, anomaly(None, &[], vec![id], vec![answer, what]));
+        self.anomalies.add(kind, order.at, anomaly(None, &[], vec![sale.id(order.key)], vec![answer, what]));
     }
 }

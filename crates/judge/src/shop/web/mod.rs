@@ -1,12 +1,11 @@
 //! The shop's checks for a web shop. They rest on the responses to its buyers and on a final reading through its API, and know no key.
-//!
-//! An order whose outcome is unknown may have taken effect, so it can excuse an anomaly and never proves one.
 
+mod books;
 mod conservation;
 mod ledger;
 mod oversell;
 mod revenue;
-mod sale;
+mod seats;
 #[cfg(test)]
 mod tests;
 
@@ -15,9 +14,9 @@ use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::web_shop::{WebShopEvent, WebShopInfo};
 
 pub use self::conservation::TICKETS_UNCONFIRMED;
-pub use self::ledger::{COMPLETE_LISTS, MATCHED_BY_QUANTITY};
+pub use self::ledger::{ACCEPTED_LISTED, ACCEPTED_UNLISTED, ACCEPTED_UNLISTED_IN_STOCK, COMPLETE_LISTS, MATCHED_BY_QUANTITY};
 pub use self::oversell::UNRESOLVED;
-use self::sale::{Order, Sale};
+use super::sale::{Order, Sale};
 use crate::core::anomalies::Anomalies;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::verdict::{Finding, TicketSales, Verdict};
@@ -60,7 +59,7 @@ pub(crate) fn with_buyers(info: &RunInfo, shop: WebShopInfo, mut checks: Vec<Box
 
 fn extend<Side: Rule>(info: &RunInfo, shop: WebShopInfo, checks: &mut Vec<Box<dyn Check>>) -> Box<dyn Check> {
     let stored = checks.iter().position(|check| check.info().name == Side::CHECK.name).map(|position| checks.remove(position));
-    Box::new(BothSides { buyers: Side::can_judge(shop).then(|| (Side::default(), Sale::new(info, shop))), stored })
+    Box::new(BothSides { buyers: Side::can_judge(shop).then(|| (Side::default(), Sale::new(info))), stored })
 }
 
 struct BothSides<Side> {
@@ -85,16 +84,11 @@ impl<Side: Rule> Check for BothSides<Side> {
         }
         let Some((rule, sale)) = &mut self.buyers else { return };
         match observation {
-            Observation::Event(Event::OrderPlaced(placed)) => sale.place(placed),
-            Observation::Event(Event::OrderClosed(closed)) => {
-                if let Some(order) = sale.close(closed) {
-                    rule.order_closed(sale, order);
-                }
-            }
-            Observation::Event(Event::WebShop(event)) => {
-                sale.observe(event);
-                rule.observe(sale, event);
-            }
+            Observation::Event(event) => match (sale.observe(event), event) {
+                (Some(order), _) => rule.order_closed(sale, order),
+                (None, Event::WebShop(event)) => rule.observe(sale, event),
+                (None, _) => {}
+            },
             Observation::Revision(revision) if Side::COUNTS_STORED && self.stored.is_some() => sale.count_stored(revision),
             _ => {}
         }

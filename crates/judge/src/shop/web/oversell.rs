@@ -1,4 +1,4 @@
-//! No more tickets are confirmed or listed than exist, and the final stock is not negative.
+//! No more tickets are confirmed or listed than exist, no seat is listed twice, and the final stock is not negative.
 
 use std::collections::BTreeMap;
 
@@ -9,13 +9,15 @@ use ticketcd_history::web_shop::{WebShopEvent, WebShopInfo};
 use ticketcd_history::{Nanos, seconds};
 
 use super::Rule;
-use super::sale::{Line, Order, Outcome, Sale, TicketType, difference};
+use super::books::difference;
+use super::seats::ListedSeats;
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::check::{CheckInfo, End};
 use crate::core::evidence::Evidence;
 use crate::core::verdict::{Anomaly, Finding, OversoldType, SalePoint, TicketSales};
 use crate::shop::oversell::{CHECK, NEGATIVE_STOCK, OVERSOLD, SALES, count_oversold};
 use crate::shop::refusal::{LOST_LAST_TICKET, NONE_LEFT, ONE_TYPE_GONE, TOO_FEW_LEFT};
+use crate::shop::sale::{Books, Line, Order, Outcome, Sale, TicketType};
 use crate::shop::stock::curves::{ShopCurve, TicketCurve};
 
 /// The orders whose outcome neither an answer nor a final reading shows.
@@ -34,6 +36,10 @@ pub(super) struct Oversell {
     confirmed: u64,
     refused: u64,
     unknown: u64,
+    accepted: u64,
+    /// The entries of the list.
+    listed: u64,
+    seats: ListedSeats,
     /// How many orders were refused in each situation. The names are the same as in the check `refusal`.
     situations: BTreeMap<&'static str, u64>,
     has_sold_out_response: bool,
@@ -61,13 +67,19 @@ impl Rule for Oversell {
             Outcome::Sold => self.count_sale(sale, &order),
             Outcome::SoldOut | Outcome::Refused => self.count_refusal(sale, &order),
             Outcome::Unknown => self.unknown += 1,
+            Outcome::Accepted => self.accepted += 1,
             Outcome::Unavailable => {}
         }
     }
 
-    fn observe(&mut self, _: &Sale, event: &WebShopEvent) {
-        if let WebShopEvent::Doubt { reason } = event {
-            self.doubt = Some(reason.clone());
+    fn observe(&mut self, sale: &Sale, event: &WebShopEvent) {
+        match event {
+            WebShopEvent::Doubt { reason } => self.doubt = Some(reason.clone()),
+            WebShopEvent::Listed(entry) => {
+                self.listed += 1;
+                self.seats.observe(sale, entry, &mut self.anomalies);
+            }
+            _ => {}
         }
     }
 
@@ -78,7 +90,7 @@ impl Rule for Oversell {
     fn sales(&self, sale: &Sale) -> Option<TicketSales> {
         let sum = |count: fn(&TicketType) -> i64| sale.types.iter().map(count).fold(0, i64::saturating_add).max(0).unsigned_abs();
         let oversold = self.types.iter().filter_map(|(kind, progress)| Some((&sale.types[*kind], progress.crossing?, progress)));
-        let worst = oversold.min_by_key(|(kind, crossing, _)| (kind.offer.total.saturating_sub(sold(kind)), *crossing)).map(
+        let worst = oversold.min_by_key(|(kind, crossing, _)| (kind.offer.total.saturating_sub(kind.sold()), *crossing)).map(
             |(kind, crossing, progress)| {
                 let (event, curve) =
                     (kind.offer.event_name.clone(), progress.curve.points.iter().copied().merge([crossing]).dedup().collect());
@@ -87,7 +99,7 @@ impl Rule for Oversell {
         );
         Some(TicketSales {
             stock: sum(|kind| kind.offer.total),
-            sold: sum(sold),
+            sold: sum(TicketType::sold),
             types: sale.types.len() as u64,
             sold_out_at: self.types.values().filter_map(|progress| progress.sold_out_at).sorted_unstable().collect(),
             curve: self.curve.points.clone(),
@@ -98,19 +110,21 @@ impl Rule for Oversell {
 
     fn finish(mut self, sale: Sale, end: &End<'_>) -> Finding {
         self.add_final_reading(&sale);
-        let mut counts = evidence([(SALES.name, self.confirmed), ("tickets", sale.types.len() as u64)]);
+        let mut counts = evidence([(SALES.name, self.sales_seen()), ("tickets", sale.types.len() as u64)]);
         let is_resolved = sale.shop.uses_keys || sale.is_list_complete();
         let unresolved = (!is_resolved && self.unknown > 0).then_some((UNRESOLVED.name, self.unknown));
-        let oversold = count_oversold(sale.types.iter().map(|kind| (kind.offer.total, sold(kind))));
-        counts.extend(oversold.into_iter().chain(unresolved).chain(self.situations.clone()).map(|(name, count)| (name.to_owned(), count)));
+        let oversold = count_oversold(sale.types.iter().map(|kind| (kind.offer.total, kind.sold())));
+        counts.extend(
+            oversold
+                .into_iter()
+                .chain(unresolved)
+                .chain(self.seats.evidence())
+                .chain(self.situations.clone())
+                .map(|(name, count)| (name.to_owned(), count)),
+        );
         let (sales, lacking) = (self.sales(&sale), self.lacking(&sale, end));
         Finding { sales, ..self.anomalies.into_finding(&CHECK, counts, lacking) }
     }
-}
-
-/// The list also has the orders that took effect without a confirmation.
-pub(super) fn sold(kind: &TicketType) -> i64 {
-    kind.confirmed.max(kind.listed)
 }
 
 impl Oversell {
@@ -120,17 +134,21 @@ impl Oversell {
             let kind @ TicketType { confirmed, offer, .. } = &sale.types[position];
             self.advance(position, kind, quantity, sale.now);
             if *confirmed > offer.total {
-                let (at, id, name, total) = (seconds(order.at), sale.id(order), kind.name(), offer.total);
+                let (at, id, name, total) = (seconds(order.at), sale.known_as(order), kind.name(), offer.total);
                 let sentence =
                     format!("At {at:.3} s, the shop confirmed order {id}, which brought the confirmed {name} to {confirmed} of {total}.");
-                self.anomalies.add(&OVERSOLD, order.at, Anomaly { orders: vec![id], ..difference(*confirmed, total, sentence) });
+                self.anomalies.add(
+                    &OVERSOLD,
+                    order.at,
+                    Anomaly { orders: vec![sale.id(order.key)], ..difference(*confirmed, total, sentence) },
+                );
             }
         }
     }
 
     fn advance(&mut self, position: usize, kind: &TicketType, quantity: i64, at: Nanos) {
         let in_shop = self.curve.points.last().map_or(0, |last| last.sold);
-        let point = SalePoint { at, revision: NO_REVISION, sold: sold(kind) };
+        let point = SalePoint { at, revision: NO_REVISION, sold: kind.sold() };
         self.curve.push(SalePoint { sold: in_shop.saturating_add(quantity), ..point });
         let progress = self.types.entry(position).or_default();
         progress.curve.push(point);
@@ -157,14 +175,14 @@ impl Oversell {
     }
 
     fn add_final_reading(&mut self, sale: &Sale) {
-        // It is not known when the unconfirmed orders took effect, so they are put with the last confirmation.
-        let last_sale = self.curve.points.last().map_or(sale.now, |point| point.at);
-        for (position, kind @ TicketType { confirmed, listed, offer, .. }) in sale.types.iter().enumerate() {
+        // It is not known when the unconfirmed orders took effect, so they are put with the last response that can mean a sale.
+        let last_sale = self.curve.points.last().filter(|_| self.accepted == 0).map_or(sale.now, |point| point.at);
+        for (position, kind @ TicketType { confirmed, books: Books { listed, left, .. }, offer, .. }) in sale.types.iter().enumerate() {
             if listed > confirmed {
                 self.advance(position, kind, listed.saturating_sub(*confirmed), last_sale);
             }
             // Orders without a confirmation may have taken the last tickets.
-            if kind.left.map_or(kind.gone_at.is_some(), |left| left <= 0 && offer.total > 0) {
+            if left.map_or(kind.gone_at.is_some(), |left| left <= 0 && offer.total > 0) {
                 self.types.entry(position).or_default().sold_out_at.get_or_insert(kind.gone_at.unwrap_or(last_sale));
             }
             if *listed > offer.total && *confirmed <= offer.total {
@@ -172,30 +190,40 @@ impl Oversell {
                     format!("After the sale, the shop lists orders for {listed} {}, but only {} exist.", kind.name(), offer.total);
                 self.anomalies.add(&OVERSOLD, sale.now, difference(*listed, offer.total, sentence));
             }
-            if let Some(left @ ..0) = kind.left {
+            if let Some(left @ ..0) = *left {
                 let sentence = format!("After the sale, the shop has {left} {} left.", kind.name());
                 self.anomalies.add(&NEGATIVE_STOCK, sale.now, difference(left, 0, sentence));
             }
         }
     }
 
+    /// Only the list shows what became of accepted orders.
+    fn sales_seen(&self) -> u64 {
+        if self.accepted > 0 { self.confirmed.max(self.listed) } else { self.confirmed }
+    }
+
     fn lacking(&self, sale: &Sale, end: &End<'_>) -> Option<String> {
-        let (unknown, all) = (self.unknown, self.confirmed + self.refused + self.unknown);
+        let (unknown, sold, decided) = (self.unknown, self.sales_seen(), self.confirmed + self.refused + self.accepted);
+        let unsold = decided.saturating_sub(sold);
         let too_late = self.situations.get(NONE_LEFT.name).copied().unwrap_or(0);
         let has_sold_out = self.has_sold_out_response || self.types.values().any(|progress| progress.sold_out_at.is_some());
         Some(match () {
             () if !end.complete => "The record is incomplete: its end is missing.".to_owned(),
-            () if 2 * unknown > all => {
+            () if unknown > decided => {
                 format!("Most orders ({unknown}) got no clear answer. Check the rules in shop.buy, the shop's logs and load.timeout.")
             }
-            () if self.confirmed == 0 => "No order was confirmed.".to_owned(),
+            () if self.accepted > 0 && sale.unread().is_some() => return sale.unread(),
+            () if self.accepted > 1 && sold <= 1 => "Apart from the trial order, no accepted order is in the shop's list.".to_owned(),
+            () if sold == 0 => "No order was confirmed.".to_owned(),
             () if sale.shop.reports_sold_out && !self.has_sold_out_response && too_late >= LATE_ORDERS_MIN => {
                 format!("No rule in shop.buy.sold_out ever matched, although {too_late} orders came after a sell-out. Check those rules.")
             }
-            () if !has_sold_out && self.refused > REFUSALS_PER_SALE_MAX * self.confirmed => {
-                format!("The shop refused {} orders, although nothing sold out. Use fewer buyers, or lift its rate limit.", self.refused)
+            () if !has_sold_out && unsold > REFUSALS_PER_SALE_MAX * sold => {
+                format!(
+                    "The shop did not sell {unsold} orders, although nothing sold out. Use fewer buyers or more users, or lift its limits."
+                )
             }
-            () => return self.doubt.clone(),
+            () => return self.doubt.clone().or_else(|| self.seats.doubt()),
         })
     }
 }

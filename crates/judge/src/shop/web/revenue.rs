@@ -6,11 +6,12 @@ use ticketcd_history::web_shop::{WebShopEvent, WebShopInfo};
 use ticketcd_model::Cents;
 
 use super::Rule;
-use super::sale::{Order, Outcome, Sale, TicketType, add, difference};
+use super::books::difference;
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::check::{CheckInfo, End};
 use crate::core::verdict::{Finding, RevenueRow};
 use crate::shop::revenue::{CHECK, COUNTERS_DIFFER_FROM_RECORDS, RECEIPTS, RECEIPTS_DIFFER_FROM_RECORDS};
+use crate::shop::sale::{Order, Outcome, Sale, TicketType, add};
 
 /// Where the shop states no amount, the tickets count at their prices.
 #[derive(Default)]
@@ -19,7 +20,7 @@ pub(super) struct Revenue {
     listed_cents: i64,
     receipts: u64,
     listed_amounts: u64,
-    /// What each order with an unknown outcome can still add to the list, and what such orders have added.
+    /// What each order without a definite response can still add to the list, and what such orders have added.
     unknown: FxHashMap<OrderKey, i64>,
     listed_unknown_cents: i64,
     anomalies: Anomalies,
@@ -40,7 +41,7 @@ impl Rule for Revenue {
         if order.outcome == Outcome::Sold {
             self.receipts += u64::from(order.paid_cents.is_some());
             add(&mut self.paid_cents, order.paid_cents.unwrap_or_else(|| worth(sale, order.tickets())));
-        } else if order.outcome == Outcome::Unknown {
+        } else if matches!(order.outcome, Outcome::Accepted | Outcome::Unknown) {
             self.unknown.insert(order.key, worth(sale, order.tickets()));
         }
     }
@@ -75,7 +76,7 @@ impl Rule for Revenue {
             return self.anomalies.into_finding(&CHECK, evidence([]), None);
         }
         let total = |tickets: fn(&TicketType) -> i64| worth(&sale, sale.types.iter().map(tickets).enumerate());
-        let unknown_by_quantity = total(|kind| kind.listed.saturating_sub(kind.confirmed).min(kind.uncertain).max(0));
+        let unknown_by_quantity = total(|kind| kind.books.listed.saturating_sub(kind.confirmed).min(kind.uncertain).max(0));
         let row = RevenueRow {
             event_type: "all".to_owned(),
             counters_cents: total(|kind| kind.taken().unwrap_or(0)),

@@ -18,7 +18,7 @@ use crate::measuring::orders::OrderResult;
 /// Makes a cell from an order, and from the name, type, location and date of its event.
 type Cell = fn(&Order, &[String; 4]) -> String;
 
-const COLUMNS: [(&str, Cell); 20] = [
+const COLUMNS: [(&str, Cell); 21] = [
     ("order", |order, _| text(&order.request.id)),
     ("buyer", |order, _| optional(order.placement.map(|placement| placement.buyer))),
     ("user", |order, _| text(&order.request.user)),
@@ -41,6 +41,7 @@ const COLUMNS: [(&str, Cell); 20] = [
     ("ordered", |order, _| json(&order.request.quantities)),
     ("prices", |order, _| json(&order.prices)),
     ("seats", |order, _| optional((!order.seats.is_empty()).then(|| json(&order.seats)))),
+    ("key", |order, _| optional(order.key.as_deref().map(text))),
 ];
 
 /// Writes a line for each order and cancellation of the whole run. The amounts add up to the revenue by the purchase records.
@@ -57,8 +58,9 @@ fn write(mut orders: Orders, output: &mut dyn Write) -> io::Result<()> {
     let mut table = WriterBuilder::new().quote_style(QuoteStyle::NonNumeric).from_writer(output);
     table.write_record(COLUMNS.map(|(name, _)| name))?;
     let unnamed = Default::default();
-    for (_, order) in orders.by_time.sorted() {
+    for (_, mut order) in orders.by_time.sorted() {
         let event = orders.events.get(&order.request.event).unwrap_or(&unnamed);
+        order.request.event = orders.sent_events.get(&order.request.event).cloned().unwrap_or(order.request.event);
         table.write_record(COLUMNS.map(|(_, cell)| cell(&order, event)))?;
     }
     table.flush()
@@ -67,7 +69,7 @@ fn write(mut orders: Orders, output: &mut dyn Write) -> io::Result<()> {
 fn outcome(order: &Order) -> &'static str {
     match order.result {
         Some(OrderResult::Sold) if order.request.cancels.is_some() => "refunded",
-        Some(_) if order.is_unresolved() => "unknown",
+        Some(OrderResult::Failed) if order.is_unresolved() => "unknown",
         Some(result) => result.name(),
         None if order.placement.is_some() => "unfinished",
         None => "external",
