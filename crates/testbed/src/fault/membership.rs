@@ -100,12 +100,17 @@ pub(super) async fn hand_over(executor: &FaultExecutor, to: MemberIndex) -> Resu
     let timeout = executor.stretched(REQUEST_TIMEOUT);
     let mut clients = clients(&executor.testbed, &[]).await;
     clients.sort_by_key(|(member, _)| *member == to);
-    for (member, client) in clients {
-        if client.status(timeout).await.is_ok_and(|status| status.leader_id == status.member_id) {
-            let listed = client.member_list(timeout).await.map_err(|error| refused(&error.to_string()))?;
-            let next = listed.iter().find(|listed| listed.name == to.name()).ok_or_else(|| refused("it is not a member"))?;
-            return client.move_leader(next.id, timeout).await.map(|()| member).map_err(|error| refused(&error.to_string()));
+    // An election may be under way.
+    let deadline = Instant::now() + timeout;
+    while Instant::now() < deadline {
+        for (member, client) in &clients {
+            if client.status(timeout).await.is_ok_and(|status| status.leader_id == status.member_id) {
+                let listed = client.member_list(timeout).await.map_err(|error| refused(&error.to_string()))?;
+                let next = listed.iter().find(|listed| listed.name == to.name()).ok_or_else(|| refused("it is not a member"))?;
+                return client.move_leader(next.id, timeout).await.map(|()| *member).map_err(|error| refused(&error.to_string()));
+            }
         }
+        tokio::time::sleep(INTERVAL).await;
     }
     Err(refused("there is no leader"))
 }

@@ -194,7 +194,13 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
             tokio::select! {
                 // The link table is borrowed here, so its channel cannot close.
                 _ = self.changes.changed() => self.look_up(),
-                ready = self.reader.readable(), if !self.drained && self.queue.has_room() => self.take_in(ready.is_ok())?,
+                ready = self.reader.readable(), if !self.drained && self.queue.has_room() => {
+                    // Recording a backlog of Raft messages can take seconds. The other links share this thread, and without their
+                    // heartbeats the members would elect a new leader.
+                    if self.take_in(ready.is_ok())? > PACKET_BYTES && self.links.observer().is_some() {
+                        tokio::task::yield_now().await;
+                    }
+                }
                 _ = self.writer.writable(), if is_blocked => {}
                 () = tokio::time::sleep_until(due.unwrap_or_else(Instant::now).into()), if due.is_some() => {}
             }
@@ -247,7 +253,8 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
         self.queue.next_due().into_iter().chain(self.held.iter().filter_map(|message| message.due)).min()
     }
 
-    fn take_in(&mut self, ready: bool) -> Result<(), End> {
+    /// Returns how many bytes it has read.
+    fn take_in(&mut self, ready: bool) -> Result<usize, End> {
         SCRATCH.with_borrow_mut(|scratch| {
             let read = if ready { self.reader.try_read(scratch) } else { Ok(0) };
             // What arrives after a link was changed obeys the change, also where both are noticed at the same moment.
@@ -256,9 +263,9 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
                 Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => {}
                 Ok(0) | Err(_) => self.arrive_end(),
                 // A read never returns more than the buffer holds.
-                Ok(count) => self.arrive(scratch.get(..count).unwrap_or_default())?,
+                Ok(count) => return self.arrive(scratch.get(..count).unwrap_or_default()).map(|()| count),
             }
-            Ok(())
+            Ok(0)
         })
     }
 
