@@ -31,13 +31,16 @@ pub(super) struct Args {
     /// HTTP API: start from a copy of exec-web [default: exec, or exec-instances with --instances]
     #[arg(value_parser = offered::scenario(), hide_possible_values = true, value_hint = ValueHint::FilePath)]
     scenario: Option<String>,
-    /// Your program and its arguments. {endpoints} is replaced with the cluster's endpoints
+    /// Your program and its arguments. {endpoints} is replaced with the cluster's endpoints, and {endpoint} with one of them
     #[arg(last = true, required_unless_present = "dry_run", value_hint = ValueHint::CommandWithArguments)]
     command: Vec<OsString>,
     /// Start N copies of the program. Each has its own log. In the arguments, {instance} is replaced with the copy's number, counted from
     /// 1, and {port}, {port2} and {port3} with free ports
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=16))]
     instances: Option<u8>,
+    /// Run this shell command once before the program starts, for example to write its initial data. It can use {endpoints} and {endpoint}
+    #[arg(long, value_name = "COMMAND", value_hint = ValueHint::CommandString)]
+    setup: Option<OsString>,
     /// Seed for the random choices of the run [default: random]
     #[arg(long)]
     seed: Option<u64>,
@@ -82,7 +85,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
         // So that `--set 'fault=[]'` is enough for a short program.
         scenario.load.ends_with_faults &= !scenario.faults.is_empty();
         has_buyers = scenario.shop.is_some();
-        // Only named instances get a port.
+        // Only named instances get a log, and {port} in their arguments.
         scenario.program.instances = scenario.program.instances.or(has_buyers.then_some(1));
         serve_gateway(&mut scenario.cluster.flags);
     });
@@ -93,7 +96,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let scenario = scenario?;
     args.command.first().map_or(Ok(()), |file| check_program(file))?;
     let options = RunOptions::new(scenario, args.seed.unwrap_or_else(new_seed), args.out);
-    let options = RunOptions { kind: RunKind::Program { command: args.command }, fail_fast: args.fail_fast, ..options };
+    let options = RunOptions { kind: RunKind::Program { command: args.command, setup: args.setup }, fail_fast: args.fail_fast, ..options };
     if args.dry_run {
         return dry_run::execute(vec![options], &[], 1, args.judged.json).await;
     }

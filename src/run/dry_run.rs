@@ -37,7 +37,7 @@ pub async fn dry_run(options: RunOptions) -> Result<DryRun, RunError> {
     let needs_program = run.fault_for_program().is_some() || run.options.scenario.shop.is_some();
     if run.options.kind == RunKind::Workload && needs_program && run.options.scenario.load.drivers.is_none() {
         // A web shop and faults that target a program only make sense under `exec`, so that is what such a scenario is validated for.
-        run.options.kind = RunKind::Program { command: Vec::new() };
+        run.options.kind = RunKind::Program { command: Vec::new(), setup: None };
     }
     run.check_program()?;
     let details = if !launcher::is_local(&run.options.scenario) {

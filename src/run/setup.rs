@@ -155,7 +155,9 @@ impl Setup {
         let scenario = &options.scenario;
         let capabilities = prepared.capabilities();
         let load = match (&options.kind, scenario.load.drivers.unwrap_or(0)) {
-            (RunKind::Program { command }, _) => LoadOrigin::Program(Exec::prepare(command, &options, &keys, &capabilities)?),
+            (RunKind::Program { command, setup }, _) => {
+                LoadOrigin::Program(Exec::prepare(command, setup.clone(), &options, &keys, &capabilities)?)
+            }
             (RunKind::Workload, 0) => LoadOrigin::Workers,
             (RunKind::Workload, _) => LoadOrigin::Drivers(match &in_pod {
                 Some(in_pod) => Placement::Pods { addresses: in_pod.drivers.clone(), token: in_pod.token.clone() },

@@ -18,7 +18,11 @@ pub enum RunKind {
     #[default]
     Workload,
     /// The user's program, under `ticketcd exec`. A dry run may leave the command empty.
-    Program { command: Vec<OsString> },
+    Program {
+        command: Vec<OsString>,
+        /// A shell command that runs once before it.
+        setup: Option<OsString>,
+    },
 }
 
 /// How `ticketcd exec` runs your program. Without a `shop` table, the only `load` settings that apply are `duration`,

@@ -7,6 +7,7 @@ mod liveness;
 mod processes;
 mod recording;
 mod restore;
+mod setup;
 mod tls;
 mod warnings;
 mod watches;

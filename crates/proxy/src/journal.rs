@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -44,6 +44,8 @@ pub(crate) struct Traffic {
     begins_with_key: Blob,
     collected: Option<CollectorProgress>,
     gates: Arc<Gates>,
+    /// While this is set, no request begins the load.
+    pub(crate) is_setting_up: AtomicBool,
     /// When the counted load began.
     pub(crate) began: watch::Sender<Option<Nanos>>,
     processes: Mutex<FxHashMap<u32, Process>>,
@@ -71,6 +73,7 @@ impl Traffic {
             begins_with_key,
             collected,
             gates,
+            is_setting_up: false.into(),
             began: watch::Sender::new(None),
             processes: Mutex::default(),
             unrecorded: Mutex::default(),
@@ -239,6 +242,7 @@ impl Journal {
             let begins = prefix.is_empty() || request.is_some_and(|request| has_put(request, |put| put.key.as_bytes().starts_with(prefix)));
             let now = self.now;
             if begins
+                && !self.traffic.is_setting_up.load(Ordering::Relaxed)
                 && self.traffic.began.send_if_modified(|began| began.is_none() && began.replace(now).is_none())
                 && self.traffic.is_load
             {

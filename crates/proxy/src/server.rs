@@ -143,6 +143,14 @@ impl Proxy {
         self.server.has_refused.load(Ordering::Relaxed)
     }
 
+    /// Runs `set_up`. The requests until its end are recorded, but do not begin the load.
+    pub async fn before_load<T>(&self, set_up: impl Future<Output = T>) -> T {
+        self.server.traffic.is_setting_up.store(true, Ordering::Relaxed);
+        let result = set_up.await;
+        self.server.traffic.is_setting_up.store(false, Ordering::Relaxed);
+        result
+    }
+
     /// When the counted load began, if it has. The proxy records that as the beginning of the steady phase.
     pub fn began(&self) -> Option<Nanos> {
         *self.server.traffic.began.borrow()

@@ -1,7 +1,7 @@
 //! The instances of a program: each is started, kept running, and stopped. A program without `--instances` is one without a name.
 
 use std::collections::HashMap;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::io;
 use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
@@ -18,10 +18,11 @@ use ticketcd_history::event::{Event, Invalid};
 use ticketcd_history::invalid::RunStep;
 use ticketcd_history::member::ProcessExit;
 use ticketcd_history::program::{Instance, ProgramChange, ProgramEvent, ProgramStop};
+use ticketcd_judge::explain::Explain as _;
 use ticketcd_testbed::testbed::program::{Processes, Program};
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::output::Output;
@@ -40,14 +41,17 @@ const RESTART_DELAY: Duration = Duration::from_secs(1);
 /// How long the output of an instance is read after its end: it may have given the pipe to a process that is not its own.
 const OUTPUT_GRACE: Duration = Duration::from_secs(2);
 
+/// Changes to the environment. A variable without a value is removed.
+type Environment = Vec<(&'static str, Option<String>)>;
+
 /// What every instance is started with.
 #[derive(Debug)]
 pub(super) struct Launch {
     pub(super) supervisor: PathBuf,
     pub(super) command: Vec<OsString>,
-    pub(super) endpoints: String,
-    /// A variable without a value is removed.
-    pub(super) environment: Vec<(&'static str, Option<String>)>,
+    /// One for each member.
+    pub(super) endpoints: Vec<String>,
+    pub(super) environment: Environment,
     pub(super) settings: types::Program,
     /// The directory of the instances' logs.
     pub(super) logs: PathBuf,
@@ -202,22 +206,52 @@ impl Instances {
         self.slots[instance.index()].kills.send_modify(|kills| *kills -= 1);
     }
 
+    /// Runs a shell command to its end, unless the run is stopped first.
+    ///
+    /// # Errors
+    /// When it fails, or takes longer than `program.start_timeout`.
+    pub(super) async fn set_up(&self, command: &OsStr, stop: &CancellationToken) -> io::Result<()> {
+        let Launch { supervisor, settings, .. } = &self.launch;
+        let (placeholders, environment) = self.connection(Instance::default());
+        let command = ["sh".into(), "-c".into(), filled_in(command.as_bytes(), &placeholders)];
+        let mut program = Program::start(supervisor, &command, &environment, Stdio::inherit()).await?;
+        let problem = match stop.run_until_cancelled(timeout(settings.start_timeout.0, program.exit())).await {
+            Some(Ok(ProcessExit::Code(0))) => return Ok(()),
+            Some(Ok(exit)) => format!("the --setup command failed with {}; see its output above", exit.in_words()),
+            unfinished => {
+                program.stop(Duration::ZERO).await;
+                if unfinished.is_none() {
+                    return Ok(());
+                }
+                format!(
+                    "the --setup command did not end within {}; it must leave no process running, and program.start_timeout gives it more time",
+                    settings.start_timeout
+                )
+            }
+        };
+        Err(io::Error::other(problem))
+    }
+
+    /// The placeholders and the environment that lead to the cluster. The instances take turns with the members for `{endpoint}`.
+    fn connection(&self, instance: Instance) -> (Vec<(&'static str, String)>, Environment) {
+        let Launch { endpoints, environment, .. } = &self.launch;
+        let endpoint = endpoints.iter().cycle().nth(instance.index()).cloned().unwrap_or_default();
+        let environment = environment.iter().cloned().chain([("TICKETCD_ENDPOINT", Some(endpoint.clone()))]).collect();
+        (vec![("{endpoints}", endpoints.join(",")), ("{endpoint}", endpoint)], environment)
+    }
+
     async fn start_one(&self, instance: Instance) -> io::Result<Program> {
         let slot = &self.slots[instance.index()];
-        let mut placeholders = vec![("{endpoints}", self.launch.endpoints.clone())];
-        let mut environment = self.launch.environment.clone();
+        let (mut placeholders, mut environment) = self.connection(instance);
+        for (port, (placeholder, variable)) in slot.ports.iter().zip(PORTS) {
+            // An inline script may use `{port}` in its own way, unless the user has asked for instances.
+            placeholders.extend(self.is_named().then(|| (placeholder, port.to_string())));
+            environment.push((variable, Some(port.to_string())));
+        }
         if self.is_named() {
-            let numbers = slot
-                .ports
-                .iter()
-                .map(u16::to_string)
-                .zip(PORTS)
-                .chain([((instance.index() + 1).to_string(), ("{instance}", "TICKETCD_INSTANCE"))]);
-            for (number, (placeholder, variable)) in numbers {
-                placeholders.push((placeholder, number.clone()));
-                environment.push((variable, Some(number)));
-            }
-            environment.push(("TICKETCD_INSTANCES", Some(self.slots.len().to_string())));
+            let number = (instance.index() + 1).to_string();
+            placeholders.push(("{instance}", number.clone()));
+            environment.extend([("TICKETCD_INSTANCE", Some(number)), ("TICKETCD_INSTANCES", Some(self.slots.len().to_string()))]);
         }
         let command = self.launch.command.iter().map(|word| filled_in(word.as_bytes(), &placeholders)).collect_vec();
         let output = if self.is_named() { Stdio::piped() } else { Stdio::inherit() };
@@ -311,10 +345,12 @@ impl Instances {
     }
 }
 
+/// `${endpoint}` stays as it is, because it is a variable of a shell script.
 fn filled_in(mut word: &[u8], placeholders: &[(&str, String)]) -> OsString {
     let mut filled = Vec::new();
     while !word.is_empty() {
         let placeholder = placeholders.iter().find(|(placeholder, _)| word.starts_with(placeholder.as_bytes()));
+        let placeholder = placeholder.filter(|_| filled.last() != Some(&b'$'));
         let (length, text) = placeholder.map_or((1, &word[..1]), |(placeholder, value)| (placeholder.len(), value.as_bytes()));
         filled.extend(text);
         word = &word[length..];
@@ -330,5 +366,6 @@ mod tests {
     fn every_placeholder_is_replaced_and_nothing_else() {
         let placeholders = [("{endpoints}", "E".to_owned()), ("{port}", "{endpoints}".to_owned())];
         assert_eq!(filled_in(b"--a={endpoints};{port}{other}\xff", &placeholders).as_bytes(), b"--a=E;{endpoints}{other}\xff");
+        assert_eq!(filled_in(b"echo ${port}", &placeholders), "echo ${port}");
     }
 }

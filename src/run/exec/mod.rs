@@ -51,6 +51,7 @@ const REVOKING_WORKERS: usize = 16;
 /// A program that is about to run.
 pub(super) struct Exec {
     command: Vec<OsString>,
+    setup: Option<OsString>,
     /// Those of the proxy.
     ports: Ports,
     pub(super) urls: Vec<String>,
@@ -62,6 +63,7 @@ impl Exec {
     /// When the command cannot be executed, or the cluster is none that a program can run on.
     pub(super) fn prepare(
         command: &[OsString],
+        setup: Option<OsString>,
         options: &RunOptions,
         keys: &Keyspace,
         capabilities: &Capabilities,
@@ -83,7 +85,7 @@ impl Exec {
             let dataset = Dataset::generate(&scenario.dataset, options.seed, keys).map_err(|error| error.to_string())?;
             web::Setup::new(api, &dataset, keys, scenario.load.buyers).map(Box::new).map_err(|error| error.to_string())
         });
-        Ok(Self { command: command.to_vec(), ports, urls, web_shop: web_shop.transpose().map_err(RunError::Refused)? })
+        Ok(Self { command: command.to_vec(), setup, ports, urls, web_shop: web_shop.transpose().map_err(RunError::Refused)? })
     }
 
     /// Describes the run as one of this program.
@@ -137,6 +139,14 @@ impl Running {
         let instances = Instances::new(launch(context, exec)?).map_err(failed(RunStep::StartProgram))?;
         let gates = Gates::new(context.scenario.program.instances.unwrap_or(1));
         let proxy = start_proxy(context, exec, &instances, &gates).await?;
+        if let Some(command) = &exec.setup {
+            let set_up = proxy.before_load(instances.set_up(command, &context.stop)).await;
+            if set_up.is_err() || context.stop.is_cancelled() {
+                proxy.stop().await;
+                revoke_leases(context).await;
+                return set_up.map(|()| None).map_err(failed(RunStep::StartProgram));
+            }
+        }
         // A web shop is warmed up by its buyers, once it has its events.
         if exec.web_shop.is_none() {
             context.enter(Phase::WarmUp).await;
@@ -266,11 +276,10 @@ fn tls(security: &Security) -> Option<std::io::Result<Tls>> {
 
 /// The program gets the variables of etcdctl. Those that this cluster does not need are removed: they are about another one.
 fn launch(context: &RunContext<'_>, exec: &Exec) -> Result<Launch, InvalidReason> {
-    let endpoints = exec.urls.join(",");
     let Security { user, ca_certificate, certificate, key, .. } = security(context)?;
     let (user, password) = user.unzip();
     let mut environment = vec![
-        ("ETCDCTL_ENDPOINTS", Some(endpoints.clone())),
+        ("ETCDCTL_ENDPOINTS", Some(exec.urls.join(","))),
         (variables::USER, user),
         (variables::PASSWORD, password),
         ("ETCDCTL_DISCOVERY_SRV", None),
@@ -280,7 +289,7 @@ fn launch(context: &RunContext<'_>, exec: &Exec) -> Result<Launch, InvalidReason
     Ok(Launch {
         supervisor: context.setup.supervisor.clone(),
         command: exec.command.clone(),
-        endpoints,
+        endpoints: exec.urls.clone(),
         environment,
         settings: context.scenario.program.clone(),
         secrets: exec.web_shop.iter().flat_map(|shop| shop.secrets()).collect(),
