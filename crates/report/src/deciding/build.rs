@@ -12,6 +12,7 @@ use ticketcd_history::releases::ReleasePeriod;
 use ticketcd_history::run_dir::{RunDir, RunDirError};
 use ticketcd_history::run_file::{self, RunFileError, SCENARIO_BYTES_MAX};
 use ticketcd_history::run_info::{Profile, RunInfo, TestbedInfo};
+use ticketcd_history::sources::Sources;
 use ticketcd_history::{MemberIndex, Nanos, io_reason};
 use ticketcd_judge::checks::standard_checks;
 use ticketcd_judge::core::engine::Judgement;
@@ -23,7 +24,7 @@ use ticketcd_judge::explain;
 
 use crate::deciding::decide::decide_for;
 use crate::deciding::program::ProgramRecord;
-use crate::deciding::result::{MemberResult, ReleaseResult, RunKind, RunResult, RunVerdict, SCHEMA_VERSION, TicketsResult};
+use crate::deciding::result::{MemberResult, ReleaseResult, RunResult, RunVerdict, SCHEMA_VERSION, TicketsResult};
 use crate::deciding::rollback::Revisions;
 use crate::deciding::statement::notes::Note;
 use crate::deciding::terms::Terms;
@@ -95,14 +96,14 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     let info = RunDir::new(directory).read_info()?;
     let (terms, TestbedInfo { members_on_this_host, restored, .. }) = (scenario.as_ref().ok(), info.testbed);
     let sources = info.sources();
-    let kind = RunKind::new(sources, sources.api.is_some() || terms.is_some_and(|terms| terms.is_to_sell));
+    let is_to_sell = sources.api.is_some() || sources.has_orders && terms.is_some_and(|terms| terms.is_to_sell);
     let program_terms = terms.map(|terms| terms.program.clone()).unwrap_or_default();
     let mut program = info.program.clone().map(|info| ProgramRecord::new(info, program_terms));
     let (mut statistics, mut walkthroughs) = (Statistics::default(), Walkthroughs::default());
     let (mut coverage_points, mut member_outages) = (CoveragePoints::new(&info, directory), MemberOutages::default());
     let (mut revisions, mut list_sizes) = (Revisions::new(&info), ListSizes::new(&info));
     let model = terms.map(|terms| if terms.arrivals.is_closed() { LoadModel::ClosedLoop } else { LoadModel::OpenLoop });
-    statistics.model = if kind == RunKind::Program { Some(LoadModel::Program) } else { model };
+    statistics.model = if sources.has_orders { model } else { Some(LoadModel::Program) };
     statistics.deliveries = Deliveries::new(&info);
     (statistics.concurrency.script_copies, statistics.reliance.sources) = (info.script_copies, sources);
     let (mut majority, mut sale_points) = (Majority::new(&info), SalePoints::new(&info));
@@ -140,8 +141,8 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
         result.coverage.coverage_points.extend(sale_points.into_reached(sales, &result.checks, &statistics));
     }
     result.member_outages = statistics.timeline.load().map(|load| member_outages.finish(result.members.len(), &load)).unwrap_or_default();
-    add_measurements(&mut result, &statistics, kind);
-    if kind != RunKind::Program {
+    add_measurements(&mut result, &statistics, sources);
+    if sources.has_orders {
         add_own_load(&mut result, &mut statistics, terms, members_on_this_host);
     }
     // What limits a user's program is mostly the program, of which nothing is measured.
@@ -152,7 +153,7 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
         result.notes.extend(script_start_up(&result, &statistics).map(|took| Note::ScriptStartUp(took).to_string()));
     }
     if let Some(terms) = terms {
-        apply_terms(&mut result, &mut statistics, terms, kind);
+        apply_terms(&mut result, &mut statistics, terms, sources);
     }
 
     let record_lacks = flaws::sentence(&judgement.flaws, statistics.ended);
@@ -160,14 +161,7 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     result.write_without_majority = majority.finish(&statistics.timeline);
     let amounts = terms.map(|terms| terms.amounts).unwrap_or_default();
     account::record(&mut result, &statistics, amounts);
-    decide_for(
-        amounts,
-        &mut result,
-        &statistics,
-        kind == RunKind::Sale,
-        record_lacks.as_deref(),
-        scenario.as_ref().err().map(String::as_str),
-    );
+    decide_for(amounts, &mut result, &statistics, is_to_sell, record_lacks.as_deref(), scenario.as_ref().err().map(String::as_str));
     if Revisions::may_explain(&result) {
         read_again(directory, &mut |events| events.iter().for_each(|event| revisions.observe(event)))?;
         revisions.explain(&mut result);
@@ -239,7 +233,7 @@ fn add_findings(result: &mut RunResult, mut findings: Vec<Finding>, sales: Optio
 }
 
 /// Adds the figures that every kind of run has.
-fn add_measurements(result: &mut RunResult, statistics: &Statistics, kind: RunKind) {
+fn add_measurements(result: &mut RunResult, statistics: &Statistics, sources: Sources) {
     let timeline = &statistics.timeline;
     result.interrupted = statistics.interrupted;
     result.impact.clone_from(&statistics.impact);
@@ -247,7 +241,7 @@ fn add_measurements(result: &mut RunResult, statistics: &Statistics, kind: RunKi
     result.load.in_flight_peak = timeline.load().map(|load| statistics.in_flight.peak(&load));
     result.faults = faults(statistics);
     result.availability = statistics.outages.of_load(timeline);
-    let order = if kind == RunKind::Program { Order::ByFrequency } else { Order::OfMetrics };
+    let order = if sources.has_orders { Order::OfMetrics } else { Order::ByFrequency };
     let windows = timeline.windows_up_to(long_run::listed_faults(result));
     (result.latency, result.distributions) = latency::measure(&statistics.samples, &windows, order);
     result.latency.extend(statistics.deliveries.lines(result.load.seconds));
@@ -304,7 +298,7 @@ fn add_own_load(result: &mut RunResult, statistics: &mut Statistics, terms: Opti
 }
 
 /// Compares the run with what its scenario demands: the objectives, the waivers and the minimum concurrency.
-fn apply_terms(result: &mut RunResult, statistics: &mut Statistics, terms: &Terms, kind: RunKind) {
+fn apply_terms(result: &mut RunResult, statistics: &mut Statistics, terms: &Terms, sources: Sources) {
     result.objectives = objectives::judge_for(terms.amounts, &capacity::of_the_run(terms), statistics, &result.latency);
     result.known = WaiverResult::all(&terms.known, &result.checks, result.etcd.release(), &result.started);
     if !terms.may_oversell {
@@ -317,9 +311,8 @@ fn apply_terms(result: &mut RunResult, statistics: &mut Statistics, terms: &Term
     let is_missed = |point: &&CoveragePoint| point.is_of_sale() && is_visible(**point) && !result.coverage.coverage_points.contains(point);
     result.coverage.missed_situations = terms.reaches.iter().filter(is_missed).copied().collect();
     // The advice is about ticketcd's own clients.
-    if kind != RunKind::Program {
+    if sources.has_orders {
         result.notes.extend(terms.advice.iter().cloned());
-        result.notes.extend(Note::of_warm_up(&statistics.timeline, terms.amounts.warm_up).map(|note| note.to_string()));
         let offered = result.load.offered;
         let missed = terms.amounts.total.map(u64::from).filter(|total| offered < *total);
         result.notes.extend(missed.map(|total| Note::TotalMissed { offered, total }.to_string()));
@@ -396,10 +389,11 @@ fn pressure(result: &RunResult, statistics: &Statistics, terms: Option<&Terms>, 
     // Without a median nothing was in flight, and no share is computed.
     let buyers_waited = f64::from(in_flight.unwrap_or(0)) * load.seconds;
     let window = statistics.timeline.load().unwrap_or_default();
-    // Clients that spent most of the load waiting for a leader show no limit of the cluster.
+    // Clients that spent most of the load waiting for an outage to end show no limit of the cluster.
     let leaderless = result.availability.as_ref().and_then(|availability| availability.whole.leader_outage);
+    let in_faults: f64 = result.faults.iter().filter_map(|fault| Some(fault.availability.as_ref()?.write_outage?.seconds)).sum();
     let demand = match terms {
-        _ if leaderless.is_some_and(|outage| outage.seconds > load.seconds / 2.0) => None,
+        _ if leaderless.is_some_and(|outage| outage.seconds > load.seconds / 2.0) || in_faults > load.seconds / 2.0 => None,
         _ if script_start_up(result, statistics).is_some() => None,
         Some(terms) if terms.arrivals.is_closed() => {
             in_flight.map(|waiting| Demand::of_closed_loop(f64::from(waiting) / f64::from(terms.buyers), load.outcomes.unwrap_or_default()))

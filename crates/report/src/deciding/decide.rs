@@ -255,6 +255,7 @@ mod tests {
     use super::*;
     use crate::deciding::objectives::ObjectiveResult;
     use crate::deciding::waivers::WaiverState;
+    use crate::measuring::in_flight::InFlight;
     use crate::measuring::windows::{FaultHistory, FaultResult};
 
     fn finding(name: &str, verdict: Verdict) -> Finding {

@@ -241,6 +241,10 @@ impl RunResult {
         self.checks.iter().find(|finding| finding.is(check))
     }
 
+    pub(crate) fn has_faults(&self) -> bool {
+        self.faults.iter().any(|fault| fault.start_seconds.is_some())
+    }
+
     /// Whether ticketcd held operations back. If it did, its own pauses look like outages.
     pub(crate) fn was_slowed(&self) -> bool {
         self.impact.as_ref().is_some_and(|impact| impact.held_back.total() > 0)
@@ -261,8 +265,9 @@ impl RunResult {
         self.load.failed_operations.unwrap_or(0).saturating_sub(explained)
     }
 
-    pub(crate) fn kind(&self) -> RunKind {
-        RunKind::new(self.sources(), self.load.orders() > 0)
+    /// Whether buyers placed orders in the measurement window.
+    pub(crate) fn is_sale(&self) -> bool {
+        self.load.orders() > 0
     }
 
     /// The evidence that the run had.
@@ -287,27 +292,6 @@ impl RunResult {
     /// The latency of the most important operation over the whole counted load, on one clock.
     pub fn measured_main(&self, clock: Clock) -> Option<&LatencyLine> {
         main_line(&self.latency, "steady", clock)
-    }
-}
-
-/// What the load of a run is, which determines what can be measured and what the reports show.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RunKind {
-    /// ticketcd's own buyers order tickets, from etcd or from a user's web shop.
-    Sale,
-    /// ticketcd's own clients send requests, and order nothing.
-    Benchmark,
-    /// A user's program under `exec`. Only its requests are recorded, so it has no orders and no receipts, even if it is a shop.
-    Program,
-}
-
-impl RunKind {
-    pub(crate) fn new(sources: Sources, has_ordered: bool) -> Self {
-        match (sources.has_orders, has_ordered) {
-            (false, _) => Self::Program,
-            (true, true) => Self::Sale,
-            (true, false) => Self::Benchmark,
-        }
     }
 }
 

@@ -63,7 +63,7 @@ pub enum RemarkKind {
     DiskStall,
     /// The database was still growing at the end.
     DatabaseGrowth,
-    /// Memory was still growing at the end.
+    /// Memory was still growing at the end. Only results of earlier builds have it.
     MemoryGrowth,
 }
 
@@ -74,7 +74,6 @@ pub(crate) enum Remark {
     DiskAboveAdvice { write: DiskWrite, limit_ms: f64, p99: Vec<(String, BucketBounds)> },
     DiskStall { members: Vec<String>, longest: BucketBounds },
     DatabaseGrowth { member: String, growth: Growth, quota_mib: f64, seconds_left: f64 },
-    MemoryGrowth { members: Vec<String>, fastest: (String, Growth) },
 }
 
 impl Remark {
@@ -84,7 +83,7 @@ impl Remark {
             | Self::SlowResponses { outlier: Outlier { member, .. }, .. }
             | Self::DatabaseGrowth { member, .. } => vec![member.clone()],
             Self::DiskAboveAdvice { p99, .. } => p99.iter().map(|(member, _)| member.clone()).collect(),
-            Self::DiskStall { members, .. } | Self::MemoryGrowth { members, .. } => members.clone(),
+            Self::DiskStall { members, .. } => members.clone(),
         }
     }
 
@@ -95,7 +94,6 @@ impl Remark {
             Self::DiskAboveAdvice { .. } => RemarkKind::DiskAboveAdvice,
             Self::DiskStall { .. } => RemarkKind::DiskStall,
             Self::DatabaseGrowth { .. } => RemarkKind::DatabaseGrowth,
-            Self::MemoryGrowth { .. } => RemarkKind::MemoryGrowth,
         };
         MemberRemark { kind, members: self.members(), sentence: self.to_string() }
     }
@@ -169,7 +167,6 @@ impl Evidence<'_> {
         remarks.extend(RECOMMENDED_MS.into_iter().filter_map(|(write, limit)| above_advice(members, write, limit)));
         remarks.extend(disk_stall(members));
         remarks.extend(database_growth(members));
-        remarks.extend(memory_growth(members));
         remarks.iter().map(Remark::result).collect()
     }
 
@@ -253,10 +250,4 @@ fn database_growth(members: &[MemberResources]) -> Option<Remark> {
     let (member, growth, seconds_left) =
         growing.filter(|(member, _, left)| *left <= FORECAST_FACTOR * member.seconds).min_by(|one, other| one.2.total_cmp(&other.2))?;
     Some(Remark::DatabaseGrowth { member: member.name.clone(), growth, quota_mib: member.quota_mib, seconds_left })
-}
-
-fn memory_growth(members: &[MemberResources]) -> Option<Remark> {
-    let growing = members.iter().filter_map(|member| Some((member.name.clone(), member.memory_growth?)));
-    let fastest = growing.clone().max_by(|(_, one), (_, other)| one.mib_per_second().total_cmp(&other.mib_per_second()))?;
-    Some(Remark::MemoryGrowth { members: growing.map(|(name, _)| name).collect(), fastest })
 }

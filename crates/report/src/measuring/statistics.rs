@@ -163,9 +163,6 @@ pub struct LoadResult {
     pub fairness: FairnessResult,
 }
 
-/// A share of orders as small as one in this number makes no difference to a reader.
-const NEGLIGIBLE_ONE_IN: u64 = 20;
-
 impl LoadResult {
     /// Whether one buyer placed all orders, one after the other, so that none could race with another.
     pub(crate) fn has_one_buyer(&self) -> bool {
@@ -195,12 +192,6 @@ impl LoadResult {
             let (sold, sold_out, gave_up) = (self.sold, self.sold_out, self.conflict);
             OrderCounts { sold, sold_out, gave_up, failed, declined: unserved - failed, ..OrderCounts::default() }
         })
-    }
-
-    /// The orders that were sold only after the load had ended, if they are so many that the rate would not seem to fit the number sold.
-    pub(crate) fn sold_late(&self) -> Option<u64> {
-        let in_time = (self.purchases_per_second * self.seconds).round() as u64;
-        Some(self.sold.saturating_sub(in_time)).filter(|late| *late > self.sold / NEGLIGIBLE_ONE_IN)
     }
 
     /// The count behind `purchases_per_second`.

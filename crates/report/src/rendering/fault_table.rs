@@ -1,6 +1,9 @@
 //! What each fault cost, as a table for the terminal and for Markdown.
 
-use crate::deciding::result::{RunKind, RunResult};
+use itertools::Itertools as _;
+
+use crate::deciding::result::RunResult;
+use crate::deciding::statement::coverage::fault_names;
 use crate::measuring::availability::Outage;
 use crate::measuring::fault_kinds::FaultKindResult;
 use crate::measuring::in_flight::Unit;
@@ -11,6 +14,7 @@ use crate::table::Table;
 
 /// Faults that get a row: the summary is to fit on one screen, and a crash loop has dozens.
 const ROWS_MAX: usize = 6;
+const SHORT_ROWS_MAX: usize = 3;
 
 /// The faults with their numbers, without the steps of an upgrade, which have a table of their own.
 pub(crate) fn numbered_faults(result: &RunResult) -> Vec<(usize, &FaultResult)> {
@@ -78,6 +82,16 @@ pub(crate) fn fault_table(result: &RunResult, is_short: bool) -> Table {
     table
 }
 
+/// What a short summary says instead of a long table. `None` if the table is short, or a fault had trouble that needs explaining.
+pub(crate) fn faults_in_a_line(result: &RunResult) -> Option<String> {
+    let is_long = numbered_faults(result).len() > SHORT_ROWS_MAX && result.fault_kinds.is_empty();
+    let (idle, met): (Vec<_>, Vec<_>) = result.faults.iter().partition(|fault| fault.untested.is_some());
+    let kinds = |faults: &[&FaultResult]| fault_names(faults.iter().map(|fault| &fault.kind).unique());
+    let idle = if idle.is_empty() { String::new() } else { format!("; {} tested nothing ({})", idle.len(), kinds(&idle)) };
+    let has_trouble = result.faults.iter().any(|fault| fault.trouble.is_some());
+    (is_long && !has_trouble).then(|| format!("{} took effect ({}){idle}", met.len(), kinds(&met)))
+}
+
 /// An ordinary gap between two writes is not the cost of a fault that did nothing.
 fn write_outage(fault: &FaultResult) -> Option<String> {
     let cost = fault.availability.as_ref().filter(|_| fault.untested.is_none() || fault.failed_operations != Some(0))?;
@@ -122,13 +136,13 @@ pub(crate) fn kind_remarks(result: &RunResult) -> Vec<String> {
 /// Every member needs a moment to start and to find the leader. One that takes longer had to catch up. A sale saturates its members, and
 /// its table has less room.
 fn has_recovered_slowly(fault: &FaultResult, result: &RunResult) -> bool {
-    let slow_seconds = if result.kind() == RunKind::Sale { 5.0 } else { 1.0 };
+    let slow_seconds = if result.is_sale() { 5.0 } else { 1.0 };
     fault.recovery.is_some_and(|recovery| recovery.seconds >= slow_seconds)
 }
 
 /// What the column for the concurrency counts.
 pub(crate) fn in_flight_unit(result: &RunResult) -> Unit {
-    Unit::of(result.sources(), result.kind() == RunKind::Sale)
+    Unit::of(result.sources(), result.is_sale())
 }
 
 /// `kill leader m2`, `partition m1`, `kill majority (m1, m3)`.

@@ -11,7 +11,7 @@ use ticketcd_history::run_file;
 
 use crate::deciding::build::ReportError;
 use crate::deciding::matrix::MATRIX;
-use crate::deciding::result::{RunKind, RunResult, RunVerdict};
+use crate::deciding::result::{RunResult, RunVerdict};
 use crate::deciding::stored::{FILE_BYTES_MAX, is_plain_name};
 pub use crate::deciding::stored::{read_matrix, read_result};
 use crate::measuring::latency::{Clock, Statistic};
@@ -93,7 +93,7 @@ fn cells(name: &str, result: &RunResult) -> [String; 9] {
         result.strategy.clone(),
         result.etcd_version.clone(),
         result.seed.to_string(),
-        if result.kind() == RunKind::Sale { rate(result.load.purchases_per_second) } else { dash() },
+        if result.is_sale() { rate(result.load.purchases_per_second) } else { dash() },
         p99.unwrap_or_else(dash),
     ]
 }

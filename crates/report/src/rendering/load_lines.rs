@@ -3,19 +3,18 @@
 pub(crate) mod incidents;
 
 use itertools::Itertools as _;
+use ticketcd_base::settings::metric::Metric;
 use ticketcd_base::settings::types::Pinning;
-use ticketcd_history::annotation::RejectionCause;
 use ticketcd_judge::core::verdict::Finding;
-use ticketcd_judge::etcd::leases::LEASES;
 use ticketcd_judge::explain::Explain;
-use ticketcd_judge::shop::ledger::{ACKNOWLEDGED, UNKNOWN, UNKNOWN_ABSENT, UNKNOWN_APPLIED};
+use ticketcd_judge::shop::ledger::ACKNOWLEDGED;
 use ticketcd_judge::shop::oversell::{RACE_FOR_LAST_SEATS, SEATS_SOLD_TWICE};
 use ticketcd_judge::shop::refusal::NONE_LEFT;
 use ticketcd_judge::shop::web::TICKETS_UNCONFIRMED;
 
-use crate::deciding::result::{RunKind, RunResult, RunVerdict, TicketsResult, revenue_by_source};
-use crate::deciding::statement::most_often;
+use crate::deciding::result::{RunResult, RunVerdict, TicketsResult, receipts_cents, revenue_by_source};
 use crate::deciding::statement::notes::Note;
+use crate::deciding::statement::{most_often, web_shop};
 use crate::measuring::bottleneck::disturbance;
 use crate::measuring::latency::{Clock, Statistic};
 use crate::measuring::statistics::{LoadResult, WarmUpResult};
@@ -34,81 +33,57 @@ const ONE_BUYER: &str = "1 buyer, so no two orders overlapped and races between 
 pub(crate) type Line = (&'static str, Vec<String>);
 
 /// What was sold, how fast, and under how much concurrency. Tickets and revenue cover the whole run, the rest the measurement window.
-pub(crate) fn overview(result: &RunResult) -> Vec<Line> {
+/// An overview that `is_short` leaves out what its other lines and the faults say too.
+pub(crate) fn overview(result: &RunResult, is_short: bool) -> Vec<Line> {
     let load = &result.load;
     let mut lines = vec![("Tickets", Vec::from_iter(tickets(result))), ("Revenue", revenue(result))];
     if has_load(load) {
         lines.extend(outcomes(load));
-        lines.push(("Failed", Vec::from_iter(failed_share(load).map(|share| share + &most_often(load)))));
+        lines.push(("Accepted", Vec::from_iter(web_shop::accepted_orders(result))));
+        let is_in_orders = is_short && load.failed_operations == Some(load.order_counts().failed);
+        lines.push(("Failed", Vec::from_iter(failed_share(load).filter(|_| !is_in_orders).map(|share| share + &most_often(load)))));
         lines.push(("Unknown", Vec::from_iter(result.sources().api.and_then(|_| unknown_orders(load)))));
-        lines.push(("Throughput", vec![throughput(load) + after_sell_out(result)]));
-        lines.push(("Latency", if result.kind() == RunKind::Benchmark { Vec::new() } else { latency(result) }));
+        let speed = throughput(load).map(|(_, per_second, basis)| format!("{} ({basis}){}", rate(per_second), after_sell_out(result)));
+        lines.push(("Throughput", Vec::from_iter(speed)));
+        lines.push(("Latency", if !result.is_sale() && result.sources().has_orders { Vec::new() } else { latency(result, is_short) }));
         lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| result.faults.is_empty()))));
-        lines.push(("Concurrency", Vec::from_iter(concurrency(load))));
+        lines.push(("Concurrency", Vec::from_iter(concurrency(load).filter(|_| !is_short || load.has_one_buyer()))));
         lines.push(("Clocks", Vec::from_iter(placement::clocks(&result.drivers))));
-        lines.push(("Bottleneck", Vec::from_iter(result.limited_by.shown().map(str::to_owned))));
-        lines.push(("Disturbed", Vec::from_iter(disturbed(result))));
-        let incidents = incidents::lines(result);
-        let has_faults = !incidents.is_empty() || result.faults.iter().any(|fault| fault.start_seconds.is_some());
-        lines.extend(incidents.into_iter().map(|(label, sentence)| (label, vec![sentence])));
-        lines.push(("Caveat", Vec::from_iter(load.stall_caveat().filter(|_| has_faults).map(str::to_owned))));
-    } else if result.kind() != RunKind::Program {
+        lines.extend(incidents::lines(result).into_iter().map(|(label, sentence)| (label, vec![sentence])));
+    } else if result.sources().has_orders {
         lines.push(("Load", vec![stopped_before_load(&result.checks)]));
     }
     lines.push(("Watchers", result.watchers.iter().map(|watchers| watchers.sentence()).collect()));
-    lines.push(("Leases", Vec::from_iter(result.lease_expiry.as_ref().map(|expiry| expiry.sentence()).or_else(|| leases_held(result)))));
+    lines.push(("Leases", Vec::from_iter(result.lease_expiry.as_ref().map(|expiry| expiry.sentence()))));
     lines.retain(|(_, parts)| !parts.is_empty());
     lines
 }
 
-/// The overview without diagnoses, and without what the fault table says too.
-pub(crate) fn counted_facts(result: &RunResult) -> Vec<Line> {
-    let load = &result.load;
-    let mut lines = overview(result);
-    lines.retain_mut(|(label, parts)| {
-        parts.retain(|part| *label != "Latency" || !(part.starts_with("p95 ") || part.starts_with("max ")));
-        match *label {
-            "Bottleneck" | "Disturbed" | "Caveat" => false,
-            "Failed" => load.failed_operations != Some(load.order_counts().failed),
-            "Concurrency" => load.has_one_buyer(),
-            _ => true,
-        }
-    });
-    lines
-}
-
-/// How many leases the workload `kv` had, for a run in which none was seen to expire.
-fn leases_held(result: &RunResult) -> Option<String> {
-    let granted = LEASES.count_in(&result.checks).filter(|_| result.strategy == "kv")?;
-    Some(format!("{} granted, and none was seen to expire during the run", count(granted)))
+/// Why the load was as fast as it was. Unlike the overview, these lines are inferred.
+pub(crate) fn diagnoses(result: &RunResult) -> Vec<Line> {
+    let has_stalls = result.has_faults() || !incidents::lines(result).is_empty();
+    let lines = [
+        ("Bottleneck", result.limited_by.shown().map(str::to_owned)),
+        ("Disturbed", disturbed(result)),
+        ("Caveat", result.load.stall_caveat().filter(|_| has_stalls).map(str::to_owned)),
+    ];
+    lines.into_iter().filter(|_| has_load(&result.load)).filter_map(|(label, line)| Some((label, vec![line?]))).collect()
 }
 
 /// What follows the overview in a verbose output.
 pub(crate) fn details(result: &RunResult) -> Vec<Line> {
-    let RunResult { load, checks, limited_by, resources, .. } = result;
+    let RunResult { load, limited_by, resources, .. } = result;
     if !has_load(load) {
         return Vec::new();
     }
     let mut lines: Vec<Line> = limited_by.also.iter().map(|sentence| ("Resources", vec![format!("near its limit: {sentence}")])).collect();
-    if load.recorder_wait_seconds > 0.01 * load.seconds {
-        lines.push((
-            "Recorder",
-            vec![format!(
-                "the {}s waited {} in all for ticketcd to record their requests",
-                actor(load),
-                seconds(load.recorder_wait_seconds)
-            )],
-        ));
-    }
     lines.push(("Load", vec![offered(load)]));
     lines.push(("Failures", failed(load, &result.faults).into_iter().skip(1).collect()));
     let rejections =
         load.rejected_by.iter().map(|rejected| format!("{} × {}", count(rejected.orders), rejected.cause.in_words())).join(", ");
     lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| !result.faults.is_empty()))));
     lines.push(("Causes", Vec::from_iter((!rejections.is_empty()).then(|| format!("of failed or declined orders: {rejections}")))));
-    lines.extend(
-        (load.unknown > 0 && result.sources().api.is_none()).then(|| ("No response", vec![without_response(load.unknown, checks)])),
-    );
+    lines.push(("Unknown", Vec::from_iter(unknown_orders(load).filter(|_| result.sources().api.is_none()))));
     lines.extend(load.members.map(|mode| ("Clients", vec![clients(mode).to_owned()])));
     // After an incident, the overview shows the outage.
     lines.push(("Outage", Vec::from_iter(outage(result).filter(|_| incidents::lines(result).is_empty()))));
@@ -126,17 +101,12 @@ pub(crate) fn details(result: &RunResult) -> Vec<Line> {
 fn outage(result: &RunResult) -> Option<String> {
     let whose = if result.sources().api.is_some() { "between the shop and etcd, " } else { "" };
     let availability = result.availability.as_ref().filter(|_| !result.was_slowed())?;
-    let why = match (availability.whole.failed_requests, result.load.failed_operations) {
-        (requests, Some(operations)) if requests > operations => " (an operation can send several requests)",
-        (requests @ 1.., Some(operations)) if requests < operations => " (operations also failed for other reasons)",
-        _ => "",
-    };
-    Some(format!("{whose}{}{why}", availability.sentence()))
+    Some(format!("{whose}{}", availability.sentence()))
 }
 
-/// The overview and the details.
+/// The overview, the diagnoses and the details.
 pub(crate) fn table(result: &RunResult) -> Table {
-    as_table(overview(result).into_iter().chain(details(result)))
+    as_table([overview(result, false), diagnoses(result), details(result)].concat())
 }
 
 pub(crate) fn as_table(lines: impl IntoIterator<Item = Line>) -> Table {
@@ -220,9 +190,22 @@ fn revenue(result: &RunResult) -> Vec<String> {
         _ => sources.iter().map(|(source, cents)| format!("{} by {source}", money(*cents))).collect(),
     };
     if has_unconfirmed {
-        parts.push(format!("{} of it from writes that got no response", money(unconfirmed)));
+        let source = if result.sources().has_order_ids { "writes that got no response" } else { "unconfirmed orders" };
+        parts.push(format!("{} of it from {source}", money(unconfirmed)));
     }
     parts
+}
+
+/// The revenue of each event type, by each of its sources.
+pub(crate) fn revenue_table(result: &RunResult) -> Table {
+    let has_column = [true, result.sources().has_stock, true, result.sources().has_receipts];
+    let shown =
+        |cells: [String; 4]| cells.into_iter().zip(has_column).filter_map(|(cell, is_shown)| is_shown.then_some(cell)).collect_vec();
+    let rows = result.revenue.iter().map(|row| {
+        shown([row.event_type.clone(), money(row.counters_cents.into()), money(row.records_cents.into()), money(receipts_cents(row))])
+    });
+    let headings = shown(["event type", "#by stock counters", "#by purchase records", "#by receipts"].map(str::to_owned));
+    Table::new(&headings.iter().map(String::as_str).collect_vec()).with(rows)
 }
 
 /// A total as the sum of its parts: `209 = 100 sold + 109 sold out`, or `209 sold` if it has only one.
@@ -244,13 +227,8 @@ fn outcomes(load: &LoadResult) -> Vec<Line> {
         return vec![("Operations", vec![as_sum(load.achieved + unfinished + load.shed, &parts)])];
     }
     let parts = [nonzero_counts(&[(load.sold, "sold")]), load.order_counts().unsold()].concat();
-    let unpaid = load
-        .rejected_by
-        .iter()
-        .find(|rejected| rejected.cause == RejectionCause::NotPaid && rejected.orders <= load.order_counts().declined);
-    let unpaid = unpaid.map(|rejected| format!("{} of the declined ones reserved tickets but did not pay", count(rejected.orders)));
     let shed = (load.shed > 0).then(|| format!("{} {busy}", counted_were(load.shed, "more operation")));
-    vec![("Orders", [as_sum(load.orders(), &parts)].into_iter().chain(unpaid).collect()), ("Shed", Vec::from_iter(shed))]
+    vec![("Orders", vec![as_sum(load.orders(), &parts)]), ("Shed", Vec::from_iter(shed))]
 }
 
 /// Who makes the load.
@@ -268,20 +246,27 @@ fn failed_share(load: &LoadResult) -> Option<String> {
     })
 }
 
-/// A web shop's orders that count as failed, although the shop did not refuse them.
+/// The orders that count as failed, although the shop did not refuse them.
 fn unknown_orders(load: &LoadResult) -> Option<String> {
     (load.unknown > 0).then(|| format!("{} got no clear response and may have been carried out", counted(load.unknown, "failed order")))
 }
 
-/// The rate with the count that it is computed from, which leaves out what ended after the measurement window.
-fn throughput(load: &LoadResult) -> String {
-    let (per_second, unit, verb, in_time, all) = match load.orders() {
-        0 => (load.operations_per_second, "operation", "succeeded", load.succeeded_in_time(), load.succeeded()),
-        _ => (load.purchases_per_second, "order", "sold", load.sold_in_time(), load.sold),
+/// The rate, and the count that it is computed from, which leaves out what ended after the measurement window. It is not known when a
+/// web shop sold the orders that it only accepted.
+pub(crate) fn throughput(load: &LoadResult) -> Option<(Metric, f64, String)> {
+    let (metric, per_second, unit, verb, in_time, late) = match load.orders() {
+        0 => (
+            Metric::OperationsPerSecond,
+            load.operations_per_second,
+            "operation",
+            "succeeded",
+            load.succeeded_in_time(),
+            load.succeeded_late,
+        ),
+        _ => (Metric::PurchasesPerSecond, load.purchases_per_second, "order", "sold", load.sold_in_time(), load.sold_late),
     };
-    let late = all.saturating_sub(in_time);
     let late = if late > 0 { format!(", and {} more later", count(late)) } else { String::new() };
-    format!("{} ({} {verb} in {}{late})", rate(per_second), counted(in_time, unit), seconds(load.seconds))
+    (load.accepted() == 0).then(|| (metric, per_second, format!("{} {verb} in {}{late}", counted(in_time, unit), seconds(load.seconds))))
 }
 
 /// A rate of sales says little about speed if the load went on with nothing left to sell.
@@ -318,7 +303,7 @@ pub(crate) fn disturbed(result: &RunResult) -> Option<String> {
 }
 
 /// The response time of the most important operation.
-fn latency(result: &RunResult) -> Vec<String> {
+fn latency(result: &RunResult, is_short: bool) -> Vec<String> {
     let Some(line) = result.measured_main(Clock::Response) else { return Vec::new() };
     let [p50, p95, p99, max] = [Statistic::P50, Statistic::P95, Statistic::P99, Statistic::Max].map(|of| line.figure(of).with_unit());
     let operation = line.operation.name().replace('_', " ");
@@ -326,7 +311,12 @@ fn latency(result: &RunResult) -> Vec<String> {
     // A web shop's error does not mean that it has rejected the order.
     let of_web_shop = result.sources().api.map(|_| "errors and declined orders are left out".to_owned());
     let mostly_unsold = (result.load.sold_out > result.load.orders() / 2).then(|| "mostly sold-out responses".to_owned());
-    figures.into_iter().chain(mostly_unsold).chain(line.unmeasured.left_out().map(|left_out| of_web_shop.unwrap_or(left_out))).collect()
+    figures
+        .into_iter()
+        .step_by(if is_short { 2 } else { 1 })
+        .chain(mostly_unsold)
+        .chain(line.unmeasured.left_out().map(|left_out| of_web_shop.unwrap_or(left_out)))
+        .collect()
 }
 
 fn warm_up(&WarmUpResult { sold, cancelled }: &WarmUpResult) -> Option<String> {
@@ -390,41 +380,8 @@ fn offered(load: &LoadResult) -> String {
     text
 }
 
-/// The outcome of orders without a response. The ledger resolves all orders of the run, including the warm-up and cancellations.
-fn without_response(counted_unknown: u64, checks: &[Finding]) -> String {
-    let sentence = format!("{} got no response", counted(counted_unknown, "order"));
-    let [Some(all), Some(applied), Some(absent)] = [&UNKNOWN, &UNKNOWN_APPLIED, &UNKNOWN_ABSENT].map(|orders| orders.count_in(checks))
-    else {
-        return sentence;
-    };
-    let unresolved = all.saturating_sub(applied + absent);
-    let outcomes = nonzero_counts(&[(applied, "applied"), (absent, "not applied"), (unresolved, "cannot be resolved")]).join(", ");
-    if all == counted_unknown {
-        format!("{sentence}; found by order id: {outcomes}")
-    } else {
-        format!("{sentence} ({} in the whole run, with warm-up and cancellations); found by order id: {outcomes}", count(all))
-    }
-}
-
-/// What the numbers of the checks count: more than the counted load. The sum is shown where it is one.
-pub(crate) fn whole_run(result: &RunResult) -> String {
-    let load = &result.load;
-    let parts = [
-        (load.sold, "sold"),
-        (load.cancelled, "cancelled"),
-        (load.warm_up.sold, "sold in the warm-up"),
-        (load.warm_up.cancelled, "cancelled in the warm-up"),
-    ];
-    let sum: u64 = parts.iter().map(|(number, _)| number).sum();
-    if ACKNOWLEDGED.count_in(&result.checks) != Some(sum) || sum == load.sold {
-        return "(of the whole run)".to_owned();
-    }
-    format!("(of the whole run: {} acknowledged = {})", counted(sum, "order"), nonzero_counts(&parts).join(" + "))
-}
-
 #[cfg(test)]
 mod tests {
-    use ticketcd_base::settings::metric::Metric;
     use ticketcd_judge::core::verdict::{RevenueRow, Verdict};
 
     use super::*;
@@ -449,14 +406,7 @@ mod tests {
         assert_eq!(outcomes(&load)[0].1, ["209 = 100 sold + 58 sold out + 6 declined + 45 failed"]);
         assert_eq!(failed_share(&load).unwrap(), "55 of 604 operations = 45 orders + 10 other operations");
         assert_eq!(unknown_orders(&load).unwrap(), "5 failed orders got no clear response and may have been carried out");
-        for (requests, ending) in [(60, "can send several requests)"), (55, "55 requests failed"), (38, "failed for other reasons)")] {
-            let mut result = RunResult { load: load.clone(), ..RunResult::default() };
-            result.availability.get_or_insert_default().whole.failed_requests = requests;
-            assert!(outage(&result).unwrap().ends_with(ending), "{requests}");
-        }
         let mut script = LoadResult { shed: 9, script_copies: Some(1), ..load };
-        script.rejected_by = vec![crate::measuring::statistics::RejectedOrders { cause: RejectionCause::NotPaid, orders: 6 }];
-        assert_eq!(outcomes(&script)[0].1[1], "6 of the declined ones reserved tickets but did not pay");
         assert_eq!(script.quotient(Metric::FailedShare).ok().unwrap().caveat, Some("shed operations are not counted"));
         script.fairness.buyers_tried = 1;
         script.in_flight_peak = Some(InFlight { orders: 1, transactions: 1, requests: 1 });
@@ -468,22 +418,6 @@ mod tests {
         assert_eq!(tickets(&held).unwrap(), "83 of 210 sold, net of cancellations; reservations caused temporary sell-outs");
         let benchmark = LoadResult { achieved: 90, failed_operations: Some(2), shed: 10, ..LoadResult::default() };
         assert_eq!(outcomes(&benchmark)[0].1, ["100 = 88 succeeded + 2 failed + 10 shed (never sent, because every client was busy)"]);
-    }
-
-    #[test]
-    fn orders_without_a_response_are_resolved_for_the_counted_load_or_the_whole_run() {
-        let shown = |counted, all, applied, absent| {
-            let evidence = [("unknown", all), ("unknown_applied", applied), ("unknown_absent", absent)];
-            without_response(counted, &[finding("ledger", Verdict::Pass, &evidence)])
-        };
-        assert_eq!(shown(1, 1, 0, 1), "1 order got no response; found by order id: 1 not applied");
-        assert_eq!(shown(3, 3, 1, 1), "3 orders got no response; found by order id: 1 applied, 1 not applied, 1 cannot be resolved");
-        let whole = shown(2, 1_004, 1_000, 4);
-        assert!(
-            whole.ends_with("(1,004 in the whole run, with warm-up and cancellations); found by order id: 1,000 applied, 4 not applied"),
-            "{whole}"
-        );
-        assert_eq!(without_response(2, &[]), "2 orders got no response");
     }
 
     #[test]

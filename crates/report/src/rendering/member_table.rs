@@ -1,16 +1,14 @@
 //! A row for each member, and the remarks about members, for the terminal, Markdown and the page.
 
-use itertools::Itertools as _;
 use ticketcd_base::settings::metric::DiskWrite;
 
 use crate::deciding::result::RunResult;
 use crate::measuring::figure::{Figure, Measured, NotMeasured};
-use crate::measuring::latency::{Clock, LatencyLine, Statistic, Timed, line_of};
+use crate::measuring::latency::{Clock, LatencyLine, Statistic, line_of};
 use crate::measuring::member_figures::MemberFigures;
-use crate::measuring::member_outages::OutageState;
 use crate::measuring::member_remarks::RemarkKind;
 use crate::measuring::resources::MemberResources;
-use crate::numbers::{count, counted, list, size};
+use crate::numbers::{count, size};
 use crate::rendering::operation_table::{explain_marks, operation_title};
 use crate::table::Table;
 
@@ -43,14 +41,7 @@ pub(crate) fn legend(result: &RunResult) -> Vec<String> {
     let figures: Vec<Figure> = result.member_figures.iter().flat_map(|member| latencies(result, member)).flatten().collect();
     let has_buckets = result.resources.members.iter().any(|member| member.fsync.is_some() || member.backend_commit.is_some());
     let buckets = has_buckets.then(|| "≤ at most: etcd reports these times in buckets (1 ms, 2 ms, 4 ms and so on)".to_owned());
-    let left_out = left_out(result);
-    let seen = result.resources.members.iter().map(|member| member.leader_changes).max();
-    let unseen =
-        result.leader_changes.zip(seen).filter(|(all, seen)| all > seen && !result.member_outages.is_empty()).map(|(all, _)| {
-            format!("The cluster had {}. A member can miss some while it is out of service.", counted(all, "leader change"))
-        });
-    let late = (seen == Some(0) && !result.faults.is_empty()).then(|| "Leader changes after the load are not counted.".to_owned());
-    explain_marks(&figures).into_iter().chain(buckets).chain(left_out).chain(unseen.or(late)).collect()
+    explain_marks(&figures).into_iter().chain(buckets).chain(left_out(result)).collect()
 }
 
 fn left_out(result: &RunResult) -> Option<String> {
@@ -74,29 +65,6 @@ pub(crate) fn remarks(result: &RunResult) -> Vec<(&'static str, String)> {
         RemarkKind::MemoryGrowth => "Memory",
     };
     result.member_remarks.iter().map(|remark| (label(remark.kind), remark.sentence.clone())).collect()
-}
-
-/// How members that were out of service affect the watch latency, if that comes from the collectors.
-pub(crate) fn watch_caveats(result: &RunResult) -> Vec<String> {
-    if result.watchers.is_some() || !result.latency.iter().any(|line| line.operation == Timed::Delivery(None)) {
-        return Vec::new();
-    }
-    let members_in = |state| result.member_outages.iter().filter(move |outage| outage.state == state).map(|outage| &outage.member).unique();
-    let down = list(members_in(OutageState::Down), "or");
-    let down = (!down.is_empty() && result.members.len() > 1)
-        .then(|| format!("The overall watch latency leaves out what {down} caught up on after it was down."));
-    // A member is also unresponsive for a moment around each of the other states.
-    let has_other_state =
-        |member: &String| result.member_outages.iter().any(|outage| outage.member == *member && outage.state != OutageState::Unresponsive);
-    let silent = [
-        (list(members_in(OutageState::Paused), "or"), "includes", "paused"),
-        (list(members_in(OutageState::Partitioned), "or"), "includes", "partitioned"),
-        (list(members_in(OutageState::Unresponsive).filter(|member| !has_other_state(member)), "or"), "may include", "unresponsive"),
-    ];
-    let silent = silent.into_iter().filter(|(members, ..)| !members.is_empty());
-    let silent = silent
-        .map(|(members, includes, state)| format!("Watch latency {includes} a watch that stayed with {members} while it was {state}."));
-    down.into_iter().chain(silent).collect()
 }
 
 fn resources<'run>(result: &'run RunResult, member: &MemberFigures) -> Option<&'run MemberResources> {

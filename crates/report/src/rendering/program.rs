@@ -9,7 +9,6 @@ use ticketcd_judge::program::{NotChecked, NotCheckedCause, WARNINGS};
 
 use crate::deciding::program::{AcceptedWarnings, ProgramResult};
 use crate::deciding::result::{RunResult, RunVerdict};
-use crate::deciding::statement::web_shop;
 use crate::deciding::waivers::WaiverState;
 use crate::numbers::{count, list};
 use crate::rendering::anomaly_table;
@@ -48,7 +47,6 @@ fn web_shop_lines(result: &RunResult, program: &ProgramResult) -> Vec<(&'static 
     let mut lines =
         Vec::from_iter((!program.warnings.is_empty() && result.verdict == RunVerdict::Pass).then(|| ("Warnings", warnings_line(program))));
     lines.extend(program.accepted.iter().map(|accepted| ("Accepted", accepted_line(accepted))));
-    lines.extend(web_shop::unchecked(result).into_iter().map(|gap| ("Not checked", gap)));
     lines.extend(unrecorded_line(program));
     let is_remarkable = program.instances.iter().any(|instance| instance.exit.failed || !instance.exit.stopped || instance.restarts > 0);
     lines.extend(is_remarkable.then(|| ("Program", program.exit_in_words())));

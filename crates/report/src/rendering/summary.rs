@@ -9,20 +9,23 @@ use ticketcd_history::impact::Impact;
 use ticketcd_judge::core::verdict::{Anomaly, Verdict};
 use ticketcd_judge::known_bugs::KnownBug;
 
-use crate::deciding::result::{RunKind, RunResult, RunVerdict};
+use crate::deciding::result::{RunResult, RunVerdict};
 use crate::deciding::statement::notes::Note;
+use crate::deciding::statement::web_shop;
 use crate::deciding::waivers;
 use crate::measuring::availability::AvailabilityResult;
 use crate::measuring::figure::Figure;
 use crate::measuring::latency::{Clock, LatencyLine, Statistic, Timed};
 use crate::measuring::upgrade;
 use crate::measuring::windows::FaultResult;
-use crate::numbers::{count, counted, money, seconds, whole};
+use crate::numbers::{count, counted, seconds, whole};
 use crate::rendering::conclusion::{Cause, Conclusion, conclusion};
 use crate::rendering::document::{self, Block, Format, labelled, spaced_table};
 use crate::rendering::evidence_phrases::evidence;
 use crate::rendering::facts::{checks, diagram, explanations, frequency, group_title, known_bug, short_sentences, stale_reads};
-use crate::rendering::fault_table::{fault_table, is_timed_by_sales, kind_legend, kind_remarks, listed_faults, numbered_faults};
+use crate::rendering::fault_table::{
+    fault_table, faults_in_a_line, is_timed_by_sales, kind_legend, kind_remarks, listed_faults, numbered_faults,
+};
 use crate::rendering::member_table::{self, member_table};
 use crate::rendering::operation_table::{self, operation_table, operation_title};
 use crate::rendering::{anomaly_table, impact, load_lines, program, synthetic};
@@ -47,15 +50,22 @@ pub fn render(result: &RunResult, screen: Screen) -> String {
 /// The same with a choice of how much it shows.
 pub fn render_with(result: &RunResult, verbosity: Verbosity, screen: Screen) -> String {
     let mut summary = Summary::new(result, Format::Terminal, screen);
-    summary.is_short = verbosity == Verbosity::Normal && is_only_about_correctness(result);
+    summary.shows_diagnoses |= verbosity == Verbosity::Verbose;
+    summary.is_short = !summary.shows_diagnoses && result.verdict == RunVerdict::Pass && result.is_sale();
     summary.all_sections(verbosity);
     summary.write()
 }
 
-/// Whether this is a sale that passed under faults, and that nobody asked about its speed.
-fn is_only_about_correctness(result: &RunResult) -> bool {
-    let has_faults = result.faults.iter().any(|fault| fault.start_seconds.is_some());
-    result.verdict == RunVerdict::Pass && result.kind() == RunKind::Sale && has_faults && result.objectives.is_empty()
+/// Whether the run was made to measure speed, or a lack of speed can explain why it did not pass.
+fn is_about_speed(result: &RunResult) -> bool {
+    let load = &result.load;
+    let has_fallen_behind = load.shed > 0 || 2 * load.succeeded_in_time() <= load.offered;
+    let is_benchmark = !result.has_faults() || !result.objectives.is_empty() || result.capacity.is_some();
+    match result.verdict {
+        RunVerdict::Violation | RunVerdict::ProgramFailed => false,
+        RunVerdict::Pass | RunVerdict::ObjectiveMissed => is_benchmark,
+        RunVerdict::Invalid | RunVerdict::Unknown => is_benchmark || has_fallen_behind,
+    }
 }
 
 /// `summary.md`, for the step summary of a CI system.
@@ -111,7 +121,7 @@ pub fn story(result: &RunResult, screen: Screen) -> String {
     summary.causes(&conclusion);
     summary.blocks.push(Block::Gap);
     summary.figures(
-        load_lines::overview(result).into_iter().filter(|(label, _)| ["Tickets", "Orders", "Throughput"].contains(label)).collect(),
+        load_lines::overview(result, false).into_iter().filter(|(label, _)| ["Tickets", "Orders", "Throughput"].contains(label)).collect(),
     );
     summary.blocks.extend(stale_reads(&result.checks).map(|sentence| Block::Labelled("Reads", sentence)));
     let passed = result.checks.iter().filter(|finding| finding.verdict == Verdict::Pass).map(|finding| &finding.name).join(", ");
@@ -169,14 +179,16 @@ struct Summary<'run> {
     result: &'run RunResult,
     format: Format,
     screen: Screen,
-    /// Whether it keeps to the verdict and the counted facts.
+    /// Whether it says what limited the speed, and what stands out about the members.
+    shows_diagnoses: bool,
+    /// Whether it is a passing sale that has to fit into 20 lines.
     is_short: bool,
     blocks: Vec<Block>,
 }
 
 impl<'run> Summary<'run> {
     fn new(result: &'run RunResult, format: Format, screen: Screen) -> Self {
-        Self { result, format, screen, is_short: false, blocks: Vec::new() }
+        Self { result, format, screen, shows_diagnoses: is_about_speed(result), is_short: false, blocks: Vec::new() }
     }
 
     fn write(self) -> String {
@@ -217,12 +229,11 @@ impl<'run> Summary<'run> {
         if verbosity == Verbosity::Verbose {
             self.figures(load_lines::details(result));
         }
-        let shows_members = !is_terminal || verbosity == Verbosity::Verbose || result.kind() != RunKind::Sale;
+        let shows_members = !is_terminal || verbosity == Verbosity::Verbose || !result.is_sale();
         if shows_members {
             self.operations_and_members();
         }
-        // The short summary of a sale must fit on one screen, so it has no room for both the remarks and a table of faults.
-        if shows_members || result.faults.is_empty() {
+        if self.shows_diagnoses {
             self.member_remarks();
         }
         self.drift();
@@ -240,6 +251,7 @@ impl<'run> Summary<'run> {
         } else {
             let achieved = |(number, fault): (usize, &FaultResult)| Some(format!("fault {number}: {}", fault.step.as_ref()?.summary));
             self.label_all("Step", &listed_faults(result).into_iter().filter_map(achieved).collect_vec());
+            self.label_all("Untested", &Vec::from_iter(web_shop::unchecked(result)));
             self.label_all("Note", &result.notes);
             self.impact();
             self.folded_details();
@@ -258,15 +270,18 @@ impl<'run> Summary<'run> {
             self.checks();
             self.revenue();
             self.labelled_group(self.result.coverage.lines());
+            self.blocks.extend(web_shop::unchecked(self.result).map(|sentence| Block::Labelled("", sentence)));
             return self.blocks.push(Block::Gap);
         }
-        self.fault_table();
-        self.fault_remarks();
+        if let Some(faults) = faults_in_a_line(self.result).filter(|_| self.is_short) {
+            self.blocks.push(Block::Labelled("Faults", faults));
+        } else {
+            self.fault_table();
+            self.fault_remarks();
+        }
         self.objectives();
         self.blocks.push(Block::Gap);
-        // After any other verdict, what was left untested is not the reader's next question.
-        let untested = self.result.coverage.summary().filter(|_| self.result.verdict == RunVerdict::Pass);
-        self.blocks.extend(untested.map(|sentence| Block::Labelled("Untested", sentence)));
+        self.blocks.extend(untested(self.result).map(|sentence| Block::Labelled("Untested", sentence)));
     }
 
     fn folded_details(&mut self) {
@@ -294,7 +309,8 @@ impl<'run> Summary<'run> {
     }
 
     fn overview(&mut self) {
-        let lines = if self.is_short { load_lines::counted_facts(self.result) } else { load_lines::overview(self.result) };
+        let mut lines = load_lines::overview(self.result, self.is_short);
+        lines.extend(load_lines::diagnoses(self.result).into_iter().filter(|_| self.shows_diagnoses));
         self.blocks.extend((!lines.is_empty()).then_some(Block::Gap));
         self.figures(lines);
     }
@@ -382,11 +398,7 @@ impl<'run> Summary<'run> {
     fn operations_and_members(&mut self) {
         let result = self.result;
         self.blocks.extend([operation_table(result), member_table(result)].into_iter().flat_map(spaced_table));
-        let legend: Vec<String> = [member_table::legend(result), operation_table::legend(result), member_table::watch_caveats(result)]
-            .into_iter()
-            .flatten()
-            .unique()
-            .collect();
+        let legend = member_table::legend(result).into_iter().chain(operation_table::legend(result)).unique().collect_vec();
         self.blocks.extend((!legend.is_empty()).then_some(Block::Gap));
         self.blocks.extend(legend.into_iter().map(Block::Paragraph));
     }
@@ -496,7 +508,7 @@ impl<'run> Summary<'run> {
             if is_any_left_out || result.load.shed > 0 { "; every row includes timeouts and shed operations, but not errors" } else { "" };
         let title = format!("{} in ms, from when an operation was due{left_out}", self.screen.paint(TITLE, "Response time"));
         self.blocks.extend([Block::Gap, Block::Paragraph(title)]);
-        let is_sale = result.kind() == RunKind::Sale;
+        let is_sale = result.is_sale();
         let mut table =
             Table::new(&["", "", "#count", "#p50", "#p95", "#p99", "#p99.9", "#max", if is_sale { "#sold/s" } else { "#per s" }]);
         // The steps of an upgrade and of a search have a table of their own.
@@ -537,7 +549,7 @@ impl<'run> Summary<'run> {
     }
 
     fn checks(&mut self) {
-        self.title("Checks", &load_lines::whole_run(self.result));
+        self.title("Checks", "(of the whole run, including the warm-up)");
         for finding in &self.result.checks {
             let outcome = waivers::outcome(finding, &self.result.known).on(self.screen);
             let lead = format!("    {outcome} {:<13} ", finding.name.replace('_', " "));
@@ -553,21 +565,18 @@ impl<'run> Summary<'run> {
 
     fn revenue(&mut self) {
         // A web shop's revenue has no parts, and is in the overview.
-        if self.result.revenue.is_empty() || !self.result.sources().has_shop_keys {
-            return;
+        if !self.result.revenue.is_empty() && self.result.sources().has_shop_keys {
+            self.title("Revenue", "by event type");
+            self.table(load_lines::revenue_table(self.result));
         }
-        let (sources, columns) = if self.result.sources().has_receipts {
-            ("stock counters, purchase records and buyers' receipts", 4)
-        } else {
-            ("stock counters and purchase records", 2)
-        };
-        self.title("Revenue", &format!("by event type, from {sources}"));
-        let rows = self.result.revenue.iter().map(|row| {
-            let cents = [row.counters_cents, row.records_cents, row.receipts_cents, row.unknown_cents];
-            [row.event_type.clone()].into_iter().chain(cents.map(|cents| money(cents.into()))).take(1 + columns)
-        });
-        self.table(Table::new(&["", "#counters", "#records", "#receipts", "#unknown"][..=columns]).with(rows));
     }
+}
+
+/// What a pass could not see. After any other verdict, that is not the reader's next question.
+fn untested(result: &RunResult) -> Option<String> {
+    let coverage = &result.coverage;
+    let of_shop = web_shop::unchecked(result).map(|gaps| coverage.missed_line().into_iter().chain([gaps]).join(" "));
+    of_shop.or_else(|| coverage.summary()).filter(|_| result.verdict == RunVerdict::Pass)
 }
 
 /// A fault with what was done, or why nothing was.
@@ -711,7 +720,6 @@ mod tests {
             "  Causes       of failed or declined orders: 40 × member unavailable, 6 × reserved but not paid\n",
             "measured from 2.5 s to 12.5 s: 209 operations offered, 604 completed (209 orders + 395 other)",
             "  Warm-up      7 orders sold and 1 cancelled before the measurement window",
-            "(of the whole run: 111 orders acknowledged = 100 sold + 3 cancelled + 7 sold in the warm-up + 1 cancelled in the warm-up)",
         ] {
             assert!(text.contains(part), "{part} is not in:\n{text}");
         }

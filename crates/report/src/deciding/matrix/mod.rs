@@ -341,7 +341,7 @@ impl MatrixRow {
             faults: result.coverage.faults.clone(),
             sold: result.load.sold,
             missed_situations: result.coverage.missed_situations.clone(),
-            sold_late: result.load.sold_late().unwrap_or(0),
+            sold_late: result.load.sold_late,
             purchases_per_second: result.load.purchases_per_second,
             conflict: result.load.conflict,
             unknown: result.load.unknown,

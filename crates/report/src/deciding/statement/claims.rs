@@ -3,7 +3,7 @@
 use ticketcd_judge::core::evidence::Evidence;
 use ticketcd_judge::core::verdict::Verdict;
 use ticketcd_judge::etcd::{authorship, divergence, reads, real_time, replicas};
-use ticketcd_judge::shop::{conservation, ledger, oversell, refusal, revenue};
+use ticketcd_judge::shop::{conservation, ledger, oversell, refusal, revenue, web};
 
 use crate::deciding::result::RunResult;
 use crate::measuring::coverage::Guarantee;
@@ -16,6 +16,8 @@ enum Claim {
     NoLostOrder,
     /// What the ledger can tell without the buyers' side.
     NoLostRecord,
+    /// A shop may turn an order down after accepting it, so such an order cannot be lost.
+    NoDuplicate,
     Revenue,
     NoLostWrite,
     Reads,
@@ -33,7 +35,8 @@ impl Claim {
         let (coverage, is_alone) = (&result.coverage, result.members.len() == 1);
         match self {
             Self::NoOversell => counted(&oversell::SALES),
-            Self::NoLostOrder => counted(&ledger::ACKNOWLEDGED),
+            Self::NoLostOrder => counted(&ledger::ACKNOWLEDGED) && result.load.accepted() == 0,
+            Self::NoDuplicate => counted(&ledger::ACKNOWLEDGED) && result.load.accepted() > 0 || counted(&web::ACCEPTED_LISTED),
             Self::NoLostRecord => counted(&ledger::STORED_ORDERS),
             Self::Revenue => counted(&revenue::RECEIPTS),
             // The claim about orders includes this one.
@@ -55,6 +58,7 @@ impl Claim {
             Self::NoOversell => "no ticket was oversold".to_owned(),
             Self::NoLostOrder => format!("no order was lost or duplicated{exception}"),
             Self::NoLostRecord => format!("no stored order was lost or duplicated{exception}"),
+            Self::NoDuplicate => "no order was duplicated".to_owned(),
             Self::Revenue => "revenue adds up".to_owned(),
             Self::NoLostWrite => format!("no acknowledged write was lost{exception}"),
             Self::Reads if result.coverage.has(Guarantee::SerializableReads) => "no linearizable read was stale".to_owned(),
@@ -70,8 +74,8 @@ impl Claim {
 
 /// The sentences of a passing verdict: one about the sale if there was one, one about etcd, and one for each limit of their scope.
 pub(crate) fn sentences(result: &RunResult) -> Vec<String> {
-    use Claim::{KeptData, NoLostOrder, NoLostRecord, NoLostWrite, NoOversell, Reads, Revenue, SameData};
-    let groups: [&[Claim]; 2] = [&[NoOversell, NoLostOrder, NoLostRecord, Revenue], &[NoLostWrite, Reads, SameData, KeptData]];
+    use Claim::{KeptData, NoDuplicate, NoLostOrder, NoLostRecord, NoLostWrite, NoOversell, Reads, Revenue, SameData};
+    let groups: [&[Claim]; 2] = [&[NoOversell, NoLostOrder, NoLostRecord, NoDuplicate, Revenue], &[NoLostWrite, Reads, SameData, KeptData]];
     let mut sentences: Vec<String> = groups.into_iter().filter_map(|claims| sentence(claims, result)).collect();
     if sentences.is_empty() {
         sentences.push("No violation was found, but the run made no write or read that could be checked.".to_owned());

@@ -66,7 +66,7 @@ impl Coverage {
         (!reached.is_empty()).then(|| format!("The sale reached: {reached}."))
     }
 
-    fn missed_line(&self) -> Option<String> {
+    pub(crate) fn missed_line(&self) -> Option<String> {
         let missed = self.missed_situations.iter().map(|point| point.name()).join(", ");
         (!missed.is_empty()).then(|| format!("The sale did not reach these situations: {missed}."))
     }

@@ -7,7 +7,7 @@ use itertools::Itertools as _;
 use crate::measuring::bottleneck::{CpuShares, Limit, LimitKind, Slowdown};
 use crate::measuring::disk_latency::bound;
 use crate::measuring::member_remarks::{Outlier, Remark};
-use crate::numbers::{count, counted, list, mebibytes, milliseconds, percent, seconds, size, time_left};
+use crate::numbers::{count, counted, list, mebibytes, milliseconds, percent, precise_percent, size, time_left};
 
 impl fmt::Display for Limit<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -42,7 +42,7 @@ impl fmt::Display for Limit<'_> {
             Self::Conflicts(share) => {
                 format!(
                     "conflicts: {} of the completed transactions failed because another client changed the same keys first",
-                    percent(share)
+                    precise_percent(share)
                 )
             }
             Self::OneMember { member, what, ms, others_ms } => {
@@ -148,10 +148,6 @@ impl fmt::Display for Remark {
                 mebibytes(*quota_mib),
                 time_left(*seconds_left)
             ),
-            Self::MemoryGrowth { fastest: (name, growth), .. } => {
-                let (span, [from, to]) = (seconds(growth.seconds), [growth.from_mib, growth.to_mib].map(mebibytes));
-                write!(out, "Memory had not levelled off on {names}: in the last {span}, {name}'s peak rose from {from} to {to}.")
-            }
         }
     }
 }

@@ -8,7 +8,6 @@ mod diagnoses;
 mod drift;
 pub(crate) mod notes;
 pub(crate) mod objectives;
-pub(crate) mod remedies;
 pub(crate) mod requests;
 mod waivers;
 pub(crate) mod web_shop;

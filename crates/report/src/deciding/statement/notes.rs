@@ -1,10 +1,9 @@
 //! What a reader should know about a run, although it changes no verdict.
 
 use std::fmt;
-use std::time::Duration;
 
 use itertools::Itertools as _;
-use ticketcd_history::event::{LoadStopped, Phase};
+use ticketcd_history::event::LoadStopped;
 use ticketcd_history::run_info::{Gateway, RequestKind, Restored, Skipped, WorkloadKind};
 use ticketcd_history::version::ReleaseLine;
 use ticketcd_judge::core::check::CheckInfo;
@@ -12,12 +11,8 @@ use ticketcd_judge::core::check::CheckInfo;
 use crate::deciding::result::{DEVELOPMENT_BUILD, RunResult};
 use crate::measuring::list_sizes::Lists;
 use crate::measuring::upgrade::UpgradeChange;
-use crate::measuring::windows::Timeline;
 use crate::numbers::{MIB, count, counted, list, mebibytes, seconds, size};
 use crate::table::capitalized;
-
-/// A warm-up may overrun by this much before a reader wonders about it.
-const WARM_UP_OVERRUN_SECONDS: f64 = 3.0;
 
 pub(crate) enum Note<'run> {
     /// A check that is not possible, because others used the cluster too.
@@ -40,11 +35,6 @@ pub(crate) enum Note<'run> {
         parts: Vec<&'run Skipped>,
         reason: &'run str,
     },
-    /// In seconds.
-    LongWarmUp {
-        planned: f64,
-        took: f64,
-    },
     TokensRenewed(u64),
     ScenarioModified,
     DevelopmentBuild,
@@ -58,12 +48,6 @@ pub(crate) enum Note<'run> {
 }
 
 impl Note<'_> {
-    pub(crate) fn of_warm_up(timeline: &Timeline, planned: Duration) -> Option<Self> {
-        let took = ticketcd_history::seconds(timeline.began(Phase::Measurement)?.checked_sub(timeline.began(Phase::WarmUp)?)?);
-        let planned = planned.as_secs_f64();
-        (took > planned + WARM_UP_OVERRUN_SECONDS).then_some(Self::LongWarmUp { planned, took })
-    }
-
     /// One note for each reason for which something was skipped.
     pub(crate) fn of_skipped(skipped: &[Skipped]) -> impl Iterator<Item = Note<'_>> {
         let reasons = skipped.iter().map(|part| part.reason.as_str()).unique();
@@ -139,13 +123,6 @@ impl fmt::Display for Note<'_> {
             Self::StoppedEarly(LoadStopped::Shortage(shortage)) => {
                 write!(out, "The load was stopped early, because {shortage}. The verdict covers the load until then. {}", shortage.advice())
             }
-            Self::LongWarmUp { planned, took } => write!(
-                out,
-                "The warm-up took {} instead of {}, because its last operations had to finish before measuring could begin. To skip it, \
-                 use --set load.warm_up=0s.",
-                seconds(*took),
-                seconds(*planned)
-            ),
             Self::TokensRenewed(tokens) => write!(
                 out,
                 "{} had to be renewed during the run, because members rejected tokens that had expired or been revoked.",

@@ -1,32 +1,39 @@
-//! What the description of a web shop leaves unchecked, and which setting would add it.
+//! What the description of a web shop leaves unchecked, and what became of the orders that it accepted.
 
-use ticketcd_judge::shop::revenue;
-use ticketcd_judge::shop::web::{COMPLETE_LISTS, MATCHED_BY_QUANTITY, UNRESOLVED};
+use ticketcd_judge::shop::web::{ACCEPTED_LISTED, ACCEPTED_UNLISTED, ACCEPTED_UNLISTED_IN_STOCK, MATCHED_BY_QUANTITY, UNRESOLVED};
+use ticketcd_judge::shop::{answers, revenue};
 
 use crate::deciding::result::RunResult;
-use crate::numbers::counted;
+use crate::numbers::{count, counted, list};
 
-/// A sentence for each gap.
-pub(crate) fn unchecked(result: &RunResult) -> Vec<String> {
-    let Some(shop) = result.sources().api.filter(|_| result.load.orders() > 0) else { return Vec::new() };
-    let has_amounts = shop.reports_amounts || shop.lists_amounts;
-    let is_list_in_doubt = COMPLETE_LISTS.count_in(&result.checks) == Some(0);
+/// One sentence. The guide has the setting that closes each gap.
+pub(crate) fn unchecked(result: &RunResult) -> Option<String> {
+    let sources = result.sources();
+    let shop = sources.api.filter(|_| result.load.orders() > 0)?;
+    let has_met_limit = answers::ORDERS_BEYOND_LIMIT.count_in(&result.checks).is_some();
     let gaps = [
-        (!shop.reports_sold_out, "False \"sold out\" answers: add a rule to shop.buy.sold_out."),
-        (!shop.reports_amounts, "The amounts charged: set shop.buy.amount."),
-        (!shop.reads_stock && !shop.uses_keys, "The remaining stock: describe shop.stock."),
-        (!shop.lists_orders && !shop.uses_keys, "Lost, duplicated and phantom orders, and the revenue: describe shop.orders."),
-        (
-            (shop.lists_orders && !has_amounts || shop.uses_keys) && result.finding(&revenue::CHECK).is_none(),
-            "The revenue: set shop.orders.amount.",
-        ),
-        (
-            shop.lists_orders && !shop.reads_stock && is_list_in_doubt,
-            "Orders on further pages, and the revenue: describe shop.stock, or the pages of shop.orders.",
-        ),
-        (!shop.repeats_orders, "Repeated orders and double clicks: send {key} in shop.buy, if the shop takes an idempotency key."),
+        (shop.reports_sold_out && result.load.accepted() == 0, "false sell-outs"),
+        (shop.reports_amounts && result.load.sold > 0, "amounts charged"),
+        (sources.has_stock, "the remaining stock"),
+        (shop.lists_orders || shop.uses_keys, "lost or duplicated orders"),
+        (result.finding(&revenue::CHECK).is_some(), "revenue"),
+        (shop.repeats_orders, "repeated orders"),
+        (shop.reports_seats && result.load.sold > 0 || shop.lists_seats, "seat numbers"),
+        (has_met_limit, if shop.limit_per_user.is_some() { "the limit per user (nobody reached it)" } else { "limits per user" }),
+        (false, "cancellations"),
+        (false, "order lookups"),
     ];
-    gaps.into_iter().filter(|(is_gap, _)| *is_gap).map(|(_, gap)| gap.to_owned()).collect()
+    Some(format!("The checks did not cover {}.", list(gaps.into_iter().filter(|(is_seen, _)| !is_seen).map(|(_, gap)| gap), "or")))
+}
+
+/// These counts include the warm-up.
+pub(crate) fn accepted_orders(result: &RunResult) -> Option<String> {
+    let [listed, unlisted, in_stock] =
+        [&ACCEPTED_LISTED, &ACCEPTED_UNLISTED, &ACCEPTED_UNLISTED_IN_STOCK].map(|orders| orders.count_in(&result.checks));
+    let (listed, all) = (listed?, counted(listed? + unlisted?, "accepted order"));
+    let dropped =
+        in_stock.filter(|orders| *orders > 0).map(|orders| format!("; {} of the others asked for tickets that were left", count(orders)));
+    Some(format!("the shop lists {} of {all} (warm-up included){}", count(listed), dropped.unwrap_or_default()))
 }
 
 /// How far the orders with an unknown outcome weaken a pass.

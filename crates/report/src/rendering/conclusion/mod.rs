@@ -7,7 +7,7 @@ mod tests;
 
 use itertools::Itertools as _;
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding};
-use ticketcd_judge::shop::{oversell, revenue};
+use ticketcd_judge::shop::{ledger, oversell, revenue};
 
 pub(crate) use self::shop::has_unreadable_values;
 pub use self::shop::{Oversold, oversold};
@@ -16,7 +16,7 @@ use crate::deciding::blame::{Blame, fails_the_run};
 use crate::deciding::decide::inconclusive;
 use crate::deciding::objectives::ObjectiveOutcome;
 use crate::deciding::result::{RunResult, RunVerdict};
-use crate::deciding::statement::{claims, remedies};
+use crate::deciding::statement::{Statement, claims};
 use crate::deciding::waivers::WaiverState;
 use crate::measuring::bottleneck::disturbance;
 use crate::numbers::{seconds, times};
@@ -55,9 +55,6 @@ pub fn conclusion(result: &RunResult) -> Conclusion<'_> {
         RunVerdict::ProgramFailed => program_failed(result),
         RunVerdict::Invalid => invalid(result),
     };
-    if result.verdict != RunVerdict::Violation {
-        conclusion.advice.splice(0..0, remedies::for_unserved_orders(result));
-    }
     conclusion.details.splice(0..0, interruption(result));
     let kind = |fault: u32| result.faults.iter().zip(1..).find(|(_, number)| *number == fault).map_or("recovery", |(fault, _)| &fault.kind);
     conclusion.details.extend(result.restores.iter().map(|restore| restore.sentence(kind(restore.fault))));
@@ -116,7 +113,11 @@ fn violation(result: &RunResult) -> Conclusion<'_> {
     };
     let failed_checks =
         result.checks.iter().filter(|finding| fails_the_run(result, finding)).map(|finding| finding.name.as_str()).collect();
-    Conclusion { failed_checks, ..conclusion.unwrap_or_else(|| with_reasons("A guarantee was violated.", &result.reasons)) }
+    let mut conclusion = conclusion.unwrap_or_else(|| with_reasons("A guarantee was violated.", &result.reasons));
+    // Without this, a web shop's owner would take the orders for correct.
+    let open_ledger = inconclusive(result).find(|finding| finding.is(&ledger::CHECK) && result.sources().api.is_some());
+    conclusion.details.extend(open_ledger.map(|finding| Statement::Inconclusive(vec![finding]).sentence()));
+    Conclusion { failed_checks, ..conclusion }
 }
 
 fn unknown(result: &RunResult) -> Conclusion<'_> {

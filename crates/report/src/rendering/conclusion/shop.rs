@@ -4,12 +4,12 @@ use itertools::Itertools as _;
 use ticketcd_history::sources::Author;
 use ticketcd_judge::core::verdict::Verdict;
 use ticketcd_judge::program::kinds;
-use ticketcd_judge::shop::oversell::{self, OVERSOLD, TICKETS_OF_OVERSOLD_TYPES, TICKETS_OVERSOLD, TYPES_OVERSOLD};
+use ticketcd_judge::shop::oversell::{self, NEGATIVE_STOCK, OVERSOLD, TICKETS_OF_OVERSOLD_TYPES, TICKETS_OVERSOLD, TYPES_OVERSOLD};
 use ticketcd_judge::shop::{answers, conservation, ledger, revenue};
 
 use super::{Cause, Conclusion};
 use crate::deciding::blame::shop::{Doubt, Mistake};
-use crate::deciding::result::{RunResult, kind_of, revenue_by_source};
+use crate::deciding::result::{RunResult, groups, kind_of, revenue_by_source};
 use crate::numbers::{count, counted, counted_were, money, times};
 use crate::rendering::program;
 use crate::table::capitalized;
@@ -53,7 +53,10 @@ pub(super) fn conclude<'run>(result: &'run RunResult, causes: Vec<Cause<'run>>, 
     let advice = causes.iter().flat_map(|cause| advice(cause, result)).unique().collect();
     let is_split = matches!(mistake, Some(Mistake::SplitTransaction));
     let later = "A later transaction may have recorded the sale, but the tickets must add up at every revision.";
-    let details = Vec::from_iter(is_split.then(|| later.to_owned()));
+    // Lost updates leave too much stock, so a negative stock shows a second mistake.
+    let negative = groups(&result.checks).map(Cause::new).find(|cause| cause.is(&NEGATIVE_STOCK) && cause.is_from_outside(result));
+    let negative = negative.map(|cause| format!("The stock of {} ended below zero.", counted(cause.group.count, "ticket type")));
+    let details = is_split.then(|| later.to_owned()).into_iter().chain(negative).collect();
     Some(Conclusion { headline, blame, details, causes, advice, ..Conclusion::default() })
 }
 
@@ -89,6 +92,7 @@ fn damage(cause: &Cause<'_>, result: &RunResult) -> String {
         }
         _ if cause.is(&ledger::DUPLICATE_ORDER) => format!("{orders} carried out more than once."),
         _ if cause.is(&conservation::VANISHED_TICKETS) && is_of_sums => "The stock fell by more than the orders explain.".to_owned(),
+        _ if cause.is(&conservation::SURPLUS_TICKETS) && is_of_sums => "The shop reports more stock than its orders leave.".to_owned(),
         _ if cause.is(&ledger::LOST_ORDER) && is_of_sums => "Confirmed orders were lost.".to_owned(),
         _ if cause.is(&ledger::PHANTOM_ORDER) && is_of_sums => "The shop has orders that its answers do not explain.".to_owned(),
         _ if cause.is(&ledger::LOST_ORDER) => format!("{orders} lost."),
@@ -100,7 +104,9 @@ fn damage(cause: &Cause<'_>, result: &RunResult) -> String {
 /// By how much the purchase records differ from the stock counters or from the receipts, whichever is more.
 pub(super) fn revenue_error(result: &RunResult) -> Option<String> {
     result.finding(&revenue::CHECK).filter(|finding| finding.verdict == Verdict::Violation && !has_unreadable_values(result))?;
-    let sources = revenue_by_source(result);
+    let mut sources = revenue_by_source(result);
+    // A web shop's stock page may be a stale cache, which costs no money.
+    sources.drain(..usize::from(!result.sources().has_shop_keys && result.sources().has_stock).min(sources.len()));
     // The purchase records are the middle one of the sources.
     let error = sources.iter().tuple_windows().map(|((_, one), (_, next))| (one - next).abs()).max()?;
     (error > 0).then(|| format!("Revenue is off by {}.", money(error)))
@@ -141,24 +147,28 @@ fn web_shop_advice(cause: &Cause<'_>, result: &RunResult) -> Option<&'static str
                                        sends a response without knowing the outcome, remove it from shop.buy.refused.";
     const PRICES: &str = "Charge and record the price of each ticket type times its quantity.";
     // The responses don't show why a shop sold too much. Only its requests to etcd can show that it lacks a compare.
-    let too_many = if program::warnings(result).iter().any(|group| group.is(&kinds::LOST_UPDATE)) {
-        "Write the stock only if its mod_revision is unchanged since you read it."
-    } else if result.faults.iter().any(|fault| fault.kind == "kill_instance" && fault.start_seconds.is_some()) {
-        "An instance was restarted. Find out whether that refills the stock, for example by running again with --no-faults."
-    } else {
-        "No lost update was found. Look for an order that bypasses the stock check, or for a write that refills the stock."
-    };
+    let has_lost_update = program::warnings(result).iter().any(|group| group.is(&kinds::LOST_UPDATE));
+    let unless_lost_update =
+        |advice| if has_lost_update { "Write the stock only if its mod_revision is unchanged since you read it." } else { advice };
+    let oversold = "No lost update was found. Look for an order that bypasses the stock check, or for a write that refills the stock. If \
+                    each instance seeds the stock when it is restarted, move that to --setup.";
+    let surplus = "Compare the reported stock with the stock in etcd. If they differ, a cache has stopped following etcd, for example \
+                   after its watch broke. Otherwise, an order did not lower the stock, or something refilled it.";
     let advice = [
-        (&OVERSOLD, too_many),
-        (&conservation::SURPLUS_TICKETS, too_many),
+        (&OVERSOLD, unless_lost_update(oversold)),
+        (&conservation::SURPLUS_TICKETS, unless_lost_update(surplus)),
         (
             &conservation::VANISHED_TICKETS,
-            "Lower the stock in the transaction that stores the order, and don't repeat that blindly after a lost response.",
+            "Look for a path that lowers the stock without storing an order, or that lowers it again after a lost response.",
         ),
         (&ledger::LOST_ORDER, "Confirm an order only once it is stored, and don't let another order overwrite it."),
         (&ledger::DUPLICATE_ORDER, "Store each order under its key, in a transaction that fails if that key exists."),
         (&ledger::PHANTOM_ORDER, AFTER_LOST_RESPONSE),
         (&ledger::REFUSED_BUT_APPLIED, AFTER_LOST_RESPONSE),
+        (
+            &oversell::SEAT_SOLD_TWICE,
+            "Choose and take the seats in the transaction that stores the order, with a compare that they are free.",
+        ),
         (&answers::WRONG_AMOUNT, PRICES),
         (&revenue::COUNTERS_DIFFER_FROM_RECORDS, PRICES),
     ];

@@ -82,8 +82,14 @@ fn optional(value: Option<impl ToString>) -> String {
 
 /// Somebody else's text, which a spreadsheet must not take for a formula or a value, nor a terminal for a command.
 fn text(text: &str) -> String {
-    let is_formula = text.trim_start().starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']);
-    format!("{}{}", if is_formula || is_like_a_value(text) { "'" } else { "" }, printable::text(text))
+    let is_formula = |part: &str| part.trim_start().starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']);
+    // A spreadsheet that splits lines at semicolons does so within quotation marks too, unless they open its cell.
+    let text = text
+        .split(';')
+        .enumerate()
+        .map(|(index, part)| if is_formula(part) || index == 0 && is_like_a_value(text) { format!("'{part}") } else { part.to_owned() })
+        .join(";");
+    printable::text(&text).into_owned()
 }
 
 /// Whether a spreadsheet would turn it into a number, a date, a time or a truth value, which it does even in quotation marks.

@@ -1,13 +1,11 @@
 //! The latency of a run on its page: tables of percentiles, their charts, and the curve of a capacity search.
 
 use super::chart::{Band, CLASSES, Chart, Line};
-use super::faults;
 use crate::deciding::result::RunResult;
 use crate::measuring::latency::{Clock, PercentileDistribution, Statistic, clock_name, line_of};
 use crate::measuring::rate_search::{CapacityResult, CapacityStep};
 use crate::numbers::count;
 use crate::rendering::fault_table::fault_name;
-use crate::rendering::member_table::watch_caveats;
 use crate::rendering::operation_table::{legend, operation_title};
 use crate::table::{Table, capitalized};
 
@@ -27,9 +25,8 @@ pub(super) fn all_phases(result: &RunResult) -> Table {
 
 /// What a reader must know about the figures in the tables.
 pub(super) fn caveats(result: &RunResult) -> Vec<String> {
-    let has_faults = faults::injected(result).next().is_some();
-    let stalls = result.load.stall_caveat().filter(|_| has_faults).map(|caveat| format!("{}.", capitalized(caveat)));
-    legend(result).into_iter().chain(watch_caveats(result)).chain(stalls).collect()
+    let stalls = result.load.stall_caveat().filter(|_| result.has_faults()).map(|caveat| format!("{}.", capitalized(caveat)));
+    legend(result).into_iter().chain(stalls).collect()
 }
 
 /// The latency from which on the points of a spectrum are only lower bounds.

@@ -5,12 +5,12 @@ use ticketcd_base::settings::metric::{Access, Metric};
 use ticketcd_judge::core::verdict::Verdict;
 
 use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
-use crate::deciding::result::{RunKind, RunResult, revenue_by_source};
+use crate::deciding::result::{RunResult, revenue_by_source};
 use crate::deciding::statement::{most_often, objectives};
 use crate::measuring::latency::{Clock, Statistic, Timed};
 use crate::numbers::{count, counted, money, precise_percent, rate, seconds};
 use crate::rendering::conclusion::oversold;
-use crate::rendering::load_lines::{has_load, sold_out};
+use crate::rendering::load_lines::{self, has_load, sold_out};
 use crate::rendering::operation_table::{OWN_WATCHES, operation_title};
 use crate::table::{BAD, DOUBTFUL};
 
@@ -98,20 +98,14 @@ fn revenue(result: &RunResult) -> Option<Tile> {
 
 fn throughput(result: &RunResult) -> Option<Tile> {
     let load = &result.load;
-    let in_window = |amount: String| format!("{amount} in {}", seconds(load.seconds));
     Some(match &result.capacity {
         Some(capacity) => {
             let value = capacity.figure().map_or_else(|_| "–".to_owned(), |figure| figure.in_cell());
             Tile::new("Capacity", value, "operations of all kinds".to_owned()).showing(Metric::Capacity)
         }
-        None if result.kind() != RunKind::Sale => {
-            let remark = in_window(counted(load.succeeded_in_time(), "operation"));
-            Tile::new("Throughput", rate(load.operations_per_second), remark).showing(Metric::OperationsPerSecond)
-        }
         None => {
-            let late = load.sold_late().map(|late| format!(", and {} later", count(late))).unwrap_or_default();
-            let remark = in_window(counted(load.sold_in_time(), "order")) + &late;
-            Tile::new("Orders sold", rate(load.purchases_per_second), remark).showing(Metric::PurchasesPerSecond)
+            let (metric, per_second, basis) = load_lines::throughput(load)?;
+            Tile::new(if result.is_sale() { "Orders sold" } else { "Throughput" }, rate(per_second), basis).showing(metric)
         }
     })
 }
@@ -137,8 +131,7 @@ fn latency(result: &RunResult) -> Option<Tile> {
 fn write_outage(result: &RunResult) -> Option<Tile> {
     let whole = &result.availability.as_ref()?.whole;
     // Buyers also stop writing while they think or hold a lock, so a gap in a sale needs a sign that the cluster was in trouble.
-    let is_calm_sale =
-        result.kind() == RunKind::Sale && result.faults.is_empty() && whole.failed_requests == 0 && whole.without_leader().is_none();
+    let is_calm_sale = result.is_sale() && result.faults.is_empty() && whole.failed_requests == 0 && whole.without_leader().is_none();
     let outage = whole.write_outage.filter(|_| !is_calm_sale && !result.was_slowed())?;
     let remark = format!("began at {}", seconds(result.load.began_seconds + outage.start_seconds));
     Some(Tile::new("Longest write outage", outage.length(), remark).showing(Metric::Outage(Access::Write)))

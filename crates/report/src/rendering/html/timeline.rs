@@ -8,7 +8,7 @@ use super::chart::{Chart, Intervals, Line};
 use super::program_swimlanes::program_swimlanes;
 use super::swimlanes::{Span, Swimlane, Track};
 use super::{faults, members};
-use crate::deciding::result::{RunKind, RunResult};
+use crate::deciding::result::RunResult;
 use crate::measuring::latency::Statistic;
 use crate::measuring::member_outages::{MemberOutage, OutageState};
 use crate::measuring::member_remarks::RemarkKind;
@@ -54,7 +54,7 @@ impl Timeline {
             members: members.collect(),
             program: program_swimlanes(result, &axis),
             by_member: members::charts(result),
-            shows_by_member: result.kind() == RunKind::Benchmark || has_member_trouble(result) || result.drift.is_some(),
+            shows_by_member: !result.is_sale() && result.sources().has_orders || has_member_trouble(result) || result.drift.is_some(),
             axis,
         })
     }

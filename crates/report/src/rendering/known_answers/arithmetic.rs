@@ -9,7 +9,6 @@ use ticketcd_history::request::{Response, ResponseBody};
 use super::history::{History, MS, OPEN_LOOP, Run, failure, refusal, timeout};
 use crate::deciding::objectives::ObjectiveOutcome::{self, Met, Missed, Unknown};
 use crate::deciding::spread::lower_bounds;
-use crate::deciding::statement::remedies::for_unserved_orders;
 use crate::measuring::latency::{Clock, Statistic};
 use crate::measuring::operations::OutcomeCounts;
 use crate::measuring::statistics::LoadModel;
@@ -309,7 +308,7 @@ fn the_start_up_of_a_script_is_named_if_it_took_much_of_the_measurement() {
 fn a_latency_says_when_it_is_mostly_that_of_refusals() {
     let mut history = History::lasting(1_000 * MS);
     history.order(0, MS, OrderOutcome::SoldOut, &[], false);
-    let lines = crate::rendering::load_lines::overview(&history.into_run().report.result);
+    let lines = crate::rendering::load_lines::overview(&history.into_run().report.result, false);
     assert!(lines.iter().any(|(label, parts)| *label == "Latency" && parts.concat().contains("mostly sold-out")), "{lines:?}");
 }
 
@@ -331,14 +330,4 @@ fn an_objective_that_is_met_despite_timeouts_shows_the_upper_bound() {
     }
     let sentence = history.into_run().decide("put.response.p50 below 1s").sentence;
     assert!(sentence.starts_with("put.response.p50 was between 20 ms and 40 ms; required: below 1 s"), "{sentence}");
-}
-
-#[test]
-fn a_longer_timeout_is_no_remedy_for_a_missed_latency_objective() {
-    let mut history = History::lasting(1_000 * MS);
-    history.order(0, 500 * MS, OrderOutcome::Unknown, &[timeout()], true);
-    let mut run = history.into_run();
-    assert!(for_unserved_orders(&run.report.result).concat().contains("load.timeout"));
-    run.report.result.objectives = vec![run.decide("purchase.response.max below 100ms")];
-    assert!(for_unserved_orders(&run.report.result).concat().ends_with("timed out. Use fewer --buyers."));
 }

@@ -144,7 +144,9 @@ impl<'a> Choice<'a> {
         let medians = self.variants.iter().cartesian_product(&shown).filter_map(|(variant, metric)| variant.median(*metric)).collect_vec();
         notes.extend(medians.iter().any(|median| median.is_uncertain && !median.is_lower_bound()).then(Figure::legend));
         notes.extend(medians.iter().any(Figure::is_lower_bound).then(|| LOWER_BOUND.to_owned()));
-        notes.extend(all_runs(self.variants).any(|row| row.sold_late > 0 && !row.figures.is_empty()).then(|| SOLD_LATE.to_owned()));
+        notes.extend(
+            all_runs(self.variants).any(|row| row.sold_late > row.sold / 20 && !row.figures.is_empty()).then(|| SOLD_LATE.to_owned()),
+        );
         let rejected = |variant: &Variant| {
             let sum = variant.measured().map(|row| row.rejected_operations).fold(0, u64::saturating_add);
             let whose = if self.variants.len() > 1 { format!(" of {}", variant.name()) } else { String::new() };

@@ -6,6 +6,7 @@ mod tests;
 
 use askama::Template;
 use itertools::Itertools as _;
+use ticketcd_history::sources::Author;
 
 use super::checks::CheckRows;
 use super::findings::{self, FindingDetails};
@@ -13,8 +14,9 @@ use super::hall::HallPlan;
 use super::sale::SaleChart;
 use super::timeline::Timeline;
 use super::{faults, latency, tiles, trends};
-use crate::deciding::result::{RunKind, RunResult, receipts_cents};
-use crate::numbers::{count, counted, money};
+use crate::deciding::result::RunResult;
+use crate::deciding::statement::web_shop;
+use crate::numbers::{count, counted};
 use crate::rendering::conclusion::{Conclusion, conclusion};
 use crate::rendering::member_table::{self, member_table};
 use crate::rendering::operation_table::operation_table;
@@ -66,22 +68,24 @@ impl<'run> Page<'run> {
     /// What qualifies the headline figures. A disturbance comes first, because it may be the cause of the remarks about members.
     fn warnings(&self) -> Vec<(&'static str, String)> {
         let disturbed = load_lines::disturbed(self.result).map(|sentence| ("Disturbed", sentence));
-        disturbed.into_iter().chain(load_lines::incidents::lines(self.result)).chain(member_table::remarks(self.result)).collect()
-    }
-
-    fn bottleneck(&self) -> Option<&str> {
-        self.result.limited_by.shown()
+        let unchecked = web_shop::unchecked(self.result).map(|sentence| ("Untested", sentence));
+        unchecked
+            .into_iter()
+            .chain(disturbed)
+            .chain(load_lines::incidents::lines(self.result))
+            .chain(member_table::remarks(self.result))
+            .collect()
     }
 
     /// What was run, on what, and when.
     fn subtitle(&self) -> String {
         let result = self.result;
-        let kind = match result.kind() {
-            RunKind::Program => "Program",
-            _ if result.sources().api.is_some() => "Web shop",
+        let kind = match result.sources().author {
+            Author::Program => "Program",
+            Author::WebShop => "Web shop",
             // A sale that was stopped before its first order still has its tickets.
-            RunKind::Benchmark if result.tickets.is_none() => "Workload",
-            RunKind::Benchmark | RunKind::Sale => "Purchase strategy",
+            _ if result.is_sale() || result.tickets.is_some() => "Purchase strategy",
+            _ => "Workload",
         };
         let parts = [
             format!("{kind} {}", result.strategy),
@@ -109,15 +113,6 @@ impl<'run> Page<'run> {
             ("details", "Details", true),
         ];
         sections.into_iter().filter(|(.., is_present)| *is_present).map(|(id, title, _)| (id, title)).collect()
-    }
-
-    fn revenue(&self) -> Table {
-        let columns = if self.result.sources().has_orders { 4 } else { 3 };
-        let rows = self.result.revenue.iter().map(|row| {
-            let [counters, records, receipts] = [row.counters_cents.into(), row.records_cents.into(), receipts_cents(row)].map(money);
-            [row.event_type.clone(), counters, records, receipts].into_iter().take(columns)
-        });
-        Table::new(&["event type", "#by counters", "#by records", "#by receipts"][..columns]).with(rows)
     }
 
     fn environment(&self) -> Table {
