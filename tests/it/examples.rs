@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 use ticketcd_report::{RunResult, RunVerdict};
 
+use crate::support::agreement::{assert_agrees, assert_run_agrees};
 use crate::support::ticketcd;
 
 /// The files of a run that a reader expects.
@@ -60,6 +61,26 @@ fn the_examples_show_a_pass_despite_a_fault_and_a_violation() {
     }
     let (_, pass) = published("pass");
     assert!(pass.faults.iter().any(|fault| fault.kind == "kill" && fault.trouble.is_none()), "{:?}", pass.faults);
+}
+
+#[test]
+fn the_results_of_the_examples_agree_with_themselves_and_a_false_figure_does_not() {
+    for name in ["pass", "violation"] {
+        assert_run_agrees(&example(name));
+    }
+    let mistakes: [fn(&mut RunResult); 6] = [
+        |result| result.load.sold += 1,
+        |result| result.load.purchases_per_second *= 1.1,
+        |result| result.load.warm_up.sold += 1,
+        |result| result.load.in_flight_peak.as_mut().unwrap().orders = 1_000_000,
+        |result| result.revenue[0].counters_cents += 1,
+        |result| result.coverage.not_exercised.push(result.coverage.exercised[0].guarantee),
+    ];
+    for (number, mistake) in mistakes.into_iter().enumerate() {
+        let (_, mut result) = published("pass");
+        mistake(&mut result);
+        assert!(std::panic::catch_unwind(|| assert_agrees(&result, &example("pass"))).is_err(), "mistake {number}");
+    }
 }
 
 #[test]

@@ -1,6 +1,8 @@
 //! Runs on a real Kubernetes of one node: `make test-kubernetes`. Each has the Role of `deploy/kubernetes` and no more, in a namespace
 //! that admits only `restricted` pods.
 
+#[path = "../support/agreement.rs"]
+mod agreement;
 mod cleanup;
 mod cluster;
 mod deletion;

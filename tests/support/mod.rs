@@ -1,5 +1,6 @@
 //! What the tests of several modules need.
 
+pub mod agreement;
 pub mod explanations;
 pub mod manual;
 pub mod orders;

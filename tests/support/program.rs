@@ -9,12 +9,15 @@
 
 use std::ffi::OsStr;
 use std::fmt;
+use std::io;
 use std::ops::{Deref, DerefMut};
 use std::path::{Path, PathBuf};
-use std::process::{self, Child, Command, Stdio};
+use std::process::{self, Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 use serde_json::Value;
+
+use super::agreement::Destination;
 
 /// The path of the binary, for a test that passes it to a script or uses it as the supervisor of members.
 pub fn ticketcd_binary() -> PathBuf {
@@ -99,12 +102,12 @@ impl Ticketcd {
 
     /// Runs the command to its end, and captures the output that was not redirected.
     pub fn run(mut self) -> Output {
-        Output::new(format!("{:?}", self.0), self.0.output().unwrap())
+        Output::new(format!("{:?}", self.0), Some(Destination::of(&self.0)), self.0.output().unwrap())
     }
 
     /// Runs the command to its end and captures all output, while the test's other tasks, such as proxies, keep running.
     pub async fn run_async(self) -> Output {
-        Output::new(format!("{:?}", self.0), self.into_tokio().output().await.unwrap())
+        Output::new(format!("{:?}", self.0), Some(Destination::of(&self.0)), self.into_tokio().output().await.unwrap())
     }
 
     /// Like [`Self::run_async`], but kills the command and fails the test when the timeout expires.
@@ -115,7 +118,7 @@ impl Ticketcd {
 
     /// Starts the command in the background. It inherits the streams that were not redirected.
     pub fn spawn(mut self) -> Running {
-        Running { command: format!("{:?}", self.0), child: self.0.spawn().unwrap() }
+        Running { command: format!("{:?}", self.0), destination: Some(Destination::of(&self.0)), child: self.0.spawn().unwrap() }
     }
 
     /// For an asynchronous test that manages the process itself. The process is killed when its handle is dropped.
@@ -129,13 +132,24 @@ impl Ticketcd {
 /// A command that was started in the background.
 pub struct Running {
     command: String,
+    /// Until its runs have been checked.
+    destination: Option<Destination>,
     child: Child,
 }
 
 impl Running {
+    /// Like [`Child::wait`], and then checks the runs that the command made.
+    pub fn wait(&mut self) -> io::Result<ExitStatus> {
+        let status = self.child.wait()?;
+        if let Some(destination) = self.destination.take().filter(|_| status.code().is_some() && !std::thread::panicking()) {
+            destination.assert_runs_agree();
+        }
+        Ok(status)
+    }
+
     /// Waits for the command to end, and collects the streams that were piped.
     pub fn finish(self) -> Output {
-        Output::new(self.command, self.child.wait_with_output().unwrap())
+        Output::new(self.command, self.destination, self.child.wait_with_output().unwrap())
     }
 }
 
@@ -160,15 +174,19 @@ pub struct Output {
     pub code: Option<i32>,
     pub stdout: String,
     pub stderr: String,
+    /// How many runs it made. Their results were found to agree with themselves.
+    pub runs: usize,
 }
 
 impl Output {
-    fn new(command: String, output: process::Output) -> Self {
+    fn new(command: String, destination: Option<Destination>, output: process::Output) -> Self {
+        // A command that was killed may have left half a result.
+        let runs = destination.filter(|_| output.status.code().is_some()).map_or(0, |destination| destination.assert_runs_agree());
         let decode = |bytes| {
             String::from_utf8(bytes)
                 .unwrap_or_else(|error| panic!("{command} printed invalid UTF-8:\n{}", String::from_utf8_lossy(error.as_bytes())))
         };
-        Self { code: output.status.code(), stdout: decode(output.stdout), stderr: decode(output.stderr), command }
+        Self { code: output.status.code(), stdout: decode(output.stdout), stderr: decode(output.stderr), runs, command }
     }
 
     #[track_caller]
