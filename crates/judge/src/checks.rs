@@ -142,8 +142,15 @@ pub fn check_run(directory: &Path) -> Result<Judgement, CheckError> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+    use std::process::Command;
+
+    use ticketcd_synth::Mutation;
+
     use super::*;
     use crate::core::engine::Judge;
+    use crate::core::reported;
+    use crate::program::WARNINGS;
 
     #[test]
     fn a_load_without_a_shop_is_judged_by_what_etcd_promises() {
@@ -155,6 +162,20 @@ mod tests {
         let left_out: Vec<&str> = shop.iter().copied().filter(|name| !kv.contains(name)).collect();
         assert_eq!(left_out, ["oversell", "conservation", "revenue", "ledger", "holds", "locks", "refusal", "answers", "indexes"]);
         assert_eq!(shop.len(), kv.len() + left_out.len());
+    }
+
+    /// `ticketcd-synth` tests that each mutation is reported as the anomaly that it declares.
+    #[test]
+    #[ignore = "it runs the other tests of this package again"]
+    fn every_kind_of_anomaly_is_reported_in_some_test() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let tests = Command::new(std::env::current_exe().unwrap()).env(reported::VARIABLE, log.path()).output().unwrap();
+        assert!(tests.status.success(), "{}", String::from_utf8_lossy(&tests.stdout));
+        let mut seen: BTreeSet<String> = std::fs::read_to_string(log.path()).unwrap().lines().map(str::to_owned).collect();
+        seen.extend(Mutation::all().map(|mutation| format!("{}/{}", mutation.check(), mutation.anomaly())));
+        let tables = check_infos().into_iter().map(|check| (check.name, check.kinds)).chain([(reported::WARNING, &WARNINGS[..])]);
+        let all = tables.flat_map(|(check, kinds)| kinds.iter().map(move |kind| format!("{check}/{}", kind.name)));
+        assert_eq!(all.filter(|kind| !seen.contains(kind)).collect::<Vec<_>>(), [""; 0], "no test makes a check report these");
     }
 
     #[test]

@@ -9,6 +9,8 @@ use itertools::Itertools;
 
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{CheckInfo, FaultWindow};
+#[cfg(test)]
+use crate::core::reported;
 use crate::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
 use ticketcd_history::Nanos;
 use ticketcd_history::known_bugs::KnownBug;
@@ -69,6 +71,8 @@ impl Anomalies {
         self.groups.sort_by(|(_, one), (_, other)| by_time(&one.first, &other.first));
         let with_bug = |(kind, group): (&AnomalyKind, AnomalyGroup)| {
             debug_assert!(check.kinds.contains(&kind), "{} reports a kind that it does not declare", check.name);
+            #[cfg(test)]
+            reported::note(check.name, kind.name);
             let known_bug = KnownBug::of(check.name, kind.name).map(|bug| bug.name.to_owned());
             AnomalyGroup { known_bug, ..group }
         };
@@ -78,6 +82,8 @@ impl Anomalies {
     /// Returns the groups in the order of their first anomaly, with the faults that were in force. This is for warnings about a program,
     /// which belong to no check.
     pub(crate) fn into_warnings(mut self, faults: &[FaultWindow]) -> Vec<AnomalyGroup> {
+        #[cfg(test)]
+        self.groups.iter().for_each(|(kind, _)| reported::note(reported::WARNING, kind.name));
         self.shown_mut().for_each(|(_, anomaly)| add_faults_in_force(anomaly, faults));
         self.groups.into_iter().map(|(_, group)| group).sorted_by(|one, other| by_time(&one.first, &other.first)).collect()
     }

@@ -15,6 +15,8 @@ mod isolated_checks;
 pub mod key_space;
 pub(crate) mod reached;
 mod recorded_restore;
+#[cfg(test)]
+pub(crate) mod reported;
 pub mod restores;
 pub mod revision_log;
 pub mod shared_cluster;

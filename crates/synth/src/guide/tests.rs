@@ -5,11 +5,12 @@ use super::*;
 /// Kinds that no synthetic run shows, because it would take a race inside a member, a new member, a cluster that stands still, or a
 /// request that no shop sends. `tests/cluster/seeded_bugs.rs` shows the latter on a real etcd. The simulated cluster has neither Raft
 /// nor a WAL, users, elections or scripts: those kinds have their mutations in the tests of their checks.
-const WITHOUT_EXAMPLE: [(&str, &str); 69] = [
+const WITHOUT_EXAMPLE: [(&str, &str); 70] = [
     ("conservation", "abandoned_reservation"),
     ("ledger", "unreadable_value"),
     ("refusal", "stopped_selling"),
     ("answers", "false_sold_out"),
+    ("answers", "limit_exceeded"),
     ("availability", "request_fails"),
     ("recovery", "not_restarted"),
     ("recovery", "stale_snapshot"),
