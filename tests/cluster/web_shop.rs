@@ -46,10 +46,17 @@ impl Sale {
 #[test]
 fn the_example_passes_and_its_broken_mode_oversells_by_a_lost_update() {
     let command = ["python3", EXAMPLE, "--port", "{port}", "--etcd", "{endpoints}"];
-    Sale::run("exec-web", &[], &command).output.expect_code(0).expect_unwrapped("no order was lost or duplicated, and revenue adds up");
+    let correct = Sale::run("exec-web", &[], &command);
+    correct.output.expect_code(0).expect_unwrapped("no order was lost or duplicated, and revenue adds up");
+    correct.output.expect_unwrapped("did not cover seat numbers, limits per user, cancellations or order lookups");
+    assert!(correct.output.stdout.lines().count() <= 20 && correct.output.runs == 1, "{}", correct.output);
+    // Half of the buyers waited for the stalled instance.
+    let slowest = correct.json("run/result.json")["latency"][0]["max_ms"].as_f64();
+    assert!(slowest > Some(3_500.0), "{slowest:?}");
     let broken = Sale::run("exec-web", &[], &[&command[..], &["--broken"]].concat());
     broken.expect_anomaly("oversell", "oversold");
-    broken.output.expect_stdout("overwrites revision");
+    broken.output.expect_stdout("overwrites revision").expect_unwrapped("Write the stock only if its mod_revision is unchanged");
+    assert!(!broken.output.stdout.contains("Bottleneck") && !broken.output.stdout.contains("Caveat"), "{}", broken.output);
 }
 
 #[test]
@@ -63,7 +70,9 @@ fn buyers_repeat_their_orders_and_the_figures_are_the_shops_own() {
     let run = sale.directory.path().join("run");
     ticketcd(&["report", ".", "--orders-csv", "orders.csv"]).current_dir(&run).run().expect_code(0);
     let rows = csv::Reader::from_path(run.join("orders.csv")).unwrap().into_records();
-    assert_eq!(rows.map(|row| row.unwrap()[5].parse::<f64>().unwrap()).sum::<f64>(), 152.5);
+    let sold: Vec<_> = rows.map(Result::unwrap).filter(|row| &row[6] == "sold").collect();
+    assert_eq!(sold.iter().map(|row| row[5].parse::<f64>().unwrap()).sum::<f64>(), 152.5);
+    assert!(sold.iter().all(|row| seen[format!("key {}", row[20].trim_start_matches('\''))] == row[4].parse::<u64>().unwrap()), "{seen}");
 
     let events = ticketcd_history::reader::HistoryReader::open(&run.join("history.zst")).unwrap();
     let files = ["instances/i1.log", "scenario.toml", "run.json", "result.json", "report.html"];
@@ -82,6 +91,58 @@ fn each_mistake_gets_its_anomaly() {
         ("ignores-key", "ledger", "duplicate_order"),
     ] {
         Sale::at(quirk, &["shop.orders.request.route=GET /orders?from={offset}&limit=999", "load.buyers=1"]).expect_anomaly(check, kind);
+    }
+}
+
+#[test]
+fn an_accepted_order_is_settled_from_the_list() {
+    let sale = Sale::at("queues", &["shop.buy.accepted=[{ status = 202 }]"]);
+    let listed = format!("the shop lists {} of 121 accepted orders", sale.json("seen.json")["orders"]);
+    sale.output.expect_code(0).expect_stdout("61 of 61 sold").expect_stdout("120 accepted").expect_unwrapped(&listed);
+    assert!(!sale.output.unwrapped().contains("no order was lost"), "{}", sale.output);
+    Sale::at("queues-blindly", &["shop.buy.accepted=[{ status = 202 }]"]).expect_anomaly("oversell", "oversold");
+}
+
+#[test]
+fn a_seat_that_is_sold_twice_is_found_in_the_confirmations_and_in_the_list() {
+    let seats = [r"shop.buy.seats={ pattern = 'A\d+' }", "shop.orders.seats={ json = '2' }"];
+    let correct = Sale::at("none", &seats);
+    assert!(!correct.output.expect_code(0).unwrapped().contains("seat numbers"), "{}", correct.output);
+    Sale::at("reuses-seats", &seats[1..]).expect_anomaly("oversell", "seat_sold_twice");
+    let broken = Sale::at("reuses-seats", &seats[..1]);
+    broken.expect_anomaly("answers", "seat_confirmed_twice");
+    let text = broken.output.unwrapped();
+    let key = text.split_once(" was confirmed with seat A").unwrap().0.rsplit(' ').next().unwrap();
+    assert!(broken.json("seen.json")[format!("key {key}")].is_number(), "the shop never received {key}");
+}
+
+#[test]
+fn a_limit_for_each_user_is_checked() {
+    let limited = ["shop.limit_per_user=9", "shop.buy.request.form.user={user}", "shop.buy.refused=[{ status = 403 }]"];
+    let correct = Sale::at("limits", &limited);
+    assert!(!correct.output.expect_code(0).unwrapped().contains("per user"), "{}", correct.output);
+    Sale::at("none", &limited).expect_anomaly("answers", "limit_exceeded");
+}
+
+#[test]
+fn a_stock_page_that_lost_its_watch_is_not_blamed_on_the_purchase() {
+    let settings = [
+        "dataset.stock=100000",
+        "load={ buyers = 2, warm_up = '0s', duration = '3s', timeout = '30s', arrivals.closed.think = '20ms' }",
+        "shop.orders.complete=true",
+    ];
+    let run = |faults| Sale::run(SCENARIO, &[&settings[..], &[faults]].concat(), &["python3", SHOP, "caches", "100000"]);
+    run("fault=[]").output.expect_code(0);
+    let stale = run("fault=[{ at = '1s', inject.break_watches = { target = 'all', for = '200ms' } }]");
+    stale.expect_anomaly("conservation", "surplus_tickets");
+    assert!(!stale.output.expect_unwrapped("after its watch broke").unwrapped().contains("Revenue is off"), "{}", stale.output);
+}
+
+#[test]
+fn a_list_may_end_with_no_content_or_with_not_found() {
+    for status in [204, 404] {
+        let route = format!("shop.orders.request.route=GET /orders?from={{offset}}&end={status}");
+        Sale::at("forgets", &[&route, "load.buyers=1"]).expect_anomaly("ledger", "lost_order");
     }
 }
 
@@ -140,6 +201,7 @@ fn a_wrong_description_is_refused_before_anything_starts() {
         ("shop.buy.request.route=POST /buy/{env.TICKETCD_NO_SUCH_VARIABLE}", "not set"),
         ("shop.login.request.form={ password = 'hunter2' }", "looks like a credential"),
         ("shop.buy.refused=[{ status = 409 }]", "`sold_out` has the same rule"),
+        ("shop.limit_per_user=0", "must be between 1 and"),
         ("dataset.events=2", "shop.buy.request has no {event}"),
     ] {
         let sale = Sale::at("none", &[setting]);

@@ -5,10 +5,13 @@ When it is stopped, it writes what it has seen to seen.json, so that a test need
 
 import asyncio
 import base64
+import contextlib
+import http.client
 import json
 import os
 import signal
 import sys
+import threading
 import urllib.request
 from collections import Counter
 from pathlib import Path
@@ -18,7 +21,9 @@ from urllib.parse import parse_qsl
 QUIRK, STOCK = sys.argv[1], int(sys.argv[2])
 PAGE, CROWD = 7, 3000
 COOKIE = "session=c00kie"
-orders: list[tuple[str, int]] = []
+LIMIT = 9
+# Each has its key, its quantity, its seats and its user.
+orders: list[tuple[str, int, list[str], str]] = []
 requests: Counter[str] = Counter()
 seen: Counter[str] = Counter()
 Response = tuple[int, str, str]
@@ -58,7 +63,31 @@ async def await_fault() -> None:
     fault.set()
 
 
-async def buy(key: str, quantity: int) -> Response:
+def sell(key: str, quantity: int, user: str, quirk: str) -> None:
+    first = seen["sold"] - (quirk == "reuses-seats")
+    seen["sold"] += quantity
+    seen[f"key {key}"] = quantity
+    orders.extend([] if quirk == "forgets" else [(key, quantity, [f"A{first + seat}" for seat in range(quantity)], user)])
+
+
+def work_off(key: str, quantity: int, user: str) -> None:
+    is_new = all(order[0] != key for order in orders)
+    if is_new and (seen["sold"] + quantity <= STOCK or QUIRK == "queues-blindly"):
+        sell(key, quantity, user, "")
+        seen["orders"] += 1
+
+
+def follow_stock() -> None:
+    """Caches the stock from a watch, and never reopens that watch."""
+    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    request = json.dumps({"create_request": {"key": base64.b64encode(b"sold").decode()}}).encode()
+    with contextlib.suppress(OSError, http.client.HTTPException):
+        for line in direct.open(f"{os.environ['ETCDCTL_ENDPOINTS']}/v3/watch", request):
+            for event in json.loads(line).get("result", {}).get("events", []):
+                seen["cached"] = int(base64.b64decode(event["kv"]["value"]))
+
+
+async def buy(key: str, quantity: int, user: str) -> Response:
     requests[key] += 1
     seen["repeated"] += requests[key] > 1
     # The trial order is never the odd one.
@@ -68,18 +97,26 @@ async def buy(key: str, quantity: int) -> Response:
         await fault.wait()
     if quirk == "says-sold-out":
         return 409, "", ""
-    if QUIRK == "ignores-key" or requests[key] == 1 or (key, quantity) not in orders:
+    if QUIRK.startswith("queues"):
+        asyncio.get_running_loop().call_later(0.05, work_off, key, quantity, user)
+        return 202, "", ""
+    if QUIRK == "ignores-key" or requests[key] == 1 or all(order[0] != key for order in orders):
+        if QUIRK == "limits" and sum(order[1] for order in orders if order[3] == user) + quantity > LIMIT:
+            return 403, "", ""
         if seen["sold"] + quantity > STOCK and QUIRK != "has-no-floor":
             return 409, "", ""
-        seen["sold"] += quantity
-        orders.extend([] if quirk == "forgets" else [(key, quantity)])
+        sell(key, quantity, user, quirk)
+        if QUIRK == "caches":
+            with contextlib.suppress(OSError):
+                etcd("put", key=b"sold", value=str(seen["sold"]).encode())
         if QUIRK.startswith("stores") and quirk != "stores-some":
             store(key, quantity)
     if quirk in ("stumbles", "ignores-key") or (QUIRK == "mumbles" and len(orders) > 3):
         return 500, "", ""
     if QUIRK == "rambles":
         return 200, "", "Thank you" * 100_000
-    return 303, f"Location: {os.environ.get('RECEIPTS', '')}/receipt?paid={0 if quirk == 'gives-away' else 2.5 * quantity}", ""
+    paid, seats = 0 if quirk == "gives-away" else 2.5 * quantity, next((order[2] for order in reversed(orders) if order[0] == key), [])
+    return 303, f"Location: {os.environ.get('RECEIPTS', '')}/receipt?paid={paid}&seats={'+'.join(seats)}", ""
 
 
 async def route(path: str, fields: dict[str, str], head: str) -> Response:
@@ -97,11 +134,15 @@ async def route(path: str, fields: dict[str, str], head: str) -> Response:
         seen["since_login"] += 1
         if QUIRK == "expires-sessions" and seen["since_login"] > 10:
             return 303, "Location: /expired", ""
-        return await buy(fields["key"], int(fields["quantity"]))
+        return await buy(fields["key"], int(fields["quantity"]), fields.get("user", ""))
     if path == "/receipt":
-        return 200, "", f"Thank you, you paid {fields['paid']}"
+        return 200, "", f"Thank you, you paid {fields['paid']} for {fields.get('seats')}"
+    if path == "/stock":
+        return 200, "", json.dumps(STOCK - seen["cached" if QUIRK == "caches" else "sold"])
     start = int(fields.get("from", 0))
-    return 200, "", json.dumps(STOCK - seen["sold"] if path == "/stock" else orders[start : start + int(fields.get("limit", PAGE))])
+    if start >= len(orders) and "end" in fields:
+        return int(fields["end"]), "", ""
+    return 200, "", json.dumps(orders[start : start + int(fields.get("limit", PAGE))])
 
 
 async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -128,6 +169,8 @@ async def main() -> None:
     assert reaches_etcd()
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop)
     server = await asyncio.start_server(serve, "127.0.0.1", int(os.environ["TICKETCD_PORT"]), backlog=CROWD)
+    if QUIRK == "caches":
+        threading.Thread(target=follow_stock, daemon=True).start()
     if QUIRK == "waits-for-fault":
         await await_fault()
     await server.serve_forever()

@@ -496,7 +496,7 @@ mod tests {
         let sender = ChangedMeanwhile(&links, Flow::Held);
         let connection = Connection::new(MEMBER, Dialer::Client, None, CancellationToken::new());
         let mut pump = Pump::new(&sender, &written, &links, &connection, Direction::Forward);
-        assert_eq!(pump.take_in(true), Ok(()));
+        assert_eq!(pump.take_in(true), Ok(4));
         assert!(pump.obey().is_ok());
         assert_eq!((links.stopped_bytes(Link::ToMember(MEMBER)), written.0.lock().unwrap().len()), (4, 0));
         links.heal_all();
@@ -514,7 +514,7 @@ mod tests {
         let mut pump = Pump::new(&sender, &written, &links, &connection, Direction::Forward);
         assert_eq!(pump.arrive(b"lost"), Ok(()));
         // The link opens while the next bytes are read.
-        assert_eq!(pump.take_in(true), Ok(()));
+        assert_eq!(pump.take_in(true), Ok(4));
         assert_eq!(pump.obey(), Err(End::Cut));
         assert_eq!(*written.0.lock().unwrap(), b"");
     }

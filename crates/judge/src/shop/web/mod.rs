@@ -2,6 +2,8 @@
 
 mod books;
 mod conservation;
+#[cfg(test)]
+mod detail_tests;
 mod ledger;
 mod oversell;
 mod revenue;

@@ -7,7 +7,7 @@ use ticketcd_history::program::ProgramInfo;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::web_shop::{ListedOrder, Offer, WebShopEvent, WebShopInfo};
 
-use super::TICKETS_UNCONFIRMED;
+use super::{ACCEPTED_LISTED, ACCEPTED_UNLISTED, ACCEPTED_UNLISTED_IN_STOCK, TICKETS_UNCONFIRMED};
 use crate::checks::{is_of_shop, standard_checks};
 use crate::core::engine::Judge;
 use crate::core::verdict::{Finding, Verdict};
@@ -15,6 +15,7 @@ use crate::shop::refusal::NONE_LEFT;
 
 const SOLD: OrderOutcome = OrderOutcome::Sold { revision: NO_REVISION };
 const REFUSED: OrderOutcome = OrderOutcome::Conflict;
+const ACCEPTED: OrderOutcome = OrderOutcome::Accepted;
 const UNKNOWN: OrderOutcome = OrderOutcome::Unknown;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -29,8 +30,12 @@ const ALL: [MatchedBy; 3] = [MatchedBy::Key, MatchedBy::Id, MatchedBy::Quantity]
 /// The anomalies, and the checks whose verdict is unknown.
 fn judge(by: MatchedBy, orders: &[(i64, OrderOutcome)], listed: &[(u32, i64)], left: Option<i64>, is_list_complete: bool) -> Vec<String> {
     let shop = WebShopInfo { lists_orders: true, lists_keys: by == MatchedBy::Key, reads_stock: left.is_some(), ..WebShopInfo::default() };
+    outline(findings(shop, by, orders, listed, left, is_list_complete))
+}
+
+pub(super) fn outline(findings: Vec<Finding>) -> Vec<String> {
     let mut found = Vec::new();
-    for finding in findings(shop, by, orders, listed, left, is_list_complete) {
+    for finding in findings {
         found.extend((finding.verdict == Verdict::Unknown).then(|| format!("{} unknown", finding.name)));
         found.extend(finding.anomalies.into_iter().map(|group| group.kind));
     }
@@ -46,16 +51,17 @@ fn findings(
     left: Option<i64>,
     is_list_complete: bool,
 ) -> Vec<Finding> {
-    let info = RunInfo { program: Some(ProgramInfo { web_shop: Some(shop), ..ProgramInfo::default() }), ..RunInfo::default() };
     let (key, of_shop) = (|sequence| OrderKey { buyer: 1, sequence }, |event| Event::WebShop(Box::new(event)));
     let id = |sequence: u32| (by == MatchedBy::Id).then(|| sequence.to_string().into());
-    let offer = Offer { event: "e".into(), event_name: "Show".to_owned(), kind: "pink".into(), total: 10, price_cents: 500 };
+    let offer = Offer { event: "e".into(), event_name: "Show".to_owned(), kind: "pink".into(), total: 10, price_cents: 500, sent_as: None };
     let mut events = vec![of_shop(WebShopEvent::Offered(offer))];
     for (sequence, (quantity, outcome)) in (0..).zip(orders.iter().cloned()) {
         let (order, items) = (key(sequence), vec![("pink".into(), quantity)]);
         events.push(Event::OrderPlaced(OrderPlaced { order, user: "u".into(), event: "e".into(), items, due: 1, sent: 1 }));
         events.extend(
-            (outcome == SOLD).then(|| of_shop(WebShopEvent::Confirmed { order, ids: Vec::from_iter(id(sequence)), is_free: false })),
+            [SOLD, ACCEPTED]
+                .contains(&outcome)
+                .then(|| of_shop(WebShopEvent::Confirmed { order, ids: Vec::from_iter(id(sequence)), is_free: false, seats: Vec::new() })),
         );
         events.push(Event::OrderClosed(OrderClosed { order, done: 2, outcome, paid_cents: 0, attempts: 1, seats: Vec::new() }));
     }
@@ -69,10 +75,13 @@ fn findings(
         };
         events.push(of_shop(WebShopEvent::Listed(entry)));
     }
-    events.extend([
-        of_shop(WebShopEvent::Read { list_doubt: (!is_list_complete).then(String::new) }),
-        Event::Ended(Ended { at: 3, interrupted: false, stopped: None }),
-    ]);
+    events.push(of_shop(WebShopEvent::Read { list_doubt: (!is_list_complete).then(String::new), doubted: Vec::new() }));
+    judge_events(shop, events)
+}
+
+pub(super) fn judge_events(shop: WebShopInfo, mut events: Vec<Event>) -> Vec<Finding> {
+    let info = RunInfo { program: Some(ProgramInfo { web_shop: Some(shop), ..ProgramInfo::default() }), ..RunInfo::default() };
+    events.push(Event::Ended(Ended { at: 3, interrupted: false, stopped: None }));
     let mut judge = Judge::new(&info, standard_checks(&info).into_iter().filter(|check| is_of_shop(check.info().name)).collect());
     events.iter().for_each(|event| judge.observe(event));
     judge.finish(None).findings
@@ -150,4 +159,27 @@ fn a_shop_sells_out_although_the_last_tickets_were_not_confirmed() {
     };
     assert_eq!(with(3, 0), (1, Some(1), Some(3)));
     assert_eq!(with(2, 3), (0, None, None), "the refusals are false");
+}
+
+#[test]
+fn an_accepted_order_is_sold_if_it_is_listed_and_otherwise_turned_down() {
+    let orders = [(4, ACCEPTED), (4, ACCEPTED), (4, ACCEPTED), (1, ACCEPTED)];
+    for by in ALL {
+        assert_eq!(judge(by, &orders, &[(0, 4), (1, 4)], Some(2), true), [""; 0], "{by:?}");
+        assert_eq!(judge(by, &orders, &[(0, 4), (1, 4), (2, 4)], None, true), ["oversold"], "{by:?}");
+        assert_eq!(judge(by, &orders, &[(0, 4), (1, 4)], None, false), ["ledger unknown"], "{by:?}");
+        assert_eq!(judge(by, &orders, &[(0, 4)], None, true), ["oversell unknown"], "{by:?}: only the trial order was sold");
+    }
+    assert_eq!(judge(MatchedBy::Id, &orders, &[(0, 4), (3, 1), (3, 1)], None, true), ["duplicate_order"]);
+    let shop = WebShopInfo { lists_orders: true, ..WebShopInfo::default() };
+    let all = findings(shop, MatchedBy::Id, &orders, &[(0, 4), (1, 4)], None, true);
+    assert_eq!(
+        [&ACCEPTED_LISTED, &ACCEPTED_UNLISTED, &ACCEPTED_UNLISTED_IN_STOCK].map(|orders| orders.count_in(&all)),
+        [2, 2, 1].map(Some)
+    );
+}
+
+#[test]
+fn a_stock_that_agrees_with_the_list_is_not_blamed_for_a_refused_order_in_it() {
+    assert_eq!(judge(MatchedBy::Key, &[(2, SOLD), (1, REFUSED)], &[(0, 2), (1, 1)], Some(7), true), ["refused_but_applied"]);
 }
