@@ -147,6 +147,13 @@ fn a_list_may_end_with_no_content_or_with_not_found() {
 }
 
 #[test]
+fn a_list_that_ends_before_its_own_total_accuses_nobody() {
+    let route = "shop.orders.request.route=GET /orders?from={offset}&end=404&depth=14";
+    let sale = Sale::at("none", &[route, "shop.orders.each={ json = 'orders' }", "load.buyers=1"]);
+    sale.output.expect_code(2);
+}
+
+#[test]
 fn a_server_that_hangs_up_after_each_response_loses_no_request() {
     let sale = Sale::at("hangs-up", &[]);
     sale.output.expect_code(0).expect_stdout("61 of 61 sold");
@@ -202,6 +209,7 @@ fn a_wrong_description_is_refused_before_anything_starts() {
         ("shop.login.request.form={ password = 'hunter2' }", "looks like a credential"),
         ("shop.buy.refused=[{ status = 409 }]", "`sold_out` has the same rule"),
         ("shop.limit_per_user=0", "must be between 1 and"),
+        ("shop.limit_per_user=4", "the shop is not told who orders"),
         ("dataset.events=2", "shop.buy.request has no {event}"),
     ] {
         let sale = Sale::at("none", &[setting]);

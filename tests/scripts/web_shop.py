@@ -140,8 +140,10 @@ async def route(path: str, fields: dict[str, str], head: str) -> Response:
     if path == "/stock":
         return 200, "", json.dumps(STOCK - seen["cached" if QUIRK == "caches" else "sold"])
     start = int(fields.get("from", 0))
-    if start >= len(orders) and "end" in fields:
+    if start >= min(len(orders), int(fields.get("depth", len(orders)))) and "end" in fields:
         return int(fields["end"]), "", ""
+    if "depth" in fields:
+        return 200, "", json.dumps({"orders": orders[start : start + PAGE], "total": len(orders)})
     return 200, "", json.dumps(orders[start : start + int(fields.get("limit", PAGE))])
 
 

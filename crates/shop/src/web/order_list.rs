@@ -110,7 +110,8 @@ impl WebShop {
         let (mut cursor, mut link, mut offset) = (String::new(), None::<String>, 0);
         // Pages may overlap, and an entry that comes again is no second order.
         let mut earlier: FxHashSet<Value> = FxHashSet::default();
-        let mut previous = Vec::new();
+        // A server that limits the depth of its paging ends the list early, and only the page before shows that.
+        let (mut previous, mut expects_more) = (Vec::new(), false);
         for page in 1..=ENTRIES_MAX {
             let own = named(OF_PAGE, [cursor.as_str().into(), page.into(), (page - 1).into(), offset.into()]);
             let values = Values { own: &own, user, event, ..Values::default() };
@@ -120,6 +121,7 @@ impl WebShop {
             let status = exchange.scope()?.response.status;
             if status == StatusCode::NO_CONTENT || status == StatusCode::NOT_FOUND && is_part && (page == 1 || is_numbered) {
                 paging.works |= page > 1;
+                paging.is_cut_short |= expects_more;
                 if list.first_transcript.is_empty() {
                     list.first_transcript = exchange.transcript();
                 }
@@ -134,6 +136,8 @@ impl WebShop {
             let entries = scope.entries(&listing.each).or_else(omitted).ok_or_else(|| exchange.lacks("each"))?;
             // Some paginators serve their last page for any higher number. Only after a second page is that not an ignored parameter.
             if page > 2 && is_numbered && *entries == *previous && !entries.is_empty() {
+                let is_full = entries.len() * (page - 1) == offset;
+                paging.is_cut_short |= expects_more || is_full;
                 return Ok(());
             }
             let new = entries.iter().filter(|entry| !earlier.contains(entry)).collect_vec();
@@ -164,10 +168,12 @@ impl WebShop {
                 }
                 None if is_numbered && !entries.is_empty() => {}
                 _ => {
-                    paging.is_cut_short |= page == 1 && !entries.is_empty() && hints_at_more(scope.response, offset);
+                    paging.is_cut_short |= page == 1 && !entries.is_empty() && hints_at_more(scope.response, offset, page);
                     return Ok(());
                 }
             }
+            expects_more =
+                listing.next.as_ref().is_some_and(|next| scope.text(next).is_some()) || hints_at_more(scope.response, offset, page);
             earlier.extend(new.into_iter().cloned());
             previous = entries.into_owned();
         }
@@ -214,14 +220,14 @@ impl WebShop {
     }
 }
 
-/// Whether a response has one of the usual signs of a further page.
-fn hints_at_more(response: &Response, entries: usize) -> bool {
+/// Whether a response has one of the usual signs of a further page, after this many entries and pages.
+fn hints_at_more(response: &Response, entries: usize, pages: usize) -> bool {
     let is_sign = |(name, value): (&str, &Value)| {
         let name = name.to_lowercase().replace(['_', '-'], "");
         let is_set = value == true || value.as_u64() > Some(0) || value.as_str().is_some_and(|text| !text.is_empty());
         match name.as_str() {
             "total" | "count" | "totalcount" | "totalitems" | "totalelements" => value.as_u64() > Some(entries as u64),
-            "pages" | "totalpages" => value.as_u64() > Some(1),
+            "pages" | "totalpages" => value.as_u64() > Some(pages as u64),
             "limit" | "perpage" | "pagesize" => value.as_u64() == Some(entries as u64),
             name => is_set && ["next", "more", "cursor", "truncated", "continu"].iter().any(|part| name.contains(part)),
         }
