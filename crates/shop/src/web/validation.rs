@@ -73,12 +73,21 @@ impl Api {
         require(can_settle, "shop.buy.accepted", "only the list of orders shows what became of an accepted order", "describe shop.orders")?;
         if let Some(limit) = self.limit_per_user {
             between("shop.limit_per_user", limit, 1, u32::MAX)?;
-            let knows_user = self.login.is_some() || OF_USER.into_iter().any(|name| buy.request.mentions(name));
+            // A login that names nobody makes a new guest each time.
+            let requests = || self.login.iter().map(|login| &login.request).chain([&buy.request]);
+            let knows_user = OF_USER.into_iter().any(|name| requests().any(|request| request.mentions(name)));
+            require(knows_user, "shop.limit_per_user", "the shop is not told who orders", "send {user} in shop.login or in shop.buy")?;
+            let is_named = |orders: &OrderListing| {
+                orders.user.is_some()
+                    || orders.key.is_some()
+                    || orders.as_each_user
+                    || OF_USER.into_iter().any(|name| orders.request.mentions(name))
+            };
             require(
-                knows_user,
+                buy.accepted.is_empty() || self.orders.as_ref().is_some_and(is_named),
                 "shop.limit_per_user",
-                "the shop is not told who orders",
-                "describe shop.login, or send {user} in shop.buy",
+                "the list of orders does not show who got an accepted order",
+                "describe shop.orders.user or shop.orders.key",
             )?;
         }
         for (key, _, rules) in buy.rules() {

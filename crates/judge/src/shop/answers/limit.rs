@@ -20,6 +20,8 @@ pub(super) struct Limit {
     accounts: BTreeMap<(Blob, Blob), Account>,
     /// For a list that has the orders' keys, but not their users.
     users: FxHashMap<OrderKey, Blob>,
+    /// The tickets in accepted orders, by the position of their type.
+    accepted: FxHashMap<usize, i64>,
     orders_beyond: u64,
     has_entry_without_user: bool,
 }
@@ -52,6 +54,14 @@ impl Limit {
             self.users.insert(order.key, order.user.clone());
         }
         let (limit, tickets) = (self.tickets_max, sum(order.tickets()));
+        // A shop without any limit would also refuse an order for which no tickets are left.
+        let was_in_stock = order.outcome == Outcome::Sold
+            || order.tickets().all(|(kind, quantity)| {
+                sale.types[kind].unsold().saturating_sub(self.accepted.get(&kind).copied().unwrap_or(0)) >= quantity
+            });
+        if order.outcome == Outcome::Accepted {
+            order.tickets().for_each(|(kind, quantity)| add(self.accepted.entry(kind).or_default(), quantity));
+        }
         let account = self.account(sale, &order.user, order.lines.first()?.kind);
         let (before, is_beyond) = (account.confirmed, account.confirmed.saturating_add(account.accepted).saturating_add(tickets) > limit);
         match order.outcome {
@@ -61,7 +71,7 @@ impl Limit {
             Outcome::Unavailable | Outcome::Unknown => return None,
         }
         let (after, user) = (account.confirmed, order.user.to_text());
-        self.orders_beyond += u64::from(is_beyond);
+        self.orders_beyond += u64::from(is_beyond && was_in_stock);
         (before <= limit && after > limit)
             .then(|| format!("was confirmed, which gave {user} {after} tickets although the limit is {limit}"))
     }

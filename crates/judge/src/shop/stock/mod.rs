@@ -252,8 +252,7 @@ impl<Rule: StockRule> Check for StockCheck<Rule> {
 #[derive(Default)]
 pub struct StockBook {
     run_tag: Box<str>,
-    /// Whether a user's program sells: then every purchase is of this run, whatever its id.
-    /// A user's program chooses its own order ids.
+    /// A user's program chooses its own order ids, so every purchase is of this run, whatever its id.
     has_foreign_ids: bool,
     pub(super) events: Vec<EventStock>,
     pub(super) curves: SaleCurves,

@@ -78,6 +78,7 @@ fn a_seat_of_an_event_belongs_to_one_order() {
     assert_eq!(both(with(1, &["A1", "A2"])), ["", ""]);
     assert_eq!(both(with(0, &["A2", "A3"])), ["seat_confirmed_twice", "seat_sold_twice"]);
     assert_eq!(both(with(0, &["A1"])), ["answers unknown", "oversell unknown"], "the description misreads the seats");
+    assert_eq!(both(with(0, &["A3", "A3"])), ["seat_confirmed_twice", "seat_sold_twice"]);
     let text = explanation(confirming, &with(0, &["A2", "A3"]));
     assert!(text.contains("order key-1 was confirmed with seat A2 of event sent-0. Order key-0 had been"), "{text}");
 }
@@ -96,7 +97,7 @@ fn a_limit_holds_for_each_user_and_event_by_confirmations_and_by_the_list() {
         let refused = Order { quantity, outcome: OrderOutcome::Conflict, is_listed: false, ..SOLD };
         ORDERS_BEYOND_LIMIT.count_in(&findings(shop, &[SOLD, refused], &[]))
     };
-    assert_eq!([1, 2].map(tests), [None, Some(1)]);
+    assert_eq!([1, 2, 9].map(tests), [None, Some(1), None], "only eight tickets are left");
 }
 
 #[test]

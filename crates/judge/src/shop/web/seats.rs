@@ -41,21 +41,22 @@ impl ListedSeats {
             self.miscounted += 1;
             return;
         }
-        for seat @ (offer, name) in &entry.seats {
+        for (position, seat @ (offer, name)) in entry.seats.iter().enumerate() {
             let Some(kind) = sale.types.get(*offer as usize) else { continue };
             self.sales += 1;
             let second = Owner { order: entry.order, id: entry.id.clone(), user: entry.user.clone() };
             match self.owners.entry(seat.clone()) {
                 Entry::Vacant(free) => _ = free.insert(second),
-                // The ledger reports an order that is listed twice.
-                Entry::Occupied(first) if *first.get() == second && (second.order.is_some() || second.id.is_some()) => {}
+                // The ledger reports an order that is listed twice. An id alone does not show that, because two orders may share it.
+                Entry::Occupied(first) if *first.get() == second && second.order.is_some() && !entry.seats[..position].contains(seat) => {}
                 Entry::Occupied(first) => {
                     let place = format!("{}seat {}{}", kind.adjective(), name.to_text(), kind.of_event());
                     let owners = match [first.get(), &second].map(Owner::in_words) {
-                        [first, second] if first == second => "two orders".to_owned(),
-                        [first, second] => format!("both {first} and {second}"),
+                        [_, second] if entry.seats[..position].contains(seat) => format!("twice in {second}"),
+                        [first, second] if first == second => "in two entries".to_owned(),
+                        [first, second] => format!("in both {first} and {second}"),
                     };
-                    let sentence = format!("After the sale, the shop lists {place} in {owners}.");
+                    let sentence = format!("After the sale, the shop lists {place} {owners}.");
                     let orders = [first.get().order, second.order].into_iter().flatten().map(|order| sale.id(order)).collect();
                     anomalies.add(&SEAT_SOLD_TWICE, sale.now, anomaly(None, &[], orders, vec![sentence]));
                     self.sold_twice.insert(seat.clone());

@@ -1,7 +1,8 @@
 //! What the description of a web shop leaves unchecked, and what became of the orders that it accepted.
 
+use ticketcd_judge::core::evidence::Evidence;
 use ticketcd_judge::shop::web::{ACCEPTED_LISTED, ACCEPTED_UNLISTED, ACCEPTED_UNLISTED_IN_STOCK, MATCHED_BY_QUANTITY, UNRESOLVED};
-use ticketcd_judge::shop::{answers, revenue};
+use ticketcd_judge::shop::{answers, oversell, revenue};
 
 use crate::deciding::result::RunResult;
 use crate::numbers::{count, counted, list};
@@ -10,7 +11,10 @@ use crate::numbers::{count, counted, list};
 pub(crate) fn unchecked(result: &RunResult) -> Option<String> {
     let sources = result.sources();
     let shop = sources.api.filter(|_| result.load.orders() > 0)?;
-    let has_met_limit = answers::ORDERS_BEYOND_LIMIT.count_in(&result.checks).is_some();
+    let has = |evidence: &Evidence| evidence.count_in(&result.checks) > Some(0);
+    let is_sold_out = result.tickets.as_ref().is_some_and(|tickets| tickets.sold >= tickets.stock);
+    let is_sold_at_unknown_times = result.load.accepted() > 0 && is_sold_out && result.has_faults();
+    let limit = if shop.limit_per_user.is_some() { "the limit per user (no order put it to the test)" } else { "limits per user" };
     let gaps = [
         (shop.reports_sold_out && result.load.accepted() == 0, "false sell-outs"),
         (shop.reports_amounts && result.load.sold > 0, "amounts charged"),
@@ -18,8 +22,9 @@ pub(crate) fn unchecked(result: &RunResult) -> Option<String> {
         (shop.lists_orders || shop.uses_keys, "lost or duplicated orders"),
         (result.finding(&revenue::CHECK).is_some(), "revenue"),
         (shop.repeats_orders, "repeated orders"),
-        (shop.reports_seats && result.load.sold > 0 || shop.lists_seats, "seat numbers"),
-        (has_met_limit, if shop.limit_per_user.is_some() { "the limit per user (nobody reached it)" } else { "limits per user" }),
+        (has(&answers::SEATS_CONFIRMED) || has(&oversell::SEAT_SALES), "seat numbers"),
+        (!is_sold_at_unknown_times, "whether the faults came before the sell-out"),
+        (has(&answers::ORDERS_BEYOND_LIMIT), limit),
         (false, "cancellations"),
         (false, "order lookups"),
     ];
