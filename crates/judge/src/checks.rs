@@ -164,7 +164,7 @@ mod tests {
         assert_eq!(shop.len(), kv.len() + left_out.len());
     }
 
-    /// `ticketcd-synth` tests that each mutation is reported as the anomaly that it declares.
+    /// `ticketcd-synth` tests that each mutation is reported as the anomaly that it declares, and `seeded_bugs` does so for each bug of etcd.
     #[test]
     #[ignore = "it runs the other tests of this package again"]
     fn every_kind_of_anomaly_is_reported_in_some_test() {
@@ -174,8 +174,11 @@ mod tests {
         let mut seen: BTreeSet<String> = std::fs::read_to_string(log.path()).unwrap().lines().map(str::to_owned).collect();
         seen.extend(Mutation::all().map(|mutation| format!("{}/{}", mutation.check(), mutation.anomaly())));
         let tables = check_infos().into_iter().map(|check| (check.name, check.kinds)).chain([(reported::WARNING, &WARNINGS[..])]);
-        let all = tables.flat_map(|(check, kinds)| kinds.iter().map(move |kind| format!("{check}/{}", kind.name)));
-        assert_eq!(all.filter(|kind| !seen.contains(kind)).collect::<Vec<_>>(), [""; 0], "no test makes a check report these");
+        let all = tables.flat_map(|(check, kinds)| kinds.iter().map(move |kind| (check, kind.name)));
+        let seeded = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/cluster/seeded_bugs.rs")).unwrap();
+        let is_seen =
+            |(check, kind): &(&str, &str)| seen.contains(&format!("{check}/{kind}")) || seeded.contains(&format!("{check:?}, {kind:?})"));
+        assert_eq!(all.filter(|kind| !is_seen(kind)).collect::<Vec<_>>(), [], "no test makes a check report these");
     }
 
     #[test]
