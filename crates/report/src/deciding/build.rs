@@ -306,8 +306,8 @@ fn apply_terms(result: &mut RunResult, statistics: &mut Statistics, terms: &Term
     }
     statistics.in_flight_min = terms.in_flight_min;
     result.notes.extend((terms.scenario_sha256 != result.scenario_sha256).then(|| Note::ScenarioModified.to_string()));
-    // A shop that accepts orders and decides later does not show why it refused one.
-    let is_visible = |point: CoveragePoint| result.load.accepted() == 0 || !point.is_refusal();
+    // A shop that accepts orders and decides later does not show why it refused one, or when it sold the last ticket.
+    let is_visible = |point: CoveragePoint| result.load.accepted() == 0 || !point.is_refusal() && point != CoveragePoint::FaultInMidSale;
     let is_missed = |point: &&CoveragePoint| point.is_of_sale() && is_visible(**point) && !result.coverage.coverage_points.contains(point);
     result.coverage.missed_situations = terms.reaches.iter().filter(is_missed).copied().collect();
     // The advice is about ticketcd's own clients.

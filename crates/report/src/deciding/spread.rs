@@ -60,6 +60,7 @@ pub(crate) fn figure(metric: Metric, result: &RunResult) -> Measured {
         }
         Metric::SlowestMember { operation, clock, statistic } => slowest(&result.member_figures, operation, clock, statistic),
         Metric::PurchasesPerSecond if load.orders() == 0 => Err(NotMeasured::NoOrder),
+        Metric::PurchasesPerSecond if load.accepted() > 0 => Err(NotMeasured::OnlyAccepted),
         Metric::PurchasesPerSecond | Metric::OperationsPerSecond if load.seconds <= 0.0 => Err(NotMeasured::NoDuration),
         Metric::PurchasesPerSecond => Ok(exact(load.purchases_per_second)),
         Metric::OperationsPerSecond => Ok(exact(load.operations_per_second)),

@@ -239,6 +239,7 @@ pub(crate) enum NotMeasured {
     NoDiskWrites(DiskWrite),
     NoMemberLatency,
     NoSwap,
+    OnlyAccepted,
     NoRecovery,
     NothingDue,
     NoOrder,

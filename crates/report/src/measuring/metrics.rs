@@ -32,6 +32,7 @@ pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, late
             exact(timeline.leadership.changes(window.from, window.until).ok_or(NotMeasured::NoLeaderReported)? as f64, load.achieved)
         }
         Metric::PurchasesPerSecond | Metric::OperationsPerSecond if window.until <= window.from => Err(NotMeasured::NoDuration),
+        Metric::PurchasesPerSecond if load.accepted() > 0 => Err(NotMeasured::OnlyAccepted),
         Metric::PurchasesPerSecond => {
             let (_, sold) = succeeded_in(&statistics.samples, window);
             exact(per_second(sold, window.seconds()), sold)

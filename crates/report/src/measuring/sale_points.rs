@@ -19,6 +19,7 @@ use ticketcd_judge::core::evidence::Evidence;
 use ticketcd_judge::core::verdict::{Finding, TicketSales};
 use ticketcd_judge::etcd::authorship::{ATTEMPTS_WITHOUT_RESPONSE, RESOLVED_ATTEMPTS};
 use ticketcd_judge::shop::refusal;
+use ticketcd_judge::shop::web::ACCEPTED_LISTED;
 use ticketcd_model::records::{Ticket, parse};
 use ticketcd_model::{Keyspace, ShopKey};
 
@@ -165,7 +166,7 @@ impl SalePoints {
         statistics: &Statistics,
     ) -> impl Iterator<Item = CoveragePoint> + use<> {
         // For a web shop, another check counts them.
-        let refused = |how: &Evidence| findings.iter().any(|finding| finding.evidence.get(how.name) > Some(&0));
+        let has = |how: &Evidence| findings.iter().any(|finding| finding.evidence.get(how.name) > Some(&0));
         let [unanswered, applied] = [&ATTEMPTS_WITHOUT_RESPONSE, &RESOLVED_ATTEMPTS].map(|writes| writes.count_in(findings).unwrap_or(0));
         let meets_sale = |fault: &FaultHistory| {
             let in_flight = fault.from.map(|from| statistics.in_flight.at(from)).unwrap_or_default();
@@ -174,15 +175,18 @@ impl SalePoints {
                 && if self.sources.has_orders { in_flight.orders > 0 } else { in_flight.requests > 0 }
         };
         let found = [
-            (LastTicketContested, refused(&refusal::LOST_LAST_TICKET)),
+            (LastTicketContested, has(&refusal::LOST_LAST_TICKET)),
             (ExactlyWhatIsLeft, !sales.sold_out_at.is_empty()),
-            (MoreThanIsLeft, refused(&refusal::TOO_FEW_LEFT)),
-            (AfterSellOut, refused(&refusal::NONE_LEFT)),
-            (OneTypeSoldOut, refused(&refusal::ONE_TYPE_GONE)),
+            (MoreThanIsLeft, has(&refusal::TOO_FEW_LEFT)),
+            (AfterSellOut, has(&refusal::NONE_LEFT)),
+            (OneTypeSoldOut, has(&refusal::ONE_TYPE_GONE)),
             (UserOrdersTwiceAtOnce, self.users.is_found),
             (AppliedWithoutResponse, self.has_unanswered_write && applied > 0),
             (UnappliedWithoutResponse, self.has_unanswered_write && unanswered > applied),
-            (FaultInMidSale, sales.sold > 0 && statistics.timeline.faults.iter().any(meets_sale)),
+            (
+                FaultInMidSale,
+                sales.sold > 0 && (sales.sold < sales.stock || !has(&ACCEPTED_LISTED)) && statistics.timeline.faults.iter().any(meets_sale),
+            ),
         ];
         found.into_iter().filter_map(|(point, is_reached)| is_reached.then_some(point)).chain(self.reached)
     }

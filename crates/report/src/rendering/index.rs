@@ -93,7 +93,7 @@ fn cells(name: &str, result: &RunResult) -> [String; 9] {
         result.strategy.clone(),
         result.etcd_version.clone(),
         result.seed.to_string(),
-        if result.is_sale() { rate(result.load.purchases_per_second) } else { dash() },
+        if result.is_sale() && result.load.accepted() == 0 { rate(result.load.purchases_per_second) } else { dash() },
         p99.unwrap_or_else(dash),
     ]
 }

@@ -137,13 +137,8 @@ fn tickets(result: &RunResult) -> Option<String> {
         }
         // "813 of 1,180 sold" would look healthy.
         Some(Oversold { excess, .. }) => {
-            format!(
-                "{} sold = {} real + {} oversold, from a stock of {}",
-                count(tickets.sold),
-                count(tickets.sold.saturating_sub(excess)),
-                count(excess),
-                count(tickets.stock)
-            )
+            let [sold, real, excess, stock] = [tickets.sold, tickets.sold.saturating_sub(excess), excess, tickets.stock].map(count);
+            format!("{sold} sold = {real} real + {excess} oversold, from a stock of {stock}")
         }
         None => format!("{} of {} sold", count(tickets.sold), count(tickets.stock)),
     };

@@ -508,7 +508,7 @@ impl<'run> Summary<'run> {
             if is_any_left_out || result.load.shed > 0 { "; every row includes timeouts and shed operations, but not errors" } else { "" };
         let title = format!("{} in ms, from when an operation was due{left_out}", self.screen.paint(TITLE, "Response time"));
         self.blocks.extend([Block::Gap, Block::Paragraph(title)]);
-        let is_sale = result.is_sale();
+        let is_sale = result.is_sale() && result.load.accepted() == 0;
         let mut table =
             Table::new(&["", "", "#count", "#p50", "#p95", "#p99", "#p99.9", "#max", if is_sale { "#sold/s" } else { "#per s" }]);
         // The steps of an upgrade and of a search have a table of their own.

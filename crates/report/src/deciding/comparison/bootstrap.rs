@@ -101,6 +101,7 @@ pub(super) fn measures(baseline: &Side, candidate: &Side, named: &[String]) -> V
         (Metric::OperationsPerSecond, |second, length| Interval::quotient(second.achieved as f64, length)),
         (Metric::ShedShare, |second, _| Interval::quotient(second.shed as f64, second.offered as f64)),
     ];
+    parts.retain(|(metric, _)| *metric != Metric::PurchasesPerSecond || runs().all(|run| run.result.load.accepted() == 0));
     // Runs that earlier versions recorded have none until `ticketcd report` writes their files again.
     if runs().all(|run| run.result.load.failed_share.is_some()) {
         parts.push((Metric::FailedShare, |second, _| {

@@ -33,17 +33,12 @@ impl fmt::Display for Limit<'_> {
                 format!("ticketcd: clients spent {} of their time waiting for their requests to be recorded", percent(share))
             }
             Self::LockQueue { queued, requests } => {
-                format!(
-                    "the queue for a lock: typically {} of {} in flight were waiting for one",
-                    count(queued),
-                    counted(requests, "request")
-                )
+                let (queued, all) = (count(queued), counted(requests, "request"));
+                format!("the queue for a lock: typically {queued} of {all} in flight were waiting for one")
             }
             Self::Conflicts(share) => {
-                format!(
-                    "conflicts: {} of the completed transactions failed because another client changed the same keys first",
-                    precise_percent(share)
-                )
+                let share = precise_percent(share);
+                format!("conflicts: {share} of the completed transactions failed because another client changed the same keys first")
             }
             Self::OneMember { member, what, ms, others_ms } => {
                 let (role, [own, others]) = (if member.leads { "the leader" } else { "a follower" }, [ms, others_ms].map(milliseconds));
@@ -61,11 +56,10 @@ impl fmt::Display for Limit<'_> {
                 format!("the disk: a majority of members spent {} of the time in WAL fsync{mean}", percent(share))
             }
             Self::CommitBusy(share) => format!("the disk: a majority of members spent {} of the time in database commits", percent(share)),
-            Self::FsyncLatency { mean_ms, share } => format!(
-                "the disk: WAL fsync takes {} on a majority of members, which is {} of the median latency",
-                milliseconds(mean_ms),
-                percent(share)
-            ),
+            Self::FsyncLatency { mean_ms, share } => {
+                let (mean, share) = (milliseconds(mean_ms), percent(share));
+                format!("the disk: WAL fsync takes {mean} on a majority of members, which is {share} of the median latency")
+            }
             Self::Apply { wait_ms } => {
                 format!("the apply loop: on a majority of members, a committed entry waits {} before it is applied", milliseconds(wait_ms))
             }

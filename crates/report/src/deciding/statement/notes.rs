@@ -74,12 +74,8 @@ impl fmt::Display for Note<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::LeftOut(check) => {
-                write!(
-                    out,
-                    "The check `{}` is not possible on an existing cluster: {}.",
-                    check.name.replace('_', " "),
-                    check.if_shared.why()
-                )
+                let (name, why) = (check.name.replace('_', " "), check.if_shared.why());
+                write!(out, "The check `{name}` is not possible on an existing cluster: {why}.")
             }
             Self::NotCompared(Gateway::Balancer) => out.write_str(
                 "Several members responded at one address, so they were not compared (check: replicas), and their metrics were not read.",
