@@ -36,6 +36,9 @@ use super::naive::get_check_put;
 use super::session::Session;
 use super::strategy::{ActiveStrategy, Buying, StrategyContext, StrategyGenerator, StrategyScope, StrategySettings};
 
+/// Enough that the next buyer is always ready, and few enough that each reaches the front of etcd's queue long before `wait` ends.
+const WAITERS: u32 = 16;
+
 /// Reads, checks and writes the stock under an etcd lock, in a transaction that verifies that the lock is still held, which makes it safe.
 /// Reads are always linearizable, because the fence cannot verify that the stock was read after the lock was acquired.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -43,10 +46,10 @@ use super::strategy::{ActiveStrategy, Buying, StrategyContext, StrategyGenerator
 pub struct FencedLockSettings {
     /// TTL of the lock holder's lease, in whole seconds. etcd's minimum is 1.5 election timeouts.
     pub ttl: Span,
-    /// How long a buyer waits for the lock before the order ends as a conflict. If `waiters` is set, the buyer may first wait up to the
-    /// same time for a place in etcd's queue.
+    /// How long a buyer waits for the lock before the order ends as a conflict. The buyer may first wait up to the same time
+    /// for a place in etcd's queue.
     pub wait: Span,
-    /// Maximum number of buyers per event that hold or wait for the lock in etcd. The rest queue inside `ticketcd`.
+    /// Maximum number of buyers per event that hold or wait for the lock in etcd. The rest queue inside `ticketcd`, in each driver.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub waiters: Option<u32>,
     /// Make some lock holders stall between checking the stock and writing it, as they would in a long garbage collection pause.
@@ -67,7 +70,7 @@ pub struct Stall {
 
 impl Default for FencedLockSettings {
     fn default() -> Self {
-        Self { ttl: Span::seconds(10), wait: Span::seconds(5), waiters: None, stall: None }
+        Self { ttl: Span::seconds(10), wait: Span::seconds(5), waiters: Some(WAITERS), stall: None }
     }
 }
 

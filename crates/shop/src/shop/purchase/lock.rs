@@ -34,11 +34,10 @@ use super::strategy::{ActiveStrategy, StrategyContext, StrategyGenerator, Strate
 pub struct LockSettings {
     /// TTL of the lock holder's lease, in whole seconds. etcd's minimum is 1.5 election timeouts.
     pub ttl: Span,
-    /// How long a buyer waits for the lock before the order ends as a conflict. If `waiters` is set, the buyer may first wait up to the
-    /// same time for a place in etcd's queue.
+    /// How long a buyer waits for the lock before the order ends as a conflict. The buyer may first wait up to the same time
+    /// for a place in etcd's queue.
     pub wait: Span,
-    /// Maximum number of buyers per event that hold or wait for the lock in etcd; the rest queue inside `ticketcd`. Without a limit, every
-    /// buyer waits in etcd with its own lease, and keeping hundreds of leases alive costs the cluster more than the purchases do.
+    /// Maximum number of buyers per event that hold or wait for the lock in etcd. The rest queue inside `ticketcd`, in each driver.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub waiters: Option<u32>,
     /// Make some lock holders stall between checking the stock and writing it, as they would in a long garbage collection pause.
