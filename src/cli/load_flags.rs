@@ -36,6 +36,9 @@ pub(super) struct LoadFlags {
     /// Number of etcd members to start. Short for --set cluster.members=N
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     pub members: Option<String>,
+    /// Round-trip time between every two members, such as 30ms. Short for --set cluster.peer_round_trip=TIME
+    #[arg(long, value_name = "TIME")]
+    peer_round_trip: Option<String>,
     /// Tickets of each type, such as 5000 or 50..500. The scenario `concert` has only one type, so this is its whole stock
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     stock: Option<String>,
@@ -69,6 +72,7 @@ impl LoadFlags {
             ("--duration", "load.duration", &self.duration),
             ("--total", "load.total", &self.total),
             ("--members", "cluster.members", &self.members),
+            ("--peer-round-trip", "cluster.peer_round_trip", &self.peer_round_trip),
         ];
         let plain = plain.into_iter().filter_map(|(flag, key, text)| Some(Override::from_flag(flag, key, text.as_deref()?)));
         let ranges = [("stock", &self.stock), ("price", &self.price)];

@@ -12,7 +12,7 @@ use ticketcd_base::settings::nearest;
 use crate::scenario::{Source, key_called, lesson_names};
 
 /// Flags of other tools, with ours for the same purpose. The first of ours that the command has is suggested.
-const FLAG_SYNONYMS: [(&[&str], &[&str]); 20] = [
+const FLAG_SYNONYMS: [(&[&str], &[&str]); 21] = [
     (&["tickets", "seats", "quantity"], &["stock"]),
     (
         &["c", "concurrency", "parallel", "parallelism", "workers", "threads", "vus", "users", "num-clients"],
@@ -23,6 +23,7 @@ const FLAG_SYNONYMS: [(&[&str], &[&str]); 20] = [
     (&["d", "t", "time", "time-limit", "duration", "for", "length", "runtime", "run-time", "seconds"], &["duration", "budget"]),
     (&["timeout"], &["command-timeout"]),
     (&["nodes", "replicas", "servers", "size", "cluster-size"], &["members"]),
+    (&["rtt", "latency", "delay", "ping", "round-trip", "network-delay", "network-latency"], &["peer-round-trip"]),
     (&["replicas", "copies"], &["instances"]),
     (&["o", "output", "output-dir", "out-dir", "outdir", "dir"], &["out"]),
     (&["e", "url", "urls", "host", "hosts", "address", "server", "target"], &["endpoints"]),

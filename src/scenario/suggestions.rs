@@ -13,7 +13,7 @@ const PLACES_MAX: usize = 12;
 const VICTIM_KEYS: [&str; 5] = ["target", "isolate", "on", "member", "node"];
 
 /// Keys, each with the names that other load-testing tools use for it.
-const SYNONYMS: [(&str, &[&str]); 9] = [
+const SYNONYMS: [(&str, &[&str]); 10] = [
     ("load.buyers", &["concurrency", "vus", "workers", "threads", "parallel", "parallelism", "num_clients"]),
     ("load.arrivals.constant.rate", &["qps", "rps", "tps", "ops", "throughput", "rate_limit", "arrival_rate"]),
     ("load.duration", &["time", "time_limit", "length", "runtime", "run_time", "seconds"]),
@@ -22,6 +22,7 @@ const SYNONYMS: [(&str, &[&str]); 9] = [
     ("load.workload.kv.read", &["consistency"]),
     ("load.housekeeping.compact_every", &["compact_interval"]),
     ("load.housekeeping.keep_revisions", &["compact_index_delta"]),
+    ("cluster.peer_round_trip", &["rtt", "latency", "delay", "ping", "round_trip", "network_delay", "network_latency"]),
     ("cluster.members", &["nodes", "replicas", "servers", "cluster_size"]),
 ];
 
@@ -66,6 +67,7 @@ pub(super) fn for_key(table: &str, key: &str, accepted: &[&str]) -> String {
     let longer = accepted.iter().find(is_longer_form).filter(|_| table.contains("inject."));
     let plural = accepted.iter().find(|name| name.strip_suffix('s') == Some(key));
     (lasts.or(starts).or(longer).or(plural).or(victim).map(|name| did_you_mean(name)))
+        .or_else(|| synonym(key).filter(|known| known.rsplit_once('.').is_some_and(|(within, _)| within == table)).map(did_you_mean))
         .or_else(|| belongs_in(&places_within(same_part?, key)))
         .or_else(|| belongs_in(&shallowest_places(key)))
         .or_else(|| synonym(key).map(did_you_mean))
@@ -161,6 +163,7 @@ mod tests {
             ("fault.0", "expect", "the top level"),
             ("fault.0", "kill", "`fault.inject.kill`"),
             ("cluster", "nodes", "did you mean `cluster.members`?"),
+            ("cluster", "latency", "did you mean `cluster.peer_round_trip`?"),
         ] {
             assert!(for_key(table, key, &[]).contains(advice), "{table}.{key}: {}", for_key(table, key, &[]));
         }
