@@ -32,6 +32,14 @@ impl Scenario {
             ));
         }
         advice.extend(self.unmeasurable_objective().filter(|_| *kind == RunKind::Workload));
+        let is_about_speed = self.faults.is_empty() && self.random_faults.is_none();
+        if is_about_speed && matches!(&load.workload, Workload::Coordination(locks) if locks.hold.is_none()) {
+            advice.push(
+                "The clients hold each lock for a random time and sometimes give up, so the rate says little about etcd. To measure it, \
+                 set load.workload.coordination.hold, for example to 0s."
+                    .to_owned(),
+            );
+        }
         if load.workload != Workload::Shop || self.shop.is_some() {
             return advice;
         }
@@ -143,6 +151,7 @@ mod tests {
             (advice(|scenario| scenario.cluster.members = 4), "4 members", "cluster.members"),
             (advice(|scenario| scenario.dataset.users = 99), "100 buyers share 99 users", "dataset.users"),
             (advice(|scenario| scenario.load.timeout = Span::milliseconds(900)), "900ms", "load.timeout"),
+            (loaded("kv", "load.workload={ coordination = {} }").advice(), "hold each lock", "coordination.hold"),
             (loaded("demo-faults", "load.duration=7s").advice(), "fault 2 (partition) starts at 8s", "load.duration"),
             (loaded("kv", "objective=[{ metric = 'purchases_per_second', above = 1 }]").advice(), "no purchases", "put.response.p99"),
             (loaded("kv", "objective=[{ metric = 'list.response.p99', below = '1s' }]").advice(), "no list operations", "put.response"),

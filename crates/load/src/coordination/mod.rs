@@ -48,6 +48,8 @@ struct CoordinationWorkload {
     /// The number of locks, and also the number of elections.
     names: u32,
     lease_ttl: Duration,
+    /// A fixed hold time, which makes the workload a benchmark.
+    hold: Option<Duration>,
 }
 
 /// A client that competes for locks and in elections.
@@ -72,7 +74,8 @@ enum WaitOutcome {
 impl CoordinationWorkload {
     fn new(settings: &CoordinationSettings, plan: &WorkloadPlan<'_>) -> Self {
         let mix = Weights(vec![(Purpose::Lock, settings.lock), (Purpose::Election, settings.election)]);
-        Self { keys: plan.keys.clone(), seed: plan.seed, mix, names: settings.names, lease_ttl: settings.lease_ttl.0 }
+        let hold = settings.hold.map(|hold| hold.0);
+        Self { keys: plan.keys.clone(), seed: plan.seed, mix, names: settings.names, lease_ttl: settings.lease_ttl.0, hold }
     }
 
     /// Keeps a time in proportion to the TTL.
@@ -136,11 +139,12 @@ impl Participant {
     /// using a short timeout or by revoking its lease while it waits.
     async fn wait_in_queue(&mut self, purpose: Purpose, request: Request, lease: i64) -> WaitOutcome {
         let mut random = Generator::new(&mut self.rng);
-        let is_impatient = random.percent(IMPATIENT_PERCENT);
+        let may_give_up = self.shared.hold.is_none();
+        let is_impatient = may_give_up && random.percent(IMPATIENT_PERCENT);
         let [impatient, patient] = [IMPATIENT_TIMEOUT, PATIENT_TIMEOUT].map(|timeout| self.shared.scaled(timeout));
         let timeout = if is_impatient { impatient } else { patient };
         // The revocation needs a second client, because this one is busy waiting.
-        let mut revoker = (!is_impatient && random.percent(REVOKING_PERCENT)).then(|| self.client.fork());
+        let mut revoker = (may_give_up && !is_impatient && random.percent(REVOKING_PERCENT)).then(|| self.client.fork());
         let revoke_soon = async {
             let Some(client) = &mut revoker else { return };
             sleep(impatient).await;
@@ -163,7 +167,7 @@ impl Participant {
     async fn use_lock_and_unlock(&mut self, lock_key: Blob, number: u32) -> bool {
         let protected_key = self.shared.keys.key(format_args!("guarded{number}"));
         self.send(Purpose::Lock, Request::Range(get(protected_key.clone()))).await;
-        self.sleep_for_random_hold_time().await;
+        self.sleep_for_hold_time().await;
         let write = put(protected_key, self.values.next_unique());
         self.send(Purpose::Lock, Request::Put(write)).await.is_some()
             && self.send(Purpose::Lock, Request::Unlock { key: lock_key }).await.is_some()
@@ -180,15 +184,18 @@ impl Participant {
         }
         let value = self.values.next_unique();
         self.send_election_request(ElectionRequest::Proclaim { leader: leader.clone(), value }).await;
-        self.sleep_for_random_hold_time().await;
+        self.sleep_for_hold_time().await;
         self.send_election_request(ElectionRequest::Leader { name: leader.name.clone() }).await;
         self.resigned_key = Some(leader.clone());
         self.send_election_request(ElectionRequest::Resign { leader }).await.is_some()
     }
 
-    async fn sleep_for_random_hold_time(&mut self) {
+    async fn sleep_for_hold_time(&mut self) {
         let held = Duration::from_millis(Generator::new(&mut self.rng).pick(&HOLD_TIMES_MS));
-        sleep(self.shared.scaled(held)).await;
+        // Even a sleep of no time waits for the timer's next millisecond.
+        if self.shared.hold != Some(Duration::ZERO) {
+            sleep(self.shared.hold.unwrap_or_else(|| self.shared.scaled(held))).await;
+        }
     }
 
     /// Revokes this client's lease, if it has one, which also removes the client from every queue.

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::generator::Generator;
 use ticketcd_base::settings::limits::SPAN_MAX;
-use ticketcd_base::settings::problem::{Checked, between, span};
+use ticketcd_base::settings::problem::{Checked, Problem, between, span};
 use ticketcd_base::settings::units::Span;
 use ticketcd_client::etcd::seeding::Target;
 use ticketcd_history::store::Feature;
@@ -34,11 +34,15 @@ pub struct CoordinationSettings {
     pub names: u32,
     /// The TTL of each client's lease, rounded up to seconds. Clients wait for a lock for up to half as long.
     pub lease_ttl: Span,
+    /// How long a client holds each lock or leadership. Set it to measure speed: no client then gives up on purpose. By default, clients
+    /// hold it for a random time of up to a fifteenth of `lease_ttl`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hold: Option<Span>,
 }
 
 impl Default for CoordinationSettings {
     fn default() -> Self {
-        Self { lock: 1, election: 1, names: 2, lease_ttl: Span(LEASE_TTL) }
+        Self { lock: 1, election: 1, names: 2, lease_ttl: Span(LEASE_TTL), hold: None }
     }
 }
 
@@ -46,6 +50,12 @@ impl WorkloadSettings for CoordinationSettings {
     fn check(&self, path: &str, _txn_operations_max: u32) -> Checked {
         between(&format!("{path}.names"), self.names, 1, NAMES_MAX)?;
         span(&format!("{path}.lease_ttl"), self.lease_ttl, SPAN_MAX)?;
+        if self.hold.is_some_and(|hold| hold.0 >= self.lease_ttl.0 / 2) {
+            let message = "must be shorter than half of `lease_ttl`, because the lease is not renewed while a client waits or holds";
+            return Err(Problem::new(format!("{path}.hold"), message)
+                .help(format!("raise {path}.lease_ttl"))
+                .range("below half of `lease_ttl`"));
+        }
         check_weights(path, &self.weights())
     }
 
