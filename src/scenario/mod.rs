@@ -44,6 +44,7 @@ use std::sync::LazyLock;
 
 use sha2::{Digest, Sha256};
 use ticketcd_history::blob::to_hex;
+use ticketcd_load::table::Workload;
 use ticketcd_report::terms::{Amounts, ProgramTerms, Terms};
 
 pub use abort_if::ConditionError;
@@ -164,6 +165,7 @@ pub fn terms(origin: &str, text: &str) -> Result<Terms, ScenarioError> {
         buyers: scenario.load.buyers,
         in_flight_min: scenario.load.in_flight_min,
         members: scenario.load.members,
+        keys_per_txn: if let Workload::Kv(kv) = &scenario.load.workload { kv.keys_per_txn() } else { None },
     })
 }
 

@@ -249,6 +249,13 @@ fn announce_strategy_settings(in_file: &str, scenario: &Scenario, overrides: &[O
     }
 }
 
+/// Whether the workload `kv` has weights for other operations, and puts only because nothing gives their weight.
+fn has_unasked_puts(scenario: &Scenario, source: &Source, overrides: &[Override]) -> bool {
+    let is_mixed = scenario.load.workload_settings().weights().iter().filter(|(_, weight)| *weight > 0).count() > 1;
+    let lacks_put = |document: Value| Some(document.get("load")?.get("workload")?.get("kv")?.get("put").is_none());
+    is_mixed && document(source, overrides).ok().and_then(lacks_put) == Some(true)
+}
+
 /// The value as TOML, or else as a string: spans and rates then need no quotes within those of the shell.
 fn value_of(text: &str) -> Value {
     let parsed = toml::from_str::<Table>(&format!("value = {text}")).ok();
@@ -274,6 +281,11 @@ pub(super) fn load(source: &Source, overrides: &[Override], adjust: impl FnOnce(
     adjust(&mut scenario);
     validate(&scenario).map_err(|problem| explain(problem, &scenario, source, overrides))?;
     announce_strategy_settings(strategy_in_file, &scenario, overrides);
+    if has_unasked_puts(&scenario, source, overrides) {
+        announce_once(
+            "note: the load also has plain puts, because their weight is 1 by default; to leave them out, set load.workload.kv.put=0",
+        );
+    }
     Ok(scenario)
 }
 
@@ -301,7 +313,7 @@ fn explain(mut problem: Problem, scenario: &Scenario, source: &Source, overrides
 }
 
 /// The scenario with the overrides, when their types are right.
-fn overridden(source: &Source, overrides: &[Override]) -> Result<Scenario, ScenarioError> {
+fn document(source: &Source, overrides: &[Override]) -> Result<Value, ScenarioError> {
     let mut document = Value::Table(toml::from_str(&source.text).map_err(|error| ScenarioError::new(error.message()))?);
     // Overrides use the name `buyers`, which must replace the file's value under either name.
     if let Some(load) = document.get_mut("load").and_then(Value::as_table_mut)
@@ -310,8 +322,12 @@ fn overridden(source: &Source, overrides: &[Override]) -> Result<Scenario, Scena
         load.insert("buyers".to_owned(), clients);
     }
     overrides.iter().try_for_each(|change| change.apply(&mut document))?;
-    let text =
-        toml::to_string(&document).map_err(|error| ScenarioError::new(format!("the overrides do not produce valid TOML: {error}")))?;
+    Ok(document)
+}
+
+fn overridden(source: &Source, overrides: &[Override]) -> Result<Scenario, ScenarioError> {
+    let text = toml::to_string(&document(source, overrides)?)
+        .map_err(|error| ScenarioError::new(format!("the overrides do not produce valid TOML: {error}")))?;
     let changed = DeTable::parse(&text).map_err(|error| ScenarioError::new(error.message()))?;
     deserialize(changed.get_ref()).map_err(|mistake| {
         let flag = cause(overrides, &mistake.key());

@@ -59,6 +59,19 @@ fn requests(run: &Path) -> Vec<(Purpose, Request)> {
 const SHOP_CHECKS: [&str; 8] = ["oversell", "conservation", "revenue", "ledger", "holds", "locks", "refusal", "indexes"];
 
 #[test]
+fn with_a_hold_time_no_client_gives_up_and_no_lock_changes_hands_sooner() {
+    let directory = tempfile::tempdir().unwrap();
+    let workload = r#"workload.coordination = { lock = 1, election = 0, names = 1, lease_ttl = "30s", hold = "200ms" }"#;
+    run(directory.path(), &format!("buyers = 2\n{workload}\n"));
+    let events = HistoryReader::open(&RunDir::new(directory.path().join("run")).history()).unwrap().map(Result::unwrap);
+    let sent: Vec<_> = events.filter_map(|event| if let Event::Invoke(invoke) = event { Some(invoke) } else { None }).collect();
+    let mut unlocks: Vec<u64> = sent.iter().filter(|call| matches!(call.request, Request::Unlock { .. })).map(|call| call.sent).collect();
+    unlocks.sort_unstable();
+    assert!(unlocks.len() >= 3 && unlocks.windows(2).all(|pair| pair[1] - pair[0] >= 200_000_000), "{unlocks:?}");
+    assert_eq!(sent.iter().filter(|call| matches!(call.request, Request::Lock { .. })).count(), unlocks.len());
+}
+
+#[test]
 fn plain_keys_are_written_and_read_as_asked_for_and_judged_without_a_shop() {
     let directory = tempfile::tempdir().unwrap();
     let workload =
@@ -74,6 +87,12 @@ fn plain_keys_are_written_and_read_as_asked_for_and_judged_without_a_shop() {
     assert!(jsonschema::is_valid(&schema, &result));
 
     let run = directory.path().join("run");
+    let written =
+        |(purpose, _): &(Purpose, Request)| [(Purpose::Put, 1.0), (Purpose::Txn, 3.0)].iter().find(|(of, _)| of == purpose).map(|of| of.1);
+    let sent: f64 = requests(&run).iter().filter_map(written).sum();
+    let counted = result["load"]["keys_per_second"].as_f64().unwrap() * result["load"]["seconds"].as_f64().unwrap();
+    // Each client's last request may end after the load, and each client may write once more at the end.
+    assert!(counted <= sent + 0.5 && counted >= sent - 8.0 * 4.5, "{counted} of {sent}");
     for (purpose, request) in requests(&run) {
         match (purpose, request) {
             (Purpose::Put, Request::Put(put)) => assert_eq!((put.key.len(), put.value.len()), (6, 100)),

@@ -96,6 +96,8 @@ pub enum Metric {
     PurchasesPerSecond,
     /// Operations per second that succeeded, of all kinds.
     OperationsPerSecond,
+    /// Keys per second that the workload `kv` wrote, if it has transactions.
+    KeysPerSecond,
     /// The highest rate at which every other objective is met, operations per second.
     Capacity,
     /// Operations that were due but not made, of all that were due.
@@ -244,9 +246,10 @@ impl Metric {
 
     const CLOCKS: [Clock; 2] = [Clock::Response, Clock::Service];
 
-    const OTHERS: [(Self, &str, &str); 18] = [
+    const OTHERS: [(Self, &str, &str); 19] = [
         (Self::PurchasesPerSecond, "purchases_per_second", "Orders sold per second"),
         (Self::OperationsPerSecond, "operations_per_second", "Successful operations per second"),
+        (Self::KeysPerSecond, "keys_per_second", "Keys written per second (the workload `kv`, with transactions)"),
         (Self::Capacity, "capacity_per_second", "Highest rate that meets every other objective (rate search only)"),
         (Self::ShedShare, "shed_share", "Share of operations not sent because every client was busy"),
         (Self::FailedShare, "failed_share", "Share of operations that failed or timed out"),
@@ -302,7 +305,7 @@ impl Metric {
             Self::Latency { .. } | Self::Outage(_) | Self::LeaderOutage | Self::LeaseLateness | Self::Recovery => Unit::Milliseconds,
             Self::SlowestMember { .. } | Self::Members(Resource::Disk(..)) => Unit::Milliseconds,
             Self::FailedRequests | Self::LeaderChanges | Self::AttemptsPerSuccess => Unit::Count,
-            Self::PurchasesPerSecond | Self::OperationsPerSecond | Self::Capacity => Unit::PerSecond,
+            Self::PurchasesPerSecond | Self::OperationsPerSecond | Self::KeysPerSecond | Self::Capacity => Unit::PerSecond,
             Self::ShedShare | Self::FailedShare | Self::UnknownShare | Self::ConflictShare => Unit::Share,
             Self::Members(Resource::Memory | Resource::Database) => Unit::Bytes,
             Self::Members(Resource::Processor) => Unit::Processors,

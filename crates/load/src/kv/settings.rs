@@ -44,7 +44,7 @@ const DEFAULT_LEASE_TTL: Span = Span::seconds(300);
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct KvSettings {
-    /// Weight of single-key writes, as in `benchmark put`.
+    /// Weight of single-key writes, as in `benchmark put`. It stays 1 beside other weights, so set it to 0 for a load without puts.
     pub put: u32,
     /// Weight of range requests for `limit` keys, as in `benchmark range`. The keys are written before the load starts.
     pub range: u32,
@@ -212,6 +212,11 @@ impl KvSettings {
         self.weight(operation) > 0
     }
 
+    /// How many keys each transaction writes, if the load has transactions.
+    pub fn keys_per_txn(&self) -> Option<u32> {
+        self.has(KvOperation::Txn).then_some(self.txn_ops)
+    }
+
     pub(super) fn mix(&self) -> Weights {
         Weights(KvOperation::ALL.map(|(operation, _, purpose)| (purpose, self.weight(operation))).into())
     }
@@ -303,8 +308,11 @@ impl WorkloadSettings for KvSettings {
         between(&path_of("key_size"), self.key_size, 1, limits::KEY_BYTES_MAX)?;
         between(&path_of("val_size"), self.val_size, limits::VALUE_BYTES_MIN, limits::VALUE_BYTES_MAX)?;
         between(&path_of("key_space_size"), self.key_space_size, 1, limits::KEYS_MAX)?;
-        between(&path_of("txn_ops"), self.txn_ops, 1, txn_operations_max)
-            .map_err(|problem| problem.range(format!("1 to `--max-txn-ops` ({txn_operations_max})")))?;
+        between(&path_of("txn_ops"), self.txn_ops, 1, txn_operations_max).map_err(|problem| {
+            let raise =
+                (self.txn_ops > 0).then(|| format!("this is etcd's limit; raise it with --etcd-flag=--max-txn-ops={}", self.txn_ops));
+            Problem { help: raise, ..problem }.range(format!("1 to `--max-txn-ops` ({txn_operations_max})"))
+        })?;
         between(&path_of("limit"), self.limit, 1, limits::KEYS_MAX)?;
         self.popularity.check(&path_of("popularity"))?;
         if self.sequential_keys && !is_uniform(&self.popularity) {

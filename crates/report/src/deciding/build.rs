@@ -4,6 +4,8 @@ use std::fmt::Display;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
+use ticketcd_base::settings::metric::Timed;
+use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::event::Event;
 use ticketcd_history::read_ahead::ReadAhead;
@@ -299,6 +301,10 @@ fn add_own_load(result: &mut RunResult, statistics: &mut Statistics, terms: Opti
 
 /// Compares the run with what its scenario demands: the objectives, the waivers and the minimum concurrency.
 fn apply_terms(result: &mut RunResult, statistics: &mut Statistics, terms: &Terms, sources: Sources) {
+    let rate = |of| latency::line_of(&result.latency, Timed::All(of), "steady", Clock::Response).map_or(0.0, |line| line.per_second);
+    let keys_per_txn = terms.keys_per_txn.filter(|_| sources.has_planned_requests);
+    statistics.keys_per_second = keys_per_txn.map(|keys| rate(Purpose::Put) + f64::from(keys) * rate(Purpose::Txn));
+    result.load.keys_per_second = statistics.keys_per_second;
     result.objectives = objectives::judge_for(terms.amounts, &capacity::of_the_run(terms), statistics, &result.latency);
     result.known = WaiverResult::all(&terms.known, &result.checks, result.etcd.release(), &result.started);
     if !terms.may_oversell {

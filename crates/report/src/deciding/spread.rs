@@ -64,6 +64,7 @@ pub(crate) fn figure(metric: Metric, result: &RunResult) -> Measured {
         Metric::PurchasesPerSecond | Metric::OperationsPerSecond if load.seconds <= 0.0 => Err(NotMeasured::NoDuration),
         Metric::PurchasesPerSecond => Ok(exact(load.purchases_per_second)),
         Metric::OperationsPerSecond => Ok(exact(load.operations_per_second)),
+        Metric::KeysPerSecond => load.keys_per_second.map(exact).ok_or(NotMeasured::NoTransaction),
         Metric::Capacity => result.capacity.as_ref().ok_or(NotMeasured::NoSearch)?.figure(),
         Metric::LeaderOutage => availability()?.leader_outage.map(Outage::figure).ok_or(NotMeasured::NoLeaderReported),
         Metric::Outage(_) if result.was_slowed() => Err(NotMeasured::Slowed),

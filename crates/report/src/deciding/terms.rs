@@ -22,6 +22,8 @@ pub struct Terms {
     /// The concurrency below which the run is invalid.
     pub in_flight_min: Option<u32>,
     pub members: Pinning,
+    /// How many keys each transaction of the workload `kv` writes.
+    pub keys_per_txn: Option<u32>,
     /// Whether tickets are to be sold: then a run without sales has shown nothing.
     pub is_to_sell: bool,
     /// Whether `hunt` generated it with a strategy that oversells on any etcd. Only then can an oversell be waived.

@@ -239,6 +239,7 @@ pub(crate) enum NotMeasured {
     NoDiskWrites(DiskWrite),
     NoMemberLatency,
     NoSwap,
+    NoTransaction,
     OnlyAccepted,
     NoRecovery,
     NothingDue,

@@ -38,6 +38,7 @@ pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, late
             exact(per_second(sold, window.seconds()), sold)
         }
         Metric::OperationsPerSecond => exact(load.operations_per_second, load.succeeded_in_time()),
+        Metric::KeysPerSecond => exact(statistics.keys_per_second.ok_or(NotMeasured::NoTransaction)?, load.succeeded_in_time()),
         Metric::Capacity => exact(statistics.capacity.as_ref().ok_or(NotMeasured::NoSearch)?.per_second.unwrap_or(0.0), load.achieved),
         Metric::Outage(access) => Ok(availability()
             .outage(access)

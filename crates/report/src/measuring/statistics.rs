@@ -146,6 +146,9 @@ pub struct LoadResult {
     pub purchases_per_second: f64,
     /// Operations of all kinds that succeeded per second: `outcomes.succeeded` without `succeeded_late`, divided by `seconds`.
     pub operations_per_second: f64,
+    /// Keys per second that the successful puts and transactions of the workload `kv` wrote. None if it has no transactions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keys_per_second: Option<f64>,
     /// The closed-loop rate that shares of a rate refer to, operations a second, if it was measured.
     pub calibrated_per_second: Option<f64>,
     /// Seconds that buyers waited for our own recorder, all together: load limited by the harness.
@@ -396,6 +399,7 @@ pub struct Statistics {
     pub invalid: Vec<InvalidReason>,
     /// The concurrency that the scenario demands.
     pub(crate) in_flight_min: Option<u32>,
+    pub(crate) keys_per_second: Option<f64>,
     /// How many tokens clients had to renew.
     pub tokens_renewed: u64,
     /// Whether the run was interrupted by Ctrl-C.

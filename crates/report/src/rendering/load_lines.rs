@@ -44,7 +44,8 @@ pub(crate) fn overview(result: &RunResult, is_short: bool) -> Vec<Line> {
         lines.push(("Failed", Vec::from_iter(failed_share(load).filter(|_| !is_in_orders).map(|share| share + &most_often(load)))));
         lines.push(("Unknown", Vec::from_iter(result.sources().api.and_then(|_| unknown_orders(load)))));
         let speed = throughput(load).map(|(_, per_second, basis)| format!("{} ({basis}){}", rate(per_second), after_sell_out(result)));
-        lines.push(("Throughput", Vec::from_iter(speed)));
+        let keys = load.keys_per_second.map(|keys| format!("keys written: {}", rate(keys)));
+        lines.push(("Throughput", speed.into_iter().chain(keys).collect()));
         lines.push(("Latency", if !result.is_sale() && result.sources().has_orders { Vec::new() } else { latency(result, is_short) }));
         lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| result.faults.is_empty()))));
         lines.push(("Concurrency", Vec::from_iter(concurrency(load).filter(|_| !is_short || load.has_one_buyer()))));

@@ -54,9 +54,9 @@ pub(crate) fn criteria<'a>(variants: &[Variant], ranked: &[&'a Variant<'a>]) -> 
     } else {
         (Some(speed), main, Some(Ceiling::RateOf(paced)))
     };
-    // A fixed rate under faults is how outages are measured. Between strategies, they differ only by the luck of the elections.
-    let is_about_outages =
-        runs().any(|row| !row.faults.is_empty() && row.stall_caveat.is_none()) && runs().map(|row| &row.strategy).all_equal();
+    // A fixed rate under faults is how outages are measured. Neither a strategy nor the place of the leader decides how long they last.
+    let has_outages = runs().any(|row| !row.faults.is_empty() && row.stall_caveat.is_none());
+    let is_about_outages = has_outages && runs().map(|row| &row.strategy).all_equal() && !varies(variants, "move_leader.to");
     let latencies = operation.into_iter().flat_map(|operation| [Statistic::P99, Statistic::P50].map(|of| response(operation, of)));
     (is_about_outages.then_some(WRITE_OUTAGE).into_iter().chain(speed).chain(latencies).collect(), why)
 }
@@ -95,7 +95,12 @@ pub(crate) fn speed(variants: &[Variant]) -> Metric {
     let is_common = |metric: &Metric| variants.iter().flat_map(Variant::measured).all(|row| row.figure(*metric).is_some());
     // A search may have found no rate for some of them.
     let capacity = all_runs(variants).find_map(|row| row.figure(Metric::Capacity)).map(|_| Metric::Capacity);
-    capacity.or(Some(Metric::PurchasesPerSecond).filter(is_common)).unwrap_or(Metric::OperationsPerSecond)
+    let work = if varies(variants, "kv.txn_ops") { Metric::KeysPerSecond } else { Metric::PurchasesPerSecond };
+    capacity.or(Some(work).filter(is_common)).unwrap_or(Metric::OperationsPerSecond)
+}
+
+fn varies(variants: &[Variant], key: &str) -> bool {
+    variants.iter().flat_map(|variant| &variant.settings).any(|setting| setting.key.ends_with(key))
 }
 
 /// The operations of the load: purchases, and then the most frequent.

@@ -155,6 +155,7 @@ fn terms(_: &str, arrivals: &str) -> Result<Terms, toml::de::Error> {
         in_flight_min: None,
         reaches: Vec::new(),
         members: Pinning::Pinned,
+        keys_per_txn: None,
         is_to_sell: false,
         may_oversell: false,
         advice: Vec::new(),

@@ -21,6 +21,7 @@ pub(crate) fn title(metric: Metric) -> String {
         Metric::Capacity => "capacity",
         Metric::OperationsPerSecond => "throughput",
         Metric::PurchasesPerSecond => "orders sold",
+        Metric::KeysPerSecond => "keys per second",
         Metric::FailedShare => "errors",
         Metric::ShedShare => "shed",
         Metric::ConflictShare => "gave up",
@@ -51,7 +52,7 @@ pub(super) fn metrics(variants: &[Variant]) -> [Vec<Metric>; 2] {
         main.extend(operations.first().map(|operation| response(*operation, Statistic::P99)));
         main.extend([Metric::FailedShare, Metric::ShedShare, Metric::ConflictShare].into_iter().filter_map(|share| above(share, 0.0)));
         main.extend(above(Metric::AttemptsPerSuccess, 1.0));
-        more.extend((operations.len() > 1).then_some(Metric::OperationsPerSecond));
+        more.extend((operations.len() > 1 || main.contains(&Metric::KeysPerSecond)).then_some(Metric::OperationsPerSecond));
         more.extend(operations.iter().flat_map(|operation| [Statistic::P50, Statistic::P99].map(|of| response(*operation, of))));
         let housekeeping = Metric::OPERATIONS.into_iter().filter(|operation| operation.is_housekeeping());
         more.extend(housekeeping.map(|operation| response(operation, Statistic::Max)));

@@ -63,6 +63,26 @@ fn the_table_begins_with_the_values_and_has_the_marked_median_of_each_figure() {
 }
 
 #[test]
+fn sizes_of_transactions_are_ranked_by_the_keys_that_they_wrote() {
+    let mut matrix = planned(&["load.workload.kv.txn_ops"], &[&["1"], &["64"]], 1);
+    matrix.add(run("1", &[("operations_per_second", 200.0), ("keys_per_second", 200.0)]));
+    matrix.add(run("64", &[("operations_per_second", 50.0), ("keys_per_second", 3_200.0)]));
+    assert_says(&matrix, "Judging by a single run, `txn_ops=64` had 16 times the keys per second of `txn_ops=1`", &[]);
+}
+
+#[test]
+fn places_of_the_leader_are_not_ranked_by_the_outage_of_moving_it() {
+    let mut matrix = planned(&["fault.0.inject.move_leader.to"], &[&["m1"], &["m3"]], 1);
+    for (variant, outage, p99) in [("m1", 900.0, 10.0), ("m3", 100.0, 400.0)] {
+        let figures = [("operations_per_second", 15.0), ("outage.write.max", outage), ("put.response.p99", p99)];
+        matrix.add(MatrixRow { faults: ["move_leader".to_owned()].into(), ..run(variant, &figures) });
+    }
+    let text = render(&matrix, Screen::none());
+    let answer = text.split("\n\n").next().unwrap();
+    assert!(answer.contains("put p99") && !answer.contains("outage"), "{text}");
+}
+
+#[test]
 fn a_narrow_terminal_continues_the_columns_below() {
     let text = render(&timeouts(), Screen::plain(80));
     assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
