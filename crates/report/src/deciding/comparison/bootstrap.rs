@@ -2,18 +2,20 @@
 //!
 //! Each resample takes as many runs of a side as it has, with repetition, and of each run as many intervals as it has, in blocks of
 //! intervals that follow one another (Künsch 1989: neighbouring seconds are alike, and single ones would pretend to be independent).
-//! The change is computed from both sides of the resample. The interval is what lies between the outer quantiles of all resamples.
-//!
-//! The resamples come from a constant seed: the same runs always compare alike.
+//! The change is computed from both sides of the resample. The interval is what lies between the outer quantiles of all resamples, which
+//! come from a constant seed. A resample cannot leave the range of the runs, so Student's t over whole runs widens the interval.
 
 use itertools::Itertools as _;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
+use statrs::distribution::{ContinuousCDF as _, StudentsT};
+use statrs::statistics::Statistics as _;
 use ticketcd_base::settings::metric::{Access, Clock, Metric, Resource, Statistic, Timed, Unit};
 use ticketcd_history::annotation::Purpose;
 
 use super::side::{Latencies, Run, Side, quantile};
 use super::{ChangeOutcome, MetricChange};
+use crate::deciding::matrix::ranking::REPETITIONS_MIN;
 use crate::deciding::spread::figure;
 use crate::measuring::availability::{AvailabilityResult, Outage};
 use crate::measuring::latency::{line_of, tag};
@@ -124,9 +126,8 @@ pub(super) fn measures(baseline: &Side, candidate: &Side, named: &[String]) -> V
             measures.extend(measure(Metric::Latency { operation, clock: Clock::Response, statistic }, quantile, &latencies));
         }
     }
-    for statistic in [Statistic::P50, Statistic::P99] {
-        measures.extend(of_result(Metric::Latency { operation: Timed::Delivery(None), clock: Clock::Service, statistic }));
-    }
+    let delivery = |statistic| Metric::Latency { operation: Timed::Delivery(None), clock: Clock::Service, statistic };
+    measures.extend([Metric::KeysPerSecond, delivery(Statistic::P50), delivery(Statistic::P99)].into_iter().filter_map(of_result));
     for fault in disturbed_parts(&runs().collect::<Vec<_>>()) {
         for metric in [Metric::Outage(Access::Write), Metric::Outage(Access::Read), Metric::LeaderOutage, Metric::FailedRequests] {
             let is_open =
@@ -219,21 +220,35 @@ pub(super) fn change(measure: &Measure, level: f64) -> Option<MetricChange> {
     let changes: Vec<f64> = changes.sorted_by(f64::total_cmp).collect();
     let quantile = |share: f64| changes.get((share * (changes.len().saturating_sub(1)) as f64).round() as usize).copied();
     let tail = (1.0 - level) / 2.0;
+    let of_runs = [baseline, candidate].map(|side| side.runs.iter().filter_map(|run| side.of(run.iter())).collect_vec());
+    let [least, most] = plausible(after, &of_runs, tail, unit != Unit::Share).unwrap_or([after; 2]);
     let scale = if unit == Unit::Milliseconds { 1e-3 } else { 1.0 };
     Some(MetricChange {
         metric: fault.map_or_else(|| metric.to_string(), |fault| format!("{metric} during fault {}", fault + 1)),
         unit,
-        more_is_better: matches!(metric, Metric::PurchasesPerSecond | Metric::OperationsPerSecond | Metric::Capacity),
+        more_is_better: unit == Unit::PerSecond,
         baseline: before * scale,
         candidate: after * scale,
         change: change(before, after)?,
-        low: quantile(tail)?,
-        high: quantile(1.0 - tail)?,
+        low: quantile(tail)?.min(change(before, least)?),
+        high: quantile(1.0 - tail)?.max(change(before, most)?),
         baseline_is_lower_bound: bounds_from[0].is_some_and(|shortest| shortest <= before),
         candidate_is_lower_bound: bounds_from[1].is_some_and(|shortest| shortest <= after),
         runs_needed: None,
         outcome: ChangeOutcome::Inconclusive,
     })
+}
+
+/// What the candidate's figure may be beside the baseline's, given how much the runs of each side differ. None with too few runs.
+fn plausible(figure: f64, of_runs: &[Vec<f64>; 2], tail: f64, is_ratio: bool) -> Option<[f64; 2]> {
+    let [one, other] = Some(of_runs.each_ref().map(Vec::len)).filter(|runs| runs.iter().all(|runs| *runs >= REPETITIONS_MIN))?;
+    let has_logarithms = is_ratio && of_runs.iter().flatten().all(|value| *value > 0.0);
+    let squares =
+        |runs: &Vec<f64>| runs.iter().map(|run| if has_logarithms { run.ln() } else { *run }).variance() * (runs.len() - 1) as f64;
+    let freedom = (one + other - 2) as f64;
+    let error = (of_runs.iter().map(squares).sum::<f64>() / freedom * (1.0 / one as f64 + 1.0 / other as f64)).sqrt();
+    let margin = StudentsT::new(0.0, 1.0, freedom).ok()?.inverse_cdf(1.0 - tail) * error;
+    Some([-margin, margin].map(|step| if has_logarithms { figure * step.exp() } else { (figure + step).max(0.0) }))
 }
 
 /// The runs of one side, ready to be sampled from.
@@ -320,6 +335,59 @@ mod tests {
         let change = change(&measure("purchases_per_second", rates(100.0), rates(50.0)), 0.95).unwrap();
         assert!((change.change + 0.5).abs() < 0.01, "{change:?}");
         assert!(change.low <= change.change && change.change <= change.high && change.high < -0.4, "{change:?}");
+    }
+
+    #[test]
+    fn the_margin_of_three_runs_a_side_is_the_one_in_the_tables() {
+        // Both sides have a variance of 1, and 97.5% of Student's t with four degrees of freedom lie below 2.776.
+        let [low, high] = plausible(10.0, &[vec![1.0, 2.0, 3.0], vec![9.0, 10.0, 11.0]], 0.025, false).unwrap();
+        let margin = 2.776 * (2.0_f64 / 3.0).sqrt();
+        assert!((low - (10.0 - margin)).abs() < 0.001 && (high - (10.0 + margin)).abs() < 0.001, "{low} to {high}");
+    }
+
+    /// How many of 1,000 comparisons find a change in any of their metrics, if the candidate's are higher by `factor`.
+    /// Each run has its own speed, each metric its own noise, and one run in twenty is much slower than the others.
+    fn found_in_simulation(runs: usize, factor: f64, metrics: usize, tail: f64) -> usize {
+        let mut random = ChaCha8Rng::seed_from_u64(7);
+        let noise = |random: &mut ChaCha8Rng, size: f64| (size * ((0..12).map(|_| random.random::<f64>()).sum::<f64>() - 6.0)).exp();
+        let mut finds_a_change = || {
+            let speeds = [1.0, factor].map(|factor| {
+                (0..runs).map(|_| factor * noise(&mut random, 0.07) * if random.random_bool(0.05) { 1.4 } else { 1.0 }).collect_vec()
+            });
+            (0..metrics).any(|_| {
+                let of_runs = speeds.each_ref().map(|speeds| speeds.iter().map(|speed| speed * noise(&mut random, 0.05)).collect_vec());
+                let [before, after] = of_runs.each_ref().map(|runs| runs.iter().mean());
+                let [low, high] = plausible(after, &of_runs, tail, true).unwrap();
+                low > before || high < before
+            })
+        };
+        (0..1_000).filter(|_| finds_a_change()).count()
+    }
+
+    #[test]
+    fn at_most_one_in_twenty_comparisons_of_identical_plans_finds_a_change() {
+        for runs in [3, 5, 10] {
+            let found = found_in_simulation(runs, 1.0, 10, 0.05 / 10.0 / 2.0);
+            assert!(found <= 50, "{found} of 1,000 with {runs} runs");
+        }
+    }
+
+    #[test]
+    fn three_runs_a_side_show_that_a_gated_metric_has_doubled() {
+        let found = found_in_simulation(3, 2.0, 1, 0.04 / 2.0);
+        assert!(found >= 950, "{found} of 1,000");
+    }
+
+    #[test]
+    fn three_runs_that_happen_to_lie_above_three_others_are_no_change() {
+        let side = |rates: [f64; 3]| Pool::new(rates.map(|rate| vec![Interval::quotient(rate, 1.0); 10]).into(), 0.5);
+        let sides = Measure {
+            baseline: side([100.0, 104.0, 108.0]),
+            candidate: side([110.0, 115.0, 120.0]),
+            ..measure("purchases_per_second", vec![], vec![])
+        };
+        let change = change(&sides, 0.995).unwrap();
+        assert!(change.low < 0.0 && change.high > change.change, "{change:?}");
     }
 
     #[test]

@@ -25,6 +25,7 @@ pub const SCHEMA_VERSION: u32 = 1;
 
 /// How sure all intervals of one comparison are together: with many figures, each one's interval is wider.
 const CONFIDENCE: f64 = 0.95;
+const GATED_WEIGHT: f64 = 50.0;
 
 /// What two sets of runs have to say about each other.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -172,12 +173,15 @@ pub(crate) fn decide(
     }
     let runs_min = baseline.len().min(candidate.len());
     let smallest_change = if runs_min < REPETITIONS_MIN { SPREAD_OF_RUNS } else { 0.0 };
-    let measures = bootstrap::measures(baseline, candidate, rule.map_or(&[], |rule| &rule.metrics));
+    let gated = rule.map_or(&[][..], |rule| &rule.metrics);
+    let measures = bootstrap::measures(baseline, candidate, gated);
     let is_decided = |metric: Metric| runs_min >= repetitions_min(metric);
-    // Each interval that decides something may be wrong with its part of the whole error only.
-    let level = 1.0 - (1.0 - CONFIDENCE) / measures.iter().filter(|measure| is_decided(measure.metric)).count().max(1) as f64;
+    // Each interval that decides something may be wrong with its part of the whole error only. The metrics that a gate names get most.
+    let weight = |metric: Metric| if gated.iter().any(|name| metric_of(name) == Some(metric)) { GATED_WEIGHT } else { 1.0 };
+    let weights: f64 = measures.iter().filter(|measure| is_decided(measure.metric)).map(|measure| weight(measure.metric)).sum();
     let mut metrics = Vec::new();
     for measure in &measures {
+        let level = 1.0 - (1.0 - CONFIDENCE) * (weight(measure.metric) / weights).min(1.0);
         let Some(mut change) = bootstrap::change(measure, level) else { continue };
         if !is_decided(measure.metric) {
             change.runs_needed = Some(repetitions_min(measure.metric));

@@ -200,8 +200,8 @@ fn notes(comparison: &Comparison, shows_all: bool) -> Vec<String> {
 /// How the table of all metrics was computed.
 fn method(comparison: &Comparison) -> Vec<String> {
     let method = format!(
-        "This table pools all runs of a side, so its figures can differ from the medians. The intervals come from a bootstrap over runs \
-         and over blocks of seconds. With {} confidence, all of them contain the true change. Shares change by percentage points (pp).",
+        "This table pools all runs of a side, so its figures can differ from the medians. The intervals allow for how much runs \
+         and their seconds differ. With {} confidence, all of them contain the true change. Shares change by percentage points (pp).",
         percent(comparison.confidence)
     );
     let bounds = comparison.metrics.iter().filter(|metric| metric.baseline_is_lower_bound || metric.candidate_is_lower_bound);
