@@ -172,7 +172,7 @@ fn check_metrics(rule: &GateRule, comparison: &Comparison, baseline: &Side, cand
         let (outcome, reason) = match comparison.change(name) {
             Some(change) if change.regressed_by(rule.threshold) => (Some(GateOutcome::Failed), GateReason::Regressed),
             Some(_) if runs().any(|run| has_mostly_failed(run, metric)) => (undecided.filter(|_| is_required), GateReason::MostlyFailed),
-            Some(change) => judge(change, rule, is_required),
+            Some(change) => judge(change, rule, is_required, is_always_worse(change, baseline, candidate)),
             None if lacks(candidate) => (undecided, GateReason::NotInCandidate),
             None if lacks(baseline) => (undecided, GateReason::NotInBaseline),
             None => (undecided, GateReason::NotCompared),
@@ -187,7 +187,7 @@ fn check_metrics(rule: &GateRule, comparison: &Comparison, baseline: &Side, cand
 }
 
 /// Judges a metric that was not shown to have regressed beyond the threshold.
-fn judge(change: &MetricChange, rule: &GateRule, is_required: bool) -> (Option<GateOutcome>, GateReason) {
+fn judge(change: &MetricChange, rule: &GateRule, is_required: bool, is_always_worse: bool) -> (Option<GateOutcome>, GateReason) {
     let is_beyond = |share: f64| if change.more_is_better { -share > rule.threshold } else { share > rule.threshold };
     let looks_worse = is_beyond(change.change);
     let bounds = (change.baseline_is_lower_bound, change.candidate_is_lower_bound);
@@ -202,10 +202,19 @@ fn judge(change: &MetricChange, rule: &GateRule, is_required: bool) -> (Option<G
         None if !looks_worse => (passed, GateReason::Within),
         // The whole interval is beyond the threshold, so only the unknown spread between runs kept this from being a regression.
         None if is_beyond(change.least_change()) => (undecided, GateReason::RunsNeeded(REPETITIONS_MIN)),
-        // A metric that the user singled out is certainly worse, and probably by too much.
-        None if !rule.metrics.is_empty() && change.outcome == ChangeOutcome::Regressed => (undecided, GateReason::Unconfirmed),
+        // A metric that the user singled out is consistently worse, and probably by too much.
+        None if !rule.metrics.is_empty() && (change.outcome == ChangeOutcome::Regressed || is_always_worse) => {
+            (undecided, GateReason::Unconfirmed)
+        }
         None => (passed, GateReason::Unconfirmed),
     }
+}
+
+/// Whether each of several runs of the candidate is worse than every run of the baseline.
+fn is_always_worse(change: &MetricChange, baseline: &Side, candidate: &Side) -> bool {
+    let value = |run: &Run| Some(figure(change.of()?, &run.result).ok()?.value * if change.more_is_better { -1.0 } else { 1.0 });
+    let is_worse = |(before, after): (&Run, &Run)| value(before).zip(value(after)).is_some_and(|(before, after)| after > before);
+    baseline.len().min(candidate.len()) >= REPETITIONS_MIN && baseline.iter().cartesian_product(candidate).all(is_worse)
 }
 
 /// Whether a latency leaves out more failed operations than it includes. Failing fast is a cheap way to look fast.

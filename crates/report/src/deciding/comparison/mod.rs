@@ -181,7 +181,7 @@ pub(crate) fn decide(
     let weights: f64 = measures.iter().filter(|measure| is_decided(measure.metric)).map(|measure| weight(measure.metric)).sum();
     let mut metrics = Vec::new();
     for measure in &measures {
-        let level = 1.0 - (1.0 - CONFIDENCE) * (weight(measure.metric) / weights).min(1.0);
+        let level = 1.0 - (1.0 - CONFIDENCE) * weight(measure.metric) / weights.max(weight(measure.metric));
         let Some(mut change) = bootstrap::change(measure, level) else { continue };
         if !is_decided(measure.metric) {
             change.runs_needed = Some(repetitions_min(measure.metric));
