@@ -8,7 +8,7 @@ use crate::measuring::latency::{Clock, LatencyLine, Statistic, line_of};
 use crate::measuring::member_figures::MemberFigures;
 use crate::measuring::member_remarks::RemarkKind;
 use crate::measuring::resources::MemberResources;
-use crate::numbers::{count, size};
+use crate::numbers::{count, counted, size};
 use crate::rendering::operation_table::{explain_marks, operation_title};
 use crate::table::Table;
 
@@ -41,7 +41,11 @@ pub(crate) fn legend(result: &RunResult) -> Vec<String> {
     let figures: Vec<Figure> = result.member_figures.iter().flat_map(|member| latencies(result, member)).flatten().collect();
     let has_buckets = result.resources.members.iter().any(|member| member.fsync.is_some() || member.backend_commit.is_some());
     let buckets = has_buckets.then(|| "≤ at most: etcd reports these times in buckets (1 ms, 2 ms, 4 ms and so on)".to_owned());
-    explain_marks(&figures).into_iter().chain(buckets).chain(left_out(result)).collect()
+    // A member that is out of service misses leader changes, so the column can understate them.
+    let seen = result.resources.members.iter().map(|member| member.leader_changes).max();
+    let unseen = result.leader_changes.filter(|all| seen.is_some_and(|seen| *all > seen));
+    let unseen = unseen.map(|all| format!("The cluster had {}.", counted(all, "leader change")));
+    explain_marks(&figures).into_iter().chain(buckets).chain(left_out(result)).chain(unseen).collect()
 }
 
 fn left_out(result: &RunResult) -> Option<String> {
