@@ -108,3 +108,18 @@ fn a_release_that_is_newer_than_the_table_of_bugs_gets_its_date() {
     let output = hunt(directory.path(), &["--runs", "1", "--etcd", "./etcd"]).run();
     assert_eq!(output.stderr.matches("The table of known bugs is of 20").count(), 1, "{output}");
 }
+
+/// A hunt removes the runs that passed, unless it makes only one.
+fn assert_runs_of_a_hunt_agree(numbers: std::ops::Range<u32>) {
+    for number in numbers {
+        let directory = tempfile::tempdir().unwrap();
+        let output = hunt(directory.path(), &["--only", &number.to_string()]).run();
+        assert!(output.runs >= 1, "{output}");
+    }
+}
+
+#[test]
+#[ignore = "extended"]
+fn forty_random_runs_agree_with_themselves() {
+    std::thread::scope(|scope| (0..4).for_each(|part| drop(scope.spawn(move || assert_runs_of_a_hunt_agree(part * 10..part * 10 + 10)))));
+}

@@ -16,7 +16,7 @@ fn a_follower_with_a_slow_disk_is_pointed_out() {
     require(Prerequisite::Fuse);
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("slow.toml"), SCENARIO).unwrap();
-    let output = ticketcd(&["run", "slow.toml", "--seed", "1", "--out", "run"]).current_dir(directory.path()).run();
+    let output = ticketcd(&["run", "slow.toml", "--seed", "1", "--out", "run", "--verbose"]).current_dir(directory.path()).run();
     let result = read_json(&directory.path().join("run/result.json"));
     let name = &result["faults"][0]["members"][0];
     let members = result["resources"]["members"].as_array().unwrap();

@@ -122,6 +122,8 @@ fn a_limit_for_each_user_is_checked() {
     let correct = Sale::at("limits", &limited);
     assert!(!correct.output.expect_code(0).unwrapped().contains("per user"), "{}", correct.output);
     Sale::at("none", &limited).expect_anomaly("answers", "limit_exceeded");
+    let guests = Sale::at("none", &[limited[0], "shop.login.request.form={ name = 'guest' }"]);
+    guests.output.expect_code(64).expect_unwrapped("the shop is not told who orders");
 }
 
 #[test]
@@ -209,7 +211,6 @@ fn a_wrong_description_is_refused_before_anything_starts() {
         ("shop.login.request.form={ password = 'hunter2' }", "looks like a credential"),
         ("shop.buy.refused=[{ status = 409 }]", "`sold_out` has the same rule"),
         ("shop.limit_per_user=0", "must be between 1 and"),
-        ("shop.limit_per_user=4", "the shop is not told who orders"),
         ("dataset.events=2", "shop.buy.request has no {event}"),
     ] {
         let sale = Sale::at("none", &[setting]);

@@ -29,6 +29,7 @@ pub(super) const COMMON_FLAGS: &[(&str, &[&str])] = &[
     ("ticketcd rehearse", &["from", "to", "back", "snapshot", "faults", "rate", "objective", "out"]),
     ("ticketcd hunt", &["etcd", "budget", "seed", "jobs", "only", "shrink", "out"]),
     ("ticketcd grade", &["scenario", "seeds", "clients", "duration", "out", "json"]),
+    ("ticketcd scenario show", &["clients", "rate", "duration", "members", "stock", "no-faults", "set", "resolved"]),
     ("ticketcd buy", &["buyer", "endpoints", "prefix", "json"]),
     ("ticketcd dataset load", &["users", "events", "ticket-types", "stock", "force", "endpoints", "prefix"]),
     ("ticketcd dataset verify", &["users", "events", "ticket-types", "stock", "seed", "endpoints", "prefix"]),
@@ -47,7 +48,7 @@ pub(super) const FLAG_GROUPS: &[(&str, &[&str])] = &[
     ("Stopping early", &["budget", "abort-if", "fail-fast"]),
     ("Several runs", &["runs", "vary", "with"]),
     ("Output", &["out", "live", "json", "verbose"]),
-    ("Cluster", &["etcd", "members", "backend", "image", "etcd-flag", "etcd-config"]),
+    ("Cluster", &["etcd", "members", "peer-round-trip", "backend", "image", "etcd-flag", "etcd-config"]),
 ];
 
 const EXAMPLES: &[(&str, &[Example])] = &[

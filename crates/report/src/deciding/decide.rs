@@ -300,9 +300,9 @@ mod tests {
         let too_few_in_flight =
             |result: &RunResult, minimum, is_sale| too_few_in_flight(result, minimum, is_sale).map(|why| why.sentence());
         assert_eq!(too_few_in_flight(&result, 700, true), None);
-        assert!(too_few_in_flight(&result, 701, true).unwrap().starts_with("At the peak, the load had 700 purchase transactions"));
+        assert!(too_few_in_flight(&result, 701, true).unwrap().starts_with("At the peak, the load had 700 transactions"));
         result.faults = [None, in_flight(600), in_flight(1)].map(|in_flight| FaultResult { in_flight, ..FaultResult::default() }).into();
-        assert!(too_few_in_flight(&result, 700, true).unwrap().starts_with("When fault 3 began, the load had 1 purchase transaction in"));
+        assert!(too_few_in_flight(&result, 700, true).unwrap().starts_with("When fault 3 began, the load had 1 transaction in"));
         assert_eq!(too_few_in_flight(&result, 800, false), None);
     }
 
