@@ -75,7 +75,9 @@ impl WebShop {
                 (_, next) => last = next,
             }
         }
-        last.and(Err(self.unsettled("no two successive readings agreed")))
+        last.and(Err(
+            self.unsettled("no two successive readings agreed; if the shop needs time to finish its orders, set program.reserves_for")
+        ))
     }
 
     fn unsettled(&self, problem: &str) -> Mismatch {

@@ -129,7 +129,9 @@ impl Rule for Ledger {
             (&COMPLETE_LISTS, self.findings.is_list_complete.into()),
         ];
         let mut counts = evidence(counts.map(|(evidence, count)| (evidence.name, count)));
-        let accepted = [(&ACCEPTED_LISTED, listed), (&ACCEPTED_UNLISTED, unlisted), (&ACCEPTED_UNLISTED_IN_STOCK, unlisted_in_stock)];
+        // An order may also be missing because the list is cut short, or because its user had reached the limit.
+        let dropped = if self.findings.is_list_complete && sale.shop.limit_per_user.is_none() { unlisted_in_stock } else { 0 };
+        let accepted = [(&ACCEPTED_LISTED, listed), (&ACCEPTED_UNLISTED, unlisted), (&ACCEPTED_UNLISTED_IN_STOCK, dropped)];
         counts.extend(accepted.into_iter().filter(|_| listed + unlisted > 0).map(|(evidence, count)| (evidence.name.to_owned(), count)));
         self.findings.anomalies.into_finding(&CHECK, counts, lacking)
     }

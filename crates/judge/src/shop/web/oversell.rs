@@ -122,7 +122,10 @@ impl Rule for Oversell {
                 .chain(self.situations.clone())
                 .map(|(name, count)| (name.to_owned(), count)),
         );
-        let (sales, lacking) = (self.sales(&sale), self.lacking(&sale, end));
+        // Only a complete list shows how many of the accepted orders were sold.
+        let is_counted =
+            self.accepted == 0 || sale.is_list_complete() || self.listed >= self.accepted + self.confirmed || !self.anomalies.is_empty();
+        let (sales, lacking) = (self.sales(&sale).filter(|_| is_counted), self.lacking(&sale, end));
         Finding { sales, ..self.anomalies.into_finding(&CHECK, counts, lacking) }
     }
 }

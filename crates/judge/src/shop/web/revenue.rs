@@ -18,6 +18,8 @@ use crate::shop::sale::{Order, Outcome, Sale, TicketType, add};
 pub(super) struct Revenue {
     paid_cents: i64,
     listed_cents: i64,
+    /// What the listed orders should have cost.
+    due_cents: i64,
     receipts: u64,
     listed_amounts: u64,
     /// What each order without a definite response can still add to the list, and what such orders have added.
@@ -52,6 +54,7 @@ impl Rule for Revenue {
         let listed = entry.amount_cents.unwrap_or(due);
         self.listed_amounts += u64::from(entry.amount_cents.is_some());
         add(&mut self.listed_cents, listed);
+        add(&mut self.due_cents, due);
         if let Some(open) = entry.order.and_then(|key| sale.open.get(&key)) {
             self.unknown.entry(open.key).or_insert_with(|| worth(sale, open.tickets()));
         }
@@ -85,8 +88,10 @@ impl Rule for Revenue {
             unknown_cents: if sale.shop.lists_keys { self.listed_unknown_cents } else { unknown_by_quantity },
             other_cents: 0,
         };
+        // If the wrong amounts are the whole difference, each of them has been reported already.
+        let has_other_gap = sale.shop.reads_stock && row.counters_cents != self.due_cents;
         let sources = [
-            (sale.shop.reads_stock, &COUNTERS_DIFFER_FROM_RECORDS, "the stock", row.counters_cents),
+            (has_other_gap, &COUNTERS_DIFFER_FROM_RECORDS, "the stock", row.counters_cents),
             (
                 sale.shop.reports_amounts,
                 &RECEIPTS_DIFFER_FROM_RECORDS,

@@ -177,6 +177,10 @@ fn an_accepted_order_is_sold_if_it_is_listed_and_otherwise_turned_down() {
         [&ACCEPTED_LISTED, &ACCEPTED_UNLISTED, &ACCEPTED_UNLISTED_IN_STOCK].map(|orders| orders.count_in(&all)),
         [2, 2, 1].map(Some)
     );
+    let partial = findings(shop, MatchedBy::Id, &orders, &[(0, 4), (1, 4)], None, false);
+    assert_eq!(ACCEPTED_UNLISTED_IN_STOCK.count_in(&partial), Some(0));
+    let has_sales = |all: &[Finding]| all.iter().any(|finding| finding.sales.is_some());
+    assert!(has_sales(&all) && !has_sales(&partial), "a part of the list does not show how much was sold");
 }
 
 #[test]
