@@ -190,14 +190,20 @@ impl Figure {
         if let Precision::Operations { unmeasured, .. } = self.precision { unmeasured } else { Unmeasured::default() }
     }
 
+    /// A time that is a lower bound must not be rounded up.
+    fn shown(&self) -> f64 {
+        let step = [(1e3, 100.0), (10.0, 1.0)].into_iter().find(|(from, _)| self.value >= *from).map_or(0.1, |(_, step)| step);
+        if self.unit == Unit::Milliseconds && self.is_lower_bound() { (self.value / step + 1e-6).floor() * step } else { self.value }
+    }
+
     /// For a sentence: `12 ms`, `~12 ms`, `at least 2.0 s`.
     pub fn with_unit(&self) -> String {
-        format!("{}{}", self.mark("at least "), with_unit(self.value, self.unit))
+        format!("{}{}", self.mark("at least "), with_unit(self.shown(), self.unit))
     }
 
     /// For a table: `12 ms`, `~12 ms`, `≥2.0 s`.
     pub(crate) fn in_cell(&self) -> String {
-        format!("{}{}", self.mark("≥"), with_unit(self.value, self.unit))
+        format!("{}{}", self.mark("≥"), with_unit(self.shown(), self.unit))
     }
 
     /// For a table whose heading has the unit: `12.3`, `~12.3`, `≥2,004.0`.

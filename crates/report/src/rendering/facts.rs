@@ -74,7 +74,9 @@ pub(crate) fn explanations(findings: &[Finding], verbosity: Verbosity, screen: S
 
 /// How often a kind of anomaly occurred, and under which name the verbose output and `result.json` have it.
 pub(crate) fn frequency(finding: &Finding, group: &AnomalyGroup) -> String {
-    format!("This happened {}. The `{}` check reports it as `{}`.", times(group.count), finding.name, group.kind)
+    // Only the refusals that no order in flight can explain are counted.
+    let bound = if group.kind == "false_sold_out" { "at least " } else { "" };
+    format!("This happened {bound}{}. The `{}` check reports it as `{}`.", times(group.count), finding.name, group.kind)
 }
 
 /// What a known bug is, and how to waive it.

@@ -48,7 +48,8 @@ pub(crate) fn overview(result: &RunResult, is_short: bool) -> Vec<Line> {
         lines.push(("Throughput", speed.into_iter().chain(keys).collect()));
         lines.push(("Latency", if !result.is_sale() && result.sources().has_orders { Vec::new() } else { latency(result, is_short) }));
         lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| result.faults.is_empty()))));
-        lines.push(("Concurrency", Vec::from_iter(concurrency(load).filter(|_| !is_short || load.has_one_buyer()))));
+        let is_limited = load.has_one_buyer() || load.script_copies.is_some() && result.faults.is_empty();
+        lines.push(("Concurrency", Vec::from_iter(concurrency(load).filter(|_| !is_short || is_limited))));
         lines.push(("Clocks", Vec::from_iter(placement::clocks(&result.drivers))));
         lines.extend(incidents::lines(result).into_iter().map(|(label, sentence)| (label, vec![sentence])));
     } else if result.sources().has_orders {

@@ -51,7 +51,8 @@ pub fn render(result: &RunResult, screen: Screen) -> String {
 pub fn render_with(result: &RunResult, verbosity: Verbosity, screen: Screen) -> String {
     let mut summary = Summary::new(result, Format::Terminal, screen);
     summary.shows_diagnoses |= verbosity == Verbosity::Verbose;
-    summary.is_short = !summary.shows_diagnoses && result.verdict == RunVerdict::Pass && result.is_sale();
+    let is_measurement = !result.objectives.is_empty() || result.capacity.is_some();
+    summary.is_short = verbosity == Verbosity::Normal && !is_measurement && result.verdict == RunVerdict::Pass && result.is_sale();
     summary.all_sections(verbosity);
     summary.write()
 }
