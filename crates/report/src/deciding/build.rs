@@ -28,7 +28,7 @@ use crate::deciding::decide::decide_for;
 use crate::deciding::program::ProgramRecord;
 use crate::deciding::result::{MemberResult, ReleaseResult, RunResult, RunVerdict, SCHEMA_VERSION, TicketsResult};
 use crate::deciding::rollback::Revisions;
-use crate::deciding::statement::notes::Note;
+use crate::deciding::statement::notes::{Note, of_restored};
 use crate::deciding::terms::Terms;
 use crate::deciding::waivers::WaiverResult;
 use crate::deciding::{account, capacity, flaws, long_run, objectives};
@@ -170,8 +170,8 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     }
     // A flaw of the record is reported once: as a note, unless it is already the first reason.
     let record_lacks = record_lacks.filter(|lack| result.reasons.first() != Some(lack));
-    let of_restored = restored.map(|restored| Note::of_restored(restored, &result)).into_iter().flatten();
-    result.notes.splice(0..0, of_restored.map(|note| note.to_string()).chain(record_lacks));
+    let of_restored = restored.map(|restored| of_restored(restored, &result)).unwrap_or_default();
+    result.notes.splice(0..0, of_restored.into_iter().chain(record_lacks));
     long_run::condense(&mut result);
     Ok(Report { result, is_partial, statistics, sales, losses, directory: directory.to_owned() })
 }

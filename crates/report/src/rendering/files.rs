@@ -37,7 +37,7 @@ pub fn write(report: &Report, directory: &Path) -> Result<(), ReportError> {
     file("junit.xml", &|output| output.write_all(junit::of_runs([(result.scenario.as_str(), Some(result))]).as_bytes()))?;
     let unreadable = |error| ReportError::File { path: directory.join(PAGE), error: io::Error::other(error) };
     let surroundings = &surroundings::gather(&report.directory, &exact.checks).map_err(unreadable)?;
-    write_html(directory.join(PAGE), &Page::new(result, surroundings, SaleChart::of(report)).with_hall(HallPlan::of(report)))?;
+    write_html(directory.join(PAGE), &Page::new(result, surroundings, SaleChart::of(report), HallPlan::of(report)))?;
     file("summary.md", &|output| output.write_all(markdown(result).as_bytes()))?;
     CapacityFile::of(exact).map_or(Ok(()), |capacity| file("capacity.json", &|output| write_json(&capacity, output)))
 }

@@ -154,13 +154,8 @@ pub fn last_line(result: &RunResult, directory: &Path, screen: Screen) -> String
     let directory = directory.display().to_string();
     let quoted = printable::shell::word(&directory);
     let directory = printable::text(&directory);
-    let ending = if result.interrupted {
-        ", interrupted"
-    } else if result.was_cut_short() {
-        ", stopped early"
-    } else {
-        ""
-    };
+    let endings = [(result.interrupted, ", interrupted"), (result.was_cut_short(), ", stopped early")];
+    let ending = endings.into_iter().find_map(|(applies, ending)| applies.then_some(ending)).unwrap_or_default();
     let verdict = screen.paint(program::tone(result).style, verdict_word(result.verdict));
     let mut parts = vec![format!("{verdict}{ending}"), format!("seed {}", result.seed), directory.to_string()];
     match synthetic::command(&result.etcd) {

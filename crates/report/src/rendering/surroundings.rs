@@ -146,13 +146,14 @@ pub fn gather(directory: &Path, findings: &[Finding]) -> Result<Vec<Surroundings
     if all.is_empty() {
         return Ok(all);
     }
+    let replay = |observe: &mut dyn FnMut(&Event)| read_again(directory, &mut |events| events.iter().for_each(&mut *observe));
     if all.iter().any(|around| around.anomaly.watch.is_some()) {
         // A watch may receive changes that were committed before it was opened.
-        replay(directory, &mut |event| all.iter_mut().for_each(|around| around.find_watch(event)))?;
+        replay(&mut |event| all.iter_mut().for_each(|around| around.find_watch(event)))?;
     }
     let mut last_calls: FxHashMap<u32, CallFact> = FxHashMap::default();
     let mut collectors: FxHashMap<u32, MemberIndex> = FxHashMap::default();
-    replay(directory, &mut |event| match event {
+    replay(&mut |event| match event {
         Event::Invoke(invoke) => {
             let call = CallFact::of(invoke);
             let previous = last_calls.insert(invoke.id.worker, call);
@@ -171,10 +172,6 @@ pub fn gather(directory: &Path, findings: &[Finding]) -> Result<Vec<Surroundings
     })?;
     all.iter_mut().for_each(Surroundings::finish);
     Ok(all)
-}
-
-fn replay(directory: &Path, observe: &mut dyn FnMut(&Event)) -> Result<(), HistoryError> {
-    read_again(directory, &mut |events| events.iter().for_each(&mut *observe))
 }
 
 impl Surroundings {
@@ -400,7 +397,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         write_run(directory.path(), &info, size, Some(mutation)).unwrap();
         let mut judge = Judge::new(&info, standard_checks(&info));
-        replay(directory.path(), &mut |event| judge.observe(event)).unwrap();
+        read_again(directory.path(), &mut |events| events.iter().for_each(|event| judge.observe(event))).unwrap();
         gather(directory.path(), &judge.finish(None).findings).unwrap()
     }
 

@@ -278,7 +278,8 @@ impl Pool {
         let mut sampled = Vec::new();
         for _ in &self.runs {
             let run = self.runs.get(random.random_range(0..self.runs.len()))?;
-            for block in run.chunks(block_length(run.len())) {
+            // Neighbours are alike, but several blocks are needed for the spread to show.
+            for block in run.chunks((run.len() as f64).cbrt().ceil().max(1.0) as usize) {
                 // Blocks continue at the beginning, so that every interval is sampled equally often.
                 sampled.extend(run.iter().cycle().skip(random.random_range(0..run.len())).take(block.len()));
             }
@@ -298,11 +299,6 @@ impl Pool {
         }
         quantile(&counts, self.quantile).or((whole > 0.0).then(|| part / whole))
     }
-}
-
-/// Intervals of a block: neighbours are alike, but several blocks are needed for the spread to show.
-fn block_length(intervals: usize) -> usize {
-    (intervals as f64).cbrt().ceil().max(1.0) as usize
 }
 
 #[cfg(test)]

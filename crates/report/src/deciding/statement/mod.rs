@@ -109,10 +109,8 @@ impl fmt::Display for Statement<'_> {
                 let expired = known.iter().find(|waiver| waiver.state == WaiverState::Expired && waiver.covers(finding, group));
                 match (expired, &group.known_bug) {
                     (Some(WaiverResult { issue, until, .. }), _) => {
-                        write!(
-                            out,
-                            " It is known as {issue}, but its waiver expired after {until}: upgrade etcd, or extend the date in [[known]]."
-                        )
+                        let remedy = "upgrade etcd, or extend the date in [[known]]";
+                        write!(out, " It is known as {issue}, but its waiver expired after {until}: {remedy}.")
                     }
                     (None, Some(bug)) if kind.is_none_or(|kind| !kind.names_its_bug) => {
                         write!(out, " It has the signature of the known bug {bug}.")
@@ -187,13 +185,11 @@ impl fmt::Display for Statement<'_> {
                 counted(load.warm_up.sold, "order")
             ),
             Self::NothingSold(load) => {
-                let orders = [load.order_counts().unsold(), nonzero_counts(&[(load.sold, "sold later")])].concat();
-                write!(
-                    out,
-                    "Nothing was sold in the measurement window ({}), so the run did not test selling. Use a longer load.duration, more \
-                     stock (dataset.stock, or a catalogue's quantities) or fewer buyers (load.buyers).",
-                    if orders.is_empty() { "no order was placed".to_owned() } else { orders.join(", ") }
-                )
+                let orders = [load.order_counts().unsold(), nonzero_counts(&[(load.sold, "sold later")])].concat().join(", ");
+                let orders = if orders.is_empty() { "no order was placed" } else { &orders };
+                let remedy =
+                    "Use a longer load.duration, more stock (dataset.stock, or a catalogue's quantities) or fewer buyers (load.buyers)";
+                write!(out, "Nothing was sold in the measurement window ({orders}), so the run did not test selling. {remedy}.")
             }
             Self::MostShed { shed, offered, result } => write!(
                 out,
@@ -213,13 +209,12 @@ impl fmt::Display for Statement<'_> {
                 count(*all),
                 most_often(load)
             ),
-            Self::TooFewInFlight { fault, in_flight, minimum, unit } => write!(
-                out,
-                "{}, the load had {} in flight, but load.in_flight_min demands {}. Add clients (load.buyers) or lower the minimum.",
-                fault.map_or_else(|| "At the peak".to_owned(), |fault| format!("When fault {fault} began")),
-                counted(*in_flight, unit),
-                count((*minimum).into())
-            ),
+            Self::TooFewInFlight { fault, in_flight, minimum, unit } => {
+                let when = fault.map_or_else(|| "At the peak".to_owned(), |fault| format!("When fault {fault} began"));
+                let (had, minimum) = (counted(*in_flight, unit), count((*minimum).into()));
+                let remedy = "Add clients (load.buyers) or lower the minimum";
+                write!(out, "{when}, the load had {had} in flight, but load.in_flight_min demands {minimum}. {remedy}.")
+            }
             Self::Environment(stopped) => write!(out, "{stopped}"),
             Self::Invalid(reason) => out.write_str(&capitalized(&reason.in_words())),
             Self::Reported(text) => out.write_str(text),

@@ -14,6 +14,19 @@ use crate::measuring::upgrade::UpgradeChange;
 use crate::numbers::{MIB, count, counted, list, mebibytes, seconds, size};
 use crate::table::capitalized;
 
+const BLOCKERS_UNSEEN: &str = "A snapshot cannot show the known blockers of an upgrade from 3.5 to 3.6 (v2 content, stale members, lost \
+    promotions), because it contains no v2 store or WAL, and restoring it replaces the membership. To test for them, pass a copy of each \
+    member's data directory, including member/wal, to --snapshot. You can also find v2 content with `etcdutl check v2store` (3.5.32 or \
+    later).";
+const NO_BLOCKERS: &str = "None of the known blockers (v2 content, stale members, lost promotions) prevents upgrading this data directory \
+    from 3.5 to 3.6. The other members' data directories may differ, so test them too.";
+const SPACE_ALARM: &str = "The alarm NOSPACE was active in the snapshot, and was disarmed for this run. The source cluster rejects writes \
+    until you free up space and run `etcdctl alarm disarm`.";
+const CORRUPTION_ALARM: &str = "The alarm CORRUPT was active in the snapshot, and was disarmed for this run. The source cluster's members \
+    hold different data, and this run cannot tell which member is right.";
+const USER_ADDED: &str = "The snapshot has authentication enabled. The run added its own user with the root role to its copy of the data. \
+    The snapshot's users were kept, but not tested.";
+
 pub(crate) enum Note<'run> {
     /// A check that is not possible, because others used the cluster too.
     LeftOut(&'run CheckInfo),
@@ -38,13 +51,6 @@ pub(crate) enum Note<'run> {
     TokensRenewed(u64),
     ScenarioModified,
     DevelopmentBuild,
-    /// A user's data was upgraded from 3.5 to 3.6. Only a data directory with its WAL can show the known blockers.
-    UpgradeBlockers {
-        has_wal: bool,
-    },
-    SpaceAlarmDisarmed,
-    CorruptionAlarmDisarmed,
-    UserAdded,
 }
 
 impl Note<'_> {
@@ -53,21 +59,18 @@ impl Note<'_> {
         let reasons = skipped.iter().map(|part| part.reason.as_str()).unique();
         reasons.map(|reason| Note::Skipped { parts: skipped.iter().filter(|part| part.reason == reason).collect(), reason })
     }
+}
 
-    /// The notes of a run whose members began with a snapshot or a data directory.
-    pub(crate) fn of_restored(restored: Restored, result: &RunResult) -> impl Iterator<Item = Note<'static>> + use<> {
-        let is_3_6 = |version: &str| ReleaseLine::of_version(version) == Some(ReleaseLine::new(3, 6));
-        let reaches_3_6 = |change: &UpgradeChange| matches!(change, UpgradeChange::Member { to: Some(to), .. } if is_3_6(to));
-        let began_before = matches!(ReleaseLine::of_version(&result.etcd.version), Some(ReleaseLine { major: 3, minor: 4 | 5 }));
-        let leaves_3_5 = began_before && result.upgrade.iter().any(|step| reaches_3_6(&step.change));
-        let notes = [
-            leaves_3_5.then_some(Note::UpgradeBlockers { has_wal: restored.has_wal }),
-            restored.had_space_alarm.then_some(Note::SpaceAlarmDisarmed),
-            restored.had_corruption_alarm.then_some(Note::CorruptionAlarmDisarmed),
-            restored.has_authentication.then_some(Note::UserAdded),
-        ];
-        notes.into_iter().flatten()
-    }
+/// The notes of a run whose members began with a snapshot or a data directory. Only a WAL can show the known blockers of 3.6.
+pub(crate) fn of_restored(restored: Restored, result: &RunResult) -> Vec<String> {
+    let is_3_6 = |version: &str| ReleaseLine::of_version(version) == Some(ReleaseLine::new(3, 6));
+    let reaches_3_6 = |change: &UpgradeChange| matches!(change, UpgradeChange::Member { to: Some(to), .. } if is_3_6(to));
+    let began_before = matches!(ReleaseLine::of_version(&result.etcd.version), Some(ReleaseLine { major: 3, minor: 4 | 5 }));
+    let leaves_3_5 = began_before && result.upgrade.iter().any(|step| reaches_3_6(&step.change));
+    let blockers = (leaves_3_5, if restored.has_wal { NO_BLOCKERS } else { BLOCKERS_UNSEEN });
+    let alarms = [(restored.had_space_alarm, SPACE_ALARM), (restored.had_corruption_alarm, CORRUPTION_ALARM)];
+    let notes = [blockers].into_iter().chain(alarms).chain([(restored.has_authentication, USER_ADDED)]);
+    notes.filter(|(applies, _)| *applies).map(|(_, note)| note.to_owned()).collect()
 }
 
 impl fmt::Display for Note<'_> {
@@ -119,37 +122,14 @@ impl fmt::Display for Note<'_> {
             Self::StoppedEarly(LoadStopped::Shortage(shortage)) => {
                 write!(out, "The load was stopped early, because {shortage}. The verdict covers the load until then. {}", shortage.advice())
             }
-            Self::TokensRenewed(tokens) => write!(
-                out,
-                "{} had to be renewed during the run, because members rejected tokens that had expired or been revoked.",
-                counted(*tokens, "auth token")
-            ),
+            Self::TokensRenewed(tokens) => {
+                let tokens = counted(*tokens, "auth token");
+                write!(out, "{tokens} had to be renewed during the run, because members rejected tokens that had expired or been revoked.")
+            }
             Self::ScenarioModified => {
                 out.write_str("scenario.toml was modified after the run (its hash differs); its current objectives and waivers are used.")
             }
             Self::DevelopmentBuild => write!(out, "{}.", capitalized(DEVELOPMENT_BUILD)),
-            Self::UpgradeBlockers { has_wal: false } => out.write_str(
-                "A snapshot cannot show the known blockers of an upgrade from 3.5 to 3.6 (v2 content, stale members, lost promotions), \
-                 because it contains no v2 store or WAL, and restoring it replaces the membership. To test for them, pass a copy of each \
-                 member's data directory, including member/wal, to --snapshot. You can also find v2 content with `etcdutl check v2store` \
-                 (3.5.32 or later).",
-            ),
-            Self::UpgradeBlockers { has_wal: true } => out.write_str(
-                "None of the known blockers (v2 content, stale members, lost promotions) prevents upgrading this data directory from 3.5 \
-                 to 3.6. The other members' data directories may differ, so test them too.",
-            ),
-            Self::SpaceAlarmDisarmed => out.write_str(
-                "The alarm NOSPACE was active in the snapshot, and was disarmed for this run. The source cluster rejects writes until you \
-                 free up space and run `etcdctl alarm disarm`.",
-            ),
-            Self::CorruptionAlarmDisarmed => out.write_str(
-                "The alarm CORRUPT was active in the snapshot, and was disarmed for this run. The source cluster's members hold different \
-                 data, and this run cannot tell which member is right.",
-            ),
-            Self::UserAdded => out.write_str(
-                "The snapshot has authentication enabled. The run added its own user with the root role to its copy of the data. The \
-                 snapshot's users were kept, but not tested.",
-            ),
         }
     }
 }

@@ -120,17 +120,12 @@ impl<'a> Choice<'a> {
         let mut notes = self.variants.iter().filter_map(reason).chain(objectives(self.variants)).collect_vec();
         let runs =
             self.variants.iter().map(|variant| variant.measured().count() as u64).filter(|runs| *runs > 0).sorted().dedup().collect_vec();
-        notes.extend(runs.iter().any(|runs| *runs > 1).then(|| {
-            format!(
-                "Each figure is the median of {} runs. The range goes from the lowest run to the highest.",
-                list(runs.iter().copied().map(count), "or")
-            )
-        }));
-        for variant in self.variants.iter().filter(|variant| variant.measured().next().is_some()) {
-            notes.extend(
-                unmeasured(std::slice::from_ref(variant))
-                    .map(|runs| format!("In the table of variants, the figures of {} leave out {runs}.", variant.name())),
-            );
+        let (is_repeated, runs) = (runs.iter().any(|runs| *runs > 1), list(runs.iter().copied().map(count), "or"));
+        let range = "The range goes from the lowest run to the highest.";
+        notes.extend(is_repeated.then(|| format!("Each figure is the median of {runs} runs. {range}")));
+        for variant in self.variants.iter().filter(|variant| (1..variant.runs.len()).contains(&variant.measured().count())) {
+            let runs = counted((variant.runs.len() - variant.measured().count()) as u64, "invalid or unfinished run");
+            notes.push(format!("In the table of variants, the figures of {} leave out {runs}.", variant.name()));
         }
         let shown = [&self.main[..], &self.more].concat();
         let meanings = [
@@ -144,9 +139,8 @@ impl<'a> Choice<'a> {
         let medians = self.variants.iter().cartesian_product(&shown).filter_map(|(variant, metric)| variant.median(*metric)).collect_vec();
         notes.extend(medians.iter().any(|median| median.is_uncertain && !median.is_lower_bound()).then(Figure::legend));
         notes.extend(medians.iter().any(Figure::is_lower_bound).then(|| LOWER_BOUND.to_owned()));
-        notes.extend(
-            all_runs(self.variants).any(|row| row.sold_late > row.sold / 20 && !row.figures.is_empty()).then(|| SOLD_LATE.to_owned()),
-        );
+        let has_late_sales = self.variants.iter().flat_map(Variant::measured).any(|row| row.sold_late > row.sold / 20);
+        notes.extend(has_late_sales.then(|| SOLD_LATE.to_owned()));
         let rejected = |variant: &Variant| {
             let sum = variant.measured().map(|row| row.rejected_operations).fold(0, u64::saturating_add);
             let whose = if self.variants.len() > 1 { format!(" of {}", variant.name()) } else { String::new() };
@@ -198,12 +192,6 @@ fn objectives(variants: &[Variant]) -> Vec<String> {
         format!("The objective {named} was met in {met} of {}.", counted(results.len() as u64, "run"))
     };
     all().map(name).unique().map(sentence).collect()
-}
-
-/// The runs that have no figures, if there are any: `2 invalid or unfinished runs`.
-fn unmeasured(variants: &[Variant]) -> Option<String> {
-    let runs = all_runs(variants).filter(|row| row.figures.is_empty()).count() as u64;
-    (runs > 0).then(|| counted(runs, "invalid or unfinished run"))
 }
 
 fn bottleneck(variant: &Variant) -> Option<&'static str> {

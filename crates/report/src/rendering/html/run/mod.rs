@@ -37,19 +37,14 @@ pub(crate) struct Page<'run> {
 }
 
 impl<'run> Page<'run> {
-    pub(crate) fn new(result: &'run RunResult, surroundings: &'run [Surroundings], sale: Option<SaleChart>) -> Self {
-        Self {
-            result,
-            conclusion: conclusion(result),
-            sale,
-            hall: None,
-            timeline: Timeline::new(result),
-            findings: findings::all(result, surroundings),
-        }
-    }
-
-    pub(crate) fn with_hall(self, hall: Option<HallPlan>) -> Self {
-        Self { hall, ..self }
+    pub(crate) fn new(
+        result: &'run RunResult,
+        surroundings: &'run [Surroundings],
+        sale: Option<SaleChart>,
+        hall: Option<HallPlan>,
+    ) -> Self {
+        let (timeline, findings) = (Timeline::new(result), findings::all(result, surroundings));
+        Self { result, conclusion: conclusion(result), sale, hall, timeline, findings }
     }
 
     fn shows_double_sale(&self) -> bool {

@@ -99,7 +99,7 @@ fn result() -> RunResult {
 }
 
 fn page(result: &RunResult) -> String {
-    Page::new(result, &[], None).to_string()
+    Page::new(result, &[], None, None).to_string()
 }
 
 /// Asserts that the page has all of these parts, in this order.
