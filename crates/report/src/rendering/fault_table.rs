@@ -14,7 +14,7 @@ use crate::table::Table;
 
 /// Faults that get a row: the summary is to fit on one screen, and a crash loop has dozens.
 const ROWS_MAX: usize = 6;
-const SHORT_ROWS_MAX: usize = 3;
+const SHORT_ROWS_MAX: usize = 4;
 
 /// The faults with their numbers, without the steps of an upgrade, which have a table of their own.
 pub(crate) fn numbered_faults(result: &RunResult) -> Vec<(usize, &FaultResult)> {
