@@ -121,5 +121,6 @@ fn assert_runs_of_a_hunt_agree(numbers: std::ops::Range<u32>) {
 #[test]
 #[ignore = "extended"]
 fn forty_random_runs_agree_with_themselves() {
-    std::thread::scope(|scope| (0..4).for_each(|part| drop(scope.spawn(move || assert_runs_of_a_hunt_agree(part * 10..part * 10 + 10)))));
+    let parts = [1..11, 11..21, 21..31, 31..41];
+    std::thread::scope(|scope| parts.into_iter().for_each(|numbers| drop(scope.spawn(|| assert_runs_of_a_hunt_agree(numbers)))));
 }
