@@ -57,7 +57,8 @@ impl SaleChart {
 
     /// None if the run was no sale.
     pub(crate) fn of(Report { result, sales, statistics, .. }: &Report) -> Option<Self> {
-        let (sales, finding) = (sales.as_ref()?, result.finding(&oversell::CHECK)?);
+        // Nobody knows when an accepted order was sold.
+        let (sales, finding) = (sales.as_ref().filter(|_| result.load.accepted() == 0)?, result.finding(&oversell::CHECK)?);
         // A damaged history can look like an oversell, and the chart must not claim more than the check does.
         let worst = sales.worst.as_deref().filter(|_| finding.verdict == Verdict::Violation);
         let ended = statistics.timeline.load().map(|load| load.until).or(sales.curve.last().map(|last| last.at))?;
