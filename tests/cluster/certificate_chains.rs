@@ -75,12 +75,13 @@ fn etcdctl(endpoint: &str, trusted: &Path) -> Result<(), String> {
         .arg(trusted);
     let mut child = command.env_clear().stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
     let log = BufReader::new(child.stderr.take().unwrap());
-    let rejection = log.lines().map(Result::unwrap).find(|line| line.contains("x509: "));
+    let mut seen = Vec::new();
+    let rejection = log.lines().map(Result::unwrap).inspect(|line| seen.push(line.clone())).find(|line| line.contains("x509: "));
     if rejection.is_some() {
         child.kill().unwrap();
     }
     let status = child.wait().unwrap();
-    assert!(status.success() || rejection.is_some(), "etcdctl failed for another reason than a certificate");
+    assert!(status.success() || rejection.is_some(), "etcdctl failed for another reason than a certificate: {seen:#?}");
     rejection.map_or(Ok(()), Err)
 }
 
