@@ -123,7 +123,7 @@ fn a_limit_for_each_user_is_checked() {
     assert!(!correct.output.expect_code(0).unwrapped().contains("per user"), "{}", correct.output);
     Sale::at("none", &limited).expect_anomaly("answers", "limit_exceeded");
     let guests = Sale::at("none", &[limited[0], "shop.login.request.form={ name = 'guest' }"]);
-    guests.output.expect_code(64).expect_unwrapped("the shop is not told who orders");
+    guests.output.expect_code(64).expect_unwrapped("no request names the user");
 }
 
 #[test]

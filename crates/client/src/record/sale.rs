@@ -25,7 +25,7 @@ const OVERSHOOT_DIVISOR: u64 = 20;
 /// The most seats that stay unclaimed until every fault is in place.
 const WITHHELD_SEATS_MAX: u64 = 5;
 /// A fault begins when a sixth of the claims are waiting for it. If it began later, too few transactions would still be in flight. If it
-/// began earlier, the buyers would be spread over so many free seats that few would compete for the last five.
+/// began earlier, many seats would still be free, and few buyers would compete for the last five.
 const WAITING_ONE_IN: u64 = 6;
 
 #[derive(Debug)]

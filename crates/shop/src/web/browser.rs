@@ -171,7 +171,7 @@ impl Browser {
             headers.insert(CONTENT_LENGTH, body.len().into());
         }
         if !self.cookies.is_empty() {
-            // A request has only one such header, so the scenario's cookies join those of the shop.
+            // A request may have only one Cookie header, so it carries both the scenario's cookies and the shop's.
             let described = headers.get(COOKIE).map(|cookies| String::from_utf8_lossy(cookies.as_bytes()).into_owned());
             let cookies = described.into_iter().chain(self.cookies.iter().map(|(name, value)| format!("{name}={value}"))).join("; ");
             headers.insert(COOKIE, cookies.try_into()?);

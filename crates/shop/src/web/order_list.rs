@@ -46,7 +46,7 @@ struct Paging {
 }
 
 impl Paging {
-    /// Why orders may be missing, and the only events whose orders may be.
+    /// Why orders may be missing, and from which events. No events means all of them.
     fn doubt(&self, listing: &OrderListing) -> Option<(String, &[usize])> {
         // Search engines limit even a paged list, though not to a few entries.
         let may_be_capped = USUAL_PAGE_SIZES.contains(&self.longest) && (self.is_longest_unpaged || self.longest >= 1_000);
@@ -134,7 +134,7 @@ impl WebShop {
             // Some encoders leave an empty list out.
             let omitted = || scope.response.json()?.as_object()?.is_empty().then(Default::default);
             let entries = scope.entries(&listing.each).or_else(omitted).ok_or_else(|| exchange.lacks("each"))?;
-            // Some paginators serve their last page for any higher number. Only after a second page is that not an ignored parameter.
+            // Some servers repeat their last page for any higher number. If page 2 repeats page 1, they may just ignore the number.
             if page > 2 && is_numbered && *entries == *previous && !entries.is_empty() {
                 let is_full = entries.len() * (page - 1) == offset;
                 paging.is_cut_short |= expects_more || is_full;

@@ -73,10 +73,10 @@ impl Api {
         require(can_settle, "shop.buy.accepted", "only the list of orders shows what became of an accepted order", "describe shop.orders")?;
         if let Some(limit) = self.limit_per_user {
             between("shop.limit_per_user", limit, 1, u32::MAX)?;
-            // A login that names nobody makes a new guest each time.
+            // If the login does not send the user, the shop sees a new guest each time.
             let requests = || self.login.iter().map(|login| &login.request).chain([&buy.request]);
             let knows_user = OF_USER.into_iter().any(|name| requests().any(|request| request.mentions(name)));
-            require(knows_user, "shop.limit_per_user", "the shop is not told who orders", "send {user} in shop.login or in shop.buy")?;
+            require(knows_user, "shop.limit_per_user", "no request names the user", "send {user} in shop.login or in shop.buy")?;
             let is_named = |orders: &OrderListing| {
                 orders.user.is_some()
                     || orders.key.is_some()

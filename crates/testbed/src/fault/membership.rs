@@ -100,7 +100,7 @@ pub(super) async fn hand_over(executor: &FaultExecutor, to: MemberIndex) -> Resu
     let timeout = executor.stretched(REQUEST_TIMEOUT);
     let mut clients = clients(&executor.testbed, &[]).await;
     clients.sort_by_key(|(member, _)| *member == to);
-    // An election may be under way.
+    // During an election there is no leader to ask, so wait for one.
     let deadline = Instant::now() + timeout;
     while Instant::now() < deadline {
         for (member, client) in &clients {

@@ -221,7 +221,7 @@ impl Findings {
             *if listed.is_empty() { &mut self.unlisted } else { &mut self.listed } += 1;
         }
         let kind = match order.outcome {
-            // These orders cannot be told apart, and the missing tickets may be those of an accepted one, which promises nothing.
+            // The list does not show which of these orders is missing. It may be an accepted order, which the shop is free to drop.
             _ if is_part && orders.len() > 1 && orders.iter().any(|order| order.outcome == Outcome::Accepted) => return,
             outcome if outcome != Outcome::Sold && listed.is_empty() => return,
             Outcome::SoldOut | Outcome::Refused | Outcome::Unavailable => &REFUSED_BUT_APPLIED,

@@ -239,7 +239,7 @@ pub(super) fn change(measure: &Measure, level: f64) -> Option<MetricChange> {
     })
 }
 
-/// What the candidate's figure may be beside the baseline's, given how much the runs of each side differ. None with too few runs.
+/// Student's t interval around the candidate's figure, from the spread of the runs on both sides. None with too few runs.
 fn plausible(figure: f64, of_runs: &[Vec<f64>; 2], tail: f64, is_ratio: bool) -> Option<[f64; 2]> {
     let [one, other] = Some(of_runs.each_ref().map(Vec::len)).filter(|runs| runs.iter().all(|runs| *runs >= REPETITIONS_MIN))?;
     let has_logarithms = is_ratio && of_runs.iter().flatten().all(|value| *value > 0.0);

@@ -176,7 +176,7 @@ pub(crate) fn decide(
     let gated = rule.map_or(&[][..], |rule| &rule.metrics);
     let measures = bootstrap::measures(baseline, candidate, gated);
     let is_decided = |metric: Metric| runs_min >= repetitions_min(metric);
-    // Each interval that decides something may be wrong with its part of the whole error only. The metrics that a gate names get most.
+    // The intervals share the 5% chance of an error. Metrics that a gate names get most of it, which makes their intervals narrower.
     let weight = |metric: Metric| if gated.iter().any(|name| metric_of(name) == Some(metric)) { GATED_WEIGHT } else { 1.0 };
     let weights: f64 = measures.iter().filter(|measure| is_decided(measure.metric)).map(|measure| weight(measure.metric)).sum();
     let mut metrics = Vec::new();
