@@ -8,6 +8,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use flate2::read::GzDecoder;
+use tokio_util::sync::CancellationToken;
 
 use super::Version;
 use super::binary::sha256;
@@ -25,21 +26,25 @@ const CHECKSUMS_BYTES_MAX: u64 = 1024 * 1024;
 const KNOWN_ARCHIVES: &str = include_str!("archives.sha256");
 
 /// Downloads a version into `directory`, and returns one of its programs: `etcd`, or a tool. The others are beside it.
-pub(super) fn fetch(base_url: &str, version: &Version, program: &'static str, directory: &Path) -> Result<PathBuf, FetchError> {
+pub(super) fn fetch(
+    base_url: &str,
+    version: &Version,
+    program: &'static str,
+    directory: &Path,
+    interrupted: &CancellationToken,
+) -> Result<PathBuf, FetchError> {
     let name = archive_name(version, OS, ARCH).ok_or(FetchError::NoPlatform)?;
     let server = Server::at(base_url)?;
     let folder = format!("{base_url}/v{version}");
     // The checksums are small and come first: a host without the version, or no host, is detected at once.
-    let checksums = server.get(&format!("{folder}/SHA256SUMS"))?;
-    let checksums = checksums.into_with_config().limit(CHECKSUMS_BYTES_MAX).read_to_string()?;
-    let expected = checksum_of(&checksums, &name).ok_or_else(|| FetchError::NoChecksum(name.clone()))?;
+    let checksums = server.download(&format!("{folder}/SHA256SUMS"), CHECKSUMS_BYTES_MAX, interrupted)?;
+    let expected = checksum_of(&String::from_utf8_lossy(&checksums), &name).ok_or_else(|| FetchError::NoChecksum(name.clone()))?;
     // The checksums are from the same server as the archive. Where the release is known, it must be that one.
     if let Some(known) = checksum_of(KNOWN_ARCHIVES, &name) {
         verify(&name, &expected, &known)?;
     }
     let archive = directory.join(&name);
-    let mut body = server.get(&format!("{folder}/{name}"))?.into_with_config().limit(BYTES_MAX).reader();
-    std::io::copy(&mut body, &mut File::create(&archive)?)?;
+    std::fs::write(&archive, server.download(&format!("{folder}/{name}"), BYTES_MAX, interrupted)?)?;
     verify(&name, &sha256(&archive)?, &expected)?;
     unpack(&archive, directory)?;
     let binary = directory.join(program);
@@ -57,6 +62,8 @@ pub(super) fn verify(name: &str, found: &str, expected: &str) -> Result<(), Fetc
 fn archive_name(version: &Version, system: &str, architecture: &str) -> Option<String> {
     let architecture = match architecture {
         "x86_64" => "amd64",
+        // Earlier releases have no archive for Apple silicon, which runs the Intel one under Rosetta.
+        "aarch64" if system == "macos" && *version < Version::new(3, 5, 5) => "amd64",
         "aarch64" => "arm64",
         "powerpc64" => "ppc64le",
         "s390x" => "s390x",
@@ -118,7 +125,7 @@ mod tests {
     use std::io::{BufRead, BufReader, Write};
     use std::net::TcpListener;
 
-    use super::{ARCH, FetchError, OS, ZipError, archive_name, checksum_of, fetch, unpack};
+    use super::{ARCH, CancellationToken, FetchError, OS, ZipError, archive_name, checksum_of, fetch, unpack};
     use crate::release::Version;
     use crate::release::zip::tests::{CRC_AT, patched, stored};
 
@@ -139,7 +146,7 @@ mod tests {
             write!(stream, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{sums}", sums.len()).unwrap();
         });
         let directory = tempfile::tempdir().unwrap();
-        let fetched = fetch(&url, &Version::new(3, 5, 16), "etcd", directory.path());
+        let fetched = fetch(&url, &Version::new(3, 5, 16), "etcd", directory.path(), &CancellationToken::new());
         server.join().unwrap();
         assert!(fetched.unwrap_err().to_string().starts_with(&format!("rejected {name}: its SHA-256 is 000")));
     }
@@ -148,6 +155,7 @@ mod tests {
     fn the_archive_for_macos_is_a_zip_of_which_only_the_programs_are_unpacked() {
         let name = archive_name(&Version::new(3, 6, 4), "macos", "aarch64").unwrap();
         assert_eq!(name, "etcd-v3.6.4-darwin-arm64.zip");
+        assert_eq!(archive_name(&Version::new(3, 5, 1), "macos", "aarch64").unwrap(), "etcd-v3.5.1-darwin-amd64.zip");
         let directory = tempfile::tempdir().unwrap();
         let archive = directory.path().join(&name);
         let mut zip = rawzip::ZipArchiveWriter::new(std::fs::File::create(&archive).unwrap());

@@ -60,12 +60,15 @@ impl EtcdBinary {
             Err(error) => return Err(not_etcd(error.to_string())),
         }
         let path = std::path::absolute(path).map_err(|error| not_etcd(io_reason(&error)))?;
-        // Settings meant for a server in the environment are not for this.
-        let output = run_checked(Command::new(&path).arg("--version").env_clear(), VERSION_TIMEOUT).map_err(|error| match error {
-            // The file is there: it is what should load it that is not.
-            ProcessError::NotInstalled(_) => not_etcd("the interpreter or loader that it names does not exist here".to_owned()),
-            error => not_etcd(error.to_string()),
-        })?;
+        // Settings meant for a server in the environment are not for this, except one without which etcd 3.4 refuses to run on Arm.
+        let architecture = std::env::vars_os().filter(|(name, _)| name == "ETCD_UNSUPPORTED_ARCH");
+        let output = run_checked(Command::new(&path).arg("--version").env_clear().envs(architecture), VERSION_TIMEOUT).map_err(
+            |error| match error {
+                // The file is there: it is what should load it that is not.
+                ProcessError::NotInstalled(_) => not_etcd("the interpreter or loader that it names does not exist here".to_owned()),
+                error => not_etcd(error.to_string()),
+            },
+        )?;
         let reported = Reported::parse(&output).ok_or_else(|| not_etcd("its --version output is not etcd's".to_owned()))?;
         let Reported { version, git_sha, go_version } = reported;
         let sha256 = sha256(&path).map_err(|error| not_etcd(io_reason(&error)))?;

@@ -5,10 +5,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use tokio_util::sync::CancellationToken;
+
 use super::Version;
 use super::archive::{RESOLVER_OPTIONS, downloaded};
 use super::error::FetchError;
-use super::process::run_checked;
+use super::process::{run_checked, run_until};
 use super::versions::is_wanted;
 
 /// It has etcd and, from 3.5 on, etcdutl.
@@ -24,7 +26,12 @@ const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Downloads a version, or the newest that may be a default, from one of `suites` into `directory`; returns the binary.
 /// Its tools are beside it.
-pub(super) fn fetch(wanted: Option<&Version>, suites: &[&str], directory: &Path) -> Result<PathBuf, FetchError> {
+pub(super) fn fetch(
+    wanted: Option<&Version>,
+    suites: &[&str],
+    directory: &Path,
+    interrupted: &CancellationToken,
+) -> Result<PathBuf, FetchError> {
     let mirror = mirror()?;
     let keyring = KEYRINGS.into_iter().find(|path| Path::new(path).is_file()).ok_or(FetchError::NoKeyring)?;
     let mut missing = Vec::new();
@@ -33,12 +40,12 @@ pub(super) fn fetch(wanted: Option<&Version>, suites: &[&str], directory: &Path)
         std::fs::create_dir_all(state.join("lists/partial"))?;
         std::fs::create_dir_all(state.join("cache/archives/partial"))?;
         std::fs::write(state.join("sources.list"), format!("deb [signed-by={keyring}] {mirror} {suite} main\n"))?;
-        run_checked(apt("apt-get", &state).args(["-q", "update"]), DOWNLOAD_TIMEOUT)?;
+        run_until(apt("apt-get", &state).args(["-q", "update"]), DOWNLOAD_TIMEOUT, interrupted)?;
         let offered = run_checked(apt("apt-cache", &state).args(["madison", PACKAGE]), LOCAL_TIMEOUT)?;
         let offered: Vec<_> = offered.lines().filter_map(|line| Some(line.split('|').nth(1)?.trim().to_owned())).collect();
         let found = offered.iter().filter_map(|text| Some((upstream(text)?, text))).filter(|(version, _)| is_wanted(version, wanted));
         match found.max() {
-            Some((_, package_version)) => return download(package_version, &state),
+            Some((_, package_version)) => return download(package_version, &state, interrupted),
             None if offered.is_empty() => missing.push(format!("{suite} has no version")),
             None => missing.push(format!("{suite} has {}", offered.join(", "))),
         }
@@ -77,7 +84,7 @@ fn apt(program: &str, state: &Path) -> Command {
         "Acquire::Languages=none".to_owned(),
         "Acquire::IndexTargets::deb::DEP-11::DefaultEnabled=false".to_owned(),
         "Acquire::IndexTargets::deb::CNF::DefaultEnabled=false".to_owned(),
-        "Acquire::Retries=0".to_owned(),
+        "Acquire::Retries=1".to_owned(),
         // Seconds until the mirror responds.
         "Acquire::http::Timeout=8".to_owned(),
         "Acquire::https::Timeout=8".to_owned(),
@@ -90,11 +97,11 @@ fn apt(program: &str, state: &Path) -> Command {
     command
 }
 
-fn download(package_version: &str, state: &Path) -> Result<PathBuf, FetchError> {
+fn download(package_version: &str, state: &Path, interrupted: &CancellationToken) -> Result<PathBuf, FetchError> {
     let unpacked = state.join("unpacked");
-    unpack(PACKAGE, package_version, state, &unpacked)?;
+    unpack(PACKAGE, package_version, state, &unpacked, interrupted)?;
     // etcd runs without it.
-    if let Err(error) = unpack(CLIENT_PACKAGE, package_version, state, &unpacked) {
+    if let Err(error) = unpack(CLIENT_PACKAGE, package_version, state, &unpacked, interrupted) {
         tracing::warn!("etcdctl is not installed: {error}");
     }
     let binary = unpacked.join("usr/bin/etcd");
@@ -102,8 +109,14 @@ fn download(package_version: &str, state: &Path) -> Result<PathBuf, FetchError> 
 }
 
 /// Downloads a package, and adds its files to `destination`.
-fn unpack(package: &str, package_version: &str, state: &Path, destination: &Path) -> Result<(), FetchError> {
-    run_checked(apt("apt-get", state).args(["-q", "download", &format!("{package}={package_version}")]), DOWNLOAD_TIMEOUT)?;
+fn unpack(
+    package: &str,
+    package_version: &str,
+    state: &Path,
+    destination: &Path,
+    interrupted: &CancellationToken,
+) -> Result<(), FetchError> {
+    run_until(apt("apt-get", state).args(["-q", "download", &format!("{package}={package_version}")]), DOWNLOAD_TIMEOUT, interrupted)?;
     let file = downloaded(state, "deb", "apt-get")?;
     run_checked(Command::new("dpkg-deb").arg("-x").arg(&file).arg(destination), LOCAL_TIMEOUT)?;
     Ok(std::fs::remove_file(file)?)

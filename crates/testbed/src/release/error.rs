@@ -3,9 +3,11 @@
 use std::env::consts::{ARCH, OS};
 use std::io;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use ticketcd_base::settings::units::ReleaseLine;
 use ticketcd_history::io_reason;
+use ticketcd_history::quantity::count;
 use ticketcd_history::version::MalformedVersion;
 use tokio_rustls::rustls::CertificateError;
 
@@ -112,6 +114,12 @@ pub(super) enum FetchError {
     Http(#[from] ureq::Error),
     #[error("the download through the proxy {proxy} failed: {}; check HTTPS_PROXY and NO_PROXY", http_reason(error))]
     HttpThroughProxy { proxy: String, error: ureq::Error },
+    #[error("the download broke off after {} bytes: {}", count(*bytes as u64), http_reason(error))]
+    Cut { bytes: usize, error: ureq::Error },
+    #[error("the server sent nothing for {} s, after {} bytes", after.as_secs(), count(*bytes as u64))]
+    Stalled { bytes: usize, after: Duration },
+    #[error("the download was interrupted")]
+    Interrupted,
     #[error("cannot write the downloaded file: {}", io_reason(.0))]
     File(#[from] io::Error),
     #[error("the zip archive cannot be unpacked: {0}")]

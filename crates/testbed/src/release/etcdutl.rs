@@ -103,7 +103,7 @@ fn install(environment: &Environment, name: &'static str, version: &Version, des
     let workshop = cache::workshop(environment)?;
     let mut tried = Vec::new();
     let source = &environment.base_url;
-    let fetched = archive::fetch(source, version, name, workshop.directory.path()).or_else(|error| {
+    let fetched = archive::fetch(source, version, name, workshop.directory.path(), &environment.interrupted).or_else(|error| {
         tried.push(format!("{source}: {error}"));
         if name != NAME {
             return Err(FetchError::TooOldForGo);

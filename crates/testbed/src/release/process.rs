@@ -13,6 +13,7 @@ use nix::unistd::Pid;
 
 use ticketcd_base::platform;
 use ticketcd_history::io_reason;
+use tokio_util::sync::CancellationToken;
 
 #[derive(Debug)]
 pub(super) struct Output {
@@ -111,8 +112,13 @@ fn spawn(command: &mut Command) -> std::io::Result<Child> {
 
 /// Like [`run`], but an exit code other than 0 is an error.
 pub(super) fn run_checked(command: &mut Command, limit: Duration) -> Result<String, ProcessError> {
+    run_until(command, limit, &CancellationToken::new())
+}
+
+/// The same for a program that may take long, such as a download.
+pub(super) fn run_until(command: &mut Command, limit: Duration, interrupted: &CancellationToken) -> Result<String, ProcessError> {
     let program = program_name(command);
-    let output = run(command, limit, &mut |_| true)?;
+    let output = run(command, limit, &mut |_| !interrupted.is_cancelled())?;
     if output.status.success() {
         return Ok(output.stdout);
     }
