@@ -107,6 +107,10 @@ fn table(cells: &str) -> String {
 
 /// A workbook from the state and the rows of each sheet. Style 1 is a date, and style 2 is pounds.
 fn xlsx(is_1904: bool, sheets: &[(&str, &str)]) -> Vec<u8> {
+    workbook(&format!("<workbookPr date1904='{is_1904}'/>"), sheets)
+}
+
+fn workbook(properties: &str, sheets: &[(&str, &str)]) -> Vec<u8> {
     const SCHEMA: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
     let mut zip = rawzip::ZipArchiveWriter::new(Vec::new());
     let mut add = |path: &str, content: &str| {
@@ -125,7 +129,7 @@ fn xlsx(is_1904: bool, sheets: &[(&str, &str)]) -> Vec<u8> {
     let root = format!("<Relationship Id='r' Type='{SCHEMA}/officeDocument' Target='xl/workbook.xml'/>");
     add("_rels/.rels", &format!("<Relationships>{root}</Relationships>"));
     add("xl/_rels/workbook.xml.rels", &format!("<Relationships>{links}</Relationships>"));
-    add("xl/workbook.xml", &format!("<workbook xmlns:r='{SCHEMA}'><workbookPr date1904='{is_1904}'/><sheets>{list}</sheets></workbook>"));
+    add("xl/workbook.xml", &format!("<workbook xmlns:r='{SCHEMA}'>{properties}<sheets>{list}</sheets></workbook>"));
     add(
         "xl/styles.xml",
         "<styleSheet><numFmts><numFmt numFmtId='164' formatCode='[$£-809]0.00'/></numFmts>\
@@ -150,6 +154,14 @@ fn cells_of_a_workbook_are_read_by_their_type() {
         assert_says(xlsx(false, &[("visible", &table(cells))]), expected);
     }
     assert_says(xlsx(true, &[("visible", &table(dated))]), "4 May 2031 20:00");
+}
+
+#[test]
+fn zero_is_no_result_in_a_workbook_that_asks_to_be_calculated() {
+    let rows = table("Gala|<c><f>2*29.5</f><v>0</v></c>|1");
+    assert_says(xlsx(false, &[("visible", &rows)]), "at 0.00");
+    assert_says(workbook("<calcPr fullCalcOnLoad='1'/>", &[("visible", &rows)]), "never calculated");
+    assert_says(workbook("<calcPr fullCalcOnLoad='1'/>", &[("visible", &table("Gala|0|1"))]), "at 0.00");
 }
 
 #[test]

@@ -29,12 +29,19 @@ struct Cell {
 }
 
 /// The sheet without its empty rows and columns.
-pub(super) fn records(workbook: &mut Workbook, sheet: &str, usage: &mut Usage) -> Result<Vec<Record<'static>>, WorkbookProblem> {
+pub(super) fn records(
+    workbook: &mut Workbook,
+    sheet: &str,
+    was_calculated: bool,
+    usage: &mut Usage,
+) -> Result<Vec<Record<'static>>, WorkbookProblem> {
     let mut cells = filled_cells(workbook, sheet, usage)?;
     // calamine reports either formats or formulas, so finding the formulas without a result takes a second pass.
     let mut reader = workbook.worksheet_cells_reader(sheet)?;
     while let Some(cell) = reader.next_cell_with_formula_metadata()? {
-        if cell.formula.is_some() && cell.value == DataRef::Empty {
+        // XlsxWriter, which pandas uses, stores 0 as the result of every formula.
+        let is_stand_in = !was_calculated && values::text(&cell.value, None) == "0";
+        if cell.formula.is_some() && (cell.value == DataRef::Empty || is_stand_in) {
             cells.insert(cell.pos, Cell { text: "=…".to_owned(), is_broken: true });
         }
     }

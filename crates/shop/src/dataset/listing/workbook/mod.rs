@@ -25,7 +25,9 @@ pub(super) const CELLS_MAX: usize = 1_000_000;
 type Workbook = Xlsx<Cursor<Vec<u8>>>;
 
 pub(super) fn parse(bytes: &[u8], names: &ColumnNames) -> Result<Listing, ListingError> {
-    let mut workbook = Workbook::new(Cursor::new(unpack::uncompressed(bytes)?)).map_err(WorkbookProblem::from)?;
+    let unpacked = unpack::uncompressed(bytes)?;
+    let was_calculated = !must_be_calculated(&unpacked);
+    let mut workbook = Workbook::new(Cursor::new(unpacked)).map_err(WorkbookProblem::from)?;
     let sheets = workbook.sheets_metadata().iter().filter(|sheet| sheet.typ == SheetType::WorkSheet).cloned().collect_vec();
     match sheets.len() {
         0 => return Err(ListingError::Workbook),
@@ -34,7 +36,7 @@ pub(super) fn parse(bytes: &[u8], names: &ColumnNames) -> Result<Listing, Listin
     }
     let (mut usage, mut tables) = (grid::Usage::default(), Vec::new());
     for sheet in sheets.iter().filter(|sheet| sheet.visible == SheetVisible::Visible) {
-        let records = grid::records(&mut workbook, &sheet.name, &mut usage)?;
+        let records = grid::records(&mut workbook, &sheet.name, was_calculated, &mut usage)?;
         if let Some((_, header)) = best_header(records.iter().take(TITLE_ROWS_MAX).map(|row| (None, row.clone())), names) {
             tables.push((Header::likeness(&header.cells, names), &sheet.name, header, records));
         }
@@ -52,4 +54,13 @@ pub(super) fn parse(bytes: &[u8], names: &ColumnNames) -> Result<Listing, Listin
         listing.remarks.insert(0, format!("the catalogue is the sheet \"{}\"; these sheets are ignored: {}", cell(name), cell(&others)));
     }
     Ok(listing)
+}
+
+/// Whether the workbook asks to be calculated when it is opened, as those do that a program has written. calamine does not report that.
+fn must_be_calculated(unpacked: &[u8]) -> bool {
+    const FLAG: &[u8] = b"fullCalcOnLoad";
+    unpacked.windows(FLAG.len()).positions(|text| text == FLAG).any(|at| {
+        let value = unpacked[at + FLAG.len()..].iter().take(16).find(|letter| !b"=\"' \t\r\n".contains(letter));
+        matches!(value, Some(b'1' | b't'))
+    })
 }
