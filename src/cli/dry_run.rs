@@ -37,6 +37,10 @@ pub(super) async fn execute(
     if runs > 1 {
         text.push_str(&screen.wrapped("Runs        ", &format!("{runs}; this is the plan of the first one")));
         text.push_str(&screen.wrapped("Total time  ", &total.to_string()));
+        if scenario.may_await_steady_state() {
+            let extension = scenario.time_factor().times(run::EXTENSION_MAX);
+            text.push_str(&screen.wrapped("            ", &format!("A run lasts up to {extension} longer if its rate has not settled.")));
+        }
         text.push_str(&list(described, screen));
     }
     if let Some(DryRunDetails::Preflight(preflight)) = &details {

@@ -189,7 +189,7 @@ pub(super) async fn run_matrix(
     let (name, seed) = runs.first().map(|run| (run.scenario.name.clone(), run.seed)).unwrap_or_default();
     let labels = runs.iter().map(|run| label(run, &variants, repetitions)).collect();
     let matrix = MatrixResult { variants, ..MatrixResult::new(name, seed, repetitions, labels) };
-    let policy = Policy { name: "matrix", jobs: 1, stops_after: |_| false, is_quiet: false, repeats: false, budget: None };
+    let policy = Policy { name: "matrix", jobs: 1, stops_after: |_| false, is_quiet: false, repeats: false, compares: true, budget: None };
     let completed = run_series(runs, matrix, policy, flags, judged.expect.as_ref()).await?;
     // Reasons quote what an etcd wrote.
     let escaped = shown(&completed.matrix)?;

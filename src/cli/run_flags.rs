@@ -17,7 +17,8 @@ use super::kubernetes_flags::KubernetesFlags;
 use super::scenario_flags::ScenarioFlags;
 use super::vary::{Variation, VaryFlags};
 use super::{Failure, offered};
-use crate::live::{Address, Page, open};
+use crate::classroom::{Classroom, secret};
+use crate::live::{Address, Page, open_for};
 use crate::run::{self, RunOptions};
 use crate::scenario::{self, Override, Scenario};
 
@@ -308,6 +309,7 @@ const TOKEN: &str = "TICKETCD_LIVE_TOKEN";
 
 /// Shortest token: one that nobody guesses during a run.
 const TOKEN_LENGTH_MIN: usize = 8;
+const TEACHER_TOKEN_LENGTH: usize = 24;
 
 #[derive(Clone, Copy, Default, clap::Args)]
 pub(super) struct LiveFlags {
@@ -324,8 +326,18 @@ impl LiveFlags {
     /// # Errors
     /// When the page cannot be shown; or as the work itself.
     pub(super) async fn show<T>(self, work: impl AsyncFnOnce(Option<Page>) -> Result<(T, PathBuf), Failure>) -> Result<T, Failure> {
+        self.show_to(None, work).await
+    }
+
+    /// The same, with a link for the students if there is a classroom.
+    pub(super) async fn show_to<T>(
+        self,
+        classroom: Option<Classroom>,
+        work: impl AsyncFnOnce(Option<Page>) -> Result<(T, PathBuf), Failure>,
+    ) -> Result<T, Failure> {
         let Some(listen) = self.live else { return Ok(work(None).await?.0) };
-        let token = token()?;
+        // The students reach the same server, so the teacher's routes always need a token.
+        let token = token()?.or_else(|| classroom.as_ref().map(|_| secret(TEACHER_TOKEN_LENGTH)));
         if token.is_none() && !listen.ip().is_loopback() {
             let message = format!("other machines can reach {listen}, so the page needs a password: set {TOKEN}");
             return Err(Failure::Usage(message));
@@ -333,8 +345,12 @@ impl LiveFlags {
         let unavailable = |error: std::io::Error| {
             Failure::NotCarriedOut(format!("cannot listen on {listen}: {}. --live=0 picks a free port", io_reason(&error)))
         };
-        let (page, server) = open(Address { listen, token }).await.map_err(unavailable)?;
+        let (page, server) = open_for(Address { listen, token }, classroom).await.map_err(unavailable)?;
         note(format_args!("live: {}", page.url()));
+        if let Some(link) = page.students_link() {
+            let advice = if listen.ip().is_loopback() { " (this machine only; for phones, use --live=0.0.0.0:8099)" } else { "" };
+            note(format_args!("students: {link}{advice}"));
+        }
         let (done, directory) = work(Some(page.clone())).await?;
         page.close(server, &directory).await;
         Ok(done)

@@ -60,7 +60,7 @@ const OPERATIONS: [(&str, &str); 7] = [
     ("kv", "put, range, txn, list, keep_alive, grant, renew"),
     ("kubernetes", "get, list, watch, create, update, delete, event"),
     ("api", "put, range, txn, delete, watch, lease, invalid"),
-    ("coordination", "lock, election, lease"),
+    ("coordination", "lock, acquire, election, lease"),
     ("auth", "put, range, txn, delete, watch, lease, admin"),
     ("maintenance", "compact, defragment"),
 ];

@@ -57,6 +57,8 @@ pub(super) struct Policy {
     pub(super) is_quiet: bool,
     /// Whether a run without a verdict, or one that a waived bug has cut short, is repeated once, alone and after the others.
     pub(super) repeats: bool,
+    /// Whether the runs are compared by their figures, so that each waits for a steady state.
+    pub(super) compares: bool,
     /// No run begins that would end later than this after the first began.
     pub(super) budget: Option<Duration>,
 }
@@ -187,7 +189,12 @@ impl Suite for Series<'_> {
             note_wrapped(&format!("[{position}/{}] {name} · about {} left", self.order.len(), time_left(left)));
         }
         let directory = Some(self.completed.directory.join(&run.directory));
-        let options = RunOptions { directory, is_quiet, ..self.flags.options(run.scenario.clone(), run.seed) };
+        let options = RunOptions {
+            directory,
+            is_quiet,
+            awaits_steady_state: self.policy.compares,
+            ..self.flags.options(run.scenario.clone(), run.seed)
+        };
         Ok(Some(((run, label), options)))
     }
 

@@ -207,7 +207,7 @@ fn default_jobs() -> u8 {
 pub(super) fn policy(jobs: Option<u8>, budget: Option<Span>) -> Policy {
     let jobs = jobs.unwrap_or(1);
     let stops_after = |result: &RunResult| result.verdict == RunVerdict::Violation;
-    Policy { name: NAME, jobs, stops_after, is_quiet: true, repeats: true, budget: budget.map(|budget| budget.0) }
+    Policy { name: NAME, jobs, stops_after, is_quiet: true, repeats: true, compares: false, budget: budget.map(|budget| budget.0) }
 }
 
 /// Makes the runs of the suite up to the first violation, and shows their common verdict.

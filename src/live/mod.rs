@@ -2,19 +2,23 @@
 //! what somebody breaks on the page becomes a fault of the run.
 
 mod checking;
+mod connections;
 mod double_charges;
 mod line;
 mod metrics;
 mod page;
 mod picture;
+mod race;
 mod sale;
 mod server;
 mod state;
+mod students;
 mod totals;
 
 pub(crate) use checking::while_checking;
 pub use line::Progress;
 pub use page::{Page, Viewer};
+pub(crate) use race::name_buyers;
 pub(crate) use sale::LiveSale;
-pub use server::{Address, open};
+pub use server::{Address, open, open_for};
 pub use totals::AuditProgress;

@@ -1,8 +1,8 @@
-// Shows the run as it is, twice a second. What comes from the run is set as text and never as markup, except for the chart of the sale,
+// Shows the run as it is, a few times a second. What comes from the run is set as text and never as markup, except for the chart of the sale,
 // which the server has drawn and escaped.
 "use strict";
 
-const INTERVAL = 500;
+const INTERVAL = 400;
 // How long what a button breaks stays broken, unless it is healed before.
 const BROKEN_FOR = "10s";
 const STATES = {
@@ -24,7 +24,10 @@ const BUTTONS = {
   "Cut off": (target) => ({ partition: { isolate: target, for: BROKEN_FOR } }),
 };
 
-const token = new URLSearchParams(location.search).get("token");
+// The token is taken out of the address bar, where a class could read it off the projector.
+const token = new URLSearchParams(location.search).get("token") ?? sessionStorage.getItem("token");
+if (token) sessionStorage.setItem("token", token);
+history.replaceState(null, "", location.pathname);
 const viewer = Math.random().toString(36).slice(2);
 const at = (path) => `${path}?viewer=${viewer}${token ? `&token=${token}` : ""}`;
 const byId = (id) => document.getElementById(id);
@@ -98,7 +101,7 @@ function showButtons({ members, is_open }) {
     };
     buttons.replaceChildren(...members.flatMap(row));
   }
-  for (const button of document.querySelectorAll("button")) button.disabled = !is_open;
+  for (const button of document.querySelectorAll("main button")) button.disabled = !is_open;
 }
 
 function showLoad({ load, orders, is_shop, charged_twice }) {
@@ -166,10 +169,10 @@ function showFaults({ faults, news }) {
 }
 
 /** The verdict; before there is one, the first violation that was found. */
-function showBanner({ verdict, violation }) {
+function showBanner({ verdict, alarm }) {
   const banner = byId("banner");
-  const [word, text] = verdict ?? ["violation", violation ?? ""];
-  banner.hidden = !verdict && !violation;
+  const [word, text] = verdict ?? ["violation", alarm ?? ""];
+  banner.hidden = !verdict && !alarm;
   const tones = { pass: "pass", violation: "violation", answer: "pass" };
   banner.className = `verdict ${tones[word.split(" ")[0].toLowerCase()] ?? "unknown"}${verdict ? "" : " found"}`;
   banner.querySelector("strong").textContent = word;
@@ -203,6 +206,8 @@ async function update() {
   showLoad(picture);
   showTickets(picture);
   showFaults(picture);
+  showClassroom(picture);
+  showRace(picture);
   if (picture.is_over) await keepReport();
   else setTimeout(refresh, INTERVAL);
 }
@@ -211,9 +216,10 @@ async function update() {
 function refresh() {
   update().catch((error) => {
     byId("activity").textContent = `no connection to ticketcd: ${error.message}`;
-    for (const button of document.querySelectorAll("button")) button.disabled = true;
+    for (const button of document.querySelectorAll("main button, #classroom button")) button.disabled = true;
   });
 }
 
 byId("heal").onclick = () => ask("heal");
+connectLessonControls();
 refresh();

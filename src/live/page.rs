@@ -16,7 +16,7 @@ use ticketcd_history::fault::NoTarget;
 use ticketcd_judge::explain::Explain;
 use ticketcd_load::table::Workload;
 use ticketcd_report::summary::verdict_word;
-use ticketcd_report::{RunResult, headline};
+use ticketcd_report::{RunResult, headline, with_escaped_text};
 use ticketcd_shop::dataset::Catalogue;
 use ticketcd_testbed::fault::settings::check_fault;
 use ticketcd_testbed::fault::{Inject, Intervention, Plan};
@@ -27,6 +27,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::metrics;
 use super::picture::{OnSale, Painter, Picture};
+use super::race::{Race, plain_sentence};
+use super::students::Entrance;
 use crate::scenario::Scenario;
 
 /// How often the picture is drawn anew.
@@ -44,6 +46,8 @@ pub struct Page {
     url: String,
     state: Arc<Mutex<PageState>>,
     pub(super) over: CancellationToken,
+    /// Set if a class buys the seats.
+    pub(super) entrance: Option<Arc<Entrance>>,
 }
 
 /// What the page shows, and who looks at it.
@@ -64,6 +68,9 @@ struct PageState {
     violation: Option<String>,
     /// How the run ended: a word, and a sentence.
     verdict: Option<[String; 2]>,
+    /// The answer of a lesson, and its explanation.
+    answer: Option<[String; 2]>,
+    race: Option<Race>,
     controls: Option<Controls>,
     report: Option<PathBuf>,
     /// When each browser last asked.
@@ -109,8 +116,13 @@ pub(super) enum InterventionError {
 }
 
 impl Page {
-    pub(super) fn new(url: String) -> Self {
-        Self { url, state: Arc::default(), over: CancellationToken::new() }
+    pub(super) fn new(url: String, entrance: Option<Entrance>) -> Self {
+        Self { url, state: Arc::default(), over: CancellationToken::new(), entrance: entrance.map(Arc::new) }
+    }
+
+    /// Where the students' phones join, if a class buys the seats.
+    pub fn students_link(&self) -> Option<&str> {
+        Some(&self.entrance.as_ref()?.link)
     }
 
     /// Where a browser finds it.
@@ -172,12 +184,15 @@ impl Page {
 
     /// Shows how the run ended. Another one may follow.
     pub fn conclude(&self, result: &RunResult) {
-        self.answer(verdict_word(result.verdict).to_owned(), &headline(result));
+        let names = self.entrance.iter().flat_map(|entrance| entrance.classroom.names()).collect::<Vec<_>>();
+        let (verdict, race) = (shown([verdict_word(result.verdict), &headline(result)]), Race::of(&with_escaped_text(result), &names));
+        let mut state = self.state.lock();
+        (state.verdict, state.race) = (Some(verdict), race.filter(|_| state.is_lesson));
     }
 
     /// Shows the answer of a lesson in place of the verdict.
     pub fn answer(&self, answer: String, explanation: &str) {
-        self.state.lock().verdict = Some([answer.as_str(), explanation].map(|text| printable::text(text).into_owned()));
+        self.state.lock().answer = Some(shown([&answer, explanation]));
     }
 
     /// Hands the report of the last run to everyone who looks at the page, and closes it.
@@ -202,6 +217,10 @@ impl Page {
         let mut state = self.state.lock();
         state.viewers.retain(|_, asked| asked.elapsed() < GONE_AFTER);
         state.viewers.extend(viewer.map(|viewer| (viewer.to_owned(), Instant::now())));
+        let classroom = self
+            .entrance
+            .as_ref()
+            .map(|entrance| json!({ "room": entrance.classroom.view_of_projector(), "link": entrance.link, "verdict": state.verdict }));
         let shown = json!({
             "title": state.title,
             "description": state.description,
@@ -209,7 +228,11 @@ impl Page {
             "sale": state.sale,
             "charged_twice": state.charged_twice,
             "violation": state.violation,
-            "verdict": state.verdict,
+            // The same in a plain sentence. The name of the check comes before the colon.
+            "alarm": state.violation.as_deref().and_then(|violation| violation.split(':').next()).map(plain_sentence),
+            "verdict": state.answer.as_ref().or(state.verdict.as_ref()),
+            "race": state.race,
+            "classroom": classroom,
             // Whether faults can be injected now.
             "is_open": state.controls.as_ref().is_some_and(|controls| !controls.asked.is_closed()),
             // Whether the report of the last run can be fetched.
@@ -260,6 +283,10 @@ impl Page {
     fn controls(&self) -> Result<Controls, InterventionError> {
         self.state.lock().controls.clone().ok_or(InterventionError::NotBegun)
     }
+}
+
+fn shown(texts: [&str; 2]) -> [String; 2] {
+    texts.map(|text| printable::text(text).into_owned())
 }
 
 /// Keeps the picture of a run up to date.

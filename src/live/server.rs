@@ -15,7 +15,10 @@ use ticketcd_report::STYLE;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
+use super::connections::{LimitedListener, Peer};
 use super::page::{InterventionError, Page};
+use super::students::Entrance;
+use crate::classroom::Classroom;
 use crate::tasks::{blocking, boxed, spawn};
 
 /// Largest report that is handed over, bytes.
@@ -25,8 +28,7 @@ const REPORT_BYTES_MAX: u64 = 256 << 20;
 const OWN_PAGE: &str = "x-ticketcd";
 
 /// Nothing but the page's own files is loaded, and nothing is run that is not in them. Reports that the page keeps have their style in them.
-const POLICY: &str =
-    "default-src 'none'; style-src 'self' 'unsafe-inline'; script-src 'self'; connect-src 'self'; img-src data:; frame-ancestors 'none'";
+const POLICY: &str = "default-src 'none'; style-src 'self' 'unsafe-inline'; script-src 'self'; connect-src 'self'; img-src 'self' data:; frame-ancestors 'none'";
 
 /// Where the page is served, and for whom.
 #[derive(Clone, Debug)]
@@ -38,33 +40,46 @@ pub struct Address {
 
 /// Begins to serve a page.
 pub async fn open(address: Address) -> std::io::Result<(Page, JoinHandle<()>)> {
+    open_for(address, None).await
+}
+
+/// The same, with a link for the students if there is a classroom.
+pub async fn open_for(address: Address, classroom: Option<Classroom>) -> std::io::Result<(Page, JoinHandle<()>)> {
     let listener = TcpListener::bind(address.listen).await?;
     let listen = listener.local_addr()?;
     let query = address.token.as_ref().map(|token| format!("?token={token}")).unwrap_or_default();
-    let page = Page::new(format!("http://{listen}/{query}"));
+    // A browser cannot open 0.0.0.0.
+    let host = if listen.ip().is_unspecified() { format!("localhost:{}", listen.port()) } else { listen.to_string() };
+    let page = Page::new(format!("http://{host}/{query}"), classroom.map(|classroom| Entrance::new(classroom, listen)));
     let guarded = Router::new()
         .route("/picture", get(picture))
         .route("/metrics", get(figures))
         .route("/report.html", get(report))
         .route("/faults", post(inject))
         .route("/heal", post(heal))
+        .route("/qr.svg", get(qr_code))
+        .route("/round/start", post(|State(page)| async move { control_round(&page, Classroom::start) }))
+        .route("/round/end", post(|State(page)| async move { control_round(&page, Classroom::end_sale) }))
         .route_layer(from_fn_with_state(address, guard));
     let routes = Router::new()
         .route("/", get(|| asset("text/html; charset=utf-8", include_str!("page.html"))))
         .route("/page.js", get(|| asset("text/javascript; charset=utf-8", include_str!("page.js"))))
+        .route("/lesson.js", get(|| asset("text/javascript; charset=utf-8", include_str!("lesson.js"))))
         .route("/page.css", get(|| asset("text/css; charset=utf-8", include_str!("page.css"))))
         .route("/style.css", get(|| asset("text/css; charset=utf-8", STYLE)))
         .merge(guarded)
         .with_state(page.clone());
+    let students = page.entrance.as_ref().map(|entrance| entrance.routes(page.over.clone()));
+    let routes = routes.merge(students.unwrap_or_default()).into_make_service_with_connect_info::<Peer>();
     let over = page.over.clone();
     let server = spawn(async move {
         // It ends with the run; until then it only waits for connections.
-        let _ = axum::serve(listener, routes).with_graceful_shutdown(boxed(over.cancelled_owned())).await;
+        let _ = axum::serve(LimitedListener::new(listener), routes).with_graceful_shutdown(boxed(over.cancelled_owned())).await;
     });
     Ok((page, server))
 }
 
-async fn asset(kind: &'static str, content: &'static str) -> impl IntoResponse {
+pub(super) async fn asset(kind: &'static str, content: &'static str) -> impl IntoResponse {
     ([(header::CONTENT_TYPE, kind), (header::CONTENT_SECURITY_POLICY, POLICY)], content)
 }
 
@@ -102,7 +117,7 @@ fn bearer(headers: &HeaderMap) -> Option<&str> {
 }
 
 /// A value of the address. Tokens and names of browsers have only letters and digits: nothing is encoded.
-fn query<'a>(uri: &'a Uri, name: &str) -> Option<&'a str> {
+pub(super) fn query<'a>(uri: &'a Uri, name: &str) -> Option<&'a str> {
     uri.query()?.split('&').find_map(|pair| pair.split_once('=').filter(|(key, _)| *key == name)).map(|(_, value)| value)
 }
 
@@ -130,6 +145,20 @@ async fn inject(State(page): State<Page>, fault: Bytes) -> Response {
 
 async fn heal(State(page): State<Page>) -> Response {
     respond(page.heal())
+}
+
+async fn qr_code(State(page): State<Page>) -> Response {
+    let Some(image) = page.entrance.as_ref().and_then(|entrance| entrance.qr_code.clone()) else {
+        return StatusCode::NOT_FOUND.into_response();
+    };
+    ([(header::CONTENT_TYPE, "image/svg+xml")], image).into_response()
+}
+
+fn control_round(page: &Page, control: fn(&Classroom) -> bool) -> Response {
+    match page.entrance.as_ref().is_some_and(|entrance| control(&entrance.classroom)) {
+        true => StatusCode::NO_CONTENT.into_response(),
+        false => (StatusCode::CONFLICT, "there is no such round at the moment").into_response(),
+    }
 }
 
 fn respond(done: Result<(), InterventionError>) -> Response {

@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use ticketcd_base::settings::units;
 use ticketcd_client::etcd::audit::read_snapshot;
 use ticketcd_client::etcd::collector::Collectors;
 use ticketcd_client::etcd::maintainer::Maintainer;
@@ -24,7 +25,7 @@ use ticketcd_history::{MemberIndex, Revision, nanos};
 use ticketcd_judge::explain::Explain as _;
 use ticketcd_load::workload::{SeedError, WorkloadPlan};
 use ticketcd_shop::dataset::{Catalogue, RETRY_TIMEOUT, Target};
-use ticketcd_testbed::fault::grow;
+use ticketcd_testbed::fault::{grow, make_leader};
 use ticketcd_testbed::testbed::{Route, StartOptions, Testbed, TestbedError};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -171,6 +172,10 @@ async fn observe<'run>(
         }
         // A member that ends at once, over a flag it does not know perhaps, is not worth a minute of waiting.
         testbed.await_healthy(HEALTH_TIMEOUT).await.map_err(|error| not_usable(&error))?;
+        if let Some(leader @ units::Target::Member(index)) = scenario.cluster.leader {
+            let moved = make_leader(&testbed, MemberIndex(index), HEALTH_TIMEOUT).await;
+            moved.map_err(|failure| failed(RunStep::Start)(format!("{leader} did not become the leader: {}", failure.in_words())))?;
+        }
         let direct = testbed.clients(Route::Harness, 1).await.map_err(failed(RunStep::Connect))?;
         // Over connections of its own, so that no poll waits behind the collectors.
         let sampling = testbed.sampler(sink.clone());

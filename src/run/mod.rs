@@ -30,6 +30,7 @@ pub mod rehearsal;
 mod sale;
 mod setup;
 mod speed;
+mod steady_state;
 pub mod suite;
 mod workload_load;
 
@@ -48,6 +49,7 @@ use ticketcd_testbed::testbed::kubernetes::RunPods;
 use ticketcd_testbed::testbed::{Backend, Prepared, Provided};
 use tokio_util::sync::CancellationToken;
 
+use crate::classroom::Classroom;
 use crate::live::{Page, while_checking};
 use crate::scenario::{self, RunKind, Scenario, Unavailable};
 
@@ -59,6 +61,7 @@ use kubernetes::InPod;
 pub use launcher::describe;
 use planned::PlannedRun;
 pub use preflight::Preflight;
+pub(crate) use setup::EXTENSION_MAX;
 pub use setup::RunError;
 use setup::{Setup, new_run_tag};
 pub use speed::adapt_to_machine;
@@ -79,10 +82,14 @@ pub struct RunOptions {
     pub fail_fast: bool,
     /// The only checks that run meanwhile, if not all of them do.
     pub only_online_checks: Option<Vec<String>>,
+    /// Whether a constant load goes on beyond its duration, within a limit, until its rate has settled.
+    pub awaits_steady_state: bool,
     /// Whether progress is shown on a terminal only, and the caller is the one to say that the etcd is known to be bad.
     pub is_quiet: bool,
     /// Where the run is shown while it happens.
     pub page: Option<Page>,
+    /// The class whose taps are the orders, in place of generated ones.
+    pub classroom: Option<Classroom>,
     pub kind: RunKind,
     /// How long the run may take, from the start of its cluster to its verdict. The load is stopped in time for that.
     pub budget: Option<Span>,

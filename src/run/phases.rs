@@ -21,9 +21,10 @@ use super::drain_and_audit::{OpenShop, drain_and_audit};
 use super::exec::{Exec, ProgramLoad, WebShopLoad};
 use super::load_source::LoadSource;
 use super::setup::LoadOrigin;
+use super::steady_state::SteadyStateWatch;
 use super::workload_load::WorkloadLoad;
 
-/// How often an extended load is asked for its count of operations.
+/// How often an extended load is asked whether it has done enough.
 const COUNT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How often a load with a total is asked whether it is complete. The wait counts towards the measurement window, so it is short.
@@ -109,7 +110,8 @@ async fn end_load(
             () = await_sell_out(context) => {}
         }
         let extended = Instant::now();
-        while lacking(settings.minimum_operations()).is_some()
+        let is_unsettled = || context.setup.steady_state.as_ref().is_some_and(SteadyStateWatch::is_pending);
+        while (lacking(settings.minimum_operations()).is_some() || is_unsettled())
             && extended.elapsed() < context.setup.extension_max
             && !load_over.is_cancelled()
         {

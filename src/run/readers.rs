@@ -29,8 +29,10 @@ pub(super) fn readers(setup: &Setup, progress: Progress, stop: &CancellationToke
     let mut readers = vec![boxed(files), boxed(progress), boxed(Headroom::new(setup, stop.clone()))];
     readers.extend((!setup.plan.recovers_nospace()).then(|| boxed(NoSpaceStop::new(stop.clone()))));
     readers.extend(Abort::new(&setup.options.scenario.objectives, stop.clone()).map(boxed));
+    readers.extend(setup.steady_state.clone().map(boxed));
     let is_shop = setup.info.workload == WorkloadKind::Shop;
     readers.extend(setup.options.page.as_ref().map(|page| boxed(page.begin(&setup.options.scenario, &setup.plan, is_shop))));
+    readers.extend(setup.options.classroom.as_ref().map(|classroom| classroom.reader(&setup.info)));
     readers.extend(OnlineJudge::new(setup, stop).map(boxed));
     if matches!(setup.load, LoadOrigin::Program(_)) {
         return Ok(vec![boxed(Recordable::new(readers, exec::recorded_values(&setup.options.scenario, &setup.keys)))]);

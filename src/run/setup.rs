@@ -25,6 +25,7 @@ use super::headroom::Shortened;
 use super::inputs::Gathered;
 use super::kubernetes::InPod;
 use super::planned::PlannedRun;
+use super::steady_state::SteadyStateWatch;
 use super::{RunOptions, host};
 use crate::drivers::Placement;
 use crate::live::AuditProgress;
@@ -32,7 +33,7 @@ use crate::scenario::types::Strategy;
 use crate::scenario::{RunKind, fingerprint};
 
 /// How long a load may be extended, before the time scale is applied.
-const EXTENSION_MAX: Span = Span::seconds(30);
+pub(crate) const EXTENSION_MAX: Span = Span::seconds(30);
 
 /// A run that could not be made.
 #[derive(Debug, thiserror::Error)]
@@ -110,8 +111,9 @@ pub(super) struct Setup {
     pub(super) options: RunOptions,
     /// The scenario for the drivers, in TOML. Its times are as written, whereas those in `options` are scaled.
     pub(super) recorded: String,
-    /// How much longer than planned the load may run to reach `load.operations_min`.
+    /// How much longer than planned the load may run to reach `load.operations_min` or a steady state.
     pub(super) extension_max: Duration,
+    pub(super) steady_state: Option<SteadyStateWatch>,
     /// What the scenario's times were multiplied by.
     pub(super) time_factor: f64,
     /// What breaks, and when.
@@ -211,6 +213,7 @@ impl Setup {
             exec.describe(scenario, &mut info);
         }
         let setup = Self {
+            steady_state: SteadyStateWatch::of(&options),
             options,
             extension_max,
             time_factor,

@@ -12,7 +12,7 @@ use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::{MemberIndex, Nanos};
 use ticketcd_load::settings::Load as LoadSettings;
 use ticketcd_load::workload::{ActiveWorkload, Started, WorkloadContext};
-use ticketcd_load::{Load, LoadGenerator, Share, ShopWorkload, Workers, balancer};
+use ticketcd_load::{BoxOffice, Load, LoadGenerator, Share, ShopWorkload, Workers, balancer};
 use ticketcd_shop::dataset::Catalogue;
 use ticketcd_shop::shop::{Shop, Supervision};
 use ticketcd_testbed::fault::Instances;
@@ -40,6 +40,8 @@ pub(super) struct WorkloadLoad<'run> {
     outcomes: Outcomes,
     measurement_began: Nanos,
     sale: Option<Sale>,
+    /// Cancelled when the teacher ends the round that a class buys in.
+    round_ended: Option<CancellationToken>,
 }
 
 /// A shop under load, and the task that releases its expired reservations.
@@ -67,7 +69,15 @@ impl<'run> WorkloadLoad<'run> {
     ) -> Result<Option<Self>, InvalidReason> {
         let settings = &context.scenario.load;
         let sale = ShopWorkload::downcast(&*workload).map(|sale| Sale::open(context, clients, sale.shop().clone(), sale.catalogue()));
-        let Some(mut load) = place(context, workload, clients).await? else { return Ok(None) };
+        let (placed, round_ended) = match &context.setup.options.classroom {
+            Some(classroom) => {
+                let (wishes, ended) = classroom.open_sale(context.setup.options.seed);
+                let office = BoxOffice::new(workload, shop_client(context, clients), wishes);
+                (office.map(|office| Load::with_generator(settings, Arc::new(office), context.sink.clone())), Some(ended))
+            }
+            None => (place(context, workload, clients).await?, None),
+        };
+        let Some(mut load) = placed else { return Ok(None) };
         if let Some(guard) = &context.setup.guard {
             guard.observe(load.generator());
         }
@@ -80,8 +90,9 @@ impl<'run> WorkloadLoad<'run> {
         context.enter(Phase::WarmUp).await;
         load.drive(Phase::WarmUp, settings.warm_up.0, base_rate, &context.stop).await;
         context.enter(Phase::Measurement).await;
-        let extension_max = settings.minimum_operations().map_or(Duration::ZERO, |_| context.setup.extension_max);
-        Ok(Some(Self { settings, load, extension_max, base_rate, outcomes, measurement_began: context.sink.now(), sale }))
+        let may_extend = settings.minimum_operations().is_some() || context.setup.steady_state.is_some();
+        let extension_max = if may_extend { context.setup.extension_max } else { Duration::ZERO };
+        Ok(Some(Self { settings, load, extension_max, base_rate, outcomes, measurement_began: context.sink.now(), sale, round_ended }))
     }
 }
 
@@ -105,6 +116,13 @@ impl LoadSource for WorkloadLoad<'_> {
 
     async fn generate(&mut self, over: &CancellationToken) {
         let _closing = self.sale.as_ref().map(|sale| sale.close_after(over.clone()));
+        let _ending = self.round_ended.clone().map(|ended| {
+            let over = over.clone();
+            AbortOnDropHandle::new(spawn(async move {
+                ended.cancelled().await;
+                over.cancel();
+            }))
+        });
         if let Arrivals::Search(search) = &self.settings.arrivals {
             capacity::search(&mut self.load, self.base_rate, search.step.0, &mut self.outcomes, over).await;
         } else {
@@ -134,10 +152,8 @@ impl Sale {
     }
 
     fn open(context: &RunContext<'_>, clients: &[Client], shop: Shop, catalogue: &Catalogue) -> Self {
-        let settings = &context.scenario.load;
         context.open_sale(catalogue);
-        let client = RecordingClient::new(clients.to_vec(), MemberIndex(0), settings.timeout.0, context.sink.clone());
-        let client = client.through(balancer(settings, clients));
+        let client = shop_client(context, clients);
         let over = context.stop.child_token();
         let sweeper = spawn({
             let shop = shop.clone();
@@ -152,6 +168,12 @@ impl Sale {
             over,
         }
     }
+}
+
+/// A client that reaches the members as the buyers do.
+fn shop_client(context: &RunContext<'_>, clients: &[Client]) -> RecordingClient {
+    let settings = &context.scenario.load;
+    RecordingClient::new(clients.to_vec(), MemberIndex(0), settings.timeout.0, context.sink.clone()).through(balancer(settings, clients))
 }
 
 async fn seed(context: &RunContext<'_>) -> Started {

@@ -28,7 +28,7 @@ pub const LESSON_PREFIX: &str = "lesson-";
 pub const LESSONS: &[Embedded] = embed!(
     "scenarios/lessons/",
     "lesson-",
-    ["oversell", "guard", "lock", "fence", "purchase", "quorum", "stale", "retry", "defect", "upgrade"]
+    ["seats", "oversell", "guard", "lock", "fence", "purchase", "quorum", "stale", "retry", "defect", "upgrade"]
 );
 
 /// The canaries: each shows a known bug of etcd on releases that have it.
@@ -107,6 +107,7 @@ const LIBRARY: &[Embedded] = embed!(
         "quickstart",
         "concert",
         "rush",
+        "ci-gate",
         "flash-sale",
         "box-office",
         "hot-ticket",

@@ -146,6 +146,7 @@ pub fn terms(origin: &str, text: &str) -> Result<Terms, ScenarioError> {
             ends_sold_out: load.ends_sold_out,
             warm_up: load.warm_up.0,
             needs_random_fault: scenario.random_faults.as_ref().is_some_and(|random| !random.may_miss),
+            is_constant: scenario.has_constant_load(),
             may_abort: scenario.objectives.iter().any(|objective| objective.abort),
         },
         scenario_sha256: fingerprint(text),
@@ -170,6 +171,19 @@ pub fn terms(origin: &str, text: &str) -> Result<Terms, ScenarioError> {
 }
 
 impl Scenario {
+    /// Whether nothing in the scenario changes the load or the cluster over time, so that the rate can settle.
+    pub(crate) fn has_constant_load(&self) -> bool {
+        let is_constant =
+            matches!(self.load.arrivals, types::Arrivals::Closed(_) | types::Arrivals::Constant(_) | types::Arrivals::Poisson(_));
+        is_constant && self.faults.is_empty() && self.random_faults.is_none() && !self.load.ends_sold_out
+    }
+
+    /// Whether a comparison may lengthen the load until its rate has settled. An existing cluster gets no more load than its owner asked for.
+    pub(crate) fn may_await_steady_state(&self) -> bool {
+        let is_here = self.cluster.backend.coordinator_site() == ticketcd_testbed::testbed::CoordinatorSite::ThisMachine;
+        self.has_constant_load() && self.load.total.is_none() && is_here && !self.cluster.exists()
+    }
+
     /// The whole scenario as TOML, with what was left to defaults written out. Reading it gives the same scenario.
     pub fn to_toml(&self) -> String {
         in_toml(toml::to_string_pretty(self))

@@ -72,6 +72,7 @@ impl Scenario {
         parts.extend(cluster.grows.then(|| "grown from one member".to_owned()));
         let mut lines = vec![parts.join(", ")];
         lines.extend(cluster.describe_latency());
+        lines.extend(cluster.leader.map(|leader| format!("{leader} leads at the start")));
         lines.extend(cluster.snapshot.as_ref().map(|snapshot| format!("restored from {}", snapshot.display())));
         lines.extend((!cluster.flags.is_empty()).then(|| format!("etcd flags: {}", cluster.flags.join(" "))));
         lines

@@ -13,6 +13,7 @@ pub(super) fn check(scenario: &Scenario) -> Checked {
     let unused = [
         ("load.workload", load.workload != Workload::Shop),
         ("load.strategy", load.strategy != Load::default().strategy),
+        ("load.only_members", !load.only_members.is_empty()),
         ("load.members", load.members != Load::default().members),
         ("load.mix", load.mix != Mix { purchase: load.mix.purchase, ..Mix::default() }),
         ("program.begins_with_key", !program.begins_with_key.is_empty()),

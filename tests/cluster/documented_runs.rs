@@ -32,7 +32,7 @@ const NOT_RUN: &[(&str, &str)] = &[
     ("make dist", "it makes an optimised build; tests/cluster/distribution.rs packs the development build"),
     ("docker build -t ticketcd -f deploy/Containerfile .", OPTIMISED),
     (
-        "docker run --rm -v \"$PWD/reports:/reports\" ticketcd run flash-sale --out /reports/flash-sale",
+        "docker run --rm --user \"$(id -u):$(id -g)\" -v \"$PWD/reports:/reports\" ticketcd run flash-sale --out /reports/flash-sale",
         "it needs the image from the line before it",
     ),
     ("ticketcd run quickstart --backend kubernetes --image $ETCD_IMAGE --ticketcd-image $TICKETCD_IMAGE", ON_KUBERNETES),
@@ -60,6 +60,7 @@ const NOT_RUN: &[(&str, &str)] = &[
         "it takes two minutes; tests/cluster/capacity.rs makes a shorter one",
     ),
     ("ticketcd canary --etcd 3.6.4", "it takes minutes and another release; tests/cluster/canary.rs looks for one defect"),
+    ("ticketcd lesson seats --live=0.0.0.0:8099", "it waits for a teacher; tests/cluster/classroom.rs teaches it"),
     ("ticketcd lesson oversell", "tests/cluster/lesson.rs runs it"),
     ("ticketcd lesson oversell --live", "it needs the same port as the next line with a page"),
     ("ticketcd cluster up --listen 192.168.1.20", "it is an address of the reader's machine"),

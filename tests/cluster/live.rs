@@ -10,21 +10,21 @@ use crate::browser::OpenPage;
 use crate::support::{Running, chromium, read_json, ticketcd, ticketcd_binary};
 
 /// A projector.
-const SIZE: (u32, u32) = (1280, 720);
+pub const SIZE: (u32, u32) = (1280, 720);
 
 /// Set to a directory to keep pictures of the page.
 const PICTURES: &str = "TICKETCD_TEST_PICTURES";
 
 /// A run with a page.
-struct Run {
+pub struct Run {
     process: Running,
-    url: String,
+    pub url: String,
     /// Reads the rest of standard error, so that the run never waits for us.
     log: Option<JoinHandle<String>>,
 }
 
 impl Run {
-    fn start(arguments: &[&str], out: &Path, token: Option<&str>) -> Self {
+    pub fn start(arguments: &[&str], out: &Path, token: Option<&str>) -> Self {
         // Flags come before the `--` of `exec`.
         let command = ticketcd(&[arguments[0], "--live=0", "--out"]).arg(out).args(&arguments[1..]);
         let token = token.map(|token| ("TICKETCD_LIVE_TOKEN", token));
@@ -56,12 +56,12 @@ impl Run {
     }
 
     /// Ends the load, as Ctrl-C does.
-    fn interrupt(&self) {
+    pub fn interrupt(&self) {
         assert!(Command::new("kill").args(["-INT", &self.process.id().to_string()]).status().unwrap().success());
     }
 
     /// Waits until it exits with this code, and returns its standard error.
-    fn end(mut self, expected: i32) -> String {
+    pub fn end(mut self, expected: i32) -> String {
         let code = self.process.wait().unwrap().code();
         let log = self.log.take().unwrap().join().unwrap();
         assert_eq!(code, Some(expected), "{log}");
@@ -77,7 +77,7 @@ impl Drop for Run {
 }
 
 /// Keeps a picture of a page, where somebody wants to look at it.
-fn keep(page: &mut OpenPage, name: &str) {
+pub fn keep(page: &mut OpenPage, name: &str) {
     if let Some(directory) = std::env::var_os(PICTURES) {
         page.picture(&Path::new(&directory).join(name));
     }

@@ -16,7 +16,7 @@ const OF_SHOP: &[&str] = &["shop", "dataset", "web"];
 const OF_TESTBED: &[&str] = &["bolt", "protocol", "net", "release", "snapshot", "testbed", "fault"];
 
 /// The modules of the program, each of which uses only those before it.
-const OF_PROGRAM: &[&str] = &["tasks", "scenario", "drivers", "live", "run", "hunt", "cli"];
+const OF_PROGRAM: &[&str] = &["tasks", "classroom", "scenario", "drivers", "live", "run", "hunt", "cli"];
 
 /// The packages, each of which uses only those before it; the program comes last.
 const CRATES: [&str; 12] = ["history", "model", "base", "wire", "client", "proxy", "shop", "load", "judge", "synth", "report", "testbed"];

@@ -78,13 +78,15 @@ pub enum Purpose {
     Grant,
     /// Renewing a lease in the background, because a third of its TTL has passed.
     Renew,
+    /// Waiting for a lock until it is granted.
+    Acquire,
 }
 
 recorded!(number Purpose {
     0 => Unstated, 1 => Purchase, 2 => Search, 3 => Orders, 4 => Revenue, 5 => Cancel, 6 => RangeCompare, 7 => Seed, 8 => Barrier,
     9 => Housekeeping, 10 => Watcher, 11 => Defragment, 12 => Release, 13 => Settle, 14 => Put, 15 => Range, 16 => Txn, 17 => Update,
     18 => Create, 19 => Delete, 20 => Event, 21 => Get, 22 => List, 23 => Watch, 24 => Lease, 25 => Invalid, 26 => Lock, 27 => Election,
-    28 => Admin, 29 => KeepAlive, 30 => Grant, 31 => Renew,
+    28 => Admin, 29 => KeepAlive, 30 => Grant, 31 => Renew, 32 => Acquire,
 });
 
 /// An order, recorded before the first request is sent for it.
@@ -212,12 +214,14 @@ pub enum RejectionCause {
     Shop,
     /// A web shop could not be reached, or refused the order with a server error.
     ShopUnavailable,
+    /// The buyer asked for a particular seat, and somebody else had it.
+    SeatTaken,
 }
 
 recorded!(number RejectionCause {
     0 => Unstated, 1 => InvalidOrder, 2 => NotFound, 3 => UnreadableValue, 4 => Overflow, 5 => Unavailable, 6 => TimedOut,
     7 => RefusedByEtcd, 8 => NoLock, 9 => NotPaid, 10 => Cancelled, 11 => ReservationLost, 12 => Script, 13 => ScriptFailed,
-    14 => StrategyEnded, 15 => Shop, 16 => ShopUnavailable,
+    14 => StrategyEnded, 15 => Shop, 16 => ShopUnavailable, 17 => SeatTaken,
 });
 
 /// A query (anything that is not an order), recorded when it ends.

@@ -33,6 +33,6 @@ pub use drive::Load;
 pub use generator::LoadGenerator as Generator;
 pub use generator::{Counts, Interval, LoadGenerator, ShedQueue};
 pub use housekeeping::Housekeeping;
-pub use shop::{OrderGenerator, ShopSettings, ShopWorkload, write_dataset};
+pub use shop::{BoxOffice, OrderGenerator, ShopSettings, ShopWorkload, Wish, write_dataset};
 pub use throttle::{Pace, Throttle};
 pub use workers::{Share, Workers, balancer};

@@ -5,7 +5,8 @@ use std::time::Duration;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::types::{Arrivals, Cancellations, Closed, Dataset, Housekeeping, KeepAlive, Mix, Pinning, Queries, Watchers};
-use ticketcd_base::settings::units::{Rate, Span};
+use ticketcd_base::settings::units::{Rate, Span, Target};
+use ticketcd_history::MemberIndex;
 use ticketcd_model::Keyspace;
 
 use super::shop::{Alternatives, OptimisticSettings, ShopSettings, Strategy};
@@ -65,6 +66,10 @@ pub struct Load {
     pub types_max: u32,
     /// How buyers choose the member to send a request to.
     pub members: Pinning,
+    /// The members that the buyers are spread over, such as `["m1", "m2"]` for one site. By default they use all members. Allowed only
+    /// with `members = "pinned"`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub only_members: Vec<Target>,
     /// Keep-alive pings. Allowed only with `members = "failover"`.
     #[serde(skip_serializing_if = "KeepAlive::is_default")]
     pub keep_alive: KeepAlive,
@@ -103,6 +108,7 @@ impl Default for Load {
             quantity_max: 2,
             types_max: 1,
             members: Pinning::Pinned,
+            only_members: Vec::new(),
             keep_alive: KeepAlive::default(),
             timeout: Span::milliseconds(2000),
             queries: Queries::default(),
@@ -131,6 +137,14 @@ impl Load {
     /// The minimum number of operations, if the load has one and can be extended to reach it.
     pub fn minimum_operations(&self) -> Option<u64> {
         self.operations_min.filter(|_| self.arrivals.is_closed() && self.total.is_none()).map(u64::from)
+    }
+
+    /// The members in `only_members`.
+    pub fn chosen_members(&self) -> Vec<MemberIndex> {
+        self.only_members
+            .iter()
+            .filter_map(|target| if let Target::Member(index) = target { Some(MemberIndex(*index)) } else { None })
+            .collect()
     }
 
     /// How long the measurement window lasts at this many operations per second.

@@ -150,8 +150,10 @@ impl Workers {
         let workload: Arc<dyn ActiveWorkload> = workload.into();
         let counters = Arc::new(Mutex::new(Counts::default()));
         let balancer = balancer(settings, clients);
+        let chosen = settings.chosen_members();
         let new_worker = |number: u32| {
-            let member = member_of_worker(number as usize, clients);
+            let member =
+                if chosen.is_empty() { member_of_worker(number as usize, clients) } else { chosen[number as usize % chosen.len()] };
             let client = RecordingClient::new(clients.to_vec(), member, settings.timeout.0, sink.clone()).through(balancer.clone());
             CountedWorker {
                 worker: Arc::clone(&workload).worker(number, client),

@@ -1,7 +1,7 @@
 //! The load.
 
 use ticketcd_base::settings::limits;
-use ticketcd_base::settings::problem::{span, span_or_none, within_load};
+use ticketcd_base::settings::problem::{check_member, span, span_or_none, within_load};
 use ticketcd_base::settings::types::{Arrivals, Cancellations, Dataset, Housekeeping, Pinning, Queries, Watchers};
 use ticketcd_base::settings::units::Rate;
 use ticketcd_history::driver::DRIVERS_MAX;
@@ -80,6 +80,15 @@ fn placement(load: &Load, backend: Backend) -> Checked {
             .help("use another strategy, or run without drivers and Kubernetes"));
     }
     Ok(())
+}
+
+/// `members` is the size of the cluster, which for an existing one is known only once it has been looked at.
+pub(super) fn only_members(load: &Load, members: u8) -> Checked {
+    if !load.only_members.is_empty() && load.members != Pinning::Pinned {
+        return Err(Problem::new("load.only_members", "only pinned clients can be kept on chosen members")
+            .help("set load.members = \"pinned\", and leave out --target-leader"));
+    }
+    (0..).zip(&load.only_members).try_for_each(|(position, target)| check_member(format!("load.only_members.{position}"), *target, members))
 }
 
 fn keep_alive(load: &Load) -> Checked {

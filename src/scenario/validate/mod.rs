@@ -22,6 +22,7 @@ pub(super) fn validate(scenario: &Scenario) -> Checked {
         expect.parse::<Expectation>().map_err(|error| Problem::new("expect", error.to_string()))?;
     }
     scenario.lesson.as_ref().map_or(Ok(()), Lesson::check)?;
+    rounds(scenario)?;
     scenario.canary.as_ref().map_or(Ok(()), objectives::canary)?;
     scenario.cluster.check()?;
     load::workload(scenario)?;
@@ -36,7 +37,44 @@ pub(super) fn validate(scenario: &Scenario) -> Checked {
     objectives::known(&scenario.known)?;
     // How many members an existing cluster has is known when it was looked at: one endpoint may lead to all of them.
     let is_external = scenario.cluster.exists();
-    faults(scenario, if is_external { *limits::MEMBERS.end() } else { scenario.cluster.members })
+    named_members(scenario, if is_external { *limits::MEMBERS.end() } else { scenario.cluster.members })
+}
+
+/// Whether a class can buy the seats in each round of a lesson.
+fn rounds(Scenario { lesson, dataset, load, cluster, .. }: &Scenario) -> Checked {
+    let rounds = lesson.iter().flat_map(|lesson| &lesson.rounds);
+    for (position, round) in rounds.clone().enumerate() {
+        if !["seats", "naive-seats"].contains(&round.strategy.as_str()) {
+            let problem = Problem::new(format!("lesson.round.{position}.strategy"), "must be a strategy that sells numbered seats");
+            return Err(problem.help("use \"seats\" or \"naive-seats\""));
+        }
+        round.expect.parse::<Expectation>().map_err(|error| Problem::new(format!("lesson.round.{position}.expect"), error.to_string()))?;
+    }
+    let is_one_hall =
+        (dataset.events, dataset.ticket_types) == (1, 1) && dataset.stock.min == dataset.stock.max && dataset.catalogue.is_none();
+    let is_here = load.drivers.is_none() && cluster.backend != Backend::Kubernetes;
+    let (obstacle, help) = match rounds.count() {
+        0 => return Ok(()),
+        _ if !is_one_hall || dataset.stock.max > crate::classroom::SEATS_MAX => (
+            format!("one hall of at most {} seats", crate::classroom::SEATS_MAX),
+            "set dataset.events and dataset.ticket_types to 1, and dataset.stock to the number of seats; or remove the rounds",
+        ),
+        _ if !load.ends_sold_out || !is_here => (
+            "a sale in this process that ends when it is sold out".to_owned(),
+            "set load.ends_sold_out = true, and use neither drivers nor Kubernetes; or remove the rounds",
+        ),
+        _ if load.members != super::types::Pinning::Failover => {
+            ("buyers who fail over, because the teacher may kill their member".to_owned(), "set load.members = \"failover\"")
+        }
+        _ => return Ok(()),
+    };
+    Err(Problem::new("lesson.round", format!("a class needs {obstacle}")).help(help))
+}
+
+/// The settings that name members, for a cluster of this size.
+fn named_members(scenario: &Scenario, members: u8) -> Checked {
+    load::only_members(&scenario.load, members)?;
+    faults(scenario, members)
 }
 
 /// Whether the times that have a hard limit stay within it when they are multiplied.
@@ -80,7 +118,7 @@ fn faults(scenario: &Scenario, members: u8) -> Checked {
 impl Scenario {
     /// Whether the faults make sense on the cluster, now that its members are known.
     pub fn check_faults(&self) -> Checked {
-        faults(self, self.cluster.members)
+        named_members(self, self.cluster.members)
     }
 }
 

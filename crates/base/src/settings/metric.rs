@@ -98,6 +98,8 @@ pub enum Metric {
     OperationsPerSecond,
     /// Keys per second that the workload `kv` wrote, if it has transactions.
     KeysPerSecond,
+    /// Locks that etcd granted per second, if the workload `coordination` has a hold time.
+    GrantsPerSecond,
     /// The highest rate at which every other objective is met, operations per second.
     Capacity,
     /// Operations that were due but not made, of all that were due.
@@ -213,7 +215,7 @@ pub enum Unit {
 
 impl Metric {
     /// The operations that are timed, in the order they are listed.
-    pub const OPERATIONS: [Timed; 28] = [
+    pub const OPERATIONS: [Timed; 29] = [
         Timed::All(Purpose::Purchase),
         Timed::SoldPurchase,
         Timed::All(Purpose::Search),
@@ -240,16 +242,18 @@ impl Metric {
         Timed::All(Purpose::KeepAlive),
         Timed::All(Purpose::Grant),
         Timed::All(Purpose::Renew),
+        Timed::All(Purpose::Acquire),
         Timed::All(Purpose::Housekeeping),
         Timed::All(Purpose::Defragment),
     ];
 
     const CLOCKS: [Clock; 2] = [Clock::Response, Clock::Service];
 
-    const OTHERS: [(Self, &str, &str); 19] = [
+    const OTHERS: [(Self, &str, &str); 20] = [
         (Self::PurchasesPerSecond, "purchases_per_second", "Orders sold per second"),
         (Self::OperationsPerSecond, "operations_per_second", "Successful operations per second"),
         (Self::KeysPerSecond, "keys_per_second", "Keys written per second (the workload `kv`, with transactions)"),
+        (Self::GrantsPerSecond, "grants_per_second", "Locks granted per second (the workload `coordination`, with `hold`)"),
         (Self::Capacity, "capacity_per_second", "Highest rate that meets every other objective (rate search only)"),
         (Self::ShedShare, "shed_share", "Share of operations not sent because every client was busy"),
         (Self::FailedShare, "failed_share", "Share of operations that failed or timed out"),
@@ -305,7 +309,9 @@ impl Metric {
             Self::Latency { .. } | Self::Outage(_) | Self::LeaderOutage | Self::LeaseLateness | Self::Recovery => Unit::Milliseconds,
             Self::SlowestMember { .. } | Self::Members(Resource::Disk(..)) => Unit::Milliseconds,
             Self::FailedRequests | Self::LeaderChanges | Self::AttemptsPerSuccess => Unit::Count,
-            Self::PurchasesPerSecond | Self::OperationsPerSecond | Self::KeysPerSecond | Self::Capacity => Unit::PerSecond,
+            Self::PurchasesPerSecond | Self::OperationsPerSecond | Self::KeysPerSecond | Self::GrantsPerSecond | Self::Capacity => {
+                Unit::PerSecond
+            }
             Self::ShedShare | Self::FailedShare | Self::UnknownShare | Self::ConflictShare => Unit::Share,
             Self::Members(Resource::Memory | Resource::Database) => Unit::Bytes,
             Self::Members(Resource::Processor) => Unit::Processors,
@@ -397,9 +403,10 @@ impl Timed {
         }
     }
 
-    /// Whether it is timed without counting as an operation of the load: a compaction, a defragmentation, a put's grant or a background renewal.
+    /// Whether it is timed without counting as an operation of the load: a compaction, a defragmentation, a put's lease grant, a background
+    /// renewal or the wait for a lock.
     pub fn is_housekeeping(self) -> bool {
-        matches!(self, Self::All(Purpose::Housekeeping | Purpose::Defragment | Purpose::Grant | Purpose::Renew))
+        matches!(self, Self::All(Purpose::Housekeeping | Purpose::Defragment | Purpose::Grant | Purpose::Renew | Purpose::Acquire))
     }
 
     /// Deliveries by any member, and by each that a cluster may have.
@@ -450,7 +457,7 @@ mod tests {
             assert_eq!(name.parse::<Metric>(), Ok(metric), "{name}");
             count += 1;
         }
-        assert_eq!(count, 2 * Metric::OPERATIONS.len() * 2 * 8 + 8 * 8 + 2 * 7 + 19);
+        assert_eq!(count, 2 * Metric::OPERATIONS.len() * 2 * 8 + 8 * 8 + 2 * 7 + 20);
         let p999 = |operation| Metric::Latency { operation, clock: Clock::Response, statistic: Statistic::P999 };
         assert_eq!("purchase.response.p99.9".parse(), Ok(p999(Timed::All(Purpose::Purchase))));
         assert_eq!("purchase.sold.response.p99.9".parse(), Ok(p999(Timed::SoldPurchase)));

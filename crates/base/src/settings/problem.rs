@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use ticketcd_history::quantity::count;
 
-use super::units::Span;
+use super::units::{Span, Target};
 
 /// Something in a scenario that does not make sense.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -83,4 +83,14 @@ pub fn within_load(path: impl Into<String>, at: Span, load: Span) -> Checked {
     } else {
         Err(Problem::new(path, format!("{at} is after the end of the load, which lasts {load}")).range("below `load.duration`"))
     }
+}
+
+/// Checks that a setting names one of the cluster's `members`, and not a role such as `leader`.
+pub fn check_member(path: String, target: Target, members: u8) -> Checked {
+    let message = match target {
+        Target::Member(member) if member < members => return Ok(()),
+        Target::Member(_) => format!("there is no member {target} in a cluster of {members}"),
+        role => format!("is the role {role}, but this setting needs a fixed member"),
+    };
+    Err(Problem::new(path, message).help(format!("name a member from m1 to m{members}")))
 }

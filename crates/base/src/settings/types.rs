@@ -246,6 +246,21 @@ pub struct Lesson {
     pub answer: u8,
     /// A few sentences that explain the correct answer.
     pub explanation: String,
+    /// Rounds in which the class buys the seats, on phones. Each is a run of this scenario with its own strategy.
+    #[serde(default, rename = "round", skip_serializing_if = "Vec::is_empty")]
+    pub rounds: Vec<Round>,
+}
+
+/// One sale of a lesson in which the class buys seats.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Round {
+    /// What the class is told about the shop before the round.
+    pub introduction: String,
+    /// The purchase strategy: `seats` or `naive-seats`. Its settings come from `load.strategy` or `load.alternatives`.
+    pub strategy: String,
+    /// The verdict that the round is meant to show, written like the scenario's `expect`.
+    pub expect: String,
 }
 
 impl Lesson {

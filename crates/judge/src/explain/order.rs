@@ -32,6 +32,7 @@ impl Explain for RejectionCause {
             Self::Cancelled => "cancelled by the buyer",
             Self::ReservationLost => "reservation expired or unknown",
             Self::Shop => "refused by the shop",
+            Self::SeatTaken => "the chosen seat was taken",
             Self::ShopUnavailable => "while the shop was unavailable",
             Self::Script => "rejected by the script",
             Self::ScriptFailed => "script failed",

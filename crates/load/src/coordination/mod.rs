@@ -94,7 +94,7 @@ impl ActiveWorkload for CoordinationWorkload {
 
 impl Participant {
     /// Waits for a random lock or election, uses it, and releases it. Returns true if that worked or if the client gave up on purpose.
-    async fn acquire_and_release(&mut self, purpose: Purpose) -> bool {
+    async fn acquire_and_release(&mut self, purpose: Purpose, due: Nanos) -> bool {
         let Some(lease) = self.renew_or_grant_lease().await else { return false };
         let number = Generator::new(&mut self.rng).number(0..self.shared.names);
         let request = if purpose == Purpose::Lock {
@@ -103,7 +103,13 @@ impl Participant {
             let name = self.shared.keys.key(format_args!("election{number}"));
             Request::Election(Box::new(ElectionRequest::Campaign { name, lease, value: self.values.next_unique() }))
         };
-        let is_released = match self.wait_in_queue(purpose, request, lease).await {
+        let sent = self.client.sink().now();
+        let outcome = self.wait_in_queue(purpose, request, lease).await;
+        // Without a fixed hold time, the wait would mostly measure the other clients' random sleeps.
+        if purpose == Purpose::Lock && self.shared.hold.is_some() {
+            record_operation_end(&self.client, Purpose::Acquire, due, sent, matches!(outcome, WaitOutcome::Acquired(_))).await;
+        }
+        let is_released = match outcome {
             WaitOutcome::Acquired(ResponseBody::Lock { key }) => self.use_lock_and_unlock(key, number).await,
             WaitOutcome::Acquired(ResponseBody::Election(response)) => self.lead_and_resign(*response).await,
             WaitOutcome::GaveUp => return true,
@@ -227,7 +233,7 @@ impl Worker for Participant {
         Box::pin(async move {
             let purpose = self.shared.mix.sample(&mut self.rng);
             let sent = self.client.sink().now();
-            let responded = self.acquire_and_release(purpose).await;
+            let responded = self.acquire_and_release(purpose, due).await;
             record_operation_end(&self.client, purpose, due, sent, responded).await
         })
     }

@@ -34,8 +34,8 @@ pub struct CoordinationSettings {
     pub names: u32,
     /// The TTL of each client's lease, rounded up to seconds. Clients wait for a lock for up to half as long.
     pub lease_ttl: Span,
-    /// How long a client holds each lock or leadership. Set it to measure speed: no client then gives up on purpose. By default, clients
-    /// hold it for a random time of up to a fifteenth of `lease_ttl`.
+    /// How long a client holds each lock or leadership. Set it to measure the grants per second and the time to acquire a lock; no
+    /// client then gives up on purpose. By default, clients hold it for a random time of up to a fifteenth of `lease_ttl`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hold: Option<Span>,
 }

@@ -1,5 +1,6 @@
 //! The shop workload: buyers who purchase and cancel tickets, run queries and open watches.
 
+mod box_office;
 mod crowds;
 mod order_generator;
 mod settings;
@@ -9,6 +10,7 @@ use std::any::Any;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+pub use box_office::{BoxOffice, Wish};
 pub use order_generator::OrderGenerator;
 use rand_chacha::ChaCha8Rng;
 pub use settings::{ShopSettings, write_dataset};
@@ -101,20 +103,8 @@ fn operation_weights(mix: &Mix) -> Weights {
 }
 
 impl ActiveWorkload for ShopWorkload {
-    /// Creates a buyer with its own random streams, which depend only on the seed and the buyer's number.
     fn worker(self: Arc<Self>, number: u32, client: RecordingClient) -> Box<dyn Worker> {
-        Box::new(Buyer {
-            number,
-            shared: Arc::clone(&self),
-            client,
-            state: BuyerState::new(stream(self.seed, "back-off", number))
-                .with_intentions(stream(self.seed, "intentions", number))
-                .with_cancellations(self.has_cancellations),
-            cancellable: CancellableOrders::default(),
-            rng: stream(self.seed, "choices", number),
-            order_count: 0,
-            range_compare_count: 0,
-        })
+        Box::new(Buyer::new(self, number, client))
     }
 
     /// Stops the purchase strategy's background tasks and processes.
@@ -137,6 +127,22 @@ struct Buyer {
 }
 
 impl Buyer {
+    /// Creates a buyer with its own random streams, which depend only on the seed and the buyer's number.
+    fn new(shared: Arc<ShopWorkload>, number: u32, client: RecordingClient) -> Self {
+        Self {
+            number,
+            client,
+            state: BuyerState::new(stream(shared.seed, "back-off", number))
+                .with_intentions(stream(shared.seed, "intentions", number))
+                .with_cancellations(shared.has_cancellations),
+            cancellable: CancellableOrders::default(),
+            rng: stream(shared.seed, "choices", number),
+            order_count: 0,
+            range_compare_count: 0,
+            shared,
+        }
+    }
+
     /// Samples an operation from the mix, runs it and records it. Returns whether it got a response.
     async fn run_random_operation(&mut self, due: Nanos) -> bool {
         let shared = Arc::clone(&self.shared);
@@ -167,10 +173,15 @@ impl Buyer {
         record_operation_end(&self.client, purpose, due, sent, responded).await
     }
 
-    /// Generates an order, buys it with the scenario's strategy, and records its start and its outcome. Returns whether it got a response.
+    /// Generates an order and places it. Returns whether it got a response.
     async fn purchase(&mut self, shared: &ShopWorkload, due: Nanos) -> bool {
         let Some(mut order) = self.next_order(shared, due) else { return false };
         shared.shop.strategy.fit(&mut order);
+        self.place(shared, order).await
+    }
+
+    /// Buys an order with the scenario's strategy, and records its start and its outcome. Returns whether it got a response.
+    async fn place(&mut self, shared: &ShopWorkload, order: Order) -> bool {
         let key = order.key;
         let sink = self.client.sink().clone();
         sink.record(Event::OrderPlaced(order.placed(sink.now()))).await;

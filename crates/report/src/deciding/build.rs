@@ -43,6 +43,7 @@ use crate::measuring::member_remarks::Evidence;
 use crate::measuring::resources::ResourcesResult;
 use crate::measuring::restores::RestoreResult;
 use crate::measuring::sale_points::SalePoints;
+use crate::measuring::settling::Settling;
 use crate::measuring::statistics::{LoadModel, Statistics};
 use crate::measuring::windows::{FaultHistory, FaultResult, Timeline};
 use crate::measuring::{drift, member_figures, series, upgrade};
@@ -109,7 +110,10 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     statistics.deliveries = Deliveries::new(&info);
     (statistics.concurrency.script_copies, statistics.reliance.sources) = (info.script_copies, sources);
     let (mut majority, mut sale_points) = (Majority::new(&info), SalePoints::new(&info));
+    let is_constant = sources.has_planned_requests && terms.is_some_and(|terms| terms.amounts.is_constant);
+    let mut settling = is_constant.then(|| Settling::new(model == Some(LoadModel::OpenLoop)));
     let (mut judgement, restores) = judge_history(directory, &info, |event| {
+        settling.iter_mut().for_each(|settling| settling.observe(event));
         statistics.observe(event);
         majority.observe(event, &statistics.timeline);
         coverage_points.observe(event);
@@ -144,6 +148,8 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     }
     result.member_outages = statistics.timeline.load().map(|load| member_outages.finish(result.members.len(), &load)).unwrap_or_default();
     add_measurements(&mut result, &statistics, sources);
+    // The live page can add faults to any scenario.
+    result.load.steady_state = settling.filter(|_| result.faults.is_empty()).and_then(|settling| settling.state());
     if sources.has_orders {
         add_own_load(&mut result, &mut statistics, terms, members_on_this_host);
     }

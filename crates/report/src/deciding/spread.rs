@@ -9,7 +9,7 @@ use ticketcd_base::settings::metric::{Metric, Unit};
 use crate::deciding::result::RunResult;
 use crate::measuring::availability::Outage;
 use crate::measuring::figure::{Figure, Measured, NotMeasured};
-use crate::measuring::latency::line_of;
+use crate::measuring::latency::{grants_per_second, line_of};
 use crate::measuring::member_figures::slowest;
 use crate::measuring::metrics::lease_lateness;
 use crate::measuring::recovery::Recovery;
@@ -65,6 +65,7 @@ pub(crate) fn figure(metric: Metric, result: &RunResult) -> Measured {
         Metric::PurchasesPerSecond => Ok(exact(load.purchases_per_second)),
         Metric::OperationsPerSecond => Ok(exact(load.operations_per_second)),
         Metric::KeysPerSecond => load.keys_per_second.map(exact).ok_or(NotMeasured::NoTransaction),
+        Metric::GrantsPerSecond => grants_per_second(&result.latency).map(exact).ok_or(NotMeasured::NoGrant),
         Metric::Capacity => result.capacity.as_ref().ok_or(NotMeasured::NoSearch)?.figure(),
         Metric::LeaderOutage => availability()?.leader_outage.map(Outage::figure).ok_or(NotMeasured::NoLeaderReported),
         Metric::Outage(_) if result.was_slowed() => Err(NotMeasured::Slowed),

@@ -45,6 +45,8 @@ pub struct Amounts {
     pub warm_up: Duration,
     /// Whether at least one random fault was to take effect.
     pub needs_random_fault: bool,
+    /// Whether the load was to be the same throughout, so that its rate can settle.
+    pub is_constant: bool,
     /// Whether a missed objective was to stop the load.
     pub may_abort: bool,
 }

@@ -246,6 +246,7 @@ pub(crate) enum NotMeasured {
     NoMemberLatency,
     NoSwap,
     NoTransaction,
+    NoGrant,
     OnlyAccepted,
     NoRecovery,
     NothingDue,

@@ -223,6 +223,11 @@ pub(crate) fn line_of<'lines>(lines: &'lines [LatencyLine], operation: Timed, ph
     lines.iter().find(|line| line.operation == operation && line.phase == phase && line.clock == clock)
 }
 
+/// The rate at which locks were granted, if the waits for them were timed.
+pub(crate) fn grants_per_second(lines: &[LatencyLine]) -> Option<f64> {
+    line_of(lines, Timed::All(Purpose::Acquire), "steady", Clock::Response).map(|line| line.per_second)
+}
+
 /// The latency of the most important operation of the load in one phase, on one clock: of purchases, where there are any.
 pub(crate) fn main_line<'lines>(lines: &'lines [LatencyLine], phase: &str, clock: Clock) -> Option<&'lines LatencyLine> {
     lines.iter().find(|line| line.phase == phase && line.clock == clock && is_load(line.operation))

@@ -5,7 +5,7 @@ use ticketcd_judge::etcd::leases::lateness::LeaseExpiry;
 
 use crate::measuring::distribution::Distribution;
 use crate::measuring::figure::{Figure, Measured, NotMeasured, Precision, Timeout, Unfinished};
-use crate::measuring::latency::{LatencyLine, line_of, per_second, succeeded_in};
+use crate::measuring::latency::{LatencyLine, grants_per_second, line_of, per_second, succeeded_in};
 use crate::measuring::member_figures::by_member;
 use crate::measuring::operations::Sample;
 use crate::measuring::recovery::Recovery;
@@ -39,6 +39,7 @@ pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, late
         }
         Metric::OperationsPerSecond => exact(load.operations_per_second, load.succeeded_in_time()),
         Metric::KeysPerSecond => exact(statistics.keys_per_second.ok_or(NotMeasured::NoTransaction)?, load.succeeded_in_time()),
+        Metric::GrantsPerSecond => exact(grants_per_second(latency).ok_or(NotMeasured::NoGrant)?, load.succeeded_in_time()),
         Metric::Capacity => exact(statistics.capacity.as_ref().ok_or(NotMeasured::NoSearch)?.per_second.unwrap_or(0.0), load.achieved),
         Metric::Outage(access) => Ok(availability()
             .outage(access)

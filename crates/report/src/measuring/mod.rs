@@ -55,6 +55,7 @@ pub mod restores;
 pub mod rollback;
 pub(crate) mod sale_points;
 pub mod series;
+pub mod settling;
 pub(crate) mod space_alarm;
 pub(crate) mod spans;
 pub(crate) mod spool;

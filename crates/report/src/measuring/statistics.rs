@@ -34,6 +34,7 @@ use crate::measuring::ramp_up;
 use crate::measuring::ranked::Ranked;
 use crate::measuring::rate_search::CapacityResult;
 use crate::measuring::resources::Samples;
+use crate::measuring::settling::SteadyState;
 use crate::measuring::spool::Spool;
 use crate::measuring::traffic::Traffic;
 use crate::measuring::windows::{FOLLOW_ON_TIME, SECOND, Timeline, Window};
@@ -149,6 +150,9 @@ pub struct LoadResult {
     /// Keys per second that the successful puts and transactions of the workload `kv` wrote. None if it has no transactions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys_per_second: Option<f64>,
+    /// Whether the rate had settled. None if the load was not meant to be constant, for example because of faults or a sell-out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub steady_state: Option<SteadyState>,
     /// The closed-loop rate that shares of a rate refer to, operations a second, if it was measured.
     pub calibrated_per_second: Option<f64>,
     /// Seconds that buyers waited for our own recorder, all together: load limited by the harness.

@@ -32,7 +32,7 @@ impl Origin {
     pub(crate) fn of(purpose: Purpose) -> Self {
         match purpose {
             Purpose::Invalid => Self::InvalidRequest,
-            Purpose::Grant | Purpose::Renew | Purpose::Release => Self::Support,
+            Purpose::Grant | Purpose::Renew | Purpose::Acquire | Purpose::Release => Self::Support,
             Purpose::Housekeeping | Purpose::Defragment => Self::Maintenance,
             Purpose::Seed => Self::Setup,
             Purpose::Barrier | Purpose::Settle => Self::ProbeOrCleanUp,

@@ -16,7 +16,8 @@ use crate::deciding::result::{RunResult, RunVerdict, TicketsResult, receipts_cen
 use crate::deciding::statement::notes::Note;
 use crate::deciding::statement::{most_often, web_shop};
 use crate::measuring::bottleneck::disturbance;
-use crate::measuring::latency::{Clock, Statistic};
+use crate::measuring::latency::{Clock, Statistic, grants_per_second};
+use crate::measuring::settling::SteadyState;
 use crate::measuring::statistics::{LoadResult, WarmUpResult};
 use crate::measuring::windows::FaultResult;
 use crate::numbers::{count, counted, counted_were, list, money, nonzero_counts, percent, precise_percent, rate, seconds, tenths};
@@ -45,7 +46,8 @@ pub(crate) fn overview(result: &RunResult, is_short: bool) -> Vec<Line> {
         lines.push(("Unknown", Vec::from_iter(result.sources().api.and_then(|_| unknown_orders(load)))));
         let speed = throughput(load).map(|(_, per_second, basis)| format!("{} ({basis}){}", rate(per_second), after_sell_out(result)));
         let keys = load.keys_per_second.map(|keys| format!("keys written: {}", rate(keys)));
-        lines.push(("Throughput", speed.into_iter().chain(keys).collect()));
+        let grants = grants_per_second(&result.latency).map(|grants| format!("locks granted: {}", rate(grants)));
+        lines.push(("Throughput", speed.into_iter().chain(keys).chain(grants).collect()));
         lines.push(("Latency", if !result.is_sale() && result.sources().has_orders { Vec::new() } else { latency(result, is_short) }));
         lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| result.faults.is_empty()))));
         let is_limited = load.has_one_buyer() || load.script_copies.is_some() && result.faults.is_empty();
@@ -66,6 +68,10 @@ pub(crate) fn diagnoses(result: &RunResult) -> Vec<Line> {
     let has_stalls = result.has_faults() || !incidents::lines(result).is_empty();
     let lines = [
         ("Bottleneck", result.limited_by.shown().map(str::to_owned)),
+        (
+            "Unsettled",
+            result.load.steady_state.and_then(SteadyState::obstacle).map(|why| format!("{why}; for a steady rate, run it for longer")),
+        ),
         ("Disturbed", disturbed(result)),
         ("Caveat", result.load.stall_caveat().filter(|_| has_stalls).map(str::to_owned)),
     ];

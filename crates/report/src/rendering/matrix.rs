@@ -4,6 +4,7 @@ pub(crate) mod answer;
 pub(crate) mod choice;
 pub(crate) mod columns;
 pub(crate) mod curves;
+mod effect_text;
 mod ranking_text;
 #[cfg(test)]
 mod variant_tests;

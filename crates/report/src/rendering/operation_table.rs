@@ -4,7 +4,7 @@ use ticketcd_history::annotation::Purpose;
 
 use crate::deciding::result::RunResult;
 use crate::measuring::figure::Figure;
-use crate::measuring::latency::{Clock, LatencyLine, Statistic, Timed, is_load};
+use crate::measuring::latency::{Clock, LatencyLine, Statistic, Timed, grants_per_second, is_load};
 use crate::measuring::statistics::LoadResult;
 use crate::numbers::{count, rate};
 use crate::table::Table;
@@ -71,7 +71,8 @@ pub(crate) fn legend(result: &RunResult) -> Vec<String> {
     let collectors = is_of_collectors.then(|| format!("Watch latency is measured on {OWN_WATCHES}, for acknowledged writes only."));
     let orders = result.load.order_counts();
     let unsold = (orders.sold_out + orders.declined > 0).then(|| "Sold-out and declined orders count as succeeded.".to_owned());
-    explain_marks(&figures).into_iter().chain(unsold).chain(uncounted).chain(collectors).collect()
+    let acquire = grants_per_second(&result.latency).map(|_| "acquire is the first part of lock: the wait for the grant.".to_owned());
+    explain_marks(&figures).into_iter().chain(unsold).chain(uncounted).chain(acquire).chain(collectors).collect()
 }
 
 /// A line for each mark that any of these figures has.

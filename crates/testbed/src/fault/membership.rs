@@ -93,12 +93,15 @@ async fn transfer(executor: &FaultExecutor, to: MemberIndex) -> Result<Vec<Fault
     Ok(moves.into_iter().filter(|(from, to)| from != to).map(|(from, to)| FaultEffect::LeaderMoved { from, to }).collect())
 }
 
+pub(super) async fn hand_over(executor: &FaultExecutor, to: MemberIndex) -> Result<MemberIndex, ActionFailure> {
+    make_leader(&executor.testbed, to, executor.stretched(REQUEST_TIMEOUT)).await
+}
+
 /// Asks the current leader to hand over to a member. Only the leader has to respond: a member that is behind in applying entries can win
 /// the election long before it would report its own id. Returns the member that led before.
-pub(super) async fn hand_over(executor: &FaultExecutor, to: MemberIndex) -> Result<MemberIndex, ActionFailure> {
+pub async fn make_leader(testbed: &Testbed, to: MemberIndex, timeout: Duration) -> Result<MemberIndex, ActionFailure> {
     let refused = |detail: &str| ActionFailure::Refused { detail: detail.to_owned() };
-    let timeout = executor.stretched(REQUEST_TIMEOUT);
-    let mut clients = clients(&executor.testbed, &[]).await;
+    let mut clients = clients(testbed, &[]).await;
     clients.sort_by_key(|(member, _)| *member == to);
     // During an election there is no leader to ask, so wait for one.
     let deadline = Instant::now() + timeout;

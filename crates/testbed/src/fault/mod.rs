@@ -47,7 +47,7 @@ pub use injector::{Ends, Injector, Intervention, Repetitions, RunServices};
 pub use instance_faults::{InstanceTarget, Instances, OnInstances};
 pub use link_set::{Direction, LinkSet, Pair};
 pub use links::isolating;
-pub use membership::grow;
+pub use membership::{grow, make_leader};
 pub use plan::{Follows, Plan, PlannedFault, UnavailableFault, trigger_available};
 pub use release_order::{check_releases, replacements};
 pub use restore::{RestoreError, prepare_restores};

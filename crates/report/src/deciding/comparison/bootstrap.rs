@@ -127,7 +127,8 @@ pub(super) fn measures(baseline: &Side, candidate: &Side, named: &[String]) -> V
         }
     }
     let delivery = |statistic| Metric::Latency { operation: Timed::Delivery(None), clock: Clock::Service, statistic };
-    measures.extend([Metric::KeysPerSecond, delivery(Statistic::P50), delivery(Statistic::P99)].into_iter().filter_map(of_result));
+    let per_run = [Metric::KeysPerSecond, Metric::GrantsPerSecond, delivery(Statistic::P50), delivery(Statistic::P99)];
+    measures.extend(per_run.into_iter().filter_map(of_result));
     for fault in disturbed_parts(&runs().collect::<Vec<_>>()) {
         for metric in [Metric::Outage(Access::Write), Metric::Outage(Access::Read), Metric::LeaderOutage, Metric::FailedRequests] {
             let is_open =

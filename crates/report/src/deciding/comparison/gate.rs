@@ -14,6 +14,7 @@ use crate::deciding::result::RunVerdict;
 use crate::deciding::spread::figure;
 use crate::measuring::bottleneck::disturbance;
 use crate::measuring::latency::line_of;
+use crate::measuring::settling::SteadyState;
 
 /// What a gate demands of a candidate.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -88,6 +89,8 @@ pub enum GateReason {
     Slowed,
     /// Other programs disturbed the run.
     Disturbed,
+    /// The run's rate had not settled.
+    Unsettled,
     /// The matrix lacks some of its runs.
     RunsMissing,
     /// The metric's change is within the threshold.
@@ -110,7 +113,7 @@ pub enum GateReason {
     NotCompared,
 }
 
-/// Decides a gate, and leaves its `summary` empty. `is_forced` accepts disturbed runs, but no run that did not pass or did not finish.
+/// Decides a gate, and leaves its `summary` empty. `is_forced` accepts disturbed and unsettled runs, but no run that did not pass or did not finish.
 pub(super) fn decide(rule: &GateRule, comparison: &Comparison, baseline: &Side, candidate: &Side, is_forced: bool) -> Gate {
     let mut checks = candidate.iter().map(|run| check_run(run, GateSubject::Candidate, is_forced)).collect_vec();
     checks.extend(candidate.iter().filter_map(|run| run.incomplete_matrix.clone()).unique().map(|name| GateCheck {
@@ -148,6 +151,9 @@ fn check_run(run: &Run, subject: GateSubject, is_forced: bool) -> GateCheck {
         Unknown | Invalid | ProgramFailed => (GateOutcome::Undecided, verdict),
         _ if !is_forced && disturbance(&result.resources, result.members.len()).is_some() => {
             (GateOutcome::Undecided, GateReason::Disturbed)
+        }
+        _ if !is_forced && result.load.steady_state.is_some_and(|state| state != SteadyState::Reached) => {
+            (GateOutcome::Undecided, GateReason::Unsettled)
         }
         // A baseline with a bug was still measured in full, and the change that fixes the bug must be able to pass.
         Pass | Violation | ObjectiveMissed => (GateOutcome::Passed, verdict),

@@ -7,15 +7,13 @@ use ticketcd_base::settings::metric::{Access, Clock, Metric, Resource, Statistic
 use ticketcd_history::annotation::Purpose;
 
 use super::MatrixRow;
-use super::ranking::{Ranking, Tested};
+use super::ranking::{Ranking, SPREAD_OF_RUNS, Tested};
 use super::variants::{Variant, all_runs};
+use crate::deciding::spread::Median;
 use crate::measuring::bottleneck::LimitKind;
 use crate::measuring::latency::is_load;
+use crate::measuring::settling::SOLD_OUT_SHARE;
 use crate::measuring::statistics::LoadModel;
-
-/// If more orders than this found no tickets, the stock decided the sales. The fastest variant may even sell least, because it emptied
-/// the shop during the warm-up.
-pub(crate) const SOLD_OUT_SHARE: f64 = 0.1;
 
 /// A variant that left more of its operations unserved than this did not do what the load asked for.
 pub(crate) const UNSERVED_SHARE: f64 = 0.02;
@@ -46,7 +44,7 @@ pub(crate) fn criteria<'a>(variants: &[Variant], ranked: &[&'a Variant<'a>]) -> 
     let sold_out = sold_out_share(ranked);
     let main = operations(variants).first().copied();
     let (speed, operation, why) = if sold_out > SOLD_OUT_SHARE {
-        (None, Some(Timed::SoldPurchase), Some(Ceiling::Stock(sold_out)))
+        (has_one_best_seller(ranked).then_some(speed), Some(Timed::SoldPurchase), Some(Ceiling::Stock(sold_out)))
     } else if paced.is_empty() {
         (Some(speed), main, None)
     } else if paced.len() == ranked.len() {
@@ -59,6 +57,16 @@ pub(crate) fn criteria<'a>(variants: &[Variant], ranked: &[&'a Variant<'a>]) -> 
     let is_about_outages = has_outages && runs().map(|row| &row.strategy).all_equal() && !varies(variants, "move_leader.to");
     let latencies = operation.into_iter().flat_map(|operation| [Statistic::P99, Statistic::P50].map(|of| response(operation, of)));
     (is_about_outages.then_some(WRITE_OUTAGE).into_iter().chain(speed).chain(latencies).collect(), why)
+}
+
+/// Whether the variant with the highest rate also sold clearly the most over its whole run. The others then had more tickets left, so the
+/// stock cannot explain its lead.
+fn has_one_best_seller(ranked: &[&Variant]) -> bool {
+    let sold = |variant: &Variant| {
+        Median::of(variant.measured().map(|row| row.sold as f64 + row.sold_in_warm_up as f64).collect()).map_or(0.0, |sold| sold.median)
+    };
+    let Some(Ranking { leaders, beaten, .. }) = Ranking::of(ranked, Metric::PurchasesPerSecond, &[]) else { return false };
+    matches!(&leaders[..], [best] if beaten.iter().all(|other| sold(best.variant) > sold(other.variant) * (1.0 + SPREAD_OF_RUNS)))
 }
 
 pub(crate) fn sold_out_share(ranked: &[&Variant]) -> f64 {
@@ -95,17 +103,20 @@ pub(crate) fn speed(variants: &[Variant]) -> Metric {
     let is_common = |metric: &Metric| variants.iter().flat_map(Variant::measured).all(|row| row.figure(*metric).is_some());
     // A search may have found no rate for some of them.
     let capacity = all_runs(variants).find_map(|row| row.figure(Metric::Capacity)).map(|_| Metric::Capacity);
-    let work = if varies(variants, "kv.txn_ops") { Metric::KeysPerSecond } else { Metric::PurchasesPerSecond };
-    capacity.or(Some(work).filter(is_common)).unwrap_or(Metric::OperationsPerSecond)
+    let keys = varies(variants, "kv.txn_ops").then_some(Metric::KeysPerSecond);
+    let work = keys.into_iter().chain([Metric::PurchasesPerSecond, Metric::GrantsPerSecond]).find(is_common);
+    capacity.or(work).unwrap_or(Metric::OperationsPerSecond)
 }
 
 fn varies(variants: &[Variant], key: &str) -> bool {
     variants.iter().flat_map(|variant| &variant.settings).any(|setting| setting.key.ends_with(key))
 }
 
-/// The operations of the load: purchases, and then the most frequent.
+/// The operations of the load: purchases or the wait for a lock, and then the most frequent.
 pub(crate) fn operations(variants: &[Variant]) -> Vec<Timed> {
     let timed = |operation: &Timed| all_runs(variants).filter_map(|row| row.timed.get(&operation.name())).max().copied();
-    let load = Metric::OPERATIONS.into_iter().filter(|operation| is_load(*operation) && timed(operation).is_some());
-    load.sorted_by_key(|operation| (*operation != Timed::All(Purpose::Purchase), Reverse(timed(operation)))).collect()
+    let is_first = |operation: &Timed| matches!(operation, Timed::All(Purpose::Purchase | Purpose::Acquire));
+    let load =
+        Metric::OPERATIONS.into_iter().filter(|operation| (is_load(*operation) || is_first(operation)) && timed(operation).is_some());
+    load.sorted_by_key(|operation| (!is_first(operation), Reverse(timed(operation)))).collect()
 }

@@ -1,6 +1,7 @@
 //! Several runs of one plan: the content of `matrix.json`, its exit code, and which variant did best.
 
 pub(crate) mod criteria;
+pub(crate) mod effects;
 pub(crate) mod ranking;
 pub(crate) mod variants;
 
@@ -19,6 +20,7 @@ use crate::deciding::verification::Verification;
 use crate::measuring::bottleneck::{LimitKind, disturbance};
 use crate::measuring::coverage_points::CoveragePoint;
 use crate::measuring::latency::{Clock, Statistic};
+use crate::measuring::settling::SteadyState;
 use crate::measuring::statistics::LoadModel;
 use crate::numbers::count;
 
@@ -143,6 +145,9 @@ pub struct MatrixRow {
     /// Of these, the orders that were sold after the load had ended, and so are in no rate.
     #[serde(default)]
     pub sold_late: u64,
+    /// Orders sold before the measurement window. They are not part of `sold`.
+    #[serde(default)]
+    pub sold_in_warm_up: u64,
     /// Orders sold per second.
     pub purchases_per_second: f64,
     /// Orders given up after conflicts.
@@ -211,6 +216,12 @@ pub struct MatrixRow {
     /// What decided when an operation started, if that was recorded.
     #[serde(default)]
     pub load_model: Option<LoadModel>,
+    /// Whether its rate had settled, if its load was meant to be constant.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub steady_state: Option<SteadyState>,
+    /// In how many processes the purchase strategy ran, if it is a built-in one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shop_processes: Option<u64>,
     /// The bottleneck. None in matrices of earlier versions.
     #[serde(default)]
     pub limited_by: Option<LimitKind>,
@@ -311,6 +322,7 @@ impl MatrixRow {
         let measured = result.measured_main(Clock::Response);
         let shows_something = result.verdict != RunVerdict::Invalid && !result.interrupted && !result.stopped_early;
         let lines = result.latency.iter().filter(|line| line.phase == "steady");
+        let has_built_in_shop = result.load.orders() > 0 && result.load.script_copies.is_none() && result.sources().api.is_none();
         Self {
             variant: String::new(),
             settings: Vec::new(),
@@ -321,6 +333,8 @@ impl MatrixRow {
             has_violation: result.first_violation(None).is_some(),
             is_unsafe: false,
             load_model: result.load.model,
+            steady_state: result.load.steady_state,
+            shop_processes: has_built_in_shop.then(|| result.drivers.len().max(1) as u64),
             limited_by: Some(result.capacity.as_ref().map_or(&result.limited_by, |capacity| &capacity.limited_by).by),
             sold_out_share: result.load.sold_out as f64 / result.load.orders().max(1) as f64,
             // The members of an existing cluster leave no log in the run directory.
@@ -342,6 +356,7 @@ impl MatrixRow {
             sold: result.load.sold,
             missed_situations: result.coverage.missed_situations.clone(),
             sold_late: result.load.sold_late,
+            sold_in_warm_up: result.load.warm_up.sold,
             purchases_per_second: result.load.purchases_per_second,
             conflict: result.load.conflict,
             unknown: result.load.unknown,

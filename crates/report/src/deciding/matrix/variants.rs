@@ -45,9 +45,15 @@ impl Variant<'_> {
         self.runs.iter().copied().filter(|row| !row.figures.is_empty())
     }
 
-    /// Whether it may win. Speed is worth nothing unless every run was shown to be correct.
-    pub(crate) fn is_ranked(&self) -> bool {
+    /// Whether its figures count. Speed is worth nothing unless every run was shown to be correct.
+    pub(crate) fn is_sound(&self) -> bool {
         self.worst_run().is_some_and(MatrixRow::is_correct) && self.measured().next().is_some()
+    }
+
+    /// Why its figures describe no steady state, unless most of its runs reached one. The median is then the figure of a settled run.
+    pub(crate) fn unsettled_because(&self) -> Option<&'static str> {
+        let obstacles = self.measured().filter_map(|row| row.steady_state?.obstacle()).collect_vec();
+        obstacles.first().copied().filter(|_| 2 * obstacles.len() >= self.measured().count())
     }
 
     pub(crate) fn values(&self, metric: Metric) -> Vec<f64> {

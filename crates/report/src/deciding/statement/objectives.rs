@@ -108,6 +108,7 @@ impl fmt::Display for NotMeasured {
             Self::NoSwap => "no compare-and-swap transaction of the load succeeded",
             Self::NoRecovery => "no fault in that phase has a recovery time",
             Self::NothingDue => "no operation was due",
+            Self::NoGrant => "only the workload `coordination` times its locks, and only if it has a `hold` time",
             Self::NoTransaction => "only the workload `kv` counts keys, and only if it has transactions",
             Self::OnlyAccepted => "the shop does not show when it sold the orders that it accepted",
             Self::NoOrder => "no order was placed",

@@ -67,6 +67,7 @@ fn explain(check: &GateCheck, gate: &Gate, comparison: &Comparison) -> String {
         GateReason::CutShort => format!("{run} was interrupted or stopped early"),
         GateReason::Slowed => format!("ticketcd slowed {run} down to protect the cluster; repeat it with a lighter load"),
         GateReason::Disturbed => format!("{run} was disturbed by other programs; use an idle machine, or pass --force"),
+        GateReason::Unsettled => format!("{run} reached no steady state; make it longer, or pass --force"),
         GateReason::RunsMissing => format!("the candidate {name} lacks some of its planned runs"),
         GateReason::Within => went,
         GateReason::Regressed => format!("{went}, beyond the threshold of {threshold}"),

@@ -21,6 +21,8 @@ use crate::table::{BAD, DOUBTFUL, GOOD, Outcome, Table};
 /// Sides that differ in more settings than this are called the baseline and the candidate.
 const NAMING_SETTINGS_MAX: usize = 2;
 
+const STRIKING_RATIO: f64 = 2.0;
+
 /// The comparison for a terminal. Only a verbose one lists every metric and explains the method.
 pub fn render(comparison: &Comparison, is_verbose: bool, screen: Screen) -> String {
     document::terminal(blocks(comparison, Format::Terminal, screen, is_verbose), screen, 0)
@@ -50,7 +52,9 @@ pub(super) fn sides(comparison: &Comparison) -> [Variant<'_>; 2] {
 
 pub(super) fn blocks(comparison: &Comparison, format: Format, screen: Screen, shows_all: bool) -> Vec<Block> {
     let better_side = |outcome| [ChangeOutcome::Regressed, ChangeOutcome::Improved].iter().position(|known| *known == outcome);
-    let decided = comparison.metrics.iter().filter(|change| change.runs_needed.is_none());
+    // A difference this large must lead the answer even if the test cannot confirm it, and the headline then says so.
+    let is_striking = |change: &MetricChange| is_large_but_open(change) && (1.0 + change.change).ln().abs() > STRIKING_RATIO.ln();
+    let decided = comparison.metrics.iter().filter(|change| change.runs_needed.is_none() && !is_striking(change));
     let tested = decided.filter_map(|change| Some((change.metric.parse().ok()?, better_side(change.outcome)))).collect_vec();
     let sides = sides(comparison);
     let mut choice = Choice::new(&sides, &tested);

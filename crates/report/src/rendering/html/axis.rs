@@ -14,6 +14,9 @@ const VERTICAL_STEPS: f64 = 4.0;
 /// The lowest latency that a logarithmic scale shows, in milliseconds. Zero has no logarithm.
 const LATENCY_MIN: f64 = 0.01;
 
+/// The unit of latencies. A logarithmic scale changes to seconds where that is easier to read.
+pub(super) const MILLISECONDS: &str = " ms";
+
 const HOUR: f64 = 3_600.0;
 const DAY: f64 = 24.0 * HOUR;
 
@@ -71,7 +74,7 @@ impl Axis {
 pub(super) enum Scale {
     /// Round steps that include zero.
     Linear { low: f64, top: f64, step: f64 },
-    /// Milliseconds, between two powers of ten.
+    /// Between two powers of ten.
     Logarithmic { low: i32, top: i32 },
 }
 
@@ -112,16 +115,19 @@ impl Scale {
                 values.map(|value| tick(value, format!("{}{unit}", multiple(value, step)))).collect()
             }
             Self::Logarithmic { low, top } => {
-                let label = |ms: f64| if ms < 1e3 { format!("{} ms", number(ms)) } else { format!("{} s", number(ms / 1e3)) };
-                (low..=top).map(|power| 10_f64.powi(power)).map(|ms| tick(ms, label(ms))).collect()
+                let label = |value: f64| match unit {
+                    MILLISECONDS if value >= 1e3 => format!("{} s", number(value / 1e3)),
+                    _ => format!("{}{unit}", number(value)),
+                };
+                (low..=top).map(|power| 10_f64.powi(power)).map(|value| tick(value, label(value))).collect()
             }
         }
     }
 
     pub(super) fn format(&self, value: f64, unit: &str) -> String {
         match self {
-            Self::Linear { .. } => format!("{}{unit}", number(value)),
-            Self::Logarithmic { .. } => milliseconds(value),
+            Self::Logarithmic { .. } if unit == MILLISECONDS => milliseconds(value),
+            _ => format!("{}{unit}", number(value)),
         }
     }
 }
@@ -191,7 +197,7 @@ mod tests {
     #[test]
     fn a_spike_does_not_flatten_ordinary_latencies() {
         let scale = Scale::logarithmic([6.0, 2_000.0].into_iter());
-        assert_eq!(labels(&scale.ticks("")), ["1 ms", "10 ms", "100 ms", "1 s", "10 s"]);
+        assert_eq!(labels(&scale.ticks(MILLISECONDS)), ["1 ms", "10 ms", "100 ms", "1 s", "10 s"]);
         assert_eq!([0.0, 6.0, 2_000.0].map(|ms| scale.position(ms).round()), [100.0, 81.0, 17.0]);
     }
 }

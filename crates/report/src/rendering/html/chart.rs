@@ -5,7 +5,8 @@ mod over_values;
 use askama::Template;
 use itertools::Itertools as _;
 
-use super::axis::{Axis, Scale, nice_step, number};
+pub(crate) use self::over_values::Point;
+use super::axis::{Axis, MILLISECONDS, Scale, nice_step, number};
 use super::swimlanes::Span;
 use crate::measuring::latency::PercentileDistribution;
 use crate::numbers::in_minutes;
@@ -25,11 +26,13 @@ pub(crate) struct Line {
     pub(crate) values: Vec<Option<f64>>,
     /// For each column, whether the value is only a lower bound. Empty if no value is.
     lower_bounds: Vec<bool>,
+    /// The same for whether the value was measured without a steady state.
+    unsettled: Vec<bool>,
 }
 
 impl Line {
     pub(crate) fn new(name: &str, class: &'static str, values: impl Iterator<Item = Option<f64>>) -> Self {
-        Self { name: name.to_owned(), class, values: values.collect(), lower_bounds: Vec::new() }
+        Self { name: name.to_owned(), class, values: values.collect(), lower_bounds: Vec::new(), unsettled: Vec::new() }
     }
 
     pub(super) fn with_lower_bounds(self, lower_bounds: impl Iterator<Item = bool>) -> Self {
@@ -38,6 +41,10 @@ impl Line {
 
     fn is_lower_bound(&self, column: usize) -> bool {
         self.lower_bounds.get(column) == Some(&true)
+    }
+
+    fn is_unsettled(&self, column: usize) -> bool {
+        self.unsettled.get(column) == Some(&true)
     }
 }
 
@@ -192,7 +199,7 @@ impl Chart {
 
     fn latency(id: &str, title: &str, heading: &'static str, axis: Axis, columns: Vec<Column>, lines: Vec<Line>) -> Self {
         let scale = Scale::logarithmic(all_values(&lines));
-        Self { id: id.to_owned(), title: title.to_owned(), unit: "", heading, axis, columns, scale, lines, bands: Vec::new() }
+        Self { id: id.to_owned(), title: title.to_owned(), unit: MILLISECONDS, heading, axis, columns, scale, lines, bands: Vec::new() }
     }
 
     pub(super) fn plot(&self) -> Plot<'_> {
@@ -215,10 +222,18 @@ impl Chart {
         path(self.points(line))
     }
 
-    /// The position and the class of each value that is only a lower bound.
     fn lower_bounds(&self) -> Vec<(f64, f64, &'static str)> {
+        self.marks(Line::is_lower_bound)
+    }
+
+    fn unsettled(&self) -> Vec<(f64, f64, &'static str)> {
+        self.marks(Line::is_unsettled)
+    }
+
+    /// The position and the class of each value that has a mark.
+    fn marks(&self, is_marked: fn(&Line, usize) -> bool) -> Vec<(f64, f64, &'static str)> {
         let marks = self.lines.iter().flat_map(|line| {
-            let marked = self.points(line).enumerate().filter(|(column, _)| line.is_lower_bound(*column));
+            let marked = self.points(line).enumerate().filter(move |(column, _)| is_marked(line, *column));
             marked.filter_map(|(_, point)| point.map(|(x, y)| (x, y, line.class)))
         });
         marks.collect()
@@ -226,8 +241,9 @@ impl Chart {
 
     fn value(&self, line: &Line, column: &usize) -> String {
         let bound = if line.is_lower_bound(*column) { "at least " } else { "" };
+        let unsettled = if line.is_unsettled(*column) { " (no steady state)" } else { "" };
         let value = line.values.get(*column).copied().flatten();
-        value.map_or_else(|| "–".to_owned(), |value| format!("{bound}{}", self.scale.format(value, self.unit)))
+        value.map_or_else(|| "–".to_owned(), |value| format!("{bound}{}{unsettled}", self.scale.format(value, self.unit)))
     }
 
     /// The values of all lines in a column, with their names.

@@ -4,14 +4,19 @@ use itertools::Itertools as _;
 use ticketcd_base::settings::metric::Metric;
 
 use crate::deciding::matrix::MatrixRow;
-use crate::deciding::matrix::criteria::{Ceiling, SOLD_OUT_SHARE, UNSERVED_SHARE, criteria, rankings, sold_out_share};
+use crate::deciding::matrix::criteria::{Ceiling, UNSERVED_SHARE, criteria, rankings, sold_out_share};
+use crate::deciding::matrix::effects::effects;
 use crate::deciding::matrix::ranking::{Ranking, Tested};
 use crate::deciding::matrix::variants::{Variant, all_runs};
 use crate::deciding::result::RunVerdict;
 use crate::measuring::bottleneck::LimitKind;
+use crate::measuring::settling::SOLD_OUT_SHARE;
 use crate::numbers::{counted, list, percent, precise_percent};
 use crate::rendering::summary::verdict_word;
 use crate::table::{BAD, DOUBTFUL, GOOD, Tone};
+
+/// More variants than this are counted instead of named.
+const NAMES_MAX: usize = 3;
 
 pub(super) struct Answer<'a> {
     /// The first one is the headline.
@@ -22,7 +27,8 @@ pub(super) struct Answer<'a> {
 }
 
 pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested) -> Answer<'a> {
-    let ranked: Vec<&Variant> = variants.iter().filter(|variant| variant.is_ranked()).collect();
+    let is_settled = |variant: &&Variant| variant.unsettled_because().is_none() || variants.len() == 1;
+    let (ranked, unranked): (Vec<&Variant>, Vec<_>) = variants.iter().filter(|variant| variant.is_sound()).partition(is_settled);
     let (metrics, ceiling) = criteria(variants, &ranked);
     let rankings = rankings(&ranked, metrics, tested);
     let has_excluded = variants.iter().any(|variant| variant.worst_run().is_some_and(|row| !row.is_correct()));
@@ -39,11 +45,23 @@ pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested) -> Answer
         _ if rankings.is_empty() => sentences.push("The runs have no figure by which the variants can be ranked.".to_owned()),
         _ => {}
     }
-    let scopes = [if has_excluded { " among the variants that passed" } else { "" }, " among these"];
-    sentences.extend(rankings.iter().zip(scopes).map(|(ranking, among)| ranking.sentence(among)).chain(ceiling.map(explain)));
+    let among = match (has_excluded, unranked.is_empty()) {
+        (_, false) => " among the ranked variants",
+        (true, true) => " among the variants that passed",
+        (false, true) => "",
+    };
+    let effects = rankings.first().filter(|_| ranked.len() > 1).map(|first| (effects(variants, &ranked, first.metric), first.metric));
+    // With several settings, the best of all variants would hide that the winner may depend on the load.
+    if let Some((effects, metric)) = effects.filter(|(effects, _)| !effects.is_empty()) {
+        sentences.extend(effects.iter().map(|effect| effect.sentence(metric, ranked[0], among)));
+    } else {
+        sentences.extend(rankings.iter().zip([among, " among these"]).map(|(ranking, among)| ranking.sentence(among)));
+    }
+    sentences.extend(ceiling.map(explain));
     let ranking = rankings.into_iter().next();
     let winners = ranking.iter().filter(|ranking| !ranking.beaten.is_empty()).flat_map(|ranking| &ranking.leaders);
-    let mut doubts: Vec<String> = winners.clone().filter_map(|entry| unserved(entry.variant)).collect();
+    let mut doubts = unsettled(variants);
+    doubts.extend(winners.clone().filter_map(|entry| unserved(entry.variant)));
     let lucky = ranked.iter().flat_map(|variant| &variant.runs).filter(|row| row.is_unsafe);
     doubts.extend(lucky.map(|row| format!("`{}` passed here, but it is unsafe by design.", row.strategy)).unique());
     doubts.extend(verdicts(variants).into_iter().chain(disturbance(variants)).chain(slowdown(variants)).chain(shared_machine(variants)));
@@ -54,7 +72,38 @@ pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested) -> Answer
         false if is_clear => GOOD,
         false => DOUBTFUL,
     };
-    Answer { sentences: [sentences, doubts].concat(), tone, ranking }
+    Answer { sentences: [sentences, doubts, Vec::from_iter(shop_processes(variants))].concat(), tone, ranking }
+}
+
+/// A sentence for each reason why variants reached no steady state, and the next step.
+fn unsettled(variants: &[Variant]) -> Vec<String> {
+    let sound = || variants.iter().filter(|variant| variant.is_sound());
+    let sentence = |why: &'static str| {
+        let names = sound().filter(|variant| variant.unsettled_because() == Some(why)).map(Variant::name).collect_vec();
+        let names = if names.len() > NAMES_MAX { counted(names.len() as u64, "variant") } else { list(names.iter(), "and") };
+        format!("{names} reached no steady state, because {why}.")
+    };
+    let mut sentences = sound().filter_map(Variant::unsettled_because).unique().map(sentence).collect_vec();
+    sentences.extend(
+        (!sentences.is_empty()).then(|| "To get figures that can be compared, make the load longer (--duration or --total).".to_owned()),
+    );
+    sentences
+}
+
+/// A strategy may rely on all buyers sharing one process, which few real shops can do.
+fn shop_processes(variants: &[Variant]) -> Option<String> {
+    let counts = all_runs(variants).filter_map(|row| row.shop_processes).unique().collect_vec();
+    let has_batches = all_runs(variants).any(|row| row.strategy == "batched");
+    Some(match counts[..] {
+        _ if variants.len() == 1 => return None,
+        [] => return None,
+        [1] if has_batches => {
+            "The shop ran as one process, which `batched` relies on. To try several, add `--vary load.drivers=1,4`.".to_owned()
+        }
+        [1] => "The shop ran as one process.".to_owned(),
+        [processes] => format!("The shop ran as {processes} processes."),
+        _ => format!("The shop ran as {} processes, one for each driver.", list(counts.iter().sorted().map(u64::to_string), "or")),
+    })
 }
 
 fn explain(ceiling: Ceiling) -> String {

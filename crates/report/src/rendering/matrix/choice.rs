@@ -5,7 +5,7 @@ use ticketcd_base::settings::metric::{Metric, Timed};
 use ticketcd_base::terminal::Screen;
 
 use super::answer::{Answer, answer};
-use super::columns::{FSYNC, metrics, title};
+use super::columns::{FSYNC, metrics, needs_steady_state, title};
 use super::link;
 use crate::deciding::matrix::ranking::Tested;
 use crate::deciding::matrix::variants::{Variant, all_runs};
@@ -19,6 +19,7 @@ use crate::rendering::summary::verdict_word;
 use crate::table::{Table, Tone, capitalized};
 
 const LOWER_BOUND: &str = "≥ at least: the true value may be higher, for example because operations timed out or were shed";
+const UNSETTLED: &str = "(…) in parentheses: not measured in a steady state, and so not ranked";
 const SOLD_LATE: &str = "The rates leave out orders that were sold after the load had ended. A longer --duration makes them matter less.";
 
 pub(crate) struct Choice<'a> {
@@ -139,7 +140,9 @@ impl<'a> Choice<'a> {
         let medians = self.variants.iter().cartesian_product(&shown).filter_map(|(variant, metric)| variant.median(*metric)).collect_vec();
         notes.extend(medians.iter().any(|median| median.is_uncertain && !median.is_lower_bound()).then(Figure::legend));
         notes.extend(medians.iter().any(Figure::is_lower_bound).then(|| LOWER_BOUND.to_owned()));
-        let has_late_sales = self.variants.iter().flat_map(Variant::measured).any(|row| row.sold_late > row.sold / 20);
+        let (settled, unsettled): (Vec<_>, Vec<_>) = self.variants.iter().partition(|variant| variant.unsettled_because().is_none());
+        notes.extend((!unsettled.is_empty()).then(|| UNSETTLED.to_owned()));
+        let has_late_sales = settled.into_iter().flat_map(Variant::measured).any(|row| row.sold_late > row.sold / 20);
         notes.extend(has_late_sales.then(|| SOLD_LATE.to_owned()));
         let rejected = |variant: &Variant| {
             let sum = variant.measured().map(|row| row.rejected_operations).fold(0, u64::saturating_add);
@@ -168,6 +171,9 @@ impl Column {
         Some(match self {
             Self::Verdict if variant.runs.is_empty() => "not run".to_owned(),
             Self::Verdict => variant.worst_run().map_or("interrupted", |row| verdict_word(row.verdict)).to_owned(),
+            Self::Median(metric) if needs_steady_state(metric) && variant.unsettled_because().is_some() => {
+                format!("({})", variant.median(metric)?.in_cell())
+            }
             Self::Median(metric) => variant.median(metric)?.in_cell(),
             Self::Range(metric) => {
                 let itertools::MinMaxResult::MinMax(low, high) = variant.values(metric).into_iter().minmax() else { return None };

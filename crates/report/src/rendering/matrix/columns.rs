@@ -1,7 +1,7 @@
 //! The metrics that matter for a choice between variants, and what people call them.
 
 use itertools::Itertools as _;
-use ticketcd_base::settings::metric::{Access, Clock, DiskWrite, Metric, Resource, Statistic, Timed};
+use ticketcd_base::settings::metric::{Access, Clock, DiskWrite, Metric, Resource, Statistic, Timed, Unit};
 
 use crate::deciding::matrix::criteria::{MEMORY, WRITE_OUTAGE, operations, response, speed};
 use crate::deciding::matrix::variants::{Variant, all_runs};
@@ -22,6 +22,7 @@ pub(crate) fn title(metric: Metric) -> String {
         Metric::OperationsPerSecond => "throughput",
         Metric::PurchasesPerSecond => "orders sold",
         Metric::KeysPerSecond => "keys per second",
+        Metric::GrantsPerSecond => "grant rate",
         Metric::FailedShare => "errors",
         Metric::ShedShare => "shed",
         Metric::ConflictShare => "gave up",
@@ -41,6 +42,11 @@ pub(crate) fn title(metric: Metric) -> String {
     title.to_owned()
 }
 
+/// Whether a figure depends on the length of the run until the rate has settled.
+pub(super) fn needs_steady_state(metric: Metric) -> bool {
+    matches!(metric, Metric::Latency { .. }) || metric.unit() == Unit::PerSecond
+}
+
 /// The metrics of the main table, and those for a closer look.
 pub(super) fn metrics(variants: &[Variant]) -> [Vec<Metric>; 2] {
     let values = |metric: Metric| all_runs(variants).filter_map(move |row| row.figure(metric));
@@ -52,9 +58,11 @@ pub(super) fn metrics(variants: &[Variant]) -> [Vec<Metric>; 2] {
         main.extend(operations.first().map(|operation| response(*operation, Statistic::P99)));
         main.extend([Metric::FailedShare, Metric::ShedShare, Metric::ConflictShare].into_iter().filter_map(|share| above(share, 0.0)));
         main.extend(above(Metric::AttemptsPerSuccess, 1.0));
-        more.extend((operations.len() > 1 || main.contains(&Metric::KeysPerSecond)).then_some(Metric::OperationsPerSecond));
+        let kinds = operations.iter().filter(|operation| !operation.is_housekeeping()).count();
+        more.extend((kinds > 1 || main.contains(&Metric::KeysPerSecond)).then_some(Metric::OperationsPerSecond));
         more.extend(operations.iter().flat_map(|operation| [Statistic::P50, Statistic::P99].map(|of| response(*operation, of))));
-        let housekeeping = Metric::OPERATIONS.into_iter().filter(|operation| operation.is_housekeeping());
+        let housekeeping =
+            Metric::OPERATIONS.into_iter().filter(|operation| operation.is_housekeeping() && !operations.contains(operation));
         more.extend(housekeeping.map(|operation| response(operation, Statistic::Max)));
         more.push(Metric::Latency { operation: Timed::Delivery(None), clock: Clock::Service, statistic: Statistic::P99 });
     }

@@ -4,11 +4,12 @@ use itertools::Itertools as _;
 use ticketcd_base::settings::metric::{Metric, Unit};
 use ticketcd_base::settings::units::Bound;
 
-use super::columns::{metrics, title};
+use super::columns::{metrics, needs_steady_state, title};
 use crate::deciding::matrix::MatrixResult;
+use crate::deciding::matrix::effects::Factor;
 use crate::deciding::matrix::variants::{Variant, variants};
 use crate::numbers::{MIB, list};
-use crate::rendering::html::{CLASSES, Chart, Line};
+use crate::rendering::html::{CLASSES, Chart, Line, Point};
 use crate::table::capitalized;
 
 /// A chart for each figure of the table.
@@ -34,22 +35,22 @@ pub(crate) fn curves(matrix: &MatrixResult) -> Option<Curves> {
     let points = Some(numbers(axis)).filter(|points| points.len() > 1)?;
 
     // A setting that changes together with the axis does not make lines of its own.
-    let follows_axis = |position: usize| {
-        variants.iter().map(|variant| (value(variant, axis), value(variant, position))).unique().count() == values(axis).count()
-    };
-    let others: Vec<usize> = (0..first.settings.len()).filter(|position| !follows_axis(*position)).collect();
+    let others = Factor::all(variants).into_iter().filter(|factor| !factor.of(first).contains(&&first.settings[axis])).collect_vec();
     let line_name = |variant: &Variant| {
-        let settings = others.iter().filter_map(|position| variant.settings.get(*position));
-        settings.map(|setting| format!("{}={}", variant.short_key(setting), setting.value)).join(", ")
+        let settings = others.iter().flat_map(|factor| factor.of(variant)).collect_vec();
+        if settings.is_empty() { matrix.scenario.clone() } else { variant.name_of(&settings).replace('`', "") }
     };
     let names: Vec<String> = variants.iter().map(line_name).unique().collect();
     let chart = |(number, metric): (usize, Metric)| {
         let (unit, factor) = unit_of(metric.unit());
         let line = |(name, class): (&String, &'static str)| {
             let at = |text: &str| variants.iter().find(|variant| value(variant, axis) == text && line_name(variant) == *name);
-            let medians = points.iter().map(|(_, text)| at(text)?.median(metric));
-            let figures: Vec<_> = medians.map(|median| median.map(|median| (median.value * factor, median.is_lower_bound()))).collect();
-            Line::of_figures(if name.is_empty() { &matrix.scenario } else { name }, class, &figures)
+            let point = |variant: &Variant| {
+                let median = variant.median(metric)?;
+                let is_unsettled = needs_steady_state(metric) && variant.unsettled_because().is_some();
+                Some(Point { value: median.value * factor, is_lower_bound: median.is_lower_bound(), is_unsettled })
+            };
+            Line::through(name, class, &points.iter().map(|(_, text)| point(at(text)?)).collect_vec())
         };
         let lines = names.iter().zip(CLASSES).map(line).collect();
         Chart::over_values(&format!("curve-{number}"), &capitalized(&title(metric)), unit, &points, lines)

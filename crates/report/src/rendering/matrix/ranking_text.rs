@@ -15,13 +15,18 @@ const FACTOR_MIN: f64 = 3.0;
 impl Variant<'_> {
     /// What a sentence calls it: `5 members`, `etcd 3.7.5`, or between backticks a strategy or `election_timeout=5s, clients=8`.
     pub(crate) fn name(&self) -> String {
-        let pair = |setting: &VariedSetting| format!("{}={}", self.short_key(setting), setting.value);
-        match &self.settings[..] {
+        self.name_of(&self.settings.iter().collect_vec())
+    }
+
+    /// The same for some of its settings.
+    pub(super) fn name_of(&self, settings: &[&VariedSetting]) -> String {
+        let pair = |setting: &&VariedSetting| format!("{}={}", self.short_key(setting), setting.value);
+        match settings {
             [] => format!("`{}`", self.id),
             [only] => match (self.short_key(only), only.value.parse()) {
                 ("strategy", _) => format!("`{}`", only.value),
                 ("etcd", _) => format!("etcd {}", only.value),
-                (noun @ ("members" | "clients" | "watchers"), Ok(number)) => counted(number, noun.trim_end_matches('s')),
+                (noun @ ("members" | "clients" | "watchers" | "drivers"), Ok(number)) => counted(number, noun.trim_end_matches('s')),
                 _ => format!("`{}`", pair(only)),
             },
             several => format!("`{}`", several.iter().map(pair).join(", ")),
@@ -49,6 +54,15 @@ impl Variant<'_> {
     }
 }
 
+/// What the best variant did: `sold the most`, `had the lowest put p99`.
+pub(super) fn superlative(metric: Metric) -> String {
+    match metric {
+        Metric::PurchasesPerSecond => "sold the most".to_owned(),
+        _ if metric.unit() == Unit::PerSecond => format!("had the highest {}", title(metric)),
+        _ => format!("had the lowest {}", title(metric)),
+    }
+}
+
 impl Ranking<'_> {
     /// `among` limits a superlative if other variants were left out.
     pub(super) fn sentence(&self, among: &str) -> String {
@@ -56,11 +70,8 @@ impl Ranking<'_> {
         let names = list(self.leaders.iter().map(|entry| entry.variant.name()), "and");
         let figures = list(self.leaders.iter().map(|entry| self.amount(entry)).dedup(), "and");
         let is_sale = self.metric == Metric::PurchasesPerSecond;
-        let (did, did_best) = match self.metric {
-            Metric::PurchasesPerSecond => ("sold".to_owned(), format!("sold the most{among}")),
-            metric if metric.unit() == Unit::PerSecond => (format!("had a {title} of"), format!("had the highest {title}{among}")),
-            _ => (format!("had a {title} of"), format!("had the lowest {title}{among}")),
-        };
+        let did = if is_sale { "sold".to_owned() } else { format!("had a {title} of") };
+        let did_best = superlative(self.metric) + among;
         let finding = match (&self.leaders[..], &self.beaten[..]) {
             ([only], []) if only.variant.settings.is_empty() && self.runs > 1 => {
                 return format!("The median run of {names} {did} {figures}.");

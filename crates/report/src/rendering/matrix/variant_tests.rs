@@ -4,6 +4,7 @@ use super::*;
 use crate::deciding::build::describe;
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::measuring::bottleneck::LimitKind;
+use crate::measuring::settling::SteadyState;
 use crate::measuring::statistics::LoadModel;
 
 /// A matrix over these keys, in which every variant is planned and none has run.
@@ -123,7 +124,7 @@ fn a_second_setting_makes_a_line_for_each_value_and_words_make_no_curve() {
         matrix.add(run(&values.join("-"), &[("operations_per_second", rate)]));
     }
     let chart = curves::curves(&matrix).unwrap().charts[0].to_string();
-    assert!(chart.contains("64: etcd=3.5 20/s, etcd=3.6 40/s"), "{chart}");
+    assert!(chart.contains("64: etcd 3.5 20/s, etcd 3.6 40/s"), "{chart}");
     let mut matrix = planned(&["load.housekeeping.compact_every"], &[&["off"], &["1s"]], 1);
     matrix.add(run("1s", &[("operations_per_second", 1.0)]));
     assert!(curves::curves(&matrix).is_none());
@@ -255,4 +256,81 @@ fn repeated_runs_report_their_objectives_and_a_slowed_load() {
     }
     let text = render(&matrix, Screen::plain(200));
     assert!(text.contains("`outage.write.max below 5s` was met in 2 of 3 runs") && text.contains("slowed down 1 run"), "{text}");
+}
+
+/// A sale with three equal runs of each combination, whose last word is the rate.
+fn grid(keys: &[&str], combinations: &[&str]) -> MatrixResult {
+    let rows = combinations.iter().map(|combination| combination.split(' ').collect_vec()).collect_vec();
+    let values = rows.iter().map(|row| &row[..keys.len()]).collect_vec();
+    let mut matrix = planned(keys, &values, 3);
+    for (row, _) in rows.iter().cartesian_product(0..3) {
+        let figures = [("purchases_per_second", row[keys.len()].parse().unwrap())];
+        matrix.add(MatrixRow { shop_processes: Some(1), ..run(&row[..keys.len()].join("-"), &figures) });
+    }
+    matrix
+}
+
+const BY_LOAD: [&str; 2] = ["load.buyers", "load.strategy"];
+
+#[test]
+fn the_answer_says_where_the_winner_changes() {
+    let matrix = grid(&BY_LOAD, &["16 a 900", "16 b 100", "100 a 800", "100 b 200", "3000 a 200", "3000 b 400"]);
+    let first = "The best value of `strategy` changes: `a` sold the most with 16 clients and 100 clients, by a factor of 4.0 to 9.0 over `b`; \
+        `b` sold the most with 3,000 clients, by a factor of 2.0 over `a`.";
+    assert_says(
+        &matrix,
+        "The best value of `clients` changes: 16 clients sold the most with `a`",
+        &[first, "The shop ran as one process."],
+    );
+}
+
+#[test]
+fn each_setting_has_a_sentence_and_the_largest_effect_comes_first() {
+    let matrix = grid(&["cluster.members", "cluster.peer_round_trip"], &["3 0ms 1500", "3 30ms 500", "5 0ms 1490", "5 30ms 250"]);
+    let first = "`peer_round_trip=0ms` sold the most with every value of `members`, by a factor of 3.0 to 6.0 over `peer_round_trip=30ms`. \
+        3 members sold the most with `peer_round_trip=30ms`, by a factor of 2.0 over 5 members; the runs cannot tell the values of `members` \
+        apart in orders sold with `peer_round_trip=0ms`.";
+    assert_says(&matrix, first, &[]);
+}
+
+#[test]
+fn a_variant_without_a_steady_state_is_shown_but_not_ranked() {
+    let mut matrix = strategies();
+    matrix.rows[3].steady_state = Some(SteadyState::Falling);
+    assert_says(&matrix, "`batched` sold the most", &[]);
+    matrix.rows[4].steady_state = Some(SteadyState::Falling);
+    let parts = ["`batched` reached no steady state, because the rate was still falling", "batched pass (3,000/s)", "in parentheses"];
+    assert_says(&matrix, "`sharded` sold 15 times as much as `hold`", &parts);
+}
+
+#[test]
+fn rates_that_are_far_apart_get_a_logarithmic_axis_and_a_line_for_each_strategy() {
+    let mut matrix = grid(&BY_LOAD, &["16 a 2000", "16 b 50", "500 a 3000", "500 b 3"]);
+    matrix.rows.iter_mut().filter(|row| row.variant == "500-b").for_each(|row| row.steady_state = Some(SteadyState::TooShort));
+    let chart = curves::curves(&matrix).unwrap().charts[0].to_string();
+    for part in [">1/s<", ">100/s<", ">10,000/s<", "500: a 3,000/s, b 3/s (no steady state)", "class=\"unsettled two\""] {
+        assert!(chart.contains(part), "{part} is not in {chart}");
+    }
+    assert_says(&matrix, "`a` sold the most among the ranked variants with 16 clients, by a factor of 40 over `b`.", &[]);
+}
+
+#[test]
+fn sales_decide_despite_sell_outs_only_if_the_leader_also_sold_the_most_in_all() {
+    let mut matrix = sale("load.strategy", &[("lock", &[86.0]), ("optimistic", &[209.0])]);
+    for (row, sold) in matrix.rows.iter_mut().zip([860, 2_090]) {
+        (row.sold, row.sold_out_share) = (sold, 0.3);
+    }
+    assert_says(&matrix, "Judging by a single run, `optimistic` sold 2.4 times as much as `lock`", &["sold out"]);
+    matrix.rows[0].sold_in_warm_up = 1_230;
+    assert_says(&matrix, "The runs have no figure", &[]);
+}
+
+#[test]
+fn locks_are_ranked_by_their_grants() {
+    let mut matrix = planned(&["load.buyers"], &[&["2"], &["64"]], 1);
+    for (variant, grants, wait) in [("2", 300.0, 4.0), ("64", 100.0, 700.0)] {
+        let figures = [("operations_per_second", 400.0), ("grants_per_second", grants), ("acquire.response.p99", wait)];
+        matrix.add(MatrixRow { timed: [("lock".to_owned(), 1_000), ("acquire".to_owned(), 1_000)].into(), ..run(variant, &figures) });
+    }
+    assert_says(&matrix, "Judging by a single run, 2 clients had 3.0 times the grant rate of 64 clients", &["acquire p99"]);
 }

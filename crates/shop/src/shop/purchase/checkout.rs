@@ -217,6 +217,8 @@ pub struct BuyerState {
     pub(super) session: Option<Session>,
     /// Whether any buyer may cancel an order, so that a seat that was seen taken can be free again.
     pub(super) seats_may_return: bool,
+    /// The seat that the buyer insists on, if it has chosen one. Its orders must then be for one ticket.
+    pub wanted_seat: Option<u32>,
     /// How often the cluster had been restored when the current order began.
     pub(super) restore_count: u32,
 }
@@ -224,7 +226,15 @@ pub struct BuyerState {
 impl BuyerState {
     /// A buyer that has read nothing yet. The random stream is for the pauses after conflicts, and for choosing seats.
     pub fn new(random: ChaCha8Rng) -> Self {
-        Self { stocks: VecDeque::new(), intentions: random.clone(), random, session: None, seats_may_return: true, restore_count: 0 }
+        Self {
+            stocks: VecDeque::new(),
+            intentions: random.clone(),
+            random,
+            session: None,
+            seats_may_return: true,
+            wanted_seat: None,
+            restore_count: 0,
+        }
     }
 
     /// The same for a sale in which buyers are known to cancel orders, or not to.

@@ -6,7 +6,7 @@ use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::limits;
-use ticketcd_base::settings::problem::{Checked, Problem, span_or_none};
+use ticketcd_base::settings::problem::{Checked, Problem, check_member, span_or_none};
 use ticketcd_base::settings::units::{Span, Target};
 use ticketcd_history::run_info::RoundTrips;
 use ticketcd_history::{MemberIndex, nanos};
@@ -100,20 +100,23 @@ impl Cluster {
         for (index, link) in self.links.iter().enumerate() {
             span_or_none(&format!("cluster.link.{index}.round_trip"), link.round_trip, limits::TIMEOUT_MAX)?;
             let path = format!("cluster.link.{index}.between");
-            let names = format!("name members from m1 to m{}, such as [\"m1\", \"m2\"]", self.members);
-            for (position, target) in link.between.iter().enumerate() {
-                let message = match target {
-                    Target::Member(member) if *member < self.members => continue,
-                    Target::Member(_) => format!("there is no member {target} in a cluster of {}", self.members),
-                    role => format!("is the role {role}, but lasting latency belongs to fixed members"),
-                };
-                return Err(Problem::new(format!("{path}.{position}"), message).help(names));
-            }
+            link.between
+                .iter()
+                .enumerate()
+                .try_for_each(|(position, target)| check_member(format!("{path}.{position}"), *target, self.members))?;
             if link.between.iter().unique().count() < 2 {
-                return Err(Problem::new(path, "needs at least two different members").help(names));
+                return Err(Problem::new(path, "needs at least two different members").help("name both ends, such as [\"m1\", \"m2\"]"));
             }
         }
         Ok(())
+    }
+
+    pub(super) fn check_leader(&self) -> Checked {
+        if self.exists() {
+            let help = "omit it, and move the leader yourself with `etcdctl move-leader`";
+            return refuse(&[("leader", self.leader.is_some())], "cannot be chosen on an existing cluster", help);
+        }
+        self.leader.map_or(Ok(()), |leader| check_member("cluster.leader".to_owned(), leader, self.members))
     }
 }
 

@@ -19,7 +19,7 @@ pub use latency::PeerLink;
 
 use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, Problem, between, span};
-use ticketcd_base::settings::units::Span;
+use ticketcd_base::settings::units::{Span, Target};
 
 use super::capabilities::Capabilities;
 use crate::release::flags::{RENAMED_IN, translate};
@@ -186,6 +186,9 @@ pub struct Cluster {
     /// later one applies.
     #[serde(rename = "link", skip_serializing_if = "Vec::is_empty")]
     pub links: Vec<PeerLink>,
+    /// The member that leads when the run begins, such as `"m1"`. The leadership is moved before the warm-up, so the move is not measured.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub leader: Option<Target>,
 }
 
 impl Default for Cluster {
@@ -211,6 +214,7 @@ impl Default for Cluster {
             flags: Vec::new(),
             peer_round_trip: None,
             links: Vec::new(),
+            leader: None,
         }
     }
 }
@@ -419,6 +423,7 @@ impl Cluster {
         }
         self.check_external()?;
         self.check_latency()?;
+        self.check_leader()?;
         let of_new_members = [("grows", self.grows), ("check_availability", self.check_availability)];
         if self.snapshot.is_some() {
             refuse(&of_new_members, "is not possible on a cluster that starts from a snapshot", "omit it")?;

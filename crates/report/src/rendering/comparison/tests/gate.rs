@@ -98,6 +98,13 @@ fn a_disturbed_run_is_judged_only_with_force() {
 }
 
 #[test]
+fn an_unsettled_run_passes_only_with_force() {
+    let rising = [changed(2, |result| result.load.steady_state = Some(crate::measuring::settling::SteadyState::Rising))];
+    expect(gated(&[Made::new(1)], &rising, &[P99], false), 2, "no steady state");
+    expect(gated(&[Made::new(1)], &rising, &[P99], true), 0, "passed");
+}
+
+#[test]
 fn a_matrix_that_lacks_a_run_does_not_pass() {
     let directory = tempfile::tempdir().unwrap();
     let (at, run) = (directory.path().join("matrix"), Made::new(2));

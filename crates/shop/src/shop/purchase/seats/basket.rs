@@ -19,6 +19,8 @@ const SEATS_MAX: u32 = 10_000;
 
 pub(in crate::shop::purchase) struct Basket {
     lines: Vec<Line>,
+    /// Whether the last attempt found one of its seats taken.
+    has_lost_seat: bool,
 }
 
 /// The part of an order that is for one ticket type.
@@ -45,14 +47,20 @@ impl Basket {
             let hall = halls.of(checkout, kind);
             Ok(Line { stale_until: hall.surveys_sent(), hall, quantity, offer: Offer::default(), seats: Vec::new(), keys: Vec::new() })
         };
-        Ok(Self { lines: order.items.iter().map(line).collect::<Result<_, OrderOutcome>>()? })
+        Ok(Self { lines: order.items.iter().map(line).collect::<Result<_, OrderOutcome>>()?, has_lost_seat: false })
     }
 
     /// Chooses seats that we believe are free. Seats from the previous attempt are kept unless we have learnt that they are taken.
     ///
     /// # Errors
-    /// The order's outcome, if a ticket type is sold out or cannot be read.
+    /// The order's outcome, if a ticket type is sold out or cannot be read, or if the only seat that the buyer wants is taken.
     pub(in crate::shop::purchase) async fn choose(&mut self, checkout: &mut Checkout<'_>) -> Result<(), OrderOutcome> {
+        if let Some(seat) = checkout.cache.wanted_seat {
+            if self.has_lost_seat {
+                return Err(rejected(RejectionCause::SeatTaken, format!("seat {seat} is taken")));
+            }
+            self.lines.iter_mut().for_each(|line| line.seats = vec![seat]);
+        }
         for line in &mut self.lines {
             line.offer = line.hall.choose(checkout, line.quantity, line.stale_until, &mut line.seats).await?;
             line.keys = line.seats.iter().map(|seat| checkout.shop.keys.seat(&line.hall.event, &line.hall.kind, *seat)).collect();
@@ -111,7 +119,7 @@ impl Basket {
     /// Takes in the responses to [`reads`](Self::reads): the purchases go into `stock`, and the other buyers hear of the taken seats.
     /// Returns whether any seat is taken.
     pub(in crate::shop::purchase) fn learn(
-        &self,
+        &mut self,
         checkout: &Checkout<'_>,
         responses: &[TxnResponse],
         stock: &mut Stock,
@@ -127,6 +135,7 @@ impl Basket {
                 is_any_taken = true;
             }
         }
+        self.has_lost_seat = is_any_taken;
         Ok(is_any_taken)
     }
 }

@@ -165,7 +165,8 @@ impl Hall {
         self.known.lock().offer = None;
     }
 
-    /// Makes `chosen` a list of `quantity` seats that nobody is known to have.
+    /// Makes `chosen` a list of `quantity` seats that nobody is known to have. A seat that the buyer insists on is kept, so that etcd
+    /// decides who gets it.
     ///
     /// # Errors
     /// "Sold out" if a survey after `stale_until` has counted too few free seats, or why the hall cannot be read.
@@ -176,7 +177,7 @@ impl Hall {
         stale_until: SurveyNumber,
         chosen: &mut Vec<u32>,
     ) -> Result<Offer, OrderOutcome> {
-        let keys = &checkout.shop.keys;
+        let (keys, is_chosen) = (&checkout.shop.keys, checkout.cache.wanted_seat.is_some());
         if let Some(turn) = self.turn_if_surprised() {
             // The order can do without this survey.
             let _ = turn.survey(keys, checkout.caller).await;
@@ -189,7 +190,7 @@ impl Hall {
                 if known.counted_by > stale_until && known.left < quantity {
                     return Err(OrderOutcome::SoldOut);
                 }
-                if let Some(offer) = known.offer.filter(|_| known.map.choose(quantity, chosen, &mut checkout.cache.random)) {
+                if let Some(offer) = known.offer.filter(|_| is_chosen || known.map.choose(quantity, chosen, &mut checkout.cache.random)) {
                     return Ok(offer);
                 }
                 if std::mem::replace(&mut counted_by, known.counted_by) != known.counted_by {

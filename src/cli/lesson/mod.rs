@@ -1,13 +1,16 @@
 //! `ticketcd lesson`: a question, a run that answers it, and an explanation.
 
+mod rounds;
+
 use std::io::IsTerminal;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::ValueHint;
 use ticketcd_base::settings::limits::STOCK_MAX;
 use ticketcd_base::settings::types::Lesson;
 use ticketcd_base::settings::units::Span;
 use ticketcd_base::terminal::{GOOD, Screen, TITLE, WARNING};
+use ticketcd_report::coverage_points::CoveragePoint;
 use ticketcd_report::decide::unmet;
 use ticketcd_report::expectation::Expectation;
 use ticketcd_report::{PAGE, drawing, summary, with_escaped_text};
@@ -15,10 +18,13 @@ use ticketcd_report::{PAGE, drawing, summary, with_escaped_text};
 use super::run_flags::{ClusterFlags, LiveFlags};
 use super::scenario::list;
 use super::{Exit, Failure, offered, print};
+use crate::classroom::Classroom;
 use crate::live::Page;
 use crate::run::{self, RunOptions};
 use crate::scenario::{self, Override, Scenario};
 use crate::tasks::blocking;
+
+const CUT_SHORT: &str = "The lesson was stopped early, so the run above may not show what the answer describes.";
 
 /// Asks a question, waits for a guess, runs a scenario that shows the answer, and explains what happened from the record of that run. A class
 /// votes by hand. Without a name, the lessons are listed.
@@ -27,7 +33,7 @@ pub(super) struct Args {
     /// Name of a lesson, or path of a scenario file with a [lesson] table
     #[arg(value_parser = offered::lesson(), hide_possible_values = true, value_hint = ValueHint::FilePath)]
     lesson: Option<String>,
-    /// Ask, and go on without waiting for a guess
+    /// Ask, and go on without waiting for a guess, or for the start of a round
     #[arg(long)]
     no_wait: bool,
     /// Keep the sale running for this long, such as 5m, so that a class can try the buttons of --live. Ctrl-C ends it and shows the answer
@@ -47,23 +53,38 @@ pub(super) struct Args {
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let Some(name) = &args.lesson else {
-        return print(&format!("{}\nBegin with `ticketcd lesson oversell`.\n", list(scenario::LESSONS)?));
+        return print(&format!(
+            "{}\nBegin with `ticketcd lesson oversell`, or in a class with `ticketcd lesson seats --live=0.0.0.0:8099`.\n",
+            list(scenario::LESSONS)?
+        ));
     };
-    let mut scenario = scenario::load_with(&scenario_of(name), &args.cluster.overrides())?;
-    if let Some(duration) = args.duration {
-        scenario = scenario::load_with(&scenario_of(name), &[args.cluster.overrides(), prolonging(&scenario, duration)].concat())?;
-    }
+    let scenario = load(name, &args, Vec::new())?;
     let Some(lesson) = scenario.lesson.clone() else {
         return Err(Failure::Usage(format!("{name} has no [lesson] table: `ticketcd run` runs it")));
     };
-    args.live.show(async |page| teach(&scenario, &lesson, &args, page).await).await
+    if lesson.rounds.is_empty() {
+        return args.live.show(async |page| teach(&scenario, &lesson, &args, page).await).await;
+    }
+    let classroom = Classroom::new(scenario.dataset.stock.max);
+    let rounds = rounds::load_all(name, &lesson, &args)?;
+    args.live.show_to(Some(classroom.clone()), async |page| rounds::teach(&rounds, &lesson, &args, &classroom, page).await).await
 }
 
-/// The changes that make a lesson last this long. Its stock grows with it, so that the buttons still have a sale to hit.
+fn load(name: &str, args: &Args, changes: Vec<Override>) -> Result<Scenario, Failure> {
+    let overrides = [args.cluster.overrides(), changes].concat();
+    let scenario = scenario::load_with(&scenario_of(name), &overrides)?;
+    let Some(duration) = args.duration else { return Ok(scenario) };
+    Ok(scenario::load_with(&scenario_of(name), &[overrides, prolonging(&scenario, duration)].concat())?)
+}
+
+/// The changes that make a lesson last this long. Its stock grows with it, so that the buttons still have a sale to hit, unless the lesson
+/// is about running out of tickets.
 fn prolonging(scenario: &Scenario, duration: Span) -> Vec<Override> {
     let mut overrides =
         vec![Override::from_flag("--duration", "load.duration", &duration.to_string()), Override::new("load.ends_with_faults", false)];
-    if scenario.load.is_to_sell() {
+    let expects_oversell = matches!(expectation(scenario), Expectation::Violation(Some(check)) if check == "oversell");
+    let needs_sell_out = expects_oversell || scenario.load.ends_sold_out || scenario.reaches.contains(&CoveragePoint::AfterSellOut);
+    if scenario.load.is_to_sell() && !needs_sell_out {
         let (stock, factor) = (scenario.dataset.stock, duration.0.div_duration_f64(scenario.load.duration.0).max(1.0));
         let grown = |key, tickets: u32| Override::new(key, ((f64::from(tickets) * factor) as u32).min(STOCK_MAX));
         overrides.extend([grown("dataset.stock.min", stock.min), grown("dataset.stock.max", stock.max)]);
@@ -71,10 +92,14 @@ fn prolonging(scenario: &Scenario, duration: Span) -> Vec<Override> {
     overrides
 }
 
+/// What a run must end with to show the answer.
+fn expectation(scenario: &Scenario) -> Expectation {
+    scenario.expect.as_deref().and_then(|expect| expect.parse().ok()).unwrap_or(Expectation::Pass)
+}
+
 /// Asks, runs and explains. Returns the directory of the run, too.
 async fn teach(scenario: &Scenario, lesson: &Lesson, args: &Args, page: Option<Page>) -> Result<(Exit, PathBuf), Failure> {
-    // What a run must end with to show the answer.
-    let expected = scenario.expect.as_deref().and_then(|expect| expect.parse().ok()).unwrap_or(Expectation::Pass);
+    let expected = expectation(scenario);
     let screen = Screen::of_stdout();
     if let Some(page) = &page {
         page.introduce(scenario);
@@ -93,26 +118,40 @@ async fn teach(scenario: &Scenario, lesson: &Lesson, args: &Args, page: Option<P
     };
     print(&format!("\n{}", summary::story(&result, screen)))?;
     let difference = unmet(&expected, result.verdict, &result.checks);
-    if result.interrupted && (args.duration.is_none() || difference.is_some()) {
-        return Ok((Exit::INTERRUPTED, finished.directory));
-    }
     print(&drawing::draw(&finished.directory, &result, check, screen))?;
     let last_line = summary::last_line(&result, &finished.directory, screen);
-    if let Some(difference) = difference {
-        let sentence = format!("This run did not show the answer ({difference}). Try again with --seed {}", args.seed + 1);
-        print(&format!("\n{}\n{last_line}\n", screen.wrapped("  ", &screen.paint(WARNING, &sentence))))?;
+    if let Some(difference) = difference.as_ref().filter(|_| !result.interrupted) {
+        warn(&format!("This run did not show the answer ({difference}). Try again with --seed {}", args.seed + 1), screen)?;
+        print(&format!("{last_line}\n"))?;
         return Ok((Exit::UNEXPECTED, finished.directory));
     }
+    // With --duration, Ctrl-C is the usual way to end a lesson.
+    let was_cut_short = result.interrupted && (args.duration.is_none() || difference.is_some());
+    if was_cut_short {
+        warn(CUT_SHORT, screen)?;
+    }
+    explain(lesson, guess, page.as_ref(), &finished.directory)?;
+    let exit = print(&format!("{last_line}\n"))?;
+    Ok((if was_cut_short { Exit::INTERRUPTED } else { exit }, finished.directory))
+}
+
+fn warn(sentence: &str, screen: Screen) -> Result<Exit, Failure> {
+    print(&format!("\n{}", screen.wrapped("  ", &screen.paint(WARNING, sentence))))
+}
+
+/// Gives the answer, in the terminal and on the page.
+fn explain(lesson: &Lesson, guess: Option<u8>, page: Option<&Page>, directory: &Path) -> Result<Exit, Failure> {
+    let screen = Screen::of_stdout();
     let right = lesson.guesses.get(usize::from(lesson.answer).saturating_sub(1)).map_or("", String::as_str);
     let answer = format!("Answer {}: {right}.", lesson.answer);
-    if let Some(page) = &page {
+    if let Some(page) = page {
         page.answer(answer.clone(), &lesson.explanation);
     }
     let praise = if guess == Some(lesson.answer) { " You were right." } else { "" };
     let answer = screen.wrapped("  ", &screen.paint(GOOD, &(answer + praise)));
-    let (explanation, report) = (screen.wrapped("  ", &lesson.explanation), summary::report_line(&finished.directory.join(PAGE), screen));
-    let exit = print(&format!("\n{answer}{explanation}\n{report}\n{last_line}\n"))?;
-    Ok((exit, finished.directory))
+    let report =
+        Some(directory).filter(|directory| directory.is_dir()).map(|directory| summary::report_line(&directory.join(PAGE), screen));
+    print(&format!("\n{answer}{}\n{}", screen.wrapped("  ", &lesson.explanation), report.map(|line| line + "\n").unwrap_or_default()))
 }
 
 /// The scenario of a lesson: a name without the prefix that all of them have, or a file.

@@ -1,0 +1,285 @@
+//! Whether the rate of a load has settled, so that its figures describe a steady state.
+//!
+//! The measurement window begins with nothing in flight, so queues have to form before the rate means anything. A rate has settled if the
+//! window is several response times long, and its two halves got about the same amount of work done. A comparison asks this while the load
+//! runs, to decide whether to go on, and the report asks it again when it reads the history.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use ticketcd_history::Nanos;
+use ticketcd_history::annotation::OrderOutcome;
+use ticketcd_history::event::{Event, Phase};
+
+use crate::measuring::traffic::Origin;
+
+/// If more orders than this found no tickets, the stock decided the sales. The fastest variant may even sell least, because it emptied
+/// the shop during the warm-up.
+pub(crate) const SOLD_OUT_SHARE: f64 = 0.1;
+
+/// What a window must show to count as settled.
+#[derive(Clone, Copy)]
+struct Rule {
+    /// How many mean response times it lasts at least.
+    response_times: f64,
+    /// How many times as much one half may get done as the other.
+    ratio: f64,
+    /// A larger ratio may still be chance, if the counts differ by no more than this many standard deviations.
+    deviations: f64,
+}
+
+const RULE: Rule = Rule { response_times: 3.0, ratio: 1.3, deviations: 3.0 };
+
+/// A load runs on for a moment after it was found to be settled, so it may end only when it meets the rule with a margin.
+const RULE_WITH_MARGIN: Rule = Rule { response_times: 3.5, ratio: 1.2, deviations: 2.5 };
+
+/// The work is counted in at most this many buckets, whose length doubles as the window grows.
+const BUCKETS_MAX: u64 = 512;
+const FIRST_BUCKET: Nanos = 1_000_000;
+
+/// Whether the rate of a constant load had settled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum SteadyState {
+    /// The rate had settled.
+    Reached,
+    /// The measurement window was shorter than three mean response times.
+    TooShort,
+    /// The second half of the window got clearly more done than the first.
+    Rising,
+    /// The second half of the window got clearly less done than the first.
+    Falling,
+    /// Nothing was sold, or nothing succeeded, in the second half of the window.
+    Stalled,
+}
+
+impl SteadyState {
+    /// Why the figures don't describe a steady state, if they don't.
+    pub(crate) fn obstacle(self) -> Option<&'static str> {
+        match self {
+            Self::Reached => None,
+            Self::TooShort => Some("the load lasted less than three response times"),
+            Self::Rising => Some("the rate was still rising"),
+            Self::Falling => Some("the rate was still falling"),
+            Self::Stalled => Some("the second half of the load got nothing done"),
+        }
+    }
+}
+
+/// Follows the measurement window of a load that has no faults and is meant to be constant.
+#[derive(Default)]
+pub struct Settling {
+    is_open_loop: bool,
+    /// When the window began, and how far it has been seen.
+    window: Option<(Nanos, Nanos)>,
+    is_over: bool,
+    sold_out: u64,
+    orders_placed: u64,
+    orders: Progress,
+    /// Operations that are not orders, and the sum of their response times.
+    others: Progress,
+    others_took: Nanos,
+}
+
+/// The operations of one kind that have ended.
+#[derive(Default)]
+struct Progress {
+    ended: u64,
+    /// The useful ones among them, by the time since the window began.
+    useful: Vec<u64>,
+    /// How often the length of the buckets has doubled.
+    doublings: u32,
+    first_useful: Option<Nanos>,
+}
+
+impl Settling {
+    pub fn new(is_open_loop: bool) -> Self {
+        Self { is_open_loop, ..Self::default() }
+    }
+
+    pub fn observe(&mut self, event: &Event) {
+        let Some((from, until)) = &mut self.window else {
+            if let Event::Phase(began) = event
+                && began.phase == Phase::Measurement
+            {
+                self.window = Some((began.at, began.at));
+            }
+            return;
+        };
+        let at = match event {
+            _ if self.is_over => return,
+            Event::Phase(began) if matches!(began.phase, Phase::LoadOver | Phase::Drain) => {
+                self.is_over = true;
+                began.at
+            }
+            Event::OrderPlaced(_) | Event::CancelPlaced(_) => return self.orders_placed += 1,
+            Event::OrderClosed(closed) => {
+                self.sold_out += u64::from(closed.outcome == OrderOutcome::SoldOut);
+                self.orders.add(closed.done.saturating_sub(*from), matches!(closed.outcome, OrderOutcome::Sold { .. }));
+                closed.done
+            }
+            Event::QueryClosed(query) if Origin::of(query.purpose).is_operation() => {
+                self.others.add(query.done.saturating_sub(*from), query.responded);
+                self.others_took = self.others_took.saturating_add(query.done.saturating_sub(query.due));
+                query.done
+            }
+            // These keep the clock going while no operation ends.
+            Event::Load(sample) => sample.at,
+            _ => return,
+        };
+        *until = at.max(*until);
+    }
+
+    /// None if there was no window, or if the stock limited the sales.
+    pub(crate) fn state(&self) -> Option<SteadyState> {
+        self.by(RULE)
+    }
+
+    /// Whether a longer window could still lead to a steady state that has not been reached so far.
+    pub fn is_pending(&self) -> bool {
+        !self.lacks_stock() && self.by(RULE_WITH_MARGIN) != Some(SteadyState::Reached)
+    }
+
+    fn lacks_stock(&self) -> bool {
+        self.sold_out as f64 > SOLD_OUT_SHARE * self.orders_placed as f64
+    }
+
+    fn by(&self, rule: Rule) -> Option<SteadyState> {
+        let length = self.window.filter(|_| !self.lacks_stock()).map(|(from, until)| (until - from) as f64)?;
+        // By Little's law, the operations that ended divided by those in flight give the window's length in response times. Orders that
+        // keep losing conflicts never end, so for them the mean of the finished ones would be far too low.
+        let (progress, in_flight) = match self.orders_placed {
+            0 => (&self.others, self.others_took as f64 / length.max(1.0)),
+            placed => (&self.orders, placed.saturating_sub(self.orders.ended) as f64),
+        };
+        if progress.ended == 0 || (progress.ended as f64) < rule.response_times * in_flight {
+            return Some(SteadyState::TooShort);
+        }
+        // The rate of an open loop already allows for the time before its first response.
+        let start = progress.first_useful.filter(|_| self.is_open_loop).unwrap_or(0) as f64;
+        let first = progress.useful_before(f64::midpoint(start, length));
+        let second = progress.useful.iter().sum::<u64>() as f64 - first;
+        let is_chance = (first - second).abs() <= rule.deviations * (first + second).sqrt();
+        Some(match first.max(second) <= rule.ratio * first.min(second) || is_chance {
+            _ if second == 0.0 => SteadyState::Stalled,
+            true => SteadyState::Reached,
+            false if second > first => SteadyState::Rising,
+            false => SteadyState::Falling,
+        })
+    }
+}
+
+impl Progress {
+    fn add(&mut self, at: Nanos, is_useful: bool) {
+        self.ended += 1;
+        if !is_useful {
+            return;
+        }
+        self.first_useful.get_or_insert(at);
+        while at / self.bucket() >= BUCKETS_MAX {
+            self.useful = self.useful.chunks(2).map(|pair| pair.iter().sum()).collect();
+            self.doublings += 1;
+        }
+        let index = (at / self.bucket()) as usize;
+        self.useful.resize(self.useful.len().max(index + 1), 0);
+        self.useful[index] += 1;
+    }
+
+    fn bucket(&self) -> Nanos {
+        FIRST_BUCKET << self.doublings
+    }
+
+    fn useful_before(&self, at: f64) -> f64 {
+        self.useful.iter().take((at / self.bucket() as f64).round() as usize).sum::<u64>() as f64
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ticketcd_history::OrderKey;
+    use ticketcd_history::annotation::{OrderClosed, OrderPlaced, Purpose, QueryClosed};
+    use ticketcd_history::event::PhaseBegan;
+
+    use super::*;
+
+    const MS: Nanos = 1_000_000;
+
+    fn window(is_open_loop: bool, length_ms: Nanos, events: impl IntoIterator<Item = Event>) -> Settling {
+        let phase = |phase, at| Event::Phase(PhaseBegan { at, phase });
+        let mut settling = Settling::new(is_open_loop);
+        let all = [phase(Phase::Measurement, 0)].into_iter().chain(events).chain([phase(Phase::LoadOver, length_ms * MS)]);
+        all.for_each(|event| settling.observe(&event));
+        settling
+    }
+
+    /// Puts that end at these milliseconds.
+    fn puts(ends: impl Iterator<Item = Nanos>, took_ms: Nanos) -> impl Iterator<Item = Event> {
+        ends.map(move |end| {
+            let (due, done) = (end.saturating_sub(took_ms) * MS, end * MS);
+            Event::QueryClosed(QueryClosed { worker: 0, purpose: Purpose::Put, due, sent: due, done, responded: true })
+        })
+    }
+
+    /// An order that ends at this millisecond, if it has an outcome.
+    fn order(end: Nanos, outcome: Option<OrderOutcome>) -> impl Iterator<Item = Event> {
+        let order = OrderKey { buyer: 0, sequence: 1 };
+        let placed = OrderPlaced { order, user: "u".into(), event: "e".into(), items: Vec::new(), due: 0, sent: 0 };
+        let closed = outcome.map(|outcome| OrderClosed { order, done: end * MS, outcome, paid_cents: 0, attempts: 1, seats: Vec::new() });
+        [Event::OrderPlaced(placed)].into_iter().chain(closed.map(Event::OrderClosed))
+    }
+
+    fn sales(ends: impl Iterator<Item = Nanos>) -> impl Iterator<Item = Event> {
+        ends.flat_map(|end| order(end, Some(OrderOutcome::Sold { revision: 1 })))
+    }
+
+    #[test]
+    fn a_rate_that_changes_has_not_settled_however_long_the_window_is() {
+        for length in [4_000, 40_000_000] {
+            let state = |first_step: Nanos, second_step: Nanos| {
+                let half = |from: Nanos, step: Nanos| (from..from + length / 2).step_by((step * length / 4_000) as usize);
+                window(false, length, puts(half(0, first_step).chain(half(length / 2, second_step)), 1)).state()
+            };
+            let expected = [SteadyState::Reached, SteadyState::Reached, SteadyState::Rising, SteadyState::Falling];
+            assert_eq!([state(2, 2), state(5, 4), state(3, 2), state(2, 3)], expected.map(Some));
+        }
+    }
+
+    #[test]
+    fn a_load_goes_on_until_it_meets_the_rule_with_a_margin() {
+        let borderline = window(false, 20_000, puts((0..10_000).step_by(5).chain((10_000..20_000).step_by(4)), 1));
+        assert!(borderline.state() == Some(SteadyState::Reached) && borderline.is_pending());
+        assert!(!window(false, 20_000, puts(0..20_000, 1)).is_pending());
+    }
+
+    #[test]
+    fn a_few_operations_may_differ_by_chance() {
+        assert_eq!(window(false, 4_000, puts([100, 900, 1_500, 3_000].into_iter(), 1)).state(), Some(SteadyState::Reached));
+    }
+
+    #[test]
+    fn a_window_must_last_several_response_times() {
+        let state = |length: Nanos| window(true, length, puts(1_000..length, 1_000)).state();
+        assert_eq!([500, 2_500, 3_500].map(state), [SteadyState::TooShort, SteadyState::TooShort, SteadyState::Reached].map(Some));
+    }
+
+    #[test]
+    fn quick_sales_do_not_hide_the_buyers_who_are_stuck() {
+        let state =
+            |stuck: Nanos| window(false, 3_000, (0..stuck).flat_map(|_| order(0, None)).chain(sales((0..3_000).step_by(10)))).state();
+        assert_eq!([50, 500].map(state), [SteadyState::Reached, SteadyState::TooShort].map(Some));
+    }
+
+    #[test]
+    fn orders_that_give_up_do_not_hide_that_the_sales_have_stopped() {
+        for sold in [0, 5, 900] {
+            let given_up = (1_000..2_000).flat_map(|end| order(end, Some(OrderOutcome::Conflict)));
+            assert_eq!(window(false, 2_000, sales(0..sold).chain(given_up)).state(), Some(SteadyState::Stalled));
+        }
+    }
+
+    #[test]
+    fn there_is_nothing_to_wait_for_once_the_stock_limits_the_sales() {
+        let sale = |late: Nanos| window(false, 2_000, sales(0..500).chain((0..late).flat_map(|_| order(600, Some(OrderOutcome::SoldOut)))));
+        assert!(sale(100).state().is_none() && !sale(100).is_pending());
+        assert!(sale(1).is_pending());
+    }
+}

@@ -1,0 +1,236 @@
+//! The room in which a class buys seats: who has joined, what each phone has asked for, and who holds each seat.
+//!
+//! A tap becomes a [`Wish`] for the run's box office. Everything that is shown afterwards comes from the run's history, so the phones and
+//! the projector cannot disagree with the verdict or the export.
+
+mod phone;
+mod reader;
+mod simulated;
+mod view;
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use serde::Serialize;
+use ticketcd_load::Wish;
+use tokio::sync::{mpsc, watch};
+use tokio_util::sync::CancellationToken;
+
+use self::phone::{PHONES_MAX, PHONES_PER_ADDRESS_MAX, Phone, Told, valid_name};
+pub(crate) use self::phone::{Refusal, secret};
+
+/// The largest hall that a phone and a projector can show.
+pub const SEATS_MAX: u32 = 96;
+
+/// The most buyers that a round can have.
+pub const BUYERS_MAX: usize = PHONES_MAX + simulated::BUYERS;
+
+/// The room of one lesson. Cloning shares it.
+#[derive(Clone, Debug)]
+pub struct Classroom {
+    room: Arc<Mutex<Room>>,
+    /// Counts the changes that a phone can see.
+    version: watch::Sender<u64>,
+}
+
+#[derive(Debug, Default)]
+struct Room {
+    stage: Stage,
+    /// The round whose seats are shown.
+    round: Option<Round>,
+    /// The round that the teacher may start.
+    next: Option<Round>,
+    /// The users whom etcd's purchase records give each seat to.
+    seats: Vec<Vec<String>>,
+    /// By the number of their buyer.
+    phones: Vec<Phone>,
+    by_key: HashMap<String, usize>,
+    sale: Option<Sale>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Stage {
+    /// Before or between the rounds.
+    #[default]
+    Waiting,
+    /// The cluster is starting.
+    Starting,
+    Open,
+    /// No more orders are taken, and the run is on the way to its verdict.
+    Checking,
+    Over,
+}
+
+#[derive(Clone, Debug, Serialize)]
+struct Round {
+    number: usize,
+    introduction: String,
+}
+
+#[derive(Debug)]
+struct Sale {
+    wishes: mpsc::Sender<Wish>,
+    ended: CancellationToken,
+}
+
+impl Classroom {
+    pub fn new(seats: u32) -> Self {
+        let room = Room { seats: vec![Vec::new(); seats as usize], ..Room::default() };
+        Self { room: Arc::new(Mutex::new(room)), version: watch::Sender::new(1) }
+    }
+
+    /// Changes the room, and wakes whoever waits for that.
+    fn change<T>(&self, change: impl FnOnce(&mut Room) -> T) -> T {
+        let outcome = change(&mut self.room.lock());
+        self.version.send_modify(|version| *version += 1);
+        outcome
+    }
+
+    async fn wait_until(&self, holds: impl Fn(&Room) -> bool) {
+        let mut changes = self.version.subscribe();
+        // The sender lives as long as `self`, so waiting cannot fail.
+        while !holds(&self.room.lock()) && changes.changed().await.is_ok() {}
+    }
+
+    /// Offers the teacher a round. The seats of the previous one stay on display until it starts.
+    pub fn announce(&self, number: usize, introduction: &str) {
+        self.change(|room| (room.stage, room.next) = (Stage::Waiting, Some(Round { number, introduction: introduction.to_owned() })));
+    }
+
+    /// Starts the announced round with an empty hall. Returns false if none is announced.
+    pub fn start(&self) -> bool {
+        self.change(|room| {
+            let Some(next) = room.next.take() else { return false };
+            (room.stage, room.round) = (Stage::Starting, Some(next));
+            room.seats.iter_mut().for_each(Vec::clear);
+            room.phones.iter_mut().for_each(|phone| phone.taps.clear());
+            true
+        })
+    }
+
+    pub async fn started(&self) {
+        self.wait_until(|room| room.next.is_none()).await;
+    }
+
+    /// Begins to take orders, and lets simulated buyers join a room in which nobody could collide. Returns the wishes, and a token that is
+    /// cancelled when the round is to end early.
+    pub(crate) fn open_sale(&self, seed: u64) -> (mpsc::Receiver<Wish>, CancellationToken) {
+        // Each buyer has at most one order under way, so the queue is never full.
+        let ((wishes, received), ended) = (mpsc::channel(BUYERS_MAX), CancellationToken::new());
+        self.change(|room| (room.stage, room.sale) = (Stage::Open, Some(Sale { wishes, ended: ended.clone() })));
+        if self.students() < 2 {
+            simulated::rush(self, seed);
+        }
+        (received, ended)
+    }
+
+    /// Ends the current round's sale. Returns false if there is none.
+    pub(crate) fn end_sale(&self) -> bool {
+        self.change(|room| {
+            let Some(sale) = room.sale.take() else { return false };
+            sale.ended.cancel();
+            room.stage = Stage::Checking;
+            true
+        })
+    }
+
+    pub fn finish(&self) {
+        self.change(|room| (room.stage, room.next) = (Stage::Over, None));
+    }
+
+    /// How many phones have joined.
+    pub fn students(&self) -> usize {
+        self.room.lock().by_key.len()
+    }
+
+    /// The name of each buyer, by its number.
+    pub fn names(&self) -> Vec<String> {
+        self.room.lock().phones.iter().map(|phone| phone.name.clone()).collect()
+    }
+
+    /// Lets a phone in, and returns the key with which it acts from now on.
+    pub(crate) fn join(&self, name: &str, address: IpAddr) -> Result<String, Refusal> {
+        let (name, mut room) = (valid_name(name)?, self.room.lock());
+        let at_address = || room.phones.iter().filter(|phone| phone.address == Some(address)).count();
+        if room.by_key.len() >= PHONES_MAX || at_address() >= PHONES_PER_ADDRESS_MAX {
+            return Err(Refusal::RoomFull);
+        }
+        // The name is the order's user, and two phones of one user would overwrite each other's purchases in the first round.
+        let phone = Phone::new(name, Some(address));
+        let is_reserved = phone.folded_name == "nobody" || simulated::is_reserved(&phone.folded_name);
+        if is_reserved || room.phones.iter().any(|other| other.folded_name == phone.folded_name) {
+            return Err(Refusal::NameTaken);
+        }
+        let (key, buyer) = (secret(32), room.phones.len());
+        room.by_key.insert(key.clone(), buyer);
+        room.phones.push(phone);
+        Ok(key)
+    }
+
+    /// Counts a request of the phone with this key, and returns the number of its buyer.
+    pub(crate) fn admit(&self, key: &str) -> Result<usize, Refusal> {
+        let mut room = self.room.lock();
+        let buyer = *room.by_key.get(key).ok_or(Refusal::UnknownPhone)?;
+        room.phones[buyer].count_request().map(|()| buyer)
+    }
+
+    /// Orders a seat for a buyer. Its outcome appears in the buyer's view.
+    pub(crate) fn tap(&self, buyer: usize, seat: u32) -> Result<(), Refusal> {
+        let mut room = self.room.lock();
+        let Room { sale, phones, seats, .. } = &mut *room;
+        let (sale, phone) = (sale.as_ref().ok_or(Refusal::NotOnSale)?, &mut phones[buyer]);
+        if !(1..=seats.len()).contains(&(seat as usize)) {
+            return Err(Refusal::NoSuchSeat);
+        }
+        phone.may_order(seat)?;
+        sale.wishes.try_send(Wish { buyer: buyer as u32, user: phone.name.clone(), seat }).map_err(|_| Refusal::NotOnSale)?;
+        phone.taps.push((seat, Told::Waiting));
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use super::*;
+
+    fn address(number: u8) -> IpAddr {
+        Ipv4Addr::new(127, 0, 0, number).into()
+    }
+
+    #[test]
+    fn one_device_cannot_fill_the_room_and_the_room_has_a_limit() {
+        let classroom = Classroom::new(4);
+        let joined = |device: u8| (0..500).filter(|number| classroom.join(&format!("{device}-{number}"), address(device)).is_ok()).count();
+        assert_eq!([1, 2, 3, 4].map(joined), [400, 400, 200, 0]);
+    }
+
+    #[test]
+    fn a_name_is_given_once() {
+        let classroom = Classroom::new(4);
+        assert!(classroom.join(" Blue  Fox ", address(1)).is_ok());
+        for taken in ["blue fox", "Blue Fox\u{fe0f}", "Robot 1", "Nobody"] {
+            assert_eq!(classroom.join(taken, address(2)), Err(Refusal::NameTaken), "{taken}");
+        }
+    }
+
+    #[test]
+    fn a_tap_is_a_wish_only_during_a_sale_and_one_at_a_time() {
+        let classroom = Classroom::new(4);
+        let [_, buyer] = ["A", "B"].map(|name| classroom.admit(&classroom.join(name, address(1)).unwrap()).unwrap());
+        assert_eq!(classroom.tap(buyer, 1), Err(Refusal::NotOnSale));
+        let (mut wishes, ended) = classroom.open_sale(1);
+        assert_eq!(
+            [0, 5, 4, 3].map(|seat| classroom.tap(buyer, seat)),
+            [Err(Refusal::NoSuchSeat), Err(Refusal::NoSuchSeat), Ok(()), Err(Refusal::Busy)]
+        );
+        let wish = wishes.try_recv().unwrap();
+        assert_eq!((wish.buyer, wish.user.as_str(), wish.seat), (1, "B", 4));
+        assert!(wishes.is_empty() && classroom.end_sale() && ended.is_cancelled());
+        assert_eq!(classroom.tap(0, 1), Err(Refusal::NotOnSale));
+    }
+}

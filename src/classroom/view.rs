@@ -1,0 +1,46 @@
+//! What a phone and the projector are shown of the room.
+
+use std::time::Duration;
+
+use itertools::Itertools as _;
+use serde_json::{Value, json};
+
+use super::Classroom;
+use super::phone::{SEATS_PER_PHONE_MAX, Told};
+
+/// How long a phone's request waits for news. Proxies and phones drop connections that are silent for much longer.
+const WAIT_MAX: Duration = Duration::from_secs(20);
+
+impl Classroom {
+    /// Waits until the room has changed since a phone saw this version of it, but not for long.
+    pub(crate) async fn changed_since(&self, seen: u64) {
+        let mut versions = self.version.subscribe();
+        let _ = tokio::time::timeout(WAIT_MAX, versions.wait_for(|version| *version != seen)).await;
+    }
+
+    pub(crate) fn view_of_phone(&self, buyer: usize) -> Value {
+        // Read first, so that a change in between makes the phone ask again.
+        let version = *self.version.borrow();
+        let room = self.room.lock();
+        let phone = &room.phones[buyer];
+        let tap = |(seat, told): &(u32, Told)| {
+            let users = room.seats.get(*seat as usize - 1).map_or(&[][..], Vec::as_slice);
+            let told = if *told == Told::Unknown && users.contains(&phone.name) { Told::Sold } else { *told };
+            json!({ "seat": seat, "told": told, "others": users.iter().filter(|user| **user != phone.name).collect_vec() })
+        };
+        json!({
+            "version": version,
+            "name": phone.name,
+            "stage": room.stage,
+            "round": room.round,
+            "owners": room.seats.iter().map(Vec::len).collect_vec(),
+            "taps": phone.taps.iter().map(tap).collect_vec(),
+            "seats_max": SEATS_PER_PHONE_MAX,
+        })
+    }
+
+    pub(crate) fn view_of_projector(&self) -> Value {
+        let room = self.room.lock();
+        json!({ "stage": room.stage, "round": room.round, "next": room.next, "students": room.by_key.len(), "seats": room.seats })
+    }
+}

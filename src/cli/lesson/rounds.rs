@@ -1,0 +1,111 @@
+//! A lesson in which the class buys the seats. Each round is an ordinary run, whose orders come from the classroom.
+
+use std::path::PathBuf;
+
+use ticketcd_base::printable;
+use ticketcd_base::settings::types::Lesson;
+use ticketcd_base::terminal::{Screen, TITLE, note};
+use ticketcd_report::decide::unmet;
+use ticketcd_report::expectation::Expectation;
+use ticketcd_report::{RunVerdict, summary, with_escaped_text};
+use tokio_util::sync::CancellationToken;
+
+use super::{Args, CUT_SHORT, expectation, explain, guess, load, question, warn};
+use crate::classroom::{BUYERS_MAX, Classroom};
+use crate::cli::output::create_directory;
+use crate::cli::{Exit, Failure, cannot, print};
+use crate::live::{Page, name_buyers};
+use crate::run::{self, Finished, RunOptions, interrupt};
+use crate::scenario::{Override, Scenario};
+
+/// How often a class may try a round. In a small one, nobody may have tapped the same seat.
+const TRIES_MAX: u32 = 3;
+
+/// The scenario of each round.
+pub(super) fn load_all(name: &str, lesson: &Lesson, args: &Args) -> Result<Vec<Scenario>, Failure> {
+    let changes = |strategy: &str, expect: &str| {
+        vec![Override::new("load.strategy", strategy), Override::new("expect", expect), Override::new("load.buyers", BUYERS_MAX as u32)]
+    };
+    lesson.rounds.iter().map(|round| load(name, args, changes(&round.strategy, &round.expect))).collect()
+}
+
+/// Asks, plays the rounds and explains. Returns the directory of the last run, too.
+pub(super) async fn teach(
+    scenarios: &[Scenario],
+    lesson: &Lesson,
+    args: &Args,
+    classroom: &Classroom,
+    page: Option<Page>,
+) -> Result<(Exit, PathBuf), Failure> {
+    let screen = Screen::of_stdout();
+    let directory = create_directory(args.out.as_deref(), &scenarios[0].name)?;
+    page.iter().for_each(|page| page.introduce(&scenarios[0]));
+    print(&format!("{}\n", question(lesson, screen)))?;
+    // With a page, the class votes while it joins, and the teacher goes on from there.
+    let waits_for_teacher = page.is_some() && !args.no_wait;
+    let guess = if page.is_some() || args.no_wait { None } else { guess(lesson).await? };
+    let (mut exit, mut last) = (Exit::PASS, PathBuf::new());
+    'lesson: for ((number, round), scenario) in (1..).zip(&lesson.rounds).zip(scenarios) {
+        let introduction = printable::text(&round.introduction);
+        for attempt in 1..=TRIES_MAX {
+            print(&format!("\n{}", screen.wrapped("  ", &screen.paint(TITLE, &format!("Round {number}: {introduction}")))))?;
+            classroom.announce(number, &introduction);
+            if !start(classroom, waits_for_teacher).await? {
+                exit = Exit::INTERRUPTED;
+                break 'lesson;
+            }
+            let name = if attempt == 1 { format!("round-{number}") } else { format!("round-{number}-try-{attempt}") };
+            let options = RunOptions::new(scenario.clone(), args.seed, Some(directory.join(name)));
+            let finished = run::run(RunOptions { page: page.clone(), classroom: Some(classroom.clone()), ..options }).await?;
+            tell(&finished, classroom, screen)?;
+            last = finished.directory;
+            if finished.result.interrupted {
+                exit = Exit::INTERRUPTED;
+                break 'lesson;
+            }
+            let (expected, result) = (expectation(scenario), &finished.result);
+            let Some(difference) = unmet(&expected, result.verdict, &result.checks) else { break };
+            // Only the class's own choices are a reason to try again. Anything else is a finding, and must reach the exit code.
+            let has_no_collision = result.verdict == RunVerdict::Pass && matches!(expected, Expectation::Violation(_));
+            let advice = match result.verdict {
+                RunVerdict::Violation => None,
+                _ if result.load.orders() == 0 => Some("Nobody tapped a seat in this round."),
+                _ => has_no_collision.then_some("Nobody got the same seat. Ask everybody to tap a seat in the front row."),
+            };
+            warn(&advice.map_or_else(|| format!("This round did not end as the lesson expects ({difference})."), str::to_owned), screen)?;
+            if advice.is_none() || !waits_for_teacher || attempt == TRIES_MAX {
+                exit = Exit::UNEXPECTED;
+                break;
+            }
+        }
+    }
+    if exit == Exit::INTERRUPTED {
+        warn(CUT_SHORT, screen)?;
+    }
+    if exit != Exit::UNEXPECTED {
+        explain(lesson, guess, page.as_ref(), &last)?;
+    }
+    classroom.finish();
+    Ok((exit, last))
+}
+
+/// Starts the announced round, or waits for the teacher to do that. Returns false if Ctrl-C came first.
+async fn start(classroom: &Classroom, waits_for_teacher: bool) -> Result<bool, Failure> {
+    if !waits_for_teacher {
+        return Ok(classroom.start());
+    }
+    let interrupted = CancellationToken::new();
+    let watching = interrupt::watch(interrupted.clone(), "showing the answer").map_err(cannot(Failure::Internal, "watch for Ctrl-C"))?;
+    note("Start the round on the live page.");
+    let started = interrupted.run_until_cancelled(classroom.started()).await;
+    watching.abort();
+    Ok(started.is_some())
+}
+
+/// Prints the verdict of a round, with the students' names in place of their numbers.
+fn tell(Finished { result, directory }: &Finished, classroom: &Classroom, screen: Screen) -> Result<Exit, Failure> {
+    let (mut result, names) = (with_escaped_text(result), classroom.names());
+    let groups = result.checks.iter_mut().flat_map(|finding| &mut finding.anomalies);
+    groups.filter_map(|group| group.first.table.as_mut()).for_each(|table| name_buyers(table, &names));
+    print(&format!("\n{}\n{}\n", summary::story(&result, screen), summary::last_line(&result, directory, screen)))
+}
