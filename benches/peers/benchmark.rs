@@ -1,4 +1,4 @@
-//! ticketcd beside etcd's own `benchmark` tool, on puts, ranges, watches and lease keep-alives.
+//! ticketcd beside etcd's own `benchmark` tool, on puts, ranges, transactions, locks, watches and lease keep-alives.
 //!
 //! `make bench-compare` measures them in turns on one cluster and writes the table into `docs/reference/performance.md`. It needs Go, which
 //! builds the version of the tool that `benchmark/go.mod` names. `cargo bench --bench benchmark -- [FILE] [ROUNDS] [SECONDS]` runs it alone.
@@ -23,7 +23,8 @@ const VALUE_BYTES: usize = 256;
 /// The same load in the terms of both programs.
 struct Load {
     name: &'static str,
-    /// The settings of the workload `kv`, and the operation whose figures count.
+    /// The workload with its settings, and the operation whose figures count.
+    workload: &'static str,
     settings: &'static str,
     operation: &'static str,
     /// The arguments of `benchmark`, and its flags for the number of requests and their rate.
@@ -46,9 +47,10 @@ const SATURATED: Pace = Pace { clients: 64, rate: None };
 const ONE_CLIENT: Pace = Pace { clients: 1, rate: None };
 const WATCHERS: f64 = 100.0;
 
-const LOADS: [Load; 4] = [
+const LOADS: [Load; 6] = [
     Load {
         name: "puts",
+        workload: "kv",
         settings: "put=1,key_space_size=10000",
         operation: "put",
         arguments: "put --key-size=8 --val-size=256 --key-space-size=10000",
@@ -59,6 +61,7 @@ const LOADS: [Load; 4] = [
     },
     Load {
         name: "ranges of one key",
+        workload: "kv",
         settings: "only=\"range\",key_space_size=1,limit=1",
         operation: "range",
         arguments: "range 00000000",
@@ -67,9 +70,33 @@ const LOADS: [Load; 4] = [
         saturated: SATURATED,
         paced: Pace { clients: 64, rate: Some(300) },
     },
+    Load {
+        name: "transactions of 16 puts",
+        workload: "kv",
+        settings: "only=\"txn\",txn_ops=16,key_space_size=10000,sequential_keys=true",
+        operation: "txn",
+        arguments: "txn-put --key-size=8 --val-size=256 --key-space-size=10000 --txn-ops=16",
+        total_flag: "--total",
+        rate_flag: "--rate",
+        saturated: SATURATED,
+        paced: Pace { clients: 64, rate: Some(100) },
+    },
+    // `stm` waits for its rate limit while it holds the lock, so the latency is measured with a single client.
+    Load {
+        name: "a read and a write under one lock",
+        workload: "coordination",
+        settings: "lock=1,election=0,names=1,hold=\"0s\",lease_ttl=\"60s\"",
+        operation: "lock",
+        arguments: "stm --stm-locker=lock-rpc --keys=1 --txn-wr-percent=100",
+        total_flag: "--total",
+        rate_flag: "",
+        saturated: Pace { clients: 9, rate: None },
+        paced: ONE_CLIENT,
+    },
     // `watch-latency` always has a single writer.
     Load {
         name: "events for 100 watchers of one key",
+        workload: "kv",
         settings: "put=1,key_space_size=1,watchers=100,watch=\"key\"",
         operation: "delivery",
         arguments: "watch-latency --key-size=8 --val-size=256 --streams=10 --watchers-per-stream=10",
@@ -81,6 +108,7 @@ const LOADS: [Load; 4] = [
     // `lease-keepalive` cannot keep a rate, so the latency is measured with a single client, for which nothing queues.
     Load {
         name: "lease keep-alives",
+        workload: "kv",
         settings: "only=\"keep_alive\"",
         operation: "keep_alive",
         arguments: "lease-keepalive",
@@ -174,12 +202,8 @@ impl Bench<'_> {
         let out = tempfile::tempdir_in(self.scratch).expect("a temporary directory");
         let mut run = Command::new(env!("CARGO_BIN_EXE_ticketcd"));
         run.args(["run", "kv", "--json", "--endpoints", &self.endpoints, "--out"]).arg(out.path().join("run"));
-        run.args([
-            "--set",
-            &format!("load.workload.kv={{key_size=8,val_size={VALUE_BYTES},{}}}", load.settings),
-            "--set",
-            "load.warm_up=0s",
-        ]);
+        let sizes = if load.workload == "kv" { format!("key_size=8,val_size={VALUE_BYTES},") } else { String::new() };
+        run.args(["--set", &format!("load.workload={{{}={{{sizes}{}}}}}", load.workload, load.settings), "--set", "load.warm_up=0s"]);
         run.arg(format!("--duration={}s", self.seconds)).arg(format!("--clients={}", pace.clients));
         run.args(pace.rate.map(|rate| format!("--rate={rate}")));
         let result: Value = serde_json::from_str(&output_of(&mut run)).expect("a result in JSON");
