@@ -10,7 +10,7 @@ TICKETCD = target/debug/ticketcd
 DIST_BINARY ?= target/dist/ticketcd
 EXAMPLES = reports/example
 
-.PHONY: seeded-bugs bench-compare demo install test test-quick test-cluster test-extended test-waiting test-load test-docker test-seeded test-docs test-ignored test-fuzz test-kubernetes test-all build-tests install-releases install-stores releases release-scenarios release-rehearsal fuzz hunt build etcd check check-macos format schemas anomalies snapshots figures samples example dist target/dist/ticketcd clean
+.PHONY: help study seeded-bugs bench-compare demo install test test-quick test-cluster test-extended test-waiting test-load test-docker test-seeded test-docs test-ignored test-fuzz test-kubernetes test-all build-tests install-releases install-stores releases release-scenarios release-rehearsal fuzz hunt build etcd check check-macos format schemas anomalies snapshots figures samples example dist target/dist/ticketcd clean
 
 # Who runs these for the first time waits for the compiler: what only a second build would use is not written. `cargo build` writes it.
 demo test test-all: export CARGO_INCREMENTAL ?= 0
@@ -18,6 +18,16 @@ demo test test-all: export CARGO_INCREMENTAL ?= 0
 demo: build
 	$(TICKETCD) etcd install $(ETCD_GOOD)
 	$(TICKETCD) demo $(if $(BACKEND),--backend $(BACKEND))
+
+help:
+	@echo 'make demo      build ticketcd, download etcd and run three short sales'
+	@echo 'make test      run the main tests'
+	@echo 'make install   install the optimised build, for benchmarks, into ~/.cargo/bin'
+	@echo 'make dist      pack the optimised build and the manual into an archive'
+	@echo 'make study     measure "Selling a hot ticket on etcd" again'
+	@echo 'make check     check the formatting, and run the linters'
+	@echo 'make clean     remove what was built'
+	@echo 'CONTRIBUTING.md describes the other targets.'
 
 # The optimised program, for measurements: into ~/.cargo/bin, or with PREFIX=/usr/local into /usr/local/bin.
 install:
@@ -179,6 +189,12 @@ bench-compare: build
 	$(CARGO) bench --locked --bench failover -- $(CURDIR)/docs/reference/performance.md
 	$(CARGO) bench --locked --bench drivers -- $(CURDIR)/docs/reference/performance.md
 	$(CARGO) bench --locked --bench proxy -- $(CURDIR)/docs/reference/performance.md
+
+# reports/hot-ticket, in about 25 minutes after the build, on an idle machine. It needs Python with pip, which installs matplotlib.
+study: target/dist/ticketcd
+	python3 -m pip install --quiet --upgrade --target target/study/python 'matplotlib==3.10.*'
+	rm -rf target/study/runs
+	PYTHONPATH=target/study/python python3 reports/hot-ticket/study.py $< target/study/runs
 
 # The samples of output in the documentation, in ten minutes; SAMPLES="rush verify" for some of them.
 samples: target/dist/ticketcd

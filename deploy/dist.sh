@@ -28,7 +28,7 @@ install -m 644 LICENSE README.md CHANGELOG.md CONTRIBUTING.md "$root"
 cp -R docs "$root/docs"
 # The README leads there.
 mkdir "$root/reports"
-cp -R reports/README.md reports/example "$root/reports"
+cp -R reports/README.md reports/example reports/hot-ticket "$root/reports"
 "$binary" completions bash >"$root/completions/ticketcd.bash"
 "$binary" completions zsh >"$root/completions/_ticketcd"
 "$binary" completions fish >"$root/completions/ticketcd.fish"

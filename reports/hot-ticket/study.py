@@ -1,0 +1,225 @@
+"""Measures the study, and writes its figures, its charts and the generated parts of its page and of the README. `make study` runs it.
+
+    study.py TICKETCD RUNS
+
+RUNS is a directory for the runs. If it already has them, they are only drawn again.
+"""
+
+import csv
+import json
+import re
+import subprocess
+import sys
+from collections.abc import Callable, Iterable
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import Any
+
+import matplotlib.pyplot as plt  # type: ignore[import-not-found]
+
+HERE = Path(__file__).parent
+ETCD = "3.7"
+STRATEGIES = ["batched", "seats", "sharded", "hold", "fenced-lock", "optimistic", "quoted"]
+BUYERS = [16, 100, 500, 3000]
+# The best strategies go on to the second part, with this many buyers.
+FINALISTS, FINAL_BUYERS = 2, 500
+# Single runs of one plan can differ by this factor, so a smaller difference decides nothing. ticketcd's own rankings use the same rule.
+TIE = 1.2
+COLOURS = dict(zip(STRATEGIES, ["#0b62c4", "#b34700", "#1d8a70", "#6a4c93", "#9a2c6b", "#555a66", "#8a7a00"], strict=True))
+MARKERS = dict(zip(STRATEGIES, "osD^vPX", strict=True))
+
+
+@dataclass(frozen=True)
+class Run:
+    part: str
+    strategy: str
+    buyers: int
+    processes: int
+    members: int
+    round_trip_ms: int
+    sold_per_second: float
+    p99_ms: float
+    p99_is_lower_bound: bool
+    gave_up_share: float
+    is_settled: bool
+    verdict: str
+
+
+def measure(ticketcd: str, out: Path, flags: list[str]) -> list[Run]:
+    if not (out / "matrix.json").exists():
+        subprocess.run([ticketcd, "run", str(HERE / "sale.toml"), "--etcd", ETCD, "--out", str(out), *flags], check=False)
+    matrix = json.loads((out / "matrix.json").read_text())
+    unusable = [row["directory"] for row in matrix["rows"] if row["verdict"] != "pass" or "disturbed_share" in row]
+    if unusable or matrix["not_run"]:
+        sys.exit(f"These runs did not pass, were disturbed or are missing: {unusable + matrix['not_run']}. See {out}/report.html.")
+    return [run_of(out.name, row) for row in matrix["rows"]]
+
+
+def run_of(part: str, row: dict[str, Any]) -> Run:
+    settings = {setting["key"]: setting["value"] for setting in row["settings"]}
+    return Run(
+        part=part,
+        strategy=row["strategy"],
+        buyers=int(settings.get("load.buyers", FINAL_BUYERS)),
+        processes=row["shop_processes"],
+        members=row["local_members"],
+        round_trip_ms=int(settings.get("cluster.peer_round_trip", "0ms").removesuffix("ms")),
+        sold_per_second=round(row["figures"]["purchases_per_second"], 1),
+        p99_ms=round(row["figures"]["purchase.response.p99"], 1),
+        p99_is_lower_bound="purchase.response.p99" in row["lower_bounds"],
+        gave_up_share=round(row["figures"]["conflict_share"], 3),
+        is_settled=row.get("steady_state") == "reached",
+        verdict=row["verdict"],
+    )
+
+
+def pick(runs: list[Run], **wanted: object) -> list[Run]:
+    return [run for run in runs if all(getattr(run, name) == value for name, value in wanted.items())]
+
+
+def best_strategies(runs: list[Run]) -> list[str]:
+    """The strategies that settled under every load, by their lowest rate. A rush is decided by the worst case."""
+    steady = [name for name in STRATEGIES if all(run.is_settled for run in pick(runs, strategy=name))]
+    return sorted(steady, key=lambda name: -min(run.sold_per_second for run in pick(runs, strategy=name)))
+
+
+def rounded(value: float) -> str:
+    """Two significant digits, which is all that a single run supports."""
+    return f"{float(f'{value:.2g}'):,g}"
+
+
+def rates(runs: Iterable[Run]) -> str:
+    values = sorted(run.sold_per_second for run in runs)
+    return " to ".join(dict.fromkeys(map(rounded, [values[0], values[-1]])))
+
+
+def duration(milliseconds: float) -> str:
+    return f"{rounded(milliseconds / 1000)} s" if milliseconds >= 995 else f"{rounded(milliseconds)} ms"
+
+
+def winner(runs: list[Run], **wanted: object) -> str | None:
+    """The strategy that clearly sold the most under these conditions, if one did."""
+    first, second = sorted(pick(runs, **wanted), key=lambda run: -run.sold_per_second)[:2]
+    return first.strategy if first.is_settled and first.sold_per_second > TIE * second.sold_per_second else None
+
+
+def recommendation(loads: list[Run], setups: list[Run]) -> list[str]:
+    """The headline comes first."""
+    best, other = best_strategies(loads)[:FINALISTS]
+    if any(winner(loads, buyers=buyers) != best for buyers in BUYERS):
+        sys.exit("No strategy won under every load, so the page needs a new argument. The figures are in figures.csv.")
+    far = {"processes": 4, "round_trip_ms": 30}
+    far_winners = {winner(setups, members=members, **far) for members in (3, 5)}
+    far_advice = {frozenset([best]): f"still use `{best}`", frozenset([other]): f"use `{other}`"}.get(frozenset(map(str, far_winners)))
+    slow = [run for run in loads if run.strategy not in (best, other) and run.buyers == BUYERS[-1]]
+    return [
+        f"**If one process can take all orders for the event, use `{best}`:** it sold {rates(pick(loads, strategy=best))} orders per "
+        f"second, against {rates(pick(loads, strategy=other))} for `{other}`, the next best.",
+        f"**With four shop processes and 30 ms between members, {far_advice or 'either will do'}:** `{other}` sold "
+        f"{rates(pick(setups, strategy=other, **far))} orders per second there, and `{best}` {rates(pick(setups, strategy=best, **far))}.",
+        f"**Don't use the other strategies for a rush.** With {BUYERS[-1]:,} buyers, none of them sold more than "
+        f"{rounded(max(run.sold_per_second for run in slow))} orders per second, and at least "
+        f"{min(run.gave_up_share for run in slow):.0%} of their orders gave up.",
+    ]
+
+
+def cell(run: Run) -> str:
+    text = f"{rounded(run.sold_per_second)}/s, {'≥ ' if run.p99_is_lower_bound else ''}{duration(run.p99_ms)}"
+    return text if run.is_settled else f"({text})"
+
+
+def table(headings: list[str], rows: Iterable[list[str]]) -> str:
+    return "\n".join(f"| {' | '.join(row)} |" for row in [headings, ["---", *["---:"] * (len(headings) - 1)], *rows])
+
+
+def setup_name(run: Run) -> str:
+    return f"{run.processes} {'process' if run.processes == 1 else 'processes'}, {run.round_trip_ms} ms, {run.members} members"
+
+
+def save(figure: Any, name: str) -> None:
+    # The white background keeps the text readable in GitHub's dark theme.
+    figure.savefig(HERE / name, facecolor="white", bbox_inches="tight", metadata={"Date": None})
+
+
+def draw_curves(runs: list[Run], name: str, title: str, value: Callable[[Run], float], label: Callable[[float], str]) -> None:
+    figure, axes = plt.subplots(figsize=(7.5, 3.6))
+    for strategy in STRATEGIES:
+        line, style = pick(runs, strategy=strategy), {"color": COLOURS[strategy], "marker": MARKERS[strategy]}
+        axes.plot([run.buyers for run in line], [value(run) for run in line], label=strategy, **style)
+        unsettled = pick(line, is_settled=False)
+        axes.plot([run.buyers for run in unsettled], [value(run) for run in unsettled], "", markerfacecolor="white", linestyle="", **style)
+    axes.plot([], [], "o", color="black", markerfacecolor="white", label="no steady state")
+    axes.set(xscale="log", yscale="log", xlabel="buyers")
+    axes.set_title(title, loc="left", fontweight="bold")
+    axes.set_xticks(BUYERS, [f"{buyers:,}" for buyers in BUYERS])
+    axes.yaxis.set_major_formatter(lambda tick, _: label(tick))
+    axes.minorticks_off()
+    axes.grid(color="#e3e5ea")
+    axes.legend(loc="center left", bbox_to_anchor=(1, 0.5), frameon=False)
+    save(figure, name)
+
+
+def draw_setups(runs: list[Run], strategies: list[str]) -> None:
+    figure, axes = plt.subplots(figsize=(7.5, 4.2))
+    for offset, strategy, hatch in zip((-0.2, 0.2), strategies, ("", "//"), strict=True):
+        line = pick(runs, strategy=strategy)
+        places, values = [place + offset for place in range(len(line))], [run.sold_per_second for run in line]
+        bars = axes.barh(places, values, 0.4, color=COLOURS[strategy], hatch=hatch, edgecolor="white", label=strategy)
+        axes.bar_label(bars, [rounded(run.sold_per_second) + ("" if run.is_settled else " (no steady state)") for run in line], padding=3)
+        axes.set_yticks(range(len(line)), [setup_name(run) for run in line])
+    axes.invert_yaxis()
+    axes.margins(x=0.1, y=0.02)
+    axes.set_xticks([])
+    axes.spines["bottom"].set_visible(False)
+    axes.set_title(f"Orders sold per second to {FINAL_BUYERS} buyers", loc="left", fontweight="bold")
+    axes.legend(loc="lower right", frameon=False)
+    save(figure, "setups.svg")
+
+
+def replace(page: Path, name: str, text: str) -> None:
+    begin, end = f"<!-- {name}: begin -->", f"<!-- {name}: end -->"
+    replaced, found = re.subn(f"{begin}.*{end}", lambda _: f"{begin}\n{text}\n{end}", page.read_text(), flags=re.DOTALL)
+    if not found:
+        sys.exit(f"{page} has no markers for {name}")
+    page.write_text(replaced)
+
+
+def machine(runs: Path) -> str:
+    result = json.loads(next(runs.glob("*/*/result.json")).read_text())
+    if result["tool_profile"] == "dev":
+        sys.exit("These runs come from a development build. Use `make study`.")
+    model = re.search(r"^model name\s*: (.*)$", Path("/proc/cpuinfo").read_text(), flags=re.MULTILINE)
+    processors = f"{result['host']['processors']} CPUs" + (f" ({model[1]})" if model else "")
+    return f"Measured on {result['started'][:10]} with etcd {result['etcd_version']}, on one machine with {processors}."
+
+
+def main(ticketcd: str, runs: Path) -> None:
+    loads = measure(ticketcd, runs / "loads", ["--strategy", ",".join(STRATEGIES), "--vary", f"clients={','.join(map(str, BUYERS))}"])
+    finalists = best_strategies(loads)[:FINALISTS]
+    varied = ["--vary", "load.drivers=1,4", "--vary", "cluster.peer_round_trip=0ms,30ms", "--vary", "cluster.members=3,5"]
+    setups = measure(ticketcd, runs / "setups", ["--strategy", ",".join(finalists), "--buyers", str(FINAL_BUYERS), *varied])
+    setups.sort(key=lambda run: (run.processes, run.round_trip_ms, run.members))
+    page = HERE / "README.md"
+    replace(page, "machine", machine(runs))
+    with (HERE / "figures.csv").open("w", newline="") as file:
+        figures = csv.DictWriter(file, list(asdict(loads[0])), lineterminator="\n")
+        figures.writeheader()
+        figures.writerows(asdict(run) for run in loads + setups)
+
+    advice = recommendation(loads, setups)
+    replace(page, "recommendation", "\n".join(f"- {sentence}" for sentence in advice))
+    replace(HERE.parent.parent / "README.md", "study", advice[0])
+    rows = ([f"`{name}`", *map(cell, pick(loads, strategy=name))] for name in STRATEGIES)
+    replace(page, "loads", table(["strategy", *(f"{buyers:,} buyers" for buyers in BUYERS)], rows))
+
+    plt.rcParams.update({"svg.fonttype": "none", "svg.hashsalt": "study", "axes.spines.top": False, "axes.spines.right": False})
+    draw_curves(loads, "sold.svg", "Orders sold per second", lambda run: run.sold_per_second, lambda tick: f"{tick:,g}")
+    draw_curves(loads, "p99.svg", "Time until a buyer has an answer (p99)", lambda run: run.p99_ms, duration)
+    draw_setups(setups, finalists)
+    print("\n".join(advice))
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 3:
+        sys.exit(__doc__)
+    main(sys.argv[1], Path(sys.argv[2]))
