@@ -14,12 +14,16 @@
     # Where ticketcd is cloned from, and which branch or tag. This project, unless another one is named.
     TICKETCD_REPOSITORY: $CI_REPOSITORY_URL
     TICKETCD_REF: HEAD
+    # The folder with ticketcd's archives and their SHA256SUMS. Without it, ticketcd is compiled.
+    TICKETCD_RELEASE_URL: ""
     # `verify` for the whole suite, or the name or path of one scenario.
     SCENARIO: verify
     FLAGS: ""
     TICKETCD_OUT: ticketcd-report
     # A version, `latest`, or the path of a binary that the job or one before it has built.
     TICKETCD_ETCD: latest
+    # Inside the cached directory, so that etcd is downloaded only once.
+    TICKETCD_CACHE: $CI_PROJECT_DIR/.ticketcd/cache
   cache:
     # Not the ref, which may have a slash. install.sh builds again when the sources differ.
     key: ticketcd

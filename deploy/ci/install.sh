@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Builds ticketcd from the checkout that this script is in, and installs it with the step that runs a scenario:
-# DIR/bin/ticketcd and DIR/bin/ticketcd-step. Keep DIR in the cache of the CI system: what is installed already is not built again.
+# Installs ticketcd with the step that runs a scenario: DIR/bin/ticketcd and DIR/bin/ticketcd-step. It takes the archive for this machine
+# from the folder at TICKETCD_RELEASE_URL. If there is none, it compiles the checkout that this script is in. Keep DIR in the cache of the
+# CI system: what is installed already is not installed again.
 #
 #   deploy/ci/install.sh DIR
 #   deploy/ci/install.sh --fingerprint   prints a hash of all that is built, for the key of that cache
@@ -11,7 +12,8 @@ if [ $# -ne 1 ]; then
     exit 64
 fi
 source=$(dirname "$0")/../..
-fingerprint=$(cd "$source" && find Cargo.toml Cargo.lock src crates scenarios deploy/ci -type f -print0 | LC_ALL=C sort -z | xargs -0 sha256sum | sha256sum | cut -c1-32)
+sums=$(cd "$source" && find Cargo.toml Cargo.lock src crates scenarios deploy/ci -type f -print0 | LC_ALL=C sort -z | xargs -0 sha256sum)
+fingerprint=$(sha256sum <<<"$sums ${TICKETCD_RELEASE_URL:-}" | cut -c1-32)
 if [ "$1" = --fingerprint ]; then
     echo "$fingerprint"
     exit
@@ -22,6 +24,38 @@ cd "$source"
 if [ "$(cat "$directory/fingerprint" 2>/dev/null)" = "$fingerprint" ] && "$directory/bin/ticketcd" --version >&2; then
     exit
 fi
-cargo install --locked --profile dist --path . --root "$directory" --force
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+
+# Saves a file of the release, and returns false if the server does not have it. Any other failure ends the step: compiling would hide it.
+download() {
+    local status
+    status=$(curl --silent --show-error --location --retry 3 --max-time 300 --output "$work/$1" --write-out '%{http_code}' "$release/$1") || exit 6
+    case $status in
+    200) ;;
+    404) return 1 ;;
+    *) fail "cannot download $1: the server answered $status. Check TICKETCD_RELEASE_URL." ;;
+    esac
+}
+
+fail() {
+    echo "$*" >&2
+    exit 6
+}
+
+release=${TICKETCD_RELEASE_URL:-}
+release=${release%/}
+target=$(uname -m)-unknown-$(uname -s | tr '[:upper:]' '[:lower:]')-gnu
+if [ -n "$release" ] && download SHA256SUMS && sum=$(grep -E -m1 "^[0-9a-f]{64}  ticketcd-[^/ ]+-$target\.tar\.gz$" "$work/SHA256SUMS"); then
+    archive=${sum##* }
+    download "$archive" || fail "SHA256SUMS lists $archive, but the server does not have it. Check TICKETCD_RELEASE_URL."
+    (cd "$work" && sha256sum --check --status <<<"$sum") || fail "$archive does not match its checksum, so it was not installed."
+    tar -xzf "$work/$archive" -C "$work" "${archive%.tar.gz}/ticketcd"
+    install -D -m 755 "$work/${archive%.tar.gz}/ticketcd" "$directory/bin/ticketcd"
+else
+    echo "There is no archive of ticketcd for $target, so it is compiled." >&2
+    cargo install --locked --profile dist --path . --root "$directory" --force
+fi
 install -m 755 deploy/ci/run.sh "$directory/bin/ticketcd-step"
 echo "$fingerprint" >"$directory/fingerprint"

@@ -3,9 +3,10 @@
 //! One thing is not as in CI: the program is not compiled. A `cargo` that is first on the path installs the one that is tested.
 
 use std::fs;
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::{Child, Command, Output, Stdio};
 
 use crate::support::{etcd_binary, ticketcd_binary};
 
@@ -130,6 +131,56 @@ fn the_action_tests_an_etcd_that_the_job_has_built() {
     assert_eq!(job.builds(), 1);
 }
 
+/// Serves a directory on loopback until it is dropped.
+struct Server(Child);
+
+impl Server {
+    /// Also returns its URL.
+    fn start(directory: &Path) -> (Self, String) {
+        let mut python = Command::new("python3");
+        python.args(["-u", "-m", "http.server", "0", "--bind", "127.0.0.1"]).current_dir(directory);
+        let mut server = Self(python.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap());
+        let greeting = BufReader::new(server.0.stdout.as_mut().unwrap()).lines().next().unwrap().unwrap();
+        let url = greeting.split(['(', ')']).nth(1).unwrap().to_owned();
+        (server, url)
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+#[test]
+fn the_action_takes_a_sound_archive_and_compiles_only_without_one() {
+    let job = Job::new();
+    let packed = Command::new(root().join("deploy/dist.sh")).arg(ticketcd_binary()).arg(job.at("releases/v1")).output().unwrap();
+    assert!(packed.status.success(), "{packed:?}");
+    let archive = PathBuf::from(String::from_utf8(packed.stdout).unwrap().trim_end());
+    let (_server, url) = Server::start(&job.at("releases"));
+    let step = commands(&template("deploy/ci/github/action.yml")).remove(1);
+    let install = |tag: &str| {
+        let _ = fs::remove_dir_all(job.at(".ticketcd"));
+        job.shell(&step, &[("TICKETCD_RELEASE_URL", &format!("{url}{tag}")), ("no_proxy", "127.0.0.1")])
+    };
+
+    let sound = install("v1");
+    assert_eq!((sound.status.code(), job.builds()), (Some(0), 0), "{sound:?}");
+    assert!(job.shell("ticketcd-step ci-gate --dry-run", &[("TICKETCD_ETCD", "./bin/etcd")]).status.success());
+
+    // gzip ignores zeros at the end, so only the checksum can tell.
+    fs::OpenOptions::new().append(true).open(archive).unwrap().write_all(&[0]).unwrap();
+    let changed = install("v1");
+    assert_eq!((changed.status.code(), job.builds()), (Some(6), 0), "{changed:?}");
+    assert!(String::from_utf8_lossy(&changed.stderr).contains("does not match its checksum"), "{changed:?}");
+    assert!(!job.at(".ticketcd/bin/ticketcd").exists());
+
+    let unreleased = install("main");
+    assert_eq!((unreleased.status.code(), job.builds()), (Some(0), 1), "{unreleased:?}");
+}
+
 #[test]
 fn every_job_of_a_matrix_gets_an_artifact_name_that_github_accepts() {
     let naming = commands(&template("deploy/ci/github/action.yml")).remove(0);
@@ -146,7 +197,7 @@ fn every_job_of_a_matrix_gets_an_artifact_name_that_github_accepts() {
 
 #[test]
 fn the_images_have_the_oldest_rust_that_is_supported_and_build_with_it() {
-    for path in ["deploy/Containerfile", "deploy/ci/gitlab.yml"] {
+    for path in ["deploy/Containerfile", "deploy/ci/gitlab.yml", ".github/workflows/release.yml"] {
         let text = template(path);
         assert!(text.contains(concat!(" rust:", env!("CARGO_PKG_RUST_VERSION"))) && text.contains("RUSTUP_TOOLCHAIN=$"), "{path}");
     }

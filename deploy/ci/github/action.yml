@@ -16,6 +16,9 @@ inputs:
   artifact:
     description: Name of the artifact with the run directory. By default one that no other job or step has.
     default: ""
+  release-url:
+    description: The folder with ticketcd's archives and their SHA256SUMS. By default the release of the tag that the action is used at.
+    default: ""
 outputs:
   artifact:
     description: Name of the artifact.
@@ -27,37 +30,49 @@ runs:
   using: composite
   steps:
     # The sources are beside this file, in whatever repository the job is.
-    - name: Name the cache and the artifact
+    - name: Name the release, the cache and the artifact
       id: names
       shell: bash
       env:
         TICKETCD_ETCD: ${{ inputs.etcd }}
         SCENARIO: ${{ inputs.scenario }}
         ARTIFACT: ${{ inputs.artifact }}
+        RELEASE_URL: ${{ inputs.release-url }}
+        ACTION_REPOSITORY: ${{ github.action_repository }}
+        ACTION_REF: ${{ github.action_ref }}
       # GitHub rejects an artifact whose name has a slash, a colon and the like, or is used twice in a workflow.
       run: |
         unique="ticketcd-${SCENARIO##*/}-${TICKETCD_ETCD##*/}-$(od -An -N4 -tx4 /dev/urandom | tr -d ' ')"
         artifact=$(printf %s "${ARTIFACT:-$unique}" | tr '"\\/:<>|*?\r\n' -)
-        fingerprint=$("$GITHUB_ACTION_PATH/../install.sh" --fingerprint)
-        printf 'artifact=%s\nfingerprint=%s\n' "$artifact" "$fingerprint" >> "$GITHUB_OUTPUT"
+        release=${RELEASE_URL:-${ACTION_REF:+$GITHUB_SERVER_URL/$ACTION_REPOSITORY/releases/download/$ACTION_REF}}
+        fingerprint=$(TICKETCD_RELEASE_URL=$release "$GITHUB_ACTION_PATH/../install.sh" --fingerprint)
+        printf 'artifact=%s\nrelease=%s\nfingerprint=%s\n' "$artifact" "$release" "$fingerprint" >> "$GITHUB_OUTPUT"
     - name: Restore ticketcd
       id: restore
-      uses: actions/cache/restore@v4
+      uses: actions/cache/restore@v5
       with:
         path: ~/.ticketcd
         key: ticketcd-${{ runner.os }}-${{ runner.arch }}-${{ steps.names.outputs.fingerprint }}
-    - name: Build ticketcd
+    - name: Install ticketcd
       shell: bash
+      env:
+        TICKETCD_RELEASE_URL: ${{ steps.names.outputs.release }}
       run: |
         "$GITHUB_ACTION_PATH/../install.sh" "$HOME/.ticketcd"
         echo "$HOME/.ticketcd/bin" >> "$GITHUB_PATH"
     # Before the run, so that a job that fails has filled the cache too.
     - name: Save ticketcd
       if: steps.restore.outputs.cache-hit != 'true'
-      uses: actions/cache/save@v4
+      uses: actions/cache/save@v5
       with:
         path: ~/.ticketcd
         key: ${{ steps.restore.outputs.cache-primary-key }}
+    - name: Cache etcd
+      if: ${{ !contains(inputs.etcd, '/') }}
+      uses: actions/cache@v5
+      with:
+        path: ${{ env.TICKETCD_CACHE || '~/.cache/ticketcd' }}
+        key: ticketcd-etcd-${{ runner.os }}-${{ runner.arch }}-${{ inputs.etcd }}
     - name: Run the scenario
       shell: bash
       env:
@@ -71,7 +86,7 @@ runs:
         "$GITHUB_ACTION_PATH/../run.sh" "$SCENARIO" "${flags[@]}"
     - name: Keep the run
       if: always()
-      uses: actions/upload-artifact@v4
+      uses: actions/upload-artifact@v6
       with:
         name: ${{ steps.names.outputs.artifact }}
         path: ${{ inputs.out }}
