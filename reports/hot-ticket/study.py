@@ -112,15 +112,20 @@ def recommendation(loads: list[Run], setups: list[Run]) -> list[str]:
     far_winners = {winner(setups, members=members, **far) for members in (3, 5)}
     far_advice = {frozenset([best]): f"still use `{best}`", frozenset([other]): f"use `{other}`"}.get(frozenset(map(str, far_winners)))
     slow = [run for run in loads if run.strategy not in (best, other) and run.buyers == BUYERS[-1]]
-    return [
+    headline = (
         f"**If one process can take all orders for the event, use `{best}`:** it sold {rates(pick(loads, strategy=best))} orders per "
-        f"second, against {rates(pick(loads, strategy=other))} for `{other}`, the next best.",
+        f"second, against {rates(pick(loads, strategy=other))} for `{other}`, the next best."
+    )
+    spread_out = (
         f"**With four shop processes and 30 ms between members, {far_advice or 'either will do'}:** `{other}` sold "
-        f"{rates(pick(setups, strategy=other, **far))} orders per second there, and `{best}` {rates(pick(setups, strategy=best, **far))}.",
+        f"{rates(pick(setups, strategy=other, **far))} orders per second there, and `{best}` {rates(pick(setups, strategy=best, **far))}."
+    )
+    others = (
         f"**Don't use the other strategies for a rush.** With {BUYERS[-1]:,} buyers, none of them sold more than "
         f"{rounded(max(run.sold_per_second for run in slow))} orders per second, and at least "
-        f"{min(run.gave_up_share for run in slow):.0%} of their orders gave up.",
-    ]
+        f"{min(run.gave_up_share for run in slow):.0%} of their orders gave up."
+    )
+    return [headline, spread_out, others]
 
 
 def cell(run: Run) -> str:
