@@ -172,7 +172,7 @@ impl Painter {
                     _ => {}
                 }
             }
-            Event::Load(_) => self.operations.take_shed().iter().for_each(|shed| self.count_operation(shed)),
+            Event::Load(_) => self.operations.take_shed().iter().filter(|shed| shed.is_load()).for_each(|shed| self.count_operation(shed)),
             Event::Fault(fault) => self.observe_fault(fault.fault, fault.at, &fault.stage),
             _ => {}
         }

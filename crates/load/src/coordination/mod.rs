@@ -95,7 +95,11 @@ impl ActiveWorkload for CoordinationWorkload {
 impl Participant {
     /// Waits for a random lock or election, uses it, and releases it. Returns true if that worked or if the client gave up on purpose.
     async fn acquire_and_release(&mut self, purpose: Purpose, due: Nanos) -> bool {
-        let Some(lease) = self.renew_or_grant_lease().await else { return false };
+        let began = self.client.sink().now();
+        let Some(lease) = self.renew_or_grant_lease().await else {
+            self.record_acquisition(purpose, due, began, false).await;
+            return false;
+        };
         let number = Generator::new(&mut self.rng).number(0..self.shared.names);
         let request = if purpose == Purpose::Lock {
             Request::Lock { name: self.shared.keys.key(format_args!("mutex{number}")), lease }
@@ -103,12 +107,8 @@ impl Participant {
             let name = self.shared.keys.key(format_args!("election{number}"));
             Request::Election(Box::new(ElectionRequest::Campaign { name, lease, value: self.values.next_unique() }))
         };
-        let sent = self.client.sink().now();
         let outcome = self.wait_in_queue(purpose, request, lease).await;
-        // Without a fixed hold time, the wait would mostly measure the other clients' random sleeps.
-        if purpose == Purpose::Lock && self.shared.hold.is_some() {
-            record_operation_end(&self.client, Purpose::Acquire, due, sent, matches!(outcome, WaitOutcome::Acquired(_))).await;
-        }
+        self.record_acquisition(purpose, due, began, matches!(outcome, WaitOutcome::Acquired(_))).await;
         let is_released = match outcome {
             WaitOutcome::Acquired(ResponseBody::Lock { key }) => self.use_lock_and_unlock(key, number).await,
             WaitOutcome::Acquired(ResponseBody::Election(response)) => self.lead_and_resign(*response).await,
@@ -120,6 +120,13 @@ impl Participant {
             self.revoke_lease().await;
         }
         is_released
+    }
+
+    /// Records the wait for a lock. Without a fixed hold time it is left out, because it would mostly measure other clients' sleeps.
+    async fn record_acquisition(&mut self, purpose: Purpose, due: Nanos, began: Nanos, is_granted: bool) {
+        if purpose == Purpose::Lock && self.shared.hold.is_some() {
+            record_operation_end(&self.client, Purpose::Acquire, due, began, is_granted).await;
+        }
     }
 
     /// Renews this client's lease, or grants a new one if it has none or etcd no longer knows it. Returns the lease's id, or `None` if

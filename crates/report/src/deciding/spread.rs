@@ -65,7 +65,7 @@ pub(crate) fn figure(metric: Metric, result: &RunResult) -> Measured {
         Metric::PurchasesPerSecond => Ok(exact(load.purchases_per_second)),
         Metric::OperationsPerSecond => Ok(exact(load.operations_per_second)),
         Metric::KeysPerSecond => load.keys_per_second.map(exact).ok_or(NotMeasured::NoTransaction),
-        Metric::GrantsPerSecond => grants_per_second(&result.latency).map(exact).ok_or(NotMeasured::NoGrant),
+        Metric::GrantsPerSecond => grants_per_second(&result.latency, "steady").map(exact).ok_or(NotMeasured::NoGrant),
         Metric::Capacity => result.capacity.as_ref().ok_or(NotMeasured::NoSearch)?.figure(),
         Metric::LeaderOutage => availability()?.leader_outage.map(Outage::figure).ok_or(NotMeasured::NoLeaderReported),
         Metric::Outage(_) if result.was_slowed() => Err(NotMeasured::Slowed),

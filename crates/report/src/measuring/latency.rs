@@ -224,8 +224,8 @@ pub(crate) fn line_of<'lines>(lines: &'lines [LatencyLine], operation: Timed, ph
 }
 
 /// The rate at which locks were granted, if the waits for them were timed.
-pub(crate) fn grants_per_second(lines: &[LatencyLine]) -> Option<f64> {
-    line_of(lines, Timed::All(Purpose::Acquire), "steady", Clock::Response).map(|line| line.per_second)
+pub(crate) fn grants_per_second(lines: &[LatencyLine], phase: &str) -> Option<f64> {
+    line_of(lines, Timed::All(Purpose::Acquire), phase, Clock::Response).map(|line| line.per_second)
 }
 
 /// The latency of the most important operation of the load in one phase, on one clock: of purchases, where there are any.

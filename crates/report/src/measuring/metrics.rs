@@ -39,7 +39,7 @@ pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, late
         }
         Metric::OperationsPerSecond => exact(load.operations_per_second, load.succeeded_in_time()),
         Metric::KeysPerSecond => exact(statistics.keys_per_second.ok_or(NotMeasured::NoTransaction)?, load.succeeded_in_time()),
-        Metric::GrantsPerSecond => exact(grants_per_second(latency).ok_or(NotMeasured::NoGrant)?, load.succeeded_in_time()),
+        Metric::GrantsPerSecond => exact(grants_per_second(latency, phase).ok_or(NotMeasured::NoGrant)?, load.succeeded_in_time()),
         Metric::Capacity => exact(statistics.capacity.as_ref().ok_or(NotMeasured::NoSearch)?.per_second.unwrap_or(0.0), load.achieved),
         Metric::Outage(access) => Ok(availability()
             .outage(access)

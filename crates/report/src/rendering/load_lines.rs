@@ -46,7 +46,7 @@ pub(crate) fn overview(result: &RunResult, is_short: bool) -> Vec<Line> {
         lines.push(("Unknown", Vec::from_iter(result.sources().api.and_then(|_| unknown_orders(load)))));
         let speed = throughput(load).map(|(_, per_second, basis)| format!("{} ({basis}){}", rate(per_second), after_sell_out(result)));
         let keys = load.keys_per_second.map(|keys| format!("keys written: {}", rate(keys)));
-        let grants = grants_per_second(&result.latency).map(|grants| format!("locks granted: {}", rate(grants)));
+        let grants = grants_per_second(&result.latency, "steady").map(|grants| format!("locks granted: {}", rate(grants)));
         lines.push(("Throughput", speed.into_iter().chain(keys).chain(grants).collect()));
         lines.push(("Latency", if !result.is_sale() && result.sources().has_orders { Vec::new() } else { latency(result, is_short) }));
         lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| result.faults.is_empty()))));

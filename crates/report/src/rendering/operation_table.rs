@@ -71,7 +71,8 @@ pub(crate) fn legend(result: &RunResult) -> Vec<String> {
     let collectors = is_of_collectors.then(|| format!("Watch latency is measured on {OWN_WATCHES}, for acknowledged writes only."));
     let orders = result.load.order_counts();
     let unsold = (orders.sold_out + orders.declined > 0).then(|| "Sold-out and declined orders count as succeeded.".to_owned());
-    let acquire = grants_per_second(&result.latency).map(|_| "acquire is the first part of lock: the wait for the grant.".to_owned());
+    let acquire =
+        grants_per_second(&result.latency, "steady").map(|_| "acquire is the first part of lock: the wait for the grant.".to_owned());
     explain_marks(&figures).into_iter().chain(unsold).chain(uncounted).chain(acquire).chain(collectors).collect()
 }
 

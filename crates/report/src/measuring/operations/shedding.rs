@@ -25,6 +25,8 @@ struct Counted {
 #[derive(Default)]
 pub(super) struct ShedOperations {
     mix: Mix,
+    /// Whether the waits for locks are timed by themselves.
+    has_acquisitions: bool,
     /// Those whose waits have not been recorded yet.
     counted: VecDeque<Counted>,
     last_sample: Option<Nanos>,
@@ -36,6 +38,7 @@ pub(super) struct ShedOperations {
 
 impl ShedOperations {
     pub(super) fn count_started(&mut self, sample: &Sample) {
+        self.has_acquisitions |= sample.purpose == Purpose::Acquire;
         if sample.is_load() {
             self.mix.0.entry(sample.purpose).or_default().started += 1;
         }
@@ -65,7 +68,7 @@ impl ShedOperations {
         if self.mix.0.is_empty() {
             return Vec::new();
         }
-        self.recorded.drain(..).map(|shed| self.mix.sample(shed)).collect()
+        self.recorded.drain(..).flat_map(|shed| self.mix.samples(shed, self.has_acquisitions)).collect()
     }
 
     /// All that were not taken yet. Older and truncated records only count them for each second. Those are spread evenly over their
@@ -80,7 +83,8 @@ impl ShedOperations {
             let spacing = until.saturating_sub(from) / operations;
             (0..operations).map(move |index| ShedOperation { due: from + index * spacing, waited })
         });
-        self.recorded.drain(..).chain(reconstructed.take(RECONSTRUCTED_MAX)).map(|shed| self.mix.sample(shed)).collect()
+        let shed = self.recorded.drain(..).chain(reconstructed.take(RECONSTRUCTED_MAX));
+        shed.flat_map(|shed| self.mix.samples(shed, self.has_acquisitions)).collect()
     }
 }
 
@@ -96,8 +100,9 @@ struct Kind {
 }
 
 impl Mix {
-    /// Gives a shed operation the kind that is furthest behind its share (the Sainte-Laguë method).
-    fn sample(&mut self, ShedOperation { due, waited }: ShedOperation) -> Sample {
+    /// Gives a shed operation the kind that is furthest behind its share (the Sainte-Laguë method). A lock that was shed was not
+    /// acquired either, so it may get a second sample.
+    fn samples(&mut self, ShedOperation { due, waited }: ShedOperation, has_acquisitions: bool) -> impl Iterator<Item = Sample> + use<> {
         let claim = |kind: &Kind| kind.started as f64 / (2 * kind.shed + 1) as f64;
         let chosen = self.0.iter_mut().max_by(|(_, one), (_, other)| claim(one).total_cmp(&claim(other)));
         let purpose = chosen.map_or(Purpose::Unstated, |(purpose, kind)| {
@@ -106,6 +111,7 @@ impl Mix {
         });
         let free_again = due.saturating_add(waited);
         let sold = false;
-        Sample::new(purpose, due, free_again, free_again, sold).with_outcome(Outcome::Shed)
+        let purposes = [purpose].into_iter().chain((has_acquisitions && purpose == Purpose::Lock).then_some(Purpose::Acquire));
+        purposes.map(move |purpose| Sample::new(purpose, due, free_again, free_again, sold).with_outcome(Outcome::Shed))
     }
 }

@@ -115,6 +115,19 @@ fn shed_operations_are_divided_among_the_kinds_of_the_mix() {
 }
 
 #[test]
+fn a_lock_that_was_shed_was_not_acquired_in_time_either() {
+    let mut history = History::lasting(1_000 * MS);
+    for number in 0..100 {
+        history.query(Purpose::Acquire, number * MS, (number + 1) * MS, &[]);
+        history.query(Purpose::Lock, number * MS, (number + 2) * MS, &[]);
+    }
+    history.shed(1_000 * MS, 40, vec![ShedOperation { due: 500 * MS, waited: 300 * MS }; 40]);
+    let run = history.into_run();
+    assert_eq!(run.report.result.load.outcomes, Some(OutcomeCounts { succeeded: 100, shed: 40, ..OutcomeCounts::default() }));
+    assert_outcomes(&run, &[("acquire.response.p90 below 100ms", Missed), ("acquire.response.p90 below 1s", Unknown)]);
+}
+
+#[test]
 fn a_timeout_is_a_lower_bound_on_both_clocks() {
     let timing_out = |history: &mut History, due: Nanos| match due + 500 * MS {
         given_up if given_up < THAW => history.query(Purpose::Put, due, given_up, &[timeout()]),
