@@ -22,14 +22,16 @@
     TICKETCD_OUT: ticketcd-report
     # A version, `latest`, or the path of a binary that the job or one before it has built.
     TICKETCD_ETCD: latest
-    # Inside the cached directory, so that etcd is downloaded only once.
-    TICKETCD_CACHE: $CI_PROJECT_DIR/.ticketcd/cache
+    # GitLab caches only what is inside the project.
+    TICKETCD_CACHE: $CI_PROJECT_DIR/.ticketcd-cache
   cache:
     # Not the ref, which may have a slash. install.sh builds again when the sources differ.
     key: ticketcd
     when: always
     paths:
       - .ticketcd
+      # The rest of that directory is private.
+      - .ticketcd-cache/etcd
   script:
     - rm -rf .ticketcd-source
     - git init --quiet .ticketcd-source

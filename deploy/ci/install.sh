@@ -52,9 +52,13 @@ if [ -n "$release" ] && download SHA256SUMS && sum=$(grep -E -m1 "^[0-9a-f]{64} 
     download "$archive" || fail "SHA256SUMS lists $archive, but the server does not have it. Check TICKETCD_RELEASE_URL."
     (cd "$work" && sha256sum --check --status <<<"$sum") || fail "$archive does not match its checksum, so it was not installed."
     tar -xzf "$work/$archive" -C "$work" "${archive%.tar.gz}/ticketcd"
-    install -D -m 755 "$work/${archive%.tar.gz}/ticketcd" "$directory/bin/ticketcd"
+    mv "$work/${archive%.tar.gz}/ticketcd" "$work/ticketcd"
+fi
+# The archive's binary does not start with musl, or with a glibc that is too old.
+if [ -f "$work/ticketcd" ] && "$work/ticketcd" --version >&2; then
+    install -D -m 755 "$work/ticketcd" "$directory/bin/ticketcd"
 else
-    echo "There is no archive of ticketcd for $target, so it is compiled." >&2
+    echo "There is no archive of ticketcd that runs on this machine, so it is compiled." >&2
     cargo install --locked --profile dist --path . --root "$directory" --force
 fi
 install -m 755 deploy/ci/run.sh "$directory/bin/ticketcd-step"

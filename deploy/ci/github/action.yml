@@ -71,7 +71,7 @@ runs:
       if: ${{ !contains(inputs.etcd, '/') }}
       uses: actions/cache@v5
       with:
-        path: ${{ env.TICKETCD_CACHE || '~/.cache/ticketcd' }}
+        path: ${{ env.TICKETCD_CACHE || '~/.cache/ticketcd' }}/etcd
         key: ticketcd-etcd-${{ runner.os }}-${{ runner.arch }}-${{ inputs.etcd }}
     - name: Run the scenario
       shell: bash
