@@ -7,6 +7,7 @@ RUNS is a directory for the runs. If it already has them, they are only drawn ag
 
 import csv
 import json
+import math
 import re
 import subprocess
 import sys
@@ -78,9 +79,8 @@ def pick(runs: list[Run], **wanted: object) -> list[Run]:
 
 
 def best_strategies(runs: list[Run]) -> list[str]:
-    """The strategies that settled under every load, by their lowest rate. A rush is decided by the worst case."""
-    steady = [name for name in STRATEGIES if all(run.is_settled for run in pick(runs, strategy=name))]
-    return sorted(steady, key=lambda name: -min(run.sold_per_second for run in pick(runs, strategy=name)))
+    """The strategies by their lowest rate, because a rush is decided by the worst case."""
+    return sorted(STRATEGIES, key=lambda name: -min(run.sold_per_second for run in pick(runs, strategy=name)))
 
 
 def rounded(value: float) -> str:
@@ -97,39 +97,47 @@ def duration(milliseconds: float) -> str:
     return f"{rounded(milliseconds / 1000)} s" if milliseconds >= 995 else f"{rounded(milliseconds)} ms"
 
 
-def winner(runs: list[Run], **wanted: object) -> str | None:
-    """The strategy that clearly sold the most under these conditions, if one did."""
-    first, second = sorted(pick(runs, **wanted), key=lambda run: -run.sold_per_second)[:2]
-    return first.strategy if first.is_settled and first.sold_per_second > TIE * second.sold_per_second else None
+def beats(winners: list[Run], losers: list[Run]) -> bool:
+    """Whether even the slowest of some runs was clearly faster than the fastest of the others."""
+    return min(run.sold_per_second for run in winners) > TIE * max(run.sold_per_second for run in losers)
 
 
 def recommendation(loads: list[Run], setups: list[Run]) -> list[str]:
     """The headline comes first."""
     best, other = best_strategies(loads)[:FINALISTS]
-    if any(winner(loads, buyers=buyers) != best for buyers in BUYERS):
-        sys.exit("No strategy won under every load, so the page needs a new argument. The figures are in figures.csv.")
-    far = {"processes": 4, "round_trip_ms": 30}
-    far_winners = {winner(setups, members=members, **far) for members in (3, 5)}
-    far_advice = {frozenset([best]): f"still use `{best}`", frozenset([other]): f"use `{other}`"}.get(frozenset(map(str, far_winners)))
-    slow = [run for run in loads if run.strategy not in (best, other) and run.buyers == BUYERS[-1]]
+    finalists = pick(loads, strategy=best) + pick(loads, strategy=other)
+    rush = pick(loads, buyers=BUYERS[-1])
+    slow = [run for run in rush if run not in finalists]
+    far_best, far_other = (pick(setups, strategy=name, processes=4, round_trip_ms=30) for name in (best, other))
+    at_each_load = [pick(loads, buyers=buyers) for buyers in BUYERS]
+    premises = {
+        "one strategy wins under every load": all(
+            beats(pick(runs, strategy=best), [run for run in runs if run.strategy != best]) for runs in at_each_load
+        ),
+        "only two strategies withstand a rush": beats(pick(rush, strategy=other), slow),
+        "the rates of those two are steady": all(run.is_settled for run in finalists + far_best + far_other),
+    }
+    if failed := [premise for premise, holds in premises.items() if not holds]:
+        sys.exit(f"The recommendation assumes that {' and that '.join(failed)}. These runs don't show that: see figures.csv.")
+    far_advice = f"still use `{best}`" if beats(far_best, far_other) else f"use `{other}`" if beats(far_other, far_best) else None
     headline = (
         f"**If one process can take all orders for the event, use `{best}`:** it sold {rates(pick(loads, strategy=best))} orders per "
         f"second, against {rates(pick(loads, strategy=other))} for `{other}`, the next best."
     )
     spread_out = (
-        f"**With four shop processes and 30 ms between members, {far_advice or 'either will do'}:** `{other}` sold "
-        f"{rates(pick(setups, strategy=other, **far))} orders per second there, and `{best}` {rates(pick(setups, strategy=best, **far))}."
+        f"**With four shop processes and 30 ms between members, {far_advice or 'neither clearly wins'}:** `{other}` sold "
+        f"{rates(far_other)} orders per second there, and `{best}` {rates(far_best)}."
     )
     others = (
-        f"**Don't use the other strategies for a rush.** With {BUYERS[-1]:,} buyers, none of them sold more than "
-        f"{rounded(max(run.sold_per_second for run in slow))} orders per second, and at least "
-        f"{min(run.gave_up_share for run in slow):.0%} of their orders gave up."
+        f"**Don't use the other strategies for a rush.** With {BUYERS[-1]:,} buyers, the best of them averaged about "
+        f"{rounded(max(run.sold_per_second for run in slow))} orders per second."
     )
     return [headline, spread_out, others]
 
 
 def cell(run: Run) -> str:
     text = f"{rounded(run.sold_per_second)}/s, {'≥ ' if run.p99_is_lower_bound else ''}{duration(run.p99_ms)}"
+    text += f", {run.gave_up_share:.0%} gave up" if run.gave_up_share >= 0.005 else ""
     return text if run.is_settled else f"({text})"
 
 
@@ -162,6 +170,11 @@ def draw_curves(runs: list[Run], name: str, title: str, value: Callable[[Run], f
     axes.grid(color="#e3e5ea")
     axes.legend(loc="center left", bbox_to_anchor=(1, 0.5), frameon=False)
     save(figure, name)
+
+
+def exact_p99(run: Run) -> float:
+    """A lower bound is not drawn, because a point would look exact."""
+    return math.nan if run.p99_is_lower_bound else run.p99_ms
 
 
 def draw_setups(runs: list[Run], strategies: list[str]) -> None:
@@ -219,7 +232,7 @@ def main(ticketcd: str, runs: Path) -> None:
 
     plt.rcParams.update({"svg.fonttype": "none", "svg.hashsalt": "study", "axes.spines.top": False, "axes.spines.right": False})
     draw_curves(loads, "sold.svg", "Orders sold per second", lambda run: run.sold_per_second, lambda tick: f"{tick:,g}")
-    draw_curves(loads, "p99.svg", "Time until a buyer has an answer (p99)", lambda run: run.p99_ms, duration)
+    draw_curves(loads, "p99.svg", "Time until a buyer has a ticket or gives up (p99)", exact_p99, duration)
     draw_setups(setups, finalists)
     print("\n".join(advice))
 
