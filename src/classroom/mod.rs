@@ -42,6 +42,8 @@ struct Room {
     round: Option<Round>,
     /// The round that the teacher may start.
     next: Option<Round>,
+    /// Why the shown round did not make its point, if it didn't.
+    remark: String,
     /// The users whom etcd's purchase records give each seat to.
     seats: Vec<Vec<String>>,
     /// By the number of their buyer.
@@ -105,10 +107,16 @@ impl Classroom {
         self.change(|room| {
             let Some(next) = room.next.take() else { return false };
             (room.stage, room.round) = (Stage::Starting, Some(next));
+            room.remark.clear();
             room.seats.iter_mut().for_each(Vec::clear);
             room.phones.iter_mut().for_each(|phone| phone.taps.clear());
             true
         })
+    }
+
+    /// Tells the class why the round did not make its point.
+    pub fn remark(&self, sentence: &str) {
+        sentence.clone_into(&mut self.room.lock().remark);
     }
 
     pub async fn started(&self) {

@@ -23,7 +23,7 @@ const REQUESTS_PER_SECOND_MAX: u32 = 20;
 pub(crate) enum Refusal {
     #[error("Type a name of 1 to {NAME_CHARACTERS_MAX} visible characters.")]
     InvalidName,
-    #[error("Somebody already has that name. Choose another one.")]
+    #[error("That name is not available. Choose another one.")]
     NameTaken,
     #[error("The room is full.")]
     RoomFull,

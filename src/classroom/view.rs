@@ -41,6 +41,15 @@ impl Classroom {
 
     pub(crate) fn view_of_projector(&self) -> Value {
         let room = self.room.lock();
-        json!({ "stage": room.stage, "round": room.round, "next": room.next, "students": room.by_key.len(), "seats": room.seats })
+        let taps = room.phones.iter().flat_map(|phone| &phone.taps);
+        json!({
+            "stage": room.stage,
+            "round": room.round,
+            "next": room.next,
+            "remark": room.remark,
+            "students": room.by_key.len(),
+            "seats": room.seats,
+            "refusals": taps.filter(|(_, told)| *told == Told::Taken).counts_by(|(seat, _)| seat),
+        })
     }
 }

@@ -18,30 +18,40 @@ function showClassroom({ classroom, title, description, members, is_open, verdic
   byId("classroom").hidden = !classroom;
   document.body.classList.toggle("in-class", Boolean(classroom));
   if (!classroom) return;
-  const { stage, round, next, students, seats } = classroom.room;
+  const { stage, round, next, remark, students, seats, refusals } = classroom.room;
   if (!byId("qr").src) byId("qr").src = at("qr.svg");
   byId("link").textContent = classroom.link.replace("http://", "");
   byId("students").textContent = `${students} ${students === 1 ? "phone has" : "phones have"} joined`;
-  byId("title").textContent = round ? `Round ${round.number}: ${round.introduction}` : title;
-  byId("description").textContent = round ? "" : description;
-  // The banner has the lesson's answer in the end, so the last round's verdict goes here.
+  // In the end the banner has the lesson's answer, so the question returns, and the last round's verdict goes below it.
   const isAnswered = stage === "over" && classroom.verdict && verdict[0] !== classroom.verdict[0];
+  byId("title").textContent = round && !isAnswered ? `Round ${round.number}: ${round.introduction}` : title;
+  byId("description").textContent = round ? "" : description;
   const upcoming = next && round ? `Next: ${next.introduction}` : "";
-  byId("activity").textContent = isAnswered ? `${classroom.verdict[0].toUpperCase()}: ${classroom.verdict[1]}` : (STAGES[stage] ?? upcoming);
+  const usual = isAnswered ? `Round ${round.number}: ${classroom.verdict[0].toUpperCase()}. ${classroom.verdict[1]}` : (STAGES[stage] ?? upcoming);
+  const alert = remark || (stage === "open" ? trouble(members) : "");
+  byId("activity").replaceChildren(alert ? element("strong", {}, alert) : usual);
   byId("start").hidden = !next;
   byId("start").textContent = next ? `${next.number === round?.number ? "Repeat" : "Start"} round ${next.number}` : "";
   for (const id of ["kill-leader", "end"]) byId(id).hidden = !["starting", "open"].includes(stage);
   byId("end").disabled = stage !== "open";
-  byId("kill-leader").disabled = !is_open || !members.includes("leads");
+  byId("kill-leader").disabled = !is_open || !members.includes("leads") || members.includes("down");
   const states = members.map((state, index) => `m${index + 1} ${STATES[state]}`).join(" · ");
   byId("members").textContent = stage === "open" ? byId("refused").textContent || states : "";
-  byId("hall").replaceChildren(...seats.map(seatInHall));
+  byId("hall").replaceChildren(...seats.map((names, index) => seatInHall(names, index, refusals[index + 1])));
 }
 
-function seatInHall(names, index) {
+/** What the class should know about a member that is down. */
+function trouble(members) {
+  const [down, leader] = ["down", "leads"].map((state) => members.indexOf(state) + 1);
+  if (!down) return "";
+  return leader ? `m${down} is down, but m${leader} leads and the sale goes on.` : `m${down} is down. Orders must wait for a new leader.`;
+}
+
+function seatInHall(names, index, refusals) {
   const state = ["free", "sold"][names.length] ?? "twice";
-  const label = state === "twice" ? `${index + 1} ✖ sold ${names.length}×` : `${index + 1}`;
-  const shown = names.slice(0, NAMES_MAX).map((name) => element("bdi", {}, name));
+  const label = state === "twice" ? `${index + 1} ✖ sold ${names.length}×` : `${index + 1}${refusals ? ` · ${refusals} refused` : ""}`;
+  const fitting = names.length > NAMES_MAX ? [...names.slice(0, NAMES_MAX - 1), `+ ${names.length - NAMES_MAX + 1} others`] : names;
+  const shown = fitting.map((name) => element("bdi", {}, name));
   return element("li", { class: state, title: names.join(", ") }, element("small", {}, label), ...shown);
 }
 

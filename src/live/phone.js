@@ -29,7 +29,7 @@ function answerTo({ seat, told, others }) {
   if (told === "taken") return [`– Seat ${seat} ${rivals ? `went to ${rivals}` : "is taken"}. You were not charged.`, "soft"];
   if (told === "waiting") return [`… Buying seat ${seat}`, "unknown"];
   if (told === "unknown") return [`? The shop got no response for seat ${seat}, so it may or may not be yours.`, "unknown"];
-  return [`Your order for seat ${seat} failed, and you were not charged. Try again.`, "unknown"];
+  return [`Your order for seat ${seat} failed, and you were not charged. ${rivals ? `It went to ${rivals}.` : "Try again."}`, "unknown"];
 }
 
 function say(text, tone) {

@@ -32,18 +32,20 @@ impl Race {
     pub(super) fn of(result: &RunResult, names: &[String]) -> Option<Self> {
         let conclusion = Some(conclusion(result)).filter(|_| result.verdict == RunVerdict::Violation)?;
         let cause = conclusion.causes.first()?;
+        let step = |actor: &str, action: &str| Step { actor: actor.to_owned(), action: action.to_owned(), ..Step::default() };
+        let faults = result.faults.iter().filter(|fault| fault.start_seconds.is_some());
+        let before = faults.filter(|fault| cause.example.at_seconds.is_none() || fault.start_seconds <= cause.example.at_seconds);
+        let fault = before.last().map(|fault| step("the test", &fault.what_happened));
         let Some(table) = cause.example.table.as_ref().filter(|table| !table.state_heading.is_empty()) else {
-            let faults = result.faults.iter().filter(|fault| fault.start_seconds.is_some());
-            let before = faults.filter(|fault| cause.example.at_seconds.is_none() || fault.start_seconds <= cause.example.at_seconds);
-            let step = |actor: &str, action: &str| Step { actor: actor.to_owned(), action: action.to_owned(), ..Step::default() };
-            let steps = before.last().map(|fault| step("the test", &fault.what_happened)).into_iter();
-            let steps = steps.chain([step("etcd", plain_sentence(&cause.finding.name))]).collect();
+            let steps = fault.into_iter().chain([step("etcd", plain_sentence(&cause.finding.name))]).collect();
             return Some(Self { caption: "What went wrong".to_owned(), subject: String::new(), steps });
         };
+        // A race between buyers explains itself. Other tables show only an effect.
+        let is_between_buyers = table.actor_heading == "buyer";
         let mut named = table.clone();
         name_buyers(&mut named, names);
         let steps = table.rows.iter().zip(named.rows).map(|(numbered, row)| {
-            let is_buyer = table.actor_heading == "buyer" && numbered.actor.starts_with(|letter: char| letter.is_ascii_digit());
+            let is_buyer = is_between_buyers && numbered.actor.starts_with(|letter: char| letter.is_ascii_digit());
             let held = Some(row.state).filter(|state| !state.is_empty());
             let actor = if is_buyer && names.is_empty() { format!("buyer {}", row.actor) } else { row.actor };
             // A buyer knows only what it has read or written itself.
@@ -51,7 +53,7 @@ impl Race {
         });
         // A class's hall is the only one, so the sentence that says which event this is about would only confuse.
         let caption = named.caption.split_inclusive(". ").take(if names.is_empty() { usize::MAX } else { 1 }).collect();
-        Some(Self { caption, subject: named.state_heading, steps: steps.collect() })
+        Some(Self { caption, subject: named.state_heading, steps: fault.filter(|_| !is_between_buyers).into_iter().chain(steps).collect() })
     }
 }
 

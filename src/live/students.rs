@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use axum::Router;
 use axum::extract::{ConnectInfo, DefaultBodyLimit, State};
 use axum::http::{StatusCode, Uri, header};
-use axum::response::{IntoResponse, Response};
+use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
 use qrcode::QrCode;
 use qrcode::render::svg;
@@ -46,6 +46,7 @@ impl Entrance {
         let path = &self.path;
         Router::new()
             .route(path, get(|| asset("text/html; charset=utf-8", include_str!("phone.html"))))
+            .route(&format!("{path}/"), get(Redirect::temporary(path)))
             .route("/phone.js", get(|| asset("text/javascript; charset=utf-8", include_str!("phone.js"))))
             .route("/phone.css", get(|| asset("text/css; charset=utf-8", include_str!("phone.css"))))
             .route(&format!("{path}/join"), post(join))

@@ -147,6 +147,7 @@ pub fn terms(origin: &str, text: &str) -> Result<Terms, ScenarioError> {
             warm_up: load.warm_up.0,
             needs_random_fault: scenario.random_faults.as_ref().is_some_and(|random| !random.may_miss),
             is_constant: scenario.has_constant_load(),
+            is_for_class: scenario.has_rounds(),
             may_abort: scenario.objectives.iter().any(|objective| objective.abort),
         },
         scenario_sha256: fingerprint(text),
@@ -171,6 +172,11 @@ pub fn terms(origin: &str, text: &str) -> Result<Terms, ScenarioError> {
 }
 
 impl Scenario {
+    /// Whether it is a lesson in which a class buys.
+    pub(crate) fn has_rounds(&self) -> bool {
+        self.lesson.as_ref().is_some_and(|lesson| !lesson.rounds.is_empty())
+    }
+
     /// Whether nothing in the scenario changes the load or the cluster over time, so that the rate can settle.
     pub(crate) fn has_constant_load(&self) -> bool {
         let is_constant =

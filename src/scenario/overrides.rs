@@ -280,7 +280,10 @@ pub(super) fn load(source: &Source, overrides: &[Override], adjust: impl FnOnce(
     }
     adjust(&mut scenario);
     validate(&scenario).map_err(|problem| explain(problem, &scenario, source, overrides))?;
-    announce_strategy_settings(strategy_in_file, &scenario, overrides);
+    // A lesson's rounds change the strategy on purpose.
+    if !scenario.has_rounds() {
+        announce_strategy_settings(strategy_in_file, &scenario, overrides);
+    }
     if has_unasked_puts(&scenario, source, overrides) {
         announce_once(
             "note: the load also has plain puts, because their weight is 1 by default; to leave them out, set load.workload.kv.put=0",

@@ -170,9 +170,10 @@ fn two_phones_get_the_same_seat_in_the_first_round_and_only_one_does_in_the_seco
     assert_ne!(won[0], won[1]);
     keep(&mut phones[usize::from(won[1])], "phone-won.png");
     keep(&mut phones[usize::from(won[0])], "phone-lost.png");
+    projector.wait_for(&has_text("hall", "5 · 1 refused"));
     keep(&mut projector, "class-second-round.png");
     click(&mut projector, "end");
-    projector.wait_for(&format!("{} && {}", has_text("banner", "both of you"), has_text("activity", "PASS")));
+    projector.wait_for(&format!("{} && {}", has_text("banner", "both of you"), has_text("activity", "Round 2: PASS")));
     keep(&mut projector, "class-answer.png");
     class.run.end(0);
 
@@ -180,6 +181,23 @@ fn two_phones_get_the_same_seat_in_the_first_round_and_only_one_does_in_the_seco
     let exported = [names[0].to_owned(), format!("'{}", names[1])];
     assert_eq!(exported_owners(&directory.path().join("out/round-1")), [(5, exported.clone().into())].into());
     assert_eq!(exported_owners(&directory.path().join("out/round-2")), [(5, [exported[usize::from(won[1])].clone()].into())].into());
+}
+
+#[test]
+fn a_class_that_never_collides_is_told_so_and_still_gets_the_answer() {
+    let directory = tempfile::tempdir().unwrap();
+    let class = Class::begin(directory.path());
+    let phones = ["A", "B"].map(|name| class.join(name).1);
+    for (attempt, round) in [1, 1, 1, 2].into_iter().enumerate() {
+        if attempt > 0 {
+            class.until(|picture| picture["classroom"]["room"]["remark"].as_str().unwrap().contains("nobody got the same seat"));
+        }
+        class.start_round(round);
+        assert_eq!([class.buy(&phones[0], 1), class.buy(&phones[1], 2)], [200, 200]);
+        assert_eq!(phones.each_ref().map(|phone| class.told(phone)), ["sold", "sold"]);
+        assert_eq!(class.teacher("/round/end", "").0, 204);
+    }
+    assert!(class.run.end(5).contains("Answer 3"));
 }
 
 #[test]

@@ -214,7 +214,7 @@ fn an_address_is_a_port_with_or_without_a_host() {
 #[ignore = "extended"]
 fn the_projector_shows_the_double_charges_and_the_reason_for_a_majority() {
     let chromium = chromium();
-    for (lesson, id, point) in [("retry", "twice", "Charged twice"), ("quorum", "majority", "sell the same ticket")] {
+    for (lesson, id, point) in [("retry", "twice", "Charged repeatedly"), ("quorum", "majority", "sell the same ticket")] {
         let directory = tempfile::tempdir().unwrap();
         let run = Run::start(&["lesson", lesson, "--no-wait"], &directory.path().join("run"), None);
         let mut page = OpenPage::open(&chromium, &run.url, SIZE, false);

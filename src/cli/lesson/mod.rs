@@ -24,7 +24,7 @@ use crate::run::{self, RunOptions};
 use crate::scenario::{self, Override, Scenario};
 use crate::tasks::blocking;
 
-const CUT_SHORT: &str = "The lesson was stopped early, so the run above may not show what the answer describes.";
+const CUT_SHORT: &str = "The lesson was stopped early, so its run may not show what the answer describes.";
 
 /// Asks a question, waits for a guess, runs a scenario that shows the answer, and explains what happened from the record of that run. A class
 /// votes by hand. Without a name, the lessons are listed.
@@ -145,7 +145,7 @@ fn explain(lesson: &Lesson, guess: Option<u8>, page: Option<&Page>, directory: &
     let right = lesson.guesses.get(usize::from(lesson.answer).saturating_sub(1)).map_or("", String::as_str);
     let answer = format!("Answer {}: {right}.", lesson.answer);
     if let Some(page) = page {
-        page.answer(answer.clone(), &lesson.explanation);
+        page.answer(answer.clone(), &lesson.explanation.replace('`', ""));
     }
     let praise = if guess == Some(lesson.answer) { " You were right." } else { "" };
     let answer = screen.wrapped("  ", &screen.paint(GOOD, &(answer + praise)));

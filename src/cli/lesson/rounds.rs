@@ -44,7 +44,11 @@ pub(super) async fn teach(
     // With a page, the class votes while it joins, and the teacher goes on from there.
     let waits_for_teacher = page.is_some() && !args.no_wait;
     let guess = if page.is_some() || args.no_wait { None } else { guess(lesson).await? };
-    let (mut exit, mut last) = (Exit::PASS, PathBuf::new());
+    let (mut exit, mut last, mut is_answer_in_doubt) = (Exit::PASS, PathBuf::new(), false);
+    let remark = |sentence: &str| {
+        classroom.remark(sentence);
+        warn(sentence, screen)
+    };
     'lesson: for ((number, round), scenario) in (1..).zip(&lesson.rounds).zip(scenarios) {
         let introduction = printable::text(&round.introduction);
         for attempt in 1..=TRIES_MAX {
@@ -70,9 +74,10 @@ pub(super) async fn teach(
             let advice = match result.verdict {
                 RunVerdict::Violation => None,
                 _ if result.load.orders() == 0 => Some("Nobody tapped a seat in this round."),
-                _ => has_no_collision.then_some("Nobody got the same seat. Ask everybody to tap a seat in the front row."),
+                _ => has_no_collision.then_some("The shop was lucky: nobody got the same seat. Go for the front row!"),
             };
-            warn(&advice.map_or_else(|| format!("This round did not end as the lesson expects ({difference})."), str::to_owned), screen)?;
+            remark(&advice.map_or_else(|| format!("This round did not end as the lesson expects ({difference})."), str::to_owned))?;
+            is_answer_in_doubt |= advice.is_none();
             if advice.is_none() || !waits_for_teacher || attempt == TRIES_MAX {
                 exit = Exit::UNEXPECTED;
                 break;
@@ -80,9 +85,9 @@ pub(super) async fn teach(
         }
     }
     if exit == Exit::INTERRUPTED {
-        warn(CUT_SHORT, screen)?;
+        remark(CUT_SHORT)?;
     }
-    if exit != Exit::UNEXPECTED {
+    if !is_answer_in_doubt {
         explain(lesson, guess, page.as_ref(), &last)?;
     }
     classroom.finish();

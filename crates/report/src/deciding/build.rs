@@ -108,6 +108,7 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     let model = terms.map(|terms| if terms.arrivals.is_closed() { LoadModel::ClosedLoop } else { LoadModel::OpenLoop });
     statistics.model = if sources.has_orders { model } else { Some(LoadModel::Program) };
     statistics.deliveries = Deliveries::new(&info);
+    statistics.outages.may_idle = terms.is_some_and(|terms| terms.amounts.is_for_class);
     (statistics.concurrency.script_copies, statistics.reliance.sources) = (info.script_copies, sources);
     let (mut majority, mut sale_points) = (Majority::new(&info), SalePoints::new(&info));
     let is_constant = sources.has_planned_requests && terms.is_some_and(|terms| terms.amounts.is_constant);

@@ -47,6 +47,8 @@ pub struct Amounts {
     pub needs_random_fault: bool,
     /// Whether the load was to be the same throughout, so that its rate can settle.
     pub is_constant: bool,
+    /// Whether people were to place the orders, whenever they liked.
+    pub is_for_class: bool,
     /// Whether a missed objective was to stop the load.
     pub may_abort: bool,
 }

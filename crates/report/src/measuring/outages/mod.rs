@@ -77,6 +77,8 @@ pub(crate) struct Outages {
     /// When the load sent its first request.
     pub(crate) first_sent: Option<Nanos>,
     is_of_program: bool,
+    /// Whether the load sends requests only when it likes, as a program or a class does.
+    pub(crate) may_idle: bool,
 }
 
 /// What is worked out once for all windows.
@@ -98,7 +100,7 @@ impl Outages {
         self.own_pauses.observe(event);
         match event {
             Event::Invoke(invoke) if class.is_some_and(|class| class.origin.needs_service()) => self.invoked(invoke),
-            Event::Program(_) => self.is_of_program = true,
+            Event::Program(_) => (self.is_of_program, self.may_idle) = (true, true),
             Event::Fault(FaultEvent {
                 at,
                 stage: FaultStage::Injected { .. } | FaultStage::Assessed(_) | FaultStage::Healed { .. },
@@ -129,7 +131,7 @@ impl Outages {
         if let Some(access) = access {
             let service = &mut self.services[access as usize];
             service.in_flight += 1;
-            if self.is_of_program {
+            if self.may_idle {
                 service.record_waiting(invoke.sent);
             }
         }
@@ -186,7 +188,7 @@ impl Outages {
             own.record_success(success);
             self.stranded.succeeded(done);
             self.with_quorum.record_success(success);
-            if self.is_of_program && own.in_flight > 0 {
+            if self.may_idle && own.in_flight > 0 {
                 own.record_waiting(done);
             }
             self.services
@@ -221,8 +223,7 @@ impl Outages {
 
     fn context<'run>(&self, timeline: &'run Timeline) -> Context<'run> {
         let (load, disruptions) = (timeline.load().unwrap_or_default(), Disruptions::new(timeline));
-        let longest_pause =
-            |service: &Service| if self.is_of_program { service.longest_pause(&load, timeline, &disruptions) } else { None };
+        let longest_pause = |service: &Service| if self.may_idle { service.longest_pause(&load, timeline, &disruptions) } else { None };
         let leaderless = self.leaderless_times(&load, timeline, &disruptions).unwrap_or_default();
         // Whether a program finds its way to the majority is part of what is tested.
         let stranded = self.stranded.times().filter(|_| !self.is_of_program).flat_map(|time| time.without(&leaderless));
@@ -272,8 +273,8 @@ impl Outages {
             return None;
         }
         // A purchase script may be slow to start. A program's idle time is handled below.
-        let from = self.first_sent.filter(|_| !self.is_of_program).map_or(from, |first| from.max(first.min(until)));
-        let waited = |gap| if self.is_of_program { service.waited(gap, longest_pauses[access as usize], load, timeline) } else { gap };
+        let from = self.first_sent.filter(|_| !self.may_idle).map_or(from, |first| from.max(first.min(until)));
+        let waited = |gap| if self.may_idle { service.waited(gap, longest_pauses[access as usize], load, timeline) } else { gap };
         let of_etcd = |gap: Gap| gap.without(stranded).flat_map(|part| part.without(own_pauses));
         let gaps = || service.gaps(from, until, disruptions).map(waited).flat_map(of_etcd);
         if until < load.until {

@@ -34,6 +34,7 @@ fn timeout() -> CallOutcome {
 struct Load {
     events: Vec<(Nanos, Event)>,
     faults: u32,
+    may_idle: bool,
 }
 
 impl Load {
@@ -85,6 +86,7 @@ impl Load {
         }
         self.events.sort_by_key(|(at, _)| *at);
         let mut statistics = Statistics::default();
+        statistics.outages.may_idle = self.may_idle;
         self.events.iter().for_each(|(_, event)| statistics.observe(event));
         statistics
     }
@@ -118,6 +120,15 @@ fn an_outage_and_its_timeouts_belong_to_their_fault_although_they_outlast_it() {
     assert_eq!(whole.whole.write_outage.unwrap().start_seconds, 2.99);
     let writes: Vec<u64> = whole.intervals[29..43].iter().map(|interval| interval.writes).collect();
     assert_eq!((whole.interval_seconds, writes), (0.1, vec![10, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 5, 10]));
+}
+
+#[test]
+fn the_time_in_which_a_class_does_not_tap_is_no_outage() {
+    let mut load = Load { may_idle: true, ..Load::default() };
+    load.call(put(), (1_500, 1_502), ok(), false);
+    load.fault(3_000, 8_000);
+    load.call(put(), (6_000, 6_400), ok(), false);
+    assert_eq!(figures(&load.statistics(), "during fault 1").0, Some(400));
 }
 
 #[test]
@@ -163,7 +174,7 @@ fn neither_a_retried_attempt_nor_an_error_of_the_api_is_a_failed_request() {
 
 fn load_of_program() -> Load {
     let started = ProgramEvent { at: 0, change: ProgramChange::Started { process: 1 } };
-    Load { events: vec![(0, Event::Program(started))], faults: 0 }
+    Load { events: vec![(0, Event::Program(started))], faults: 0, may_idle: false }
 }
 
 #[test]
