@@ -197,7 +197,9 @@ fn a_class_that_never_collides_is_told_so_and_still_gets_the_answer() {
         assert_eq!(phones.each_ref().map(|phone| class.told(phone)), ["sold", "sold"]);
         assert_eq!(class.teacher("/round/end", "").0, 204);
     }
-    assert!(class.run.end(5).contains("Answer 3"));
+    // The page stays open for a viewer who has a name.
+    class.poll(&format!("/picture?token={}&viewer=test", class.token), |picture| picture["verdict"][0] == "Answer 3: both of you.");
+    class.run.end(5);
 }
 
 #[test]
