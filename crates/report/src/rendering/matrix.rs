@@ -50,7 +50,10 @@ pub(crate) fn blocks(matrix: &MatrixResult, format: Format, screen: Screen) -> V
     // A pause or a limit that only some of the strategies have can decide the ranking.
     let has_several_strategies = !matrix.rows.iter().map(|row| &row.strategy).all_equal();
     let tuned = matrix.variants.iter().filter(|variant| has_several_strategies && !variant.strategy_settings.is_empty());
-    let tuned = tuned.map(|variant| format!("settings of {}: {}", variant.variant, variant.strategy_settings.join(", ")));
+    let tuned = tuned.into_group_map_by(|variant| &variant.strategy_settings).into_iter().sorted_by_key(|(settings, _)| *settings);
+    let tuned = tuned.map(|(settings, variants)| {
+        format!("settings of {}: {}", variants.iter().map(|variant| &variant.variant).join(", "), settings.join(", "))
+    });
     let notes = Block::Notes(choice.notes().into_iter().chain(tuned).chain(not_run).collect());
     choice.blocks(format, screen).into_iter().chain([notes]).collect()
 }

@@ -44,14 +44,19 @@ impl Factor {
 pub(crate) struct Effect<'a> {
     pub(crate) factor: Factor,
     pub(crate) others: Vec<Factor>,
-    /// A ranking for each combination of the other factors in which at least two variants can be ranked.
+    /// A ranking for each combination of the other factors in which at least two variants can be ranked, and no unsettled one looks better.
     pub(crate) rankings: Vec<Ranking<'a>>,
     /// Whether every combination has one.
     pub(crate) is_complete: bool,
 }
 
 /// The effect of each factor on a metric, the largest first. Empty unless there are several factors.
-pub(crate) fn effects<'a>(variants: &'a [Variant<'a>], ranked: &[&'a Variant<'a>], metric: Metric) -> Vec<Effect<'a>> {
+pub(crate) fn effects<'a>(
+    variants: &'a [Variant<'a>],
+    ranked: &[&'a Variant<'a>],
+    unsettled: &[&Variant],
+    metric: Metric,
+) -> Vec<Effect<'a>> {
     let factors = Factor::all(variants);
     let effect = |factor: &Factor| {
         let others = factors.iter().filter(|other| *other != factor).cloned().collect_vec();
@@ -59,7 +64,9 @@ pub(crate) fn effects<'a>(variants: &'a [Variant<'a>], ranked: &[&'a Variant<'a>
         let combinations = variants.iter().map(combination).unique().collect_vec();
         let ranking = |wanted: &String| {
             let rivals = ranked.iter().copied().filter(|variant| combination(variant) == *wanted).collect_vec();
-            Ranking::of(&rivals, metric, &[]).filter(|_| rivals.len() > 1)
+            let mut unsettled = unsettled.iter().filter(|variant| combination(variant) == *wanted);
+            let ranking = Ranking::of(&rivals, metric, &[]).filter(|_| rivals.len() > 1)?;
+            (!unsettled.any(|variant| ranking.is_outdone_by(variant))).then_some(ranking)
         };
         let rankings = combinations.iter().filter_map(ranking).collect_vec();
         Effect { factor: factor.clone(), is_complete: rankings.len() == combinations.len(), rankings, others }

@@ -80,6 +80,15 @@ impl<'a> Ranking<'a> {
         leaders.insert(0, best);
         Some(Self { metric, leaders, beaten, runs, runs_needed })
     }
+
+    /// Whether a variant that was left out of the ranking looks clearly better than the leader, who then is no winner.
+    pub(crate) fn is_outdone_by(&self, unranked: &Variant) -> bool {
+        let (Some(leader), Some(rival)) = (self.leaders.first(), unranked.median(self.metric)) else { return false };
+        match self.metric.unit() {
+            Unit::PerSecond => rival.value > leader.figure.value * (1.0 + SPREAD_OF_RUNS),
+            _ => leader.figure.value > rival.value * (1.0 + SPREAD_OF_RUNS) && !rival.is_lower_bound(),
+        }
+    }
 }
 
 pub(crate) fn by_size<'e, 'a>(one: &'e Entry<'a>, other: &'e Entry<'a>) -> [&'e Entry<'a>; 2] {

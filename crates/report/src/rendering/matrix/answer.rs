@@ -3,6 +3,7 @@
 use itertools::Itertools as _;
 use ticketcd_base::settings::metric::Metric;
 
+use super::columns::title;
 use crate::deciding::matrix::MatrixRow;
 use crate::deciding::matrix::criteria::{Ceiling, UNSERVED_SHARE, criteria, rankings, sold_out_share};
 use crate::deciding::matrix::effects::effects;
@@ -10,7 +11,7 @@ use crate::deciding::matrix::ranking::{Ranking, Tested};
 use crate::deciding::matrix::variants::{Variant, all_runs};
 use crate::deciding::result::RunVerdict;
 use crate::measuring::bottleneck::LimitKind;
-use crate::measuring::settling::SOLD_OUT_SHARE;
+use crate::measuring::settling::{SOLD_OUT_SHARE, SteadyState};
 use crate::numbers::{counted, list, percent, precise_percent};
 use crate::rendering::summary::verdict_word;
 use crate::table::{BAD, DOUBTFUL, GOOD, Tone};
@@ -50,11 +51,22 @@ pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested) -> Answer
         (true, true) => " among the variants that passed",
         (false, true) => "",
     };
-    let effects = rankings.first().filter(|_| ranked.len() > 1).map(|first| (effects(variants, &ranked, first.metric), first.metric));
+    let effects =
+        rankings.first().filter(|_| ranked.len() > 1).map(|first| (effects(variants, &ranked, &unranked, first.metric), first.metric));
     // With several settings, the best of all variants would hide that the winner may depend on the load.
     if let Some((effects, metric)) = effects.filter(|(effects, _)| !effects.is_empty()) {
+        // An unsettled variant needs no mention here, because no winner is named where it looks better.
+        let among = if has_excluded { among } else { "" };
         sentences.extend(effects.iter().map(|effect| effect.sentence(metric, ranked[0], among)));
     } else {
+        if let Some(first) = rankings.first() {
+            let better = list(unranked.iter().filter(|variant| first.is_outdone_by(variant)).map(|variant| variant.name()), "and");
+            let what = title(first.metric);
+            sentences.splice(
+                ..0,
+                (!better.is_empty()).then(|| format!("There is no winner yet: {better} led in {what}, but not at a steady rate.")),
+            );
+        }
         sentences.extend(rankings.iter().zip([among, " among these"]).map(|(ranking, among)| ranking.sentence(among)));
     }
     sentences.extend(ceiling.map(explain));
@@ -87,6 +99,10 @@ fn unsettled(variants: &[Variant]) -> Vec<String> {
     sentences.extend(
         (!sentences.is_empty()).then(|| "To get figures that can be compared, make the load longer (--duration or --total).".to_owned()),
     );
+    let mut unsettled_runs = sound().filter(|variant| variant.unsettled_because().is_some()).flat_map(|variant| &variant.runs);
+    if unsettled_runs.any(|row| row.shop_processes.is_some() && row.steady_state == Some(SteadyState::Falling)) {
+        sentences.push("A shop also slows down as each user's list of purchases grows, so try more users (dataset.users).".to_owned());
+    }
     sentences
 }
 

@@ -300,7 +300,15 @@ fn a_variant_without_a_steady_state_is_shown_but_not_ranked() {
     assert_says(&matrix, "`batched` sold the most", &[]);
     matrix.rows[4].steady_state = Some(SteadyState::Falling);
     let parts = ["`batched` reached no steady state, because the rate was still falling", "batched pass (3,000/s)", "in parentheses"];
-    assert_says(&matrix, "`sharded` sold 15 times as much as `hold`", &parts);
+    assert_says(&matrix, "There is no winner yet: `batched` led in orders sold, but not at a steady rate. `sharded` sold 15 times", &parts);
+}
+
+#[test]
+fn the_winner_does_not_change_because_the_fastest_variant_is_unsettled() {
+    let mut matrix = grid(&BY_LOAD, &["8 a 2500", "8 b 80", "8 c 450", "150 a 2200", "150 b 150", "150 c 80"]);
+    matrix.rows.iter_mut().filter(|row| row.variant == "150-a").for_each(|row| row.steady_state = Some(SteadyState::Falling));
+    let text = render(&matrix, Screen::plain(400));
+    assert!(text.contains("`a` sold the most") && text.contains("dataset.users") && !text.contains("`b` sold the most"), "{text}");
 }
 
 #[test]
@@ -311,7 +319,7 @@ fn rates_that_are_far_apart_get_a_logarithmic_axis_and_a_line_for_each_strategy(
     for part in [">1/s<", ">100/s<", ">10,000/s<", "500: a 3,000/s, b 3/s (no steady state)", "class=\"unsettled two\""] {
         assert!(chart.contains(part), "{part} is not in {chart}");
     }
-    assert_says(&matrix, "`a` sold the most among the ranked variants with 16 clients, by a factor of 40 over `b`.", &[]);
+    assert_says(&matrix, "`a` sold the most with 16 clients, by a factor of 40 over `b`.", &[]);
 }
 
 #[test]
