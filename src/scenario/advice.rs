@@ -40,6 +40,15 @@ impl Scenario {
                     .to_owned(),
             );
         }
+        if let Workload::Coordination(locks) = &load.workload
+            && locks.hold.is_some_and(|hold| hold.0 * (load.buyers.div_ceil(locks.names.max(1)).saturating_sub(1)) > locks.lease_ttl.0 / 2)
+        {
+            advice.push(
+                "A client waits for a lock for half of its lease's TTL, which is less than the others hold the lock, so some may time \
+                 out. Raise load.workload.coordination.lease_ttl."
+                    .to_owned(),
+            );
+        }
         if load.workload != Workload::Shop || self.shop.is_some() {
             return advice;
         }
@@ -152,6 +161,7 @@ mod tests {
             (advice(|scenario| scenario.dataset.users = 99), "100 buyers share 99 users", "dataset.users"),
             (advice(|scenario| scenario.load.timeout = Span::milliseconds(900)), "900ms", "load.timeout"),
             (loaded("kv", "load.workload={ coordination = {} }").advice(), "hold each lock", "coordination.hold"),
+            (loaded("kv", "load.workload={ coordination = { hold = '250ms' } }").advice(), "may time out", "coordination.lease_ttl"),
             (loaded("demo-faults", "load.duration=7s").advice(), "fault 2 (partition) starts at 8s", "load.duration"),
             (loaded("kv", "objective=[{ metric = 'purchases_per_second', above = 1 }]").advice(), "no purchases", "put.response.p99"),
             (loaded("kv", "objective=[{ metric = 'list.response.p99', below = '1s' }]").advice(), "no list operations", "put.response"),

@@ -26,11 +26,13 @@ impl Scenario {
     /// Describes what a run would do. `plan` is the fault plan that `seed` generates.
     pub fn render_plan(&self, kind: &RunKind, plan: &Plan, seed: u64, screen: Screen) -> String {
         let title = if self.description.is_empty() { self.name.clone() } else { format!("{}: {}", self.name, self.description) };
-        let (has_shop, load) = match kind {
+        let (has_shop, mut load) = match kind {
             RunKind::Workload => (self.load.workload == Workload::Shop, self.load_lines()),
             RunKind::Program { .. } if self.shop.is_some() => (true, self.load_lines()),
             RunKind::Program { .. } => (self.program_sells(), vec![self.program_line()]),
         };
+        let only_members = &self.load.only_members;
+        load.extend((!only_members.is_empty()).then(|| format!("clients only on {}", only_members.iter().join(", "))));
         let sections = [
             ("Scenario", vec![title]),
             ("Cluster", self.cluster_lines()),

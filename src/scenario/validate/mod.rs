@@ -36,8 +36,7 @@ pub(super) fn validate(scenario: &Scenario) -> Checked {
     objectives::objectives(scenario)?;
     objectives::known(&scenario.known)?;
     // How many members an existing cluster has is known when it was looked at: one endpoint may lead to all of them.
-    let is_external = scenario.cluster.exists();
-    named_members(scenario, if is_external { *limits::MEMBERS.end() } else { scenario.cluster.members })
+    if scenario.cluster.exists() { faults(scenario, *limits::MEMBERS.end()) } else { scenario.check_faults() }
 }
 
 /// Whether a class can buy the seats in each round of a lesson.
@@ -69,12 +68,6 @@ fn rounds(Scenario { lesson, dataset, load, cluster, .. }: &Scenario) -> Checked
         _ => return Ok(()),
     };
     Err(Problem::new("lesson.round", format!("a class needs {obstacle}")).help(help))
-}
-
-/// The settings that name members, for a cluster of this size.
-fn named_members(scenario: &Scenario, members: u8) -> Checked {
-    load::only_members(&scenario.load, members)?;
-    faults(scenario, members)
 }
 
 /// Whether the times that have a hard limit stay within it when they are multiplied.
@@ -116,9 +109,10 @@ fn faults(scenario: &Scenario, members: u8) -> Checked {
 }
 
 impl Scenario {
-    /// Whether the faults make sense on the cluster, now that its members are known.
+    /// Whether the faults and the choice of members make sense on the cluster, now that its members are known.
     pub fn check_faults(&self) -> Checked {
-        named_members(self, self.cluster.members)
+        load::only_members(&self.load, self.cluster.members)?;
+        faults(self, self.cluster.members)
     }
 }
 
