@@ -190,7 +190,7 @@ bench-compare: build
 	$(CARGO) bench --locked --bench drivers -- $(CURDIR)/docs/reference/performance.md
 	$(CARGO) bench --locked --bench proxy -- $(CURDIR)/docs/reference/performance.md
 
-# reports/hot-ticket, in about 25 minutes after the build, on an idle machine. It needs Python with pip, which installs matplotlib.
+# reports/hot-ticket, in about 15 minutes after the build, on an idle machine. It needs Python with pip, which installs matplotlib.
 study: target/dist/ticketcd
 	python3 -m pip install --quiet --upgrade --target target/study/python 'matplotlib==3.10.*'
 	rm -rf target/study/runs

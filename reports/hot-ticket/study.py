@@ -23,7 +23,7 @@ ETCD = "3.7"
 STRATEGIES = ["batched", "seats", "sharded", "hold", "fenced-lock", "optimistic", "quoted"]
 BUYERS = [16, 100, 500, 3000]
 # The best strategies go on to the second part, with this many buyers.
-FINALISTS, FINAL_BUYERS = 2, 500
+FINALISTS, FINAL_BUYERS = ["batched", "seats"], 500
 # Single runs of one plan can differ by this factor, so a smaller difference decides nothing. ticketcd's own rankings use the same rule.
 TIE = 1.2
 COLOURS = dict(zip(STRATEGIES, ["#0b62c4", "#b34700", "#1d8a70", "#6a4c93", "#9a2c6b", "#555a66", "#8a7a00"], strict=True))
@@ -46,14 +46,25 @@ class Run:
     verdict: str
 
 
-def measure(ticketcd: str, out: Path, flags: list[str]) -> list[Run]:
+def rows_of(ticketcd: str, out: Path, strategies: list[str], flags: list[str]) -> list[dict[str, Any]]:
     if not (out / "matrix.json").exists():
-        subprocess.run([ticketcd, "run", str(HERE / "sale.toml"), "--etcd", ETCD, "--out", str(out), *flags], check=False)
+        command = [ticketcd, "run", str(HERE / "sale.toml"), "--etcd", ETCD, "--out", str(out), "--strategy", ",".join(strategies)]
+        subprocess.run(command + flags, check=False)
     matrix = json.loads((out / "matrix.json").read_text())
-    unusable = [row["directory"] for row in matrix["rows"] if row["verdict"] != "pass" or "disturbed_share" in row]
-    if unusable or matrix["not_run"]:
-        sys.exit(f"These runs did not pass, were disturbed or are missing: {unusable + matrix['not_run']}. See {out}/report.html.")
-    return [run_of(out.name, row) for row in matrix["rows"]]
+    if failed := [row["directory"] for row in matrix["rows"] if row["verdict"] != "pass"] + matrix["not_run"]:
+        sys.exit(f"These runs did not pass or are missing: {failed}. See {out}/report.html.")
+    return list(matrix["rows"])
+
+
+def measure(ticketcd: str, out: Path, strategies: list[str], flags: list[str]) -> list[Run]:
+    """If other programs disturb one of a strategy's runs, all of its runs are replaced once."""
+    rows = rows_of(ticketcd, out, strategies, flags)
+    if disturbed := sorted({row["strategy"] for row in rows if "disturbed_share" in row}):
+        rows = [row for row in rows if row["strategy"] not in disturbed]
+        rows += rows_of(ticketcd, out.with_name(f"{out.name}-again"), disturbed, flags)
+    if any("disturbed_share" in row for row in rows):
+        sys.exit("Other programs keep disturbing the runs. Use an idle machine.")
+    return [run_of(out.name, row) for row in rows]
 
 
 def run_of(part: str, row: dict[str, Any]) -> Run:
@@ -68,7 +79,7 @@ def run_of(part: str, row: dict[str, Any]) -> Run:
         sold_per_second=round(row["figures"]["purchases_per_second"], 1),
         p99_ms=round(row["figures"]["purchase.response.p99"], 1),
         p99_is_lower_bound="purchase.response.p99" in row["lower_bounds"],
-        gave_up_share=round(row["figures"]["conflict_share"], 3),
+        gave_up_share=round(row["figures"]["conflict_share"], 5),
         is_settled=row.get("steady_state") == "reached",
         verdict=row["verdict"],
     )
@@ -76,11 +87,6 @@ def run_of(part: str, row: dict[str, Any]) -> Run:
 
 def pick(runs: list[Run], **wanted: object) -> list[Run]:
     return [run for run in runs if all(getattr(run, name) == value for name, value in wanted.items())]
-
-
-def best_strategies(runs: list[Run]) -> list[str]:
-    """The strategies by their lowest rate, because a rush is decided by the worst case."""
-    return sorted(STRATEGIES, key=lambda name: -min(run.sold_per_second for run in pick(runs, strategy=name)))
 
 
 def rounded(value: float) -> str:
@@ -97,47 +103,61 @@ def duration(milliseconds: float) -> str:
     return f"{rounded(milliseconds / 1000)} s" if milliseconds >= 995 else f"{rounded(milliseconds)} ms"
 
 
-def beats(winners: list[Run], losers: list[Run]) -> bool:
-    """Whether even the slowest of some runs was clearly faster than the fastest of the others."""
-    return min(run.sold_per_second for run in winners) > TIE * max(run.sold_per_second for run in losers)
+def slowest(runs: list[Run]) -> str:
+    return duration(max(run.p99_ms for run in runs))
+
+
+def beats(one: Run, other: Run) -> bool:
+    return one.sold_per_second > TIE * other.sold_per_second
+
+
+def rivals(runs: list[Run], of: Run) -> list[Run]:
+    return [run for run in pick(runs, buyers=of.buyers) if run != of]
 
 
 def recommendation(loads: list[Run], setups: list[Run]) -> list[str]:
-    """The headline comes first."""
-    best, other = best_strategies(loads)[:FINALISTS]
-    finalists = pick(loads, strategy=best) + pick(loads, strategy=other)
-    rush = pick(loads, buyers=BUYERS[-1])
-    slow = [run for run in rush if run not in finalists]
-    far_best, far_other = (pick(setups, strategy=name, processes=4, round_trip_ms=30) for name in (best, other))
-    at_each_load = [pick(loads, buyers=buyers) for buyers in BUYERS]
+    """The headline comes first. The argument is written by hand, so this fails if the runs no longer support it."""
+    batched, seats = (pick(loads, strategy=name) for name in FINALISTS)
+    slow = [run for run in pick(loads, buyers=BUYERS[-1]) if run.strategy not in FINALISTS]
+    far_batched, far_seats = (pick(setups, strategy=name, processes=1, round_trip_ms=30) for name in FINALISTS)
+    split_batched, split_seats = (pick(setups, strategy=name, processes=4) for name in FINALISTS)
     premises = {
-        "one strategy wins under every load": all(
-            beats(pick(runs, strategy=best), [run for run in runs if run.strategy != best]) for runs in at_each_load
-        ),
-        "only two strategies withstand a rush": beats(pick(rush, strategy=other), slow),
-        "the rates of those two are steady": all(run.is_settled for run in finalists + far_best + far_other),
+        "`batched` wins under every load": all(beats(run, rival) for run in batched for rival in rivals(loads, run)),
+        "`seats` is the only other one to withstand a rush": all(beats(seats[-1], run) for run in slow),
+        "distance takes away the lead of `batched`": not any(map(beats, far_batched, far_seats)),
+        "several processes make only `batched` give up": all(run.gave_up_share >= 0.01 for run in split_batched)
+        and not any(run.gave_up_share for run in split_seats),
+        "the rates of both are steady": all(run.is_settled for run in batched + seats + setups),
     }
     if failed := [premise for premise, holds in premises.items() if not holds]:
         sys.exit(f"The recommendation assumes that {' and that '.join(failed)}. These runs don't show that: see figures.csv.")
-    far_advice = f"still use `{best}`" if beats(far_best, far_other) else f"use `{other}`" if beats(far_other, far_best) else None
     headline = (
-        f"**If one process can take all orders for the event, use `{best}`:** it sold {rates(pick(loads, strategy=best))} orders per "
-        f"second, against {rates(pick(loads, strategy=other))} for `{other}`, the next best."
+        f"**With one shop process and no delay between the etcd members, use `batched`.** It sold {rates(batched)} orders per "
+        f"second, against {rates(seats)} for `seats`. Otherwise, use `seats`."
     )
-    spread_out = (
-        f"**With four shop processes and 30 ms between members, {far_advice or 'neither clearly wins'}:** `{other}` sold "
-        f"{rates(far_other)} orders per second there, and `{best}` {rates(far_best)}."
+    distance = (
+        f"**With 30 ms between members, `batched` loses its lead.** One process sold {rates(far_batched)} orders per second with it, "
+        f"and {rates(far_seats)} with `seats`."
+    )
+    shares = sorted(run.gave_up_share for run in split_batched)
+    processes = (
+        f"**With four shop processes, `batched` can still sell more, but it turns buyers away.** It sold {rates(split_batched)} orders per "
+        f"second, but {shares[0]:.0%} to {shares[-1]:.0%} of its orders gave up after 12 conflicts. Its p99 was up to "
+        f"{slowest(split_batched)}. `seats` sold {rates(split_seats)} with a p99 of up to {slowest(split_seats)}, and no order gave up."
     )
     others = (
-        f"**Don't use the other strategies for a rush.** With {BUYERS[-1]:,} buyers, the best of them averaged about "
+        f"**Don't use the other strategies for a rush.** With {BUYERS[-1]:,} buyers, the best of them averaged roughly "
         f"{rounded(max(run.sold_per_second for run in slow))} orders per second."
     )
-    return [headline, spread_out, others]
+    return [headline, distance, processes, others]
+
+
+def gave_up(run: Run) -> str:
+    return f", {run.gave_up_share:.0%} gave up" if run.gave_up_share >= 0.005 else ""
 
 
 def cell(run: Run) -> str:
-    text = f"{rounded(run.sold_per_second)}/s, {'≥ ' if run.p99_is_lower_bound else ''}{duration(run.p99_ms)}"
-    text += f", {run.gave_up_share:.0%} gave up" if run.gave_up_share >= 0.005 else ""
+    text = f"{rounded(run.sold_per_second)}/s, {'≥ ' if run.p99_is_lower_bound else ''}{duration(run.p99_ms)}{gave_up(run)}"
     return text if run.is_settled else f"({text})"
 
 
@@ -160,9 +180,9 @@ def draw_curves(runs: list[Run], name: str, title: str, value: Callable[[Run], f
         line, style = pick(runs, strategy=strategy), {"color": COLOURS[strategy], "marker": MARKERS[strategy]}
         axes.plot([run.buyers for run in line], [value(run) for run in line], label=strategy, **style)
         unsettled = pick(line, is_settled=False)
-        axes.plot([run.buyers for run in unsettled], [value(run) for run in unsettled], "", markerfacecolor="white", linestyle="", **style)
+        axes.plot([run.buyers for run in unsettled], [value(run) for run in unsettled], markerfacecolor="white", linestyle="", **style)
     axes.plot([], [], "o", color="black", markerfacecolor="white", label="no steady state")
-    axes.set(xscale="log", yscale="log", xlabel="buyers")
+    axes.set(xscale="log", yscale="log", xlabel="buyers (both axes are logarithmic)")
     axes.set_title(title, loc="left", fontweight="bold")
     axes.set_xticks(BUYERS, [f"{buyers:,}" for buyers in BUYERS])
     axes.yaxis.set_major_formatter(lambda tick, _: label(tick))
@@ -183,7 +203,7 @@ def draw_setups(runs: list[Run], strategies: list[str]) -> None:
         line = pick(runs, strategy=strategy)
         places, values = [place + offset for place in range(len(line))], [run.sold_per_second for run in line]
         bars = axes.barh(places, values, 0.4, color=COLOURS[strategy], hatch=hatch, edgecolor="white", label=strategy)
-        axes.bar_label(bars, [rounded(run.sold_per_second) + ("" if run.is_settled else " (no steady state)") for run in line], padding=3)
+        axes.bar_label(bars, [rounded(run.sold_per_second) + gave_up(run) for run in line], padding=3)
         axes.set_yticks(range(len(line)), [setup_name(run) for run in line])
     axes.invert_yaxis()
     axes.margins(x=0.1, y=0.02)
@@ -212,10 +232,9 @@ def machine(runs: Path) -> str:
 
 
 def main(ticketcd: str, runs: Path) -> None:
-    loads = measure(ticketcd, runs / "loads", ["--strategy", ",".join(STRATEGIES), "--vary", f"clients={','.join(map(str, BUYERS))}"])
-    finalists = best_strategies(loads)[:FINALISTS]
+    loads = measure(ticketcd, runs / "loads", STRATEGIES, ["--vary", f"clients={','.join(map(str, BUYERS))}"])
     varied = ["--vary", "load.drivers=1,4", "--vary", "cluster.peer_round_trip=0ms,30ms", "--vary", "cluster.members=3,5"]
-    setups = measure(ticketcd, runs / "setups", ["--strategy", ",".join(finalists), "--buyers", str(FINAL_BUYERS), *varied])
+    setups = measure(ticketcd, runs / "setups", FINALISTS, ["--buyers", str(FINAL_BUYERS), *varied])
     setups.sort(key=lambda run: (run.processes, run.round_trip_ms, run.members))
     page = HERE / "README.md"
     replace(page, "machine", machine(runs))
@@ -233,7 +252,7 @@ def main(ticketcd: str, runs: Path) -> None:
     plt.rcParams.update({"svg.fonttype": "none", "svg.hashsalt": "study", "axes.spines.top": False, "axes.spines.right": False})
     draw_curves(loads, "sold.svg", "Orders sold per second", lambda run: run.sold_per_second, lambda tick: f"{tick:,g}")
     draw_curves(loads, "p99.svg", "Time until a buyer has a ticket or gives up (p99)", exact_p99, duration)
-    draw_setups(setups, finalists)
+    draw_setups(setups, FINALISTS)
     print("\n".join(advice))
 
 
