@@ -90,7 +90,7 @@ const LOADS: [Load; 6] = [
         arguments: "stm --stm-locker=lock-rpc --keys=1 --txn-wr-percent=100",
         total_flag: "--total",
         rate_flag: "",
-        saturated: Pace { clients: 9, rate: None },
+        saturated: SATURATED,
         paced: ONE_CLIENT,
     },
     // `watch-latency` always has a single writer.
