@@ -37,7 +37,7 @@ impl Reader for RoomReader {
             let ShopChange::Purchases { user, added, .. } = change else { continue };
             self.classroom.change(|room| {
                 for seat in added.iter().flat_map(|purchase| &purchase.tickets).flat_map(|line| &line.seats) {
-                    room.seats.get_mut((*seat as usize).wrapping_sub(1)).into_iter().for_each(|users| users.push(user.to_text().into()));
+                    room.seats.get_mut((*seat as usize).wrapping_sub(1)).into_iter().for_each(|users| users.push(user.to_text()));
                 }
             });
         }

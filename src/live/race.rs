@@ -34,8 +34,8 @@ impl Race {
         let cause = conclusion.causes.first()?;
         let step = |actor: &str, action: &str| Step { actor: actor.to_owned(), action: action.to_owned(), ..Step::default() };
         let faults = result.faults.iter().filter(|fault| fault.start_seconds.is_some());
-        let before = faults.filter(|fault| cause.example.at_seconds.is_none() || fault.start_seconds <= cause.example.at_seconds);
-        let fault = before.last().map(|fault| step("the test", &fault.what_happened));
+        let mut before = faults.filter(|fault| cause.example.at_seconds.is_none() || fault.start_seconds <= cause.example.at_seconds);
+        let fault = before.next_back().map(|fault| step("the test", &fault.what_happened));
         let Some(table) = cause.example.table.as_ref().filter(|table| !table.state_heading.is_empty()) else {
             let steps = fault.into_iter().chain([step("etcd", plain_sentence(&cause.finding.name))]).collect();
             return Some(Self { caption: "What went wrong".to_owned(), subject: String::new(), steps });
