@@ -261,10 +261,11 @@ fn the_shorthands_work_on_every_built_in_scenario_and_so_does_their_advice() {
     let directory = tempfile::tempdir().unwrap();
     for scenario in ticketcd::scenario::library().iter().filter(|scenario| !scenario.name.starts_with("exec")) {
         let dry_run = |flags: &str| without_etcd(directory.path(), &format!("run {} --dry-run {flags}", scenario.name));
+        let ends_sold_out = ticketcd::scenario::load(scenario.name, &[]).unwrap().load.ends_sold_out;
         dry_run("--clients 7 --rate 500 --duration 11m")
             .expect_code(0)
             .expect_text(" 7 ")
-            .expect_text(if scenario.name == "concert" { "(at most 660 s)" } else { "s for 660 s" })
+            .expect_text(if ends_sold_out { "(at most 660 s)" } else { "s for 660 s" })
             .expect_text("a constant 500/s");
         let too_short = dry_run("--duration 1s");
         if too_short.code != Some(0) {
