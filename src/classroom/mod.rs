@@ -126,7 +126,7 @@ impl Classroom {
     /// Begins to take orders, and lets simulated buyers join a room in which nobody could collide. Returns the wishes, and a token that is
     /// cancelled when the round is to end early.
     pub(crate) fn open_sale(&self, seed: u64) -> (mpsc::Receiver<Wish>, CancellationToken) {
-        // Each buyer has at most one order under way, so the queue is never full.
+        // Each buyer has at most one order in flight, so the queue is never full.
         let ((wishes, received), ended) = (mpsc::channel(BUYERS_MAX), CancellationToken::new());
         self.change(|room| (room.stage, room.sale) = (Stage::Open, Some(Sale { wishes, ended: ended.clone() })));
         if self.students() < 2 {

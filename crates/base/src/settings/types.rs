@@ -255,7 +255,7 @@ pub struct Lesson {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Round {
-    /// What the class is told about the shop before the round.
+    /// A description of the shop, which the class sees before the round.
     pub introduction: String,
     /// The purchase strategy: `seats` or `naive-seats`. Its settings come from `load.strategy` or `load.alternatives`.
     pub strategy: String,
