@@ -5,6 +5,7 @@ use ticketcd_client::etcd::sampler::{View, await_view};
 use ticketcd_history::fault::{FaultEffect, RaftMessage};
 use ticketcd_judge::known_bugs::KnownBug;
 use ticketcd_testbed::fault::{Congestion, Direction, HoldMessages, Inject, LinkSet, MoveLeader, NewDisk};
+use ticketcd_testbed::net::{Flow, Link, LinkState};
 use ticketcd_testbed::testbed::Route;
 use tokio_util::sync::CancellationToken;
 
@@ -47,6 +48,37 @@ async fn a_member_that_lost_its_disk_joins_again_as_another_and_has_all_data() {
     assert_eq!((after.member_id, after.revision), (id, before.revision));
     assert_eq!(client.member_list(PATIENCE).await.unwrap().len(), 3);
     assert!(!client.server(PATIENCE).await.unwrap().is_learner);
+    bench.stop().await;
+}
+
+/// etcd asks its peers in the order of their URLs, and takes its id from the first list that it gets.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_member_does_not_take_its_id_from_a_peer_that_missed_the_replacement() {
+    let bench = Bench::of(|options| {
+        options.cluster.members = 5;
+        options.cluster.flags = vec!["--strict-reconfig-check=false".to_owned()];
+    })
+    .await;
+    let mut by_url: Vec<_> = bench.testbed.members().collect();
+    by_url.sort_by_key(|member| bench.testbed.member(*member).unwrap().peer_url());
+    let [lagging, replaced, majority @ ..] = by_url.as_slice() else { unreachable!() };
+    bench.inject(vec![Inject::MoveLeader(MoveLeader { to: Target::Member(majority[0].0) })], &CancellationToken::new()).await;
+    for other in majority {
+        for link in [Link::Peer { from: *lagging, to: *other }, Link::Peer { from: *other, to: *lagging }] {
+            bench.testbed.links().set(link, LinkState { flow: Flow::Lost, ..LinkState::default() });
+        }
+    }
+    let old_id = bench.client(*replaced, Route::Harness).await.status(PATIENCE).await.unwrap().member_id;
+
+    let fault = NewDisk { target: Target::Member(replaced.0), rejoin_after: Span::default(), readdress: false, remove_running: false };
+    bench.inject(vec![Inject::NewDisk(fault)], &CancellationToken::new()).await;
+
+    let stale = bench.client(*lagging, Route::Harness).await.member_list(PATIENCE).await.unwrap();
+    assert!(stale.iter().any(|listed| listed.id == old_id), "the peer has missed nothing");
+    let client = bench.client(*replaced, Route::Harness).await;
+    assert_ne!(client.status(PATIENCE).await.unwrap().member_id, old_id);
+    assert!(put(&client, PATIENCE).await);
+    bench.testbed.links().heal_all();
     bench.stop().await;
 }
 

@@ -281,12 +281,15 @@ pub(super) async fn join(
         // etcd must reject that: with a voter that has no log, the next failure can take the quorum.
         effects.push(FaultEffect::PromotedUnstarted { member });
     }
-    await_known_everywhere(id, others, |client| client.member_list(REQUEST_TIMEOUT)).await;
+    let is_running = |other| executor.testbed.member(other).is_ok_and(|control| control.is_running());
+    let lagging = await_known_everywhere(id, others, is_running, |client| client.member_list(REQUEST_TIMEOUT)).await;
+    executor.testbed.links().hide_from_new_member(lagging);
     let started = executor.rejoin(member, initial_cluster(listed, member)).await;
     executor.testbed.links().learn(id, member);
     actions.push(FaultAction::Process(started));
     // The learner first receives the database, and then loads it.
     let promoted = ask_for(REFUSING_MAX + 2 * executor.testbed.loading_time(), others, |client| promote(client, id)).await;
+    executor.testbed.links().hide_from_new_member(Vec::new());
     actions.push(action(member, MembershipChange::Promote, &promoted));
     promoted.map(|()| effects.push(FaultEffect::MemberReplaced { member, id }))
 }
@@ -317,7 +320,7 @@ pub async fn grow(testbed: &Testbed, mut prober: Prober, timeout: Duration) -> R
         let others: Vec<_> = testbed.members().zip(prober.clients.iter().cloned()).collect();
         let id = ask(&[(newest, client)], |client| add(client, peer_url.clone())).await?;
         let listed = members_with(id, &others, |client| client.member_list(REQUEST_TIMEOUT)).await?;
-        await_known_everywhere(id, &others, |client| client.member_list(REQUEST_TIMEOUT)).await;
+        await_known_everywhere(id, &others, |_| true, |client| client.member_list(REQUEST_TIMEOUT)).await;
         testbed.links().learn(id, member);
         control.rejoin(initial_cluster(listed, member)).await?;
         testbed.await_member_healthy(member, timeout).await?;
@@ -347,19 +350,29 @@ async fn members_with<'a, Member, Listed: Future<Output = Result<Vec<ListedMembe
     .await
 }
 
-/// Waits until no member lists the cluster without `id`. A new member takes its id from the first peer that responds. From one that lags
-/// it gets the id of its predecessor, and exits because that was removed.
+/// Waits until every running member lists `id`, and returns those that still don't after [`LAGGING_MAX`].
+///
+/// A new member takes its id from the first peer that responds. From one that lags it gets the id of its predecessor, and exits because
+/// that was removed. A member that fails to list the cluster may be lagging too: it may be paused, or unable to authenticate us behind a
+/// partition.
 async fn await_known_everywhere<'a, Member, Listed: Future<Output = Result<Vec<ListedMember>, ClientError>>>(
     id: u64,
     others: &'a [(MemberIndex, Member)],
+    is_running: impl Fn(MemberIndex) -> bool,
     list: impl Fn(&'a Member) -> Listed,
-) {
+) -> Vec<MemberIndex> {
     let began = Instant::now();
-    for (_, member) in others {
-        while began.elapsed() < LAGGING_MAX && list(member).await.is_ok_and(|listed| listed.iter().all(|listed| listed.id != id)) {
+    let mut lagging = Vec::new();
+    for (index, member) in others {
+        while is_running(*index) && !list(member).await.is_ok_and(|listed| listed.iter().any(|listed| listed.id == id)) {
+            if began.elapsed() >= LAGGING_MAX {
+                lagging.push(*index);
+                break;
+            }
             tokio::time::sleep(INTERVAL).await;
         }
     }
+    lagging
 }
 
 /// Adds a learner at this address, unless there is one already: an earlier request may have had no response.
@@ -404,7 +417,7 @@ mod tests {
     async fn a_new_member_waits_for_one_that_still_lists_its_predecessor() {
         let lists = |ids: &[&[u64]]| RefCell::new(ids.iter().map(|ids| listed(ids)).collect::<VecDeque<_>>());
         let others = [(MemberIndex(1), lists(&[&[2, 3, 9]])), (MemberIndex(2), lists(&[&[1, 2, 3], &[2, 3], &[2, 3, 9]]))];
-        await_known_everywhere(9, &others, |lists| async { Ok(lists.borrow_mut().pop_front().unwrap()) }).await;
-        assert!(others.iter().all(|(_, lists)| lists.borrow().is_empty()));
+        let lagging = await_known_everywhere(9, &others, |_| true, |lists| async { Ok(lists.borrow_mut().pop_front().unwrap()) }).await;
+        assert!(lagging.is_empty() && others.iter().all(|(_, lists)| lists.borrow().is_empty()));
     }
 }

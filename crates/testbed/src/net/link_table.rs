@@ -165,6 +165,8 @@ struct Table {
     lasting_delays: HashMap<Link, Duration>,
     members_by_authority: HashMap<String, MemberIndex>,
     members_by_id: HashMap<u64, MemberIndex>,
+    /// The members that refuse unidentified connections.
+    hidden: Vec<MemberIndex>,
     connections: Vec<Weak<Connection>>,
 }
 
@@ -349,6 +351,16 @@ impl LinkTable {
     pub fn learn(&self, member_id: u64, member: MemberIndex) {
         self.table.lock().members_by_id.insert(member_id, member);
         self.announce();
+    }
+
+    /// From now on, these members and no others refuse unidentified connections. A new member asks its peers for the member list over
+    /// such a connection, so it moves on to a peer that is not hidden.
+    pub(crate) fn hide_from_new_member(&self, members: Vec<MemberIndex>) {
+        self.table.lock().hidden = members;
+    }
+
+    pub(super) fn is_refused(&self, listener: MemberIndex, dialer: Dialer) -> bool {
+        dialer == Dialer::Unidentified && self.table.lock().hidden.contains(&listener)
     }
 
     /// The dialer of a peer connection, by the header of its first request.

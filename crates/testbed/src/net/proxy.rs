@@ -138,6 +138,9 @@ async fn carry(dialer: &mut TcpStream, route: &Route, cut: &CancellationToken) -
     if route.side == Side::Peers {
         first = read_header(dialer).await.map_err(|_| Cut)?;
         who = route.links.dialer(&peer_header::parse(&first));
+        if route.links.is_refused(route.member, who) {
+            return Err(Cut);
+        }
         tap = Some(PeerTap::new(route.member, &first, route.links.observer().is_some()));
     }
     let connection = route.links.register(Connection::new(route.member, who, tap, cut.clone()));
