@@ -2,6 +2,7 @@
 
 use parking_lot::Mutex;
 use ticketcd_base::terminal::{Screen, note};
+use ticketcd_testbed::release;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
@@ -44,6 +45,7 @@ pub fn watch(token: CancellationToken, what_happens_now: &'static str) -> std::i
         next().await;
         note(Screen::of_stderr().message(&format!("\nInterrupted: {what_happens_now}. Press Ctrl-C again to exit immediately.")));
         token.cancel();
+        release::interrupt_installations();
         next().await;
         FAREWELLS.lock().iter().for_each(note);
         std::process::exit(EXIT_INTERRUPTED);

@@ -4,6 +4,7 @@ use std::fs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use flate2::Compression;
@@ -103,10 +104,14 @@ fn archive() -> Vec<u8> {
     tar.into_inner().unwrap().finish().unwrap()
 }
 
+fn checksums(archive: &[u8]) -> String {
+    let hash: String = Sha256::digest(archive).iter().map(|byte| format!("{byte:02x}")).collect();
+    ["amd64", "arm64"].map(|architecture| format!("{hash}  etcd-v{VERSION}-linux-{architecture}.tar.gz\n")).concat()
+}
+
 async fn serve_archive(listener: TcpListener, tls: TlsAcceptor) {
     let archive = archive();
-    let hash: String = Sha256::digest(&archive).iter().map(|byte| format!("{byte:02x}")).collect();
-    let checksums = ["amd64", "arm64"].map(|architecture| format!("{hash}  etcd-v{VERSION}-linux-{architecture}.tar.gz\n")).concat();
+    let checksums = checksums(&archive);
     while let Ok((stream, _)) = listener.accept().await {
         let Ok(mut stream) = tls.accept(stream).await else { continue };
         let body = if read_head(&mut stream).await.contains("/SHA256SUMS ") { checksums.as_bytes() } else { &archive };
@@ -152,6 +157,34 @@ async fn a_mirror_is_trusted_when_this_machine_trusts_its_ca() {
     assert!(untrusted.contains("not signed by a CA that this machine trusts: name the CA's file in SSL_CERT_FILE"), "{untrusted}");
     let mistyped = company.install("127.0.0.1", &[("SSL_CERT_FILE", &company.at("mistyped.pem"))]).await.unwrap_err();
     assert!(mistyped.contains("mistyped.pem"), "{mistyped}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_download_survives_a_busy_server_a_refused_connection_and_a_cut() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let _mirror = AbortOnDropHandle::new(tokio::spawn(async move {
+        let archive = archive();
+        let answer = async |mut stream: TcpStream, status: u16, body: &[u8], sent: usize| {
+            read_head(&mut stream).await;
+            let head = format!("HTTP/1.1 {status} X\r\nContent-Length: {}\r\nConnection: close\r\n\r\n", body.len());
+            stream.write_all(&[head.as_bytes(), &body[..sent]].concat()).await.unwrap();
+        };
+        answer(listener.accept().await.unwrap().0, 503, b"", 0).await;
+        let (stream, sums) = (listener.accept().await.unwrap().0, checksums(&archive));
+        drop(listener);
+        answer(stream, 200, sums.as_bytes(), sums.len()).await;
+        tokio::time::sleep(Duration::from_millis(300)).await;
+        let listener = TcpListener::bind(address).await.unwrap();
+        for sent in [archive.len() / 2, archive.len()] {
+            answer(listener.accept().await.unwrap().0, 200, &archive, sent).await;
+        }
+    }));
+    let cache = tempfile::tempdir().unwrap();
+    let install = ticketcd(&["etcd", "install", VERSION]).env_clear().env("TICKETCD_CACHE", cache.path());
+    let output = install.env("TICKETCD_ETCD_BASE_URL", format!("http://{address}")).run_async().await;
+    output.expect_code(0);
+    assert!(std::process::Command::new(output.stdout.trim()).status().unwrap().success());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,5 +1,6 @@
 //! Downloads as this machine is set up for them: through its proxy, and with the CAs that it trusts.
 
+use std::cell::Cell;
 use std::io::{ErrorKind, Read as _};
 use std::net::IpAddr;
 use std::path::Path;
@@ -41,6 +42,8 @@ pub(super) struct Server {
     proxy: Option<String>,
     /// Why a file of CAs was not read.
     unread_roots: Option<String>,
+    /// Whether a download from it has succeeded.
+    has_responded: Cell<bool>,
 }
 
 impl Server {
@@ -64,7 +67,7 @@ impl Server {
             .timeout_connect(Some(connect_timeout))
             .timeout_recv_response(Some(response_timeout))
             .timeout_global(Some(DOWNLOAD_TIMEOUT));
-        Ok(Self { agent: config.build().into(), proxy: used_proxy, unread_roots })
+        Ok(Self { agent: config.build().into(), proxy: used_proxy, unread_roots, has_responded: Cell::new(false) })
     }
 
     /// Downloads a file of at most `limit` bytes. It tries again after a failure that may be temporary.
@@ -72,7 +75,10 @@ impl Server {
         let mut pauses = RETRY_PAUSES.into_iter();
         loop {
             let (error, is_temporary) = match self.attempt(url, limit, interrupted) {
-                Ok(content) => return Ok(content),
+                Ok(content) => {
+                    self.has_responded.set(true);
+                    return Ok(content);
+                }
                 Err(Failure::Interrupted) => return Err(FetchError::Interrupted),
                 Err(Failure::Stalled { bytes }) => (FetchError::Stalled { bytes, after: STALL_TIMEOUT }, true),
                 Err(Failure::Body { bytes, error }) => {
@@ -80,7 +86,7 @@ impl Server {
                     (FetchError::Cut { bytes, error }, is_temporary)
                 }
                 Err(Failure::Request(error)) => {
-                    let is_temporary = is_temporary(&error);
+                    let is_temporary = is_temporary(&error) || (self.has_responded.get() && is_unreachable(&error));
                     (self.classify(error), is_temporary)
                 }
             };
@@ -147,7 +153,6 @@ enum Failure {
     Stalled { bytes: usize },
 }
 
-/// A server that cannot be reached at all is not asked again, so that a machine without a network soon gets to the next source.
 fn is_temporary(error: &ureq::Error) -> bool {
     match error {
         ureq::Error::StatusCode(status) => matches!(status, 408 | 429 | 500 | 502..=504),
@@ -160,6 +165,12 @@ fn is_temporary(error: &ureq::Error) -> bool {
         }
         _ => false,
     }
+}
+
+/// A server that has never been reached is not asked again, so that a machine without a network soon gets to the next source.
+fn is_unreachable(error: &ureq::Error) -> bool {
+    matches!(error, ureq::Error::Timeout(Timeout::Resolve | Timeout::Connect) | ureq::Error::HostNotFound | ureq::Error::ConnectionFailed)
+        || (matches!(error, ureq::Error::Io(_)) && certificate_error(error).is_none())
 }
 
 fn address_of(proxy: &Proxy) -> String {

@@ -105,8 +105,12 @@ fn latest(environment: &Environment) -> Result<EtcdBinary, ReleaseError> {
     search.attempt(Source::Debian, "Debian packages", None, |directory| {
         debian::fetch(None, &DEBIAN_SUITES_FOR_NEWEST, directory, interrupted)
     });
-    cache::asked_now(environment);
     let found = search.end("etcd in a known-good version".to_owned(), &NEWEST_KNOWN_GOOD);
+    // That is no failed attempt, so it must not make the older release the default for a day.
+    if interrupted.is_cancelled() {
+        return found;
+    }
+    cache::asked_now(environment);
     let binary = match cached {
         Some(cached) if found.as_ref().map_or(true, |found| found.version <= cached.version) => cached,
         _ => found?,

@@ -4,6 +4,7 @@
 
 use std::ffi::OsString;
 use std::path::PathBuf;
+use std::sync::LazyLock;
 
 use ticketcd_history::io_reason;
 use tokio_util::sync::CancellationToken;
@@ -42,6 +43,13 @@ pub use versions::known_bad;
 /// Where the project's releases are.
 const BASE_URL: &str = "https://github.com/etcd-io/etcd/releases/download";
 
+static INTERRUPTED: LazyLock<CancellationToken> = LazyLock::new(CancellationToken::new);
+
+/// Ends the downloads and builds of this process, now and later. Any [`resolve`] may start one, so call this at Ctrl-C.
+pub fn interrupt_installations() {
+    INTERRUPTED.cancel();
+}
+
 /// Where etcd is looked for and installed.
 #[derive(Clone, Debug)]
 struct Environment {
@@ -73,7 +81,7 @@ impl Environment {
             path: variable("PATH").unwrap_or_default(),
             cache,
             base_url: base_url.as_deref().unwrap_or(BASE_URL).trim_end_matches('/').to_owned(),
-            interrupted: CancellationToken::new(),
+            interrupted: INTERRUPTED.clone(),
         })
     }
 
