@@ -154,7 +154,10 @@ pub enum CellProblem {
         .0, flags([Column::TicketType])
     )]
     RepeatedEvent(usize),
-    #[error("is a formula that has failed or was never calculated; correct it in your spreadsheet program, and save the workbook again")]
+    #[error(
+        "is a formula that has failed or was never calculated; type its value instead, or recalculate the workbook (Ctrl+Alt+F9 in Excel, \
+         Ctrl+Shift+F9 in LibreOffice) and save it"
+    )]
     NoResult,
     #[error("looks like the sum of other rows; delete the row, or use another name")]
     Subtotal,

@@ -160,7 +160,11 @@ fn cells_of_a_workbook_are_read_by_their_type() {
 fn zero_is_no_result_in_a_workbook_that_asks_to_be_calculated() {
     let rows = table("Gala|<c><f>2*29.5</f><v>0</v></c>|1");
     assert_says(xlsx(false, &[("visible", &rows)]), "at 0.00");
-    assert_says(workbook("<calcPr fullCalcOnLoad='1'/>", &[("visible", &rows)]), "never calculated");
+    let at_midnight = table("Gala|1|1|<c s='1'><v>46510</v></c>|<c s='1'><f>TIME(20,0,0)</f><v>0</v></c>");
+    for properties in ["<calcPr fullCalcOnLoad='1'/>", "<calcPr calcMode='manual' calcOnSave='0'/>"] {
+        assert_says(workbook(properties, &[("visible", &rows)]), "never calculated");
+        assert_says(workbook(properties, &[("visible", &at_midnight)]), "never calculated");
+    }
     assert_says(workbook("<calcPr fullCalcOnLoad='1'/>", &[("visible", &table("Gala|0|1"))]), "at 0.00");
 }
 

@@ -40,7 +40,7 @@ pub(super) fn records(
     let mut reader = workbook.worksheet_cells_reader(sheet)?;
     while let Some(cell) = reader.next_cell_with_formula_metadata()? {
         // XlsxWriter, which pandas uses, stores 0 as the result of every formula.
-        let is_stand_in = !was_calculated && values::text(&cell.value, None) == "0";
+        let is_stand_in = !was_calculated && values::is_zero(&cell.value);
         if cell.formula.is_some() && (cell.value == DataRef::Empty || is_stand_in) {
             cells.insert(cell.pos, Cell { text: "=…".to_owned(), is_broken: true });
         }

@@ -56,11 +56,14 @@ pub(super) fn parse(bytes: &[u8], names: &ColumnNames) -> Result<Listing, Listin
     Ok(listing)
 }
 
-/// Whether the workbook asks to be calculated when it is opened, as those do that a program has written. calamine does not report that.
+/// Whether the workbook asks to be calculated when it is opened, or was saved without being calculated. Programs that write workbooks say
+/// one or the other. calamine reports neither.
 fn must_be_calculated(unpacked: &[u8]) -> bool {
-    const FLAG: &[u8] = b"fullCalcOnLoad";
-    unpacked.windows(FLAG.len()).positions(|text| text == FLAG).any(|at| {
-        let value = unpacked[at + FLAG.len()..].iter().take(16).find(|letter| !b"=\"' \t\r\n".contains(letter));
-        matches!(value, Some(b'1' | b't'))
-    })
+    let is_set_to = |flag: &[u8], first_letters: &[u8]| {
+        unpacked.windows(flag.len()).positions(|text| text == flag).any(|at| {
+            let value = unpacked[at + flag.len()..].iter().take(16).find(|letter| !b"=\"' \t\r\n".contains(letter));
+            value.is_some_and(|letter| first_letters.contains(letter))
+        })
+    };
+    is_set_to(b"fullCalcOnLoad", b"1t") || is_set_to(b"calcOnSave", b"0f")
 }

@@ -25,6 +25,11 @@ pub(super) fn text(value: &DataRef<'_>, sign: Option<&str>) -> String {
     }
 }
 
+/// Whether the cell holds the number 0, in whatever format.
+pub(super) fn is_zero(value: &DataRef<'_>) -> bool {
+    matches!(value, DataRef::DateTime(time) if time.as_f64() == 0.0) || text(value, None) == "0"
+}
+
 /// The currency sign in a format such as `0.00 "€"` or `[$£-809]0.00`. Without it, mixed currencies would be added up.
 pub(super) fn currency_sign(format: &NumberFormat) -> Option<String> {
     format.format_id.filter(|id| *id >= FIRST_CUSTOM_FORMAT)?;
