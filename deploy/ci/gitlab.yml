@@ -25,8 +25,8 @@
     # GitLab caches only what is inside the project.
     TICKETCD_CACHE: $CI_PROJECT_DIR/.ticketcd-cache
   cache:
-    # Not the ref, which may have a slash. install.sh builds again when the sources differ.
-    key: ticketcd
+    # One for each job, because jobs may run on different architectures. install.sh installs again when the sources differ.
+    key: ticketcd-$CI_JOB_NAME_SLUG
     when: always
     paths:
       - .ticketcd

@@ -31,7 +31,9 @@ trap 'rm -rf "$work"' EXIT
 # Saves a file of the release, and returns false if the server does not have it. Any other failure ends the step: compiling would hide it.
 download() {
     local status
-    status=$(curl --silent --show-error --location --retry 3 --max-time 300 --output "$work/$1" --write-out '%{http_code}' "$release/$1") || exit 6
+    # By itself, --retry covers neither a connection that is cut nor one that stalls.
+    status=$(curl --silent --show-error --location --retry 3 --retry-all-errors --speed-limit 1 --speed-time 20 --max-time 300 \
+        --output "$work/$1" --write-out '%{http_code}' "$release/$1") || exit 6
     case $status in
     200) ;;
     404) return 1 ;;

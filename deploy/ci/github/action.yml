@@ -72,7 +72,8 @@ runs:
       uses: actions/cache@v5
       with:
         path: ${{ env.TICKETCD_CACHE || '~/.cache/ticketcd' }}/etcd
-        key: ticketcd-etcd-${{ runner.os }}-${{ runner.arch }}-${{ inputs.etcd }}
+        # GitHub never updates a cache, and what `latest` means changes with ticketcd.
+        key: ticketcd-etcd-${{ runner.os }}-${{ runner.arch }}-${{ inputs.etcd }}-${{ steps.names.outputs.fingerprint }}
     - name: Run the scenario
       shell: bash
       env:
