@@ -16,9 +16,13 @@ const MIB: f64 = 1_048_576.0;
 
 /// The load is as short as possible, because these cases are about the keys that are written before it.
 const DATABASE: &str = "kv --clients 8 --rate 10 --duration 2s --set load.timeout=30s --etcd-flag=--quota-backend-bytes=8589934592";
+/// With a million of these keys, the audit waits about 30 s for the members to hash their databases, or 2 s if their data is in memory
+/// (`TMPDIR=/dev/shm`).
 const SMALL_VALUES: &str = "--set load.workload.kv={put=1,range=1,val_size=1000,key_space_size=SIZE}";
 const LARGE_VALUES: &str = "--set load.workload.kv={put=1,range=1,val_size=500000,key_space_size=SIZE}";
 
+/// Shows whether memory grows with the length of a run. The checks' large buffers have fixed limits, but the checks keep a record of each
+/// write whose response was lost and, if users or roles change, of each lease.
 const SOAK: &str = r#"kv --rate 200 --duration SIZEs --set load.members=failover --set load.housekeeping.compact_every=20s
     --set load.workload.kv={put=1,put_ttl="5s",txn=2,range=1,val_size=256,key_space_size=10000,watchers=3,leases=100,lease_ttl="30s"}"#;
 const FAULTS: &str = r#"--set random_faults={every_min="15s",every_max="25s",pool=[{kill={target="any"}},{terminate={target="leader"}},{pause={target="follower",for="2s"}}]}"#;

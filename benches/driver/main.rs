@@ -4,6 +4,8 @@
 //! whole runs ([`runs`]), prints the tables, and writes the `buyers` table into `docs/reference/performance.md`. CPU time is that of this
 //! process, without the members and their supervisors.
 //! `cargo bench --bench driver -- [FILE] [ROUNDS] [SECONDS] [TABLE]` measures otherwise; TABLE is `buyers`, `members`, `parts` or `runs`.
+//!
+//! The members use most of the machine's CPU time, so extra work in a client changes its throughput less than its own CPU time.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "it prints for developers")]
 
@@ -47,7 +49,9 @@ const LOOP: Variant =
     Variant { name: "`etcd-client` loop, three watches", is_driver: false, records: false, collects: true, proxies: false };
 const DRIVER: Variant = Variant { name: "ticketcd", is_driver: true, records: true, collects: true, proxies: false };
 
-/// The numbers of members and buyers in each table.
+/// The numbers of members and buyers in each table. The largest number of buyers overloads the cluster, so that row compares retry policies
+/// more than clients: after a conflict, the loop immediately tries another purchase, whereas ticketcd backs off. Leave that row out of the
+/// manual.
 const BY_BUYERS: [(u8, u32); 4] = [(3, 64), (3, 256), (3, 1_000), (3, 10_000)];
 const BY_MEMBERS: [(u8, u32); 2] = [(1, 256), (5, 256)];
 

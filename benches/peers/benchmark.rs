@@ -16,7 +16,7 @@ use serde_json::Value;
 
 use tables::spread;
 
-/// The key that `benchmark range` reads, and the size of all values.
+/// The key that `benchmark range` reads, and the size of all values except those under the lock.
 const RANGE_KEY: &str = "00000000";
 const VALUE_BYTES: usize = 256;
 
@@ -105,7 +105,8 @@ const LOADS: [Load; 6] = [
         saturated: ONE_CLIENT,
         paced: Pace { clients: 1, rate: Some(50) },
     },
-    // `lease-keepalive` cannot keep a rate, so the latency is measured with a single client, for which nothing queues.
+    // `lease-keepalive` cannot keep a rate, so the latency is measured with a single client, for which nothing queues. It calls
+    // `KeepAliveOnce`, whereas ticketcd renews like an application that calls `KeepAlive`.
     Load {
         name: "lease keep-alives",
         workload: "kv",
@@ -227,7 +228,7 @@ impl Bench<'_> {
             rests.map(|rest| rest.trim().trim_end_matches(" secs.").parse::<f64>().expect("a number"))
         };
         // `watch-latency` reports the puts first, and then the events, which it times from the put's response. ticketcd times them from the
-        // put's request, so the two medians are added.
+        // put's request until it reads the event from the stream, so the two medians are added.
         Figures {
             per_second: numbers("Requests/sec:").next().expect("a rate") * events_per_request(load),
             median_ms: numbers("50% in").sum::<f64>() * 1e3,

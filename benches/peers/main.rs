@@ -38,7 +38,8 @@ use tables::spread;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const CLIENTS: [u32; 2] = [64, 256];
-/// What the program in Go does, and its name in the table.
+/// What the program in Go does, and its name in the table. The second variant puts the same watch load on the cluster as ticketcd's
+/// collectors do.
 const LOOPS: [(&str, &str); 2] = [("put", "the loop"), ("put-and-watch", "the loop, which also receives every write from every member")];
 /// A million, as the text says.
 const OPERATIONS: u64 = 1_000_000;
@@ -147,7 +148,8 @@ impl Model for Growing {
     }
 }
 
-/// Every check of a whole record, and one question about it, beside Porcupine with the same question.
+/// Every check of a whole record, and one question about it, beside Porcupine with the same question. The time of the checks includes
+/// reading, verifying, decompressing and decoding the history. Both the checks and Porcupine use several CPUs.
 fn judging(peers: &Path, scratch: &Path, rounds: u64) -> String {
     let (run, file) = (scratch.join("synthetic"), scratch.join("sightings"));
     let size = Size { operations: OPERATIONS, tickets: TICKETS, buyers: 1_000, seed: 1 };

@@ -47,7 +47,7 @@ impl Variant {
     }
 }
 
-/// Runs every variant of the scenario, as many times as the flags say.
+/// Runs every variant of the scenario, as many times as the flags say. `--expect` applies to each run separately.
 pub(super) async fn run(name: &str, flags: &RunFlags, seed: u64, judged: &Judged) -> Result<Exit, Failure> {
     let variants = variants(name, flags)?;
     if judged.expect.is_some() && variants.len() > 1 {

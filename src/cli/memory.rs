@@ -1,4 +1,5 @@
-//! A limit on the memory of a command: what was written to be judged may be made to exhaust it.
+//! A limit on the memory of a command: what was written to be judged may be made to exhaust it. Even a small history file can need a lot of
+//! memory, because it is compressed.
 //!
 //! The limit is on what the process has in memory, as the kernel counts it. It is looked at every few milliseconds, so that it is
 //! exceeded by what is allocated in between.

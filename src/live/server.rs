@@ -125,6 +125,7 @@ async fn picture(State(page): State<Page>, uri: Uri) -> impl IntoResponse {
     ([(header::CONTENT_TYPE, "application/json"), (header::CACHE_CONTROL, "no-store")], page.show(query(&uri, "viewer")))
 }
 
+/// The page's metrics, which Prometheus can scrape from `/metrics`.
 async fn figures(State(page): State<Page>) -> impl IntoResponse {
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], page.metrics())
 }

@@ -130,7 +130,8 @@ pub(super) async fn start_testbed<'run>(
     drivers: Option<Arc<Drivers>>,
     stop: CancellationToken,
 ) -> Result<RunContext<'run>, InvalidReason> {
-    // The live page can ask for a fault of any link. On an existing cluster its buttons need no proxy, and one would slow the load down.
+    // The live page can ask for a fault of any link. The proxies for that cost CPU time, so a live run is not a benchmark. On an existing
+    // cluster its buttons need no proxy, and one would slow the load down.
     let is_live = setup.options.page.is_some() && !setup.options.scenario.cluster.exists();
     let mut options = StartOptions {
         log_directory: Some(RunDir::new(&setup.directory).members()),

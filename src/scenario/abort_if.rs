@@ -1,4 +1,6 @@
 //! `--abort-if METRIC>BOUND`: an objective that ends the load, in short.
+//!
+//! An aborted run has therefore missed an objective, and exits with code 3.
 
 use itertools::Itertools as _;
 use ticketcd_base::settings::problem::Problem;

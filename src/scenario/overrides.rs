@@ -138,7 +138,8 @@ impl Override {
         (Self::split_values(text).ok()?.len() > 1).then(|| format!("to compare several values, use `ticketcd run` with --vary {argument}"))
     }
 
-    /// Sets the value in a document. Tables that are not there yet are added.
+    /// Sets the value in a document. Tables that are not there yet are added. A value that is a table replaces the whole table, so the
+    /// settings that it leaves out return to their defaults.
     fn apply(&self, document: &mut Value) -> Result<(), ScenarioError> {
         let steps: Vec<&str> = self.path.split('.').collect();
         let Some(value) = &self.value else {

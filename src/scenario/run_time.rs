@@ -25,7 +25,8 @@ pub(crate) struct RunTime {
 }
 
 impl Scenario {
-    /// The time that a run is expected to take, if the scenario's times are already [scaled](Self::scaled).
+    /// The time that a run is expected to take, if the scenario's times are already [scaled](Self::scaled). It leaves out downloads and the
+    /// start of containers or pods.
     pub(crate) fn run_time(&self) -> RunTime {
         let (load, space) = (&self.load, self.estimated_space());
         let seconds_if = |applies: bool, seconds: f64| if applies { seconds } else { 0.0 };

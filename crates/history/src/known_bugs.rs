@@ -413,7 +413,8 @@ pub const KNOWN_BUGS: [KnownBug; 49] = [
     bug("etcd#21966", "a member panics when it is asked for its status while it is removed", &["logs"], &[])
         .recognised_by("panic_while_removed")
         .without_canary("it shows in few runs"),
-    // `Cleanup` of etcdserver/server.go closes the backend while requests are served; see docs/findings/removed-member-panics.md.
+    // `Cleanup` of etcdserver/server.go closes the backend while requests are served; see docs/findings/removed-member-panics.md. The
+    // upstream issue describes a test that stops an embedded member, and etcd#14256 has the same top stack frames for 3.4.
     bug("etcd#17223", "a member panics when it serves a read while it shuts down", &["logs"], &[])
         .recognised_by("panic_while_stopping")
         .without_canary("it shows in few runs"),

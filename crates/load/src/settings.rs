@@ -134,7 +134,9 @@ impl Load {
         self.total.is_some() || self.ends_with_faults || self.ends_sold_out || self.arrivals.is_search()
     }
 
-    /// The minimum number of operations, if the load has one and can be extended to reach it.
+    /// The minimum number of operations, if the load has one and can be extended to reach it. A closed-loop load completes fewer operations
+    /// on a busy machine, so without a minimum a short run could pass after testing very little. For any other load, `operations_min`
+    /// counts only if the run has to stop that load early.
     pub fn minimum_operations(&self) -> Option<u64> {
         self.operations_min.filter(|_| self.arrivals.is_closed() && self.total.is_none()).map(u64::from)
     }

@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 /// A retry gets its response: one is lost in this time, at most.
 const LOSS_INTERVAL: Duration = Duration::from_millis(500);
+/// The same for requests that wrote nothing. Only a shop loses their responses.
 const READ_LOSS_INTERVAL: Duration = Duration::from_millis(100);
 /// After that time, the seed picks one of this many responses. Taking the first would fall into step with the program's loop.
 const LOSS_GAP_MAX: u32 = 4;

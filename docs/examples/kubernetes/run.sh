@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Starts kube-apiserver on the endpoints of `ticketcd exec`, and creates, watches and deletes objects until it is sent SIGTERM.
-# It needs kube-apiserver, curl and openssl. The API server listens on 127.0.0.1:PORT, or on the port of its instance.
+# It needs kube-apiserver (conda-forge has it in kubernetes-server), curl and openssl. The API server listens on 127.0.0.1:PORT, or on the
+# port of its instance.
 set -euo pipefail
 
 port=${TICKETCD_PORT:-${PORT:-16443}}

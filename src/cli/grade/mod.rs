@@ -1,4 +1,5 @@
-//! `ticketcd grade`: the scripts of a class in one table.
+//! `ticketcd grade`: the scripts of a class in one table. Each script gets a run of its own, so one that hangs, crashes or floods its
+//! output does not affect the others.
 
 mod class;
 mod encoding;

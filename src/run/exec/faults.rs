@@ -33,7 +33,8 @@ const STOP_WAIT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Put and deleted, so that there is a revision to compact at that no watch of the program has reached.
+/// Put and deleted, so that there is a revision to compact at that no watch of the program has reached. A program that watches all keys
+/// sees both changes.
 const FILLER_KEY: &str = "ticketcd/break-watches";
 
 #[derive(Clone)]
@@ -172,6 +173,7 @@ impl InstanceFaults {
         Some(FaultEffect::InstancePaused { instance })
     }
 
+    /// Acts on an instance even if it has exited or is idle. The fault then counts as injected, but may have no effect.
     async fn apply(&self, operation: InstanceOperation, instance: Instance, random: u64) -> Undo {
         match operation {
             InstanceOperation::Pause => {

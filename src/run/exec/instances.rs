@@ -240,6 +240,8 @@ impl Instances {
         (vec![("{endpoints}", endpoints.join(",")), ("{endpoint}", endpoint)], environment)
     }
 
+    /// Starts one instance, without standard input. The output of an unnamed instance goes to ticketcd's standard error. It inherits
+    /// ticketcd's umask, so only their owner can read the files that it creates.
     async fn start_one(&self, instance: Instance) -> io::Result<Program> {
         let slot = &self.slots[instance.index()];
         let (mut placeholders, mut environment) = self.connection(instance);

@@ -1,4 +1,6 @@
 //! A user's program as the load of a run, behind the recording proxy.
+//!
+//! The proxy times the program's requests, so objectives on their latency and on outages work as they do for any other load.
 
 mod faults;
 mod instances;
@@ -267,6 +269,7 @@ fn security(context: &RunContext<'_>) -> Result<Security, InvalidReason> {
     Ok(context.testbed.access(MemberIndex(0), Route::Load).map_err(failed(RunStep::Connect))?.security)
 }
 
+/// The proxy presents the members' certificate to the program, and all instances share one client certificate.
 fn tls(security: &Security) -> Option<std::io::Result<Tls>> {
     let authority = security.ca_certificate.as_deref()?;
     let (certificate, key) = local::member_identity(authority);

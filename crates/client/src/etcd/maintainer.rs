@@ -32,7 +32,8 @@ const RETRY_TIME: Duration = Duration::from_secs(20);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// A collector that is behind and has not advanced for this long belongs to a member that is down or cut off.
 const COLLECTOR_STALLED_AFTER: Duration = Duration::from_secs(1);
-/// How long a compaction waits for collectors that are still advancing.
+/// How long a compaction waits for collectors that are still advancing. After that, it keeps more revisions than it was asked to, because
+/// the checks need every revision.
 const COLLECTOR_WAIT: Duration = Duration::from_secs(5);
 const COLLECTOR_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -304,8 +305,8 @@ pub enum DefragmentationSkipped {
 
 /// Runs `defragment`, which sends the request to `member` and returns the outcome with anything else that its caller needs.
 ///
-/// On an existing cluster, this keeps the promise that only one member is blocked at a time. etcd goes on defragmenting after its client
-/// has given up, so no defragmentation follows one whose outcome is unknown.
+/// On an existing cluster, this keeps the promise that only one member is blocked at a time, because two blocked members can cost the
+/// quorum. etcd goes on defragmenting after its client has given up, so no defragmentation follows one whose outcome is unknown.
 ///
 /// # Errors
 /// When another member is blocked, or may be.

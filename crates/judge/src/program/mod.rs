@@ -208,7 +208,8 @@ impl Conduct {
         self.watches_ahead.find_skipped_changes(&self.versions, &self.watches);
     }
 
-    /// The events come from a [timeline](crate::core::restores::Timeline), so whatever the restore lost has not happened in them.
+    /// The events come from a [timeline](crate::core::restores::Timeline), so whatever the restore lost has not happened in them. A mistake
+    /// among the lost writes is therefore not reported.
     fn observe_restore(&mut self, at: Nanos, restore: Restore) {
         self.versions.bump(restore);
         self.commits.bump(restore);

@@ -5,6 +5,9 @@
 //! other attempts without a response have the same puts, such revisions are attributed to them first. Three kinds of repetition are not
 //! retries: a request that the process also repeats after an acknowledgement, such as a heartbeat; another attempt to take a lock; and a
 //! write that follows the same step as the first attempt did, but with new values, such as the log entry of the next sale.
+//!
+//! The retry may come from the client library rather than the program. Go's `client/v3` resends any request, including a write, when the
+//! server responds with `Canceled` or `DeadlineExceeded`. A compare in the write protects the program in either case.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hash, Hasher};

@@ -242,7 +242,7 @@ impl Leases {
     }
 
     /// Waits until the leases that were left to expire have done so. Revoking them instead would hide exactly those that are the latest.
-    /// Returns whether all of them are gone.
+    /// Their lateness is reported with the rest, although the cluster is otherwise idle by then. Returns whether all of them are gone.
     async fn await_expiry(&self, client: &mut RecordingClient) -> bool {
         let mut expiring = Vec::from(std::mem::take(&mut *self.expiring.lock()).leases);
         expiring.sort_unstable_by_key(|lease| lease.deadline());

@@ -103,6 +103,7 @@ impl Majority {
             return None;
         }
         let holds_throughout = |(index, fault): &(usize, &FaultHistory)| {
+            // Without the stage `assessed`, the history does not show how long the fault held.
             let Some(held) = fault.assessment else { return false };
             let damage = Damage::of([*fault]);
             let mut others = timeline.active(held.from, write.done).filter(|(other, _)| other != index);

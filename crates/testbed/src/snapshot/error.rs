@@ -119,11 +119,12 @@ impl From<ZipError> for Problem {
 pub enum Blocker {
     /// The v2 store has content; `first` is a path in it.
     V2Content { first: String },
-    /// The WAL has v2 requests since the last snapshot of Raft; `first` is the method and the path of one.
+    /// The WAL has v2 requests since the last snapshot of Raft; `first` is the method and the path of one. With `--enable-v2`, even a
+    /// request to `/health` adds one.
     V2Requests { count: u64, first: String },
-    /// The database lists a member that is not in the cluster.
+    /// The database lists a member that is not in the cluster. `etcdctl snapshot restore` of 3.4 leaves such members behind.
     StaleMember { id: u64, name: String },
-    /// The database lists a member as a learner that has a vote.
+    /// The database lists a member as a learner that has a vote. etcd 3.5.1 to 3.5.19 did not write a promotion to the database.
     LostPromotion { id: u64, name: String },
 }
 

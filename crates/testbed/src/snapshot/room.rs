@@ -33,7 +33,8 @@ impl Room {
         if needed > self.free { Err(Problem::NoRoom { needed, free: self.free }) } else { Ok(()) }
     }
 
-    /// Writes all of `content` to a file without a name, and stops before the budget is exceeded.
+    /// Writes all of `content` to a file without a name, and stops before the budget is exceeded. The holes of a sparse file are written as
+    /// zeros, so such a file counts at its full size.
     pub(super) fn spool(&mut self, content: &mut dyn Read, activity: &'static str) -> Result<File, Problem> {
         let mut file = tempfile::tempfile().map_err(Problem::Unwritable)?;
         let mut progress = Progress::of(activity);

@@ -1,4 +1,6 @@
 //! TLS as `etcdctl` does it: the same certificates are accepted, in the same files.
+//!
+//! For a cluster that runs with `--auto-tls`, the certificate to trust is `DATA_DIR/fixtures/client/cert.pem`.
 
 mod algorithms;
 mod certificate;

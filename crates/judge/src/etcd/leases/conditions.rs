@@ -126,6 +126,10 @@ impl Conditions {
 
     /// Whether a fault stalled the disk of a leader that has the fix of etcd#15247. Such a leader can revoke live leases only as it does after
     /// a pause. One that goes on acknowledging keep-alives during the stall lacks the fix, whatever its version says.
+    ///
+    /// A build without the fix can still be mistaken for etcd/resumed-leader, because the stall may block its keep-alives too. A rarer race
+    /// also gets that label if it happens near a stall: etcd's `lessor.Renew` tests for expiry before it takes its lock, so it can
+    /// acknowledge a keep-alive for a lease that is then revoked.
     fn stalls_fixed_leader(&self, fault: &FaultWindow) -> bool {
         let Some(delay) = fault.leader_sync_delay.filter(|delay| self.confirms_leadership && *delay >= STALL_MIN) else { return false };
         let stall = fault.from..fault.from.saturating_add(delay);

@@ -90,7 +90,8 @@ impl Precursors {
         }
         let is_closing =
             self.backend_closings.get(&member).zip(at).is_some_and(|(began, at)| at.saturating_sub(*began) <= BACKEND_CLOSES_WITHIN);
-        // The race is rare. A build that panics twice in a run more likely never gives its auth store the new backend.
+        // The race is rare. A build that panics twice in a run more likely never gives its auth store the new backend. The stack trace is
+        // the same, so the first panic of such a build is mistaken for etcd/snapshot-auth.
         if text.starts_with(NIL_POINTER) && is_closing && is_permission_check(stack) && !self.has_panicked_on_old_backend {
             self.has_panicked_on_old_backend = true;
             return Some(&PANIC_ON_OLD_BACKEND);

@@ -184,7 +184,8 @@ impl Oversell {
             if listed > confirmed {
                 self.advance(position, kind, listed.saturating_sub(*confirmed), last_sale);
             }
-            // Orders without a confirmation may have taken the last tickets.
+            // Orders without a confirmation may have taken the last tickets. The sell-out is then dated by the first sold-out response, or
+            // else by the last sale.
             if left.map_or(kind.gone_at.is_some(), |left| left <= 0 && offer.total > 0) {
                 self.types.entry(position).or_default().sold_out_at.get_or_insert(kind.gone_at.unwrap_or(last_sale));
             }

@@ -6,6 +6,8 @@
 //! A write is lost if a write that was sent after its response got the same revision or a lower one. Members that have diverged show that
 //! too, so more must hold: every member that acknowledged a lost write was down or went back before it acknowledged another one, the
 //! revisions continued from the lower one, and the final audit found no difference between the members.
+//!
+//! A restore with `--bump-revision` does not lower the revision, so it is not recognised, and the verdict reports only the symptoms.
 
 use std::collections::{BTreeMap, BinaryHeap};
 

@@ -43,8 +43,8 @@ impl SeatBook {
 }
 
 impl Hall {
-    /// Buyers pick their seats at random, so the first seat of each place is a fair sample of the hall. A place that is sold if any of
-    /// its seats is would make an empty hall look full.
+    /// Buyers pick their seats at random, so the first seat of each place is a fair sample of the hall. A place that is sold if any of its
+    /// seats is would make an empty hall look full. A place is marked as sold twice if any of its seats was.
     fn places(&self, seats: u32, seats_per_place: u32) -> Vec<Place> {
         let place = |seat| self.owners.get(&seat).and_then(|owners| owners.first()).map_or(Place::Free, |owner| Place::Sold(owner.at));
         let mut places = (1..=seats).step_by(seats_per_place as usize).map(place).collect_vec();
