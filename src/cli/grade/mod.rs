@@ -1,4 +1,4 @@
-//! `ticketcd grade`: the scripts of a class in one table. Each script gets a run of its own, so one that hangs, crashes or floods its
+//! `ticketcd grade`: the scripts of a class in one table. Each script gets runs of its own, so a script that hangs, crashes or floods its
 //! output does not affect the others.
 
 mod class;

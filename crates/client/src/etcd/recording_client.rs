@@ -218,7 +218,8 @@ impl RecordingClient {
         // Only now: a call that is dropped while it waits for the recorder must leave no gap in the sequence.
         self.sequence = id.sequence;
         if matches!(request, Request::Compact(_)) {
-            // The checks accept "compacted" from any client only after this request in the history.
+            // The checks accept "compacted" from any client only after this request in the history. The wait counts in the compaction's
+            // latency.
             self.sink.outlast_clock_error().await;
         }
         id

@@ -17,6 +17,7 @@ pub static KIND: AnomalyKind =
     AnomalyKind::new("lease_leak", "A process kept taking new leases, and kept renewing old ones that no longer had a key.")
         .with_details("Reuse one lease, or revoke the old one and stop its keep-alive when you take another.");
 
+/// A pool may have a few idle leases, so a leak needs this many that the process took although an earlier one was idle.
 const LEASES_MIN: usize = 10;
 
 /// A lease that was used once, and is still being renewed.

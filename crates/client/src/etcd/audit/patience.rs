@@ -2,7 +2,7 @@
 //!
 //! etcd does not show how far such a request has got. It may not even report its status meanwhile: the hash holds a read lock, the next
 //! commit waits for that lock, and `Status` waits behind the commit. So the size is asked for first, and sets a limit that even a slow disk
-//! meets.
+//! meets. Ctrl-C does not shorten that limit.
 
 use std::time::Duration;
 

@@ -89,6 +89,7 @@ impl Quorum {
         self.may_vote(peer.id)
     }
 
+    /// A learner counts as a voter from the moment its promotion is proposed.
     fn may_vote(&self, id: u64) -> bool {
         self.added_as_voter.contains(&id) || !self.added_as_learner.contains(&id)
     }

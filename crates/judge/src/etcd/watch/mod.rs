@@ -368,6 +368,7 @@ impl Watch {
     fn message(&mut self, batch: &WatchBatch) {
         self.messages += 1;
         self.recall(batch.subscription);
+        // An unrecorded compaction may have removed any previous value, so a missing one is then not reported.
         let possible = if self.is_shared || !self.sources.has_every_request { Revision::MAX } else { self.members.compacted_max() };
         let Some(watch) = self.watches.get_mut(&batch.subscription) else { return };
         let message = match &batch.body {

@@ -15,7 +15,9 @@ use crate::core::check::FaultWindow;
 use crate::core::verdict::Anomaly;
 use crate::shop::anomaly;
 
+/// The fewest orders in a row that must be turned away.
 const ORDERS_MIN: usize = 5;
+/// How long that row must last. It must also last twice as long as the shop's longest earlier pause, so that a slow shop is not accused.
 const DURATION_MIN: Nanos = 3_000_000_000;
 /// How unlikely the row of refusals must be, at the rate at which the shop turned orders away while it was selling.
 const CHANCE_MAX: f64 = 1e-7;
