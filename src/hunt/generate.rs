@@ -2,7 +2,7 @@
 //!
 //! Every run of a hunt has a random stream of its own, so that run 12 of seed 7 does not depend on the runs before it, nor on
 //! the machine. Each dimension is generated independently and then limited to what a scenario may contain: every scenario is valid, and
-//! small enough for a laptop (about 8 s of load, 15 s in all).
+//! small enough for a laptop. Most loads last 5 to 10 s, and starting, auditing and checking make a run several times as long.
 //!
 //! Some strategies and settings break promises of the shop on any etcd: `naive` oversells. They are generated too, because what
 //! they write exercises etcd like anything else, and the checks that they fail by design are waived in the generated scenario.
