@@ -50,8 +50,7 @@ const LOOP: Variant =
 const DRIVER: Variant = Variant { name: "ticketcd", is_driver: true, records: true, collects: true, proxies: false };
 
 /// The numbers of members and buyers in each table. The largest number of buyers overloads the cluster, so that row compares retry policies
-/// more than clients: after a conflict, the loop immediately tries another purchase, whereas ticketcd backs off. Leave that row out of the
-/// manual.
+/// more than clients: after a conflict, the loop immediately tries another purchase, whereas ticketcd backs off.
 const BY_BUYERS: [(u8, u32); 4] = [(3, 64), (3, 256), (3, 1_000), (3, 10_000)];
 const BY_MEMBERS: [(u8, u32); 2] = [(1, 256), (5, 256)];
 
