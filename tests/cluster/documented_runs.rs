@@ -37,7 +37,7 @@ const NOT_RUN: &[(&str, &str)] = &[
     ),
     ("ticketcd run quickstart --backend kubernetes --image $ETCD_IMAGE --ticketcd-image $TICKETCD_IMAGE", ON_KUBERNETES),
     ("ticketcd capacity --backend kubernetes --image $ETCD_IMAGE --drivers 4 --namespace load-test", ON_KUBERNETES),
-    ("ticketcd run kv --selector app=etcd --secret etcd-client --server-name etcd.example --namespace storage", ON_KUBERNETES),
+    ("ticketcd run kv --rate 100 --selector app=etcd --secret etcd-client --server-name etcd.example --namespace storage", ON_KUBERNETES),
     ("ticketcd exec --instances 3 -- ./my-service --etcd {endpoints}", "there is no such program; tests/cluster/exec.rs runs others"),
     ("ticketcd exec exec-shop -- go run -C docs/examples/shop-go . naive", EXAMPLE),
     ("ticketcd exec exec-web -- python3 docs/examples/web-shop/shop.py --port {port} --etcd {endpoints}", WEB_SHOP),

@@ -189,7 +189,7 @@ fn render(matrix: &MatrixResult, submissions: &[Submission], screen: Screen) -> 
     let worst = |rows: &[&MatrixRow]| rows.iter().copied().max_by_key(|row| rank(row)).cloned();
     let mut scripts: Vec<_> = runs.into_iter().filter_map(|(name, rows)| Some((name, worst(&rows)?, rows))).collect();
     scripts.sort_by_key(|(name, worst, rows)| (rank(worst), Reverse(rows.iter().map(|row| row.sold).sum::<u64>()), *name));
-    let mut table = Table::new(&["script", "worst", "passed", "#sold/s", "#oversold", "#lost", "first violation"]);
+    let mut table = Table::new(&["script", "worst", "passed", "#sold/s", "#oversold", "#lost or duplicated", "first violation"]);
     for (name, worst, rows) in scripts {
         let passed = rows.iter().filter(|row| row.verdict == RunVerdict::Pass).count();
         let rate = rows.iter().map(|row| row.purchases_per_second).sum::<f64>() / rows.len() as f64;

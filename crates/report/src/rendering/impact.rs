@@ -75,8 +75,8 @@ fn database(impact: &Impact) -> Vec<Block> {
     let Some(etcdctl) = &impact.etcdctl else {
         return vec![line(format!("{grew} The space comes back when the cluster is compacted and defragmented."))];
     };
-    let advice =
-        "To get the space back, compact and defragment. This discards every client's old revisions, and blocks each member in turn:";
+    let advice = "To get the space back, compact and defragment. With authentication, that takes the root role. It discards every \
+                  client's old revisions, and blocks each member in turn:";
     vec![
         line(format!("{grew} {advice}")),
         Block::Command(format!("{etcdctl} compact --physical {}", impact.revision)),
