@@ -212,7 +212,7 @@ dist: $(DIST_BINARY)
 	deploy/dist.sh $(DIST_BINARY) dist
 
 target/dist/ticketcd:
-	$(CARGO) build --locked --profile dist
+	$(CARGO) build --locked --profile dist --package ticketcd
 
 clean:
 	$(CARGO) clean
