@@ -156,7 +156,11 @@ impl Drop for Server {
 #[test]
 fn the_action_takes_a_sound_archive_and_compiles_only_without_one() {
     let job = Job::new();
-    let packed = Command::new(root().join("deploy/dist.sh")).arg(ticketcd_binary()).arg(job.at("releases/v1")).output().unwrap();
+    // The development build takes long to compress, and `distribution` packs it already.
+    let launcher = job.at("launcher");
+    fs::write(&launcher, format!("#!/bin/sh\nexec '{}' \"$@\"\n", ticketcd_binary().display())).unwrap();
+    fs::set_permissions(&launcher, fs::Permissions::from_mode(0o755)).unwrap();
+    let packed = Command::new(root().join("deploy/dist.sh")).arg(launcher).arg(job.at("releases/v1")).output().unwrap();
     assert!(packed.status.success(), "{packed:?}");
     let archive = PathBuf::from(String::from_utf8(packed.stdout).unwrap().trim_end());
     let (_server, url) = Server::start(&job.at("releases"));

@@ -37,22 +37,25 @@ const CORRECT: [&str; 4] = ["separate-reads", "safe-retry", "value-compares", "s
 /// These compare every key that they write with its latest read, so no explanation may say that they lost an update.
 const GUARDED: [&str; 2] = ["subtracts-one", "basket-grows"];
 
-fn as_script(scenario: &str) -> impl Fn(&str) -> Ticketcd {
-    move |shop| {
+fn as_script(scenario: &str) -> impl Fn(&str, &[&str]) -> Ticketcd {
+    move |shop, flags| {
         let script = format!("load.strategy.command.run=['python3', '{SCRIPTS}/shops.py', '{shop}']");
-        ticketcd(&["run", scenario, "--seed", "1", "--out", "run"]).set(&[&script])
+        ticketcd(&["run", scenario, "--seed", "1", "--out", "run"]).args(flags).set(&[&script])
     }
 }
 
-fn as_program(shop: &str) -> Ticketcd {
-    ticketcd(&["exec", "exec-shop", "--seed", "1", "--out", "run", "--", "python3", "-B", &format!("{SCRIPTS}/as_program.py"), shop])
+fn as_program(shop: &str, flags: &[&str]) -> Ticketcd {
+    let program = ["--", "python3", "-B", &format!("{SCRIPTS}/as_program.py"), shop];
+    ticketcd(&["exec", "exec-shop", "--seed", "1", "--out", "run"]).args(flags).args(&program)
 }
 
-fn score(command: impl Fn(&str) -> Ticketcd, broken: &[(&str, &str)], correct: &[&str]) {
+fn score(command: impl Fn(&str, &[&str]) -> Ticketcd, broken: &[(&str, &str)], correct: &[&str]) {
     let shops = broken.iter().map(|(shop, kind)| (*shop, Some(*kind))).chain(correct.iter().map(|shop| (*shop, None)));
     let misjudged = shops.filter_map(|(shop, expected)| {
         let directory = tempfile::tempdir().unwrap();
-        let (output, run) = (command(shop).current_dir(directory.path()).run(), directory.path().join("run"));
+        // A mistake that has shown needs no more orders, but it takes the whole sale to show that an anomaly is absent.
+        let flags: &[&str] = if expected.is_some() && !GUARDED.contains(&shop) { &["--fail-fast"] } else { &[] };
+        let (output, run) = (command(shop, flags).current_dir(directory.path()).run(), directory.path().join("run"));
         let result: RunResult = serde_json::from_value(read_json(&run.join("result.json"))).unwrap();
         assert_tables_are_recorded(&run, &result.checks);
         let has = |kind| result.checks.iter().flat_map(|finding| &finding.anomalies).any(|group| group.kind == kind);

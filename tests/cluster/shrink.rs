@@ -8,6 +8,7 @@ use crate::support::ticketcd;
 const SCENARIO: &str = r#"
 name = "crowded"
 [cluster]
+members = 1
 election_timeout = "500ms"
 heartbeat_interval = "50ms"
 [dataset]
