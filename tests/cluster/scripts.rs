@@ -37,6 +37,9 @@ const CORRECT: [&str; 4] = ["separate-reads", "safe-retry", "value-compares", "s
 /// These compare every key that they write with its latest read, so no explanation may say that they lost an update.
 const GUARDED: [&str; 2] = ["subtracts-one", "basket-grows"];
 
+/// The anomalies that make `--fail-fast` end a run. Any other one might not have appeared by then.
+const SEEN_DURING_THE_SALE: [&str; 4] = ["oversold", "event_counter", "vanished_tickets", "surplus_tickets"];
+
 fn as_script(scenario: &str) -> impl Fn(&str, &[&str]) -> Ticketcd {
     move |shop, flags| {
         let script = format!("load.strategy.command.run=['python3', '{SCRIPTS}/shops.py', '{shop}']");
@@ -53,8 +56,9 @@ fn score(command: impl Fn(&str, &[&str]) -> Ticketcd, broken: &[(&str, &str)], c
     let shops = broken.iter().map(|(shop, kind)| (*shop, Some(*kind))).chain(correct.iter().map(|shop| (*shop, None)));
     let misjudged = shops.filter_map(|(shop, expected)| {
         let directory = tempfile::tempdir().unwrap();
-        // A mistake that has shown needs no more orders, but it takes the whole sale to show that an anomaly is absent.
-        let flags: &[&str] = if expected.is_some() && !GUARDED.contains(&shop) { &["--fail-fast"] } else { &[] };
+        // It takes the whole sale to show that an anomaly is absent.
+        let can_end_early = expected.is_some_and(|kind| SEEN_DURING_THE_SALE.contains(&kind)) && !GUARDED.contains(&shop);
+        let flags: &[&str] = if can_end_early { &["--fail-fast"] } else { &[] };
         let (output, run) = (command(shop, flags).current_dir(directory.path()).run(), directory.path().join("run"));
         let result: RunResult = serde_json::from_value(read_json(&run.join("result.json"))).unwrap();
         assert_tables_are_recorded(&run, &result.checks);
