@@ -283,7 +283,10 @@ pub(super) async fn join(
     }
     let is_running = |other| executor.testbed.member(other).is_ok_and(|control| control.is_running());
     let lagging = await_known_everywhere(id, others, is_running, |client| client.member_list(REQUEST_TIMEOUT)).await;
-    executor.testbed.links().hide_from_new_member(lagging);
+    // etcd exits if it can ask nobody.
+    if lagging.len() < others.len() {
+        executor.testbed.links().hide_from_new_member(lagging);
+    }
     let started = executor.rejoin(member, initial_cluster(listed, member)).await;
     executor.testbed.links().learn(id, member);
     actions.push(FaultAction::Process(started));
@@ -350,7 +353,7 @@ async fn members_with<'a, Member, Listed: Future<Output = Result<Vec<ListedMembe
     .await
 }
 
-/// Waits until every running member lists `id`, and returns those that still don't after [`LAGGING_MAX`].
+/// Waits up to [`LAGGING_MAX`] until every running member lists `id`. Returns those that have not, including those that are down.
 ///
 /// A new member takes its id from the first peer that responds. From one that lags it gets the id of its predecessor, and exits because
 /// that was removed. A member that fails to list the cluster may be lagging too: it may be paused, or unable to authenticate us behind a
@@ -364,8 +367,8 @@ async fn await_known_everywhere<'a, Member, Listed: Future<Output = Result<Vec<L
     let began = Instant::now();
     let mut lagging = Vec::new();
     for (index, member) in others {
-        while is_running(*index) && !list(member).await.is_ok_and(|listed| listed.iter().any(|listed| listed.id == id)) {
-            if began.elapsed() >= LAGGING_MAX {
+        while !list(member).await.is_ok_and(|listed| listed.iter().any(|listed| listed.id == id)) {
+            if !is_running(*index) || began.elapsed() >= LAGGING_MAX {
                 lagging.push(*index);
                 break;
             }
@@ -419,5 +422,12 @@ mod tests {
         let others = [(MemberIndex(1), lists(&[&[2, 3, 9]])), (MemberIndex(2), lists(&[&[1, 2, 3], &[2, 3], &[2, 3, 9]]))];
         let lagging = await_known_everywhere(9, &others, |_| true, |lists| async { Ok(lists.borrow_mut().pop_front().unwrap()) }).await;
         assert!(lagging.is_empty() && others.iter().all(|(_, lists)| lists.borrow().is_empty()));
+    }
+
+    #[tokio::test]
+    async fn a_member_that_is_down_counts_as_lagging() {
+        let others = [(MemberIndex(1), listed(&[1, 2, 3])), (MemberIndex(2), listed(&[2, 3, 9]))];
+        let lagging = await_known_everywhere(9, &others, |member| member != MemberIndex(1), |members| async { Ok(members.clone()) }).await;
+        assert_eq!(lagging, [MemberIndex(1)]);
     }
 }
