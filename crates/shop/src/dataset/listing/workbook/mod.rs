@@ -56,8 +56,8 @@ pub(super) fn parse(bytes: &[u8], names: &ColumnNames) -> Result<Listing, Listin
     Ok(listing)
 }
 
-/// Whether the workbook asks to be calculated when it is opened, or was saved without being calculated. Programs that write workbooks say
-/// one or the other. calamine reports neither.
+/// Whether the workbook asks to be calculated when it is opened, or is calculated only on demand. Programs that write workbooks say one or
+/// the other. calamine reports neither.
 fn must_be_calculated(unpacked: &[u8]) -> bool {
     let is_set_to = |flag: &[u8], first_letters: &[u8]| {
         unpacked.windows(flag.len()).positions(|text| text == flag).any(|at| {
@@ -65,5 +65,5 @@ fn must_be_calculated(unpacked: &[u8]) -> bool {
             value.is_some_and(|letter| first_letters.contains(letter))
         })
     };
-    is_set_to(b"fullCalcOnLoad", b"1t") || is_set_to(b"calcOnSave", b"0f")
+    is_set_to(b"fullCalcOnLoad", b"1t") || (is_set_to(b"calcMode", b"m") && is_set_to(b"calcOnSave", b"0f"))
 }
