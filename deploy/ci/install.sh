@@ -31,8 +31,10 @@ trap 'rm -rf "$work"' EXIT
 # Saves a file of the release, and returns false if the server does not have it. Any other failure ends the step: compiling would hide it.
 download() {
     local status
-    # By itself, --retry covers neither a connection that is cut nor one that stalls.
-    status=$(curl --silent --show-error --location --retry 3 --retry-all-errors --speed-limit 1 --speed-time 20 --max-time 300 \
+    # By itself, --retry does not cover a connection that is cut. curl has the other flag since 7.71.
+    local retry=(--retry 3)
+    if curl --retry-all-errors --version >/dev/null 2>&1; then retry+=(--retry-all-errors); fi
+    status=$(curl --silent --show-error --location "${retry[@]}" --speed-limit 1 --speed-time 20 --max-time 300 \
         --output "$work/$1" --write-out '%{http_code}' "$release/$1") || exit 6
     case $status in
     200) ;;
