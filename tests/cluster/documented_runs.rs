@@ -304,6 +304,7 @@ fn copy_for_comparison(directory: &Path, names: &[&str]) {
         (result["verdict"], result["exit_code"]) = ("pass".into(), 0.into());
         // Missing fields have their defaults.
         result.as_object_mut().unwrap().remove("resources");
+        result["load"].as_object_mut().unwrap().remove("steady_state");
         fs::write(to.join("result.json"), serde_json::to_vec(&result).unwrap()).unwrap();
     }
 }
