@@ -43,6 +43,7 @@ const NOT_RUN: &[(&str, &str)] = &[
     ("ticketcd exec exec-web -- python3 docs/examples/web-shop/shop.py --port {port} --etcd {endpoints}", WEB_SHOP),
     ("ticketcd exec exec-web -- python3 docs/examples/web-shop/shop.py --port {port} --etcd {endpoints} --broken", WEB_SHOP),
     ("ticketcd exec my-shop.toml -- ./shop --port {port} --etcd {endpoints}", WEB_SHOP),
+    ("ticketcd exec my-shop.toml --setup './seed {endpoint}' -- ./shop --port {port} --etcd {endpoint}", "these are the reader's programs"),
     ("npm ci --prefix docs/examples/shop-js", EXAMPLE),
     ("ticketcd exec exec-shop -- node docs/examples/shop-js/shop.js guarded", EXAMPLE),
     ("ticketcd exec docs/examples/kubernetes/scenario.toml -- docs/examples/kubernetes/run.sh", EXAMPLE),
