@@ -74,23 +74,36 @@ struct SeatSale {
     seats: Vec<String>,
     /// The transactions that tried to write one of the last five.
     for_last_five: usize,
+    /// The most timeouts from that of an order's transaction, which counts too, until the order's next transaction.
+    timeouts_before_resend: usize,
 }
 
 impl SeatSale {
     fn of(run: &Path) -> Self {
         let (mut transactions, mut seats, mut faults) = (HashMap::new(), BTreeMap::new(), Vec::new());
+        let (mut timeouts, mut timed_out, mut timeouts_before_resend) = (0_usize, HashMap::new(), 0);
         for event in HistoryReader::open(&RunDir::new(run).history()).unwrap() {
             match event.unwrap() {
                 Event::Invoke(invoke) if !invoke.orders.is_empty() => {
+                    if let Some(earlier) = timed_out.remove(&invoke.orders[0]) {
+                        timeouts_before_resend = timeouts_before_resend.max(timeouts - earlier);
+                    }
                     let Request::Txn(txn) = invoke.request else { panic!("{invoke:?}") };
                     let keys =
                         txn.success.iter().filter_map(|write| if let TxnOp::Put(put) = write { Some(put.key.to_text()) } else { None });
-                    transactions.insert(invoke.id, (invoke.sent..u64::MAX, keys.collect_vec()));
+                    transactions.insert(invoke.id, (invoke.sent..u64::MAX, keys.collect_vec(), invoke.orders[0]));
                 }
                 Event::Return(returned) if matches!(returned.outcome, CallOutcome::Refused { .. }) => {
                     drop(transactions.remove(&returned.id))
                 }
-                Event::Return(returned) => drop(transactions.entry(returned.id).and_modify(|(open, _)| open.end = returned.done)),
+                Event::Return(returned) => {
+                    let Some((open, _, order)) = transactions.get_mut(&returned.id) else { continue };
+                    open.end = returned.done;
+                    if matches!(&returned.outcome, CallOutcome::Unknown { code, .. } if code == "Timeout") {
+                        timed_out.insert(*order, timeouts);
+                        timeouts += 1;
+                    }
+                }
                 Event::Fault(FaultEvent { at, stage: FaultStage::Injected { .. }, .. }) => faults.push(at),
                 Event::WatchBatch(WatchBatch { at, body: WatchBody::Events(events), .. }) => {
                     for event in events.iter().filter(|event| event.kv.key.as_bytes().starts_with(b"seat:")) {
@@ -100,12 +113,12 @@ impl SeatSale {
                 _ => {}
             }
         }
-        let in_flight = |at| transactions.values().filter(|(open, _)| open.contains(&at)).count();
+        let in_flight = |at| transactions.values().filter(|(open, ..)| open.contains(&at)).count();
         let at_faults = faults.into_iter().map(|at| (in_flight(at), seats.values().filter(|sold| **sold <= at).count())).collect();
         let seats = seats.into_keys().map(|(_, key)| key).collect_vec();
         let last_five = &seats[seats.len() - 5..];
-        let for_last_five = transactions.values().filter(|(_, keys)| keys.iter().any(|key| last_five.contains(key))).count();
-        Self { at_faults, seats, for_last_five }
+        let for_last_five = transactions.values().filter(|(_, keys, _)| keys.iter().any(|key| last_five.contains(key))).count();
+        Self { at_faults, seats, for_last_five, timeouts_before_resend }
     }
 }
 
@@ -120,7 +133,9 @@ mod alone {
         let directory = out.path().join("run");
         let output = run("concert", &directory);
         output.expect_code(0).expect_unwrapped("5,000 of 5,000 sold").expect_unwrapped("249,500.00");
-        let SeatSale { at_faults, seats, for_last_five } = SeatSale::of(&directory);
+        let SeatSale { at_faults, seats, for_last_five, timeouts_before_resend } = SeatSale::of(&directory);
+        // Hundreds time out together after a fault. If they resent only afterwards, the next fault could miss them all.
+        assert!(timeouts_before_resend < 100, "{timeouts_before_resend}");
         assert!(matches!(at_faults[..], [(2_000.., 1..5_000), (2_000.., 1..5_000), (2_000.., 4_000..5_000)]), "{at_faults:?}");
         assert!(seats.len() == 5_000 && seats.iter().all_unique());
         assert!(for_last_five >= 1_000, "{for_last_five}");

@@ -6,7 +6,7 @@
 //!
 //! A sale by seat is different: its transactions in flight can claim most of the hall long before they have sold it, and making them
 //! wait would leave the fault nothing to meet. There a fault is triggered by the sales themselves. Only the claims for the last few
-//! seats wait, so that the sale cannot end first, and they trigger the fault before they have become many.
+//! seats wait, so that the sale cannot end first. They trigger the fault while most claims are still in flight.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::OnceLock;
@@ -24,9 +24,9 @@ use tokio_util::sync::CancellationToken;
 const OVERSHOOT_DIVISOR: u64 = 20;
 /// The most seats that stay unclaimed until every fault is in place.
 const WITHHELD_SEATS_MAX: u64 = 5;
-/// A fault begins when a sixth of the claims are waiting for it. If it began later, too few transactions would still be in flight. If it
-/// began earlier, many seats would still be free, and few buyers would compete for the last five.
-const WAITING_ONE_IN: u64 = 6;
+/// A fault begins when a quarter of the claims are waiting for it. If it began later, too few transactions would still be in flight. If it
+/// began earlier, few buyers would be ready to compete for the last five seats.
+const WAITING_ONE_IN: u64 = 4;
 
 #[derive(Debug)]
 pub struct SaleProgress {
@@ -111,7 +111,7 @@ impl SaleProgress {
         }
         // The purchases of drivers and of a user's program are seen only here.
         let stored = tally.stored.max(0).unsigned_abs();
-        self.points.iter().filter(|point| stored >= point.share.of(self.stock())).for_each(|point| point.reached.cancel());
+        self.points.iter().filter(|point| self.is_due_by_sales(point, stored, &tally)).for_each(|point| point.reached.cancel());
         if stored >= self.stock() {
             self.sold_out.cancel();
         }
@@ -185,9 +185,16 @@ impl SaleProgress {
     fn trigger_by_claims(&self, tally: &Tally) {
         let Some(next) = self.pending_points().next() else { return };
         let is_draining = tally.waiting_claims > 0 && tally.waiting_claims * WAITING_ONE_IN >= tally.claims;
-        if is_draining || tally.sold() >= next.share.of(self.stock()) {
+        if is_draining || self.is_due_by_sales(next, tally.sold(), tally) {
             next.reached.cancel();
         }
+    }
+
+    /// Whether so many sales trigger a fault. The sale cannot pass a point among the withheld seats, so there is no hurry: while there
+    /// are claims, that fault is left to those that wait. The others may be stuck behind an earlier fault, and would miss the last seats.
+    fn is_due_by_sales(&self, point: &Point, sold: u64, tally: &Tally) -> bool {
+        let needed = point.share.of(self.stock());
+        sold >= needed && (tally.claims == 0 || self.stock() - needed > WITHHELD_SEATS_MAX)
     }
 
     /// The same for any purchase. Those that compete for the same thing, `compared`, are taken to succeed one at a time.
@@ -369,7 +376,7 @@ mod tests {
 
         assert!(is_done(claim(&sale, 16, 1)).await, "a rival for a claimed seat cannot end the sale");
         let mut waiting = Vec::new();
-        for seat in 16..=18 {
+        for seat in 16..=20 {
             assert!(!is_done(late.reached()).await, "13 claims are in flight, and {} wait", waiting.len());
             assert!(!is_done(waiting.push_mut(claim(&sale, seat + 1, seat))).await);
         }
@@ -377,6 +384,30 @@ mod tests {
         drop(late);
         for claim in waiting {
             assert!(is_done(claim).await);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_fault_at_the_last_seats_waits_for_buyers_who_want_them_unless_there_are_none() {
+        for has_buyers in [true, false] {
+            let sale = SaleProgress::new([(0, "90%".parse().unwrap())]);
+            sale.open(10);
+            let last = sale.point(0).unwrap();
+            let mut stuck = Vec::new();
+            for seat in 1..=9 {
+                stuck.push(claim(&sale, seat, seat).await);
+            }
+            sale.store(5, 9);
+            assert!(!is_done(last.reached()).await);
+            let mut waiting = Vec::new();
+            if has_buyers {
+                for buyer in 10..=12 {
+                    assert!(!is_done(last.reached()).await && !is_done(waiting.push_mut(claim(&sale, buyer, 10))).await);
+                }
+            } else {
+                stuck.clear();
+            }
+            assert!(is_done(last.reached()).await);
         }
     }
 
