@@ -66,13 +66,9 @@ async fn install(request: String) -> Result<Exit, Failure> {
     } else {
         format!("installing etcd {request} …")
     });
-    let interrupted = interruptible("removing what was downloaded or built so far")?;
-    let (asked, token) = (request.clone(), interrupted.clone());
-    let installed = blocking(move || release::install_until(&asked, &token)).await;
-    let binary = match installed? {
-        Err(_) if interrupted.is_cancelled() => return Ok(Exit::INTERRUPTED),
-        installed => installed?,
-    };
+    interruptible("removing what was downloaded or built so far")?;
+    let asked = request.clone();
+    let binary = blocking(move || release::install(&asked)).await??;
     if request.trim_start_matches('v') != binary.version.to_string() {
         note(format_args!("etcd {} is installed", binary.version));
     }
@@ -135,6 +131,10 @@ fn bugs(installed: &[Installed], screen: Screen) -> String {
 
 impl From<ReleaseError> for Failure {
     fn from(error: ReleaseError) -> Self {
-        if error.is_usage() { Self::usage(error) } else { Self::not_executed(error) }
+        match error {
+            ReleaseError::Interrupted => Self::Interrupted(error.to_string()),
+            error if error.is_usage() => Self::usage(error),
+            error => Self::not_executed(error),
+        }
     }
 }

@@ -87,10 +87,7 @@ async fn run(up: Up) -> Result<Exit, Failure> {
     if up.listen.is_some_and(|address| !address.is_loopback()) && !settings.tls && !settings.auth {
         note_wrapped("warning: everyone on the network can read and write this cluster; --tls and --auth restrict it");
     }
-    let prepared = match blocking(move || Prepared::new(&settings)).await? {
-        Err(_) if interrupted.is_cancelled() => return Ok(Exit::INTERRUPTED),
-        prepared => prepared?,
-    };
+    let prepared = blocking(move || Prepared::new(&settings)).await??;
     let (sink, recorder) = Recorder::start(vec![Box::new(ExitReporter)]).map_err(cannot(Failure::Internal, "start the recorder"))?;
     let mut options = StartOptions { shape_peers: true, shape_clients: true, ..StartOptions::new(platform::current().this_program()) };
     options.listen = up.listen.unwrap_or(options.listen);

@@ -37,6 +37,8 @@ pub enum ReleaseError {
     Restore { tool: PathBuf, member: String, reason: String },
     #[error("etcd {version} is not in the cache ({path}); install it with `ticketcd etcd install {version}`")]
     NotInstalled { version: Version, path: PathBuf },
+    #[error("the installation was interrupted")]
+    Interrupted,
     #[error("cannot use the cache {path}: {reason}")]
     Cache { path: PathBuf, reason: String },
     #[error("etcd {version} rejects the flags of the cluster: {reason}; change --etcd-flag or cluster.flags, or choose another release")]

@@ -120,6 +120,6 @@ fn install(environment: &Environment, name: &'static str, version: &Version, des
     });
     put.map_err(|error| {
         tried.push(format!("Go: {error}"));
-        ReleaseError::NoEtcdutl { name, version: version.clone(), tried, destination: destination.to_owned() }
+        environment.failure(ReleaseError::NoEtcdutl { name, version: version.clone(), tried, destination: destination.to_owned() })
     })
 }

@@ -7,7 +7,7 @@ use serde::Serialize;
 use ticketcd_base::terminal::announce;
 use ticketcd_history::known_bugs::{KnownBug, bugs_of};
 
-use super::install::{Request, install};
+use super::install::{Request, install_in};
 use super::versions::{is_good, may_be_default};
 use super::{Environment, EtcdBinary, ReleaseError, Version, cache};
 
@@ -93,7 +93,7 @@ fn resolve_in(environment: &Environment, request: Option<&str>) -> Result<EtcdBi
         Ok(Request::Newest(line)) => newest_present(environment, |version| version.line() == *line && is_good(version)),
         Ok(Request::Revision(_)) | Err(_) => None,
     };
-    there.map_or_else(|| install(environment, &request?), Ok)
+    there.map_or_else(|| install_in(environment, &request?), Ok)
 }
 
 fn by_default(environment: &Environment) -> Result<EtcdBinary, ReleaseError> {
@@ -109,7 +109,7 @@ fn by_default(environment: &Environment) -> Result<EtcdBinary, ReleaseError> {
         return Err(error);
     }
     announce(&format!("found no good etcd release on this machine; installing one into {} …", environment.cache.display()));
-    install(environment, &Request::Latest)
+    install_in(environment, &Request::Latest)
 }
 
 fn newest_present(environment: &Environment, is_wanted: impl Fn(&Version) -> bool) -> Option<EtcdBinary> {

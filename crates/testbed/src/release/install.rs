@@ -6,7 +6,6 @@ use std::str::FromStr;
 use itertools::Itertools as _;
 use ticketcd_base::settings::units::ReleaseLine;
 use ticketcd_base::terminal::{announce_once, note};
-use tokio_util::sync::CancellationToken;
 
 use super::builds::{Source, wheel_sha256};
 use super::error::FetchError;
@@ -54,12 +53,12 @@ impl FromStr for Request {
 ///
 /// # Errors
 /// When the text names none of these, no source has it, the cache cannot be written, or it was interrupted.
-pub fn install_until(request: &str, interrupted: &CancellationToken) -> Result<EtcdBinary, ReleaseError> {
-    install(&Environment { interrupted: interrupted.clone(), ..Environment::of_process()? }, &request.parse()?)
+pub fn install(request: &str) -> Result<EtcdBinary, ReleaseError> {
+    install_in(&Environment::of_process()?, &request.parse()?)
 }
 
 /// Installs into the cache of an environment.
-pub(super) fn install(environment: &Environment, request: &Request) -> Result<EtcdBinary, ReleaseError> {
+pub(super) fn install_in(environment: &Environment, request: &Request) -> Result<EtcdBinary, ReleaseError> {
     match request {
         Request::Latest => latest(environment),
         Request::Newest(line) => newest(environment, *line),
@@ -232,7 +231,7 @@ impl<'environment> Search<'environment> {
 
     fn end(self, wanted: String, version: &Version) -> Result<EtcdBinary, ReleaseError> {
         let destination = cache::path_of(self.environment, version);
-        self.found.ok_or(ReleaseError::NotAvailable { wanted, tried: self.tried, destination })
+        self.found.ok_or_else(|| self.environment.failure(ReleaseError::NotAvailable { wanted, tried: self.tried, destination }))
     }
 }
 

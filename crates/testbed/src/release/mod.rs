@@ -35,7 +35,7 @@ pub use builds::{BuildState, Source, VerifiedBuild, verify};
 pub use error::ReleaseError;
 pub use etcdutl::{Etcdutl, RestoredMember};
 pub use find::{Installed, Origin, installed, resolve};
-pub use install::install_until;
+pub use install::install;
 pub use upgrade_path::{UpgradePath, UpgradePathError, upgrade_path};
 pub use version::Version;
 pub use versions::known_bad;
@@ -83,6 +83,11 @@ impl Environment {
             base_url: base_url.as_deref().unwrap_or(BASE_URL).trim_end_matches('/').to_owned(),
             interrupted: INTERRUPTED.clone(),
         })
+    }
+
+    /// The error of an installation that no source completed. After Ctrl-C, the sources are not to blame.
+    fn failure(&self, error: ReleaseError) -> ReleaseError {
+        if self.interrupted.is_cancelled() { ReleaseError::Interrupted } else { error }
     }
 
     /// The files of this name on `$PATH`, whether they are there or not. An empty entry means the working directory, from which nothing is

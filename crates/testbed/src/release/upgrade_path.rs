@@ -1,10 +1,9 @@
 //! The way from one release of etcd to another, as etcd supports it: one release line at a time, through patch releases that are new enough.
 
 use ticketcd_base::settings::units::ReleaseLine;
-use tokio_util::sync::CancellationToken;
 
 use super::versions::{DOWNGRADES_FROM, is_good};
-use super::{EtcdBinary, ReleaseError, Version, install_until, installed, resolve};
+use super::{EtcdBinary, ReleaseError, Version, install, installed, resolve};
 
 /// The minor versions of the lines that a way may lead through.
 const MINORS: std::ops::RangeInclusive<u16> = 4..=7;
@@ -134,7 +133,7 @@ fn newest_of(line: ReleaseLine) -> Result<EtcdBinary, ReleaseError> {
     // The newest come first.
     match installed()?.into_iter().find(|etcd| is_fit(&etcd.version)) {
         Some(etcd) => EtcdBinary::at(&etcd.path),
-        None => install_until(&line.to_string(), &CancellationToken::new()),
+        None => install(&line.to_string()),
     }
 }
 
