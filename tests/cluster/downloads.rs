@@ -3,6 +3,7 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::support::ticketcd;
+use crate::support::{eventually, ticketcd};
 
 /// A version that no other source is asked for.
 const VERSION: &str = "3.3.99";
@@ -159,11 +160,16 @@ async fn a_mirror_is_trusted_when_this_machine_trusts_its_ca() {
     assert!(mistyped.contains("mistyped.pem"), "{mistyped}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn a_download_survives_a_busy_server_a_refused_connection_and_a_cut() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let _mirror = AbortOnDropHandle::new(tokio::spawn(async move {
+    let cache = tempfile::tempdir().unwrap();
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let install = ticketcd(&["etcd", "install", VERSION]).env_clear().env("TICKETCD_CACHE", cache.path());
+    let install =
+        install.env("TICKETCD_ETCD_BASE_URL", format!("http://{address}")).stdout(Stdio::piped()).stderr(log.reopen().unwrap()).spawn();
+    let mirror = async {
         let archive = archive();
         let answer = async |mut stream: TcpStream, status: u16, body: &[u8], sent: usize| {
             read_head(&mut stream).await;
@@ -174,15 +180,15 @@ async fn a_download_survives_a_busy_server_a_refused_connection_and_a_cut() {
         let (stream, sums) = (listener.accept().await.unwrap().0, checksums(&archive));
         drop(listener);
         answer(stream, 200, sums.as_bytes(), sums.len()).await;
-        tokio::time::sleep(Duration::from_millis(300)).await;
+        eventually("a connection is refused", async || fs::read_to_string(log.path()).unwrap().contains("refused")).await;
         let listener = TcpListener::bind(address).await.unwrap();
         for sent in [archive.len() / 2, archive.len()] {
             answer(listener.accept().await.unwrap().0, 200, &archive, sent).await;
         }
-    }));
-    let cache = tempfile::tempdir().unwrap();
-    let install = ticketcd(&["etcd", "install", VERSION]).env_clear().env("TICKETCD_CACHE", cache.path());
-    let output = install.env("TICKETCD_ETCD_BASE_URL", format!("http://{address}")).run_async().await;
+    };
+    let served = tokio::time::timeout(Duration::from_secs(60), mirror).await;
+    assert!(served.is_ok(), "{}", fs::read_to_string(log.path()).unwrap());
+    let output = install.finish();
     output.expect_code(0);
     assert!(std::process::Command::new(output.stdout.trim()).status().unwrap().success());
 }
