@@ -111,7 +111,7 @@ impl SaleProgress {
         }
         // The purchases of drivers and of a user's program are seen only here.
         let stored = tally.stored.max(0).unsigned_abs();
-        self.points.iter().filter(|point| self.is_due_by_sales(point, stored, &tally)).for_each(|point| point.reached.cancel());
+        self.trigger_by_sales(stored, &tally);
         if stored >= self.stock() {
             self.sold_out.cancel();
         }
@@ -164,9 +164,8 @@ impl SaleProgress {
         for point in self.pending_points() {
             {
                 let mut tally = self.tally.lock();
-                let withheld = (self.stock() - point.share.of(self.stock())).clamp(1, WITHHELD_SEATS_MAX);
                 let new = seats.iter().filter(|seat| !tally.claimed.contains(*seat)).count();
-                if new == 0 || (tally.claimed.len() + new) as u64 + withheld <= self.stock() {
+                if new == 0 || (tally.claimed.len() + new) as u64 + self.withheld(point) <= self.stock() {
                     tally.claimed.extend(seats);
                     break;
                 }
@@ -181,23 +180,33 @@ impl SaleProgress {
         admitted
     }
 
-    /// Triggers the next fault of a sale by seat, if it is time.
+    /// Triggers the faults of a sale by seat whose time has come.
     fn trigger_by_claims(&self, tally: &Tally) {
-        let Some(next) = self.pending_points().next() else { return };
         let is_draining = tally.waiting_claims > 0 && tally.waiting_claims * WAITING_ONE_IN >= tally.claims;
-        if is_draining || self.is_due_by_sales(next, tally.sold(), tally) {
+        if let Some(next) = self.pending_points().next().filter(|_| is_draining) {
             next.reached.cancel();
+        }
+        self.trigger_by_sales(tally.sold(), tally);
+    }
+
+    /// Triggers the faults whose share is sold. If the sale has stopped at a fault's withheld seats and there are still claims, only
+    /// waiting claims trigger that fault. Otherwise, buyers who are stuck behind an earlier fault would miss the race for those seats.
+    fn trigger_by_sales(&self, sold: u64, tally: &Tally) {
+        for point in self.pending_points() {
+            let needed = point.share.of(self.stock());
+            let is_left_to_claims = tally.claims > 0 && sold == needed && needed + self.withheld(point) == self.stock();
+            if sold >= needed && !is_left_to_claims {
+                point.reached.cancel();
+            }
         }
     }
 
-    /// Whether so many sales trigger a fault. The sale cannot pass a point among the withheld seats, so there is no hurry: while there
-    /// are claims, that fault is left to those that wait. The others may be stuck behind an earlier fault, and would miss the last seats.
-    fn is_due_by_sales(&self, point: &Point, sold: u64, tally: &Tally) -> bool {
-        let needed = point.share.of(self.stock());
-        sold >= needed && (tally.claims == 0 || self.stock() - needed > WITHHELD_SEATS_MAX)
+    /// The seats that stay unclaimed until this fault is in place.
+    fn withheld(&self, point: &Point) -> u64 {
+        (self.stock() - point.share.of(self.stock())).clamp(1, WITHHELD_SEATS_MAX)
     }
 
-    /// The same for any purchase. Those that compete for the same thing, `compared`, are taken to succeed one at a time.
+    /// Admits any other purchase. Those that compete for the same thing, `compared`, are taken to succeed one at a time.
     pub async fn admit_rival(&self, orders: &[OrderKey], compared: Option<Blob>) -> Admitted<'_> {
         let (admitted, reach) = self.add_in_flight(orders, compared);
         for point in self.pending_points() {
@@ -409,6 +418,15 @@ mod tests {
             }
             assert!(is_done(last.reached()).await);
         }
+    }
+
+    #[tokio::test]
+    async fn a_sale_that_sells_seats_twice_does_not_pass_its_last_fault() {
+        let sale = SaleProgress::new([(0, "90%".parse().unwrap())]);
+        sale.open(10);
+        let (last, _in_flight) = (sale.point(0).unwrap(), claim(&sale, 1, 1).await);
+        sale.store(5, 10);
+        assert!(is_done(last.reached()).await);
     }
 
     #[tokio::test]
