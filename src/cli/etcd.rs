@@ -131,10 +131,6 @@ fn bugs(installed: &[Installed], screen: Screen) -> String {
 
 impl From<ReleaseError> for Failure {
     fn from(error: ReleaseError) -> Self {
-        match error {
-            ReleaseError::Interrupted => Self::Interrupted(error.to_string()),
-            error if error.is_usage() => Self::usage(error),
-            error => Self::not_executed(error),
-        }
+        if error.is_usage() { Self::usage(error) } else { Self::not_executed(error) }
     }
 }

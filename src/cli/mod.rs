@@ -54,6 +54,7 @@ use std::pin::Pin;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use nix::sys::stat::{Mode, umask};
+use ticketcd_testbed::release::installation_was_cut_short;
 use tokio_util::sync::CancellationToken;
 
 pub use exit::{Exit, Failure};
@@ -240,7 +241,10 @@ impl Cli {
             umask(Mode::S_IRWXG | Mode::S_IRWXO);
         }
         set_cloexec();
-        exit::guarded(|| self.dispatch())
+        exit::guarded(|| self.dispatch()).map_err(|failure| match failure {
+            Failure::Usage(text) | Failure::NotCarriedOut(text) if installation_was_cut_short() => Failure::Interrupted(text),
+            failure => failure,
+        })
     }
 
     fn dispatch(self) -> Result<Exit, Failure> {

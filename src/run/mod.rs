@@ -44,8 +44,7 @@ use ticketcd_judge::explain;
 use ticketcd_judge::known_bugs::outdated_table_remark;
 use ticketcd_model::Keyspace;
 use ticketcd_report::RunResult;
-use ticketcd_testbed::fault::{self, RestoreError};
-use ticketcd_testbed::release::ReleaseError;
+use ticketcd_testbed::fault;
 use ticketcd_testbed::testbed::kubernetes::RunPods;
 use ticketcd_testbed::testbed::{Backend, Prepared, Provided};
 use tokio_util::sync::CancellationToken;
@@ -229,10 +228,7 @@ async fn record(
     run.check_capabilities(&prepared.capabilities())?;
     check_releases(&run, &prepared).await?;
     let (plan, cluster) = (run.plan.clone(), run.options.scenario.cluster.clone());
-    blocking(move || fault::prepare_restores(&plan, &cluster)).await?.map_err(|error| match error {
-        RestoreError::Release(ReleaseError::Interrupted) => RunError::Interrupted,
-        error => RunError::Refused(error.to_string()),
-    })?;
+    blocking(move || fault::prepare_restores(&plan, &cluster)).await?.map_err(|error| RunError::Refused(error.to_string()))?;
     let guard = Guard::admit(&run, &prepared, &keys)?;
     if let Some(guard) = &guard {
         note(Preflight::inspect(&run, &prepared, guard).await?.render(Screen::of_stderr()).trim_end());

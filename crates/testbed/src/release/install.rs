@@ -145,7 +145,7 @@ fn newest(environment: &Environment, line: ReleaseLine) -> Result<EtcdBinary, Re
     }
     // An older one of the line is better than none.
     let older = if found.is_some() { found } else { cache::newest_good(environment, |version| version.line() == line)? };
-    let error = failure.ok_or(ReleaseError::Unsupported(line))?;
+    let error = failure.ok_or_else(|| environment.failure(ReleaseError::Unsupported(line)))?;
     let Some(binary) = older else { return Err(error) };
     note(format_args!("{error}\nUsing the older etcd {} instead.", binary.version));
     Ok(binary)
