@@ -25,8 +25,8 @@ pub struct Load {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub in_flight_min: Option<u32>,
     /// Minimum number of operations that must get a response. On a slow machine, the load goes on for up to 30 s longer to reach it. If
-    /// that is not enough, the run is invalid. An open-loop load has its rate instead, so this applies to it only if a limit, such as a
-    /// full disk, ends it early.
+    /// that is not enough, the run is invalid. For an open-loop load, or one with a `total`, it applies only if a limit such as a full disk
+    /// ends the load early.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub operations_min: Option<u32>,
     /// Number of driver processes to spread the buyers over: pods on Kubernetes, and otherwise processes on this machine. By default, all

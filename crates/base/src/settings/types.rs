@@ -44,7 +44,8 @@ pub struct Dataset {
     pub popularity: Popularity,
     /// Number of extra events with two ticket types of 3 to 12 tickets each. They go on sale one by one during the load, and each draws a
     /// crowd that orders more than there is, which provokes the mistakes of purchase code. They are dropped with a catalogue. They are
-    /// also dropped if the command line sets `events`, `ticket_types`, `stock`, `load.types_max` or `load.quantity_max`, but not this.
+    /// also dropped if the command line sets `events`, `ticket_types`, `stock`, `load.types_max` or `load.quantity_max`, unless it sets
+    /// `scarce_events` too.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scarce_events: Option<u32>,
 }
