@@ -29,7 +29,7 @@ const LOOKS_MAX: usize = 64;
 /// Sends copies of a transaction until etcd responds to one. `None` if it doesn't.
 pub(super) async fn resend(checkout: &mut Checkout<'_>, txn: &Txn) -> Option<TxnOutcome> {
     for copy in 1..=COPIES_MAX {
-        // Even a sleep of no time waits for all other tasks that are ready. After a fault, a thousand requests can time out together, and
+        // Even a sleep of no time waits for all other tasks that are ready. After a fault, hundreds of requests time out together, and
         // none of them would be in flight again until the last had been recorded.
         if let Some(pause) = (PAUSE * copy).checked_sub(checkout.last_round_trip) {
             tokio::time::sleep(pause).await;
