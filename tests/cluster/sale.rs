@@ -74,7 +74,7 @@ struct SeatSale {
     seats: Vec<String>,
     /// The transactions that tried to write one of the last five.
     for_last_five: usize,
-    /// The most timeouts from that of an order's transaction, which counts too, until the order's next transaction.
+    /// The most transactions that timed out before the first of them was resent. It is 1 if each is resent at once.
     timeouts_before_resend: usize,
 }
 
