@@ -92,6 +92,7 @@ fn thresholds(scenario: &mut Scenario, generator: &mut Generator<'_>) {
             compact_every: generator.milliseconds(&[0, 700, 700]),
             keep_revisions: 20,
             defragment_every: generator.milliseconds(&[0, 50]),
+            optional: false,
         },
         ..Load::default()
     };

@@ -326,6 +326,7 @@ fn housekeeping(generator: &mut Generator<'_>, strategy: &str) -> Housekeeping {
         compact_every: if generator.percent(never) { Span::seconds(0) } else { generator.milliseconds(&[100, 100, 300, 1_000, 3_000]) },
         keep_revisions: generator.pick(&[0, 1, 1, 10, 100, 1_000, 10_000]),
         defragment_every: if generator.percent(65) { Span::seconds(0) } else { generator.milliseconds(&[300, 1_000, 3_000]) },
+        optional: false,
     }
 }
 

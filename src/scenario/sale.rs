@@ -2,10 +2,11 @@
 
 use ticketcd_base::settings::problem::{Checked, Problem};
 use ticketcd_history::fault::InstanceRole;
+use ticketcd_history::run_info::RequestKind;
 use ticketcd_load::table::Workload;
 use ticketcd_testbed::fault::Inject;
 
-use super::types::ScheduledFault;
+use super::types::{Housekeeping, ScheduledFault};
 use super::{Override, Scenario};
 
 impl Scenario {
@@ -31,6 +32,10 @@ impl Scenario {
 
         let (duration, has_total, has_drivers) = (self.load.duration, self.load.total.is_some(), self.load.drivers.is_some());
         let is_existing = self.cluster.exists();
+        if is_existing && self.load.housekeeping.optional {
+            self.load.housekeeping = Housekeeping::default();
+            self.skipped.add(RequestKind::Load, "the housekeeping", "it would affect the other clients of an existing cluster");
+        }
         self.skip_faults(|fault| match fault.inject {
             _ if !fault.optional => None,
             _ if fault.may_miss && (has_total || fault.at >= duration) => Some("the load leaves no time for it".to_owned()),

@@ -51,8 +51,12 @@ fn closed(events: &[Event], purpose: Purpose) -> usize {
 }
 
 fn housekeeping(client: &Client, collectors: &Collectors, sink: &Sink) -> Housekeeping {
-    let settings =
-        types::Housekeeping { compact_every: Span::milliseconds(20), keep_revisions: 10, defragment_every: Span::milliseconds(50) };
+    let settings = types::Housekeeping {
+        compact_every: Span::milliseconds(20),
+        keep_revisions: 10,
+        defragment_every: Span::milliseconds(50),
+        optional: false,
+    };
     Housekeeping::new(&settings, std::slice::from_ref(client), collectors.collector_progress(), sink)
 }
 

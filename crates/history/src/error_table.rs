@@ -65,6 +65,8 @@ pub enum Cause {
     OpenFiles,
     /// The client's machine has no local port or socket buffer left.
     Sockets,
+    /// The member takes no more proposals, because it is too far behind in applying them.
+    Overload,
 }
 
 /// The requests of which an error proves that they wrote nothing.
@@ -163,7 +165,7 @@ static TABLE: &[Row] = &[
     etcd(Code::InvalidArgument, "etcdserver: invalid sort option"),
     etcd(Code::InvalidArgument, "etcdserver: request is too large").because(Cause::TooLarge),
     // A member that has applied too little of what is committed refuses before it proposes anything.
-    etcd(Code::ResourceExhausted, "etcdserver: too many requests"),
+    etcd(Code::ResourceExhausted, "etcdserver: too many requests").because(Cause::Overload),
     // Returned instead of proposing, by the check for a leader; a proposal without a leader waits and times out.
     etcd(Code::Unavailable, "etcdserver: no leader").of(Scope::SingleStep).because(Cause::Election),
     // This member's raft refused the proposal (during a transfer of leadership, say) and neither appended nor forwarded it.

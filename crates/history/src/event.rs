@@ -374,6 +374,8 @@ pub enum LoadStopped {
     NearQuota { member: MemberIndex, database_bytes: u64, quota_bytes: u64 },
     /// More load would have left too little for the audit and the checks.
     Shortage(Shortage),
+    /// A sale that was to sell out had made no progress for this long, although no fault was active.
+    Stalled { waited: Nanos },
 }
 
-recorded!(enum LoadStopped { 0 => NearQuota { member, database_bytes, quota_bytes }, 1 => Shortage(value) });
+recorded!(enum LoadStopped { 0 => NearQuota { member, database_bytes, quota_bytes }, 1 => Shortage(value), 2 => Stalled { waited } });

@@ -544,6 +544,8 @@ pub enum FaultEffect {
     RequestsLost { reads: u64, writes: u64 },
     /// The sale had come this far when it triggered the fault, and purchases were then held for this long.
     SaleReached { sold: u64, stock: u64, held: Nanos },
+    /// Purchases were held for this long, and the fault was then not injected.
+    HeldInVain { held: Nanos },
 }
 
 recorded!(enum FaultEffect {
@@ -559,7 +561,7 @@ recorded!(enum FaultEffect {
     25 => SnapshotSaved { revision, bytes, took }, 26 => Restored(value), 27 => HashCompared { member, other, revision, is_equal },
     28 => TrafficDelayed { bytes }, 29 => Unreachable { member }, 30 => LeaderMoved { from, to }, 31 => VersionReached,
     32 => InstancePaused { instance }, 33 => InstanceEnded { instance }, 34 => WatchesBroken { streams },
-    35 => RequestsLost { reads, writes }, 36 => SaleReached { sold, stock, held },
+    35 => RequestsLost { reads, writes }, 36 => SaleReached { sold, stock, held }, 37 => HeldInVain { held },
 });
 
 /// Why a fault was not injected.

@@ -175,11 +175,14 @@ pub struct Housekeeping {
     pub keep_revisions: u32,
     /// Interval between defragmentations, which run on one member at a time. Set it to 0 to never defragment.
     pub defragment_every: Span,
+    /// Skip the housekeeping on an existing cluster. By default, it needs `--allow` there, and ticketcd rejects the run otherwise.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub optional: bool,
 }
 
 impl Default for Housekeeping {
     fn default() -> Self {
-        Self { compact_every: Span::seconds(0), keep_revisions: 5_000, defragment_every: Span::seconds(0) }
+        Self { compact_every: Span::seconds(0), keep_revisions: 5_000, defragment_every: Span::seconds(0), optional: false }
     }
 }
 

@@ -315,6 +315,7 @@ impl Explain for FaultEffect {
                 let held = if *held > 0 { format!(", and purchases waited up to {} for it", duration(*held)) } else { String::new() };
                 format!("it began with {} of {} sold{held}", count(*sold), counted(*stock, "ticket"))
             }
+            Self::HeldInVain { held } => format!("purchases waited up to {} for it", duration(*held)),
             Self::Compacted { revision } => format!("compacted at revision {revision}"),
             Self::HistoryCompacted { revision, took, bytes_before, bytes_after } => {
                 let (took, before, after) = (duration(*took), size(*bytes_before), size(*bytes_after));

@@ -132,6 +132,7 @@ fn load<'run>(result: &RunResult, statistics: &'run Statistics, amounts: Amounts
     match &statistics.stopped {
         Some(LoadStopped::NearQuota { .. }) => Outcome::NotTested(Gap::NearQuota, None),
         Some(LoadStopped::Shortage(shortage)) => Outcome::NotTested(Gap::Shortage(shortage), None),
+        Some(LoadStopped::Stalled { .. }) => Outcome::NotTested(Gap::Stalled, Some(RunVerdict::Unknown)),
         None if statistics.timeline.load().is_none() => Outcome::NotTested(Gap::NeverBegan, None),
         None if statistics.interrupted && (is_short || share_of_load(statistics, amounts).is_none()) => {
             Outcome::NotTested(Gap::Interrupted, None)

@@ -161,7 +161,7 @@ impl fmt::Display for Statement<'_> {
                     Some(LoadStopped::NearQuota { .. }) => {
                         "The load was stopped before the database could reach its quota, so write less or use a shorter load.warm_up."
                     }
-                    None => "Check the members' logs, or use a longer load.duration.",
+                    Some(LoadStopped::Stalled { .. }) | None => "Check the members' logs, or use a longer load.duration.",
                 };
                 write!(out, "No operation was completed in the measurement window. {advice}")
             }

@@ -122,6 +122,13 @@ impl fmt::Display for Note<'_> {
             Self::StoppedEarly(LoadStopped::Shortage(shortage)) => {
                 write!(out, "The load was stopped early, because {shortage}. The verdict covers the load until then. {}", shortage.advice())
             }
+            Self::StoppedEarly(LoadStopped::Stalled { waited }) => {
+                write!(
+                    out,
+                    "The load was stopped early, after {} without progress in the sale.",
+                    seconds(ticketcd_history::seconds(*waited))
+                )
+            }
             Self::TokensRenewed(tokens) => {
                 let tokens = counted(*tokens, "auth token");
                 write!(out, "{tokens} had to be renewed during the run, because members rejected tokens that had expired or been revoked.")

@@ -28,6 +28,7 @@ pub(crate) enum Gap<'run> {
     NeverBegan,
     NearQuota,
     Shortage(&'run Shortage),
+    Stalled,
     Interrupted,
     HistoryEnds,
     StoppedAtFailure,
@@ -78,6 +79,7 @@ impl fmt::Display for Gap<'_> {
             Self::NeverBegan => out.write_str("the measurement window never began"),
             Self::NearQuota => out.write_str("the database came near its quota"),
             Self::Shortage(shortage) => write!(out, "{shortage}"),
+            Self::Stalled => out.write_str("it stopped making progress, although tickets were left and no fault was active"),
             Self::Interrupted => out.write_str("the run was interrupted"),
             Self::HistoryEnds => out.write_str("the history ends during the load"),
             Self::StoppedAtFailure => out.write_str("the load was to stop at its first violation or missed objective"),
@@ -131,6 +133,7 @@ pub(super) fn write_reason(subject: &Subject<'_>, gap: &Gap<'_>, out: &mut fmt::
             "The search did not measure how much the cluster can sell: {gap}. Use more stock (dataset.stock, or a catalogue's quantities), \
              and spread the orders over more events."
         ),
+        (Subject::Load(_), Gap::Stalled) => write!(out, "The sale did not sell out: {gap}. --verbose shows why its orders failed."),
         (Subject::Objective(_) | Subject::Load(_), _) => write!(out, "{gap}"),
     }
 }
