@@ -96,7 +96,12 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let scenario = scenario?;
     args.command.first().map_or(Ok(()), |file| check_program(file))?;
     let options = RunOptions::new(scenario, args.seed.unwrap_or_else(new_seed), args.out);
-    let options = RunOptions { kind: RunKind::Program { command: args.command, setup: args.setup }, fail_fast: args.fail_fast, ..options };
+    let options = RunOptions {
+        kind: RunKind::Program { command: args.command, setup: args.setup },
+        fail_fast: args.fail_fast,
+        checks_thoroughly: args.fail_fast,
+        ..options
+    };
     if args.dry_run {
         return dry_run::execute(vec![options], &[], 1, args.judged.json).await;
     }

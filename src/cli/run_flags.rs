@@ -222,6 +222,9 @@ pub(super) struct RunFlags {
     /// Stop the load as soon as a violation is found
     #[arg(long)]
     pub fail_fast: bool,
+    // A suite's runs share the machine, and meet known bugs whose waivers only the final verdict applies in full.
+    #[arg(skip)]
+    pub has_only_cheap_checks: bool,
     #[command(flatten)]
     pub external: ExternalFlags,
     #[command(flatten)]
@@ -272,6 +275,7 @@ impl RunFlags {
         RunOptions {
             skip_unavailable_faults,
             fail_fast,
+            checks_thoroughly: fail_fast && !self.has_only_cheap_checks,
             budget: self.budget_per_run(),
             ..RunOptions::new(scenario, seed, self.out.clone())
         }

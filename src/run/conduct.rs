@@ -1,11 +1,9 @@
 //! A run from the first process to the last event: the record and the testbed around its phases, and the cleanup after them.
 
-use std::sync::Arc;
-
 use ticketcd_base::terminal::{Screen, note};
 use ticketcd_client::etcd::Client;
 use ticketcd_client::record::{Recorder, Sink};
-use ticketcd_history::event::{Ended, Event, Invalid, LoadStopped};
+use ticketcd_history::event::{Ended, Event, Invalid};
 use ticketcd_history::impact::Obstacle;
 use ticketcd_history::invalid::{InvalidReason, RunStep};
 use ticketcd_history::io_reason;
@@ -17,7 +15,6 @@ use super::context::{failed, start_drivers, start_testbed};
 use super::control_plane::ControlPlane;
 use super::guard::Guard;
 use super::phases::run_phases;
-use super::sale::{self, TicketCounter};
 use super::setup::{LoadOrigin, RunError, Setup};
 use super::{capacity, interrupt, readers};
 use crate::live::Progress;
@@ -34,15 +31,8 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, watches_ctrl_c: bool)
     let (steps, outcomes) = capacity::step_judge(&setup.options.scenario);
     let mut readers = readers::readers(setup, progress, &stop).map_err(unrecordable)?;
     readers.extend(steps);
-    let sale = setup.options.scenario.follows_sale().then(|| Arc::new(sale::progress(setup.plan.sale_points(), &setup.info)));
-    // A web shop's sales are counted from its answers.
-    readers
-        .extend(sale.clone().filter(|_| setup.info.web_shop().is_none()).map(|sale| Box::new(TicketCounter::new(&setup.info, sale)) as _));
     let (sink, queues, recorder) = Recorder::with_drivers(readers, setup.info.drivers.len()).map_err(unrecordable)?;
     sink.follow_interrupt(interrupted.clone());
-    if let Some(sale) = sale {
-        sink.follow_sale(sale);
-    }
     // The guard of an existing cluster needs frequent samples to brake in time.
     if setup.guard.is_none() {
         sink.stretch_by(setup.time_factor);
@@ -109,7 +99,7 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, watches_ctrl_c: bool)
     for reason in reasons {
         sink.record(Event::Invalid(Invalid { at: sink.now(), reason })).await;
     }
-    let stopped = setup.guard.as_ref().and_then(|guard| guard.stopped()).or_else(|| setup.shortened.reason().map(LoadStopped::Shortage));
+    let stopped = setup.guard.as_ref().and_then(|guard| guard.stopped()).or_else(|| setup.shortened.reason());
     sink.record(Event::Ended(Ended { at: sink.now(), interrupted: interrupted.is_cancelled(), stopped })).await;
     drop(sink);
     control.stop().await;

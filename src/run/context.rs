@@ -328,8 +328,8 @@ impl RunContext<'_> {
 
     /// Tells the faults that wait for the sale, and the live page, what is on sale.
     pub(super) fn open_sale(&self, catalogue: &Catalogue) {
-        if let Some(sale) = self.sink.sale() {
-            sale.open(catalogue.stock());
+        if let Some(gate) = &self.setup.gate {
+            gate.open(catalogue.stock());
         }
         if let Some(page) = &self.setup.options.page {
             page.sells(catalogue);

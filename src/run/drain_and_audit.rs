@@ -40,6 +40,8 @@ const WATCHERS_TIMEOUT: Duration = Duration::from_secs(15);
 const INTERRUPTED_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long each step waits for members that did not recover from a fault: they have had their minute.
 const UNRECOVERED_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long such a member gets to show that it is alive at all.
+const HUNG_AFTER: Duration = Duration::from_secs(3);
 /// How long a member gets to end by itself before it is killed, which etcd promises to survive: a member without a quorum may hang.
 const TERMINATION_GRACE: Duration = Duration::from_millis(500);
 
@@ -78,6 +80,7 @@ pub(super) async fn drain_and_audit(context: &RunContext<'_>, opened: Option<&Op
 }
 
 async fn settle_and_audit(context: &RunContext<'_>, opened: Option<&OpenShop>) -> Result<(), InvalidReason> {
+    stop_hung_members(context).await;
     warn("before the audit", make_room(context).await);
     if let Some(opened) = opened {
         warn("the stock was not restored to the tickets", restore_stock(context, opened).await);
@@ -101,6 +104,22 @@ async fn settle_and_audit(context: &RunContext<'_>, opened: Option<&OpenShop>) -
         audit(AuditStage::Restarted, &context.direct, &paging, &context.sink).await;
     }
     Ok(())
+}
+
+/// Stops the members that did not recover from a fault in the time that they had, and still don't respond. Every later step would wait
+/// for them in vain, which adds up to minutes.
+async fn stop_hung_members(context: &RunContext<'_>) {
+    if !context.is_unrecovered.load(Ordering::Relaxed) || !context.testbed.capabilities().restarts_for_audit {
+        return;
+    }
+    for member in context.testbed.members() {
+        let Some(control) = context.testbed.member(member).ok().filter(|control| control.is_running()) else { continue };
+        if context.direct[member.index()].status(HUNG_AFTER + context.testbed.loading_time()).await.is_err() {
+            tracing::warn!("{} still does not respond, so it is stopped and not audited", member.name());
+            // It may have ended meanwhile.
+            let _ = control.terminate(TERMINATION_GRACE).await;
+        }
+    }
 }
 
 /// Begins a new count of audited keys in the progress line.

@@ -30,6 +30,7 @@ pub mod rehearsal;
 mod sale;
 mod setup;
 mod speed;
+mod stall;
 mod steady_state;
 pub mod suite;
 mod workload_load;
@@ -80,6 +81,8 @@ pub struct RunOptions {
     pub skip_unavailable_faults: bool,
     /// Whether the load stops as soon as a check that runs meanwhile finds a violation.
     pub fail_fast: bool,
+    /// Whether every check that can find a violation during the load runs meanwhile, and not only the cheap ones.
+    pub checks_thoroughly: bool,
     /// The only checks that run meanwhile, if not all of them do.
     pub only_online_checks: Option<Vec<String>>,
     /// Whether a constant load goes on beyond its duration, within a limit, until its rate has settled.

@@ -67,7 +67,12 @@ async fn run_load(
     let load_over = CancellationToken::new();
     let ends = Ends { cancel: context.stop.clone(), load_over: load_over.clone(), shortened: context.setup.shortened.token.clone() };
     let seed = context.setup.options.seed;
-    let services = RunServices { instances: source.instances(), maintainer: Some(context.maintainer()), keys: context.setup.keys.clone() };
+    let services = RunServices {
+        instances: source.instances(),
+        maintainer: Some(context.maintainer()),
+        keys: context.setup.keys.clone(),
+        gate: context.setup.gate.clone(),
+    };
     let injector = Injector::with_services(seed, &context.testbed, context.sampler.view(), &context.sink, began, ends, services);
     // Cancelled when the load has run as long as planned. It may still be extended.
     let time_up = load_over.child_token();
@@ -133,8 +138,10 @@ async fn end_load(
 
 /// Never returns unless the load is to end when everything is sold.
 async fn await_sell_out(context: &RunContext<'_>) {
-    let Some(sale) = context.sink.sale().filter(|_| context.scenario.load.ends_sold_out) else { return std::future::pending().await };
-    sale.sold_out().await;
+    let Some(gate) = context.setup.gate.as_ref().filter(|_| context.scenario.load.ends_sold_out) else {
+        return std::future::pending().await;
+    };
+    gate.sold_out().await;
     sleep(context.sink.stretched(AFTER_SELL_OUT)).await;
 }
 

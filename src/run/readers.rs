@@ -7,9 +7,10 @@ use ticketcd_client::record::Reader;
 use ticketcd_history::event::Event;
 use ticketcd_history::fault_lines::FaultLines;
 use ticketcd_history::run_dir::RunDir;
-use ticketcd_history::run_info::WorkloadKind;
+use ticketcd_history::run_info::{RunInfo, WorkloadKind};
 use ticketcd_history::writer::HistoryWriter;
-use ticketcd_judge::checks::online_checks;
+use ticketcd_judge::checks::{alarming_checks, check_names, online_checks};
+use ticketcd_judge::core::check::Check;
 use ticketcd_judge::core::engine::Judge;
 use ticketcd_proxy::Recordable;
 use ticketcd_report::waivers::is_in_force;
@@ -18,7 +19,9 @@ use tokio_util::sync::CancellationToken;
 use super::abort::Abort;
 use super::headroom::Headroom;
 use super::no_space::NoSpaceStop;
+use super::sale::TicketCounter;
 use super::setup::{LoadOrigin, Setup};
+use super::stall::StallStop;
 use super::{RunOptions, exec};
 use crate::live::{LiveSale, Page, Progress};
 
@@ -30,6 +33,10 @@ pub(super) fn readers(setup: &Setup, progress: Progress, stop: &CancellationToke
     readers.extend((!setup.plan.recovers_nospace()).then(|| boxed(NoSpaceStop::new(stop.clone()))));
     readers.extend(Abort::new(&setup.options.scenario.objectives, stop.clone()).map(boxed));
     readers.extend(setup.steady_state.clone().map(boxed));
+    // A web shop's sales are counted from its answers.
+    let counted = setup.gate.clone().filter(|_| setup.info.web_shop().is_none());
+    readers.extend(counted.map(|gate| boxed(TicketCounter::new(&setup.info, gate))));
+    readers.extend(StallStop::new(setup, stop.clone()).map(boxed));
     let is_shop = setup.info.workload == WorkloadKind::Shop;
     readers.extend(setup.options.page.as_ref().map(|page| boxed(page.begin(&setup.options.scenario, &setup.plan, is_shop))));
     readers.extend(setup.options.classroom.as_ref().map(|classroom| classroom.reader(&setup.info)));
@@ -68,9 +75,11 @@ impl Reader for Files {
     }
 }
 
-/// Runs the cheap checks while the load runs: an oversell shows within a second of happening. Shows the first violation on the page of the
+/// Runs checks while the load runs: an oversell shows within a second of happening. Shows the first violation on the page of the
 /// run, and may stop the load. The final verdict is made from the whole record all the same.
 struct OnlineJudge {
+    /// Until `run.json` lists the members, which some checks have to know.
+    pending: Option<PendingJudge>,
     /// Gone once the cluster was restored, or it has found something and no chart needs it.
     judge: Option<Judge>,
     has_found_violation: bool,
@@ -82,27 +91,55 @@ struct OnlineJudge {
     page: Option<Page>,
 }
 
+struct PendingJudge {
+    run: RunDir,
+    make_checks: fn(&RunInfo) -> Vec<Box<dyn Check>>,
+    /// The names of those that are to run.
+    wanted: Vec<&'static str>,
+    /// The events of the cluster's start, which include its first election.
+    events: Vec<Event>,
+}
+
+impl PendingJudge {
+    fn start(self) -> io::Result<Judge> {
+        let info = self.run.read_info().map_err(io::Error::other)?;
+        let checks = (self.make_checks)(&info).into_iter().filter(|check| self.wanted.contains(&check.info().name)).collect();
+        let mut judge = Judge::new(&info, checks);
+        self.events.iter().for_each(|event| judge.observe(event));
+        Ok(judge)
+    }
+}
+
 impl OnlineJudge {
-    /// Runs the checks that are cheap enough, if anybody wants to know. What is known and waived is no finding.
+    /// Runs the checks if anybody wants to know. What is known and waived is no finding.
     fn new(setup: &Setup, stop: &CancellationToken) -> Option<Self> {
-        let Setup { options: RunOptions { scenario, fail_fast, only_online_checks, page, .. }, info, .. } = setup;
+        let Setup { options: RunOptions { scenario, fail_fast, checks_thoroughly, only_online_checks, page, .. }, info, .. } = setup;
         let stop = fail_fast.then(|| stop.clone());
         if stop.is_none() && page.is_none() {
             return None;
         }
         let is_waived = |name: &str| scenario.known.iter().any(|known| known.check == name && is_in_force(&known.until, &info.started));
         let is_wanted = |name: &str| only_online_checks.as_ref().is_none_or(|only| only.iter().any(|check| check == name));
-        let is_run = |name: &str| is_wanted(name) && !is_waived(name);
-        let checks = online_checks(info).into_iter().filter(|check| is_run(check.info().name)).collect();
+        let pending = PendingJudge {
+            run: RunDir::new(&setup.directory),
+            make_checks: if *checks_thoroughly { alarming_checks } else { online_checks },
+            wanted: check_names().into_iter().filter(|name| is_wanted(name) && !is_waived(name)).collect(),
+            events: Vec::new(),
+        };
         let shows_waived_bug = scenario.canary.as_ref().is_some_and(|canary| scenario.known.iter().any(|known| known.issue == canary.bug));
         let is_news = only_online_checks.is_none() && !shows_waived_bug;
         let sale = page.clone().filter(|_| info.workload == WorkloadKind::Shop).map(|page| LiveSale::new(page, info));
-        Some(Self { judge: Some(Judge::new(info, checks)), has_found_violation: false, sale, stop, is_news, page: page.clone() })
+        Some(Self { pending: Some(pending), judge: None, has_found_violation: false, sale, stop, is_news, page: page.clone() })
     }
 }
 
 impl Reader for OnlineJudge {
     fn observe(&mut self, event: &Event) -> io::Result<()> {
+        // `run.json` is complete before the collectors open their watches, and before any phase.
+        if let Some(pending) = self.pending.take_if(|_| matches!(event, Event::WatchOpened(_) | Event::Phase(_))) {
+            self.judge = Some(pending.start()?);
+        }
+        self.pending.iter_mut().for_each(|pending| pending.events.push(event.clone()));
         // What follows a restore can be checked only when it is known what the restore lost.
         self.judge.take_if(|_| event.restore().is_some());
         let Some(judge) = &mut self.judge else { return Ok(()) };

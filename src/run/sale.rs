@@ -1,37 +1,52 @@
-//! What ties a run to its sale: counting the tickets as they are stored, and losing the buyers' responses.
+//! What ties a run to its sale: setting up the gate, counting the tickets as they are stored, and losing the buyers' responses.
 
 use std::io;
 use std::sync::Arc;
 
-use ticketcd_base::settings::units::Share;
+use ticketcd_base::settings::units::{Share, Span};
+use ticketcd_client::gate::{GatedFault, SaleGate};
 use ticketcd_client::record::losses::Lost;
-use ticketcd_client::record::sale::SaleProgress;
 use ticketcd_client::record::{Reader, Sink};
 use ticketcd_history::event::Event;
 use ticketcd_history::fault::{FaultAction, FaultEffect, FaultTarget, InstanceOperation, InstanceRole};
 use ticketcd_history::run_info::{RunInfo, StockLayout};
 use ticketcd_judge::shop::changes::{ShopChange, ShopChanges};
 use ticketcd_model::records::Purchase;
-use ticketcd_testbed::fault::{Healing, Injection, Instances, OnInstances, Pending};
+use ticketcd_testbed::fault::{Healing, Injection, Instances, OnInstances, Pending, Plan};
+
+use crate::scenario::Scenario;
 
 /// Drivers cannot keep the last seats back for a fault, and thousands of their claims are in flight. A later fault would miss the sale.
 const LATEST_WITH_DRIVERS: Share = Share::percent(98);
 
-/// Follows the sale for the faults that wait for these shares of it.
-pub(super) fn progress(points: impl Iterator<Item = (u32, Share)>, info: &RunInfo) -> SaleProgress {
-    let cannot_hold = !info.drivers.is_empty() && info.layout == StockLayout::Seated;
-    SaleProgress::new(points.map(|(fault, share)| (fault, if cannot_hold { share.min(LATEST_WITH_DRIVERS) } else { share })))
+/// How long purchases wait for a fault, besides the planned length of a fault that it follows. It allows for a few elections, or for a
+/// member's restart.
+const HOLD_MAX: Span = Span::seconds(10);
+
+/// The gate of a scenario whose times are scaled by `time_factor`. `None` if nothing waits for the sale.
+pub(super) fn gate(scenario: &Scenario, plan: &Plan, time_factor: f64) -> Option<Arc<SaleGate>> {
+    let load = &scenario.load;
+    let cannot_hold = load.drivers.is_some_and(|drivers| drivers > 0) && load.strategy.layout() == StockLayout::Seated;
+    let gated = |(fault, share): (u32, Share)| {
+        let planned = &plan.faults[fault as usize];
+        // The plan's times leave out the waits for the sale, so they count from the previous fault if that has one too.
+        let previous = planned.follows.map(|follows| &plan.faults[follows.fault]).filter(|previous| previous.when.is_some());
+        let for_previous = planned.due.saturating_sub(previous.map(|previous| previous.due).unwrap_or_default());
+        let share = if cannot_hold { share.min(LATEST_WITH_DRIVERS) } else { share };
+        GatedFault { fault, share, follows: planned.follows.is_some(), hold_max: HOLD_MAX.0.mul_f64(time_factor) + for_previous }
+    };
+    scenario.follows_sale().then(|| Arc::new(SaleGate::new(plan.sale_points().map(gated), load.timeout.0, load.ends_sold_out)))
 }
 
-/// Reports each change of the purchase records to the sale's progress.
+/// Reports each change of the purchase records to the sale gate.
 pub(super) struct TicketCounter {
     changes: ShopChanges,
-    progress: Arc<SaleProgress>,
+    gate: Arc<SaleGate>,
 }
 
 impl TicketCounter {
-    pub(super) fn new(info: &RunInfo, progress: Arc<SaleProgress>) -> Self {
-        Self { changes: ShopChanges::new(info), progress }
+    pub(super) fn new(info: &RunInfo, gate: Arc<SaleGate>) -> Self {
+        Self { changes: ShopChanges::new(info), gate }
     }
 }
 
@@ -46,7 +61,7 @@ impl Reader for TicketCounter {
         });
         // A batch changes many keys, and must count all at once.
         if let Some((revision, tickets)) = changes.reduce(|(_, sum), (revision, tickets)| (revision, sum.saturating_add(tickets))) {
-            self.progress.store(revision, tickets);
+            self.gate.store(revision, tickets);
         }
         Ok(())
     }

@@ -7,6 +7,7 @@ use std::{fs, io};
 
 use ticketcd_base::platform;
 use ticketcd_base::settings::units::Span;
+use ticketcd_client::gate::SaleGate;
 use ticketcd_client::record::clock::wall_time;
 use ticketcd_history::driver::DriverInfo;
 use ticketcd_history::io_reason;
@@ -26,7 +27,7 @@ use super::inputs::Gathered;
 use super::kubernetes::InPod;
 use super::planned::PlannedRun;
 use super::steady_state::SteadyStateWatch;
-use super::{RunOptions, host};
+use super::{RunOptions, host, sale};
 use crate::drivers::Placement;
 use crate::live::AuditProgress;
 use crate::scenario::types::Strategy;
@@ -118,6 +119,8 @@ pub(super) struct Setup {
     pub(super) time_factor: f64,
     /// What breaks, and when.
     pub(super) plan: Plan,
+    /// Present if a fault or the end of the load waits for the sale.
+    pub(super) gate: Option<Arc<SaleGate>>,
     /// The run directory, absolute.
     pub(super) directory: PathBuf,
     pub(super) prepared: Prepared,
@@ -214,6 +217,7 @@ impl Setup {
         }
         let setup = Self {
             steady_state: SteadyStateWatch::of(&options),
+            gate: sale::gate(scenario, &plan, time_factor),
             options,
             extension_max,
             time_factor,

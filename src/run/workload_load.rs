@@ -69,6 +69,9 @@ impl<'run> WorkloadLoad<'run> {
     ) -> Result<Option<Self>, InvalidReason> {
         let settings = &context.scenario.load;
         let sale = ShopWorkload::downcast(&*workload).map(|sale| Sale::open(context, clients, sale.shop().clone(), sale.catalogue()));
+        if let Some((shop, gate)) = ShopWorkload::downcast(&*workload).zip(context.setup.gate.clone()) {
+            shop.sell_through(gate);
+        }
         let (placed, round_ended) = match &context.setup.options.classroom {
             Some(classroom) => {
                 let (wishes, ended) = classroom.open_sale(context.setup.options.seed);

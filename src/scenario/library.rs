@@ -106,6 +106,7 @@ const LIBRARY: &[Embedded] = embed!(
     [
         "quickstart",
         "concert",
+        "hard-concert",
         "rush",
         "ci-gate",
         "flash-sale",

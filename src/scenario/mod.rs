@@ -92,6 +92,7 @@ pub fn load_with(name_or_path: &str, overrides: &[Override]) -> Result<Scenario,
 /// As for [`load`].
 pub fn load_adjusted(name_or_path: &str, overrides: &[Override], adjust: impl FnOnce(&mut Scenario)) -> Result<Scenario, ScenarioError> {
     let adjust = |scenario: &mut Scenario| {
+        scenario.fit_to_cluster(overrides);
         adjust(scenario);
         scenario.drop_unfitting_extras(overrides);
     };
@@ -145,13 +146,14 @@ pub fn terms(origin: &str, text: &str) -> Result<Terms, ScenarioError> {
             duration: (!load.is_open_ended()).then_some(load.duration.0),
             ends_sold_out: load.ends_sold_out,
             warm_up: load.warm_up.0,
+            time_scale: recorded.stretch(),
             needs_random_fault: scenario.random_faults.as_ref().is_some_and(|random| !random.may_miss),
             is_constant: scenario.has_constant_load(),
             is_for_class: scenario.has_rounds(),
             may_abort: scenario.objectives.iter().any(|objective| objective.abort),
         },
         scenario_sha256: fingerprint(text),
-        advice: recorded.time_scale_note().into_iter().chain(recorded.advice()).collect(),
+        advice: recorded.advice(),
         is_to_sell: scenario.load.is_to_sell(),
         may_oversell: scenario.name.starts_with(HUNT_PREFIX) && scenario.load.strategy.fails_by_design().contains(&"oversell"),
         program: ProgramTerms {

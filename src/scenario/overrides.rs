@@ -126,7 +126,12 @@ impl Override {
 
     /// Whether the user typed it, for this key or one below it.
     pub(super) fn is_typed_for(&self, key: &str) -> bool {
-        self.typed.is_some() && self.value.is_some() && self.path.starts_with(key)
+        self.typed.is_some() && self.is_for(key)
+    }
+
+    /// Whether it sets this key or one below it.
+    pub(super) fn is_for(&self, key: &str) -> bool {
+        self.value.is_some() && self.path.starts_with(key)
     }
 
     /// Advice for a rejected value that looks like several values.

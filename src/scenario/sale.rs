@@ -1,10 +1,13 @@
 //! The parts of a scenario that depend on the sale or provoke it, and how they give way when a user changes the rest.
 
+use std::mem::take;
+
 use ticketcd_base::settings::problem::{Checked, Problem};
 use ticketcd_history::fault::InstanceRole;
 use ticketcd_history::run_info::RequestKind;
 use ticketcd_load::table::Workload;
 use ticketcd_testbed::fault::Inject;
+use ticketcd_testbed::testbed::Backend;
 
 use super::types::{Housekeeping, ScheduledFault};
 use super::{Override, Scenario};
@@ -22,6 +25,25 @@ impl Scenario {
             && self.load.drivers.is_none()
     }
 
+    /// Removes what the file asks of its own cluster, if the overrides have chosen another that cannot do it, and spares an existing
+    /// cluster the optional housekeeping. What the overrides themselves ask for stays, and is refused later.
+    pub(super) fn fit_to_cluster(&mut self, overrides: &[Override]) {
+        let is_set = |key: &str| overrides.iter().any(|change| change.is_for(key));
+        let has_moved = ["cluster.backend", "cluster.external", "cluster.kubernetes.selector"].into_iter().any(is_set);
+        let (is_local, is_existing) = (self.cluster.backend == Backend::Local, self.cluster.exists());
+        if has_moved && !is_local && !is_set("cluster.record_protocol") && take(&mut self.cluster.record_protocol) {
+            self.skipped.add(RequestKind::Load, "the checks of Raft and the WAL", "they need the local backend");
+        }
+        let not_ours = "ticketcd did not start this cluster";
+        if has_moved && is_existing && !is_set("cluster.flags") && !take(&mut self.cluster.flags).is_empty() {
+            self.skipped.add(RequestKind::Load, "the scenario's etcd flags", not_ours);
+        }
+        if is_existing && self.load.housekeeping.optional {
+            self.load.housekeeping = Housekeeping::default();
+            self.skipped.add(RequestKind::Load, "the housekeeping", not_ours);
+        }
+    }
+
     /// Removes the extras that would defeat the user's changes: scarce events if the user has sized the shop or its orders, and optional
     /// faults that cannot happen in this load.
     pub(super) fn drop_unfitting_extras(&mut self, overrides: &[Override]) {
@@ -32,10 +54,6 @@ impl Scenario {
 
         let (duration, has_total, has_drivers) = (self.load.duration, self.load.total.is_some(), self.load.drivers.is_some());
         let is_existing = self.cluster.exists();
-        if is_existing && self.load.housekeeping.optional {
-            self.load.housekeeping = Housekeeping::default();
-            self.skipped.add(RequestKind::Load, "the housekeeping", "it would affect the other clients of an existing cluster");
-        }
         self.skip_faults(|fault| match fault.inject {
             _ if !fault.optional => None,
             _ if fault.may_miss && (has_total || fault.at >= duration) => Some("the load leaves no time for it".to_owned()),
@@ -66,4 +84,35 @@ pub(super) fn check(scenario: &Scenario) -> Checked {
         return Ok(());
     };
     Err(Problem::new(path, format!("this waits for the sale, but {obstacle}")).help(help))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::scenario::{Scenario, load};
+
+    fn with(name: &str, settings: &[&str]) -> Result<Scenario, String> {
+        load(name, &settings.iter().map(ToString::to_string).collect::<Vec<_>>()).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn the_sales_keep_their_extras_only_on_a_cluster_that_can_take_them() {
+        for name in ["concert", "ci-gate"] {
+            let extras = |settings: &[&str]| {
+                let scenario = with(name, settings).unwrap();
+                (scenario.cluster.record_protocol, !scenario.load.housekeeping.compact_every.0.is_zero(), scenario.skipped.0.len())
+            };
+            assert_eq!(extras(&[]), (true, true, 0));
+            assert_eq!(extras(&["cluster.backend=docker"]), (false, true, 1));
+            assert_eq!(extras(&["cluster.backend=external", "cluster.external.endpoints=['127.0.0.1:1']"]), (false, false, 3));
+            assert!(with(name, &["cluster.backend=docker", "cluster.record_protocol=true"]).unwrap_err().contains("\"local\" only"));
+        }
+    }
+
+    #[test]
+    fn a_fault_cannot_follow_one_that_comes_later_in_the_sale() {
+        let error = with("hard-concert", &["fault.2.when.event.sold=20%"]).unwrap_err();
+        assert!(error.contains("waits for 20% of the sale, but follows a fault at 35%"), "{error}");
+        assert!(with("hard-concert", &["fault.0.at=1s"]).unwrap_err().contains("a fast sale would pass"));
+        with("hard-concert", &["fault.2.at=1s"]).unwrap();
+    }
 }

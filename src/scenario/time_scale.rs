@@ -159,10 +159,14 @@ impl Scenario {
         scaled.with_listing(self.dataset.listing().cloned())
     }
 
-    /// A sentence for the report, if the times differ from those in the file.
+    /// The factor, if the times differ from those in the file.
+    pub(super) fn stretch(&self) -> Option<f64> {
+        Some(self.time_factor()).filter(|factor| *factor > Factor::ONE).map(f64::from)
+    }
+
+    /// The same in a sentence.
     pub fn time_scale_note(&self) -> Option<String> {
-        let factor = self.time_factor();
-        (factor > Factor::ONE).then(|| format!("All times in the scenario were multiplied by {factor} (time_scale)."))
+        self.stretch().map(ticketcd_report::terms::time_scale_note)
     }
 }
 
@@ -355,7 +359,7 @@ mod tests {
     fn the_record_keeps_the_factor_and_the_report_mentions_it() {
         let scenario = with("verify-backlog", &["time_scale=2.25"]);
         assert_eq!(parse("recorded", &scenario.to_toml()).unwrap(), scenario);
-        let mentions = |text: &str| terms("recorded", text).unwrap().advice.concat().contains("multiplied by 2.25");
+        let mentions = |text: &str| terms("recorded", text).unwrap().amounts.time_scale == Some(2.25);
         assert_eq!([scenario.to_toml(), Source::find("verify-backlog").unwrap().text].map(|text| mentions(&text)), [true, false]);
     }
 

@@ -1,6 +1,6 @@
 //! Faults that wait for the sale, and what a run says about the sale that it tested. The figures are counted from the history.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::Path;
 
 use itertools::Itertools as _;
@@ -13,10 +13,14 @@ use ticketcd_history::watch::{WatchBatch, WatchBody};
 use ticketcd_model::records::{Ticket, parse};
 
 use crate::support::orders::reconciled_orders;
-use crate::support::{Output, Ticketcd, find_check, ticketcd};
+use crate::support::{Output, Prerequisite, Ticketcd, find_check, read_json, require, ticketcd};
 
 fn run(arguments: &str, out: &Path) -> Output {
     ticketcd(&["run", "--seed", "1", "--out"]).arg(out).args(&arguments.split_whitespace().collect::<Vec<_>>()).run()
+}
+
+fn events(run: &Path) -> impl Iterator<Item = Event> {
+    HistoryReader::open(&RunDir::new(run).history()).unwrap().map(Result::unwrap)
 }
 
 /// The open orders and the tickets left when each fault began, and the tickets left in the end. The shop has one ticket type.
@@ -74,34 +78,33 @@ struct SeatSale {
     seats: Vec<String>,
     /// The transactions that tried to write one of the last five.
     for_last_five: usize,
-    /// The most transactions that timed out before the first of them was resent. It is 1 if each is resent at once.
-    timeouts_before_resend: usize,
+    /// The different buyers who sent one before a collector had seen that seat sold.
+    buyers_for_last_five: usize,
+    /// The transactions that were sent for an order whose previous one had got no response.
+    resent: usize,
 }
 
 impl SeatSale {
     fn of(run: &Path) -> Self {
         let (mut transactions, mut seats, mut faults) = (HashMap::new(), BTreeMap::new(), Vec::new());
-        let (mut timeouts, mut timed_out, mut timeouts_before_resend) = (0_usize, HashMap::new(), 0);
+        let (mut unanswered, mut resent, mut orders) = (HashSet::new(), 0, HashMap::new());
         for event in HistoryReader::open(&RunDir::new(run).history()).unwrap() {
             match event.unwrap() {
                 Event::Invoke(invoke) if !invoke.orders.is_empty() => {
-                    if let Some(earlier) = timed_out.remove(&invoke.orders[0]) {
-                        timeouts_before_resend = timeouts_before_resend.max(timeouts - earlier);
-                    }
+                    orders.insert(invoke.id, invoke.orders[0]);
                     let Request::Txn(txn) = invoke.request else { panic!("{invoke:?}") };
                     let keys =
                         txn.success.iter().filter_map(|write| if let TxnOp::Put(put) = write { Some(put.key.to_text()) } else { None });
                     transactions.insert(invoke.id, (invoke.sent..u64::MAX, keys.collect_vec(), invoke.orders[0]));
                 }
-                Event::Return(returned) if matches!(returned.outcome, CallOutcome::Refused { .. }) => {
-                    drop(transactions.remove(&returned.id))
-                }
                 Event::Return(returned) => {
-                    let Some((open, _, order)) = transactions.get_mut(&returned.id) else { continue };
-                    open.end = returned.done;
-                    if matches!(&returned.outcome, CallOutcome::Unknown { code, .. } if code == "Timeout") {
-                        timed_out.insert(*order, timeouts);
-                        timeouts += 1;
+                    let Some(order) = orders.remove(&returned.id) else { continue };
+                    resent += usize::from(unanswered.contains(&order) && !returned.retried);
+                    transactions.get_mut(&returned.id).unwrap().0.end = returned.done;
+                    match returned.outcome {
+                        CallOutcome::Ok(_) => drop(unanswered.remove(&order)),
+                        CallOutcome::Unknown { .. } => drop(unanswered.insert(order)),
+                        CallOutcome::Refused { .. } => drop(transactions.remove(&returned.id)),
                     }
                 }
                 Event::Fault(FaultEvent { at, stage: FaultStage::Injected { .. }, .. }) => faults.push(at),
@@ -115,10 +118,11 @@ impl SeatSale {
         }
         let in_flight = |at| transactions.values().filter(|(open, ..)| open.contains(&at)).count();
         let at_faults = faults.into_iter().map(|at| (in_flight(at), seats.values().filter(|sold| **sold <= at).count())).collect();
-        let seats = seats.into_keys().map(|(_, key)| key).collect_vec();
-        let last_five = &seats[seats.len() - 5..];
-        let for_last_five = transactions.values().filter(|(_, keys, _)| keys.iter().any(|key| last_five.contains(key))).count();
-        Self { at_faults, seats, for_last_five, timeouts_before_resend }
+        let last_five: HashMap<_, _> = seats.iter().rev().take(5).map(|((_, key), at)| (key.clone(), *at)).collect();
+        let for_last_five = transactions.values().filter(|(_, keys, _)| keys.iter().any(|key| last_five.contains_key(key))).count();
+        let in_time = transactions.values().filter(|(open, keys, _)| keys.iter().any(|key| last_five.get(key) >= Some(&open.start)));
+        let buyers_for_last_five = in_time.map(|(.., order)| order.buyer).unique().count();
+        Self { at_faults, seats: seats.into_keys().map(|(_, key)| key).collect(), for_last_five, buyers_for_last_five, resent }
     }
 }
 
@@ -131,18 +135,26 @@ mod alone {
     fn the_concert_sells_each_seat_once_with_thousands_of_transactions_in_flight() {
         let out = tempfile::tempdir().unwrap();
         let directory = out.path().join("run");
-        let output = run("concert", &directory);
+        // It has the machine to itself, so it can fit its times to it as a user's run does.
+        let output = ticketcd(&["run", "concert", "--seed", "1", "--out"]).arg(&directory).env("TICKETCD_TIME_SCALE", "").run();
         output.expect_code(0).expect_unwrapped("5,000 of 5,000 sold").expect_unwrapped("249,500.00");
-        let SeatSale { at_faults, seats, for_last_five, timeouts_before_resend } = SeatSale::of(&directory);
-        // Hundreds time out together after a fault. If they resent only afterwards, the next fault could miss them all.
-        assert!(timeouts_before_resend < 100, "{timeouts_before_resend}");
+        let SeatSale { at_faults, seats, for_last_five, buyers_for_last_five, resent } = SeatSale::of(&directory);
         assert!(matches!(at_faults[..], [(2_000.., 1..5_000), (2_000.., 1..5_000), (2_000.., 4_000..5_000)]), "{at_faults:?}");
         assert!(seats.len() == 5_000 && seats.iter().all_unique());
-        assert!(for_last_five >= 1_000, "{for_last_five}");
-        output.expect_unwrapped(&format!("{} transactions raced for the last five seats", count(for_last_five as u64)));
+        let result = read_json(&directory.join("result.json"));
+        let counted = |what: &str| find_check(&result, "oversell")["evidence"][format!("{what}_for_last_five_seats")].as_u64().unwrap();
+        assert_eq!(counted("transactions"), for_last_five as u64);
+        // The winner's response can show a sale before any collector does.
+        assert!((6..=buyers_for_last_five as u64).contains(&counted("buyers")), "{} of {buyers_for_last_five}", counted("buyers"));
+        output.expect_unwrapped(&format!("{} buyers raced for the last five seats", count(counted("buyers"))));
+        output
+            .expect_unwrapped("purchases were held up to ")
+            .expect_unwrapped(&format!("; {} transactions were resent", count(resent as u64)));
+        output.expect_unwrapped("leader pause, full restart or power loss.");
+        assert_eq!(find_check(&result, "raft")["verdict"], "pass");
 
-        let summary = ticketcd(&["check"]).arg(&directory).env("COLUMNS", "120").run().stdout;
-        assert!(summary.lines().count() <= 20 && summary.contains("sold by then"), "{summary}");
+        let summary = ticketcd(&["check"]).arg(&directory).env("COLUMNS", "100").run().stdout;
+        assert!(summary.lines().count() <= 22 && summary.contains("sold by then"), "{summary}");
 
         let rows = reconciled_orders(&directory);
         let listed = rows.iter().filter(|row| !row["seats"].is_empty());
@@ -151,6 +163,29 @@ mod alone {
         assert!(numbers.sorted_unstable().eq(1..=5_000));
         let page = std::fs::read_to_string(directory.join("report.html")).unwrap();
         assert!(page.contains("5,000 of 5,000 seats sold") && page.contains("<path class=\"hit "));
+    }
+
+    #[test]
+    fn the_hard_concert_sells_out_through_every_state_and_its_faults_take_turns() {
+        require(Prerequisite::Fuse);
+        let out = tempfile::tempdir().unwrap();
+        let output = ticketcd(&["run", "hard-concert", "--seed", "1", "--out"]).arg(out.path()).env("TICKETCD_TIME_SCALE", "").run();
+        output.expect_code(0).expect_unwrapped("10,000 of 10,000 sold");
+        output.expect_unwrapped("Survived compaction, defragmentation, snapshot transfer, leader pause, full restart, power loss");
+        let logs = ["m1", "m2", "m3"].map(|member| std::fs::read_to_string(out.path().join(format!("members/{member}.log"))).unwrap());
+        for message in ["finished scheduled compaction", "finished defragmenting", "applied snapshot"] {
+            assert!(logs.iter().any(|log| log.contains(message)), "no member logged {message:?}");
+        }
+        let is_injection = |event| match event {
+            Event::Fault(FaultEvent { stage: FaultStage::Injected { .. }, .. }) => Some(true),
+            Event::Fault(FaultEvent { stage: FaultStage::Healed { .. }, .. }) => Some(false),
+            _ => None,
+        };
+        assert_eq!(events(out.path()).filter_map(is_injection).collect_vec(), [true, false].repeat(6));
+        let result = read_json(&out.path().join("result.json"));
+        let sold = result["faults"].as_array().unwrap().iter().map(|fault| fault["tickets_sold"].as_u64().unwrap()).collect_vec();
+        assert!(matches!(sold[..], [300..1_000, 3_500..4_200, 5_000..5_700, 7_000..7_700, 8_500..9_200, 9_500..10_000]), "{sold:?}");
+        assert!(result["load"]["cancelled"].as_u64() > Some(0));
     }
 
     #[test]
@@ -242,4 +277,46 @@ fn a_sale_in_which_most_orders_lose_their_race_says_so() {
     let out = tempfile::tempdir().unwrap();
     let output = run("concert --members 1 --buyers 200 --duration 3s --no-faults --strategy optimistic", out.path());
     output.expect_unwrapped("Bottleneck conflicts: ").expect_unwrapped(" gave up");
+}
+
+#[test]
+fn buyers_back_off_while_their_requests_time_out() {
+    let out = tempfile::tempdir().unwrap();
+    let pause = "fault=[{when.event.sold='10%',inject.pause={target='m1',for='10s'}}]";
+    let timeouts = "--set load.timeout=500ms --set cluster.election_timeout=100ms --set cluster.heartbeat_interval=10ms";
+    run(&format!("concert --members 1 --buyers 400 --stock 1500 {timeouts} --set {pause}"), out.path())
+        .expect_stdout("1,500 of 1,500 sold");
+    let timed_out = events(out.path()).filter(|event| matches!(event, Event::Return(returned) if returned.outcome.is_timeout())).count();
+    // Without pauses, each buyer would time out twenty times. With them, it is about nine.
+    assert!((400 * 3..400 * 13).contains(&timed_out), "{timed_out}");
+}
+
+#[test]
+fn a_sale_that_stalls_ends_long_before_its_time_is_up_and_does_not_pass() {
+    let directory = tempfile::tempdir().unwrap();
+    let scenario = r#"
+        name = "stuck"
+        cluster.members = 1
+        dataset = { events = 1, ticket_types = 1, stock = 20 }
+        fault = [{ when.event.sold = "50%", inject.kill.target = "leader" }]
+        [load]
+        buyers = 2
+        warm_up = "0s"
+        duration = "10m"
+        ends_sold_out = true
+        arrivals.closed.think = "20ms"
+        strategy.command = { run = ["sh", "-c", "while read order; do echo '{\"conflict\":true}'; done"], timeout = "2s" }"#;
+    std::fs::write(directory.path().join("stuck.toml"), scenario).unwrap();
+    let output = ticketcd(&["run", "stuck.toml", "--out", "run"]).current_dir(directory.path()).run();
+    output.expect_code(2).expect_unwrapped("The sale did not sell out: it stopped making progress").expect_stdout("stopped early");
+    assert!(!output.stdout.contains("longer load.duration"), "{output}");
+}
+
+#[test]
+fn fail_fast_stops_the_sale_at_a_missing_sync() {
+    require(Prerequisite::Fuse);
+    let out = tempfile::tempdir().unwrap();
+    let output = run("ci-gate --stock 100000 --buyers 10 --no-faults --fail-fast --etcd-flag=--unsafe-no-fsync --json", out.path());
+    let result = output.expect_code(1).expect_stderr("durability: ").json();
+    assert!(result["load"]["seconds"].as_f64() < Some(30.0), "{}", result["load"]);
 }

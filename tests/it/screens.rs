@@ -143,6 +143,7 @@ fn whole_run() -> RunResult {
         AvailabilityResult { write_outage: outage(1.16), read_outage: outage(1.14), leader_outage: outage(1.1), failed_requests: 63 };
     let fault = FaultResult {
         sale_point: None,
+        held_seconds: None,
         tickets_sold: None,
         instances: Vec::new(),
         events: Vec::new(),

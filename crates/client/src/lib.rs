@@ -1,7 +1,9 @@
 //! Clients of etcd that record every request: connections, failover, watches, samples and audits.
 //!
-//! Every module uses only those before it in this list: record, etcd.
+//! Every module uses only those before it in this list: record, etcd, gate.
 
 pub mod record;
 
 pub mod etcd;
+
+pub mod gate;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::core::check::{Check, CheckInfo};
+use crate::core::check::{Basis, Check, CheckInfo};
 use crate::core::engine::Judgement;
 use crate::core::restores::RunJudge;
 use crate::{etcd, shop};
@@ -98,6 +98,14 @@ pub fn standard_checks(info: &RunInfo) -> Vec<Box<dyn Check>> {
 /// The checks that are cheap enough to run during the load.
 pub fn online_checks(info: &RunInfo) -> Vec<Box<dyn Check>> {
     standard_checks(info).into_iter().filter(|check| check.info().online).collect()
+}
+
+/// The checks that can raise an alarm during the load, whatever they cost. Unless every request is recorded, most anomalies could be the
+/// work of an unseen client, which only the final verdict takes into account.
+pub fn alarming_checks(info: &RunInfo) -> Vec<Box<dyn Check>> {
+    let sees_everything = info.sources().has_every_request && !info.is_shared();
+    let needs_no_requests = |check: &CheckInfo| check.basis == Basis::Protocol || check.name == etcd::recovery::CHECK.name;
+    standard_checks(info).into_iter().filter(|check| sees_everything || check.info().online || needs_no_requests(check.info())).collect()
 }
 
 /// What every check is called, what it verifies, and what it can report.

@@ -2,6 +2,7 @@
 
 use std::pin::Pin;
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -11,6 +12,7 @@ use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
 use ticketcd_history::request::Request;
 use ticketcd_history::{Blob, Nanos};
+use tokio_util::sync::CancellationToken;
 
 /// A boxed future, which lets a trait object have asynchronous methods.
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -30,6 +32,14 @@ pub trait Worker: Send + Sync {
     /// Runs one operation that was scheduled to start at `due`. Returns whether the operation got a response, which is false if it was
     /// rejected or if its outcome is unknown.
     fn operate(&mut self, due: Nanos) -> Pending<'_, bool>;
+
+    /// Tells the worker what will end the next interval of the load, in case it pauses within an operation.
+    fn begin_interval(&mut self, _stop: &CancellationToken) {}
+
+    /// How long to pause in a closed loop after an operation without a response, so that an overloaded cluster can recover.
+    fn back_off(&mut self) -> Duration {
+        Duration::ZERO
+    }
 
     /// Releases what the worker holds, such as leases, and marks its part of the history as complete.
     fn close(self: Box<Self>) -> Pending<'static, ()>;

@@ -102,7 +102,8 @@ impl LoadGenerator for Workers {
     /// Runs the workers in a closed or an open loop until `stop` is cancelled, and then keeps them for the next interval.
     fn generate<'a>(&'a self, interval: Interval, stop: &'a CancellationToken) -> Pending<'a, ()> {
         Box::pin(async move {
-            let workers = self.take_idle_workers();
+            let mut workers = self.take_idle_workers();
+            workers.iter_mut().for_each(|counted| counted.worker.begin_interval(stop));
             let allowance = Allowance(interval.total.map(|total| Arc::new(self.share.of(total).into())));
             let workers = if let ArrivalSettings::Closed(closed) = &interval.arrivals {
                 let run = |worker: CountedWorker| {
@@ -336,7 +337,7 @@ impl CountedWorker {
             self.counters.lock().offered += 1;
             let responded = self.operate(clock.now()).await;
             think_factor = if think_mean.is_zero() { 0.0 } else { self.think_time_rng.sample(Exp1) };
-            pause_min = if responded { Duration::ZERO } else { NO_RESPONSE_PAUSE };
+            pause_min = if responded { Duration::ZERO } else { self.worker.back_off().max(NO_RESPONSE_PAUSE) };
         }
     }
 }

@@ -68,6 +68,7 @@ async fn open(context: &RunContext<'_>, setup: &Setup, program: &mut Running) ->
         seed: context.setup.options.seed,
         run_tag: &context.setup.info.run_tag,
         sink: context.sink.clone(),
+        gate: context.setup.gate.clone(),
     };
     let shop = tokio::select! {
         shop = WebShop::open(setup.clone(), opening) => shop,

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use ticketcd_base::terminal::{Screen, note};
 use ticketcd_client::record::Reader;
-use ticketcd_history::event::{Event, Phase};
+use ticketcd_history::event::{Event, LoadStopped, Phase};
 use ticketcd_history::nanos;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::shortage::Shortage;
@@ -48,12 +48,19 @@ const CALL_NUMBER_MAX: u32 = u32::MAX - 10_000_000;
 #[derive(Clone, Default)]
 pub(super) struct Shortened {
     pub(super) token: CancellationToken,
-    reason: Arc<OnceLock<Shortage>>,
+    reason: Arc<OnceLock<LoadStopped>>,
 }
 
 impl Shortened {
-    pub(super) fn reason(&self) -> Option<Shortage> {
+    pub(super) fn reason(&self) -> Option<LoadStopped> {
         self.reason.get().cloned()
+    }
+
+    /// Ends the load through `stop`, and leaves the rest of the run its usual time.
+    pub(super) fn stop_load(&self, reason: LoadStopped, stop: &CancellationToken) {
+        self.reason.get_or_init(|| reason);
+        self.token.cancel();
+        stop.cancel();
     }
 }
 
@@ -129,9 +136,7 @@ impl Reader for Headroom {
         self.next_look = Some(now + INTERVAL);
         if let Some(shortage) = self.shortage(now) {
             note(Screen::of_stderr().message(&format!("\nStopping the load, because {shortage}.")));
-            self.shortened.reason.get_or_init(|| shortage);
-            self.shortened.token.cancel();
-            self.stop.cancel();
+            self.shortened.stop_load(LoadStopped::Shortage(shortage), &self.stop);
         }
         Ok(())
     }

@@ -181,7 +181,8 @@ impl Launch {
 
     /// `pods` are those of the run: the coordinator, the members, the drivers.
     fn order(&self, pods: &[Pod], existing: &ExistingPods) -> Result<Order, RunError> {
-        let RunOptions { scenario, seed, skip_unavailable_faults, fail_fast, only_online_checks, .. } = self.run.options.clone();
+        let RunOptions { scenario, seed, skip_unavailable_faults, fail_fast, checks_thoroughly, only_online_checks, .. } =
+            self.run.options.clone();
         let mut addresses = pods.iter().filter_map(Pod::address);
         let coordinator = addresses.next().ok_or_else(|| RunError::Internal("the coordinator has no address".to_owned()))?;
         let members = addresses.by_ref().take(if scenario.cluster.exists() { 0 } else { scenario.cluster.members.into() }).collect();
@@ -204,6 +205,7 @@ impl Launch {
             seed,
             skip_unavailable_faults,
             fail_fast,
+            checks_thoroughly,
             only_online_checks,
             job: self.job,
             layout,

@@ -180,11 +180,29 @@ async fn execute(
     launcher: &Outbox,
     interrupted: CancellationToken,
 ) -> Result<(), RunError> {
-    let Order { scenario, listed_events, skipped, seed, skip_unavailable_faults, fail_fast, only_online_checks, job, layout, pods } = order;
+    let Order {
+        scenario,
+        listed_events,
+        skipped,
+        seed,
+        skip_unavailable_faults,
+        fail_fast,
+        checks_thoroughly,
+        only_online_checks,
+        job,
+        layout,
+        pods,
+    } = order;
     let mut scenario =
         scenario::parse("scenario", &scenario).map_err(|error| RunError::Refused(error.to_string()))?.with_listed_events(listed_events);
     scenario.skipped.0 = skipped;
-    let options = RunOptions { skip_unavailable_faults, fail_fast, only_online_checks, ..RunOptions::new(scenario, seed, Some(directory)) };
+    let options = RunOptions {
+        skip_unavailable_faults,
+        fail_fast,
+        checks_thoroughly,
+        only_online_checks,
+        ..RunOptions::new(scenario, seed, Some(directory))
+    };
     let mut run = PlannedRun::new(options);
     let prepared = prepare(&mut run, Some(RunPods { layout: layout.clone(), deleter: Arc::clone(&api) as _ })).await?;
     match job {

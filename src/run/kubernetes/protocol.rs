@@ -26,6 +26,7 @@ pub(super) struct Order {
     pub(super) seed: u64,
     pub(super) skip_unavailable_faults: bool,
     pub(super) fail_fast: bool,
+    pub(super) checks_thoroughly: bool,
     pub(super) only_online_checks: Option<Vec<String>>,
     pub(super) job: Job,
     pub(super) layout: Layout,

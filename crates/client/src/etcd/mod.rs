@@ -19,6 +19,7 @@ pub mod fit;
 mod lock_queue;
 pub mod maintainer;
 pub mod metrics;
+pub mod overload;
 pub mod page;
 pub mod probe;
 mod public_status;

@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep};
 use super::balancer::Balancer;
 use super::client::Client;
 use super::errors;
+use super::overload::Overload;
 use crate::record::Sink;
 use crate::record::losses::{Loss, NOTICED_AFTER};
 
@@ -29,13 +30,24 @@ pub struct RecordingClient {
     sink: Sink,
     worker: u32,
     sequence: u32,
+    overload: Overload,
 }
 
 impl RecordingClient {
     /// A new worker that sends to `member`. `clients` are in the order of the members.
     pub fn new(clients: Vec<Client>, member: MemberIndex, timeout: Duration, sink: Sink) -> Self {
         let worker = sink.next_worker();
-        Self { clients, member, balancer: None, timeout, read_mode: ReadMode::Linearizable, sink, worker, sequence: 0 }
+        Self {
+            clients,
+            member,
+            balancer: None,
+            timeout,
+            read_mode: ReadMode::Linearizable,
+            sink,
+            worker,
+            sequence: 0,
+            overload: Overload::default(),
+        }
     }
 
     /// The same worker with a mode for its [`read`](Self::read)s.
@@ -83,6 +95,11 @@ impl RecordingClient {
     /// How long a call may take, unless it has a timeout of its own.
     pub fn timeout(&self) -> Duration {
         self.timeout
+    }
+
+    /// What its calls so far say about an overload of the cluster.
+    pub fn overload(&self) -> Overload {
+        self.overload
     }
 
     /// The member that it sends to. With a balancer: one that is ready, for its watches.
@@ -135,11 +152,8 @@ impl RecordingClient {
         if let (Request::LeaseGrant { id: id @ 0, .. }, Some(guest)) = (&mut request, self.sink.guest()) {
             *id = guest.next_lease_id();
         }
-        let sale = self.sink.sale().cloned();
-        let admitted = match (&sale, &request) {
-            (Some(sale), Request::Txn(txn)) if !orders.is_empty() => Some(sale.admit(orders, txn).await),
-            _ => None,
-        };
+        // A request for a lock waits for other clients, so its timeout says nothing about etcd.
+        let is_queued = request.queues_at().is_some();
         let outcome = match self.balancer.clone() {
             _ if self.may_lose(purpose, &request)
                 && self.sink.losses().hits(if request.may_write() { Loss::Write } else { Loss::Read }) =>
@@ -155,8 +169,8 @@ impl RecordingClient {
                     .await
             }
         };
-        if let Some(admitted) = admitted {
-            admitted.end(&outcome);
+        if !is_queued {
+            self.overload.observe(&outcome);
         }
         outcome
     }

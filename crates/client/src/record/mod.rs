@@ -20,7 +20,6 @@ mod guest;
 pub mod losses;
 pub mod outstanding;
 mod recorder;
-pub mod sale;
 
 pub use clock::Clock;
 pub use guest::{Guest, LeaseTag};
@@ -59,7 +58,6 @@ struct Shared {
     outstanding: OutstandingCalls,
     guest: OnceLock<Guest>,
     losses: losses::Losses,
-    sale: OnceLock<Arc<sale::SaleProgress>>,
     interrupted: OnceLock<CancellationToken>,
     /// The scenario's `time_scale`.
     time_factor: OnceLock<f64>,
@@ -232,16 +230,6 @@ impl Sink {
     /// `None` unless the cluster is an existing one.
     pub fn guest(&self) -> Option<&Guest> {
         self.shared.guest.get()
-    }
-
-    /// Makes this process's buyers report to `sale`, and wait where it says. Call it before the first order.
-    pub fn follow_sale(&self, sale: Arc<sale::SaleProgress>) {
-        self.shared.sale.get_or_init(|| sale);
-    }
-
-    /// `None` unless a fault or the end of the load depends on the sale.
-    pub fn sale(&self) -> Option<&Arc<sale::SaleProgress>> {
-        self.shared.sale.get()
     }
 
     /// Cancelled once the user has interrupted the run. This process's buyers then stop retrying.

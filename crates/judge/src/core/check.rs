@@ -35,7 +35,7 @@ pub struct CheckInfo {
     /// Creates the [`View`] that the check needs in [`SequencedRevision::view`]. The engine computes only one view for all checks, so every
     /// check that sets this must set the same function.
     pub view: Option<MakeView>,
-    /// Whether it is cheap enough to run while the load runs.
+    /// Whether it is cheap enough to run during any load. `--fail-fast` runs the others too.
     pub online: bool,
     /// How much it can verify on a shared cluster.
     pub if_shared: SharedScope,

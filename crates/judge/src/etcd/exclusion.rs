@@ -97,6 +97,10 @@ impl Check for Exclusion {
         self.owes_evidence || self.judged > 0
     }
 
+    fn alarm(&self) -> Option<String> {
+        self.anomalies.alarm()
+    }
+
     fn finish(self: Box<Self>, _: &End<'_>) -> Finding {
         let lacking = (self.judged == 0).then(|| "The lock or election API was used, but no response could be checked.".to_owned());
         self.anomalies.into_finding(&CHECK, evidence([("responses_judged", self.judged)]), lacking)

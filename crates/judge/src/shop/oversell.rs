@@ -43,6 +43,8 @@ pub static SEAT_SALES: Evidence = Evidence::new(&CHECK, "seat_sales");
 pub static SEATS_SOLD_TWICE: Evidence = Evidence::new(&CHECK, "seats_sold_twice");
 /// The transactions that tried to buy one of the last five seats. Only a sale that sold out has last seats.
 pub static RACE_FOR_LAST_SEATS: Evidence = Evidence::new(&CHECK, "transactions_for_last_five_seats");
+/// The different buyers who claimed one of those seats before it was known to be sold.
+pub static BUYERS_FOR_LAST_SEATS: Evidence = Evidence::new(&CHECK, "buyers_for_last_five_seats");
 
 /// The evidence about the ticket types that are oversold at the end of a run.
 pub static TYPES_OVERSOLD: Evidence = Evidence::new(&CHECK, "types_oversold");
@@ -70,7 +72,9 @@ impl StockRule for NotOversold {
         if let Some(seats) = &book.seats {
             counts.extend([(SEAT_SALES.name, seats.sales), (SEATS_SOLD_TWICE.name, seats.sold_twice())]);
             let race = seats.race_for_last_five().filter(|_| sales.sold == sales.stock && seats.sold_twice() == 0);
-            counts.extend(race.map(|transactions| (RACE_FOR_LAST_SEATS.name, transactions)));
+            counts.extend(
+                race.iter().flat_map(|race| [(RACE_FOR_LAST_SEATS.name, race.transactions), (BUYERS_FOR_LAST_SEATS.name, race.buyers)]),
+            );
         }
         counts
     }

@@ -8,7 +8,8 @@ mod watch_workload;
 
 use std::any::Any;
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 pub use box_office::{BoxOffice, Wish};
 pub use order_generator::OrderGenerator;
@@ -17,6 +18,7 @@ pub use settings::{ShopSettings, write_dataset};
 use ticketcd_base::settings::streams::stream;
 use ticketcd_base::settings::types::{Mix, ReadMode};
 use ticketcd_client::etcd::RecordingClient;
+use ticketcd_client::gate::SaleGate;
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
@@ -26,6 +28,7 @@ use ticketcd_shop::dataset::Catalogue;
 // A scenario has the shop's settings directly in `[load]`, so that table needs their types.
 pub use ticketcd_shop::shop::purchase::{Alternatives, OptimisticSettings, Strategy};
 use ticketcd_shop::shop::{BuyerState, Cancel, Cancelling, Order, PurchaseResult, RetryPolicy, Shop, queries};
+use tokio_util::sync::CancellationToken;
 pub use watch_workload::WatchWorkload;
 
 use self::crowds::{CrowdOrder, Crowds};
@@ -39,7 +42,9 @@ const CANCELLABLE_MAX: usize = 64;
 /// What all the buyers of a shop share.
 pub struct ShopWorkload {
     seed: u64,
+    buyers: u32,
     shop: Shop,
+    gate: OnceLock<Arc<SaleGate>>,
     cancelling: Cancelling,
     has_cancellations: bool,
     order_generator: OrderGenerator,
@@ -59,10 +64,12 @@ impl ShopWorkload {
         order_generator: OrderGenerator,
         watches: Option<WatchWorkload>,
     ) -> Self {
-        let ShopSettings { strategy, mix, queries, cancellations, .. } = settings.into();
+        let ShopSettings { buyers, strategy, mix, queries, cancellations, .. } = settings.into();
         Self {
             seed,
+            buyers,
             shop,
+            gate: OnceLock::new(),
             cancelling: Cancelling(RetryPolicy::new(cancellations.attempts, cancellations.back_off)),
             has_cancellations: mix.cancel > 0,
             order_generator,
@@ -77,6 +84,11 @@ impl ShopWorkload {
     /// Returns `workload` as a `ShopWorkload`, or `None` if it is another workload.
     pub fn downcast(workload: &dyn ActiveWorkload) -> Option<&Self> {
         (workload as &dyn Any).downcast_ref()
+    }
+
+    /// Sends all purchases through `gate`. Call it before the first worker is created.
+    pub fn sell_through(&self, gate: Arc<SaleGate>) {
+        self.gate.get_or_init(|| gate);
     }
 
     pub fn shop(&self) -> &Shop {
@@ -134,7 +146,8 @@ impl Buyer {
             client,
             state: BuyerState::new(stream(shared.seed, "back-off", number))
                 .with_intentions(stream(shared.seed, "intentions", number))
-                .with_cancellations(shared.has_cancellations),
+                .with_cancellations(shared.has_cancellations)
+                .in_sale(shared.buyers, shared.gate.get().cloned()),
             cancellable: CancellableOrders::default(),
             rng: stream(shared.seed, "choices", number),
             order_count: 0,
@@ -167,7 +180,9 @@ impl Buyer {
             },
             Purpose::RangeCompare => self.write_with_range_compare(&shared.shop).await,
             // Cancellations and purchases record their own end, with the order's outcome.
-            Purpose::Cancel => return self.cancel_random_order(&shared, due).await,
+            Purpose::Cancel if shared.gate.get().is_none_or(|gate| gate.takes_cancellations()) => {
+                return self.cancel_random_order(&shared, due).await;
+            }
             _ => return self.purchase(&shared, due).await,
         };
         record_operation_end(&self.client, purpose, due, sent, responded).await
@@ -185,13 +200,7 @@ impl Buyer {
         let key = order.key;
         let sink = self.client.sink().clone();
         sink.record(Event::OrderPlaced(order.placed(sink.now()))).await;
-        if let Some(sale) = sink.sale() {
-            sale.order_placed(key, order.items.iter().map(|(_, quantity)| quantity.unsigned_abs()).sum());
-        }
         let result = shared.shop.buy(&mut self.client, &mut self.state, &order).await;
-        if let Some(sale) = sink.sale() {
-            sale.order_closed(key);
-        }
         if shared.has_cancellations && matches!(result.outcome, OrderOutcome::Sold { .. }) {
             self.cancellable.add(order);
         }
@@ -271,6 +280,14 @@ impl Worker for Buyer {
 
     fn operate(&mut self, due: Nanos) -> Pending<'_, bool> {
         Box::pin(self.run_random_operation(due))
+    }
+
+    fn begin_interval(&mut self, stop: &CancellationToken) {
+        self.state.load_over = stop.clone();
+    }
+
+    fn back_off(&mut self) -> Duration {
+        self.state.overload_pause(&self.client)
     }
 
     /// Revokes the lease that the buyer may hold for locks, and marks the buyer's part of the history as complete.

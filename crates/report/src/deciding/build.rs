@@ -29,7 +29,7 @@ use crate::deciding::program::ProgramRecord;
 use crate::deciding::result::{MemberResult, ReleaseResult, RunResult, RunVerdict, SCHEMA_VERSION, TicketsResult};
 use crate::deciding::rollback::Revisions;
 use crate::deciding::statement::notes::{Note, of_restored};
-use crate::deciding::terms::Terms;
+use crate::deciding::terms::{Terms, time_scale_note};
 use crate::deciding::waivers::WaiverResult;
 use crate::deciding::{account, capacity, flaws, long_run, objectives};
 use crate::measuring::bottleneck::{self, Demand, Pressure, Slowdown};
@@ -145,7 +145,8 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     result.coverage.coverage_points = coverage_points.into_reached();
     add_findings(&mut result, judgement.findings, sales.as_ref(), &mut statistics);
     if let Some(sales) = &sales {
-        result.coverage.coverage_points.extend(sale_points.into_reached(sales, &result.checks, &statistics));
+        let reached = &mut result.coverage.coverage_points;
+        reached.extend(sale_points.into_reached(sales, &result.checks, &statistics, reached.contains(&CoveragePoint::SnapshotInstalled)));
     }
     result.member_outages = statistics.timeline.load().map(|load| member_outages.finish(result.members.len(), &load)).unwrap_or_default();
     add_measurements(&mut result, &statistics, sources);
@@ -323,8 +324,10 @@ fn apply_terms(result: &mut RunResult, statistics: &mut Statistics, terms: &Term
     let is_visible = |point: CoveragePoint| result.load.accepted() == 0 || !point.is_refusal() && point != CoveragePoint::FaultInMidSale;
     let is_missed = |point: &&CoveragePoint| point.is_of_sale() && is_visible(**point) && !result.coverage.coverage_points.contains(point);
     result.coverage.missed_situations = terms.reaches.iter().filter(is_missed).copied().collect();
+    result.time_scale = terms.amounts.time_scale;
     // The advice is about ticketcd's own clients.
     if sources.has_orders {
+        result.notes.extend(result.time_scale.map(time_scale_note));
         result.notes.extend(terms.advice.iter().cloned());
         let offered = result.load.offered;
         let missed = terms.amounts.total.map(u64::from).filter(|total| offered < *total);

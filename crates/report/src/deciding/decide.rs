@@ -2,6 +2,7 @@
 
 use super::expectation::Expectation;
 use itertools::Itertools as _;
+use ticketcd_history::event::LoadStopped;
 use ticketcd_judge::core::cause::{Cause, Standing};
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, Verdict};
 use ticketcd_judge::etcd::divergence;
@@ -66,7 +67,8 @@ pub(crate) fn decide_for(
     open.extend(no_scenario.map(Statement::ScenarioUnreadable));
     open.extend(findings.is_empty().then_some(Statement::NoCheckRan));
     // The faults after the first one share its cause.
-    open.extend(not_tested(&faults, RunVerdict::Unknown).next().filter(|_| waived_bug.is_none()));
+    let has_stalled = matches!(statistics.stopped, Some(LoadStopped::Stalled { .. }));
+    open.extend(not_tested(&faults, RunVerdict::Unknown).next().filter(|_| waived_bug.is_none() && !has_stalled));
     // Sales in the warm-up happen without faults, and those after the load without load.
     let nothing_sold = is_to_sell && load.sold_in_time() + load.accepted() == 0;
     open.extend(nothing_sold.then_some(Statement::NothingSold(load)));

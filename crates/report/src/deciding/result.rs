@@ -94,6 +94,9 @@ pub struct RunResult {
     pub etcd: EtcdInfo,
     /// The members.
     pub members: Vec<MemberResult>,
+    /// What the scenario's times were multiplied by, if they were.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_scale: Option<f64>,
     /// The lasting latency between the members, if the scenario adds any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer_round_trip: Option<ticketcd_history::run_info::RoundTrips>,

@@ -43,6 +43,8 @@ pub struct Amounts {
     /// Whether the load was to last until every ticket was sold.
     pub ends_sold_out: bool,
     pub warm_up: Duration,
+    /// What the scenario's times were multiplied by, if they were.
+    pub time_scale: Option<f64>,
     /// Whether at least one random fault was to take effect.
     pub needs_random_fault: bool,
     /// Whether the load was to be the same throughout, so that its rate can settle.
@@ -51,6 +53,11 @@ pub struct Amounts {
     pub is_for_class: bool,
     /// Whether a missed objective was to stop the load.
     pub may_abort: bool,
+}
+
+/// Says that a scenario's times were multiplied by this factor.
+pub fn time_scale_note(factor: f64) -> String {
+    format!("All times in the scenario were multiplied by {factor} (time_scale).")
 }
 
 /// What fails a run whose load is a user's program, besides an exit with an error.

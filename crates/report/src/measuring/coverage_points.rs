@@ -104,6 +104,18 @@ pub enum CoveragePoint {
     UnappliedWithoutResponse,
     /// A fault began while orders were in flight and tickets remained.
     FaultInMidSale,
+    /// The history was compacted between two sales.
+    CompactionInSale,
+    /// A member was defragmented between two sales.
+    DefragmentationInSale,
+    /// A leader sent a snapshot while it was selling. This needs `cluster.record_protocol`.
+    SnapshotFromBusyLeader,
+    /// The leader was paused between two sales.
+    LeaderPaused,
+    /// All members were down at once between two sales.
+    FullRestart,
+    /// A member lost power between two sales.
+    PowerLoss,
 }
 
 /// The messages with which members log that they have reached a coverage point.
@@ -158,9 +170,15 @@ impl CoveragePoint {
         AppliedWithoutResponse => "purchase applied without a response",
         UnappliedWithoutResponse => "purchase lost without a response",
         FaultInMidSale => "fault in mid-sale",
+        CompactionInSale => "compaction",
+        DefragmentationInSale => "defragmentation",
+        SnapshotFromBusyLeader => "snapshot transfer",
+        LeaderPaused => "leader pause",
+        FullRestart => "full restart",
+        PowerLoss => "power loss",
     });
 
-    /// Whether it tests the purchase code rather than etcd. These are declared last.
+    /// Whether only a sale can reach it. These are declared last.
     pub fn is_of_sale(self) -> bool {
         self >= Self::LastTicketContested
     }

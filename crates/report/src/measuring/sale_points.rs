@@ -24,6 +24,7 @@ use ticketcd_model::records::{Ticket, parse};
 use ticketcd_model::{Keyspace, ShopKey};
 
 use crate::measuring::coverage_points::CoveragePoint::{self, *};
+use crate::measuring::sale_states::SaleStates;
 use crate::measuring::statistics::Statistics;
 use crate::measuring::traffic::Origin;
 use crate::measuring::windows::{FaultHistory, Timeline};
@@ -34,6 +35,7 @@ pub(crate) struct SalePoints {
     is_shop: bool,
     sources: Sources,
     reached: BTreeSet<CoveragePoint>,
+    states: SaleStates,
     /// The purchase code's requests in flight, by worker: when each was sent, and whether it may write.
     requests: FxHashMap<u32, (Nanos, bool)>,
     /// When each buyer placed its current order.
@@ -77,10 +79,17 @@ impl Overlaps {
 impl SalePoints {
     pub(crate) fn new(info: &RunInfo) -> Self {
         let is_shop = info.workload == WorkloadKind::Shop;
-        Self { keys: Keyspace::new(info.prefix.as_str()), is_shop, sources: info.sources(), ..Self::default() }
+        Self {
+            keys: Keyspace::new(info.prefix.as_str()),
+            is_shop,
+            sources: info.sources(),
+            states: SaleStates::new(info.members.len()),
+            ..Self::default()
+        }
     }
 
     pub(crate) fn observe(&mut self, event: &Event) {
+        self.states.observe(event, || self.requests.values().any(|(_, may_write)| *may_write));
         match event {
             _ if !self.is_shop => {}
             Event::OrderPlaced(placed) => {
@@ -104,6 +113,9 @@ impl SalePoints {
                     outcome if may_write => {
                         self.last_attempt = self.last_attempt.max(returned.done);
                         self.has_unanswered_write |= matches!(outcome, CallOutcome::Unknown { .. });
+                        if matches!(outcome, CallOutcome::Ok(response) if response.wrote()) {
+                            self.states.sold(returned.done);
+                        }
                     }
                     CallOutcome::Ok(_) if !self.sources.has_orders => self.last_refusal = self.last_refusal.max(sent),
                     CallOutcome::Ok(_) => {}
@@ -164,6 +176,7 @@ impl SalePoints {
         sales: &TicketSales,
         findings: &[Finding],
         statistics: &Statistics,
+        has_installed_snapshot: bool,
     ) -> impl Iterator<Item = CoveragePoint> + use<> {
         // For a web shop, another check counts them.
         let has = |how: &Evidence| findings.iter().any(|finding| finding.evidence.get(how.name) > Some(&0));
@@ -188,6 +201,10 @@ impl SalePoints {
                 sales.sold > 0 && (sales.sold < sales.stock || !has(&ACCEPTED_LISTED)) && statistics.timeline.faults.iter().any(meets_sale),
             ),
         ];
-        found.into_iter().filter_map(|(point, is_reached)| is_reached.then_some(point)).chain(self.reached)
+        found
+            .into_iter()
+            .filter_map(|(point, is_reached)| is_reached.then_some(point))
+            .chain(self.reached)
+            .chain(self.states.into_reached(has_installed_snapshot))
     }
 }

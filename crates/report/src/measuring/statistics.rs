@@ -33,6 +33,7 @@ use crate::measuring::outages::Outages;
 use crate::measuring::ramp_up;
 use crate::measuring::ranked::Ranked;
 use crate::measuring::rate_search::CapacityResult;
+use crate::measuring::resends::Resends;
 use crate::measuring::resources::Samples;
 use crate::measuring::settling::SteadyState;
 use crate::measuring::spool::Spool;
@@ -129,6 +130,9 @@ pub struct LoadResult {
     /// How often compare-and-swap transactions failed their compares; none if the load sent none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attempts: Option<AttemptsResult>,
+    /// Purchase transactions that were sent again because they had got no response. Each copy counts.
+    #[serde(default)]
+    pub resent_transactions: u64,
     /// Orders that their buyers cancelled. They are not subtracted from `sold`.
     #[serde(default)]
     pub cancelled: u64,
@@ -388,6 +392,7 @@ pub struct Statistics {
     /// How long writes took to reach watches.
     pub(crate) deliveries: Deliveries,
     attempts: Attempts,
+    resends: Resends,
     /// How the load went, as it was recorded about once a second.
     pub(crate) load: Spool<LoadSample>,
     pub releases: MemberReleases,
@@ -426,6 +431,7 @@ impl Statistics {
         self.outages.observe(event, class, &self.timeline);
         self.concurrency.observe(event, class);
         self.attempts.observe(event, class);
+        self.resends.observe(event, class);
         self.deliveries.observe(event, class);
         self.environment_failures.observe(event, &self.timeline);
         if let Some(request) = FailedRequest::of(event)
@@ -618,6 +624,7 @@ impl Statistics {
             failed_share: (counts.ended() > 0).then(|| counts.failed() as f64 / counts.ended() as f64),
             unknown_operations: Some(self.unknown_operations),
             attempts: self.attempts.result(),
+            resent_transactions: self.resends.count,
             errors: self.errors.most_frequent(),
             failures: self.failed_operations.groups(&self.timeline),
             recorder_wait_seconds: self.load.iter().map(|sample| sample.recorder_wait).sum::<u64>() as f64 / 1e9,

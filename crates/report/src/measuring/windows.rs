@@ -90,6 +90,9 @@ pub struct FaultResult {
     /// How many tickets were sold by then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tickets_sold: Option<u64>,
+    /// The longest time that ticketcd held purchases back for it, in seconds; none if it held none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub held_seconds: Option<f64>,
     /// What it achieved, if it is a maintenance step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<StepResult>,
@@ -501,6 +504,9 @@ impl FaultHistory {
                 add_event(&text);
                 if let FaultEffect::SaleReached { sold, .. } = effect {
                     (described.sale_point, described.tickets_sold) = (Some(text.clone()), Some(*sold));
+                }
+                if let FaultEffect::SaleReached { held: held @ 1.., .. } | FaultEffect::HeldInVain { held } = effect {
+                    described.held_seconds = Some(ticketcd_history::seconds(*held));
                 }
                 described.effects.push(text);
             }

@@ -5,10 +5,11 @@ pub(crate) mod incidents;
 use itertools::Itertools as _;
 use ticketcd_base::settings::metric::Metric;
 use ticketcd_base::settings::types::Pinning;
+use ticketcd_history::sources::Author;
 use ticketcd_judge::core::verdict::Finding;
 use ticketcd_judge::explain::Explain;
 use ticketcd_judge::shop::ledger::ACKNOWLEDGED;
-use ticketcd_judge::shop::oversell::{RACE_FOR_LAST_SEATS, SEATS_SOLD_TWICE};
+use ticketcd_judge::shop::oversell::{BUYERS_FOR_LAST_SEATS, SEATS_SOLD_TWICE};
 use ticketcd_judge::shop::refusal::NONE_LEFT;
 use ticketcd_judge::shop::web::TICKETS_UNCONFIRMED;
 
@@ -20,8 +21,11 @@ use crate::measuring::latency::{Clock, Statistic, grants_per_second};
 use crate::measuring::settling::SteadyState;
 use crate::measuring::statistics::{LoadResult, WarmUpResult};
 use crate::measuring::windows::FaultResult;
-use crate::numbers::{count, counted, counted_were, list, money, nonzero_counts, percent, precise_percent, rate, seconds, tenths};
+use crate::numbers::{
+    count, counted, counted_were, list, milliseconds, money, nonzero_counts, percent, precise_percent, rate, seconds, tenths,
+};
 use crate::rendering::conclusion::{Oversold, has_unreadable_values, oversold};
+use crate::rendering::fault_table::{faults_in_a_line, is_timed_by_sales};
 use crate::rendering::placement;
 use crate::table::Table;
 
@@ -41,14 +45,16 @@ pub(crate) fn overview(result: &RunResult, is_short: bool) -> Vec<Line> {
     if has_load(load) {
         lines.extend(outcomes(load));
         lines.push(("Accepted", Vec::from_iter(web_shop::accepted_orders(result))));
-        let is_in_orders = is_short && load.failed_operations == Some(load.order_counts().failed);
-        lines.push(("Failed", Vec::from_iter(failed_share(load).filter(|_| !is_in_orders).map(|share| share + &most_often(load)))));
+        let has_table_of_sale = result.has_faults() && is_timed_by_sales(result) && faults_in_a_line(result).is_none();
+        let is_shown_elsewhere = is_short && (has_table_of_sale || load.failed_operations == Some(load.order_counts().failed));
+        lines.push(("Failed", Vec::from_iter(failed_share(load).filter(|_| !is_shown_elsewhere).map(|share| share + &most_often(load)))));
         lines.push(("Unknown", Vec::from_iter(result.sources().api.and_then(|_| unknown_orders(load)))));
         let speed = throughput(load).map(|(_, per_second, basis)| format!("{} ({basis}){}", rate(per_second), after_sell_out(result)));
         let keys = load.keys_per_second.map(|keys| format!("keys written: {}", rate(keys)));
         let grants = grants_per_second(&result.latency, "steady").map(|grants| format!("locks granted: {}", rate(grants)));
         lines.push(("Throughput", speed.into_iter().chain(keys).chain(grants).collect()));
         lines.push(("Latency", if !result.is_sale() && result.sources().has_orders { Vec::new() } else { latency(result, is_short) }));
+        lines.push(("Staged", Vec::from_iter(staged(result))));
         lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| result.faults.is_empty()))));
         let is_limited = load.has_one_buyer() || load.script_copies.is_some() && result.faults.is_empty();
         lines.push(("Concurrency", Vec::from_iter(concurrency(load).filter(|_| !is_short || is_limited))));
@@ -157,8 +163,8 @@ fn tickets(result: &RunResult) -> Option<String> {
     let reserved = reserved.map(|_| "reservations caused temporary sell-outs".to_owned());
     // After an oversell, "sold out" could be false, because the shop may have kept selling.
     let ending = sold_out(tickets).or(reserved).filter(|_| oversold(result).is_none());
-    let race = RACE_FOR_LAST_SEATS.count_in(&result.checks).filter(|transactions| *transactions > 5);
-    let race = race.map(|transactions| format!("{} raced for the last five seats", counted(transactions, "transaction")));
+    let race = BUYERS_FOR_LAST_SEATS.count_in(&result.checks).filter(|buyers| *buyers > 5);
+    let race = race.map(|buyers| format!("{} raced for the last five seats", counted(buyers, "buyer")));
     // "5,000 of 5,000" says that they are sold out, and both remarks would not fit on the line.
     let ending = if tickets.types == 1 && race.is_some() { None } else { ending };
     let unconfirmed = TICKETS_UNCONFIRMED.count_in(&result.checks);
@@ -277,6 +283,16 @@ fn after_sell_out(result: &RunResult) -> &'static str {
     let is_sold_out = result.tickets.as_ref().is_some_and(|tickets| tickets.sold == tickets.stock);
     let has_gone_on = result.load.sold_out > 0 && !result.notes.contains(&Note::SoldOut.to_string());
     if is_sold_out && has_gone_on { ", including the time after the sell-out" } else { "" }
+}
+
+/// What ticketcd itself did to the sale. Both count in the latency. A user's script decides for itself what it resends.
+fn staged(result: &RunResult) -> Option<String> {
+    let holds = (1..).zip(&result.faults).filter_map(|(number, fault): (usize, _)| Some((number, fault.held_seconds?)));
+    let longest = holds.max_by(|(_, one), (_, other)| one.total_cmp(other));
+    let held = longest.map(|(fault, held)| format!("purchases were held up to {} for fault {fault}", milliseconds(held * 1e3)));
+    let resent = Some(result.load.resent_transactions).filter(|resent| *resent > 0 && result.sources().author == Author::Ticketcd);
+    let resent = resent.map(|resent| format!("{} resent", counted_were(resent, "transaction")));
+    held.into_iter().chain(resent).reduce(|held, resent| format!("{held}; {resent}"))
 }
 
 /// Nothing if no compare failed.

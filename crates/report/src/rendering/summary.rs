@@ -6,12 +6,14 @@ use itertools::Itertools as _;
 use ticketcd_base::printable;
 use ticketcd_base::terminal::{Screen, TITLE};
 use ticketcd_history::impact::Impact;
+use ticketcd_history::sources::Author;
 use ticketcd_judge::core::verdict::{Anomaly, Verdict};
 use ticketcd_judge::known_bugs::KnownBug;
 
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::deciding::statement::notes::Note;
 use crate::deciding::statement::web_shop;
+use crate::deciding::terms::time_scale_note;
 use crate::deciding::waivers;
 use crate::measuring::availability::AvailabilityResult;
 use crate::measuring::figure::Figure;
@@ -177,7 +179,7 @@ struct Summary<'run> {
     screen: Screen,
     /// Whether it says what limited the speed, and what stands out about the members.
     shows_diagnoses: bool,
-    /// Whether it is a passing sale that has to fit into 20 lines.
+    /// Whether it is a passing sale that has to fit into 22 lines.
     is_short: bool,
     blocks: Vec<Block>,
 }
@@ -241,7 +243,9 @@ impl<'run> Summary<'run> {
         self.upgrade();
         if is_terminal {
             self.terminal_details(verbosity);
-            let is_obvious = |note: &String| self.is_short && *note == Note::SoldOut.to_string();
+            // The heading of a short summary has the time scale.
+            let obvious = [Some(Note::SoldOut.to_string()), result.time_scale.map(time_scale_note)];
+            let is_obvious = |note: &String| self.is_short && obvious.iter().flatten().contains(note);
             self.label_all("Notes", &result.notes.iter().filter(|note| !is_obvious(note)).cloned().collect_vec());
             self.impact();
         } else {
@@ -271,6 +275,8 @@ impl<'run> Summary<'run> {
         }
         if let Some(faults) = faults_in_a_line(self.result).filter(|_| self.is_short) {
             self.blocks.push(Block::Labelled("Faults", faults));
+            let survived = self.result.coverage.survived_line().filter(|_| self.result.sources().author == Author::Ticketcd);
+            self.blocks.extend(survived.map(|states| Block::Labelled("Survived", states)));
         } else {
             self.fault_table();
             self.fault_remarks();
@@ -337,7 +343,8 @@ impl<'run> Summary<'run> {
         let members = if result.members.is_empty() { "no members".to_owned() } else { counted(result.members.len() as u64, "member") };
         let members = result.peer_round_trip.map_or(members.clone(), |round_trip| format!("{members}, {round_trip}"));
         let etcd = format!("etcd {}", result.etcd_version);
-        let what = [result.scenario.clone(), result.strategy.clone(), etcd, members, format!("seed {}", result.seed)];
+        let mut what = vec![result.scenario.clone(), result.strategy.clone(), etcd, members, format!("seed {}", result.seed)];
+        what.extend(result.time_scale.filter(|_| self.is_short).map(|factor| format!("times multiplied by {factor}")));
         self.blocks.extend([Block::Verbatim(self.screen.wrapped_parts("", &what.iter().dedup().collect_vec(), " · ")), Block::Gap]);
         if let Some(bug) = &result.etcd.known_bad {
             self.blocks.extend([Block::Paragraph(format!("This etcd build has a known bug: it {bug}")), Block::Gap]);
@@ -455,7 +462,8 @@ impl<'run> Summary<'run> {
     /// What kept faults from showing what they were meant to.
     fn fault_remarks(&mut self) {
         for (number, fault) in listed_faults(self.result) {
-            let is_in_table = |remark: &str| self.is_short && fault.sale_point.as_deref() == Some(remark) && is_timed_by_sales(self.result);
+            // The line `Staged` has the longest hold.
+            let is_in_table = |remark: &str| fault.sale_point.as_deref() == Some(remark) && is_timed_by_sales(self.result);
             for remark in fault.remarks().filter(|remark| !is_in_table(remark)).collect_vec() {
                 self.line(&format!("  Fault {number}: "), remark);
             }
@@ -572,7 +580,11 @@ impl<'run> Summary<'run> {
 fn untested(result: &RunResult) -> Option<String> {
     let coverage = &result.coverage;
     let of_shop = web_shop::unchecked(result).map(|gaps| coverage.missed_line().into_iter().chain([gaps]).join(" "));
-    of_shop.or_else(|| coverage.summary()).filter(|_| result.verdict == RunVerdict::Pass)
+    // A user's purchase code is tested for its own mistakes, and not for etcd's.
+    let tests_etcd = result.is_sale() && result.sources().author == Author::Ticketcd;
+    of_shop
+        .or_else(|| if tests_etcd { coverage.summary_of_sale() } else { coverage.summary() })
+        .filter(|_| result.verdict == RunVerdict::Pass)
 }
 
 /// A fault with what was done, or why nothing was.

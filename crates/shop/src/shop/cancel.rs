@@ -75,7 +75,7 @@ impl Cancelling {
                 match send(caller, Purpose::Cancel, cancel.key, Txn { failure: reads(), ..txn }).await? {
                     TxnOutcome::Applied(revision) => {
                         shop.strategy.cancelled(event, &tickets);
-                        caller.sink().sale().into_iter().for_each(|sale| sale.seats_returned(seats.iter()));
+                        state.gate.iter().for_each(|gate| gate.seats_returned(seats.iter()));
                         return Ok(Sale { revision, paid });
                     }
                     TxnOutcome::Conflict(now) => responses = now,

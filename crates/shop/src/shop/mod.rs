@@ -98,6 +98,11 @@ impl Order {
         }
     }
 
+    /// How many tickets it asks for.
+    pub fn tickets(&self) -> u64 {
+        self.items.iter().map(|(_, quantity)| quantity.unsigned_abs()).sum()
+    }
+
     /// What is wrong with the order itself, independently of the stock.
     pub fn fault(&self) -> Option<&'static str> {
         if self.items.is_empty() {

@@ -80,9 +80,9 @@ impl ActiveStrategy for WebShop {
     fn buy<'a>(&'a self, checkout: &'a mut Checkout<'_>) -> Buying<'a> {
         Box::pin(async move {
             let order = checkout.order;
-            let _admitted = match self.sink.sale() {
+            let _admitted = match &self.gate {
                 // A shop may grant all the orders that it has at once, so none of them is another's rival.
-                Some(sale) => Some(sale.admit_rival(&[order.key], None).await),
+                Some(gate) => Some(gate.admit_rival(order.tickets(), None).await),
                 None => None,
             };
             let (event, own, lines) = self.parts_of(order);
@@ -252,11 +252,11 @@ impl WebShop {
 
     /// Tells the faults that wait for the sale how far it has come.
     fn lower_unsold(&self, order: &Order, lowered: fn(i64, i64) -> i64) {
-        let Some(sale) = self.sink.sale() else { return };
+        let Some(gate) = &self.gate else { return };
         for (kind, quantity) in &order.items {
             let Some(offer) = self.offer(self.positions[&order.event], kind) else { continue };
             let before = self.unsold[offer as usize].update(Ordering::Relaxed, Ordering::Relaxed, |unsold| lowered(unsold, *quantity));
-            sale.store(NO_REVISION, before - lowered(before, *quantity));
+            gate.store(NO_REVISION, before - lowered(before, *quantity));
         }
     }
 }

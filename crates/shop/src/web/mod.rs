@@ -21,6 +21,7 @@ use std::sync::atomic::{AtomicI64, AtomicU32};
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
+use ticketcd_client::gate::SaleGate;
 use ticketcd_client::record::Sink;
 use ticketcd_history::event::Event;
 use ticketcd_history::web_shop::{OfferIndex, WebShopEvent};
@@ -68,6 +69,7 @@ pub struct WebShop {
     patterns: Patterns,
     run_tag: Box<str>,
     sink: Sink,
+    gate: Option<Arc<SaleGate>>,
 }
 
 #[derive(Debug)]

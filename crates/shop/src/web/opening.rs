@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use itertools::Itertools as _;
 use ticketcd_base::settings::streams::stream;
+use ticketcd_client::gate::SaleGate;
 use ticketcd_client::record::Sink;
 use ticketcd_history::OrderKey;
 use ticketcd_history::annotation::OrderClosed;
@@ -42,6 +43,7 @@ pub struct Opening<'a> {
     pub seed: u64,
     pub run_tag: &'a str,
     pub sink: Sink,
+    pub gate: Option<Arc<SaleGate>>,
 }
 
 impl WebShop {
@@ -84,6 +86,7 @@ impl WebShop {
             patterns: Default::default(),
             run_tag: opening.run_tag.into(),
             sink: opening.sink.clone(),
+            gate: opening.gate.clone(),
             api,
             catalogue,
             events,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use ticketcd_history::event::Event;
 use ticketcd_history::run_info::RunInfo;
-use ticketcd_judge::checks::{online_checks, standard_checks};
+use ticketcd_judge::checks::{alarming_checks, standard_checks};
 use ticketcd_judge::core::engine::{Judge, Judgement};
 use ticketcd_judge::core::verdict::Verdict;
 use ticketcd_synth::{Mutation, Size, Strategy, generate, generate_run, run_info, run_info_of};
@@ -14,7 +14,7 @@ const SIZE: Size = Size { operations: 600, tickets: 3, buyers: 12, seed: 5 };
 
 /// The first alarm of the checks that are made online, and the events before it.
 fn alarm(info: &RunInfo, events: &[Event]) -> Option<(String, usize)> {
-    let mut judge = Judge::new(info, online_checks(info));
+    let mut judge = Judge::new(info, alarming_checks(info));
     events.iter().enumerate().find_map(|(place, event)| {
         judge.observe(event);
         judge.violation().map(|alarm| (alarm, place + 1))
@@ -57,7 +57,7 @@ fn a_valid_run_raises_no_alarm_at_any_moment() {
     for (seed, strategy) in (1..=30).zip(Strategy::ALL.into_iter().cycle()) {
         let size = Size { seed, ..SIZE };
         let info = run_info_of(&size, strategy);
-        let mut judge = Judge::new(&info, online_checks(&info));
+        let mut judge = Judge::new(&info, alarming_checks(&info));
         generate_run(&run_info_of(&size, strategy), &size, None, &mut |event| {
             judge.observe(event);
             assert_eq!(judge.violation(), None, "{strategy}, seed {seed}");

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use ticketcd_client::etcd::maintainer::Maintainer;
 use ticketcd_client::etcd::sampler::{NotInTime, View, await_view};
+use ticketcd_client::gate::{SaleGate, SalePoint};
 use ticketcd_client::record::Sink;
-use ticketcd_client::record::sale::SalePoint;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, Invalid};
 use ticketcd_history::fault::{Assessment, FaultEffect, Miss, NoTarget, NotInjected, NotRecovered};
 use ticketcd_history::invalid::InvalidReason;
@@ -63,6 +63,8 @@ pub struct RunServices {
     pub maintainer: Option<Maintainer>,
     /// Where faults may write keys.
     pub keys: Keyspace,
+    /// Present if faults wait for the sale.
+    pub gate: Option<Arc<SaleGate>>,
 }
 
 /// Something that somebody asks for while the load runs, beside the plan.
@@ -99,6 +101,7 @@ pub struct Injector {
     executor: FaultExecutor,
     view: watch::Receiver<View>,
     sink: Sink,
+    gate: Option<Arc<SaleGate>>,
     measurement_began: Nanos,
     ends: Ends,
     /// How many faults are injected and not healed.
@@ -202,6 +205,7 @@ impl Injector {
             executor,
             view,
             sink,
+            gate: services.gate,
             measurement_began,
             ends,
             in_force: watch::Sender::new(0),
@@ -415,7 +419,7 @@ impl Injector {
         previous: Option<(watch::Receiver<bool>, Duration)>,
         ended: &CancellationToken,
     ) -> Option<Recovered> {
-        let sale_point = self.sink.sale().and_then(|sale| sale.point(fault));
+        let sale_point = self.gate.as_ref().and_then(|gate| gate.point(fault));
         // These report for themselves what they were waiting for when the load ended.
         let notices_end = planned.inject.trigger().is_some() || sale_point.is_some();
         let ends_with_load = planned.inject.trigger().is_some() || matches!(planned.inject, Inject::LoseResponses(_));
@@ -445,7 +449,7 @@ impl Injector {
             let resolve = |view: &View| self.executor.of_fault(fault).resolve(planned.inject.aim(), view, cause);
             let late = |late: NotInTime<_>| NotInjected::NoTarget { reason: late.missing, waited: nanos(late.after) };
             let target = await_view(&mut self.view.clone(), patience, resolve).await.map_err(late)?;
-            Ok(Ready { fired, sale_point, turn, arose, miss: planned.miss, ..Ready::new(target) })
+            Ok(Ready { fired, turn, arose, miss: planned.miss, ..Ready::new(target) })
         };
         let resolved = tokio::select! {
             // In this order nothing is injected after an interruption, and no claim is forgotten.
@@ -457,9 +461,12 @@ impl Injector {
             resolved = resolved => resolved,
         };
         match resolved {
-            Ok(ready) if ends_with_load => self.inject(fault, &planned.inject, ready, &self.ends.load_over).await,
-            Ok(ready) => self.inject(fault, &planned.inject, ready, &CancellationToken::new()).await,
+            Ok(ready) => {
+                let over = if ends_with_load { self.ends.load_over.clone() } else { CancellationToken::new() };
+                self.inject(fault, &planned.inject, Ready { sale_point, ..ready }, &over).await
+            }
             Err(reason) => {
+                self.record_effects(fault, Vec::from_iter(sale_point.and_then(SalePoint::abandon))).await;
                 self.record(fault, self.sink.now(), FaultStage::NotInjected(reason)).await;
                 None
             }

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, Problem, span, span_or_none, within_load};
-use ticketcd_base::settings::units::{Span, Target};
+use ticketcd_base::settings::units::{Share, Span, Target};
 use ticketcd_history::quantity::count;
 use ticketcd_history::restore::RESTORES_MAX;
 
@@ -25,7 +25,7 @@ pub struct ScheduledFault {
     #[serde(default)]
     pub at: Span,
     /// Wait until the cluster has recovered from the previous scheduled fault and every member is healthy. If that does not happen before
-    /// the load ends, this fault is not injected.
+    /// the load ends, this fault is not injected. With `when.event.sold`, the fault waits for both.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub after_previous: bool,
     /// Skip the fault if it is unavailable, as a power loss is without FUSE. By default, an unavailable fault makes ticketcd reject the
@@ -46,7 +46,11 @@ pub struct ScheduledFault {
 
 impl ScheduledFault {
     pub fn waits_for_sale(&self) -> bool {
-        self.when.as_ref().and_then(Trigger::sold).is_some()
+        self.share().is_some()
+    }
+
+    fn share(&self) -> Option<Share> {
+        self.when.as_ref()?.sold()
     }
 
     /// A fault at a moment of the steady phase.
@@ -116,16 +120,31 @@ pub fn check_timetable(timetable: &[ScheduledFault], load: Span, members: u8) ->
             return Err(problem.help("remove it: the first one is repeated whenever the alarm returns"));
         }
         check_restore(index, timetable)?;
-        if fault.waits_for_sale() && (fault.after_previous || !fault.at.0.is_zero()) {
-            let key = if fault.after_previous { "after_previous" } else { "at" };
-            let problem = Problem::new(format!("fault.{index}.{key}"), "is set, but a fast sale would pass the fault's share before then");
-            return Err(problem.help("omit it, and move the fault with `when.event.sold`"));
-        }
+        check_share(index, timetable)?;
         if let Some(trigger) = &fault.when {
             check_trigger(trigger, &Scope { path: &format!("fault.{index}.when"), members })?;
         }
     }
     Ok(())
+}
+
+/// Checks that the sale cannot pass a fault's share before the fault is due.
+fn check_share(index: usize, timetable: &[ScheduledFault]) -> Checked {
+    let fault = &timetable[index];
+    let Some(share) = fault.share() else { return Ok(()) };
+    if !fault.after_previous && !fault.at.0.is_zero() {
+        let problem = Problem::new(format!("fault.{index}.at"), "is set, but a fast sale would pass the fault's share before then");
+        return Err(problem.help("omit it, and move the fault with `when.event.sold`"));
+    }
+    let followed = (1..=index).rev().take_while(|later| timetable[*later].after_previous).map(|later| &timetable[later - 1]);
+    match followed.filter_map(ScheduledFault::share).find(|earlier| *earlier > share) {
+        Some(earlier) => {
+            let problem =
+                Problem::new(format!("fault.{index}.when"), format!("waits for {share} of the sale, but follows a fault at {earlier}"));
+            Err(problem.help("list the faults in the order of their shares, or omit `after_previous`"))
+        }
+        None => Ok(()),
+    }
 }
 
 /// Checks that a restore has a snapshot to restore from, and that there are not too many restores.

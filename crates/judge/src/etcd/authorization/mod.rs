@@ -137,6 +137,10 @@ impl Check for Authorization {
         !self.sessions.is_empty()
     }
 
+    fn alarm(&self) -> Option<String> {
+        self.anomalies.alarm()
+    }
+
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
         self.lease_keys.is_incomplete |= !end.complete || end.log.missing > 0 || !end.info.testbed.records_every_write();
         let mut grants = std::mem::take(&mut self.roles).into_grants();

@@ -153,6 +153,10 @@ impl Check for Authorship {
         self.records_every_write
     }
 
+    fn alarm(&self) -> Option<String> {
+        self.anomalies.alarm()
+    }
+
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
         let (mut by_attempt, mut unexplained) = (0, 0);
         let attempt_count = self.attempts.len() as u64;

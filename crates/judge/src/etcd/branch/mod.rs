@@ -79,6 +79,10 @@ impl Check for Branch {
         (self.records_every_write && self.asked > 0) || self.compares > 0
     }
 
+    fn alarm(&self) -> Option<String> {
+        self.anomalies.alarm()
+    }
+
     fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
         let counts = evidence([
             ("succeeded", self.succeeded),

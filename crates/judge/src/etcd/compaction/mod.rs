@@ -105,6 +105,10 @@ impl Check for Compaction {
         self.compactions + self.reports > 0
     }
 
+    fn alarm(&self) -> Option<String> {
+        self.anomalies.alarm()
+    }
+
     fn finish(self: Box<Self>, _: &End<'_>) -> Finding {
         self.anomalies.into_finding(&CHECK, evidence([("compactions", self.compactions), ("reports_judged", self.reports)]), None)
     }

@@ -95,6 +95,10 @@ impl Check for Errors {
         self.judged > 0 || !self.anomalies.is_empty()
     }
 
+    fn alarm(&self) -> Option<String> {
+        self.anomalies.alarm()
+    }
+
     fn finish(self: Box<Self>, _: &End<'_>) -> Finding {
         self.anomalies.into_finding(&CHECK, evidence([("errors_judged", self.judged)]), None)
     }

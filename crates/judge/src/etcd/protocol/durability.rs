@@ -133,6 +133,10 @@ impl Check for Durability {
         !self.wals.is_empty()
     }
 
+    fn alarm(&self) -> Option<String> {
+        self.trace.anomalies.alarm()
+    }
+
     fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
         let snapshots = self.wals.values().map(|wal| wal.snapshots.checked).sum();
         let counts = evidence([

@@ -77,6 +77,10 @@ impl Check for Raft {
         self.expects_messages || self.messages > 0 || self.hole.is_some()
     }
 
+    fn alarm(&self) -> Option<String> {
+        self.trace.anomalies.alarm()
+    }
+
     fn finish(self: Box<Self>, _end: &End<'_>) -> Finding {
         let counts = evidence([
             ("messages", self.messages),

@@ -116,6 +116,10 @@ impl Check for Reads {
         self.ranges > 0 || (self.records_every_write && (self.sources.has_planned_requests || self.too_old > 0))
     }
 
+    fn alarm(&self) -> Option<String> {
+        self.anomalies.alarm()
+    }
+
     fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
         let counts = evidence([
             (RANGES.name, self.ranges),

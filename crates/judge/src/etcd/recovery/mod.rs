@@ -146,6 +146,11 @@ impl Check for Recovery {
         }
     }
 
+    fn alarm(&self) -> Option<String> {
+        let (member, at, exit) = self.crashes.iter().find(|(.., exit)| !exit.is_from_outside())?;
+        Some(unexpected_exit(*member, *at, exit))
+    }
+
     fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
         let mut violations = Anomalies::default();
         let mut loud = Anomalies::default();
@@ -160,8 +165,7 @@ impl Check for Recovery {
             } else if let Some(trouble) = trouble {
                 reasons.push(format!("Member {name} exited at {when:.1} s ({how}) after its machine had failed. {trouble}"));
             } else {
-                let what = format!("At {when:.3} s the process of {name} exited unexpectedly: {how}.");
-                violations.add(&CRASHED, *at, with_last_lines(end, *member, *at, what));
+                violations.add(&CRASHED, *at, with_last_lines(end, *member, *at, unexpected_exit(*member, *at, exit)));
             }
         }
         // Elsewhere a member may wait for something that is not etcd, such as its volume.
@@ -220,6 +224,10 @@ impl Check for Recovery {
         finding.anomalies.extend(loud.into_groups(&CHECK));
         finding
     }
+}
+
+fn unexpected_exit(member: MemberIndex, at: Nanos, exit: &ProcessExit) -> String {
+    format!("At {:.3} s the process of {} exited unexpectedly: {}.", seconds(at), member.name(), exit.in_words())
 }
 
 fn with_last_lines(end: &End<'_>, member: MemberIndex, at: Nanos, what: String) -> Anomaly {

@@ -122,6 +122,10 @@ impl Check for Responses {
         self.responses > 0 || !self.malformed.is_empty()
     }
 
+    fn alarm(&self) -> Option<String> {
+        self.anomalies.alarm()
+    }
+
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
         for Malformed { call, sent, done, message } in &self.malformed {
             if !end.faults.iter().any(|fault| fault.is_in_force(*sent, *done)) {

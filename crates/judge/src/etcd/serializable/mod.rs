@@ -96,6 +96,10 @@ impl Check for Serializable {
         self.judged > 0 && self.responders.gateway != Some(Gateway::Proxy)
     }
 
+    fn alarm(&self) -> Option<String> {
+        self.anomalies.alarm()
+    }
+
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
         if let (Some(read), Some(exists)) = (self.highest, end.last_that_existed())
             && read.revision > exists

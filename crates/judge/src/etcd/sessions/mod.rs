@@ -102,6 +102,10 @@ impl Check for Sessions {
         self.sources.has_planned_requests || self.compared > 0
     }
 
+    fn alarm(&self) -> Option<String> {
+        self.anomalies.alarm()
+    }
+
     fn finish(self: Box<Self>, _end: &End<'_>) -> Finding {
         let counts = evidence([("workers", self.workers.len() as u64), ("operations_compared", self.compared)]);
         let lacking = (self.compared == 0).then(|| "No worker completed two operations.".to_owned());

@@ -236,6 +236,10 @@ impl Check for Watch {
         self.opened > 0 && (self.sources.has_planned_requests || has_received())
     }
 
+    fn alarm(&self) -> Option<String> {
+        self.anomalies.alarm()
+    }
+
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
         self.check_waiting_messages(end.versions);
         let unchecked: usize = self.watches.values().map(|watch| watch.waiting.len()).sum();

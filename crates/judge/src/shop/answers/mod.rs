@@ -163,6 +163,10 @@ impl Check for Answers {
         self.confirmations + self.refusals > 0 || self.limit.as_ref().is_some_and(Limit::has_sales)
     }
 
+    fn alarm(&self) -> Option<String> {
+        self.anomalies.alarm()
+    }
+
     fn finish(mut self: Box<Self>, _: &End<'_>) -> Finding {
         self.seats.report_shared(&self.sale, self.has_one_clock, &mut self.anomalies);
         self.limit.iter().for_each(|limit| limit.report_listed(&self.sale, &mut self.anomalies));

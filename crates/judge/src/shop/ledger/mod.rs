@@ -211,6 +211,10 @@ impl Check for Ledger {
         (self.demand.may_be() && !self.ids.are_of_program) || !self.orders.is_empty() || !self.anomalies.is_empty()
     }
 
+    fn alarm(&self) -> Option<String> {
+        self.anomalies.alarm()
+    }
+
     fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
         judgement::build_finding(*self, end)
     }

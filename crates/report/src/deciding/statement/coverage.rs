@@ -6,6 +6,7 @@ use itertools::Itertools as _;
 
 use crate::measuring::coverage::{Coverage, CrashPoints, Exercised, Guarantee};
 use crate::measuring::coverage_points::CoveragePoint;
+use crate::measuring::sale_states::SALE_STATES;
 use crate::numbers::list;
 use crate::table::{DOUBTFUL, GOOD, Table};
 
@@ -73,11 +74,34 @@ impl Coverage {
 
     /// The main parts of etcd that were left out, for a short summary.
     pub fn summary(&self) -> Option<String> {
+        self.summary_with(None)
+    }
+
+    /// The same for a sale. The states in which etcd can lose its data matter more to it than the APIs that it has no use for.
+    pub(crate) fn summary_of_sale(&self) -> Option<String> {
+        // Without the protocol, a snapshot shows only in a member's log, and may well have come during the sale.
+        let may_be_reached = |state: &CoveragePoint| {
+            self.coverage_points.contains(state)
+                || *state == CoveragePoint::SnapshotFromBusyLeader && self.coverage_points.contains(&CoveragePoint::SnapshotInstalled)
+        };
+        let states = SALE_STATES.into_iter().filter(|state| !may_be_reached(state) && !self.missed_situations.contains(state));
+        let states = list(states.map(CoveragePoint::name), "or");
+        self.summary_with((!states.is_empty()).then(|| format!("The sale went through no {states}.")))
+    }
+
+    /// The states that a sale went through.
+    pub(crate) fn survived_line(&self) -> Option<String> {
+        let states = SALE_STATES.into_iter().filter(|state| self.coverage_points.contains(state)).map(CoveragePoint::name).join(", ");
+        (!states.is_empty()).then_some(states)
+    }
+
+    /// `gaps` takes the place of the parts of etcd that the load did not use.
+    fn summary_with(&self, gaps: Option<String>) -> Option<String> {
         let missing = MAIN_GUARANTEES.into_iter().filter(|guarantee| self.not_exercised.contains(guarantee));
         let (used, unused): (Vec<_>, Vec<_>) = missing.partition(|guarantee| self.used_but_unchecked.contains(guarantee));
         let [used, unused] =
             [(used, "and"), (unused, "or")].map(|(some, conjunction)| list(some.into_iter().map(Guarantee::name), conjunction));
-        let unused = (!unused.is_empty()).then(|| format!("The load did not exercise {unused}."));
+        let unused = gaps.or_else(|| (!unused.is_empty()).then(|| format!("The load did not exercise {unused}.")));
         let used = (!used.is_empty()).then(|| format!("The load used {used}, but they could not be checked."));
         self.missed_line().into_iter().chain(unused).chain(used).reduce(|first, second| format!("{first} {second}"))
     }

@@ -1,17 +1,20 @@
 //! An order at the checkout: what its buyer remembers of the stock, the requests that most strategies send, and when they try again.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use ticketcd_base::settings::units::Span;
 use ticketcd_client::etcd::{CallError, RecordingClient};
+use ticketcd_client::gate::SaleGate;
 use ticketcd_history::annotation::{OrderOutcome, Purpose, RejectionCause};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Request, Response, ResponseBody, Txn, TxnResponse};
 use ticketcd_history::{Blob, OrderKey, Revision};
 use ticketcd_model::Cents;
+use tokio_util::sync::CancellationToken;
 
 use super::refusal::refused;
 use super::session::Session;
@@ -60,6 +63,8 @@ pub struct Checkout<'a> {
     pub attempts: u32,
     /// The seats for the receipt, once they are sold.
     pub seats: Vec<(Blob, u32)>,
+    /// The keys of the seats that its next transactions claim.
+    pub(super) claimed: Vec<Blob>,
     /// Whether the stock is read with the parts that it may be split into.
     pub reads_parts: bool,
     /// Whether the remembered stock was read for this order, as it was at that moment.
@@ -92,6 +97,7 @@ impl<'a> Checkout<'a> {
             order,
             attempts: 0,
             seats: Vec::new(),
+            claimed: Vec::new(),
             reads_parts: false,
             is_current: false,
             reads_latest,
@@ -176,22 +182,43 @@ impl<'a> Checkout<'a> {
             let reason = "the cluster was restored after the stock was read".to_owned();
             return Err(OrderOutcome::Rejected { reason, cause: RejectionCause::Unavailable });
         }
-        self.attempts += 1;
-        let began = Instant::now();
-        let responded = send(self.caller, Purpose::Purchase, self.order.key, txn).await;
-        self.last_round_trip = began.elapsed();
+        let responded = txn_outcome(self.transact(txn).await);
         let took = if matches!(responded, Ok(TxnOutcome::Conflict(_))) { self.last_round_trip } else { Duration::ZERO };
         self.conflicts_took = [self.conflicts_took[1], took];
         responded
     }
+
+    /// Sends a transaction that may write the order, once the sale gate admits it.
+    pub(super) async fn transact(&mut self, txn: Txn) -> CallOutcome {
+        self.attempts += 1;
+        let admitted = match &self.cache.gate {
+            Some(gate) if self.claimed.is_empty() => Some(gate.admit_rival(self.order.tickets(), contested_key(&txn)).await),
+            Some(gate) => Some(gate.admit_claim(&self.claimed).await),
+            None => None,
+        };
+        let began = Instant::now();
+        let outcome = self.caller.call(Purpose::Purchase, &[self.order.key], Request::Txn(txn)).await;
+        self.last_round_trip = began.elapsed();
+        admitted.into_iter().for_each(|admitted| admitted.end(&outcome));
+        outcome
+    }
 }
 
-/// Sends a transaction for an order.
+/// The key that a purchase competes for with others.
+pub(super) fn contested_key(txn: &Txn) -> Option<Blob> {
+    txn.compares.first().map(|compare| compare.key.clone())
+}
+
+/// Sends a transaction for an order, past the sale gate.
 ///
 /// # Errors
 /// As for [`Checkout::send`].
 pub async fn send(caller: &mut RecordingClient, purpose: Purpose, order: OrderKey, txn: Txn) -> Result<TxnOutcome, OrderOutcome> {
-    match caller.call(purpose, &[order], Request::Txn(txn)).await {
+    txn_outcome(caller.call(purpose, &[order], Request::Txn(txn)).await)
+}
+
+fn txn_outcome(outcome: CallOutcome) -> Result<TxnOutcome, OrderOutcome> {
+    match outcome {
         CallOutcome::Ok(Response { revision, body: ResponseBody::Txn { succeeded: true, .. }, .. }) => Ok(TxnOutcome::Applied(revision)),
         CallOutcome::Ok(Response { body: ResponseBody::Txn { responses, .. }, .. }) => Ok(TxnOutcome::Conflict(responses)),
         CallOutcome::Ok(_) | CallOutcome::Unknown { .. } => Err(OrderOutcome::Unknown),
@@ -204,6 +231,10 @@ pub async fn send(caller: &mut RecordingClient, purpose: Purpose, order: OrderKe
 const EVENTS_MAX: usize = 4;
 /// The same for stock that is split into parts: few others write the part of a buyer.
 const SPLIT_EVENTS_MAX: usize = 64;
+
+/// Limits the back-off. A few buyers cannot overload etcd, and buyers who all stayed away would miss the end of an outage. With this limit,
+/// one of them comes back about every 5 ms.
+const PAUSE_PER_BUYER: Duration = Duration::from_millis(10);
 
 /// What one buyer keeps between orders: its lease, its random streams, and the stock as it last read or wrote it. Compares make a
 /// purchase safe; the cached stock only saves the read before it.
@@ -221,6 +252,12 @@ pub struct BuyerState {
     pub wanted_seat: Option<u32>,
     /// How often the cluster had been restored when the current order began.
     pub(super) restore_count: u32,
+    /// Present if a fault or the end of the load waits for the sale.
+    pub(crate) gate: Option<Arc<SaleGate>>,
+    /// How many buyers the sale has.
+    buyers: u32,
+    /// Cancelled when the load ends, which cuts the buyer's back-off short.
+    pub load_over: CancellationToken,
 }
 
 impl BuyerState {
@@ -234,7 +271,21 @@ impl BuyerState {
             seats_may_return: true,
             wanted_seat: None,
             restore_count: 0,
+            gate: None,
+            buyers: 1,
+            load_over: CancellationToken::new(),
         }
+    }
+
+    /// The same for one of this many buyers, whose purchases go through `gate`.
+    pub fn in_sale(self, buyers: u32, gate: Option<Arc<SaleGate>>) -> Self {
+        Self { buyers, gate, ..self }
+    }
+
+    /// How long to pause before the next request, because the last ones timed out or etcd had too many. Zero if they did not.
+    pub fn overload_pause(&mut self, caller: &RecordingClient) -> Duration {
+        let limit = caller.overload().pause_max(caller.timeout()).min(caller.sink().stretched(PAUSE_PER_BUYER * self.buyers));
+        if limit.is_zero() { limit } else { limit.mul_f64(self.random.random()) }
     }
 
     /// The same for a sale in which buyers are known to cancel orders, or not to.

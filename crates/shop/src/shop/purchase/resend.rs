@@ -13,6 +13,7 @@ use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Range, Request, Response, ResponseBody, Txn};
 use ticketcd_history::{Blob, Revision};
 use ticketcd_model::records::{Purchase, parse_purchases};
+use tokio::time::sleep;
 
 use super::checkout::{Checkout, TxnOutcome};
 use super::stock::{Seen, raw};
@@ -26,19 +27,25 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// Later writes of the purchases that are looked behind for the one that wrote the order.
 const LOOKS_MAX: usize = 64;
 
-/// Sends copies of a transaction until etcd responds to one. `None` if it doesn't.
+/// Sends copies of a transaction until etcd responds to one, and backs off if etcd is overloaded. `None` if it doesn't respond.
 pub(super) async fn resend(checkout: &mut Checkout<'_>, txn: &Txn) -> Option<TxnOutcome> {
     for copy in 1..=COPIES_MAX {
-        // Even a sleep of no time waits for all other tasks that are ready. After a fault, hundreds of requests time out together, and
-        // none of them would be in flight again until the last had been recorded.
-        if let Some(pause) = (PAUSE * copy).checked_sub(checkout.last_round_trip) {
-            tokio::time::sleep(pause).await;
+        let back_off = checkout.cache.overload_pause(checkout.caller);
+        let pause = (PAUSE * copy).saturating_sub(checkout.last_round_trip);
+        // Even a sleep of no time would wait for all other tasks that are ready.
+        if !pause.is_zero() {
+            sleep(pause).await;
         }
+        // The end of the load waits for this order, so a buyer who would have to back off then has only one more try.
+        let is_last = !back_off.is_zero() && checkout.cache.load_over.run_until_cancelled(sleep(back_off)).await.is_none();
         if checkout.caller.sink().interrupted().is_cancelled() {
             break;
         }
         if let Ok(outcome) = checkout.send(txn.clone()).await {
             return Some(outcome);
+        }
+        if is_last {
+            break;
         }
     }
     None

@@ -16,7 +16,7 @@ use ticketcd_model::{Keyspace, ShopKey};
 
 use self::claims::{Claim, Claims, claimed_keys};
 use self::double_sale::DoubleSale;
-use self::race::Race;
+use self::race::{Race, Racers};
 use crate::core::check::SequencedRevision;
 use crate::shop::replay::{self, ShopChange};
 
@@ -106,7 +106,7 @@ impl SeatBook {
                     }
                     owners.push(second);
                     self.sales += 1;
-                    self.race.sold(key);
+                    self.race.sold(key, revision.at);
                 }
             }
         }
@@ -117,8 +117,8 @@ impl SeatBook {
         self.halls.values().map(|hall| hall.sold_twice.len() as u64).sum()
     }
 
-    /// How many transactions tried to buy one of the five seats that were sold last. `None` if fewer were sold.
-    pub(in crate::shop) fn race_for_last_five(&self) -> Option<u64> {
-        self.race.transactions()
+    /// Who tried to buy one of the five seats that were sold last. `None` if fewer were sold.
+    pub(in crate::shop) fn race_for_last_five(&self) -> Option<Racers> {
+        self.race.racers()
     }
 }

@@ -1,10 +1,12 @@
 //! The batcher of one event: a task that receives orders and sends them together.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use itertools::Itertools;
 use ticketcd_client::etcd::errors::Cause;
 use ticketcd_client::etcd::{CallError, RecordingClient};
+use ticketcd_client::gate::SaleGate;
 use ticketcd_history::annotation::{OrderOutcome, Purpose};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Request, Response, ResponseBody};
@@ -17,6 +19,7 @@ use super::super::refusal::refused;
 use super::super::stock::{ReadError, fetch, reads};
 use super::batch::{Batch, BatchContext, Known, fitting};
 use crate::shop::Order;
+use crate::shop::purchase::checkout::contested_key;
 
 /// A queued order, and the channel on which its buyer waits for the result.
 pub struct Job {
@@ -30,6 +33,7 @@ pub struct Job {
 pub struct Batcher {
     context: BatchContext,
     caller: RecordingClient,
+    gate: Option<Arc<SaleGate>>,
     known: Known,
     /// Whether the event must be read before the next batch: at first, after a conflict, and after a response was lost.
     outdated: bool,
@@ -43,10 +47,17 @@ pub struct Batcher {
 }
 
 impl Batcher {
-    pub fn new(context: BatchContext, caller: RecordingClient, attempts_max: u32, operations_max: usize) -> Self {
+    pub fn new(
+        context: BatchContext,
+        caller: RecordingClient,
+        gate: Option<Arc<SaleGate>>,
+        attempts_max: u32,
+        operations_max: usize,
+    ) -> Self {
         Self {
             context,
             caller,
+            gate,
             known: Known::default(),
             outdated: true,
             attempts_max,
@@ -121,12 +132,19 @@ impl Batcher {
             if jobs.iter().any(|job| job.attempts >= self.attempts_max) {
                 return refuse_all(jobs, &OrderOutcome::Conflict);
             }
-            let mut sold: Vec<OrderKey> = Vec::with_capacity(jobs.len());
+            let (mut sold, mut tickets): (Vec<OrderKey>, _) = (Vec::with_capacity(jobs.len()), 0);
             for (job, _) in jobs.iter_mut().zip(&results).filter(|(_, result)| result.is_ok()) {
                 job.attempts += 1;
                 sold.push(job.order.key);
+                tickets += job.order.tickets();
             }
-            match self.caller.call(Purpose::Purchase, &sold, Request::Txn(txn)).await {
+            let admitted = match &self.gate {
+                Some(gate) => Some(gate.admit_rival(tickets, contested_key(&txn)).await),
+                None => None,
+            };
+            let outcome = self.caller.call(Purpose::Purchase, &sold, Request::Txn(txn)).await;
+            admitted.into_iter().for_each(|admitted| admitted.end(&outcome));
+            match outcome {
                 CallOutcome::Ok(Response { revision, body: ResponseBody::Txn { succeeded: true, .. }, .. }) => {
                     self.orders_max = (self.orders_max + 1).min(self.operations_max);
                     self.known.sold_at(revision, stock, arrays);

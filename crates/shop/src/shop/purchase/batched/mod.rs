@@ -151,7 +151,8 @@ impl Batched {
         let (queue, inbox) = mpsc::channel(QUEUE_LENGTH);
         let context =
             BatchContext { keys: shop.keys.clone(), run_tag: shop.run_tag.clone(), date: shop.date.clone(), event: event.clone() };
-        let batcher = Batcher::new(context, checkout.caller.fork(), self.settings.attempts, self.settings.max_txn_ops as usize);
+        let gate = checkout.cache.gate.clone();
+        let batcher = Batcher::new(context, checkout.caller.fork(), gate, self.settings.attempts, self.settings.max_txn_ops as usize);
         batchers.tasks.spawn(batcher.serve(inbox));
         batchers.queues.insert(event.clone(), queue.clone());
         queue

@@ -253,8 +253,7 @@ impl Command {
         if let Some(key) = written(&txn).find(|key| shop.keys.parse(key.as_bytes()).is_none_or(is_foreign)) {
             return Err(ScriptError::ForeignKey { key: key.to_text() });
         }
-        checkout.attempts += 1;
-        let outcome = checkout.caller.call(Purpose::Purchase, &[order.key], request).await;
+        let outcome = checkout.transact(txn.clone()).await;
         let offered = paid(shop, order, &txn.success);
         sent.offered = offered.unwrap_or(sent.offered);
         match outcome {

@@ -65,9 +65,7 @@ impl Basket {
             line.offer = line.hall.choose(checkout, line.quantity, line.stale_until, &mut line.seats).await?;
             line.keys = line.seats.iter().map(|seat| checkout.shop.keys.seat(&line.hall.event, &line.hall.kind, *seat)).collect();
         }
-        if let Some(sale) = checkout.caller.sink().sale() {
-            sale.seats_chosen(checkout.order.key, self.seat_keys());
-        }
+        checkout.claimed = self.seat_keys().cloned().collect();
         Ok(())
     }
 

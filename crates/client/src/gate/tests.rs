@@ -1,0 +1,173 @@
+use std::pin::Pin;
+
+use tokio::time::timeout;
+
+use super::*;
+
+const LONG: Duration = Duration::from_secs(600);
+const SHORT: Duration = Duration::from_millis(20);
+
+fn fault(fault: u32, share: &str) -> GatedFault {
+    GatedFault { fault, share: share.parse().unwrap(), follows: false, hold_max: LONG }
+}
+
+fn opened<const N: usize>(faults: [GatedFault; N], stock: u64) -> SaleGate {
+    let sale = SaleGate::new(faults, LONG, true);
+    sale.open(stock);
+    sale
+}
+
+/// A sale of ten tickets, with a fault at the last one.
+fn sale() -> SaleGate {
+    opened([fault(0, "100%")], 10)
+}
+
+/// `None` if the purchase has to wait.
+async fn buy<'sale>(sale: &'sale SaleGate, key: &str, tickets: u64) -> Option<Admitted<'sale>> {
+    timeout(Duration::ZERO, sale.admit_rival(tickets, Some(key.into()))).await.ok()
+}
+
+#[tokio::test]
+async fn rivals_count_once_and_the_purchase_that_can_reach_the_point_waits_for_the_fault() {
+    let sale = sale();
+    let rivals = [buy(&sale, "pink", 6).await, buy(&sale, "pink", 6).await];
+    assert!(rivals.iter().all(Option::is_some));
+    assert!(buy(&sale, "green", 4).await.is_none());
+    drop(sale.point(0));
+    assert!(buy(&sale, "green", 4).await.is_some());
+}
+
+fn claim(sale: &SaleGate, seat: u32) -> Pin<Box<impl Future<Output = Admitted<'_>>>> {
+    Box::pin(async move { sale.admit_claim(&[Blob::from(format!("seat {seat}"))]).await })
+}
+
+async fn is_done(future: impl Future) -> bool {
+    timeout(Duration::ZERO, future).await.is_ok()
+}
+
+#[tokio::test]
+async fn seats_trigger_a_fault_by_their_sales_and_the_last_five_wait_for_every_fault() {
+    let sale = opened([fault(0, "10%"), fault(1, "75%")], 20);
+    let (early, late) = (sale.point(0).unwrap(), sale.point(1).unwrap());
+    let mut in_flight = Vec::new();
+    for seat in 1..=15 {
+        in_flight.push(timeout(Duration::ZERO, claim(&sale, seat)).await.unwrap());
+    }
+    assert!(!is_done(early.reached()).await, "nothing is sold yet");
+    for revision in [5, 6] {
+        in_flight.pop().unwrap().written_at = Some(revision);
+    }
+    assert!(is_done(early.reached()).await);
+    drop(early);
+
+    assert!(is_done(claim(&sale, 1)).await, "a rival for a claimed seat cannot end the sale");
+    let mut waiting = Vec::new();
+    for seat in 16..=17 {
+        assert!(!is_done(late.reached()).await, "13 claims are in flight, and {} wait", waiting.len());
+        assert!(!is_done(waiting.push_mut(claim(&sale, seat))).await);
+    }
+    assert!(is_done(late.reached()).await);
+    drop(late);
+    for claim in waiting {
+        assert!(is_done(claim).await);
+    }
+}
+
+#[tokio::test]
+async fn a_fault_at_the_last_seats_waits_for_buyers_who_want_them_unless_there_are_none() {
+    for has_buyers in [true, false] {
+        let sale = opened([fault(0, "90%")], 10);
+        let last = sale.point(0).unwrap();
+        let mut stuck = Vec::new();
+        for seat in (1..=9).cycle().take(27) {
+            stuck.push(claim(&sale, seat).await);
+        }
+        sale.store(5, 9);
+        assert!(!is_done(last.reached()).await);
+        let mut waiting = Vec::new();
+        if has_buyers {
+            for _ in 0..3 {
+                assert!(!is_done(last.reached()).await && !is_done(waiting.push_mut(claim(&sale, 10))).await);
+            }
+        } else {
+            stuck.clear();
+        }
+        assert!(is_done(last.reached()).await);
+    }
+}
+
+#[tokio::test]
+async fn a_sale_that_sells_seats_twice_does_not_pass_its_last_fault() {
+    let sale = opened([fault(0, "90%")], 10);
+    let (last, _in_flight) = (sale.point(0).unwrap(), claim(&sale, 1).await);
+    sale.store(5, 10);
+    assert!(is_done(last.reached()).await);
+}
+
+#[tokio::test]
+async fn an_acknowledged_purchase_counts_once_before_and_after_its_record_is_seen() {
+    for is_stored in [false, true] {
+        let sale = sale();
+        buy(&sale, "pink", 6).await.unwrap().written_at.replace(5);
+        if is_stored {
+            sale.store(5, 6);
+        }
+        assert!(buy(&sale, "pink", 3).await.is_some());
+        assert!(buy(&sale, "pink", 4).await.is_none());
+    }
+}
+
+#[tokio::test]
+async fn a_fast_sale_waits_for_the_previous_fault_before_the_next_point_and_is_running_when_it_gets_there() {
+    let sale = opened([fault(0, "10%"), GatedFault { follows: true, ..fault(1, "50%") }], 100);
+    let next = sale.point(1).unwrap();
+    drop(sale.point(0));
+    sale.store(5, 44);
+    assert!(is_done(claim(&sale, 45)).await && buy(&sale, "pink", 1).await.is_some());
+    sale.store(6, 1);
+    let mut waiting = claim(&sale, 46);
+    assert!(!is_done(&mut waiting).await && buy(&sale, "pink", 1).await.is_none());
+    assert!(!is_done(next.reached()).await, "the cluster has recovered, and five tickets are still to be sold");
+    let _in_flight = waiting.await;
+    sale.store(7, 5);
+    assert!(is_done(next.reached()).await);
+    assert!(matches!(next.release(), FaultEffect::SaleReached { sold: 50, held: 1.., .. }));
+}
+
+#[tokio::test]
+async fn the_sale_goes_on_without_a_fault_that_never_comes_and_the_hold_is_reported() {
+    for follows in [false, true] {
+        let sale = opened([GatedFault { follows, hold_max: SHORT, ..fault(0, "100%") }], 1);
+        let never = sale.point(0).unwrap();
+        sale.store(5, i64::from(follows));
+        timeout(LONG, claim(&sale, 1)).await.unwrap();
+        assert!(is_done(claim(&sale, 2)).await);
+        assert!(matches!(never.abandon(), Some(FaultEffect::HeldInVain { held }) if held >= nanos(SHORT)));
+    }
+    assert_eq!(sale().point(0).unwrap().abandon(), None);
+}
+
+#[tokio::test]
+async fn a_claim_for_the_last_seat_waits_no_longer_than_its_timeout_for_other_claims() {
+    let sale = SaleGate::new([fault(0, "90%")], SHORT, true);
+    sale.open(10);
+    let (last, mut stuck) = (sale.point(0).unwrap(), Vec::new());
+    for seat in (1..=9).cycle().take(27) {
+        stuck.push(claim(&sale, seat).await);
+    }
+    tokio::select! {
+        _ = claim(&sale, 10) => panic!("the fault is not in place yet"),
+        reached = timeout(LONG / 2, last.reached()) => reached.unwrap(),
+    }
+}
+
+#[test]
+fn only_a_sale_that_is_to_sell_out_stops_taking_cancellations() {
+    let takes = |ends_sold_out, sold| {
+        let sale = SaleGate::new([], LONG, ends_sold_out);
+        sale.open(100);
+        sale.store(5, sold);
+        sale.takes_cancellations()
+    };
+    assert_eq!([takes(true, 94), takes(true, 95), takes(false, 100)], [true, false, true]);
+}
