@@ -4,12 +4,12 @@ use itertools::Itertools;
 
 use super::order::{Acknowledgement, Order, ReplicaSet};
 use super::{
-    ACKNOWLEDGED, ALTERED_ORDER, CHECK, DIVERGENT_ORDER, LOST_ORDER, Ledger, Location, PHANTOM_ORDER, REFUSED_BUT_APPLIED, STORED_ORDERS,
-    UNKNOWN, UNKNOWN_ABSENT, UNKNOWN_APPLIED, steps,
+    ACKNOWLEDGED, ALTERED_ORDER, CANCELLATIONS_LOST, CHECK, DIVERGENT_ORDER, LOST_ORDER, Ledger, Location, PHANTOM_ORDER,
+    REFUSED_BUT_APPLIED, STORED_ORDERS, UNACKNOWLEDGED_LOST, UNKNOWN, UNKNOWN_ABSENT, UNKNOWN_APPLIED, steps,
 };
 use crate::core::anomalies::{evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
-use crate::core::audits::{MemberSet, member_names, stage_name};
+use crate::core::audits::{MemberSet, member_bit, member_names, members_in, stage_name};
 use crate::core::check::End;
 use crate::core::verdict::{Anomaly, Finding};
 use crate::shop::anomaly;
@@ -18,13 +18,14 @@ use ticketcd_history::audit::AuditStage;
 use ticketcd_history::{OrderId, OrderKey, Revision, seconds};
 
 /// The members whose content is evidence, in one audit.
-#[derive(Clone, Copy)]
 struct Witnesses {
     stage: AuditStage,
     /// Completely read, and not behind any other.
     present: MemberSet,
     /// An order up to this revision that they lack is absent. Partitioned members may lack later ones.
     until: Revision,
+    /// The other members that were read completely, each with the revision that it had reached.
+    behind: Vec<(MemberSet, Revision)>,
 }
 
 #[derive(Default)]
@@ -37,6 +38,8 @@ struct Counts {
     unknown_applied: u64,
     unrecorded: u64,
     of_program: u64,
+    unacknowledged_lost: u64,
+    cancellations_lost: u64,
 }
 
 struct Violation {
@@ -56,11 +59,19 @@ pub(super) fn build_finding(mut ledger: Ledger, end: &End<'_>) -> Finding {
         ledger.count(&mut counts, key, order, &witnesses, end);
         let of_outcome = ledger.violation_of_outcome(key, order, end);
         let lost_in_log = of_outcome.as_ref().is_some_and(|violation| *violation.kind == LOST_ORDER);
-        let dropped_in_log = order.log_revision != 0 && order.copies == 0;
+        let was_removed = ledger.locations.contains_key(&(key, &LOST_ORDER));
+        let dropped_in_log =
+            order.log_revision != 0 && order.copies == 0 && (was_removed || order.is_withdrawn || !ledger.log_has_diverged);
         ledger.add(key, order, of_outcome);
         // A loss is reported once: from the log if possible, else from the first audit that lacks it.
-        if !lost_in_log && !dropped_in_log && (order.acknowledgement != Acknowledgement::Unplaced || ledger.ids.are_of_program) {
-            ledger.add(key, order, witnesses.iter().find_map(|witnesses| violation_at(order, *witnesses)));
+        let is_audited =
+            !lost_in_log && !dropped_in_log && (order.acknowledgement != Acknowledgement::Unplaced || ledger.ids.are_of_program);
+        let in_audit = witnesses.iter().filter(|_| is_audited).find_map(|witnesses| violation_at(order, witnesses));
+        let lost_in_audit = in_audit.as_ref().is_some_and(|violation| *violation.kind == LOST_ORDER);
+        ledger.add(key, order, in_audit);
+        if lost_in_log || lost_in_audit || was_removed {
+            counts.unacknowledged_lost += u64::from(order.acknowledgement != Acknowledgement::Sold);
+            counts.cancellations_lost += u64::from(ledger.cancellations.contains_key(&key));
         }
     }
     ledger.describe_locations();
@@ -83,6 +94,8 @@ pub(super) fn build_finding(mut ledger: Ledger, end: &End<'_>) -> Finding {
         ("audits", audits.sum()),
     ]);
     evidence.extend(ledger.ids.are_of_program.then(|| (STORED_ORDERS.name.to_owned(), counts.of_program)));
+    let lost = [(&UNACKNOWLEDGED_LOST, counts.unacknowledged_lost), (&CANCELLATIONS_LOST, counts.cancellations_lost)];
+    evidence.extend(lost.into_iter().filter(|(_, orders)| *orders > 0).map(|(lost, orders)| (lost.name.to_owned(), orders)));
     ledger.anomalies.into_finding(&CHECK, evidence, one_reason(&reasons))
 }
 
@@ -92,8 +105,10 @@ impl Ledger {
         let all = self.audits.complete(stage).count_ones() as usize == end.info.members.len();
         // All members were read, and a majority of them acknowledged a write at the end: no order is still to come.
         let until = if all && self.barrier_held { Revision::MAX } else { self.audits.revision_of(stage, present) };
+        let behind = members_in(self.audits.complete(stage) & !present).map(member_bit);
+        let behind = behind.map(|member| (member, self.audits.revision_of(stage, member))).collect();
         // An order may be in a value that cannot be parsed, so it is not known to be absent.
-        (present != 0 && self.unreadable_values == 0).then_some(Witnesses { stage, present, until })
+        (present != 0 && self.unreadable_values == 0).then_some(Witnesses { stage, present, until, behind })
     }
 
     fn count(&self, counts: &mut Counts, key: OrderKey, order: &Order, witnesses: &[Witnesses], end: &End<'_>) {
@@ -158,6 +173,8 @@ impl Ledger {
                 let explanation = format!("{}, but no revision wrote its id", order.in_words());
                 Violation { kind: &LOST_ORDER, revision: NO_REVISION, explanation, members: 0 }
             }),
+            // The log may have taken this revision from a member with another history.
+            Acknowledgement::Sold if members != 0 && end.log.diverged_from.is_some_and(|from| from <= acknowledged) => None,
             Acknowledgement::Sold if written != acknowledged && acknowledged <= self.judged_until(end) => {
                 let (kind, revision, instead) = match written {
                     0 => (&LOST_ORDER, acknowledged, "that revision did not write it".to_owned()),
@@ -260,11 +277,14 @@ impl Order {
 }
 
 /// The violation of a placed order in an audit, if any.
-fn violation_at(order: &Order, Witnesses { stage, present, until }: Witnesses) -> Option<Violation> {
-    let having = order.replicas.members_at(stage) & present;
-    let lacking = present & !having;
-    let when = stage_name(stage);
+fn violation_at(order: &Order, &Witnesses { stage, present, until, ref behind }: &Witnesses) -> Option<Violation> {
     let revision = order.acknowledged_revision.max(order.log_revision);
+    // Members that have diverged rarely end at the same revision. One that is behind must still have what it had reached.
+    let reached = behind.iter().filter(|(_, reached)| revision != NO_REVISION && revision <= *reached);
+    let members = reached.fold(present, |members, (member, _)| members | member);
+    let having = order.replicas.members_at(stage) & members;
+    let lacking = members & !having;
+    let when = stage_name(stage);
     if having != 0 && lacking != 0 {
         let (have, lack) = (member_names(having).join(", "), member_names(lacking).join(", "));
         let explanation = format!("{}; {when} it is present on {have} and absent on {lack}", order.in_words());

@@ -15,7 +15,8 @@
 //! A user's program has no recorded buyers. Its stored ids must still take effect once, stay, and be the same on every member.
 //!
 //! What is not judged: acknowledged orders beyond the last delivered revision of a truncated record; the log after a gap;
-//! members that were not read completely or that are behind the others; orders later than everything that was read.
+//! members that were not read completely; orders later than what a member had when it was read. Once members have diverged, the log is a
+//! mixture of their histories, so an order that a member has at the end is judged by the audit alone.
 
 mod audit;
 #[cfg(test)]
@@ -83,6 +84,9 @@ pub static STORED_ORDERS: Evidence = Evidence::new(&CHECK, "stored_orders");
 pub static UNKNOWN: Evidence = Evidence::new(&CHECK, "unknown");
 pub static UNKNOWN_APPLIED: Evidence = Evidence::new(&CHECK, "unknown_applied");
 pub static UNKNOWN_ABSENT: Evidence = Evidence::new(&CHECK, "unknown_absent");
+/// Of the lost orders, those that were written but never confirmed to their buyers, and those that were cancellations.
+pub static UNACKNOWLEDGED_LOST: Evidence = Evidence::new(&CHECK, "unacknowledged_orders_lost");
+pub static CANCELLATIONS_LOST: Evidence = Evidence::new(&CHECK, "cancellations_lost");
 
 pub static LOST_ORDER: AnomalyKind = AnomalyKind::new("lost_order", "An acknowledged order or cancellation is missing from the data.")
     .with_details("Append to the user's purchases as they were read, and compare that key's mod_revision in the transaction.");
@@ -152,6 +156,7 @@ pub struct Ledger {
     log_until: Revision,
     log_revisions: u64,
     log_has_hole: bool,
+    log_has_diverged: bool,
     log_is_unreadable: bool,
     /// Entries without an id of this run: of earlier runs or of the original TickETCD.
     other_elements: u64,
@@ -180,8 +185,8 @@ impl Check for Ledger {
     }
 
     fn observes(&self, kind: ObservationKind) -> bool {
-        use ObservationKind::{Annotation, Call, Event, Revision};
-        matches!(kind, Annotation | Event | Call | Revision)
+        use ObservationKind::{Annotation, Call, Delivery, Event, Revision};
+        matches!(kind, Annotation | Event | Call | Revision | Delivery)
     }
 
     fn observe(&mut self, observation: &Observation<'_>) {
@@ -199,6 +204,7 @@ impl Check for Ledger {
                 }
             }
             Observation::Revision(revision) => self.revision(revision),
+            Observation::Disagreement(_) => self.log_has_diverged = true,
             Observation::Call(invoke, Some(returned)) if invoke.purpose == Purpose::Barrier => {
                 self.barrier_held |= matches!(returned.outcome, CallOutcome::Ok(_));
             }
@@ -338,7 +344,8 @@ impl Ledger {
         // A program's answers are not recorded, so only the returned tickets show that it meant to remove the order.
         order.is_withdrawn =
             self.may_withdraw && !remains && added.is_empty() && (!self.ids.are_of_program || restocks(removal, occurrence));
-        if !remains && !order.is_withdrawn {
+        // After a divergence, this revision may come from a member that never had the order. The audit shows whether any member has it.
+        if !remains && !order.is_withdrawn && !self.log_has_diverged {
             let explanation = format!("it was written at revision {since} and removed by revision {revision} ({:.3} s)", seconds(at));
             let table = steps::overwritten(&self.ids.actor(occurrence.key), since, revision, at);
             self.report_with(&LOST_ORDER, occurrence, Some(revision), explanation, Some(table));
