@@ -146,7 +146,7 @@ fn two_phones_get_the_same_seat_in_the_first_round_and_only_one_does_in_the_seco
     phones[0].wait_for(&format!("!window.isOld && {}", has_text("mine", "Your seat: 5")));
 
     click(&mut projector, "end");
-    projector.wait_for(&format!("{} && {}", has_text("banner", "1 seat was sold more than once"), has_text("start", "Start round 2")));
+    projector.wait_for(&format!("{} && {}", has_text("banner", "1 seat was sold twice"), has_text("start", "Start round 2")));
     keep(&mut projector, "class-verdict.png");
     let press = |key: &str| format!("dispatchEvent(new KeyboardEvent('keydown', {{ key: '{key}' }}))");
     projector.evaluate(&press("ArrowRight"));

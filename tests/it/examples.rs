@@ -84,6 +84,15 @@ fn the_results_of_the_examples_agree_with_themselves_and_a_false_figure_does_not
 }
 
 #[test]
+fn a_false_claim_of_harm_does_not_agree_with_its_result() {
+    for (name, claim) in [("pass", "3 confirmed orders were lost."), ("violation", "7 tickets were sold, but only 1 exists.")] {
+        let (_, mut result) = published(name);
+        result.notes.push(claim.to_owned());
+        assert!(std::panic::catch_unwind(|| assert_agrees(&result, &example(name))).is_err(), "{claim}");
+    }
+}
+
+#[test]
 fn the_summary_in_the_manual_is_that_of_the_example() {
     let output = ticketcd(&["check", "reports/example/pass"])
         .current_dir(env!("CARGO_MANIFEST_DIR"))

@@ -9,10 +9,12 @@ use ticketcd_base::terminal::Screen;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::event::Event;
 use ticketcd_history::reader::HistoryReader;
+use ticketcd_judge::checks::is_of_shop;
 use ticketcd_judge::core::cause::Standing;
-use ticketcd_judge::core::verdict::Verdict;
+use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, RevenueRow, Verdict};
 use ticketcd_report::conclusion::conclusion;
-use ticketcd_report::{RunResult, RunVerdict, summary};
+use ticketcd_report::numbers::{count, money};
+use ticketcd_report::{RunResult, RunVerdict, summary, waivers};
 
 /// Reading a longer history again would slow the tests down.
 const RECOUNTED_BYTES_MAX: u64 = 1 << 20;
@@ -60,9 +62,21 @@ pub fn assert_run_agrees(directory: &Path) {
 /// Asserts that a result agrees with itself, with its summary, and with the scenario and the history in `directory`.
 pub fn assert_agrees(result: &RunResult, directory: &Path) {
     let text = summary::render(result, Screen::plain(1_000));
-    let rules = [counts(result), record(result, directory), verdict(result), coverage(result), sentences(result, &text)].concat();
+    let rules =
+        [counts(result), record(result, directory), verdict(result), coverage(result), sentences(result, &text), harm(result, &text)]
+            .concat();
+    assert_hold(rules, &format!("the result in {}", directory.display()), &text);
+}
+
+/// Asserts only the rules about the harm to buyers.
+pub fn assert_leads_with_harm(result: &RunResult) {
+    let text = summary::render(result, Screen::plain(1_000));
+    assert_hold(harm(result, &text), "the result", &text);
+}
+
+fn assert_hold(rules: Rules, subject: &str, text: &str) {
     let broken: Vec<&str> = rules.into_iter().filter(|(_, holds)| !holds).map(|(rule, _)| rule).collect();
-    assert!(broken.is_empty(), "the result in {} breaks these rules: {broken:#?}\n{text}", directory.display());
+    assert!(broken.is_empty(), "{subject} breaks these rules: {broken:#?}\n{text}");
 }
 
 type Rules = Vec<(&'static str, bool)>;
@@ -165,6 +179,90 @@ fn coverage(result: &RunResult) -> Rules {
             "no warning is both raised and unchecked",
             warnings.all(|(program, group)| program.not_checked.iter().all(|kind| kind.warning != group.kind)),
         ),
+    ]
+}
+
+/// The gravest harms, from the worst: the kinds of anomaly that show each, and the words that follow its count where it is claimed.
+const HARMS: [(&[&str], &[&str]); 6] = [
+    (&["oversold"], &["tickets were sold, but only", "ticket types was oversold", "ticket types were oversold"]),
+    (&["seat_sold_twice", "seat_confirmed_twice"], &["sold twice", "sold more than once"]),
+    (
+        &["lost_order"],
+        &["order was lost", "orders were lost", "cancellation was lost", "cancellations were lost", "ticket was lost", "tickets were lost"],
+    ),
+    (&["duplicate_order"], &["carried out more than once"]),
+    (&["refused_but_applied"], &["rejected but carried out"]),
+    (&["divergent_order"], &["stored on some members"]),
+];
+
+/// The figures by which a check has counted a harm.
+fn figures(result: &RunResult, finding: &Finding, group: &AnomalyGroup) -> Vec<String> {
+    let evidence = |name: &str| finding.evidence.get(name).copied();
+    let sums = || {
+        let sum = |cents: fn(&RevenueRow) -> i64| result.revenue.iter().map(|row| i128::from(cents(row))).sum::<i128>();
+        let others =
+            [sum(|row| row.counters_cents), sum(|row| row.receipts_cents) + sum(|row| row.unknown_cents) + sum(|row| row.other_cents)];
+        others.map(|other| money((other - sum(|row| row.records_cents)).abs()))
+    };
+    // A web shop's books may show only how many tickets are missing, and not of how many orders.
+    let is_of_sums = result.sources().api.is_some() && (group.first.orders.is_empty() || group.last.orders.is_empty());
+    let counts = match (group.kind.as_str(), evidence("types_oversold")) {
+        ("oversold", Some(types)) => vec![types, evidence("tickets_of_oversold_types").unwrap() + evidence("tickets_oversold").unwrap()],
+        ("oversold", None) => vec![group.worst.severity],
+        ("seat_sold_twice", _) => Vec::from_iter(evidence("seats_sold_twice")),
+        ("seat_confirmed_twice", _) => vec![evidence("seats_confirmed_twice").unwrap_or(group.count)],
+        ("lost_order" | "phantom_order", _) if is_of_sums => vec![group.worst.severity],
+        _ => vec![group.count],
+    };
+    counts.into_iter().map(count).chain((finding.name == "revenue").then(sums).into_iter().flatten()).collect()
+}
+
+/// For each place where a text has these words after a number, the numbers among the three words before them.
+fn claims<'text>(text: &'text str, words: &str) -> Vec<Vec<&'text str>> {
+    let is_number = |word: &&str| word.starts_with(|letter: char| letter.is_ascii_digit());
+    let before = text.match_indices(words).map(|(at, _)| text[..at].rsplit(['\n', ';']).next().unwrap());
+    before.map(|line| line.split_whitespace().rev().take(3).filter(is_number).collect::<Vec<_>>()).filter(|all| !all.is_empty()).collect()
+}
+
+fn harm(result: &RunResult, text: &str) -> Rules {
+    let of_shop = result.checks.iter().filter(|finding| is_of_shop(&finding.name));
+    let found = of_shop.flat_map(|finding| finding.anomalies.iter().map(move |group| (finding, group)));
+    let found: Vec<_> = found.filter(|(finding, group)| waivers::standing(&result.known, finding, group).fails_run()).collect();
+    let true_figures = |kinds: &[&str]| -> Vec<String> {
+        let of_kinds = found.iter().filter(|(_, group)| kinds.is_empty() || kinds.contains(&group.kind.as_str()));
+        of_kinds.flat_map(|(finding, group)| figures(result, finding, group)).collect()
+    };
+    let are_true = |numbers: &[&str], kinds: &[&str]| true_figures(kinds).iter().any(|figure| numbers.contains(&figure.as_str()));
+    let headline = conclusion(result).headline;
+    let first = headline.split_inclusive(". ").next().unwrap_or_default();
+    let numbers: Vec<&str> =
+        first.split_whitespace().map(|word| word.trim_end_matches('.')).map(|word| if word == "once" { "1" } else { word }).collect();
+    // An oversell that cancellations have undone, or that only the confirmations show, may come before any of these or after the seats.
+    let has_lasted = result.checks.iter().any(|finding| finding.evidence.contains_key("types_oversold"));
+    let is_beyond_stock = first.contains("was oversold by") || first.contains("confirmed beyond the stock");
+    let worst = HARMS.iter().skip(usize::from(!has_lasted)).find(|(kinds, _)| !true_figures(kinds).is_empty()).filter(|_| !is_beyond_stock);
+    let outputs = [text.to_owned(), summary::markdown(result), result.reasons.join("\n")].join("\n");
+    let is_ledger_right = result.checks.iter().any(|finding| finding.name == "ledger" && finding.verdict == Verdict::Pass);
+    vec![
+        (
+            "the first sentence is about the harm to buyers, and has a true count",
+            found.is_empty() || are_true(&numbers, &[]) && !["etcd", "The store", "The revision"].iter().any(|cause| first.contains(cause)),
+        ),
+        (
+            "the first sentence names the worst harm",
+            worst.is_none_or(|(_, phrases)| phrases.iter().any(|words| !claims(first, words).is_empty())),
+        ),
+        (
+            "a harm is claimed only with the count of a check that found it",
+            HARMS
+                .iter()
+                .all(|(kinds, phrases)| phrases.iter().flat_map(|words| claims(&outputs, words)).all(|claim| are_true(&claim, kinds))),
+        ),
+        (
+            "revenue is off only if its check says so",
+            !outputs.contains("evenue is off by") || found.iter().any(|(finding, _)| finding.name == "revenue"),
+        ),
+        ("nothing is said to be lost if the ledger has every order", !is_ledger_right || !outputs.contains(" are lost")),
     ]
 }
 

@@ -98,7 +98,7 @@ impl History {
     }
 
     fn has(&self, anomaly: &Anomaly, row: &AnomalyRow) -> bool {
-        let (key, revision) = (anomaly.keys[0].as_str(), anomaly.revision.unwrap_or(Revision::MAX));
+        let (key, revision) = (anomaly.keys.first().map_or("", String::as_str), anomaly.revision.unwrap_or(Revision::MAX));
         let is_stock = |other: &str| other == key || other.starts_with(&format!("{}:", key.replacen("ticket:", "shard:", 1)));
         let is_then = |at: Nanos| row.at_seconds.is_some_and(|shown| (shown - seconds(at)).abs() < 1e-9);
         let is_actor = |invoke: &Invoke| self.buyer_of_worker.get(&invoke.id.worker).is_none_or(|buyer| *buyer == row.actor);
@@ -148,6 +148,10 @@ impl History {
             ["did", "not", "write", ..] => copies(revision) == "0",
             ["never" | "no", ..] => copies(Revision::MAX) == "0",
             ["is", "told", .., answer] => told(answer == "sold"),
+            ["gets", "a", "confirmation", "for", "seat", seat] => self.answers.iter().any(|closed| {
+                let has_seat = closed.seats.iter().any(|(_, number)| seat.parse() == Ok(*number));
+                is_then(closed.done) && row.actor.replace(',', "") == closed.order.buyer.to_string() && has_seat
+            }),
             ["gets", "the", "lock"] => self
                 .calls
                 .iter()

@@ -63,6 +63,8 @@ pub struct TicketSales {
     pub curve: Vec<SalePoint>,
     /// The ticket type that was oversold by the most tickets at any revision.
     pub worst: Option<Box<OversoldType>>,
+    /// When a seat was first sold although it had an owner.
+    pub first_double_sale: Option<Nanos>,
     /// The ticket types that were sold by seat, or a few of them if there are many.
     pub halls: Vec<HallSales>,
 }
@@ -214,6 +216,9 @@ impl AnomalyGroup {
 pub struct Anomaly {
     /// Sentences that explain it, in order, with tickets, orders, buyers, revisions, members and seconds.
     pub explanation: Vec<String>,
+    /// In a sale, a shorter explanation that speaks of buyers and seats instead of keys and requests.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub brief: Vec<String>,
     /// How bad, by the measure of its kind (tickets too many, revisions behind, …).
     pub severity: u64,
     /// The revision at which it occurs.

@@ -13,6 +13,7 @@ mod other_shops_tests;
 pub mod oversell;
 pub mod refusal;
 mod replay;
+pub mod retelling;
 pub mod revenue;
 mod sale;
 #[cfg(test)]

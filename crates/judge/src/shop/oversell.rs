@@ -100,6 +100,7 @@ fn count_sales(book: &StockBook) -> TicketSales {
         sold_out_at: tickets().filter_map(|ticket| ticket.sold_out_at).sorted_unstable().collect(),
         curve: book.curves.of_shop(),
         worst: book.curves.worst(&book.events).map(Box::new),
+        first_double_sale: book.seats.as_ref().and_then(|seats| seats.first_double_sale),
         halls: book.seats.as_ref().map(|seats| seats.halls(&book.events)).unwrap_or_default(),
     }
 }

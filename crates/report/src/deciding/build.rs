@@ -23,6 +23,7 @@ use ticketcd_judge::core::verdict::{Finding, TicketSales};
 use ticketcd_judge::etcd::leases::lateness::LeaseExpiry;
 use ticketcd_judge::etcd::protocol::walkthrough::Walkthroughs;
 use ticketcd_judge::explain;
+use ticketcd_judge::shop::retelling::Retelling;
 
 use crate::deciding::decide::decide_for;
 use crate::deciding::program::ProgramRecord;
@@ -131,6 +132,10 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
         program.iter_mut().try_for_each(|program| program.follow_restores(directory, &restores))?;
     }
     let losses = losses.finish();
+    if let Some(mut retelling) = Retelling::new(&info, &judgement.findings) {
+        read_again(directory, &mut |events| events.iter().for_each(|event| retelling.observe(event)))?;
+        retelling.finish(&mut judgement.findings);
+    }
     let is_partial = !judgement.complete || judgement.missing_revisions > 0;
     let notes = notes_on_history(&info, &judgement, &list_sizes, &statistics);
     let drivers = statistics.resources.drivers.results(&info.drivers, statistics.timeline.load().as_ref());

@@ -9,6 +9,7 @@ use ticketcd_judge::etcd::divergence;
 use ticketcd_judge::known_bugs::{FollowOnFailures, KnownBug};
 
 use crate::deciding::account::{self, Entry};
+use crate::deciding::blame::harm::Harms;
 use crate::deciding::objectives::ObjectiveOutcome;
 use crate::deciding::program::ProgramResult;
 use crate::deciding::result::{RunResult, RunVerdict};
@@ -114,9 +115,10 @@ fn record_standings(RunResult { checks, known, .. }: &mut RunResult) {
     }
 }
 
-/// A reason for each kind of violation, and one for all checks that failed only as a consequence. A rollback that is the root cause comes
-/// first, and replaces the disagreement between members that it explains.
-pub(crate) fn violations(RunResult { checks, known, rollback, write_without_majority, .. }: &RunResult) -> Vec<Statement<'_>> {
+/// A reason for each kind of violation, and one for all checks that failed only as a consequence. The harm to buyers comes first. A
+/// rollback that is the root cause comes next, and replaces the disagreement between members that it explains.
+pub(crate) fn violations(result: &RunResult) -> Vec<Statement<'_>> {
+    let RunResult { checks, known, rollback, write_without_majority, .. } = result;
     let is_rolled_back = rollback.as_ref().is_some_and(|rollback| rollback.is_root_cause);
     let (mut reasons, mut consequences) = (Vec::new(), Vec::new());
     for finding in checks.iter().filter(|finding| finding.verdict == Verdict::Violation && !is_waived(known, finding)) {
@@ -138,7 +140,7 @@ pub(crate) fn violations(RunResult { checks, known, rollback, write_without_majo
     if let Some(rollback) = rollback {
         reasons.insert(if is_rolled_back { 0 } else { reasons.len() }, Statement::Rollback(rollback));
     }
-    reasons
+    Harms::of(result).all().map(Statement::Reported).into_iter().chain(reasons).collect()
 }
 
 /// The checks that leave the run without a verdict.
@@ -444,7 +446,8 @@ mod tests {
     #[test]
     fn a_reason_says_what_happened_before_it_names_the_check() {
         let reasons = decided(&[crate::testing::found_by_ledger("lost_order", "It is lost.")], &Statistics::default()).reasons;
-        assert!(reasons[0].ends_with(". This happened once (ledger: lost_order).") && reasons[0].contains("acknowledged"), "{reasons:?}");
+        assert_eq!(reasons[0], "1 confirmed order was lost.");
+        assert!(reasons[1].ends_with(". This happened once (ledger: lost_order).") && reasons[1].contains("acknowledged"), "{reasons:?}");
     }
 
     #[test]

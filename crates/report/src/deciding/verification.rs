@@ -10,6 +10,7 @@ use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, LogLine};
 use ticketcd_judge::explain;
 use ticketcd_judge::known_bugs::{KnownBug, bugs_of};
 
+use crate::deciding::blame::harm::Harms;
 use crate::deciding::result::{RunResult, RunVerdict, groups};
 use crate::deciding::statement::Statement;
 use crate::deciding::waivers::{WaiverState, standing};
@@ -110,7 +111,7 @@ impl FailedRun {
         let crash = violations.iter().find_map(|(finding, group)| Some((*finding, Crash::new(group, result)?)));
         let main = violations.iter().min_by_key(|found| standing(found) != Standing::Violation);
         let (shown, explanation) = match (&crash, main) {
-            (Some((finding, _)), _) => (*finding, Vec::new()),
+            (Some((finding, _)), _) => (*finding, Vec::<String>::new()),
             (None, Some((finding, group))) => {
                 let sentences =
                     [Statement::Violation { finding, group, known: &result.known }.to_string(), group.first.explanation.join(" ")];
@@ -118,6 +119,7 @@ impl FailedRun {
             }
             (None, None) => return failed,
         };
+        let explanation = Harms::of(result).all().into_iter().chain(explanation).collect();
         let also_failed = violations.iter().map(|(finding, _)| finding.name.clone()).filter(|name| *name != shown.name).unique().collect();
         let known_bugs = result.etcd.release().map(|release| {
             let signed = violations.iter().filter_map(|(_, group)| Some((group.known_bug.as_deref()?, true)));

@@ -11,6 +11,7 @@ static PHRASES: &[(&str, &str, &str)] = &[
     ("alarms", "alarms_acknowledged", "alarms raised"),
     ("alarms", "alarms_raised", "requests to raise an alarm"),
     ("alarms", "lists_judged", "lists of alarms checked"),
+    ("answers", "seats_confirmed_twice", "seats confirmed for two orders"),
     ("authorization", "allowed", "requests allowed"),
     ("authorization", "allowed_with_lease", "of them with a lease"),
     ("authorization", "denied", "requests denied"),

@@ -113,9 +113,10 @@ pub(crate) fn diagram(anomaly: &Anomaly) -> String {
     super::sequence::diagram(&anomaly.sequence).iter().map(|line| format!("    {line}\n")).collect()
 }
 
-/// The sentences that introduce an anomaly at a glance. A table or a line of a log takes the place of its detailed explanation.
+/// The sentences that introduce an anomaly at a glance. A brief, a table or a line of a log takes the place of its detailed explanation.
 pub(crate) fn short_sentences(anomaly: &Anomaly) -> Vec<String> {
     match (&anomaly.table, &anomaly.log_line, anomaly.members.first()) {
+        _ if !anomaly.brief.is_empty() => anomaly.brief.iter().cloned().chain(active_faults(anomaly)).collect(),
         (Some(table), ..) => vec![table.caption.clone()],
         (None, Some(line), Some(member)) => {
             [format!("{member} logged: {}", line.message)].into_iter().chain(active_faults(anomaly)).collect()

@@ -24,7 +24,7 @@ use crate::measuring::windows::FaultResult;
 use crate::numbers::{
     count, counted, counted_were, list, milliseconds, money, nonzero_counts, percent, precise_percent, rate, seconds, tenths,
 };
-use crate::rendering::conclusion::{Oversold, has_unreadable_values, oversold};
+use crate::rendering::conclusion::{Oversold, behind_tickets_sold, has_unreadable_values, oversold};
 use crate::rendering::fault_table::{faults_in_a_line, is_timed_by_sales};
 use crate::rendering::placement;
 use crate::table::Table;
@@ -154,7 +154,10 @@ fn tickets(result: &RunResult) -> Option<String> {
             let [sold, real, excess, stock] = [tickets.sold, tickets.sold.saturating_sub(excess), excess, tickets.stock].map(count);
             format!("{sold} sold = {real} real + {excess} oversold, from a stock of {stock}")
         }
-        None => format!("{} of {} sold", count(tickets.sold), count(tickets.stock)),
+        None => {
+            let harm = behind_tickets_sold(result).map(|harm| format!(" on record, but {harm}")).unwrap_or_default();
+            format!("{} of {} sold{harm}", count(tickets.sold), count(tickets.stock))
+        }
     };
     let warm_up = if result.load.warm_up.sold > 0 { " (warm-up included)" } else { "" };
     // Fewer tickets than orders would look like a mistake.

@@ -362,7 +362,7 @@ impl<'run> Summary<'run> {
         let is_terminal = self.format == Format::Terminal;
         for cause @ Cause { finding, group, example } in &conclusion.causes {
             self.blocks.push(Block::Gap);
-            self.anomaly(example);
+            self.anomaly(example, &conclusion.headline);
             let log = cause.log_location(self.result).map(|log| format!("See {log} in the run directory."));
             self.blocks.push(Block::Paragraph(log.unwrap_or_else(|| frequency(finding, group))));
             let bug = group.known_bug.as_deref().and_then(KnownBug::named).filter(|_| is_terminal);
@@ -374,11 +374,12 @@ impl<'run> Summary<'run> {
         }
     }
 
-    /// An anomaly in a few sentences, with its table of steps. A terminal also shows its sequence diagram.
-    fn anomaly(&mut self, anomaly: &Anomaly) {
+    /// An anomaly in a few sentences that the `headline` lacks, with its table of steps. A terminal also shows its sequence diagram.
+    fn anomaly(&mut self, anomaly: &Anomaly, headline: &str) {
         let (sentences, diagram) =
             if self.format == Format::Terminal { (usize::MAX, diagram(anomaly)) } else { (SENTENCES_MAX, String::new()) };
-        self.blocks.extend(short_sentences(anomaly).into_iter().take(sentences).map(Block::Paragraph));
+        let new = short_sentences(anomaly).into_iter().filter(|sentence| !headline.contains(sentence));
+        self.blocks.extend(new.take(sentences).map(Block::Paragraph));
         if let Some(steps) = anomaly.table.as_ref().map(anomaly_table::steps).filter(|steps| !steps.is_empty()) {
             self.blocks.extend([Block::Gap, Block::Table(steps, 4), Block::Gap]);
         }
@@ -392,7 +393,7 @@ impl<'run> Summary<'run> {
         }
         for group in program::warnings(self.result) {
             self.blocks.push(Block::Verbatim(format!("**Warning: {}**\n\n", plain(&group_title(group)))));
-            self.anomaly(program::example(group));
+            self.anomaly(program::example(group), "");
             self.blocks.push(Block::Labelled("Fix", program::fix(group).to_owned()));
         }
     }
@@ -672,7 +673,7 @@ mod tests {
     fn a_violation_is_explained_in_markdown() {
         let checks = vec![crate::testing::found_by_ledger("lost_order", "Order r-1-1 is on no member.")];
         let text = markdown(&RunResult { verdict: RunVerdict::Violation, checks, ..describe(RunInfo::default()) });
-        for part in ["| ledger | ❌ violation |", "1 order was lost.", "Order r-1-1 is on no member.", "This happened once"] {
+        for part in ["| ledger | ❌ violation |", "1 confirmed order was lost.", "Order r-1-1 is on no member.", "This happened once"] {
             assert!(text.contains(part), "{part} is not in: {text}");
         }
     }

@@ -138,7 +138,7 @@ impl Replication {
         let explanation = vec![
             format!("The leader of term {earlier} had committed the log up to entry {commit}."),
             format!("At {:.3} s {} had an entry of term {term} at index {index}.", seconds(event.at), event.member.name()),
-            "Every leader must have all committed entries. Writes that clients saw succeed are lost.".to_owned(),
+            "Every leader must have all committed entries. Otherwise, a write that a client saw succeed can be lost.".to_owned(),
         ];
         let anomaly = Anomaly { severity: commit - index + 1, ..Anomaly::of_member(event.member, explanation) };
         trace.report(&COMMITTED_ENTRY_REPLACED, anomaly, |step| is_vote(step, term) || has_entry(step, index..=index));

@@ -34,7 +34,7 @@ use crate::core::spill::{SpillList, threshold};
 use crate::core::verdict::{Anomaly, Finding};
 use crate::explain::order_names;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
-use ticketcd_history::request::{Request, Response};
+use ticketcd_history::request::{Request, Response, ResponseBody};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{MemberIndex, Nanos, OrderKey, Revision, seconds};
 
@@ -53,7 +53,7 @@ pub static OPERATIONS_COMPARED: Evidence = Evidence::new(&CHECK, "operations_com
 
 static STALE_READ: AnomalyKind = AnomalyKind::new(
     "stale_read",
-    "A linearizable read returned stale data: a newer state had already been observed before the read was sent.",
+    "A linearizable read or a transaction saw stale data: a newer state had already been observed before it was sent.",
 );
 pub static WRITE_WENT_BACK: AnomalyKind = AnomalyKind::new(
     "write_went_back",
@@ -90,17 +90,20 @@ struct Mark {
 }
 
 /// The kinds of operations: what each is called, and whether it wrote.
-const KINDS: [(&str, bool); 6] = [
+const KINDS: [(&str, bool); 7] = [
     ("the read", false),
     ("the read-only transaction", false),
     ("the put", true),
     ("the deletion", true),
     ("the transaction", true),
     ("the call", false),
+    ("the transaction whose compare failed", false),
 ];
 
 /// The index of read-only transactions among them.
 const TRANSACTION: u64 = 1;
+/// The index of transactions that would have written if their compares had held.
+const FAILED_TRANSACTION: u64 = 6;
 
 /// Orders are numbered from 1: this stands for none.
 const NO_ORDER: OrderKey = OrderKey { buyer: 0, sequence: 0 };
@@ -250,7 +253,7 @@ impl RealTime {
         if self.known.marks.recent.last().is_some_and(|last| last.at <= returned.done && last.revision() >= response.revision) {
             return;
         }
-        let mark = Mark::new(returned.done, response.revision, kind_of(&invoke.request, response.wrote()), invoke);
+        let mark = Mark::new(returned.done, response.revision, kind_of(&invoke.request, response), invoke);
         for late in self.judged.take_lower_after(mark.at, mark.revision()) {
             self.accuse(mark, late);
         }
@@ -293,7 +296,7 @@ impl RealTime {
             return;
         }
         let wrote = response.wrote();
-        let kind = kind_of(&invoke.request, wrote);
+        let kind = kind_of(&invoke.request, response);
         match revision_read(&invoke.request, response, wrote) {
             Some(read) if !wrote => self.hold(Mark::new(invoke.sent, read, kind, invoke)),
             // A range before the write in its transaction has the revision before the write's; anything lower is stale.
@@ -312,22 +315,24 @@ fn steps(knew: Mark, missed: Mark) -> AnomalyTable {
     let request = |mark: Mark| mark.kind().0.replace("the ", "a ");
     let response = |mark: Mark| format!("gets revision {} from {}", mark.revision(), mark.call().member.name());
     let (caption, lowest) = if missed.wrote() {
-        ("etcd gave a write a revision that a client had already seen.", knew.revision() + 1)
+        ("etcd gave a write a revision that a client had already seen.".to_owned(), knew.revision() + 1)
     } else {
-        ("A client saw a revision, and a read that was sent afterwards returned an older one.", knew.revision())
+        (format!("A client saw a revision, and afterwards {} returned an older one.", request(missed)), knew.revision())
     };
     let rows = vec![
         AnomalyRow { at_seconds: Some(seconds(knew.at)), ..step(knew, format!("{} for {}", response(knew), request(knew))) },
         AnomalyRow { at_seconds: Some(seconds(missed.at)), ..step(missed, format!("then sends {}", request(missed))) },
         AnomalyRow { remark: format!("should be at least {lowest}"), ..step(missed, response(missed)) },
     ];
-    AnomalyTable { caption: caption.to_owned(), actor_heading: "client".to_owned(), rows, ..AnomalyTable::default() }
+    AnomalyTable { caption, actor_heading: "client".to_owned(), rows, ..AnomalyTable::default() }
 }
 
 /// The index of an operation's kind.
-fn kind_of(request: &Request, wrote: bool) -> u64 {
-    match (request, wrote) {
+fn kind_of(request: &Request, response: &Response) -> u64 {
+    let has_failed = matches!(response.body, ResponseBody::Txn { succeeded: false, .. });
+    match (request, response.wrote()) {
         (Request::Range(_), _) => 0,
+        (Request::Txn(_), false) if has_failed && request.may_write() => FAILED_TRANSACTION,
         (Request::Txn(_), false) => TRANSACTION,
         (Request::Put(_), _) => 2,
         (Request::Delete(_), true) => 3,

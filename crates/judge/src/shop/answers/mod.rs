@@ -44,6 +44,8 @@ pub static LIMIT_EXCEEDED: AnomalyKind = AnomalyKind::new("limit_exceeded", "A u
 
 /// The seats in confirmations.
 pub static SEATS_CONFIRMED: Evidence = Evidence::new(&CHECK, "seats_confirmed");
+/// The different seats that two buyers had a confirmation for.
+pub static SEATS_CONFIRMED_TWICE: Evidence = Evidence::new(&CHECK, "seats_confirmed_twice");
 /// The orders that asked for more than their user could still get. Without any, the limit was not tested.
 pub static ORDERS_BEYOND_LIMIT: Evidence = Evidence::new(&CHECK, "orders_beyond_limit");
 
@@ -168,11 +170,14 @@ impl Check for Answers {
     }
 
     fn finish(mut self: Box<Self>, _: &End<'_>) -> Finding {
-        self.seats.report_shared(&self.sale, self.has_one_clock, &mut self.anomalies);
+        let shared = self.seats.report_shared(&self.sale, self.has_one_clock, &mut self.anomalies);
         self.limit.iter().for_each(|limit| limit.report_listed(&self.sale, &mut self.anomalies));
         let mut counts = evidence([("confirmations", self.confirmations), ("refusals", self.refusals)]);
-        let optional =
-            [(&SEATS_CONFIRMED, self.seats.confirmed), (&ORDERS_BEYOND_LIMIT, self.limit.as_ref().map_or(0, Limit::orders_beyond))];
+        let optional = [
+            (&SEATS_CONFIRMED, self.seats.confirmed),
+            (&SEATS_CONFIRMED_TWICE, shared),
+            (&ORDERS_BEYOND_LIMIT, self.limit.as_ref().map_or(0, Limit::orders_beyond)),
+        ];
         counts.extend(optional.into_iter().filter(|(_, count)| *count > 0).map(|(evidence, count)| (evidence.name.to_owned(), count)));
         self.anomalies.into_finding(&CHECK, counts, self.seats.doubt())
     }

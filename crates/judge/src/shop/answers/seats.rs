@@ -1,12 +1,15 @@
 //! Two confirmed orders share a seat only if the first was cancelled in between. A cancellation may take effect as soon as it is placed,
 //! whatever its outcome.
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 use ticketcd_history::annotation::CancelPlaced;
+use ticketcd_history::quantity::count;
 use ticketcd_history::{Nanos, OrderKey, seconds};
 
 use super::SEAT_CONFIRMED_TWICE;
 use crate::core::anomalies::Anomalies;
+use crate::core::anomaly_table::{AnomalyRow, AnomalyTable};
+use crate::core::verdict::Anomaly;
 use crate::shop::anomaly;
 use crate::shop::sale::{Order, Sale};
 
@@ -56,7 +59,9 @@ impl ConfirmedSeats {
     }
 
     /// Call this at the end, when every cancellation is known. On several clocks, a cancellation of either order may have come in between.
-    pub(super) fn report_shared(&self, sale: &Sale, has_one_clock: bool, anomalies: &mut Anomalies) {
+    /// Returns the number of different seats that it has reported.
+    pub(super) fn report_shared(&self, sale: &Sale, has_one_clock: bool, anomalies: &mut Anomalies) -> u64 {
+        let mut shared = FxHashSet::default();
         let gave_way =
             |one: &Confirmation, other: &Confirmation| self.cancelled.get(&one.order).is_some_and(|at| !has_one_clock || *at <= other.at);
         for ((kind, seat), first, second) in self.suspects.iter().filter(|(_, one, other)| !gave_way(one, other) && !gave_way(other, one)) {
@@ -67,12 +72,32 @@ impl ConfirmedSeats {
                 format!("Order {earlier} had been confirmed with that seat at {:.3} s, and had not been cancelled.", seconds(first.at)),
             ];
             let orders = vec![sale.id(first.order), sale.id(second.order)];
-            anomalies.add(&SEAT_CONFIRMED_TWICE, second.at, anomaly(None, &[], orders, explanation));
+            // The owner of a web shop needs the orders' ids, which a table leaves out.
+            let table = (!sale.shop.reports_seats).then(|| table(*seat, *first, *second));
+            anomalies.add(&SEAT_CONFIRMED_TWICE, second.at, Anomaly { table, ..anomaly(None, &[], orders, explanation) });
+            shared.insert((*kind, *seat));
         }
+        shared.len() as u64
     }
 
     pub(super) fn doubt(&self) -> Option<String> {
         let orders = Some(self.miscounted).filter(|orders| *orders > 0)?;
         Some(format!("In {orders} of the confirmations, shop.buy.seats did not find one seat for each ticket."))
+    }
+}
+
+fn table(seat: u32, first: Confirmation, second: Confirmation) -> AnomalyTable {
+    let row = |Confirmation { order, at }, remark: &str| AnomalyRow {
+        at_seconds: Some(seconds(at)),
+        actor: count(order.buyer.into()),
+        action: format!("gets a confirmation for seat {}", count(seat.into())),
+        remark: remark.to_owned(),
+        ..AnomalyRow::default()
+    };
+    AnomalyTable {
+        caption: "A seat was confirmed for two orders, and neither had been cancelled.".to_owned(),
+        actor_heading: "buyer".to_owned(),
+        rows: vec![row(first, ""), row(second, "should have been refused")],
+        ..AnomalyTable::default()
     }
 }

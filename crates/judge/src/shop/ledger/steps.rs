@@ -23,11 +23,13 @@ pub(super) fn overwritten(buyer: &str, since: Revision, removed: Revision, at: N
 
 /// The buyer was told that the order was sold, or the log has it, but it is missing where `finding` says.
 pub(super) fn missing(buyer: &str, order: &Order, finding: &str) -> AnomalyTable {
-    let first = match order.acknowledgement {
-        Acknowledgement::Sold => told(buyer, order, order.acknowledged_revision, "is told that the order is sold"),
-        _ => written(buyer, order.log_revision),
+    let (first, was) = match order.acknowledgement {
+        Acknowledgement::Sold => {
+            (told(buyer, order, order.acknowledged_revision, "is told that the order is sold"), "confirmed to its buyer")
+        }
+        _ => (written(buyer, order.log_revision), "written"),
     };
-    table("An order that had been confirmed or written is missing.", vec![first, step("etcd".to_owned(), 0, finding, "0", "should be 1")])
+    table(&format!("An order that had been {was} is missing."), vec![first, step("etcd".to_owned(), 0, finding, "0", "should be 1")])
 }
 
 /// The buyer was told that the order was rejected, but etcd has it.

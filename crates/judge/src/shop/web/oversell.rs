@@ -104,7 +104,7 @@ impl Rule for Oversell {
             sold_out_at: self.types.values().filter_map(|progress| progress.sold_out_at).sorted_unstable().collect(),
             curve: self.curve.points.clone(),
             worst,
-            halls: Vec::new(),
+            ..TicketSales::default()
         })
     }
 

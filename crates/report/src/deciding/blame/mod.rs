@@ -1,5 +1,7 @@
 //! Who is to blame for a violation, and which anomalies are its causes.
 
+mod guarantee;
+pub(crate) mod harm;
 pub(crate) mod shop;
 
 use itertools::Itertools as _;
@@ -10,6 +12,7 @@ use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
 use ticketcd_judge::etcd::replicas::{DIFFERENT_CONTENT, DIFFERENT_HASH};
 use ticketcd_judge::etcd::{authorship, branch, logs, recovery};
 
+use self::harm::Harms;
 use self::shop::Doubt;
 use crate::deciding::result::{RunResult, groups, kind_of};
 use crate::deciding::waivers;
@@ -17,8 +20,9 @@ use crate::deciding::waivers;
 pub(crate) enum Blame<'run> {
     /// The whole cluster went back in time. Every check fails then, but that need not be a bug of etcd.
     Rollback,
-    /// etcd broke a guarantee. Nothing that is built on a broken store can be blamed.
-    Store { causes: Vec<Cause<'run>>, of_shop: Vec<Cause<'run>> },
+    /// etcd broke a guarantee. Nothing that is built on a broken store can be blamed. `guarantee` says what etcd broke, if buyers
+    /// were harmed and that can explain it.
+    Store { causes: Vec<Cause<'run>>, guarantee: Option<&'static str>, of_shop: Vec<Cause<'run>> },
     /// The shop broke its rules, unless there is a doubt.
     Shop { causes: Vec<Cause<'run>>, doubt: Option<Doubt<'run>> },
 }
@@ -36,7 +40,9 @@ impl<'run> Blame<'run> {
         }
         let (of_shop, of_store): (Vec<_>, Vec<_>) = found.into_iter().partition(|cause| is_of_shop(&cause.finding.name));
         if !of_store.is_empty() {
-            return Self::Store { causes: root_causes_in_store(&of_store), of_shop };
+            let (behind_harm, guarantee) = Harms::of(result).causes().next().and_then(|_| guarantee::behind_harm(&of_store)).unzip();
+            let of_store = behind_harm.into_iter().chain(of_store).collect_vec();
+            return Self::Store { causes: root_causes_in_store(&of_store), guarantee, of_shop };
         }
         let causes = shop::root_causes(&of_shop, result);
         Self::Shop { doubt: causes.first().and_then(|first| Doubt::about(first, result)), causes }
@@ -96,16 +102,20 @@ impl<'run> Cause<'run> {
     }
 }
 
+/// Compares are judged by the log. If each revision holds exactly what a request sent, an ignored compare follows from nothing else.
+fn ignored_compare<'run>(found: &[Cause<'run>]) -> Option<Cause<'run>> {
+    let is_log_sound = found.iter().all(|cause| !cause.finding.is(&authorship::CHECK) || cause.is_ignored_compare());
+    let ignored = found.iter().filter(|cause| is_log_sound && cause.is_ignored_compare());
+    ignored.min_by_key(|cause| cause.finding.is(&authorship::CHECK)).copied()
+}
+
 /// A crash, the first other anomaly, and each known bug. The judge has put root causes first, and what comes after a broken guarantee
 /// mostly follows from it.
 fn root_causes_in_store<'run>(found: &[Cause<'run>]) -> Vec<Cause<'run>> {
     let has_crash = found.iter().any(Cause::is_crash);
     // `recovery` sees the same crash from outside, without its message.
-    // Compares are judged by the log. If each revision holds exactly what a request sent, an ignored compare follows from nothing else.
-    let is_log_sound = found.iter().all(|cause| !cause.finding.is(&authorship::CHECK) || cause.is_ignored_compare());
-    let rank =
-        |cause: &&Cause<'_>| if is_log_sound && cause.is_ignored_compare() { u8::from(cause.finding.is(&authorship::CHECK)) } else { 2 };
-    let distinct = found.iter().sorted_by_key(rank).copied().filter(|cause| !(has_crash && cause.finding.is(&recovery::CHECK)));
+    let distinct = ignored_compare(found).into_iter().chain(found.iter().copied());
+    let distinct = distinct.filter(|cause| !(has_crash && cause.finding.is(&recovery::CHECK)));
     // A hash only shows that members differ. The key in which they differ is more useful.
     let content_of = |hash: &Cause<'_>| {
         found.iter().find(|other| hash.is(&DIFFERENT_HASH) && other.is(&DIFFERENT_CONTENT) && other.group.known_bug == hash.group.known_bug)

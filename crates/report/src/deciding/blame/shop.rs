@@ -13,6 +13,7 @@ use ticketcd_judge::shop::locks::WRITES_AFTER_LOCK_WAS_LOST;
 use ticketcd_judge::shop::oversell::{OVERSOLD, SEAT_SOLD_TWICE};
 
 use super::Cause;
+use super::harm::Harms;
 use crate::deciding::result::RunResult;
 
 /// The anomalies that follow from no other one that was found.
@@ -33,11 +34,15 @@ pub(crate) fn root_causes<'run>(found: &[Cause<'run>], result: &RunResult) -> Ve
     roots
 }
 
-/// Whether compares that etcd ignored are the only explanation for a cause. Purchase code that is unsafe, or a user's, may have done the
-/// harm by itself, and so may a blind retry.
-pub(crate) fn is_harm_of_compares(cause: &Cause<'_>, result: &RunResult) -> bool {
-    let may_be_unsafe = matches!(result.strategy.as_str(), "naive" | "naive-seats" | "lock" | "two-step");
-    !may_be_unsafe && result.sources().author == Author::Ticketcd && !cause.is(&DUPLICATE_ORDER)
+/// Whether a broken etcd is the only explanation for the harm. Purchase code that is unsafe, or a user's, may have done it by itself, and so
+/// may a blind retry. No purchase code can make members differ.
+pub(crate) fn is_seller_cleared(harms: &Harms<'_>, result: &RunResult) -> bool {
+    let may_be_unsafe = match result.strategy.as_str() {
+        "naive" | "naive-seats" | "lock" | "two-step" => true,
+        "optimistic" => harms.causes().any(|harm| harm.is(&DUPLICATE_ORDER)),
+        _ => result.sources().author != Author::Ticketcd,
+    };
+    !may_be_unsafe || harms.causes().all(|harm| harm.is(&DIVERGENT_ORDER))
 }
 
 /// Why the checks do not rule out that etcd is behind a cause.

@@ -85,7 +85,7 @@ pub(crate) enum Statement<'run> {
     },
     Environment(Stopped<'run>),
     Invalid(&'run InvalidReason),
-    /// A clause about a user's program or the record. It may begin with a name, so its case is kept.
+    /// A clause about a user's program, the record or the harm to buyers. It may begin with a name, so its case is kept.
     Reported(String),
 }
 

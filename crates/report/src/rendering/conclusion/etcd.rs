@@ -1,53 +1,100 @@
-//! The conclusion of a run in which etcd violated a guarantee.
+//! The conclusion of a run in which etcd violated a guarantee. In a sale, it begins with the harm to the buyers.
 
 use itertools::Itertools as _;
+use ticketcd_judge::checks::is_of_shop;
+use ticketcd_judge::core::verdict::Verdict;
 use ticketcd_judge::known_bugs::KnownBug;
 
-use super::shop::harm;
-use super::{Cause, Conclusion, check_names};
-use crate::deciding::blame::shop::{is_harm_of_compares, root_causes};
+use super::shop::seller;
+use super::{Cause, Conclusion};
+use crate::deciding::blame::harm::Harms;
+use crate::deciding::blame::shop::{is_seller_cleared, root_causes};
 use crate::deciding::result::RunResult;
 use crate::numbers::seconds;
 
+const REPORT_IT: &str = "Repeat the run with the same seed to see whether it happens again. To report the bug, attach the run directory.";
+
 /// The conclusion if the whole cluster went back in time. Every check fails then, but that need not be a bug of etcd.
 pub(super) fn rollback(result: &RunResult) -> Option<Conclusion<'static>> {
-    let rollback = result.rollback.as_ref()?;
-    let advice = "Find out whether the cluster was restored from a snapshot or lost its data during the run.".to_owned();
-    Some(Conclusion { headline: rollback.sentence(), advice: vec![advice], ..Conclusion::default() })
+    let (rollback, harms) = (result.rollback.as_ref()?.sentence(), Harms::of(result));
+    let find_out = "Find out whether the cluster was restored from a snapshot or lost its data during the run.";
+    let Some(harm) = harms.all() else {
+        return Some(Conclusion { headline: rollback, advice: vec![find_out.to_owned()], ..Conclusion::default() });
+    };
+    // Nobody else can have restored members that the run started.
+    let (cause, advice) = if result.members.iter().any(|member| member.log.is_some()) {
+        (fault(result, &harms, "it lost writes that it had acknowledged"), REPORT_IT)
+    } else {
+        ("The whole cluster went back to an earlier state.".to_owned(), find_out)
+    };
+    let details = [rollback].into_iter().chain(doubt(result, &harms)).collect();
+    Some(Conclusion { headline: format!("{harm} {cause}"), details, advice: vec![advice.to_owned()], ..Conclusion::default() })
 }
 
-/// None without causes. The violations `of_shop` are only mentioned, unless they are the harm of an ignored compare.
-pub(super) fn conclude<'run>(result: &'run RunResult, mut causes: Vec<Cause<'run>>, of_shop: &[Cause<'run>]) -> Option<Conclusion<'run>> {
-    let first = *causes.first()?;
-    let is_etcd = result.etcd.release().is_some();
-    let store = if is_etcd { "etcd" } else { "The store" };
-    // Only a transaction of an order can have harmed the sale.
-    let harmed = root_causes(of_shop, result).into_iter().next().filter(|_| first.is_ignored_compare() && !first.example.orders.is_empty());
-    let is_explained = harmed.is_some_and(|harmed| is_harm_of_compares(&harmed, result));
-    let applied = format!("applied {} whose compare was false.", if first.group.count == 1 { "a transaction" } else { "transactions" });
-    let headline = match (crash(&first), harmed) {
-        (Some(crash), _) => format!("{store} crashed: {crash}"),
-        (None, Some(harmed)) if is_explained => format!("{} {store} is at fault: it {applied}", harm(&harmed, result)),
-        (None, Some(harmed)) => format!("{store} {applied} {}", harm(&harmed, result)),
-        (None, None) => format!("{store} violated a guarantee. {}", first.meaning()),
+/// None without causes. `guarantee` is what etcd broke, if that can have led to the violations `of_shop`.
+pub(super) fn conclude<'run>(
+    result: &'run RunResult,
+    mut causes: Vec<Cause<'run>>,
+    guarantee: Option<&str>,
+    of_shop: &[Cause<'run>],
+) -> Option<Conclusion<'run>> {
+    let (first, store, harms) = (*causes.first()?, store(result), Harms::of(result));
+    let crash = crash(&first);
+    let violation = match &crash {
+        Some(crash) => format!("{store} crashed: {crash}"),
+        None => format!("{store} violated a guarantee. {}", first.meaning()),
     };
-    // The shop's table shows such a transaction in terms of tickets.
-    if let Some(harmed) = harmed.filter(|harmed| is_explained && harmed.example.table.is_some()) {
-        causes[0].example = harmed.example;
-    }
+    let (headline, details) = match (harms.all(), guarantee) {
+        (Some(harm), Some(guarantee)) => {
+            let crashed = crash.map(|crash| format!("{store} also crashed: {crash}"));
+            (format!("{harm} {}", fault(result, &harms, guarantee)), doubt(result, &harms).into_iter().chain(crashed).collect())
+        }
+        (Some(harm), None) => {
+            let doubt = format!("That alone does not explain the harm, so its cause may be in {} or in etcd.", seller(result));
+            (format!("{harm} {violation}"), vec![doubt])
+        }
+        (None, _) => (violation, Vec::from_iter(no_harm(result))),
+    };
     let known = causes.iter().filter_map(|cause| KnownBug::named(cause.group.known_bug.as_deref()?)).map(|bug| bug.name).join(", ");
     let is_new = causes.iter().any(|cause| cause.group.known_bug.is_none());
     let blame = match (known.is_empty(), is_new) {
-        (true, _) => is_etcd.then(|| "This matches no known bug of etcd.".to_owned()),
+        (true, _) => result.etcd.release().map(|_| "This matches no known bug of etcd.".to_owned()),
         (false, false) => Some(format!("This is a known bug: {known}.")),
         (false, true) => Some(format!("Part of this is a known bug ({known}), and the rest matches none.")),
     };
-    let shop = format!("The shop's checks failed too ({}), but that may be a consequence.", check_names(of_shop));
-    let advice = "Run the command on the last line to see whether it happens again. To report the bug, attach the run directory.";
-    let advice = Vec::from_iter(is_new.then(|| advice.to_owned()));
-    let details =
-        result.rollback.iter().map(|rollback| rollback.sentence()).chain((!of_shop.is_empty() && !is_explained).then_some(shop)).collect();
+    // One harm is shown before its cause, with a table if possible. That table is the whole story of an ignored compare.
+    let roots = root_causes(of_shop, result);
+    let is_root = |harm: &Cause<'_>| roots.iter().any(|root| root.group.kind == harm.group.kind);
+    let shown = harms.causes().filter(is_root).min_by_key(|harm| harm.example.table.is_none());
+    match shown {
+        Some(harm) if harm.example.table.is_some() && first.is_ignored_compare() && is_seller_cleared(&harms, result) => {
+            causes[0].example = harm.example
+        }
+        _ => causes = shown.into_iter().chain(causes).collect(),
+    }
+    let details = result.rollback.iter().map(|rollback| rollback.sentence()).chain(details).collect();
+    let advice = Vec::from_iter(is_new.then(|| REPORT_IT.to_owned()));
     Some(Conclusion { headline, blame, details, causes, advice, ..Conclusion::default() })
+}
+
+fn store(result: &RunResult) -> &'static str {
+    if result.etcd.release().is_some() { "etcd" } else { "The store" }
+}
+
+/// The sentence after the harm. It blames etcd for the harm only if nothing else can have done it.
+fn fault(result: &RunResult, harms: &Harms<'_>, guarantee: &str) -> String {
+    let what = if is_seller_cleared(harms, result) { "is at fault" } else { "violated a guarantee" };
+    format!("{} {what}: {guarantee}.", store(result))
+}
+
+fn doubt(result: &RunResult, harms: &Harms<'_>) -> Option<String> {
+    (!is_seller_cleared(harms, result)).then(|| format!("That may be the cause, but the checks do not rule out {}.", seller(result)))
+}
+
+/// Only if the run was a sale, and all of the shop's checks passed.
+fn no_harm(result: &RunResult) -> Option<String> {
+    let verdict = result.checks.iter().filter(|finding| is_of_shop(&finding.name)).map(|finding| finding.verdict).max();
+    (verdict == Some(Verdict::Pass) && result.tickets.is_some()).then(|| "The shop's checks found no harm to buyers.".to_owned())
 }
 
 /// `m2 panicked 10.3 s into the run.` None if the cause is not the end of a member.

@@ -7,11 +7,12 @@ mod tests;
 
 use itertools::Itertools as _;
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding};
-use ticketcd_judge::shop::{ledger, oversell, revenue};
+use ticketcd_judge::shop::ledger;
 
-pub(crate) use self::shop::has_unreadable_values;
-pub use self::shop::{Oversold, oversold};
 pub use crate::deciding::blame::Cause;
+use crate::deciding::blame::harm::Harms;
+pub use crate::deciding::blame::harm::{Oversold, oversold};
+pub(crate) use crate::deciding::blame::harm::{behind_tickets_sold, has_unreadable_values};
 use crate::deciding::blame::{Blame, fails_the_run};
 use crate::deciding::decide::inconclusive;
 use crate::deciding::objectives::ObjectiveOutcome;
@@ -63,13 +64,13 @@ pub fn conclusion(result: &RunResult) -> Conclusion<'_> {
     conclusion
 }
 
-/// What one check found: the damage in the figures of the headline, and then each kind of anomaly.
+/// What one check found: the harm to buyers, and then each kind of anomaly. A check of etcd that explains a harm begins with the headline.
 pub(crate) fn finding_in_words(result: &RunResult, finding: &Finding) -> String {
-    let damage = match finding {
-        _ if finding.is(&oversell::CHECK) => shop::oversell(result),
-        _ if finding.is(&revenue::CHECK) => shop::revenue_error(result),
-        _ => None,
-    };
+    let damage = Harms::in_findings(result, std::slice::from_ref(finding)).all().or_else(|| {
+        let conclusion = Harms::of(result).worst().map(|_| conclusion(result))?;
+        let is_cause = conclusion.causes.is_empty() || conclusion.causes.iter().any(|cause| cause.finding.name == finding.name);
+        is_cause.then_some(conclusion.headline)
+    });
     let kinds = finding.anomalies.iter().map(|group| kind_in_words(&Cause::new((finding, group)).meaning(), group));
     damage.into_iter().chain(kinds).join(" ")
 }
@@ -108,7 +109,7 @@ fn pass(result: &RunResult) -> Conclusion<'_> {
 fn violation(result: &RunResult) -> Conclusion<'_> {
     let conclusion = match Blame::of(result) {
         Blame::Rollback => etcd::rollback(result),
-        Blame::Store { causes, of_shop } => etcd::conclude(result, causes, &of_shop),
+        Blame::Store { causes, guarantee, of_shop } => etcd::conclude(result, causes, guarantee, &of_shop),
         Blame::Shop { causes, doubt } => shop::conclude(result, causes, doubt),
     };
     let failed_checks =
@@ -167,9 +168,4 @@ fn interruption(result: &RunResult) -> Option<String> {
         _ => "before the measurement window".to_owned(),
     };
     result.interrupted.then(|| format!("The run was interrupted {when}; the verdict covers what was recorded."))
-}
-
-/// The names of the checks of some causes, each once.
-fn check_names(causes: &[Cause<'_>]) -> String {
-    causes.iter().map(|cause| cause.finding.name.as_str()).unique().join(", ")
 }

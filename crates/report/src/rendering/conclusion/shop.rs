@@ -2,39 +2,22 @@
 
 use itertools::Itertools as _;
 use ticketcd_history::sources::Author;
-use ticketcd_judge::core::verdict::Verdict;
 use ticketcd_judge::program::kinds;
-use ticketcd_judge::shop::oversell::{self, NEGATIVE_STOCK, OVERSOLD, TICKETS_OF_OVERSOLD_TYPES, TICKETS_OVERSOLD, TYPES_OVERSOLD};
+use ticketcd_judge::shop::oversell::{self, NEGATIVE_STOCK, OVERSOLD};
 use ticketcd_judge::shop::{answers, conservation, ledger, revenue};
 
 use super::{Cause, Conclusion};
+use crate::deciding::blame::harm::Harms;
 use crate::deciding::blame::shop::{Doubt, Mistake};
-use crate::deciding::result::{RunResult, groups, kind_of, revenue_by_source};
-use crate::numbers::{count, counted, counted_were, money, times};
+use crate::deciding::result::{RunResult, groups, kind_of};
+use crate::numbers::counted;
 use crate::rendering::program;
 use crate::table::capitalized;
-
-/// The ticket types of which more was sold than exists, at the end of a run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Oversold {
-    pub types: u64,
-    /// How many tickets these types have.
-    pub stock: u64,
-    /// How many more than that were sold.
-    pub excess: u64,
-}
-
-/// None unless the check `oversell` reports an oversell that lasted until the end.
-pub fn oversold(result: &RunResult) -> Option<Oversold> {
-    let finding = result.finding(&oversell::CHECK).filter(|finding| finding.anomalies.iter().any(|group| group.is(&OVERSOLD)))?;
-    let [types, stock, excess] = [&TYPES_OVERSOLD, &TICKETS_OF_OVERSOLD_TYPES, &TICKETS_OVERSOLD].map(|evidence| finding.count(evidence));
-    Some(Oversold { types: types?, stock: stock?, excess: excess? }).filter(|_| finding.verdict == Verdict::Violation)
-}
 
 /// None without causes.
 pub(super) fn conclude<'run>(result: &'run RunResult, causes: Vec<Cause<'run>>, doubt: Option<Doubt<'_>>) -> Option<Conclusion<'run>> {
     let first = causes.first()?;
-    let headline = harm(first, result);
+    let headline = Harms::of(result).worst().unwrap_or_else(|| first.meaning());
     let seller = seller(result);
     if let Some(doubt) = doubt {
         let doubt = match doubt {
@@ -56,68 +39,11 @@ pub(super) fn conclude<'run>(result: &'run RunResult, causes: Vec<Cause<'run>>, 
     // Lost updates leave too much stock, so a negative stock shows a second mistake.
     let negative = groups(&result.checks).map(Cause::new).find(|cause| cause.is(&NEGATIVE_STOCK) && cause.is_from_outside(result));
     let negative = negative.map(|cause| format!("The stock of {} ended below zero.", counted(cause.group.count, "ticket type")));
-    let details = is_split.then(|| later.to_owned()).into_iter().chain(negative).collect();
+    let details = is_split.then(|| later.to_owned()).into_iter().chain(negative.filter(|negative| !headline.contains(negative))).collect();
     Some(Conclusion { headline, blame, details, causes, advice, ..Conclusion::default() })
 }
 
-/// What a cause did to the sale.
-pub(super) fn harm(cause: &Cause<'_>, result: &RunResult) -> String {
-    std::iter::once(oversell(result).unwrap_or_else(|| damage(cause, result))).chain(revenue_error(result)).join(" ")
-}
-
-pub(super) fn oversell(result: &RunResult) -> Option<String> {
-    let Oversold { types, stock, excess } = oversold(result)?;
-    let sold = count(stock.saturating_add(excess));
-    let exist = format!("only {} {}", count(stock), if stock == 1 { "exists" } else { "exist" });
-    Some(match result.tickets.as_ref().filter(|tickets| tickets.types > types) {
-        Some(tickets) => {
-            let (were, they) = if types == 1 { ("was", "It") } else { ("were", "They") };
-            let (oversold, all, had) = (count(types), count(tickets.types), counted(stock, "ticket"));
-            format!("{oversold} of {all} ticket types {were} oversold. {they} had {had}, and the shop sold {sold}.")
-        }
-        None => format!("{sold} tickets were sold, but {exist}."),
-    })
-}
-
-/// What went wrong, where no ticket is oversold at the end.
-fn damage(cause: &Cause<'_>, result: &RunResult) -> String {
-    let number = cause.group.count;
-    let orders = counted_were(number, "order");
-    // Such an anomaly stands for any number of orders.
-    let is_of_sums = cause.is_from_outside(result) && cause.example.orders.is_empty();
-    match cause {
-        _ if cause.is(&conservation::LOST_UPDATE) => format!("The stock is wrong: one sale overwrote another {}.", times(number)),
-        _ if cause.is(&oversell::SEAT_SOLD_TWICE) => {
-            format!("{} sold more than once.", counted_were(cause.finding.count(&oversell::SEATS_SOLD_TWICE).unwrap_or(1), "seat"))
-        }
-        _ if cause.is(&ledger::DUPLICATE_ORDER) => format!("{orders} carried out more than once."),
-        _ if cause.is(&conservation::VANISHED_TICKETS) && is_of_sums => "The stock fell by more than the orders explain.".to_owned(),
-        _ if cause.is(&conservation::SURPLUS_TICKETS) && is_of_sums => "The shop reports more stock than its orders leave.".to_owned(),
-        _ if cause.is(&ledger::LOST_ORDER) && is_of_sums => "Confirmed orders were lost.".to_owned(),
-        _ if cause.is(&ledger::PHANTOM_ORDER) && is_of_sums => "The shop has orders that its answers do not explain.".to_owned(),
-        _ if cause.is(&ledger::LOST_ORDER) => format!("{orders} lost."),
-        _ if cause.is(&ledger::REFUSED_BUT_APPLIED) => format!("{orders} rejected, but carried out nevertheless."),
-        _ => cause.meaning(),
-    }
-}
-
-/// By how much the purchase records differ from the stock counters or from the receipts, whichever is more.
-pub(super) fn revenue_error(result: &RunResult) -> Option<String> {
-    result.finding(&revenue::CHECK).filter(|finding| finding.verdict == Verdict::Violation && !has_unreadable_values(result))?;
-    let mut sources = revenue_by_source(result);
-    // A web shop's stock page may be a stale cache, which costs no money.
-    sources.drain(..usize::from(!result.sources().has_shop_keys && result.sources().has_stock).min(sources.len()));
-    // The purchase records are the middle one of the sources.
-    let error = sources.iter().tuple_windows().map(|((_, one), (_, next))| (one - next).abs()).max()?;
-    (error > 0).then(|| format!("Revenue is off by {}.", money(error)))
-}
-
-/// If so, the sums of the sale are incomplete.
-pub(crate) fn has_unreadable_values(result: &RunResult) -> bool {
-    result.finding(&ledger::CHECK).is_some_and(|finding| finding.anomalies.iter().any(|group| group.is(&ledger::UNREADABLE_VALUE)))
-}
-
-fn seller(result: &RunResult) -> String {
+pub(super) fn seller(result: &RunResult) -> String {
     match result.sources().author {
         Author::WebShop => "your shop".to_owned(),
         Author::Program => "your program".to_owned(),

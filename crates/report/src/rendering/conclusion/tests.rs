@@ -67,7 +67,13 @@ fn an_ignored_compare_leads_the_headline_with_its_oversell_and_is_its_cause_only
     let safe = broken("optimistic", &["written_despite_compare"]);
     assert!(safe.contains(harm) && safe.contains(&format!(" is at fault: it {applied}")) && !safe.contains("may be"), "{safe}");
     let script = broken("command", &[]);
-    assert!(script.contains(harm) && script.contains(applied) && !script.contains("at fault") && script.contains("may be a"), "{script}");
+    assert!(
+        script.contains(harm)
+            && script.contains(applied)
+            && !script.contains("at fault")
+            && script.contains("do not rule out your purchase script"),
+        "{script}"
+    );
     // If revisions differ from their requests, the compares were judged by a wrong log.
     assert!(!broken("optimistic", &["altered"]).contains(applied));
 }
@@ -90,9 +96,70 @@ fn the_shop_is_blamed_only_if_the_checks_clear_etcd() {
     assert!(blame(&result).contains("real_time") && conclusion(&result).advice.is_empty());
     result.checks.push(found("real_time", &["stale_read"], &[]));
     let conclusion = conclusion(&result);
-    assert!(conclusion.headline.starts_with("etcd violated a guarantee."), "{conclusion:?}");
-    assert_eq!(kinds(&conclusion), ["stale_read"]);
-    assert!(!conclusion.sentences().join(" ").contains("naive"));
+    assert!(conclusion.headline.ends_with("etcd violated a guarantee: it answered requests from outdated data."), "{conclusion:?}");
+    assert_eq!(kinds(&conclusion), ["lost_update", "stale_read"]);
+    assert_eq!(conclusion.details, ["That may be the cause, but the checks do not rule out the purchase strategy `naive`."]);
+}
+
+/// A sale by seat with 424 lost orders, and with this `evidence` about them.
+fn lost_orders(evidence: &[(&str, u64)], mut others: Vec<Finding>) -> RunResult {
+    others.insert(0, found("ledger", &["lost_order"], evidence));
+    others[0].anomalies[0].count = 424;
+    let tickets = Some(TicketsResult { stock: 5_000, sold: 5_000, types: 1, types_sold_out: 1, types_sold_out_in_faults: 0 });
+    RunResult { tickets, ..violated("seats", others) }
+}
+
+#[test]
+fn the_harm_comes_first_and_then_the_guarantee_that_explains_it_best() {
+    let mut twice = found("answers", &["seat_confirmed_twice"], &[("seats_confirmed_twice", 336)]);
+    twice.anomalies[0].count = 336;
+    let result = lost_orders(&[], vec![twice, found("real_time", &["stale_read"], &[]), found("authorship", &["two_authors"], &[])]);
+    let harm = "336 seats were sold twice and 424 confirmed orders were lost.";
+    assert_eq!(headline(&result), format!("{harm} etcd is at fault: it acknowledged writes that it did not keep."));
+    assert_eq!(kinds(&conclusion(&result)), ["seat_confirmed_twice", "two_authors"]);
+    assert!(crate::markdown(&result).contains("5,000 of 5,000 sold on record, but 336 seats were sold twice"));
+    assert!(finding_in_words(&result, &result.checks[0]).starts_with("424 confirmed orders were lost. "));
+    assert!(finding_in_words(&result, &result.checks[3]).starts_with(harm));
+}
+
+#[test]
+fn an_order_counts_as_confirmed_only_if_its_buyer_was_told_so() {
+    let lost = |evidence| headline(&lost_orders(evidence, Vec::new()));
+    assert_eq!(lost(&[("unacknowledged_orders_lost", 4)]), "424 stored orders were lost (420 of them confirmed).");
+    assert_eq!(lost(&[("cancellations_lost", 1)]), "424 confirmed orders were lost (including 1 cancellation).");
+}
+
+#[test]
+fn a_crash_or_a_rollback_follows_the_harm_and_a_crash_alone_is_not_its_cause() {
+    let harm = "424 confirmed orders were lost.";
+    let crashed = conclusion(&lost_orders(&[], vec![panic_of_m2()])).sentences().join(" ");
+    assert!(crashed.starts_with(&format!("{harm} etcd crashed: m2")) && crashed.contains("does not explain the harm"), "{crashed}");
+    let mut result = lost_orders(&[], vec![panic_of_m2(), found("divergence", &["members_disagree"], &[])]);
+    let diverged = conclusion(&result).sentences().join(" ");
+    assert!(diverged.starts_with(&format!("{harm} etcd is at fault: its members")) && diverged.contains("also crashed"), "{diverged}");
+
+    result.rollback = Some(crate::rollback::Rollback {
+        from_revision: 900,
+        to_revision: 400,
+        at_seconds: 1.0,
+        times: 1,
+        lost_writes: 500,
+        is_lower_bound: false,
+        is_root_cause: true,
+    });
+    assert_eq!(headline(&result), format!("{harm} etcd is at fault: it lost writes that it had acknowledged."));
+    result.members[0].log = None;
+    assert_eq!(headline(&result), format!("{harm} The whole cluster went back to an earlier state."));
+}
+
+#[test]
+fn a_harm_that_is_unproven_or_was_not_found_is_not_claimed() {
+    let mut result = lost_orders(&[], vec![found("raft", &["committed_entry_replaced"], &[])]);
+    result.checks[0].verdict = Verdict::Unknown;
+    let text = |result: &RunResult| conclusion(result).sentences().join(" ");
+    assert!(text(&result).starts_with("etcd violated") && !text(&result).contains("harm"), "{}", text(&result));
+    result.checks[0] = found("ledger", &[], &[]);
+    assert!(text(&result).ends_with("The shop's checks found no harm to buyers."), "{}", text(&result));
 }
 
 #[test]
@@ -110,12 +177,16 @@ fn each_mistake_has_its_own_advice_and_independent_causes_are_all_explained() {
     assert!(conclusion.advice.len() == 2 && conclusion.advice.iter().all(|advice| !advice.contains("strategy")));
 }
 
-#[test]
-fn a_crash_is_explained_by_the_members_log() {
+fn panic_of_m2() -> Finding {
     let mut logs = found("logs", &["panic"], &[]);
     let log_line = Some(LogLine { number: 412, message: "panic: no".to_owned() });
     logs.anomalies[0].first = Anomaly { log_line, at_seconds: Some(10.3), members: vec!["m2".to_owned()], ..Anomaly::default() };
-    let result = violated("kv", vec![found("recovery", &["unexpected_exit"], &[]), logs]);
+    logs
+}
+
+#[test]
+fn a_crash_is_explained_by_the_members_log() {
+    let result = violated("kv", vec![found("recovery", &["unexpected_exit"], &[]), panic_of_m2()]);
     let conclusion = conclusion(&result);
     assert_eq!(conclusion.sentences(), ["etcd crashed: m2 panicked 10.3 s into the run.", "This matches no known bug of etcd."]);
     assert_eq!(kinds(&conclusion), ["panic"]);

@@ -1,7 +1,8 @@
 //! The hall of a sale by seat: every seat in the colour of the time at which it was sold.
 //!
 //! A hall is drawn in blocks, which wrap on a narrow screen. The seats of one look form one SVG path in each block, so a seat takes a few
-//! bytes. Colour is never the only sign: a sale during a fault is a square, and a seat that was sold twice is a cross.
+//! bytes. Colour is never the only sign: a sale during a fault is a square, and a seat that was sold twice is a cross. A hall
+//! of a few rows shows each seat with its number instead.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -19,6 +20,8 @@ use crate::numbers::{self, count, counted, counted_were};
 
 const COLUMNS: usize = 25;
 const ROWS: usize = 20;
+/// Up to this many seats in all, there is room for their numbers.
+const NUMBERED_MAX: usize = 200;
 /// The steps from the lightest colour to the darkest.
 const SHADES: u64 = 6;
 /// The steps of the legend's time scale.
@@ -37,14 +40,16 @@ pub(crate) struct HallPlan {
     last_sale: String,
     has_fault_sales: bool,
     has_free_seats: bool,
-    pub(super) sold_twice: u64,
+    sold_twice: u64,
 }
 
 /// The seats of one ticket type.
 struct Section {
     name: String,
     remark: String,
+    /// A section has either blocks, or the class of each seat.
     blocks: Vec<Block>,
+    numbered: Vec<String>,
 }
 
 struct Block {
@@ -82,6 +87,7 @@ impl HallPlan {
         let mut plan = Self::new(sales, sold_twice, &statistics.timeline)?;
         let doubt = finding.reason.as_deref().filter(|_| finding.verdict == Verdict::Unknown);
         plan.sentences.extend(doubt.map(|reason| printable::text(reason).into_owned()));
+        plan.sentences.extend(super::sale::caveat(result).filter(|_| sold_twice == 0));
         Some(plan)
     }
 
@@ -98,11 +104,12 @@ impl HallPlan {
         };
         let looks = sales.halls.iter().map(|hall| hall.places.iter().map(look).collect_vec()).collect_vec();
         let steps = (0..LEGEND_STEPS).map(|step| look_at(first + (last - first) * step / (LEGEND_STEPS - 1)));
+        let is_numbered = looks.iter().flatten().count() <= NUMBERED_MAX;
         let [first_sale, last_sale] = [first, last].map(|at| numbers::seconds(seconds(at)));
         Some(Self {
             title: title(sales, sold_twice),
             sentences: sentences(sales),
-            sections: sales.halls.iter().zip(&looks).map(|(hall, looks)| section(hall, looks, sales.types)).collect(),
+            sections: sales.halls.iter().zip(&looks).map(|(hall, looks)| section(hall, looks, sales.types, is_numbered)).collect(),
             scale: steps.dedup_with_count().map(|(width, look)| (width, look.class())).collect(),
             first_sale,
             last_sale,
@@ -132,7 +139,8 @@ fn sentences(sales: &TicketSales) -> Vec<String> {
     sentences.into_iter().flatten().collect()
 }
 
-fn section(hall: &HallSales, looks: &[Look], types: u64) -> Section {
+fn section(hall: &HallSales, looks: &[Look], types: u64, is_numbered: bool) -> Section {
+    let (numbered, in_blocks) = looks.split_at(if is_numbered { looks.len() } else { 0 });
     let remarks = [
         (types > 1).then(|| format!("{} of {} sold", count(hall.sold), count(hall.seats))),
         (types > 1 && hall.sold_twice > 0).then(|| format!("{} more than once", count(hall.sold_twice))),
@@ -141,7 +149,8 @@ fn section(hall: &HallSales, looks: &[Look], types: u64) -> Section {
     Section {
         name: format!("{}, {}", printable::cell(&hall.event), printable::cell(&hall.kind)),
         remark: remarks.into_iter().flatten().join(", "),
-        blocks: looks.chunks(COLUMNS * ROWS).map(block).collect(),
+        blocks: in_blocks.chunks(COLUMNS * ROWS).map(block).collect(),
+        numbered: numbered.iter().map(|look| look.class()).collect(),
     }
 }
 
@@ -182,6 +191,11 @@ mod tests {
     fn each_seat_is_drawn_in_its_place_with_the_look_of_its_sale() {
         let mut places = vec![Place::Sold(0), Place::Sold(5 * SECOND / 2), Place::SoldTwice, Place::Sold(6 * SECOND)];
         places.extend([Place::Free; COLUMNS - 3].into_iter().chain([Place::Sold(1)]));
+        let numbered = drawn("Rock", places.clone());
+        for seat in [r#""calm s0">1<"#, r#""hit s2">2<"#, r#""twice">3 ×<"#, r#""free">5<"#] {
+            assert!(numbered.contains(seat) && !numbered.contains("<svg"), "{seat} is not in {numbered}");
+        }
+        places.extend([Place::Free; NUMBERED_MAX]);
         let page = drawn("<script>", places);
         for part in [
             r#""calm s0" d="m0 0h0m1 1h0""#,
@@ -192,7 +206,7 @@ mod tests {
         ] {
             assert!(page.contains(part), "{part} is not in {page}");
         }
-        assert!(page.contains("1 of 27 seats was sold more than once") && !page.contains("<script>"), "{page}");
+        assert!(page.contains("1 of 227 seats was sold more than once") && !page.contains("<script>"), "{page}");
     }
 
     #[test]

@@ -10,14 +10,16 @@ use ticketcd_history::annotation::NO_REVISION;
 use ticketcd_history::event::Phase;
 use ticketcd_history::{Nanos, seconds};
 use ticketcd_judge::core::verdict::{OversoldType, TicketSales, Verdict};
-use ticketcd_judge::shop::oversell;
+use ticketcd_judge::shop::{answers, oversell};
 
 use super::axis::{Axis, Scale, number};
 use super::chart::Band;
 use super::faults;
 use super::swimlanes::{Span, Swimlane};
+use crate::deciding::blame::harm::behind_tickets_sold;
 use crate::deciding::build::Report;
 use crate::deciding::long_run::FAULTS_MAX;
+use crate::deciding::result::RunResult;
 use crate::measuring::windows::Timeline;
 use crate::numbers::{self, LONG_SECONDS, count, counted};
 
@@ -29,6 +31,8 @@ const HEADROOM: f64 = 1.2;
 const TAIL_SHARE: f64 = 0.2;
 /// A step that is narrower than this percentage of the plot is drawn as a slope, because it would only make the line look ragged.
 const STEP_WIDTH_MIN: f64 = 1.0;
+/// The log can show a sale this much later than its confirmation. The chart then keeps the log's time, which the explanation has too.
+const LOG_LAG_SECONDS: f64 = 1.0;
 
 /// Displays as HTML that needs [`super::STYLE`]. Positions are percentages of the plot.
 #[derive(Template)]
@@ -43,16 +47,30 @@ pub struct SaleChart {
     sold: f64,
     /// The curve, as an SVG path.
     path: String,
-    /// Where the curve first passes the stock, and when.
-    crossing: Option<(f64, String)>,
+    /// Where the curve first passes the stock.
+    crossing: Option<f64>,
+    mark: Option<Mark>,
     faults: Option<Swimlane>,
     shading: Vec<Span>,
+}
+
+/// The first sale that should not have happened.
+struct Mark {
+    left: f64,
+    top: f64,
+    label: String,
 }
 
 impl SaleChart {
     /// The sale as it is `now`. None if the shop has no tickets yet.
     pub fn live(sales: &TicketSales, timeline: &Timeline, now: Nanos) -> Option<Self> {
-        Self::new(sales, sales.worst.as_deref(), timeline, timeline.began(Phase::Drain).unwrap_or(now))
+        Self::new(
+            sales,
+            sales.worst.as_deref(),
+            sales.first_double_sale.map(seconds),
+            timeline,
+            timeline.began(Phase::Drain).unwrap_or(now),
+        )
     }
 
     /// None if the run was no sale.
@@ -62,14 +80,22 @@ impl SaleChart {
         // A damaged history can look like an oversell, and the chart must not claim more than the check does.
         let worst = sales.worst.as_deref().filter(|_| finding.verdict == Verdict::Violation);
         let ended = statistics.timeline.load().map(|load| load.until).or(sales.curve.last().map(|last| last.at))?;
-        let mut chart = Self::new(sales, worst, &statistics.timeline, ended)?;
+        // A seat can also be promised twice although only one of the orders was stored.
+        let confirmed = result.finding(&answers::CHECK).filter(|finding| finding.verdict == Verdict::Violation);
+        let confirmed = confirmed.and_then(|finding| finding.anomalies.iter().find(|group| group.is(&answers::SEAT_CONFIRMED_TWICE)));
+        let stored = sales.first_double_sale.filter(|_| finding.verdict == Verdict::Violation).map(seconds);
+        let confirmed = confirmed.and_then(|group| group.first.at_seconds);
+        let double_sale = confirmed.filter(|at| stored.is_none_or(|stored| at + LOG_LAG_SECONDS < stored)).or(stored);
+        let mut chart = Self::new(sales, worst, double_sale, &statistics.timeline, ended)?;
+        chart.sentences.extend(caveat(result).filter(|_| worst.is_none()));
         let doubt = finding.reason.as_deref().filter(|_| finding.verdict == Verdict::Unknown);
         chart.sentences.extend(doubt.map(|reason| printable::text(reason).into_owned()));
         chart.sentences.extend((!result.restores.is_empty()).then(|| "Sales that a restore lost are not shown.".to_owned()));
         Some(chart)
     }
 
-    fn new(sales: &TicketSales, worst: Option<&OversoldType>, timeline: &Timeline, ended: Nanos) -> Option<Self> {
+    /// `double_sale` is when a seat was first sold twice, in seconds.
+    fn new(sales: &TicketSales, worst: Option<&OversoldType>, double_sale: Option<f64>, timeline: &Timeline, ended: Nanos) -> Option<Self> {
         if sales.types == 0 {
             return None;
         }
@@ -91,9 +117,18 @@ impl SaleChart {
             marks.clear();
         }
         let points = curve.iter().map(|point| (axis.position(seconds(point.at)), scale.position(point.sold as f64)));
+        // In a hall, the total passes the stock long after the first mistake, and perhaps during a fault that had nothing to do with it.
+        let level_at = |at: f64| curve.iter().take_while(|point| seconds(point.at) <= at).last().map_or(before, |point| point.sold as f64);
+        let first = double_sale.map(|at| ("first double sale", at, level_at(at)));
+        let mark = first.or(worst.map(|worst| ("oversold", seconds(worst.crossing.at), stock))).map(|(what, at, level)| Mark {
+            left: axis.position(at),
+            top: scale.position(level),
+            label: format!("{what} at {}", moment(at)),
+        });
         Some(Self {
+            mark,
             path: steps(scale.position(before), points),
-            crossing: worst.map(|worst| (axis.position(seconds(worst.crossing.at)), moment(worst.crossing.at))),
+            crossing: worst.map(|worst| axis.position(seconds(worst.crossing.at))),
             shading: marks.iter().map(|(.., band)| Span::shading(&axis, band)).collect(),
             faults: faults::swimlane_of(marks, &axis),
             title,
@@ -107,7 +142,7 @@ impl SaleChart {
     }
 
     pub(super) fn shows_oversell(&self) -> bool {
-        self.crossing.is_some()
+        self.mark.is_some()
     }
 
     fn stock_label(&self) -> String {
@@ -127,6 +162,11 @@ impl SaleChart {
     fn tops(&self) -> (f64, f64) {
         (self.scale.position(self.stock), self.scale.position(self.sold))
     }
+}
+
+/// What a picture of the purchase records hides.
+pub(super) fn caveat(result: &RunResult) -> Option<String> {
+    behind_tickets_sold(result).map(|harm| format!("This shows what etcd recorded, but {harm}."))
 }
 
 /// An SVG path across the whole plot, which stays level between one point and the next.
@@ -150,10 +190,10 @@ fn time_axis<'run>([began, last_sale, ended]: [f64; 3], is_sold_out: bool, fault
 fn describe_shop(sales: &TicketSales) -> (String, Vec<String>) {
     let sold_out = match (sales.sold_out_at.len() as u64, sales.sold_out_at.first()) {
         (_, None) => "No ticket type sold out.".to_owned(),
-        (_, Some(last)) if sales.types == 1 => format!("The last ticket was sold at {}.", moment(*last)),
+        (_, Some(last)) if sales.types == 1 => format!("The last ticket was sold at {}.", moment(seconds(*last))),
         (types, Some(first)) => {
             let which = if types == 1 { "" } else { ", the first" };
-            format!("{} of {} sold out{which} at {}.", count(types), counted(sales.types, "ticket type"), moment(*first))
+            format!("{} of {} sold out{which} at {}.", count(types), counted(sales.types, "ticket type"), moment(seconds(*first)))
         }
     };
     (format!("{} of {} sold", count(sales.sold), counted(sales.stock, "ticket")), vec![sold_out])
@@ -173,13 +213,14 @@ fn describe_oversell(sales: &TicketSales, worst: &OversoldType, sold: f64, peak:
 }
 
 /// A time of the run, as precise as in the findings.
-fn moment(at: Nanos) -> String {
-    if seconds(at) > LONG_SECONDS { numbers::seconds(seconds(at)) } else { format!("{:.3} s", seconds(at)) }
+fn moment(at_seconds: f64) -> String {
+    if at_seconds > LONG_SECONDS { numbers::seconds(at_seconds) } else { format!("{at_seconds:.3} s") }
 }
 
 #[cfg(test)]
 mod tests {
     use ticketcd_history::MemberIndex;
+    use ticketcd_history::run_info::StockLayout;
     use ticketcd_judge::checks::online_checks;
     use ticketcd_judge::core::engine::Judge;
     use ticketcd_synth::testing::{RequestOutcome, Shape, Simulation};
@@ -225,6 +266,23 @@ mod tests {
         race(&mut shop, 2..3, HOSTILE);
         shop.heal(fault, MemberIndex(1));
         assert!(!assert_shows(shop, &["4 of 12 tickets sold", ">4 sold<", ">12 exist<", "<span>pause</span>"]).contains("oversold"));
+    }
+
+    #[test]
+    fn a_sale_by_seat_marks_its_first_double_sale_and_not_the_sale_that_passed_the_stock() {
+        let shape = Shape { events: 1, kinds: vec!["pink".to_owned()], stock: 2, layout: StockLayout::Seated, ..Shape::default() };
+        let mut shop = Simulation::new(&shape);
+        shop.open_halls("e1");
+        let baskets = [(1, 1), (2, 1), (3, 2)].map(|(buyer, seat)| shop.read_seats(buyer, &format!("u{buyer}"), "e1", &[("pink", seat)]));
+        baskets.into_iter().for_each(|basket| _ = shop.commit(basket, false, RequestOutcome::Responded));
+        let record = shop.cut();
+        let mut judge = Judge::new(&record.info, online_checks(&record.info));
+        record.events.iter().for_each(|event| judge.observe(event));
+        let sales = judge.sales().unwrap();
+        let chart = SaleChart::live(&sales, &Timeline::default(), 0).unwrap();
+        let (mark, second_sale) = (chart.mark.unwrap(), seconds(sales.curve[1].at));
+        assert_eq!(mark.label, format!("first double sale at {second_sale:.3} s"));
+        assert!(mark.left < chart.crossing.unwrap());
     }
 
     #[test]

@@ -9,7 +9,7 @@ use crate::deciding::result::{RunResult, revenue_by_source};
 use crate::deciding::statement::{most_often, objectives};
 use crate::measuring::latency::{Clock, Statistic, Timed};
 use crate::numbers::{count, counted, money, precise_percent, rate, seconds};
-use crate::rendering::conclusion::oversold;
+use crate::rendering::conclusion::{behind_tickets_sold, oversold};
 use crate::rendering::load_lines::{self, has_load, sold_out};
 use crate::rendering::operation_table::{OWN_WATCHES, operation_title};
 use crate::table::{BAD, DOUBTFUL};
@@ -67,6 +67,10 @@ fn is_violated(result: &RunResult, check: &str) -> bool {
 fn tickets(result: &RunResult) -> Option<Tile> {
     let tickets = result.tickets.as_ref()?;
     let share = |sold: u64, stock: u64| format!("{} of {}", count(sold), count(stock));
+    if let Some(harm) = behind_tickets_sold(result).filter(|_| oversold(result).is_none() && tickets.sold <= tickets.stock) {
+        let remark = format!("of {} on record, but {harm}", count(tickets.stock));
+        return Some(Tile { class: BAD.class, ..Tile::new("Tickets sold", count(tickets.sold), remark) });
+    }
     if !is_violated(result, "oversell") {
         let remark = [format!("of {}", count(tickets.stock))].into_iter().chain(sold_out(tickets)).join("; ");
         return Some(Tile::new("Tickets sold", count(tickets.sold), remark));

@@ -29,6 +29,7 @@ pub(in crate::shop) struct SeatBook {
     race: Race,
     /// The seats in all purchases so far, including those that were cancelled later.
     pub(in crate::shop) sales: u64,
+    pub(in crate::shop) first_double_sale: Option<Nanos>,
 }
 
 #[derive(Default)]
@@ -51,7 +52,15 @@ struct Owner {
 impl SeatBook {
     pub(super) fn new(info: &RunInfo) -> Self {
         let (keys, run_tag) = (Keyspace::new(info.prefix.as_str()), info.run_tag.as_str().into());
-        Self { keys, run_tag, halls: FxHashMap::default(), claims: Claims::default(), race: Race::default(), sales: 0 }
+        Self {
+            keys,
+            run_tag,
+            halls: FxHashMap::default(),
+            claims: Claims::default(),
+            race: Race::default(),
+            sales: 0,
+            first_double_sale: None,
+        }
     }
 
     pub(super) fn observe(&mut self, event: &Event) {
@@ -103,6 +112,7 @@ impl SeatBook {
                             overwrote_key: revision.events.iter().any(|written| written.kv.key == key && written.kv.version > 1),
                         });
                         hall.sold_twice.insert(seat);
+                        self.first_double_sale.get_or_insert(revision.at);
                     }
                     owners.push(second);
                     self.sales += 1;

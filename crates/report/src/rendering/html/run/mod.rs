@@ -1,5 +1,5 @@
-//! `report.html`: a run on one page, for people. The page needs no network and no script. It shows the verdict, the sale, the headline
-//! figures and the timeline, and keeps everything else collapsed.
+//! `report.html`: a run on one page, for people. The page needs no network and no script. It shows the verdict, the headline figures,
+//! the sale and the timeline, and keeps everything else collapsed.
 
 #[cfg(test)]
 mod tests;
@@ -45,10 +45,6 @@ impl<'run> Page<'run> {
     ) -> Self {
         let (timeline, findings) = (Timeline::new(result), findings::all(result, surroundings));
         Self { result, conclusion: conclusion(result), sale, hall, timeline, findings }
-    }
-
-    fn shows_double_sale(&self) -> bool {
-        self.hall.as_ref().is_some_and(|hall| hall.sold_twice > 0)
     }
 
     /// The word that heads the page.

@@ -1,0 +1,107 @@
+use ticketcd_history::run_info::StockLayout;
+
+use super::*;
+use crate::checks::standard_checks;
+use crate::core::engine::Judge;
+use crate::testing::RequestOutcome::Responded;
+use crate::testing::{Record, Shape, Simulation};
+
+/// Buyer 1 buys seats 2 and 3, and then buyer 2 buys seat 5. Returns the revision of the first purchase too.
+fn sale() -> (Record, Revision) {
+    let shape = Shape { events: 1, kinds: vec!["pink".to_owned()], stock: 6, layout: StockLayout::Seated, ..Shape::default() };
+    let mut shop = Simulation::new(&shape);
+    shop.open_halls("e1");
+    let revision = shop.revision() + 1;
+    for (buyer, seats) in [(1, &[("pink", 2), ("pink", 3)][..]), (2, &[("pink", 5)])] {
+        let basket = shop.read_seats(buyer, &format!("u{buyer}"), "e1", seats);
+        shop.commit(basket, true, Responded);
+    }
+    (shop.finish(), revision)
+}
+
+fn retold(record: &Record) -> Vec<Finding> {
+    let mut judge = Judge::new(&record.info, standard_checks(&record.info));
+    record.events.iter().for_each(|event| judge.observe(event));
+    let mut findings = judge.finish(None).findings;
+    let mut retelling = Retelling::new(&record.info, &findings).unwrap();
+    record.events.iter().for_each(|event| retelling.observe(event));
+    retelling.finish(&mut findings);
+    findings
+}
+
+fn first<'found>(findings: &'found [Finding], check: &str) -> &'found Anomaly {
+    &findings.iter().find(|finding| finding.name == check).unwrap().anomalies[0].first
+}
+
+fn rows(anomaly: &Anomaly) -> Vec<String> {
+    anomaly.table.iter().flat_map(|table| &table.rows).map(|row| format!("{}: {}", row.actor, row.action)).collect()
+}
+
+/// The first member delivers the second purchase in the place of the first, and the other way round.
+fn swap_purchases(record: &mut Record, revision: Revision) {
+    let mut purchases = BTreeMap::new();
+    record.each_delivery(|_, events| {
+        for events in events.chunk_by(|one, next| one.kv.mod_revision == next.kv.mod_revision) {
+            purchases.insert(events[0].kv.mod_revision, events.to_vec());
+        }
+    });
+    record.each_delivery(|member, events| {
+        let revisions = events.iter().map(|event| event.kv.mod_revision).dedup().collect_vec();
+        *events = revisions
+            .into_iter()
+            .flat_map(|own| {
+                let is_swapped = member == MemberIndex(0) && (revision..=revision + 1).contains(&own);
+                let mut events = purchases[&if is_swapped { 2 * revision + 1 - own } else { own }].clone();
+                events.iter_mut().for_each(|event| event.kv.mod_revision = own);
+                events
+            })
+            .collect();
+    });
+}
+
+#[test]
+fn a_divergence_is_told_as_two_orders_and_loses_none_that_every_member_has() {
+    let (mut record, revision) = sale();
+    swap_purchases(&mut record, revision);
+    let findings = retold(&record);
+    let divergence = first(&findings, "divergence");
+    assert_eq!(divergence.brief, [format!("Revision {revision} was two different orders.")]);
+    assert_eq!(rows(divergence), ["m1: buyer 2 buys seat 5", "m2, m3: buyer 1 buys seats 2 and 3"]);
+    assert_eq!(findings.iter().find(|finding| finding.name == "ledger").unwrap().anomalies, []);
+}
+
+#[test]
+fn a_key_that_differs_is_told_as_a_seat() {
+    let (mut record, _) = sale();
+    for event in &mut record.events {
+        if let Event::AuditPage(page) = event
+            && page.member == MemberIndex(2)
+        {
+            let seats = page.kvs.iter_mut().filter(|kv| kv.key.to_text().ends_with(":0000000005"));
+            seats.for_each(|kv| kv.value = r#"{"order":"g1-7-1"}"#.into());
+        }
+    }
+    let findings = retold(&record);
+    assert_eq!(rows(first(&findings, "replicas")), ["m1: seat 5 belongs to buyer 2", "m3: seat 5 belongs to buyer 7"]);
+}
+
+#[test]
+fn another_anomaly_of_etcd_names_its_buyer_and_seats_and_keeps_its_keys_in_the_explanation() {
+    let (mut record, revision) = sale();
+    (0..3).for_each(|member| record.edit_delivery(MemberIndex(member), revision, |event| event.kv.version += 1));
+    let findings = retold(&record);
+    let altered = first(&findings, "authorship");
+    let brief = altered.brief.join(" ");
+    assert!(brief.contains("an order of buyer 1") && brief.contains("seat 2") && !brief.contains("e1"), "{brief}");
+    assert!(altered.explanation[0].contains("seat:e1:pink"), "{altered:?}");
+}
+
+#[test]
+fn an_event_is_called_by_its_name() {
+    let (id, keys) = ("0b9a3c1e-7f52-4d0a-9c11-5e2f8a6d4b37", Keyspace::new("shop/"));
+    let value = r#"{"name":"Rock","description":"","location":"","type":"","date":"","total_quantity":1,"current_quantity":1}"#.into();
+    let mut words = Words::new(keys.clone());
+    words.learn(&ticketcd_history::request::KeyValue { key: keys.event(id), value, ..Default::default() });
+    let sentence = format!("For event {id}, event {id} ‘Rock’ and shop/event:{id}.");
+    assert_eq!(words.with_event_names(&sentence), "For ‘Rock’, ‘Rock’ and ‘Rock’.");
+}
