@@ -92,7 +92,7 @@ pub fn load_with(name_or_path: &str, overrides: &[Override]) -> Result<Scenario,
 /// As for [`load`].
 pub fn load_adjusted(name_or_path: &str, overrides: &[Override], adjust: impl FnOnce(&mut Scenario)) -> Result<Scenario, ScenarioError> {
     let adjust = |scenario: &mut Scenario| {
-        scenario.fit_to_cluster(overrides);
+        scenario.fit_to_cluster(library().iter().any(|built_in| built_in.name == name_or_path), overrides);
         adjust(scenario);
         scenario.drop_unfitting_extras(overrides);
     };

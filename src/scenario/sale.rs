@@ -9,7 +9,7 @@ use ticketcd_load::table::Workload;
 use ticketcd_testbed::fault::Inject;
 use ticketcd_testbed::testbed::Backend;
 
-use super::types::{Housekeeping, ScheduledFault};
+use super::types::ScheduledFault;
 use super::{Override, Scenario};
 
 impl Scenario {
@@ -25,22 +25,30 @@ impl Scenario {
             && self.load.drivers.is_none()
     }
 
-    /// Removes what the file asks of its own cluster, if the overrides have chosen another that cannot do it, and spares an existing
-    /// cluster the optional housekeeping. What the overrides themselves ask for stays, and is refused later.
-    pub(super) fn fit_to_cluster(&mut self, overrides: &[Override]) {
+    /// Spares an existing cluster the optional housekeeping. A built-in scenario that has such housekeeping is meant for any cluster, so
+    /// it also does without the flags and the recording that the chosen one cannot have. What the overrides ask for always stays.
+    pub(super) fn fit_to_cluster(&mut self, is_built_in: bool, overrides: &[Override]) {
         let is_set = |key: &str| overrides.iter().any(|change| change.is_for(key));
-        let has_moved = ["cluster.backend", "cluster.external", "cluster.kubernetes.selector"].into_iter().any(is_set);
+        let housekeeping = &mut self.load.housekeeping;
+        if !housekeeping.optional {
+            return;
+        }
         let (is_local, is_existing) = (self.cluster.backend == Backend::Local, self.cluster.exists());
-        if has_moved && !is_local && !is_set("cluster.record_protocol") && take(&mut self.cluster.record_protocol) {
+        if is_built_in && !is_local && !is_set("cluster.record_protocol") && take(&mut self.cluster.record_protocol) {
             self.skipped.add(RequestKind::Load, "the checks of Raft and the WAL", "they need the local backend");
         }
         let not_ours = "ticketcd did not start this cluster";
-        if has_moved && is_existing && !is_set("cluster.flags") && !take(&mut self.cluster.flags).is_empty() {
+        if is_built_in && is_existing && !is_set("cluster.flags") && !take(&mut self.cluster.flags).is_empty() {
             self.skipped.add(RequestKind::Load, "the scenario's etcd flags", not_ours);
         }
-        if is_existing && self.load.housekeeping.optional {
-            self.load.housekeeping = Housekeeping::default();
-            self.skipped.add(RequestKind::Load, "the housekeeping", not_ours);
+        let steps = [
+            ("periodic compaction", "load.housekeeping.compact_every", &mut housekeeping.compact_every),
+            ("periodic defragmentation", "load.housekeeping.defragment_every", &mut housekeeping.defragment_every),
+        ];
+        for (name, key, every) in steps {
+            if is_existing && !is_set(key) && !take(every).0.is_zero() {
+                self.skipped.add(RequestKind::Load, name, not_ours);
+            }
         }
     }
 
@@ -103,7 +111,9 @@ mod tests {
             };
             assert_eq!(extras(&[]), (true, true, 0));
             assert_eq!(extras(&["cluster.backend=docker"]), (false, true, 1));
-            assert_eq!(extras(&["cluster.backend=external", "cluster.external.endpoints=['127.0.0.1:1']"]), (false, false, 3));
+            let existing = ["cluster.backend=external", "cluster.external.endpoints=['127.0.0.1:1']"];
+            assert_eq!(extras(&existing), (false, false, 4));
+            assert_eq!(extras(&[&existing[..], &["load.housekeeping.compact_every=5s"]].concat()), (false, true, 3));
             assert!(with(name, &["cluster.backend=docker", "cluster.record_protocol=true"]).unwrap_err().contains("\"local\" only"));
         }
     }

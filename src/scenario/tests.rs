@@ -405,7 +405,7 @@ fn what_cannot_be_read_is_reported_once() {
     assert!(failure("/no/such/file.toml").ends_with("No such file or directory"));
     let unknown = failure("quickstat");
     assert!(unknown.contains("did you mean `quickstart`?") && unknown.contains("scenario list"), "{unknown}");
-    assert!(failure("zzzzzz").contains("quickstart, concert, rush"));
+    assert!(failure("zzzzzz").contains("quickstart, concert, hard-concert, rush"));
     assert!(failure("quorum").contains("ticketcd lesson quorum"));
     assert!(failure("quickstart.toml").contains("did you mean `quickstart`?"));
     assert!(failure(directory.path().join("emty.toml").to_str().unwrap()).contains("empty.toml`?"));
