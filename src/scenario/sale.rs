@@ -111,7 +111,7 @@ mod tests {
             };
             assert_eq!(extras(&[]), (true, true, 0));
             assert_eq!(extras(&["cluster.backend=docker"]), (false, true, 1));
-            let existing = ["cluster.backend=external", "cluster.external.endpoints=['127.0.0.1:1']"];
+            let existing = ["cluster.backend=external", "cluster.members=1", "cluster.external.endpoints=['127.0.0.1:1']"];
             assert_eq!(extras(&existing), (false, false, 4));
             assert_eq!(extras(&[&existing[..], &["load.housekeeping.compact_every=5s"]].concat()), (false, true, 3));
             assert!(with(name, &["cluster.backend=docker", "cluster.record_protocol=true"]).unwrap_err().contains("\"local\" only"));

@@ -284,11 +284,16 @@ fn buyers_back_off_while_their_requests_time_out() {
     let out = tempfile::tempdir().unwrap();
     let pause = "fault=[{when.event.sold='10%',inject.pause={target='m1',for='10s'}}]";
     let timeouts = "--set load.timeout=500ms --set cluster.election_timeout=100ms --set cluster.heartbeat_interval=10ms";
-    run(&format!("concert --members 1 --buyers 400 --stock 1500 {timeouts} --set {pause}"), out.path())
-        .expect_stdout("1,500 of 1,500 sold");
-    let timed_out = events(out.path()).filter(|event| matches!(event, Event::Return(returned) if returned.outcome.is_timeout())).count();
-    // Without pauses, each buyer would time out twenty times. With them, it is about nine.
-    assert!((400 * 3..400 * 13).contains(&timed_out), "{timed_out}");
+    run(&format!("concert --members 1 --buyers 50 --stock 500 {timeouts} --set {pause}"), out.path()).expect_stdout("500 of 500 sold");
+    let injected = |event| match event {
+        Event::Fault(FaultEvent { at, stage: FaultStage::Injected { .. }, .. }) => Some(at),
+        _ => None,
+    };
+    let paused = events(out.path()).find_map(injected).map(|at| at..at + 10_000_000_000).unwrap();
+    let is_timeout = |event: &Event| matches!(event, Event::Return(end) if end.outcome.is_timeout() && paused.contains(&end.done));
+    let timed_out = events(out.path()).filter(is_timeout).count();
+    // A buyer who did not back off would time out twenty times during the pause. One who does times out about nine times.
+    assert!((50 * 3..50 * 13).contains(&timed_out), "{timed_out}");
 }
 
 #[test]

@@ -69,6 +69,7 @@ pub fn assert_agrees(result: &RunResult, directory: &Path) {
 }
 
 /// Asserts only the rules about the harm to buyers.
+#[allow(dead_code, reason = "only one of the test programs that share this file needs it")]
 pub fn assert_leads_with_harm(result: &RunResult) {
     let text = summary::render(result, Screen::plain(1_000));
     assert_hold(harm(result, &text), "the result", &text);

@@ -2,6 +2,7 @@
 
 use super::expectation::Expectation;
 use itertools::Itertools as _;
+use ticketcd_history::annotation::RejectionCause;
 use ticketcd_history::event::LoadStopped;
 use ticketcd_judge::core::cause::{Cause, Standing};
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, Verdict};
@@ -72,7 +73,9 @@ pub(crate) fn decide_for(
     open.extend(not_tested(&faults, RunVerdict::Unknown).next().filter(|_| waived_bug.is_none() && !has_stalled));
     // Sales in the warm-up happen without faults, and those after the load without load.
     let nothing_sold = is_to_sell && load.sold_in_time() + load.accepted() == 0;
-    open.extend(nothing_sold.then_some(Statement::NothingSold(load)));
+    // A longer load would not help a sale that has stalled, but a failing script is worth naming.
+    let is_explained = has_stalled && load.rejected_because(RejectionCause::ScriptFailed) == 0;
+    open.extend((nothing_sold && !is_explained).then_some(Statement::NothingSold(load)));
     if waived_bug.is_none_or(|bug| bug.follow_on != Some(FollowOnFailures::MemberDown)) {
         open.extend(most_failed(statistics, load).or_else(|| nothing_succeeded(load).filter(|_| !nothing_sold)));
     }

@@ -48,7 +48,22 @@ fn an_alarm_is_a_violation_in_the_final_verdict() {
             raised_for.insert(named.name.clone());
         }
     }
-    let expected = ["conservation", "divergence", "holds", "locks", "oversell", "real_time"];
+    let expected = [
+        "answers",
+        "authorship",
+        "branch",
+        "conservation",
+        "divergence",
+        "holds",
+        "ledger",
+        "locks",
+        "oversell",
+        "reads",
+        "real_time",
+        "recovery",
+        "serializable",
+        "watch",
+    ];
     assert_eq!(raised_for.iter().map(String::as_str).collect::<Vec<_>>(), expected);
 }
 
