@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::Path;
 
 use itertools::Itertools as _;
+use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};
 use ticketcd_history::reader::HistoryReader;
@@ -184,7 +185,8 @@ mod alone {
         assert_eq!(events(out.path()).filter_map(is_injection).collect_vec(), [true, false].repeat(6));
         let result = read_json(&out.path().join("result.json"));
         let sold = result["faults"].as_array().unwrap().iter().map(|fault| fault["tickets_sold"].as_u64().unwrap()).collect_vec();
-        assert!(matches!(sold[..], [300..1_000, 3_500..4_200, 5_000..5_700, 7_000..7_700, 8_500..9_200, 9_500..10_000]), "{sold:?}");
+        // Cancellations in flight can take the count a little below the share that triggered the fault.
+        assert!(matches!(sold[..], [250..1_000, 3_450..4_200, 4_950..5_700, 6_950..7_700, 8_450..9_200, 9_500..10_000]), "{sold:?}");
         assert!(result["load"]["cancelled"].as_u64() > Some(0));
     }
 
@@ -290,8 +292,14 @@ fn buyers_back_off_while_their_requests_time_out() {
         _ => None,
     };
     let paused = events(out.path()).find_map(injected).map(|at| at..at + 10_000_000_000).unwrap();
-    let is_timeout = |event: &Event| matches!(event, Event::Return(end) if end.outcome.is_timeout() && paused.contains(&end.done));
-    let timed_out = events(out.path()).filter(is_timeout).count();
+    let (mut purchases, mut timed_out) = (HashSet::new(), 0);
+    for event in events(out.path()) {
+        match event {
+            Event::Invoke(invoke) if invoke.purpose == Purpose::Purchase => drop(purchases.insert(invoke.id)),
+            Event::Return(end) if purchases.contains(&end.id) && end.outcome.is_timeout() && paused.contains(&end.done) => timed_out += 1,
+            _ => {}
+        }
+    }
     // A buyer who did not back off would time out twenty times during the pause. One who does times out about nine times.
     assert!((50 * 3..50 * 13).contains(&timed_out), "{timed_out}");
 }

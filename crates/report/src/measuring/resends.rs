@@ -8,7 +8,7 @@ use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{Request, TxnOp};
 
-use crate::measuring::traffic::Class;
+use crate::measuring::traffic::{Class, Stage};
 
 #[derive(Default)]
 pub(crate) struct Resends {
@@ -21,7 +21,8 @@ pub(crate) struct Resends {
 impl Resends {
     pub(crate) fn observe(&mut self, event: &Event, class: Option<Class>) {
         match event {
-            Event::Invoke(invoke) if class.is_some_and(Class::is_measured) => {
+            // The orders that are in flight when a sale ends are in its figures, so their resends count too.
+            Event::Invoke(invoke) if class.is_some_and(|class| class.is_measured() || class.stage == Stage::After) => {
                 self.in_flight.extend(fingerprint(invoke).map(|fingerprint| (invoke.id.worker, fingerprint)));
             }
             Event::Return(Return { id, outcome, retried, .. }) => {
