@@ -285,8 +285,10 @@ fn a_sale_in_which_most_orders_lose_their_race_says_so() {
 fn buyers_back_off_while_their_requests_time_out() {
     let out = tempfile::tempdir().unwrap();
     let pause = "fault=[{when.event.sold='10%',inject.pause={target='m1',for='10s'}}]";
+    // The longest back-off grows with the number of buyers, so a small crowd would hardly show it.
     let timeouts = "--set load.timeout=500ms --set cluster.election_timeout=100ms --set cluster.heartbeat_interval=10ms";
-    run(&format!("concert --members 1 --buyers 50 --stock 500 {timeouts} --set {pause}"), out.path()).expect_stdout("500 of 500 sold");
+    run(&format!("concert --members 1 --buyers 400 --stock 1000 {timeouts} --set {pause}"), out.path())
+        .expect_stdout("1,000 of 1,000 sold");
     let injected = |event| match event {
         Event::Fault(FaultEvent { at, stage: FaultStage::Injected { .. }, .. }) => Some(at),
         _ => None,
@@ -301,7 +303,7 @@ fn buyers_back_off_while_their_requests_time_out() {
         }
     }
     // A buyer who did not back off would time out twenty times during the pause. One who does times out about nine times.
-    assert!((50 * 3..50 * 13).contains(&timed_out), "{timed_out}");
+    assert!((400 * 3..400 * 13).contains(&timed_out), "{timed_out}");
 }
 
 #[test]
