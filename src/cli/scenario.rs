@@ -94,7 +94,13 @@ fn metrics() -> String {
         rows(&OPERATIONS, "               "),
         rows(&LATENCY_PARTS, "  "),
         "\nWatch latency, from sending a write until a watch receives it:\n".to_owned(),
-        rows(&[("delivery.service.STATISTIC", "on all members"), ("delivery.m1.service.STATISTIC", "on one member: m1, m2, …")], "  "),
+        rows(
+            &[
+                ("delivery.service.STATISTIC", "on all members, while they are reachable"),
+                ("delivery.m1.service.STATISTIC", "on one member: m1, m2, …"),
+            ],
+            "  ",
+        ),
         "\nThe slowest member:\n".to_owned(),
         rows(&OF_MEMBERS, "  "),
         screen.wrapped("  ", BUCKETS),

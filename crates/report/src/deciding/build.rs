@@ -41,6 +41,7 @@ use crate::measuring::list_sizes::ListSizes;
 use crate::measuring::majority::Majority;
 use crate::measuring::member_outages::{MemberOutages, OutageState};
 use crate::measuring::member_remarks::Evidence;
+use crate::measuring::outages::Charge;
 use crate::measuring::resources::ResourcesResult;
 use crate::measuring::restores::RestoreResult;
 use crate::measuring::sale_points::SalePoints;
@@ -274,7 +275,7 @@ fn add_measurements(result: &mut RunResult, statistics: &Statistics, sources: So
 
 fn add_member_figures(result: &mut RunResult, statistics: &Statistics) {
     let timeline = &statistics.timeline;
-    result.leader_changes = timeline.load().and_then(|load| timeline.leadership.changes(load.from, load.until));
+    result.leader_changes = timeline.load().and_then(|load| timeline.leadership.changes(load.from..load.until, load.owns_its_end));
     result.member_figures = member_figures::measure(statistics, result.members.len(), &result.member_outages, &result.leadership);
     let members = Evidence {
         statistics,
@@ -459,12 +460,13 @@ fn faults(statistics: &Statistics) -> Vec<FaultResult> {
     let never_due = format!("the run {} before the fault was due", if statistics.interrupted { "was interrupted" } else { "ended" });
     let end = |history: &FaultHistory| history.until.unwrap_or(Nanos::MAX);
     let failed_operations = statistics.failed_operations.by_fault(&statistics.timeline);
-    let availability = statistics.outages.by_fault(&statistics.timeline);
+    let [availability, during] = [Charge::Share, Charge::InFull].map(|charge| statistics.outages.by_fault(&statistics.timeline, charge));
     let describe = |(index, history): (usize, &FaultHistory)| FaultResult {
         in_flight: history.from.map(|from| statistics.in_flight.at(from)),
         requests_met: history.from.map(|from| statistics.in_flight.requests_between(from, end(history))),
         types_sold_out: history.from.map_or(0, |from| statistics.types_sold_out(from, end(history))),
         availability: availability[index].clone(),
+        availability_during: during[index].clone().filter(|_| during[index] != availability[index]),
         failed_operations: history.from.map(|_| failed_operations[index]),
         start_seconds: history.from.map(since),
         end_seconds: history.until.map(since),

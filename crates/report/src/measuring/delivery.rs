@@ -5,7 +5,7 @@
 //!
 //! If the workload `kv` has watchers, they are measured instead of the collectors, because they are the subject of that load.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
@@ -16,7 +16,9 @@ use ticketcd_history::run_info::{RunInfo, WorkloadKind};
 use ticketcd_history::watch::{WatchBody, WatchClosed, WatchEnd, WatchRole};
 use ticketcd_history::{MemberIndex, Revision};
 
-use crate::measuring::latency::{LatencyLine, per_second};
+use crate::measuring::distribution::Distribution;
+use crate::measuring::figure::Unfinished;
+use crate::measuring::latency::{Clock, LatencyLine, Statistic, per_second};
 use crate::measuring::ranked::empty_histogram;
 use crate::measuring::traffic::Class;
 use crate::measuring::watchers::{Watchers, WatchersResult};
@@ -29,7 +31,10 @@ pub(crate) struct Deliveries {
     pub(super) watchers: Option<Watchers>,
     /// The member of each collector's subscription.
     collectors: FxHashMap<u32, MemberIndex>,
-    members: BTreeSet<MemberIndex>,
+    /// How many writes were acknowledged since each member got its collector.
+    members: BTreeMap<MemberIndex, u64>,
+    /// Writes that timed out. If they were applied, they were the slowest to arrive, but their revisions are not known.
+    timed_out: u64,
     /// The members whose collector has lost its connection.
     disconnected: BTreeSet<MemberIndex>,
     /// The newest revision that any collector has received.
@@ -49,7 +54,8 @@ impl Deliveries {
         match event {
             Event::Invoke(invoke)
                 if class.is_some_and(Class::is_measured)
-                    && matches!(invoke.request, Request::Put(_) | Request::Txn(_) | Request::Delete(_)) =>
+                    && matches!(invoke.request, Request::Put(_) | Request::Txn(_) | Request::Delete(_))
+                    && invoke.request.may_write() =>
             {
                 self.matcher.send(invoke.id.worker, Write { sent: invoke.sent, owed: self.members.len() as u64 });
             }
@@ -59,18 +65,22 @@ impl Deliveries {
             Event::Return(returned) => {
                 let written =
                     if let CallOutcome::Ok(response) = &returned.outcome { response.wrote().then_some(response.revision) } else { None };
-                self.matcher.end_call(returned.id.worker, written);
+                if self.matcher.end_call(returned.id.worker, written).is_some() {
+                    self.timed_out += u64::from(returned.outcome.is_timeout());
+                    self.members.values_mut().for_each(|writes| *writes += u64::from(written.is_some()));
+                }
             }
             Event::Fault(_) if event.restore().is_some() => {
                 self.newest = 0;
                 self.matcher.forget_revisions();
+                self.members.iter_mut().for_each(|(member, writes)| *writes = self.matcher.received(*member));
             }
             Event::WatchClosed(WatchClosed { subscription, end: WatchEnd::Failed { .. } | WatchEnd::EndedByMember, .. }) => {
                 self.disconnected.extend(self.collectors.get(subscription));
             }
             Event::WatchOpened(opened) if opened.role == WatchRole::Collector => {
                 self.collectors.insert(opened.subscription, opened.member);
-                self.members.insert(opened.member);
+                self.members.entry(opened.member).or_default();
             }
             Event::WatchBatch(batch) => {
                 let Some(&member) = self.collectors.get(&batch.subscription) else { return };
@@ -91,6 +101,19 @@ impl Deliveries {
     /// What the watchers received in a measurement window of this many seconds, if there were any watchers.
     pub(crate) fn watchers(&self, seconds: f64) -> Option<WatchersResult> {
         self.watchers.as_ref()?.result(seconds)
+    }
+
+    /// The statistic of one member or of all if the events that could not be timed never arrived, and which events those are. None if
+    /// there are none.
+    pub(crate) fn at_most(&self, member: Option<MemberIndex>, statistic: Statistic) -> Option<(f64, Unfinished)> {
+        if let Some(watchers) = self.watchers.as_ref().filter(|watchers| watchers.exist()) {
+            return (watchers.undelivered() > 0).then(|| (watchers.at_most(member, statistic), Unfinished::Watchers));
+        }
+        let is_meant = |other: &MemberIndex| member.map_or(!self.disconnected.contains(other), |member| member == *other);
+        let meant = self.members.iter().filter(|(other, _)| is_meant(other));
+        let untimed: u64 = meant.map(|(other, writes)| writes.saturating_sub(self.matcher.received(*other)) + self.timed_out).sum();
+        let timed = Distribution::exact(Clock::Service, self.matcher.of_line(member));
+        (untimed > 0).then(|| (timed.worst_case(statistic, timed.count() + untimed), Unfinished::Collectors))
     }
 
     /// A line for all members together and one for each, as far as anything was delivered.

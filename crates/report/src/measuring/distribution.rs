@@ -16,6 +16,8 @@ pub struct Distribution {
     pub(crate) histogram: Histogram<u64>,
     /// The same without the lower bounds, once there are any.
     measured: Option<Histogram<u64>>,
+    /// How long the operations took that ended with an error, once there are any.
+    errors: Option<Histogram<u64>>,
     pub unmeasured: Unmeasured,
 }
 
@@ -26,7 +28,7 @@ impl Distribution {
 
     /// Latencies that were all measured.
     pub(crate) fn exact(clock: Clock, histogram: Histogram<u64>) -> Self {
-        Self { clock, histogram, measured: None, unmeasured: Unmeasured::default() }
+        Self { clock, histogram, measured: None, errors: None, unmeasured: Unmeasured::default() }
     }
 
     pub(crate) fn collect(samples: impl Iterator<Item = Sample>, clock: Clock) -> Self {
@@ -46,12 +48,15 @@ impl Distribution {
         match sample.outcome {
             Outcome::Succeeded => {}
             Outcome::Declined | Outcome::Error => self.unmeasured.rejected += 1,
-            Outcome::GaveUp => self.unmeasured.gave_up += 1,
+            Outcome::GaveUp | Outcome::Abandoned => self.unmeasured.gave_up += 1,
             Outcome::TimedOut => self.unmeasured.timed_out += 1,
             Outcome::Shed => self.unmeasured.shed += 1,
             Outcome::Unfinished => self.unmeasured.unfinished += 1,
         }
         self.unmeasured.declined += u64::from(sample.outcome == Outcome::Declined);
+        if sample.outcome == Outcome::Error {
+            record(self.errors.get_or_insert_with(empty_histogram), sample.took_us(self.clock), 1);
+        }
         let Some(microseconds) = sample.microseconds(self.clock) else { return };
         if sample.outcome.is_lower_bound() {
             self.measured.get_or_insert_with(|| self.histogram.clone());
@@ -110,6 +115,20 @@ impl Distribution {
     pub fn at_most(&self, statistic: Statistic) -> f64 {
         let unsent = if self.clock == Clock::Service { self.unmeasured.shed } else { 0 };
         self.worst_case(statistic, self.count() + unsent)
+    }
+
+    /// Like [`Self::at_most`], but also counts each error that would raise the statistic, with the time that its client waited. Errors are
+    /// left out because quick ones would flatter a latency, but leaving out slow ones flatters it too.
+    pub(crate) fn at_most_with_errors(mut self, statistic: Statistic) -> f64 {
+        let errors = self.errors.take().filter(|_| statistic != Statistic::Stddev);
+        let errors = errors.iter().flat_map(Histogram::iter_recorded).map(|error| (error.value_iterated_to(), error.count_at_value()));
+        for (microseconds, operations) in errors.collect::<Vec<_>>().into_iter().rev() {
+            if microseconds as f64 / 1e3 <= self.at_most(statistic) {
+                break;
+            }
+            self.measured.iter_mut().chain([&mut self.histogram]).for_each(|histogram| record(histogram, microseconds, operations));
+        }
+        self.at_most(statistic)
     }
 
     /// The statistic over the given number of operations, assuming that every unmeasured one took for ever.

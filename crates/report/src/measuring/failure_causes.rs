@@ -159,6 +159,11 @@ impl FailedAttempt {
         candidates.into_iter().sorted_by_key(|(_, fault)| Reverse(likelihood(fault))).map(|(index, _)| index).collect()
     }
 
+    /// Whether a fault can explain this failure, even if another one is likelier.
+    pub(crate) fn may_follow(&self, fault: &FaultHistory, timeline: &Timeline) -> bool {
+        Self { cause: self.cause_in(timeline), ..*self }.can_be_due_to(fault)
+    }
+
     /// A fault on a program's instance hits no member, and a failure without a member may have been at any.
     fn is_at_member_hit_by(&self, fault: &FaultHistory) -> bool {
         fault.members.is_empty() || self.member.is_none_or(|member| fault.members.contains(&member))

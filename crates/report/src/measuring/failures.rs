@@ -113,6 +113,8 @@ struct LastCall {
     orders: Vec<OrderKey>,
     purpose: Purpose,
     has_returned: bool,
+    /// If it waits for a lock or an election, when the worker sent the call before it.
+    waits_after: Option<Nanos>,
 }
 
 impl LastCall {
@@ -150,8 +152,10 @@ pub struct Failures {
 impl Failures {
     pub fn observe(&mut self, event: &Event) {
         match (event, FailedRequest::of(event)) {
-            (Event::Invoke(Invoke { id, member, sent, purpose, orders, .. }), _) => {
-                let call = LastCall { member: *member, sent: *sent, orders: orders.clone(), purpose: *purpose, has_returned: false };
+            (Event::Invoke(Invoke { id, member, sent, purpose, orders, request }), _) => {
+                let waits_after = request.queues_at().and_then(|_| self.calls.get(&id.worker)).map(|earlier| earlier.sent);
+                let call =
+                    LastCall { member: *member, sent: *sent, orders: orders.clone(), purpose: *purpose, has_returned: false, waits_after };
                 self.calls.insert(id.worker, call);
                 self.writers.extend(orders.iter().map(|order| (order.buyer, id.worker)));
             }
@@ -267,6 +271,13 @@ impl Failures {
         let (failed, is_claimed) = self.unclaimed.get_mut(position)?;
         *is_claimed = true;
         Some(failed.clone())
+    }
+
+    /// Whether an operation of `coordination` ended with its wait, although it has not failed. Such an operation renews a lease, waits,
+    /// and then uses and releases what it got. A program's operation is a single request, so its wait is all there is to do.
+    pub(crate) fn was_abandoned(&self, query: &QueryClosed) -> bool {
+        let waits_after = || self.calls.get(&query.worker)?.waits_after;
+        matches!(query.purpose, Purpose::Lock | Purpose::Election) && waits_after().is_some_and(|earlier| earlier >= query.sent)
     }
 
     /// How an operation that is no order failed, if it did.

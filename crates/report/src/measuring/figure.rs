@@ -35,17 +35,14 @@ pub(crate) enum Precision {
     Bucket(BucketBounds),
     /// It may be any amount higher.
     AtLeast(Unfinished),
-    /// A watch latency, which depends on when the missing events would have arrived.
-    Undelivered {
-        /// The value if they never had. It may be infinite.
-        at_most: f64,
-    },
+    /// It may be higher, up to a limit that may be infinite.
+    UpTo(f64, Unfinished),
     /// A latency, which depends on what the operations without one would have taken.
     Operations {
         /// How many operations have a latency, or a lower bound of it.
         timed: u64,
         unmeasured: Unmeasured,
-        /// The value if they had never ended. It may be infinite.
+        /// The value if they had never ended, and if slow errors counted too. It may be infinite.
         at_most: f64,
         /// Shed operations make a service time uncertain without giving it a lower bound, because they were never sent.
         is_lower_bound: bool,
@@ -58,6 +55,12 @@ pub(crate) enum Precision {
 pub(crate) enum Unfinished {
     Outage,
     Lease,
+    /// The lease of a keep-alive that failed.
+    KeepAlive,
+    /// Events that the load's own watchers had not received.
+    Watchers,
+    /// Writes whose events could not be timed on ticketcd's own watches.
+    Collectors,
     Recovery,
     /// Members that were running, but could not be measured.
     Members(Vec<String>),
@@ -79,7 +82,7 @@ pub(crate) enum Timeout {
 pub struct Unmeasured {
     /// Operations that timed out. Each counts with the time that its client waited, as a lower bound.
     pub timed_out: u64,
-    /// Orders whose buyers stopped waiting for a lock. Each counts with that wait, as a lower bound.
+    /// Operations whose clients stopped waiting for a lock or an election. Each counts with that wait, as a lower bound.
     pub gave_up: u64,
     /// Operations that were shed. Each counts with the time until a client was free again, as a lower bound of its response time.
     /// They were never sent, so they have no service time.
@@ -156,6 +159,11 @@ impl Figure {
         Self { value, precision: Precision::AtLeast(unfinished), ..self }
     }
 
+    /// The same figure as a lower bound, if an exact one may in truth be as high as `at_most`.
+    pub(crate) fn up_to(self, at_most: f64, unfinished: Unfinished) -> Self {
+        if at_most > self.range()[1] { Self { precision: Precision::UpTo(at_most, unfinished), ..self } } else { self }
+    }
+
     /// The least and the most that the true value can be.
     pub(crate) fn range(&self) -> [f64; 2] {
         match self.precision {
@@ -163,7 +171,7 @@ impl Figure {
             // No disk write takes exactly as long as a bucket's bound, so a limit at either bound is decided.
             Precision::Bucket(bucket) => [bucket.above_ms.next_up(), bucket.ceiling_ms().next_down()],
             Precision::AtLeast(_) => [self.value, f64::INFINITY],
-            Precision::Operations { at_most, .. } | Precision::Undelivered { at_most } => [self.value, at_most],
+            Precision::Operations { at_most, .. } | Precision::UpTo(at_most, _) => [self.value, at_most],
         }
     }
 
@@ -172,7 +180,7 @@ impl Figure {
             Precision::Exact => false,
             Precision::Bucket(bucket) => bucket.at_most_ms.is_none(),
             Precision::AtLeast(_) => true,
-            Precision::Undelivered { at_most } => at_most > self.value,
+            Precision::UpTo(at_most, _) => at_most > self.value,
             Precision::Operations { is_lower_bound, .. } => is_lower_bound,
         }
     }

@@ -1,5 +1,7 @@
 //! Who led the cluster when, as the members' status reports and the terms in their responses show it.
 
+use std::ops::Range;
+
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -137,8 +139,14 @@ impl LeadershipLog {
 
     /// When each election ended, apart from the first.
     pub(crate) fn elections(&self) -> impl Iterator<Item = Nanos> {
+        self.election_spans().map(|(_, won)| won)
+    }
+
+    /// When each leader was lost, and when the next term had one.
+    fn election_spans(&self) -> impl Iterator<Item = (Nanos, Nanos)> {
         let term = |reign: &Reign| self.unique_term(reign.from, reign.leader);
-        self.reigns.windows(2).filter(move |pair| term(&pair[0]) != term(&pair[1])).map(|pair| pair[1].from)
+        let changes = self.reigns.windows(2).filter(move |pair| term(&pair[0]) != term(&pair[1]));
+        changes.map(|pair| (pair[0].until.unwrap_or(pair[1].from), pair[1].from))
     }
 
     /// The number of earlier restores and the term of a leader that was reported at some time. Together they identify an election.
@@ -146,9 +154,16 @@ impl LeadershipLog {
         (self.restores.partition_point(|restore| *restore < at), leader.term)
     }
 
-    /// How many elections ended between two moments. None if no member ever reported a leader.
-    pub(crate) fn changes(&self, from: Nanos, until: Nanos) -> Option<u64> {
-        (!self.reigns.is_empty()).then(|| self.elections().filter(|at| (from..until).contains(at)).count() as u64)
+    /// How many elections ended in a window. If it `owns_its_end`, one that was still going on counts too, because an election must not
+    /// escape by being slow. None if no member ever reported a leader.
+    pub(crate) fn changes(&self, window: Range<Nanos>, owns_its_end: bool) -> Option<u64> {
+        let counts = |&(lost, won): &(Nanos, Nanos)| won >= window.start && if owns_its_end { lost } else { won } < window.end;
+        (!self.reigns.is_empty()).then(|| self.election_spans().filter(counts).count() as u64)
+    }
+
+    /// Whether the cluster lost its leader before a moment, and was never seen to have another.
+    pub(crate) fn is_lost_for_good(&self, before: Nanos) -> bool {
+        self.reigns.last().and_then(|reign| reign.until).is_some_and(|lost| lost < before)
     }
 
     /// A term for which the run has reported two leaders. Raft rules that out; a store without Raft reports term 0.

@@ -1,13 +1,14 @@
 //! The figure of each metric in a part of the run. Without samples there is no figure, rather than a good one.
 
 use ticketcd_base::settings::metric::{Clock, Metric, Resource, Statistic, Timed};
+use ticketcd_history::annotation::Purpose;
 use ticketcd_judge::etcd::leases::lateness::LeaseExpiry;
 
 use crate::measuring::distribution::Distribution;
 use crate::measuring::figure::{Figure, Measured, NotMeasured, Precision, Timeout, Unfinished};
 use crate::measuring::latency::{LatencyLine, grants_per_second, line_of, per_second, succeeded_in};
 use crate::measuring::member_figures::by_member;
-use crate::measuring::operations::Sample;
+use crate::measuring::operations::{Outcome, Sample};
 use crate::measuring::recovery::Recovery;
 use crate::measuring::statistics::{LoadModel, Statistics};
 use crate::measuring::traffic::Origin;
@@ -29,7 +30,10 @@ pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, late
         Metric::SlowestMember { operation, clock, statistic } => Latencies { statistics, window, operation, clock }.of_slowest(statistic),
         Metric::LeaseLateness => Ok(lease_lateness(statistics.lease_expiry)?.based_on(load.achieved)),
         Metric::LeaderChanges => {
-            exact(timeline.leadership.changes(window.from, window.until).ok_or(NotMeasured::NoLeaderReported)? as f64, load.achieved)
+            let changes =
+                timeline.leadership.changes(window.from..window.until, window.owns_its_end).ok_or(NotMeasured::NoLeaderReported)?;
+            let is_open = window.owns_its_end && timeline.leadership.is_lost_for_good(window.until);
+            Ok(exact(changes as f64, load.achieved)?.at_least_for(is_open.then_some(Unfinished::Outage)))
         }
         Metric::PurchasesPerSecond | Metric::OperationsPerSecond if window.until <= window.from => Err(NotMeasured::NoDuration),
         Metric::PurchasesPerSecond if load.accepted() > 0 => Err(NotMeasured::OnlyAccepted),
@@ -72,8 +76,10 @@ pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, late
 }
 
 pub(crate) fn lease_lateness(expiry: Option<LeaseExpiry>) -> Measured {
-    let (worst, is_overdue) = expiry.and_then(|expiry| expiry.worst()).ok_or(NotMeasured::NoExpiry)?;
-    Ok(Figure::milliseconds(worst).at_least_for(is_overdue.then_some(Unfinished::Lease)))
+    let expiry = expiry.unwrap_or_default();
+    let (worst, is_overdue) = expiry.worst().ok_or(NotMeasured::NoExpiry)?;
+    let figure = Figure::milliseconds(worst).at_least_for(is_overdue.then_some(Unfinished::Lease));
+    Ok(figure.up_to(expiry.untimed_at_most(), Unfinished::KeepAlive))
 }
 
 /// A resource, on the member that needed most of it. A member that could not be measured may have needed more.
@@ -93,7 +99,10 @@ fn of_members(resource: Resource, statistics: &Statistics, window: &Window, oper
                 ..Figure::milliseconds(bucket.figure_ms()).based_on(writes)
             })
         }
-        _ => resources.most(resource).map(|most| Figure::exact(most, Metric::Members(resource).unit()).based_on(operations)),
+        _ => {
+            let most = statistics.resources.peak(resource, window).or_else(|| resources.most(resource));
+            most.map(|most| Figure::exact(most, Metric::Members(resource).unit()).based_on(operations))
+        }
     };
     let figure = figure.ok_or(match resource {
         Resource::Disk(write, _) if !resources.members.is_empty() => NotMeasured::NoDiskWrites(write),
@@ -113,20 +122,19 @@ struct Latencies<'run> {
 
 impl Latencies<'_> {
     fn samples(&self) -> impl Iterator<Item = Sample> {
-        self.statistics.samples.due(self.window.due()).filter(|sample| sample.is_of(self.operation))
+        // An order that failed might have been a sale, so an objective on the sales must know of it.
+        let is_failed_sale = |sample: &Sample| {
+            self.operation == Timed::SoldPurchase && sample.purpose == Purpose::Purchase && sample.outcome == Outcome::Error
+        };
+        self.statistics.samples.due(self.window.due()).filter(move |sample| sample.is_of(self.operation) || is_failed_sale(sample))
     }
 
     fn of_cluster(&self, statistic: Statistic, lines: &[LatencyLine]) -> Measured {
         if let Timed::Delivery(member) = self.operation {
             let line = line_of(lines, self.operation, &self.window.name, self.clock).ok_or(NotMeasured::NoLatency)?;
-            let figure = line.figure(statistic);
-            let precision = if figure.is_lower_bound() {
-                let watchers = self.statistics.deliveries.watchers.as_ref();
-                Precision::Undelivered { at_most: watchers.map_or(f64::INFINITY, |watchers| watchers.at_most(member, statistic)) }
-            } else {
-                Precision::Exact
-            };
-            return Ok(self.figure(figure.value, line.count, statistic, precision));
+            let figure = self.figure(line.figure(statistic).value, line.count, statistic, Precision::Exact);
+            let doubt = self.statistics.deliveries.at_most(member, statistic);
+            return Ok(doubt.into_iter().fold(figure, |figure, (at_most, unfinished)| figure.up_to(at_most, unfinished)));
         }
         let (latencies, is_of_sales) = (Distribution::collect(self.samples(), self.clock), self.operation == Timed::SoldPurchase);
         if latencies.count() == 0 || is_of_sales && self.statistics.sales.is_empty() {
@@ -135,7 +143,7 @@ impl Latencies<'_> {
         let precision = Precision::Operations {
             timed: latencies.count(),
             unmeasured: latencies.unmeasured,
-            at_most: latencies.at_most(statistic),
+            at_most: latencies.clone().at_most_with_errors(statistic),
             is_lower_bound: latencies.is_lower_bound(statistic),
             timeout: self.timeout(),
         };
@@ -153,14 +161,14 @@ impl Latencies<'_> {
             self.samples()
                 .filter(|sample| sample.member.is_none() && sample.outcome.is_lower_bound())
                 .for_each(|sample| latencies.add(&sample));
-            latencies.at_most(statistic)
+            latencies.at_most_with_errors(statistic)
         };
         let value = latencies.at_least(statistic);
         let of_all = Distribution::collect(self.samples(), self.clock);
         let precision = Precision::Operations {
             timed: of_all.count(),
             unmeasured: of_all.unmeasured,
-            at_most: timed().map(|(_, latencies)| at_most(latencies)).fold(value, f64::max),
+            at_most: members.values().map(at_most).fold(value, f64::max),
             is_lower_bound: timed().any(|(_, latencies)| latencies.is_lower_bound(statistic)),
             timeout: self.timeout(),
         };

@@ -273,6 +273,18 @@ impl Samples {
         self.members.get(&member).map(|samples| samples.range(moments)).into_iter().flatten().filter(|sample| sample.metrics.is_some())
     }
 
+    /// The most memory or the largest database that any member reported in a window, even if it was read only once. None for another
+    /// resource.
+    pub(crate) fn peak(&self, resource: Resource, window: &Window) -> Option<f64> {
+        let bytes: fn(&MemberMetrics) -> u64 = match resource {
+            Resource::Memory => |metrics| metrics.resident_bytes,
+            Resource::Database => |metrics| metrics.database_bytes,
+            Resource::Processor | Resource::Disk(..) => return None,
+        };
+        let samples = self.members().flat_map(|member| self.readable(member, window.from..window.until));
+        samples.filter_map(|sample| sample.metrics.as_deref().map(bytes)).max().filter(|bytes| *bytes > 0).map(|bytes| bytes as f64)
+    }
+
     /// How often ticketcd started a member's process in a window.
     pub(crate) fn starts(&self, member: MemberIndex, window: &Window) -> u64 {
         let changes = self.lives.iter().filter(|event| event.member == member && window.contains(event.at));

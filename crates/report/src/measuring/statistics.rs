@@ -237,7 +237,16 @@ impl LoadResult {
 
     /// How many operations succeeded, of all kinds. Results of earlier versions have no number of failed orders.
     pub fn succeeded(&self) -> u64 {
-        self.achieved.saturating_sub(self.failed_operations.unwrap_or(self.failed))
+        self.achieved.saturating_sub(self.all_failed()).saturating_sub(self.abandoned())
+    }
+
+    /// How many operations failed, of all kinds.
+    pub(crate) fn all_failed(&self) -> u64 {
+        self.failed_operations.unwrap_or(self.failed)
+    }
+
+    pub(crate) fn abandoned(&self) -> u64 {
+        self.outcomes.map_or(0, |outcomes| outcomes.abandoned)
     }
 
     /// The quotient that a share or the attempts per success are. Other metrics are not stored here.

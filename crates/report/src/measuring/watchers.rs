@@ -167,7 +167,7 @@ impl Watchers {
         })
     }
 
-    fn undelivered(&self) -> u64 {
+    pub(crate) fn undelivered(&self) -> u64 {
         self.matcher.undelivered().map(|write| write.owed).sum()
     }
 

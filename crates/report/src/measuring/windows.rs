@@ -66,9 +66,12 @@ pub struct FaultResult {
     /// Ticket types whose last ticket was sold while it was active.
     #[serde(default)]
     pub types_sold_out: u64,
-    /// What it cost the clients; none if it was not injected.
+    /// What it cost the clients; none if it was not injected. Overlapping faults divide an outage and the failed requests among them.
     #[serde(default)]
     pub availability: Option<AvailabilityResult>,
+    /// The same in full, whichever fault was the cause, as objectives and comparisons use it. None if it equals `availability`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub availability_during: Option<AvailabilityResult>,
     /// Failed operations for which this fault is the likeliest cause. No operation is counted under two faults.
     #[serde(default)]
     pub failed_operations: Option<u64>,
@@ -325,10 +328,13 @@ impl Timeline {
         }
     }
 
-    /// When the fault began that best explains why the members stopped reporting this leader at that moment.
-    pub(crate) fn fault_that_cost(&self, leader: MemberIndex, noticed: Nanos) -> Option<Nanos> {
+    /// When the first and the last of the faults began that best explain why the members stopped reporting this leader at that moment.
+    /// Of faults on other members, it is the last one that took the majority away.
+    pub(crate) fn faults_that_cost(&self, leader: MemberIndex, noticed: Nanos) -> Option<(Nanos, Nanos)> {
         let candidates = self.active(noticed, noticed).map(|(_, fault)| fault).filter(|fault| fault.can_stop_quorum);
-        candidates.max_by_key(|fault| (!fault.only_slows(), fault.members.contains(&leader), fault.from))?.from
+        let best = candidates.max_set_by_key(|fault| (!fault.only_slows(), fault.members.contains(&leader)));
+        let (first, last) = best.iter().filter_map(|fault| fault.from).minmax().into_option()?;
+        Some((if best[0].members.contains(&leader) { first } else { last }, last))
     }
 
     pub fn began(&self, phase: Phase) -> Option<Nanos> {

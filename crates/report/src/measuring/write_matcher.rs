@@ -126,6 +126,18 @@ impl WriteMatcher {
         all
     }
 
+    /// How many events arrived from a member, including those with which it caught up.
+    pub(crate) fn received(&self, member: MemberIndex) -> u64 {
+        self.latencies.get(&member).into_iter().chain(self.caught_up.get(&member)).map(Histogram::len).sum()
+    }
+
+    /// The latencies of the line of one member, or of the line of all.
+    pub(crate) fn of_line(&self, member: Option<MemberIndex>) -> Histogram<u64> {
+        let mut all = self.delivered(member);
+        member.and_then(|member| self.caught_up.get(&member)).into_iter().for_each(|latencies| all += latencies);
+        all
+    }
+
     /// A line for all members together, which adds to the latencies in `all`, and one for each member. They have no rates.
     pub(crate) fn lines(&self, mut all: Histogram<u64>) -> Vec<LatencyLine> {
         all += &self.delivered(None);

@@ -232,10 +232,15 @@ fn as_sum(total: u64, parts: &[String]) -> String {
 fn outcomes(load: &LoadResult) -> Vec<Line> {
     let busy = format!("never sent, because every {} was busy", actor(load));
     if load.orders() == 0 {
-        let failed = load.achieved - load.succeeded();
         let unfinished = load.outcomes.as_ref().map_or(0, |outcomes| outcomes.unfinished);
         let shed = format!("shed ({busy})");
-        let parts = nonzero_counts(&[(load.succeeded(), "succeeded"), (failed, "failed"), (unfinished, "unfinished"), (load.shed, &shed)]);
+        let parts = nonzero_counts(&[
+            (load.succeeded(), "succeeded"),
+            (load.abandoned(), "abandoned on purpose"),
+            (load.all_failed(), "failed"),
+            (unfinished, "unfinished"),
+            (load.shed, &shed),
+        ]);
         return vec![("Operations", vec![as_sum(load.achieved + unfinished + load.shed, &parts)])];
     }
     let parts = [nonzero_counts(&[(load.sold, "sold")]), load.order_counts().unsold()].concat();

@@ -29,8 +29,7 @@ pub(super) struct Abandoned {
     id: i64,
     ttl: Nanos,
     pub(super) due: Nanos,
-    /// The last time at which it certainly existed.
-    pub(super) alive_at: Nanos,
+    alive_at: Nanos,
     /// Whether a response showed that it had expired.
     was_found_expired: bool,
 }
@@ -45,13 +44,17 @@ impl Review<'_> {
         if revoke_sent < due {
             return None;
         }
+        let mut denials = lease.uses.iter().filter(|used| matches!(used.result, UseResult::Denied | UseResult::DeniedByLeader));
+        let was_found_expired = denials.any(|used| (due..revoke_sent).contains(&used.done));
+        Some(Abandoned { id, ttl, due, alive_at: self.alive_at(lease), was_found_expired })
+    }
+
+    /// The last time at which a lease certainly existed.
+    pub(super) fn alive_at(&self, lease: &Lease) -> Nanos {
         let shows_it = |result| matches!(result, UseResult::Revoked | UseResult::Attached | UseResult::Taken | UseResult::Inspected { .. });
         let by_calls = lease.uses.iter().filter(|used| shows_it(used.result)).map(|used| used.sent).max();
         let last_attached = lease.attachments.iter().map(|attachment| attachment.until.min(self.log_end + 1)).max();
-        let by_keys = last_attached.map(|until| self.conditions.last_time_below(until));
-        let mut denials = lease.uses.iter().filter(|used| matches!(used.result, UseResult::Denied | UseResult::DeniedByLeader));
-        let was_found_expired = denials.any(|used| (due..revoke_sent).contains(&used.done));
-        Some(Abandoned { id, ttl, due, alive_at: by_calls.max(by_keys).unwrap_or(0), was_found_expired })
+        by_calls.max(last_attached.map(|until| self.conditions.last_time_below(until))).unwrap_or(0)
     }
 
     /// `abandoned` is sorted by when the leases were due.

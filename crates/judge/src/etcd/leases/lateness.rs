@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::book::{Lease, UseResult, ttl_nanos};
-use super::late::{Abandoned, OVERDUE};
+use super::late::OVERDUE;
 use super::{CHECK, Review};
 use crate::core::verdict::Finding;
 use crate::explain::quantity::{count, counted, duration};
@@ -18,12 +18,13 @@ use ticketcd_history::Nanos;
 const MILLISECOND: Nanos = 1_000_000;
 
 /// The check hands its figures over among its evidence. These are the names of the count, the median and the worst of each group.
-const EVIDENCE_NAMES: [[&str; 3]; 3] = [
+const EVIDENCE_NAMES: [[&str; 3]; 4] = [
     ["expired", "expired_median_ms", "expired_max_ms"],
     ["extended", "extended_median_ms", "extended_max_ms"],
     ["overdue", "overdue_median_ms", "overdue_max_ms"],
+    ["overdue_extended", "overdue_extended_median_ms", "overdue_extended_max_ms"],
 ];
-const UNTIMED: &str = "expired_untimed";
+const UNTIMED: [&str; 3] = ["expired_untimed", "expired_untimed_at_most_ms", "overdue_untimed"];
 
 /// How late leases with keys expired, counted from the end of their TTL.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -34,9 +35,18 @@ pub struct LeaseExpiry {
     pub expired_after_leader_change: Option<Lateness>,
     /// The leases that still existed more than 1 s after their TTL, and were not seen to expire. Their lateness is a lower bound.
     pub overdue: Option<Lateness>,
+    /// The same for the leases whose TTL a new leader had restarted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overdue_after_leader_change: Option<Lateness>,
     /// How many leases expired after a failed keep-alive. It is not known when they were due, so they have no lateness.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expired_untimed: Option<u64>,
+    /// How late the worst of those was if its failed keep-alives had no effect, milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expired_untimed_at_most_ms: Option<u64>,
+    /// How many leases are overdue, unless a failed keep-alive took effect later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overdue_untimed: Option<u64>,
 }
 
 /// The lateness of a group of leases.
@@ -56,7 +66,10 @@ pub(super) struct Delays {
     expired: Histogram,
     extended: Histogram,
     overdue: Histogram,
-    untimed: u64,
+    overdue_extended: Histogram,
+    /// Counted from the last renewal that was acknowledged.
+    untimed: Histogram,
+    overdue_untimed: u64,
 }
 
 /// The number of leases for each millisecond of lateness.
@@ -80,38 +93,39 @@ impl Histogram {
 }
 
 impl Review<'_> {
-    pub(super) fn measure_lateness(&mut self, lease: &Lease, ttl: i64, abandoned: Option<&Abandoned>) {
+    pub(super) fn measure_lateness(&mut self, lease: &Lease, ttl: i64) {
         // The restart for the second audit renews every lease, which says nothing about the cluster under load.
         let audited = self.audits.first().map_or(Nanos::MAX, |audit| audit.at);
         let deleted = self.book.deleted_with(lease).map(|(_, at)| at).min();
-        let Some(expired) = deleted.filter(|at| *at < lease.revoke_sent().min(audited)) else {
-            let overdue = abandoned.and_then(|lease| {
-                let alive_at = lease.alive_at.min(audited);
-                // A new leader restarts the TTL, and it is not known exactly when.
-                let is_extended = self.conditions.has_election_within(lease.due.saturating_sub(ttl_nanos(ttl)), alive_at);
-                (!is_extended).then(|| alive_at.saturating_sub(lease.due))
-            });
-            if let Some(late) = overdue.filter(|late| *late > OVERDUE) {
-                self.lateness.overdue.add(late);
-            }
+        let expired = deleted.filter(|at| *at < lease.revoke_sent().min(audited));
+        let lived_until = expired.unwrap_or_else(|| self.alive_at(lease).min(audited));
+        let renewals = || lease.uses.iter().filter(|used| used.may_renew() && expired.is_none_or(|expired| used.sent < expired));
+        let acknowledged = renewals().filter(|used| used.result != UseResult::MaybeRenewed).map(|used| used.done).max();
+        let Some((last, acknowledged)) = renewals().max_by_key(|used| used.done).zip(acknowledged) else { return };
+        let due = acknowledged.saturating_add(ttl_nanos(ttl));
+        let late = lived_until.saturating_sub(due);
+        if expired.is_none() && (late <= OVERDUE || lease.revoke_sent() < due) {
             return;
-        };
-        let renewals = lease.uses.iter().filter(|used| used.may_renew() && used.sent < expired);
+        }
+        let (is_extended, delays) = (self.conditions.has_election_within(last.done, lived_until), &mut self.lateness);
         // After a keep-alive without a response, it is not known when the lease was due.
-        let Some(last) = renewals.max_by_key(|used| used.done).filter(|last| last.result != UseResult::MaybeRenewed) else {
-            self.lateness.untimed += 1;
-            return;
-        };
-        let is_extended = self.conditions.has_election_within(last.done, expired);
-        let group = if is_extended { &mut self.lateness.extended } else { &mut self.lateness.expired };
-        group.add(expired.saturating_sub(last.done.saturating_add(ttl_nanos(ttl))));
+        match (expired.is_some(), last.result == UseResult::MaybeRenewed) {
+            (true, true) => delays.untimed.add(late),
+            (false, true) => delays.overdue_untimed += 1,
+            (true, false) if is_extended => delays.extended.add(late),
+            (true, false) => delays.expired.add(late),
+            (false, false) if is_extended => delays.overdue_extended.add(late),
+            (false, false) => delays.overdue.add(late),
+        }
     }
 }
 
 impl Delays {
     pub(super) fn evidence(&self) -> BTreeMap<String, u64> {
-        let mut evidence = BTreeMap::from_iter((self.untimed > 0).then(|| (UNTIMED.to_owned(), self.untimed)));
-        for (names, delays) in EVIDENCE_NAMES.into_iter().zip([&self.expired, &self.extended, &self.overdue]) {
+        let [untimed, _, at_most] = self.untimed.figures().map_or([None; 3], |figures| figures.map(Some));
+        let untimed = UNTIMED.into_iter().zip([untimed, at_most, (self.overdue_untimed > 0).then_some(self.overdue_untimed)]);
+        let mut evidence: BTreeMap<_, _> = untimed.filter_map(|(name, figure)| Some((name.to_owned(), figure?))).collect();
+        for (names, delays) in EVIDENCE_NAMES.into_iter().zip([&self.expired, &self.extended, &self.overdue, &self.overdue_extended]) {
             let Some(figures) = delays.figures() else { continue };
             evidence.extend(names.map(str::to_owned).into_iter().zip(figures));
         }
@@ -120,21 +134,34 @@ impl Delays {
 }
 
 impl LeaseExpiry {
-    /// The worst lateness under one leader in milliseconds, and whether that is only a lower bound because a lease was still overdue.
+    /// The worst lateness of any lease in milliseconds, and whether that is only a lower bound because a lease was still overdue. A new
+    /// leader explains why a lease is late, but whoever waits for that lease waits all the same.
     pub fn worst(&self) -> Option<(f64, bool)> {
-        let worst = self.expired.iter().chain(&self.overdue).map(|lateness| lateness.max_ms).max()?;
-        Some((worst as f64, self.overdue.is_some()))
+        let overdue = || self.overdue.iter().chain(&self.overdue_after_leader_change);
+        let all = self.expired.iter().chain(&self.expired_after_leader_change).chain(overdue());
+        Some((all.map(|lateness| lateness.max_ms).max()? as f64, overdue().next().is_some()))
+    }
+
+    /// How late the leases with a failed keep-alive can have been, in milliseconds. It may be infinite.
+    pub fn untimed_at_most(&self) -> f64 {
+        match (self.expired_untimed, self.expired_untimed_at_most_ms, self.overdue_untimed) {
+            (None, _, None) => 0.0,
+            (_, Some(ms), None) => ms as f64,
+            _ => f64::INFINITY,
+        }
     }
 
     /// Moves the figures out of the evidence of the check `leases`. None if no lease expired or was overdue.
     pub fn extract(findings: &mut [Finding]) -> Option<Self> {
         let evidence = &mut findings.iter_mut().find(|finding| finding.name == CHECK.name)?.evidence;
-        let [expired, expired_after_leader_change, overdue] = EVIDENCE_NAMES.map(|names| {
+        let [expired, expired_after_leader_change, overdue, overdue_after_leader_change] = EVIDENCE_NAMES.map(|names| {
             let [count, median_ms, max_ms] = names.map(|name| evidence.remove(name));
             Some(Lateness { count: count?, median_ms: median_ms?, max_ms: max_ms? })
         });
-        Some(Self { expired, expired_after_leader_change, overdue, expired_untimed: evidence.remove(UNTIMED) })
-            .filter(|expiry| *expiry != Self::default())
+        let [expired_untimed, expired_untimed_at_most_ms, overdue_untimed] = UNTIMED.map(|name| evidence.remove(name));
+        let timed = Self { expired, expired_after_leader_change, overdue, overdue_after_leader_change, ..Self::default() };
+        let expiry = Self { expired_untimed, expired_untimed_at_most_ms, ..timed };
+        (expiry != Self::default()).then_some(Self { overdue_untimed, ..expiry })
     }
 
     /// `4,091 leases expired, a median of 3.8 s and at worst 8.1 s late.`, and a sentence for each other group.
@@ -150,10 +177,14 @@ impl LeaseExpiry {
                 _ => format!("{} overdue leases were not seen to expire; the worst was at least {late} late.", count(leases)),
             }
         });
+        let overdue_extended = self.overdue_after_leader_change.map(|Lateness { count: leases, max_ms, .. }| {
+            let (leases, late) = (counted(leases, "lease"), duration(max_ms * MILLISECOND));
+            format!("{leases} that a new leader had extended had not expired by the end, the worst at least {late} late.")
+        });
         let untimed = self
             .expired_untimed
             .map(|leases| format!("{} expired after a failed keep-alive, so it is not known how late.", counted(leases, "lease")));
-        itertools::join([expired, extended, untimed, overdue].into_iter().flatten(), " ")
+        itertools::join([expired, extended, untimed, overdue, overdue_extended].into_iter().flatten(), " ")
     }
 }
 

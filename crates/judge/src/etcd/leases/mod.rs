@@ -252,9 +252,8 @@ impl Leases {
             review.ttls(id, lease, ttl);
             review.key_lists(id, lease);
             review.listed(id, lease, grant);
-            let left = review.abandoned(id, lease, ttl);
-            review.measure_lateness(lease, ttl, left.as_ref());
-            if let Some(left) = left {
+            review.measure_lateness(lease, ttl);
+            if let Some(left) = review.abandoned(id, lease, ttl) {
                 abandoned.push(late::sort_key(left.due), left);
             }
         }

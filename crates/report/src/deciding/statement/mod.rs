@@ -169,7 +169,8 @@ impl fmt::Display for Statement<'_> {
                 out,
                 "No operation succeeded in the measurement window ({}), so the run did not test the cluster under this load. Use a longer \
                  load.duration or a lower load.",
-                nonzero_counts(&[(load.achieved - load.succeeded(), "failed"), (load.succeeded(), "succeeded later")]).join(", ")
+                nonzero_counts(&[(load.all_failed(), "failed"), (load.abandoned(), "abandoned"), (load.succeeded(), "succeeded later")])
+                    .join(", ")
             ),
             Self::NothingSold(load) if load.rejected_because(RejectionCause::ScriptFailed) > 0 => write!(
                 out,

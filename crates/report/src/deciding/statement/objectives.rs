@@ -102,7 +102,7 @@ impl fmt::Display for NotMeasured {
             Self::NoSearch => "the load has not searched for it (load.arrivals.search)",
             Self::NoRequest => "the load sent no write and no linearizable read in that phase",
             Self::NoLeaderReported => "none of the members that were sampled reported itself as the leader",
-            Self::NoExpiry => "no lease expiry could be timed under one leader, on a cluster that ticketcd started",
+            Self::NoExpiry => "no lease expiry could be timed, which takes a lease with keys on a cluster that ticketcd started",
             Self::NoMemberMetrics => "the metrics of no member could be read twice in that phase",
             Self::NoMemberLatency => "no such operation in that phase is known to have been served by a member",
             Self::NoSwap => "no compare-and-swap transaction of the load succeeded",
@@ -123,25 +123,16 @@ impl fmt::Display for NotMeasured {
 /// Why a figure is not exact, and which settings would decide an objective that it leaves open. `None` for an exact figure.
 fn explain_unknown(precision: &Precision) -> Option<String> {
     let (why, remedy) = match precision {
-        Precision::Exact | Precision::AtLeast(Unfinished::NotStored) => return None,
+        Precision::Exact => return None,
         Precision::Bucket(BucketBounds { above_ms, at_most_ms }) => {
             let bounds =
                 [Some(*above_ms).filter(|ms| *ms > 0.0), *at_most_ms].into_iter().flatten().map(|ms| format!("{ms}ms")).join(" or ");
             ("etcd's histogram is no more precise than that".to_owned(), format!("use {bounds} as the bound"))
         }
-        Precision::AtLeast(Unfinished::Outage) => {
-            ("the load ended before an outage did, so the rest of it was not measured".to_owned(), "raise load.duration".to_owned())
+        Precision::AtLeast(unfinished) | Precision::UpTo(_, unfinished) => return explain_unfinished(unfinished),
+        Precision::Operations { unmeasured, .. } if unmeasured.lower_bounds().is_none() => {
+            return Some("some operations took longer than the bound and then failed".to_owned());
         }
-        Precision::AtLeast(Unfinished::Lease) => ("the run ended while a lease was overdue".to_owned(), "raise load.duration".to_owned()),
-        Precision::Undelivered { .. } => (
-            "the run ended before the watchers had received every event".to_owned(),
-            "lower the rate or load.workload.kv.watchers".to_owned(),
-        ),
-        Precision::AtLeast(Unfinished::Recovery) => return Some("the members were not seen to recover from a fault".to_owned()),
-        Precision::AtLeast(Unfinished::Members(names)) => (
-            format!("{} could not be measured throughout that phase", list(names.iter(), "and")),
-            "use a phase in which every running member responds for a few seconds".to_owned(),
-        ),
         Precision::Operations { unmeasured, timeout, .. } => {
             let timeout = match timeout {
                 Timeout::Load => "raise load.timeout above the bound",
@@ -150,13 +141,32 @@ fn explain_unknown(precision: &Precision) -> Option<String> {
             };
             let remedies = [
                 (unmeasured.timed_out, timeout),
-                (unmeasured.gave_up, "let buyers wait longer (load.strategy)"),
+                (unmeasured.gave_up, "let clients wait longer (load.strategy, or `hold` in the workload `coordination`)"),
                 (unmeasured.shed, "add clients (load.buyers)"),
                 (unmeasured.unfinished, "let the run finish"),
             ];
             let remedies = remedies.into_iter().filter(|(operations, _)| *operations > 0).map(|(_, remedy)| remedy).join(" and ");
             (format!("the true value is unknown because {}", unmeasured.lower_bounds()?), remedies)
         }
+    };
+    Some(format!("{why}; to decide it, {remedy}"))
+}
+
+fn explain_unfinished(unfinished: &Unfinished) -> Option<String> {
+    let (why, remedy) = match unfinished {
+        Unfinished::NotStored => return None,
+        Unfinished::Recovery => return Some("the members were not seen to recover from a fault".to_owned()),
+        Unfinished::KeepAlive => return Some("a keep-alive failed, so it is not known when its lease was due".to_owned()),
+        Unfinished::Collectors => return Some("some writes timed out, or never reached a member's watch".to_owned()),
+        Unfinished::Outage => ("the load ended before an outage did, so the rest of it was not measured", "raise load.duration"),
+        Unfinished::Lease => ("the run ended while a lease was overdue", "raise load.duration"),
+        Unfinished::Watchers => {
+            ("the run ended before the watchers had received every event", "lower the rate or load.workload.kv.watchers")
+        }
+        Unfinished::Members(names) => (
+            &*format!("{} could not be measured throughout that phase", list(names.iter(), "and")),
+            "use a phase in which every running member responds for a few seconds",
+        ),
     };
     Some(format!("{why}; to decide it, {remedy}"))
 }

@@ -30,6 +30,8 @@ pub enum Outcome {
     Declined,
     /// The buyer stopped waiting for a lock that others held. Like any conflict it counts as succeeded, but its latency is a lower bound.
     GaveUp,
+    /// Its client stopped waiting for a lock or an election on purpose. It neither succeeded nor failed, and its latency is a lower bound.
+    Abandoned,
     /// It ended with an error. It has no latency, because a quick refusal does not make a cluster fast.
     Error,
     /// One of its requests got no response in time.
@@ -51,13 +53,14 @@ impl Outcome {
 
     /// Whether the operation would have taken at least its recorded latency, and possibly any time longer.
     pub fn is_lower_bound(self) -> bool {
-        matches!(self, Self::GaveUp | Self::TimedOut | Self::Shed | Self::Unfinished)
+        matches!(self, Self::GaveUp | Self::Abandoned | Self::TimedOut | Self::Shed | Self::Unfinished)
     }
 
     /// The name of the field of [`OutcomeCounts`] that counts it, in the singular.
     pub fn name(self) -> &'static str {
         match self {
             Self::Succeeded | Self::Declined | Self::GaveUp => "succeeded",
+            Self::Abandoned => "abandoned",
             Self::Error => "error",
             Self::TimedOut => "timed_out",
             Self::Shed => "shed",
@@ -79,12 +82,20 @@ pub struct OutcomeCounts {
     pub shed: u64,
     /// They were still in flight when the record ended.
     pub unfinished: u64,
+    /// Their clients stopped waiting for a lock or an election on purpose, as the workload `coordination` does without a `hold` time.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub abandoned: u64,
+}
+
+fn is_zero(count: &u64) -> bool {
+    *count == 0
 }
 
 impl OutcomeCounts {
     pub fn add(&mut self, outcome: Outcome) {
         *match outcome {
             Outcome::Succeeded | Outcome::Declined | Outcome::GaveUp => &mut self.succeeded,
+            Outcome::Abandoned => &mut self.abandoned,
             Outcome::Error => &mut self.errors,
             Outcome::TimedOut => &mut self.timed_out,
             Outcome::Shed => &mut self.shed,
@@ -97,7 +108,7 @@ impl OutcomeCounts {
     }
 
     pub fn ended(&self) -> u64 {
-        self.succeeded.saturating_add(self.failed())
+        self.succeeded.saturating_add(self.abandoned).saturating_add(self.failed())
     }
 
     pub fn due(&self) -> u64 {
@@ -108,6 +119,7 @@ impl OutcomeCounts {
     pub fn parts(&self) -> Vec<String> {
         nonzero_counts(&[
             (self.succeeded, "succeeded"),
+            (self.abandoned, "abandoned"),
             (self.errors, "ended with an error"),
             (self.timed_out, "timed out"),
             (self.shed, "shed"),
@@ -175,8 +187,15 @@ impl Sample {
     pub fn microseconds(&self, clock: Clock) -> Option<u64> {
         match (self.outcome, clock) {
             (Outcome::Declined | Outcome::Error, _) | (Outcome::Shed, Clock::Service) => None,
-            (_, Clock::Service) => Some(self.service_us),
-            (_, Clock::Response) => Some(self.response_us),
+            _ => Some(self.took_us(clock)),
+        }
+    }
+
+    /// How long its client waited, whatever the outcome.
+    pub(crate) fn took_us(&self, clock: Clock) -> u64 {
+        match clock {
+            Clock::Service => self.service_us,
+            Clock::Response => self.response_us,
         }
     }
 }
@@ -235,7 +254,9 @@ impl Operations {
             Event::QueryClosed(query) => {
                 let failed = self.failures.of_query(query);
                 let member = self.attribution.close_query(query);
-                return Some(self.end(Sample::new(query.purpose, query.due, query.sent, query.done, false).at_member(member), failed));
+                let outcome = if self.failures.was_abandoned(query) { Outcome::Abandoned } else { Outcome::Succeeded };
+                let sample = Sample::new(query.purpose, query.due, query.sent, query.done, false).with_outcome(outcome);
+                return Some(self.end(sample.at_member(member), failed));
             }
             Event::Load(sample) => self.shed.observe(sample, self.measured?),
             _ => {}

@@ -51,9 +51,11 @@ impl Outages {
     /// The leaderless time between a reign and the next.
     fn gap_after(&self, reign: &Reign, next: Option<&Reign>, timeline: &Timeline, disruptions: &Disruptions) -> Option<Gap> {
         let noticed = reign.until?;
-        let began = timeline.fault_that_cost(reign.leader.member, noticed).map_or(noticed, |fault| fault.clamp(reign.from, noticed));
-        let ended = next.map_or(timeline.last, |next| next.from).max(began);
-        let gap = self.with_quorum.gaps(began, ended, disruptions).max_by_key(Gap::length)?;
+        let faults = timeline.faults_that_cost(reign.leader.member, noticed).unwrap_or((noticed, noticed));
+        let [first, last] = <[Nanos; 2]>::from(faults).map(|began| began.clamp(reign.from, noticed));
+        let ended = next.map_or(timeline.last, |next| next.from).max(last);
+        // An earlier fault counts if nothing has succeeded since, so that a second fault cannot shorten the time.
+        let gap = self.with_quorum.gaps(first, ended, disruptions).filter(|gap| gap.ended >= last).max_by_key(Gap::length)?;
         (next.is_some_and(|next| next.leader != reign.leader) || gap.length() >= SILENCE_MIN).then_some(gap)
     }
 }

@@ -32,7 +32,6 @@ use self::stranded::Stranded;
 use crate::measuring::availability::{AvailabilityResult, LoadAvailability, Outage, RequestCounts};
 use crate::measuring::failure_causes::{FailedAttempt, FailureCause};
 use crate::measuring::intervals::INTERVALS_MAX;
-use crate::measuring::ranked::Ranked;
 use crate::measuring::spool::Spool;
 use crate::measuring::traffic::Class;
 use crate::measuring::windows::{FOLLOW_ON_TIME, SECOND, Timeline, Window};
@@ -41,7 +40,7 @@ use crate::measuring::windows::{FOLLOW_ON_TIME, SECOND, Timeline, Window};
 const TICK: Nanos = SECOND / 10;
 /// Under a fault, a gap at the end of the load is an unfinished outage from this length on, even if no request shows it.
 const UNFINISHED_MIN: Nanos = SECOND / 2;
-/// A gap that is this many times as long as the median one is more than a pause between two requests.
+/// A gap of this many times the mean time between two requests is more than a pause.
 const UNUSUAL_FACTOR: u64 = 3;
 
 /// A request in flight.
@@ -81,8 +80,18 @@ pub(crate) struct Outages {
     pub(crate) may_idle: bool,
 }
 
+/// What the window of a fault is charged with.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Charge {
+    /// Everything that overlaps it. This is what the metrics mean.
+    InFull,
+    /// Only what that fault is the likeliest cause of, so that a table of faults counts nothing twice.
+    Share,
+}
+
 /// What is worked out once for all windows.
 struct Context<'run> {
+    charge: Charge,
     timeline: &'run Timeline,
     load: Window,
     disruptions: Disruptions,
@@ -209,19 +218,19 @@ impl Outages {
         meant.map(|kind| self.services[kind as usize].requests(window.from, window.until)).sum()
     }
 
-    /// The availability in a part of the load. What a fault caused belongs to the window during it, even if it ends later: an outage counts
-    /// in full there, and so does a request that times out afterwards. In other windows, outages are cut at their ends.
+    /// The availability in a part of the load. Whatever overlaps a fault belongs to the window during it, even if it ends later: an outage
+    /// counts in full there, and so does a request that times out afterwards. In other windows, outages are cut at their ends.
     pub(crate) fn in_window(&self, window: &Window, timeline: &Timeline) -> AvailabilityResult {
-        self.measure(window, &self.context(timeline))
+        self.measure(window, &self.context(timeline, Charge::InFull))
     }
 
     /// The availability during each fault of the plan; none for a fault that was not injected.
-    pub(crate) fn by_fault(&self, timeline: &Timeline) -> Vec<Option<AvailabilityResult>> {
-        let context = self.context(timeline);
+    pub(crate) fn by_fault(&self, timeline: &Timeline, charge: Charge) -> Vec<Option<AvailabilityResult>> {
+        let context = self.context(timeline, charge);
         (0..timeline.faults.len()).map(|fault| timeline.during(fault).map(|window| self.measure(&window, &context))).collect()
     }
 
-    fn context<'run>(&self, timeline: &'run Timeline) -> Context<'run> {
+    fn context<'run>(&self, timeline: &'run Timeline, charge: Charge) -> Context<'run> {
         let (load, disruptions) = (timeline.load().unwrap_or_default(), Disruptions::new(timeline));
         let longest_pause = |service: &Service| if self.may_idle { service.longest_pause(&load, timeline, &disruptions) } else { None };
         let leaderless = self.leaderless_times(&load, timeline, &disruptions).unwrap_or_default();
@@ -229,7 +238,7 @@ impl Outages {
         let stranded = self.stranded.times().filter(|_| !self.is_of_program).flat_map(|time| time.without(&leaderless));
         let stranded = stranded.filter(|time| time.length() > 0).collect();
         let own_pauses = self.own_pauses.between_faults(timeline);
-        Context { stranded, own_pauses, longest_pauses: self.services.each_ref().map(longest_pause), timeline, load, disruptions }
+        Context { charge, stranded, own_pauses, longest_pauses: self.services.each_ref().map(longest_pause), timeline, load, disruptions }
     }
 
     fn measure(&self, window: &Window, context: &Context<'_>) -> AvailabilityResult {
@@ -243,13 +252,13 @@ impl Outages {
             read_outage: self.outage(Access::Read, window, context),
             leader_outage: self.leaderless_times(window, timeline, disruptions).map(|gaps| {
                 let is_open = gaps.last().is_some_and(|last| cut(*last).ended >= timeline.last.max(load.until));
-                longest_outage(gaps.into_iter().map(cut).flat_map(|gap| gap.without(&context.own_pauses)), is_open, window, timeline)
+                longest_outage(gaps.into_iter().map(cut).flat_map(|gap| gap.without(&context.own_pauses)), is_open, window, context)
             }),
             failed_requests: self.failed_requests(window, context),
         }
     }
 
-    fn failed_requests(&self, window: &Window, Context { timeline, load, .. }: &Context<'_>) -> u64 {
+    fn failed_requests(&self, window: &Window, Context { timeline, load, charge, .. }: &Context<'_>) -> u64 {
         let until = match window.fault {
             Some(fault) => timeline.faults[fault].until.map_or(Nanos::MAX, |healed| healed.saturating_add(FOLLOW_ON_TIME)),
             // The last operations of the load send their requests after its end.
@@ -257,7 +266,12 @@ impl Outages {
             None => window.until,
         };
         let belongs = |failed: &FailedAttempt| match window.fault {
-            Some(fault) => failed.faults(timeline).first() == Some(&fault),
+            Some(fault) if *charge == Charge::Share => failed.faults(timeline).first() == Some(&fault),
+            Some(fault) => {
+                let fault = &timeline.faults[fault];
+                fault.is_active(failed.sent, failed.done)
+                    || (window.from..until).contains(&failed.sent) && failed.may_follow(fault, timeline)
+            }
             None => (window.from..until).contains(&failed.sent),
         };
         self.failed.range(window.from..until).chain(self.ended_waits.values().copied()).filter(belongs).count() as u64
@@ -265,7 +279,7 @@ impl Outages {
 
     /// The longest gap between the successful requests of one kind. None if the load sent no such request in the window.
     fn outage(&self, access: Access, window: &Window, context: &Context<'_>) -> Option<Outage> {
-        let Context { timeline, load, disruptions, longest_pauses, stranded, own_pauses } = context;
+        let Context { timeline, load, disruptions, longest_pauses, stranded, own_pauses, .. } = context;
         let service = &self.services[access as usize];
         let (from, until) = if window.fault.is_some() { service.widen(window, load, disruptions) } else { (window.from, window.until) };
         let until = until.min(load.until);
@@ -278,19 +292,23 @@ impl Outages {
         let of_etcd = |gap: Gap| gap.without(stranded).flat_map(|part| part.without(own_pauses));
         let gaps = || service.gaps(from, until, disruptions).map(waited).flat_map(of_etcd);
         if until < load.until {
-            return Some(longest_outage(gaps(), false, window, timeline));
+            return Some(longest_outage(gaps(), false, window, context));
         }
-        let mut last = None;
-        let earlier: Ranked = gaps().filter_map(|gap| last.replace(gap)).map(|gap| gap.length()).collect();
-        let (last, is_open) = match last? {
-            last if last.ended < until => (last, false),
-            last => self.follow_last_gap(service, last, earlier.median().unwrap_or(0), context),
-        };
-        Some(longest_outage(gaps().take(earlier.count() as usize).chain([last]), is_open, window, timeline))
+        let (earlier, last) = gaps().enumerate().last()?;
+        let (last, is_open) = if last.ended < until { (last, false) } else { self.follow_last_gap(service, last, context) };
+        Some(longest_outage(gaps().take(earlier).chain([last]), is_open, window, context))
+    }
+
+    /// The shortest gap that is more than a pause between two requests. It follows from what was sent and not from what succeeded, so
+    /// that earlier failures cannot make a gap look normal. A program's gaps contain no pauses.
+    fn unusual_gap(&self, load: &Window) -> Nanos {
+        let sent: u64 = self.services.iter().map(|service| service.requests(load.from, Nanos::MAX) + service.in_flight).sum();
+        let usual = if self.may_idle { 0 } else { (load.until - load.from) / sent.max(1) };
+        usual.saturating_mul(UNUSUAL_FACTOR).max(TICK)
     }
 
     /// The gap in which the load ended, as far as it is known to have lasted, and whether it is an outage whose end was not seen.
-    fn follow_last_gap(&self, service: &Service, last: Gap, usual: Nanos, context: &Context<'_>) -> (Gap, bool) {
+    fn follow_last_gap(&self, service: &Service, last: Gap, context: &Context<'_>) -> (Gap, bool) {
         let Context { timeline, load, disruptions, .. } = context;
         let until = load.until;
         let end = &Window { from: until.saturating_sub(1).max(load.from), until, ..Window::default() };
@@ -302,7 +320,7 @@ impl Outages {
             let stops_all = fault.can_stop_quorum || fault.members.len() == timeline.leadership.members();
             stops_all && !fault.only_slows() && fault.from.is_some_and(|from| last.began <= from.saturating_add(TICK))
         });
-        let has_begun = lacks_leader || follows_fault || last.length() >= TICK.max(usual.saturating_mul(UNUSUAL_FACTOR));
+        let has_begun = lacks_leader || follows_fault || last.length() >= self.unusual_gap(load);
         // The last requests of the load show how an outage went on, whoever caused it.
         if let Some(served) = service.served_after(until, disruptions).filter(|_| has_begun) {
             return (Gap { ended: served, ..last }, false);
@@ -337,12 +355,16 @@ impl Outages {
     }
 }
 
-/// The longest of the gaps in a window. The window of a fault counts only that fault's share of each gap. If the last
-/// gap `is_open`, its end was not seen.
-fn longest_outage(gaps: impl Iterator<Item = Gap>, is_open: bool, window: &Window, timeline: &Timeline) -> Outage {
+/// The longest of the gaps in a window. If the last gap `is_open`, its end was not seen.
+fn longest_outage(
+    gaps: impl Iterator<Item = Gap>,
+    is_open: bool,
+    window: &Window,
+    Context { timeline, charge, .. }: &Context<'_>,
+) -> Outage {
     let (mut longest, mut is_lower_bound) = (Gap { began: window.from, ended: window.from }, false);
     for gap in gaps {
-        let charged = window.fault.map_or(Some(gap), |fault| share_of_fault(gap, fault, timeline));
+        let charged = window.fault.filter(|_| *charge == Charge::Share).map_or(Some(gap), |fault| share_of_fault(gap, fault, timeline));
         longest = charged.filter(|charged| charged.length() >= longest.length()).unwrap_or(longest);
         // Another fault may have taken the last gap over.
         is_lower_bound = is_open && charged.is_some_and(|charged| charged.ended == gap.ended);

@@ -92,11 +92,11 @@ impl Load {
     }
 }
 
-/// The outages of writes and of reads in milliseconds, and the failed requests.
+/// The outages of writes and of reads in milliseconds, and the failed requests. For a fault, they are its share in the table.
 fn figures(statistics: &Statistics, window: &str) -> (Option<u64>, Option<u64>, u64) {
     let timeline = &statistics.timeline;
     let window = timeline.windows().into_iter().find(|candidate| candidate.name == window).unwrap();
-    let result = statistics.outages.in_window(&window, timeline);
+    let result = statistics.outages.measure(&window, &statistics.outages.context(timeline, Charge::Share));
     let length = |outage: Outage| (outage.seconds * 1e3).round() as u64;
     (result.write_outage.map(length), result.read_outage.map(length), result.failed_requests)
 }
@@ -273,6 +273,36 @@ fn an_outage_belongs_to_the_later_fault_even_if_that_takes_a_moment_to_act() {
 }
 
 #[test]
+fn the_metrics_during_a_fault_include_what_the_table_charges_to_another() {
+    let mut load = Load::default();
+    load.report(0, 10_000, Some((1, 2)));
+    load.serve(put, 10, 2_990);
+    load.fault_on(&[2], 2_995, 7_000);
+    load.call(put(), (3_100, 5_100), timeout(), false);
+    load.serve(put, 6_000, 10_000);
+    load.events.push((1, Event::Sample(MemberSample { member: MemberIndex(4), at: 0, status: None, took: 0 })));
+    load.fault(3_000, 7_000);
+    let statistics = load.statistics();
+    let of_follower = |charge| {
+        let cost = statistics.outages.by_fault(&statistics.timeline, charge).remove(0).unwrap();
+        (cost.write_outage.unwrap().seconds, cost.failed_requests)
+    };
+    assert_eq!([Charge::Share, Charge::InFull].map(of_follower), [(0.01, 0), (3.01, 1)]);
+}
+
+#[test]
+fn an_election_counts_even_if_it_ends_after_the_load_or_never() {
+    for (elected, expected) in [(Some((2, 3)), (1.0, false)), (None, (0.0, true))] {
+        let mut load = Load::default();
+        load.report(0, 9_400, Some((1, 2)));
+        load.report(9_600, 10_400, None);
+        load.report(10_600, 11_000, elected);
+        let changes = crate::measuring::metrics::measure("leader_changes".parse().unwrap(), "steady", &load.statistics(), &[]).unwrap();
+        assert_eq!((changes.value, changes.is_lower_bound()), expected);
+    }
+}
+
+#[test]
 fn an_outage_that_outlasts_the_load_is_a_lower_bound() {
     for (healed, served_again, expected) in [(14_000, 14_000, (2.0, true)), (8_500, 9_000, (1.0, false))] {
         let mut load = Load::default();
@@ -405,7 +435,7 @@ fn stranded_client(leader: u64) -> Load {
 
 fn write_outage_ms(load: Load) -> f64 {
     let statistics = load.statistics();
-    let during = statistics.outages.by_fault(&statistics.timeline).remove(0).unwrap().write_outage.unwrap().seconds;
+    let during = statistics.outages.by_fault(&statistics.timeline, Charge::Share).remove(0).unwrap().write_outage.unwrap().seconds;
     assert_eq!(statistics.outages.of_load(&statistics.timeline).unwrap().whole.write_outage.unwrap().seconds, during);
     (during * 1e3).round()
 }

@@ -79,7 +79,7 @@ fn assert_export_agrees(run: &Run, expected: OutcomeCounts) {
     let rows: Vec<Vec<&str>> = csv.lines().skip(1).map(|line| line.split(',').collect()).collect();
     let with_outcome = |outcome: &str| rows.iter().filter(|row| row[0] != "compact" && row[6] == outcome).count() as u64;
     let [succeeded, errors, timed_out, shed, unfinished] = ["succeeded", "error", "timed_out", "shed", "unfinished"].map(with_outcome);
-    assert_eq!(OutcomeCounts { succeeded, errors, timed_out, shed, unfinished }, expected);
+    assert_eq!(OutcomeCounts { succeeded, errors, timed_out, shed, unfinished, abandoned: 0 }, expected);
 
     // Sorting is an independent way to the percentile. The histogram has three significant digits.
     let puts = rows.iter().filter(|row| row[0] == "put").filter_map(|row| row[4].parse::<f64>().ok());
