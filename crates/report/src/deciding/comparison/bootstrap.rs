@@ -8,21 +8,19 @@
 use itertools::Itertools as _;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
-use statrs::distribution::{ContinuousCDF as _, StudentsT};
-use statrs::statistics::Statistics as _;
 use ticketcd_base::settings::metric::{Access, Clock, Metric, Resource, Statistic, Timed, Unit};
 use ticketcd_history::annotation::Purpose;
 
+use super::runs::{plausible, relative};
 use super::side::{Latencies, Run, Side, quantile};
 use super::{ChangeOutcome, MetricChange};
-use crate::deciding::matrix::ranking::REPETITIONS_MIN;
 use crate::deciding::spread::figure;
 use crate::measuring::availability::{AvailabilityResult, Outage};
 use crate::measuring::latency::{line_of, tag};
 use crate::measuring::series::SecondResult;
 
 /// With this many, the outermost quantile of a comparison of ten figures is the fifth resample from the end.
-const RESAMPLES: usize = 2_000;
+pub(super) const RESAMPLES: usize = 2_000;
 
 /// Intervals of one run, at most: a long run is compared in longer intervals.
 const INTERVALS_MAX: usize = 120;
@@ -45,6 +43,15 @@ pub(super) struct Measure {
 }
 
 impl Measure {
+    pub(super) fn name(&self) -> String {
+        self.fault.map_or_else(|| self.metric.to_string(), |fault| format!("{} during fault {}", self.metric, fault + 1))
+    }
+
+    /// The figure of each run, for the baseline and for the candidate.
+    pub(super) fn of_runs(&self) -> [Vec<f64>; 2] {
+        [&self.baseline, &self.candidate].map(|side| side.runs.iter().filter_map(|run| side.of(run.iter())).collect())
+    }
+
     /// Whether a side has so few seconds with data that resamples may all be alike just because there is nothing else to sample.
     pub(super) fn is_thin(&self) -> bool {
         [&self.baseline, &self.candidate].iter().any(|side| side.runs.iter().map(Vec::len).sum::<usize>() < INTERVALS_MIN)
@@ -169,7 +176,7 @@ fn disturbed_parts(runs: &[&Run]) -> Vec<Option<usize>> {
 
 fn availability(run: &Run, fault: Option<usize>) -> Option<&AvailabilityResult> {
     match fault {
-        Some(fault) => run.result.faults.get(fault)?.availability.as_ref(),
+        Some(fault) => run.result.faults.get(fault).and_then(|fault| fault.availability_during.as_ref().or(fault.availability.as_ref())),
         None => run.result.availability.as_ref().map(|availability| &availability.whole),
     }
 }
@@ -202,30 +209,22 @@ fn merged(seconds: &[Interval]) -> Vec<Interval> {
 }
 
 /// The change of a figure with its interval. `None` when a side has no such figure.
-pub(super) fn change(measure: &Measure, level: f64) -> Option<MetricChange> {
-    let Measure { metric, fault, baseline, candidate, bounds_from } = measure;
+pub(super) fn change(measure: &Measure, level: f64, resamples: usize) -> Option<MetricChange> {
+    let Measure { metric, baseline, candidate, bounds_from, .. } = measure;
     let unit = metric.unit();
-    let change = |before: f64, after: f64| match unit {
-        Unit::Share => Some(after - before),
-        // A baseline that never lost its leader has no outage, which counts as one millisecond.
-        _ if matches!(metric, Metric::Outage(_) | Metric::LeaderOutage) => Some((after - before) / before.max(1e3)),
-        // Often the baseline has none.
-        Unit::Count => Some((after - before) / before.max(1.0)),
-        Unit::Milliseconds | Unit::PerSecond | Unit::Bytes | Unit::Processors => (before > 0.0).then(|| after / before - 1.0),
-    };
+    let change = |before, after| relative(*metric, before, after);
     let (before, after) = (baseline.figure()?, candidate.figure()?);
     let mut random = ChaCha8Rng::seed_from_u64(1);
     // With one figure on each side, all resamples are the same.
-    let resamples = if [baseline, candidate].iter().all(|side| side.runs.iter().flatten().count() == 1) { 1 } else { RESAMPLES };
+    let resamples = if [baseline, candidate].iter().all(|side| side.runs.iter().flatten().count() == 1) { 1 } else { resamples };
     let changes = (0..resamples).filter_map(|_| change(baseline.resample(&mut random)?, candidate.resample(&mut random)?));
     let changes: Vec<f64> = changes.sorted_by(f64::total_cmp).collect();
     let quantile = |share: f64| changes.get((share * (changes.len().saturating_sub(1)) as f64).round() as usize).copied();
     let tail = (1.0 - level) / 2.0;
-    let of_runs = [baseline, candidate].map(|side| side.runs.iter().filter_map(|run| side.of(run.iter())).collect_vec());
-    let [least, most] = plausible(after, &of_runs, tail, unit != Unit::Share).unwrap_or([after; 2]);
+    let [least, most] = plausible(after, &measure.of_runs(), tail, unit != Unit::Share).unwrap_or([after; 2]);
     let scale = if unit == Unit::Milliseconds { 1e-3 } else { 1.0 };
     Some(MetricChange {
-        metric: fault.map_or_else(|| metric.to_string(), |fault| format!("{metric} during fault {}", fault + 1)),
+        metric: measure.name(),
         unit,
         more_is_better: unit == Unit::PerSecond,
         baseline: before * scale,
@@ -238,18 +237,6 @@ pub(super) fn change(measure: &Measure, level: f64) -> Option<MetricChange> {
         runs_needed: None,
         outcome: ChangeOutcome::Inconclusive,
     })
-}
-
-/// Student's t interval around the candidate's figure, from the spread of the runs on both sides. None with too few runs.
-fn plausible(figure: f64, of_runs: &[Vec<f64>; 2], tail: f64, is_ratio: bool) -> Option<[f64; 2]> {
-    let [one, other] = Some(of_runs.each_ref().map(Vec::len)).filter(|runs| runs.iter().all(|runs| *runs >= REPETITIONS_MIN))?;
-    let has_logarithms = is_ratio && of_runs.iter().flatten().all(|value| *value > 0.0);
-    let squares =
-        |runs: &Vec<f64>| runs.iter().map(|run| if has_logarithms { run.ln() } else { *run }).variance() * (runs.len() - 1) as f64;
-    let freedom = (one + other - 2) as f64;
-    let error = (of_runs.iter().map(squares).sum::<f64>() / freedom * (1.0 / one as f64 + 1.0 / other as f64)).sqrt();
-    let margin = StudentsT::new(0.0, 1.0, freedom).ok()?.inverse_cdf(1.0 - tail) * error;
-    Some([-margin, margin].map(|step| if has_logarithms { figure * step.exp() } else { (figure + step).max(0.0) }))
 }
 
 /// The runs of one side, ready to be sampled from.
@@ -329,50 +316,9 @@ mod tests {
 
     #[test]
     fn a_change_lies_within_its_interval() {
-        let change = change(&measure("purchases_per_second", rates(100.0), rates(50.0)), 0.95).unwrap();
+        let change = change(&measure("purchases_per_second", rates(100.0), rates(50.0)), 0.95, RESAMPLES).unwrap();
         assert!((change.change + 0.5).abs() < 0.01, "{change:?}");
         assert!(change.low <= change.change && change.change <= change.high && change.high < -0.4, "{change:?}");
-    }
-
-    #[test]
-    fn the_margin_of_three_runs_a_side_is_the_one_in_the_tables() {
-        // Both sides have a variance of 1, and 97.5% of Student's t with four degrees of freedom lie below 2.776.
-        let [low, high] = plausible(10.0, &[vec![1.0, 2.0, 3.0], vec![9.0, 10.0, 11.0]], 0.025, false).unwrap();
-        let margin = 2.776 * (2.0_f64 / 3.0).sqrt();
-        assert!((low - (10.0 - margin)).abs() < 0.001 && (high - (10.0 + margin)).abs() < 0.001, "{low} to {high}");
-    }
-
-    /// How many of 1,000 comparisons find a change in any of their metrics, if the candidate's are higher by `factor`.
-    /// Each run has its own speed, each metric its own noise, and one run in twenty is much slower than the others.
-    fn found_in_simulation(runs: usize, factor: f64, metrics: usize, tail: f64) -> usize {
-        let mut random = ChaCha8Rng::seed_from_u64(7);
-        let noise = |random: &mut ChaCha8Rng, size: f64| (size * ((0..12).map(|_| random.random::<f64>()).sum::<f64>() - 6.0)).exp();
-        let mut finds_a_change = || {
-            let speeds = [1.0, factor].map(|factor| {
-                (0..runs).map(|_| factor * noise(&mut random, 0.07) * if random.random_bool(0.05) { 1.4 } else { 1.0 }).collect_vec()
-            });
-            (0..metrics).any(|_| {
-                let of_runs = speeds.each_ref().map(|speeds| speeds.iter().map(|speed| speed * noise(&mut random, 0.05)).collect_vec());
-                let [before, after] = of_runs.each_ref().map(|runs| runs.iter().mean());
-                let [low, high] = plausible(after, &of_runs, tail, true).unwrap();
-                low > before || high < before
-            })
-        };
-        (0..1_000).filter(|_| finds_a_change()).count()
-    }
-
-    #[test]
-    fn at_most_one_in_twenty_comparisons_of_identical_plans_finds_a_change() {
-        for runs in [3, 5, 10] {
-            let found = found_in_simulation(runs, 1.0, 10, 0.05 / 10.0 / 2.0);
-            assert!(found <= 50, "{found} of 1,000 with {runs} runs");
-        }
-    }
-
-    #[test]
-    fn three_runs_a_side_show_that_a_gated_metric_has_doubled() {
-        let found = found_in_simulation(3, 2.0, 1, 0.04 / 2.0);
-        assert!(found >= 950, "{found} of 1,000");
     }
 
     #[test]
@@ -383,7 +329,7 @@ mod tests {
             candidate: side([110.0, 115.0, 120.0]),
             ..measure("purchases_per_second", vec![], vec![])
         };
-        let change = change(&sides, 0.995).unwrap();
+        let change = change(&sides, 0.995, RESAMPLES).unwrap();
         assert!(change.low < 0.0 && change.high > change.change, "{change:?}");
     }
 
@@ -393,23 +339,23 @@ mod tests {
             measure("purchases_per_second", rates(100.0), rates(100.0)),
             measure("purchase.response.p50", latencies(2_000), latencies(2_000)),
         ] {
-            let change = change(&measure, 0.95).unwrap();
+            let change = change(&measure, 0.95, RESAMPLES).unwrap();
             assert!(change.change == 0.0 && change.low <= 0.0 && change.high >= 0.0, "{change:?}");
         }
     }
 
     #[test]
     fn quantiles_are_of_all_latencies_together_in_milliseconds() {
-        let change = change(&measure("purchase.response.p50", latencies(2_000), latencies(22_000)), 0.95).unwrap();
+        let change = change(&measure("purchase.response.p50", latencies(2_000), latencies(22_000)), 0.95, RESAMPLES).unwrap();
         assert!((change.baseline - 2.0).abs() < 0.01 && (change.candidate - 22.0).abs() < 0.01, "{change:?}");
         assert!(change.low > 9.0, "{change:?}");
     }
 
     #[test]
     fn without_a_baseline_there_is_no_change() {
-        assert!(change(&measure("purchases_per_second", rates(0.0), Vec::new()), 0.95).is_none());
+        assert!(change(&measure("purchases_per_second", rates(0.0), Vec::new()), 0.95, RESAMPLES).is_none());
         let shares = |share| vec![Interval::quotient(share, 1.0); 5];
-        let change = change(&measure("shed_share", shares(0.0), shares(0.25)), 0.95).unwrap();
+        let change = change(&measure("shed_share", shares(0.0), shares(0.25)), 0.95, RESAMPLES).unwrap();
         assert_eq!((change.change, change.low, change.high), (0.25, 0.25, 0.25));
     }
 

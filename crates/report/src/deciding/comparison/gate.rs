@@ -2,19 +2,27 @@
 //!
 //! Each run and each gated metric gets a check. One failed check fails the gate. A pass needs at least one judged metric and no
 //! undecided check.
+//!
+//! An interval can only fail a metric. It plays no part in a pass, because a slow run widens it, and must not help the candidate by that.
 
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_base::settings::metric::Metric;
+use ticketcd_base::settings::metric::{Metric, Timed};
+use ticketcd_history::annotation::Purpose;
 
+use super::bootstrap::{Measure, measures};
+use super::runs::Worsening;
 use super::side::{Run, Side};
-use super::{ChangeOutcome, Comparison, MetricChange, REPETITIONS_MIN, metric_of};
+use super::{Comparison, MetricChange, REPETITIONS_MIN, SPREAD_OF_RUNS, Subject, metric_of};
 use crate::deciding::result::RunVerdict;
 use crate::deciding::spread::figure;
 use crate::measuring::bottleneck::disturbance;
 use crate::measuring::latency::line_of;
 use crate::measuring::settling::SteadyState;
+
+/// A kind of operation that the baseline's runs made less often than this may be missing from a candidate's run by chance.
+const OPERATIONS_MIN: u64 = 10;
 
 /// What a gate demands of a candidate.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -99,6 +107,8 @@ pub enum GateReason {
     Regressed,
     /// The metric's change is beyond the threshold, but part of its interval is not.
     Unconfirmed,
+    /// The metric is within the threshold over all runs together, but beyond it if every run counts alike.
+    UnevenRuns,
     /// Each side needs this many runs before the metric can be judged.
     RunsNeeded(usize),
     /// The outcome depends on a figure that is only a lower bound.
@@ -114,7 +124,14 @@ pub enum GateReason {
 }
 
 /// Decides a gate, and leaves its `summary` empty. `is_forced` accepts disturbed and unsettled runs, but no run that did not pass or did not finish.
-pub(super) fn decide(rule: &GateRule, comparison: &Comparison, baseline: &Side, candidate: &Side, is_forced: bool) -> Gate {
+pub(super) fn decide(
+    rule: &GateRule,
+    comparison: &Comparison,
+    measures: &[Measure],
+    baseline: &Side,
+    candidate: &Side,
+    is_forced: bool,
+) -> Gate {
     let mut checks = candidate.iter().map(|run| check_run(run, GateSubject::Candidate, is_forced)).collect_vec();
     checks.extend(candidate.iter().filter_map(|run| run.incomplete_matrix.clone()).unique().map(|name| GateCheck {
         subject: GateSubject::Candidate,
@@ -125,7 +142,7 @@ pub(super) fn decide(rule: &GateRule, comparison: &Comparison, baseline: &Side, 
     checks.extend(baseline.iter().map(|run| check_run(run, GateSubject::Baseline, is_forced)));
     // The figures of runs that are not comparable must not accuse the candidate either.
     if is_forced || comparison.mismatches.is_empty() {
-        checks.extend(check_metrics(rule, comparison, baseline, candidate));
+        checks.extend(check_metrics(rule, comparison, measures, baseline, candidate));
     }
     let is_violation =
         |check: &GateCheck| check.subject == GateSubject::Candidate && check.reason == GateReason::Verdict(RunVerdict::Violation);
@@ -161,12 +178,13 @@ fn check_run(run: &Run, subject: GateSubject, is_forced: bool) -> GateCheck {
     GateCheck { subject, name: run.described.directory.clone(), outcome: Some(outcome), reason }
 }
 
-fn check_metrics(rule: &GateRule, comparison: &Comparison, baseline: &Side, candidate: &Side) -> Vec<GateCheck> {
+fn check_metrics(rule: &GateRule, comparison: &Comparison, measures: &[Measure], baseline: &Side, candidate: &Side) -> Vec<GateCheck> {
     let runs = || baseline.iter().chain(candidate);
     let (mut required, mut others) = (rule.metrics.clone(), Vec::new());
     if required.is_empty() {
         // A rate search is about its capacity, so it cannot pass on the members' memory alone.
         required.extend(runs().any(|run| run.result.capacity.is_some()).then(|| Metric::Capacity.to_string()));
+        required.extend(vanished(comparison, baseline, candidate));
         // The first line reports one check, which should be the largest change.
         let largest_first = comparison.metrics.iter().sorted_by(|one, other| other.change.abs().total_cmp(&one.change.abs()));
         others.extend(largest_first.map(|change| &change.metric));
@@ -175,10 +193,17 @@ fn check_metrics(rule: &GateRule, comparison: &Comparison, baseline: &Side, cand
         let (metric, is_required) = (metric_of(name), required.contains(name));
         let lacks = |side: &Side| metric.is_some_and(|metric| side.iter().any(|run| figure(metric, &run.result).is_err()));
         let undecided = Some(GateOutcome::Undecided);
+        let measure = measures.iter().find(|measure| Some(measure.metric) == metric && measure.name() == *name);
+        let worsening = measure.and_then(|measure| Worsening::of(measure.metric, measure.of_runs()));
+        let is_suspect = worsening.is_some_and(|worsening| is_suspect(worsening, rule));
+        let [failed_before, fails_now] = [baseline, candidate].map(|side| side.iter().any(|run| has_mostly_failed(run, metric)));
         let (outcome, reason) = match comparison.change(name) {
             Some(change) if change.regressed_by(rule.threshold) => (Some(GateOutcome::Failed), GateReason::Regressed),
-            Some(_) if runs().any(|run| has_mostly_failed(run, metric)) => (undecided.filter(|_| is_required), GateReason::MostlyFailed),
-            Some(change) => judge(change, rule, is_required, is_always_worse(change, baseline, candidate)),
+            Some(_) if fails_now && !failed_before => (undecided, GateReason::MostlyFailed),
+            Some(change) => match judge(change, rule, is_required, is_suspect) {
+                (outcome, _) if failed_before && outcome != undecided => (undecided.filter(|_| is_required), GateReason::MostlyFailed),
+                judged => judged,
+            },
             None if lacks(candidate) => (undecided, GateReason::NotInCandidate),
             None if lacks(baseline) => (undecided, GateReason::NotInBaseline),
             None => (undecided, GateReason::NotCompared),
@@ -192,40 +217,53 @@ fn check_metrics(rule: &GateRule, comparison: &Comparison, baseline: &Side, cand
     checks
 }
 
+/// The metrics that every baseline run has and a candidate run lacks, if both sides had the same load. Losing a figure must not be a way
+/// to pass.
+fn vanished(comparison: &Comparison, baseline: &Side, candidate: &Side) -> Vec<String> {
+    if comparison.differences.iter().any(|difference| difference.subject != Subject::Etcd) {
+        return Vec::new();
+    }
+    let is_common = |metric: Metric| {
+        baseline.iter().all(|run| figure(metric, &run.result).is_ok_and(|figure| figure.samples.is_none_or(|all| all >= OPERATIONS_MIN)))
+    };
+    let of_baseline = measures(baseline, baseline, &[]).into_iter().map(|measure| measure.metric);
+    let is_lacking = |metric: Metric| candidate.iter().any(|run| figure(metric, &run.result).is_err());
+    let lacking = of_baseline.filter(|metric| is_lacking(*metric) && is_common(*metric));
+    lacking.map(|metric| metric.to_string()).collect()
+}
+
+/// Whether the runs suggest a regression beyond the threshold. Among many metrics some are always beyond it by chance, so one that the user
+/// did not name may be excused by the baseline's own noise, unless the change is large.
+fn is_suspect(Worsening { mean, beyond_noise }: Worsening, rule: &GateRule) -> bool {
+    mean > rule.threshold && (!rule.metrics.is_empty() || mean > SPREAD_OF_RUNS || beyond_noise > rule.threshold)
+}
+
 /// Judges a metric that was not shown to have regressed beyond the threshold.
-fn judge(change: &MetricChange, rule: &GateRule, is_required: bool, is_always_worse: bool) -> (Option<GateOutcome>, GateReason) {
+fn judge(change: &MetricChange, rule: &GateRule, is_required: bool, is_suspect: bool) -> (Option<GateOutcome>, GateReason) {
     let is_beyond = |share: f64| if change.more_is_better { -share > rule.threshold } else { share > rule.threshold };
-    let looks_worse = is_beyond(change.change);
     let bounds = (change.baseline_is_lower_bound, change.candidate_is_lower_bound);
     let (may_be_worse, may_be_better) = if change.more_is_better { bounds } else { (bounds.1, bounds.0) };
     let (passed, undecided) = (Some(GateOutcome::Passed), Some(GateOutcome::Undecided));
     match change.runs_needed {
-        Some(runs) if looks_worse => (undecided, GateReason::RunsNeeded(runs)),
-        _ if looks_worse && may_be_better => (undecided, GateReason::LowerBound),
+        _ if is_suspect && !is_beyond(change.change) => (undecided, GateReason::UnevenRuns),
+        Some(runs) if is_suspect => (undecided, GateReason::RunsNeeded(runs)),
+        _ if is_suspect && may_be_better => (undecided, GateReason::LowerBound),
         // Under faults, some latencies usually include timeouts on both sides. That alone must not block every candidate.
         _ if may_be_worse => (undecided.filter(|_| is_required || !may_be_better), GateReason::LowerBound),
         Some(runs) => (None, GateReason::RunsNeeded(runs)),
-        None if !looks_worse => (passed, GateReason::Within),
         // The whole interval is beyond the threshold, so only the unknown spread between runs kept this from being a regression.
-        None if is_beyond(change.least_change()) => (undecided, GateReason::RunsNeeded(REPETITIONS_MIN)),
-        // A metric that the user singled out is consistently worse, and probably by too much.
-        None if !rule.metrics.is_empty() && (change.outcome == ChangeOutcome::Regressed || is_always_worse) => {
-            (undecided, GateReason::Unconfirmed)
-        }
-        None => (passed, GateReason::Unconfirmed),
+        None if is_suspect && is_beyond(change.least_change()) => (undecided, GateReason::RunsNeeded(REPETITIONS_MIN)),
+        None if is_suspect => (undecided, GateReason::Unconfirmed),
+        None if is_beyond(change.change) => (passed, GateReason::Unconfirmed),
+        None => (passed, GateReason::Within),
     }
-}
-
-/// Whether each of several runs of the candidate is worse than every run of the baseline.
-fn is_always_worse(change: &MetricChange, baseline: &Side, candidate: &Side) -> bool {
-    let value = |run: &Run| Some(figure(change.of()?, &run.result).ok()?.value * if change.more_is_better { -1.0 } else { 1.0 });
-    let is_worse = |(before, after): (&Run, &Run)| value(before).zip(value(after)).is_some_and(|(before, after)| after > before);
-    baseline.len().min(candidate.len()) >= REPETITIONS_MIN && baseline.iter().cartesian_product(candidate).all(is_worse)
 }
 
 /// Whether a latency leaves out more failed operations than it includes. Failing fast is a cheap way to look fast.
 fn has_mostly_failed(run: &Run, metric: Option<Metric>) -> bool {
     let Some(Metric::Latency { operation, clock, .. }) = metric else { return false };
-    let line = line_of(&run.result.latency, operation, "steady", clock);
-    line.is_some_and(|line| line.unmeasured.rejected.saturating_sub(line.unmeasured.declined) > line.count)
+    // The line of the sales does not list the orders that failed.
+    let with_failures = if operation == Timed::SoldPurchase { Timed::All(Purpose::Purchase) } else { operation };
+    let [timed, all] = [operation, with_failures].map(|operation| line_of(&run.result.latency, operation, "steady", clock));
+    timed.zip(all).is_some_and(|(timed, all)| all.unmeasured.rejected.saturating_sub(all.unmeasured.declined) > timed.count)
 }

@@ -7,7 +7,10 @@ mod bootstrap;
 mod comparable;
 mod gate;
 mod intended;
+mod runs;
 pub(crate) mod side;
+#[cfg(test)]
+mod worse_never_passes;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -164,6 +167,17 @@ pub(crate) fn decide(
     is_forced: bool,
     rule: Option<&GateRule>,
 ) -> Result<Comparison, Vec<Mismatch>> {
+    decide_with(bootstrap::RESAMPLES, baseline, candidate, varied, is_forced, rule)
+}
+
+fn decide_with(
+    resamples: usize,
+    baseline: &Side,
+    candidate: &Side,
+    varied: &[String],
+    is_forced: bool,
+    rule: Option<&GateRule>,
+) -> Result<Comparison, Vec<Mismatch>> {
     let [of_baseline, of_candidate] = [baseline, candidate].map(|side| side.first().map(side::Run::varied_keys).unwrap_or_default());
     let varied: Vec<&String> = of_baseline.iter().filter(|key| of_candidate.contains(key)).chain(varied).collect();
     let is_intended = |difference: &Difference| varied.iter().any(|key| intended::explains(key, difference));
@@ -177,12 +191,13 @@ pub(crate) fn decide(
     let measures = bootstrap::measures(baseline, candidate, gated);
     let is_decided = |metric: Metric| runs_min >= repetitions_min(metric);
     // The intervals share the 5% chance of an error. Metrics that a gate names get most of it, which makes their intervals narrower.
-    let weight = |metric: Metric| if gated.iter().any(|name| metric_of(name) == Some(metric)) { GATED_WEIGHT } else { 1.0 };
+    let gated: Vec<Metric> = gated.iter().filter_map(|name| metric_of(name)).collect();
+    let weight = |metric: Metric| if gated.contains(&metric) { GATED_WEIGHT } else { 1.0 };
     let weights: f64 = measures.iter().filter(|measure| is_decided(measure.metric)).map(|measure| weight(measure.metric)).sum();
     let mut metrics = Vec::new();
     for measure in &measures {
         let level = 1.0 - (1.0 - CONFIDENCE) * weight(measure.metric) / weights.max(weight(measure.metric));
-        let Some(mut change) = bootstrap::change(measure, level) else { continue };
+        let Some(mut change) = bootstrap::change(measure, level, resamples) else { continue };
         if !is_decided(measure.metric) {
             change.runs_needed = Some(repetitions_min(measure.metric));
         } else if change.low == change.high && runs_min < REPETITIONS_MIN && measure.is_thin() {
@@ -204,7 +219,7 @@ pub(crate) fn decide(
         metrics,
         gate: None,
     };
-    comparison.gate = rule.map(|rule| gate::decide(rule, &comparison, baseline, candidate, is_forced));
+    comparison.gate = rule.map(|rule| gate::decide(rule, &comparison, &measures, baseline, candidate, is_forced));
     Ok(comparison)
 }
 

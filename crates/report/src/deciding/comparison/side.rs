@@ -127,6 +127,24 @@ fn runs_of(path: &Path) -> (Vec<PathBuf>, usize) {
 }
 
 impl Run {
+    /// A run that has no directory.
+    #[cfg(test)]
+    pub(super) fn made(result: RunResult, latency: SecondLatencies) -> Self {
+        let described = ComparedRun {
+            directory: format!("run-{}", result.seed),
+            scenario: String::new(),
+            strategy: String::new(),
+            etcd_version: String::new(),
+            seed: result.seed,
+            verdict: result.verdict,
+            tool_profile: None,
+            rejected_operations: 0,
+            stall_caveat: None,
+            row: None,
+        };
+        Self { described, result, directory: PathBuf::new(), settings: BTreeMap::new(), latency, incomplete_matrix: None }
+    }
+
     /// What no two runs share: when it began, with which seed.
     pub(super) fn identity(&self) -> (&str, u64) {
         (&self.result.started, self.result.seed)

@@ -72,6 +72,7 @@ fn explain(check: &GateCheck, gate: &Gate, comparison: &Comparison) -> String {
         GateReason::Within => went,
         GateReason::Regressed => format!("{went}, beyond the threshold of {threshold}"),
         GateReason::Unconfirmed => format!("{went}, but it takes more or longer runs to confirm a regression beyond {threshold}"),
+        GateReason::UnevenRuns => format!("{went} over all runs, but some candidate runs are far worse than that; repeat them"),
         GateReason::RunsNeeded(runs) => format!("{went}, but judging it needs {runs} runs on each side"),
         GateReason::LowerBound => format!("{went}, and a figure marked ≥ may be any amount higher"),
         GateReason::MostlyFailed => format!("{name} leaves out most operations of a run, because they failed"),

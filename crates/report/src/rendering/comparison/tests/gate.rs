@@ -144,7 +144,10 @@ fn too_few_runs_leave_a_change_beyond_the_threshold_undecided() {
 fn a_change_that_the_interval_does_not_confirm_is_no_failure() {
     let side = |first: u64, sizes: [f64; 3]| (first..).zip(sizes).map(|(run, mib)| with_memory(Made::new(run), mib)).collect::<Vec<_>>();
     let memory = ["members.memory_max"];
-    expect(gated(&side(0, [30.0; 3]), &side(10, [29.0, 30.0, 60.0]), &memory, false), 0, "no confirmed regression");
+    let noisy = side(0, [28.0, 30.0, 32.0]);
+    expect(gated(&noisy, &side(10, [32.0, 34.0, 36.0]), &[], false), 0, "no confirmed regression");
+    expect(gated(&noisy, &side(10, [32.0, 34.0, 36.0]), &memory, false), 2, "more or longer runs");
+    expect(gated(&side(0, [30.0; 3]), &side(10, [29.0, 30.0, 60.0]), &[], false), 2, "more or longer runs");
     expect(gated(&side(0, [30.0; 3]), &side(10, [31.0, 60.0, 60.0]), &memory, false), 2, "more or longer runs");
 }
 
