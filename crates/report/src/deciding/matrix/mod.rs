@@ -400,7 +400,7 @@ pub fn worst(rows: &[MatrixRow]) -> u8 {
 }
 
 fn worst_code(codes: BTreeSet<u8>) -> u8 {
-    const PRECEDENCE: [u8; 8] = [1, 70, INTERRUPTED, 6, 4, 2, 3, 0];
+    const PRECEDENCE: [u8; 9] = [1, 70, INTERRUPTED, 6, 7, 4, 2, 3, 0];
     PRECEDENCE.into_iter().find(|code| codes.contains(code)).unwrap_or(2)
 }
 

@@ -47,7 +47,12 @@ impl Variant<'_> {
 
     /// Whether its figures count. Speed is worth nothing unless every run was shown to be correct.
     pub(crate) fn is_sound(&self) -> bool {
-        self.worst_run().is_some_and(MatrixRow::is_correct) && self.measured().next().is_some()
+        self.worst_run().is_some_and(MatrixRow::is_correct) && self.measured().next().is_some() && !self.was_aborted()
+    }
+
+    /// Whether a missed objective stopped one of its runs. Without that run, the others would flatter the variant.
+    pub(crate) fn was_aborted(&self) -> bool {
+        self.runs.iter().any(|row| row.verdict == RunVerdict::ObjectiveMissed && row.exit_code != INTERRUPTED && row.figures.is_empty())
     }
 
     /// Why its figures describe no steady state, unless most of its runs reached one. The median is then the figure of a settled run.
@@ -57,7 +62,9 @@ impl Variant<'_> {
     }
 
     pub(crate) fn values(&self, metric: Metric) -> Vec<f64> {
-        self.runs.iter().filter_map(|row| row.figure(metric)).collect()
+        // A search that held no rate is the worst of a variant's searches, and must not drop out.
+        let if_none = (metric == Metric::Capacity && self.runs.iter().any(|row| row.figure(metric).is_some())).then_some(0.0);
+        self.measured().filter_map(|row| row.figure(metric).or(if_none)).collect()
     }
 
     /// What limited most of its runs.

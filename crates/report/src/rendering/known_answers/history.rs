@@ -144,7 +144,7 @@ impl History {
     }
 }
 
-fn terms(_: &str, arrivals: &str) -> Result<Terms, toml::de::Error> {
+pub(super) fn terms(_: &str, arrivals: &str) -> Result<Terms, toml::de::Error> {
     Ok(Terms {
         amounts: Default::default(),
         scenario_sha256: String::new(),

@@ -4,5 +4,8 @@ mod agreement;
 mod arithmetic;
 mod history;
 mod members;
+mod naive;
+mod plan;
 mod statements;
 mod week;
+mod worse;

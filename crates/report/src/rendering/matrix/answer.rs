@@ -166,6 +166,7 @@ fn verdicts(variants: &[Variant]) -> Vec<String> {
         let runs = if alike == 1 { "a run".to_owned() } else { counted(alike, "run") };
         Some(match row.verdict {
             RunVerdict::Pass if row.is_correct() => return None,
+            RunVerdict::ObjectiveMissed if variant.was_aborted() => format!("had a run that a missed objective stopped{excluded}"),
             RunVerdict::ObjectiveMissed if row.is_correct() => "missed an objective".to_owned(),
             RunVerdict::Pass | RunVerdict::ObjectiveMissed => format!("had a waived violation{excluded}"),
             RunVerdict::Violation => format!("had a violation{excluded}"),
