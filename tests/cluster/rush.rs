@@ -53,7 +53,7 @@ fn thousands_of_transactions_meet_every_fault_and_the_summary_fits_one_screen() 
     assert!(result.tickets.as_ref().unwrap().types_sold_out_in_faults > 0, "{summary}");
     assert!(2 * (result.load.sold + result.load.sold_out) > result.load.orders(), "{summary}");
 
-    assert!(summary.lines().count() <= 24, "{summary}");
+    assert!(crate::support::undisturbed_lines(&summary) <= 24, "{summary}");
     for label in ["Tickets", "Revenue", "Orders", "Throughput", "Latency", "Fault", "Untested", "Report"] {
         assert!(summary.contains(&format!("\n  {label} ")), "{label} is not in:\n{summary}");
     }

@@ -155,7 +155,7 @@ mod alone {
         assert_eq!(find_check(&result, "raft")["verdict"], "pass");
 
         let summary = ticketcd(&["check"]).arg(&directory).env("COLUMNS", "100").run().stdout;
-        assert!(summary.lines().count() <= 22 && summary.contains("sold by then"), "{summary}");
+        assert!(crate::support::undisturbed_lines(&summary) <= 22 && summary.contains("sold by then"), "{summary}");
 
         let rows = reconciled_orders(&directory);
         let listed = rows.iter().filter(|row| !row["seats"].is_empty());

@@ -49,7 +49,7 @@ fn the_example_passes_and_its_broken_mode_oversells_by_a_lost_update() {
     let correct = Sale::run("exec-web", &[], &command);
     correct.output.expect_code(0).expect_unwrapped("no order was lost or duplicated, and revenue adds up");
     correct.output.expect_unwrapped("did not cover seat numbers, limits per user, cancellations or order lookups");
-    assert!(correct.output.stdout.lines().count() <= 20 && correct.output.runs == 1, "{}", correct.output);
+    assert!(crate::support::undisturbed_lines(&correct.output.stdout) <= 20 && correct.output.runs == 1, "{}", correct.output);
     // Half of the buyers waited for the stalled instance.
     let slowest = correct.json("run/result.json")["latency"][0]["max_ms"].as_f64();
     assert!(slowest > Some(3_500.0), "{slowest:?}");

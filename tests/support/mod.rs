@@ -31,6 +31,13 @@ pub fn etcd() -> EtcdBinary {
     BINARY.get_or_init(|| ticketcd_testbed::release::resolve(None).unwrap_or_else(|error| panic!("{error}"))).clone()
 }
 
+/// How many lines a summary has on a quiet machine. Tests that run side by side disturb each other.
+pub fn undisturbed_lines(summary: &str) -> usize {
+    let from_warning = summary.lines().skip_while(|line| !line.starts_with("  Disturbed "));
+    let warning = from_warning.enumerate().take_while(|(index, line)| *index == 0 || line.starts_with("     "));
+    summary.lines().count() - warning.count()
+}
+
 /// Its file.
 pub fn etcd_binary() -> PathBuf {
     etcd().path

@@ -1,6 +1,7 @@
 //! The conclusion of a run: what happened, whose fault it is, and what to do next. Every output takes its words from here.
 
 mod etcd;
+mod missed;
 mod shop;
 #[cfg(test)]
 mod tests;
@@ -19,7 +20,6 @@ use crate::deciding::objectives::ObjectiveOutcome;
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::deciding::statement::{Statement, claims};
 use crate::deciding::waivers::WaiverState;
-use crate::measuring::bottleneck::disturbance;
 use crate::numbers::{seconds, times};
 use crate::rendering::program;
 
@@ -138,12 +138,8 @@ fn objective_missed(result: &RunResult) -> Conclusion<'_> {
         (1, all) => format!("1 of {all} objectives was"),
         (missed, all) => format!("{missed} of {all} objectives were"),
     };
-    let advice = match disturbance(&result.resources, result.members.len()) {
-        Some(_) => "Other programs slowed this run down, so repeat it on a quiet machine before you draw conclusions.",
-        None => "The timeline in the report shows when the cluster fell behind, and --verbose shows the latency around each fault.",
-    };
     let headline = format!("No violation was found, but {objectives} missed.");
-    Conclusion { advice: vec![advice.to_owned()], ..with_reasons(&headline, &result.reasons) }
+    Conclusion { advice: vec![missed::advice(result)], ..with_reasons(&headline, &result.reasons) }
 }
 
 fn invalid(result: &RunResult) -> Conclusion<'_> {

@@ -1,0 +1,136 @@
+//! What to do about missed objectives. A busy machine is named only if it could explain all of them, because its advice is to try again.
+
+use ticketcd_base::settings::metric::{Metric, Resource, Unit};
+
+use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult, fault_of_phase};
+use crate::deciding::result::RunResult;
+use crate::measuring::availability::Outage;
+use crate::measuring::bottleneck::disturbance;
+use crate::measuring::latency::line_of;
+
+/// Timers decide how long an outage lasts or how late a lease expires. Waiting for a CPU adds no more than this to them.
+const SCHEDULING_DELAY_MS: f64 = 1_000.0;
+
+/// A missed objective whose metric, figure and bound are known.
+struct Miss<'run> {
+    metric: Metric,
+    phase: &'run str,
+    measured: f64,
+    bound: f64,
+}
+
+pub(super) fn advice(result: &RunResult) -> String {
+    let missed = result.objectives.iter().filter(|objective| objective.outcome == ObjectiveOutcome::Missed);
+    let misses: Vec<Miss<'_>> = missed.filter_map(Miss::of).collect();
+    if let Some((fault, leaderless)) = misses.iter().find_map(|miss| miss.election(result)) {
+        return format!(
+            "Fault {fault} left the cluster without a leader for {}, which alone exceeds the bound. An election needs a majority of the \
+             members, and begins only after the election timeout (cluster.election_timeout).",
+            leaderless.figure().with_unit()
+        );
+    }
+    let advice = match disturbance(&result.resources, result.members.len()) {
+        Some(share) if misses.iter().all(|miss| miss.may_be_due_to_others(share, result)) => {
+            "Other programs slowed this run down, so repeat it on a quiet machine before you draw conclusions."
+        }
+        _ => "The timeline in the report shows when the cluster fell behind, and --verbose shows the latency around each fault.",
+    };
+    advice.to_owned()
+}
+
+impl<'run> Miss<'run> {
+    fn of(objective: &'run ObjectiveResult) -> Option<Self> {
+        let bound = objective.unit.of(objective.below.as_ref().or(objective.above.as_ref())?.parse().ok()?)?;
+        Some(Self { metric: objective.metric.parse().ok()?, phase: &objective.phase, measured: objective.measured?, bound })
+    }
+
+    /// The number of the fault and its time without a leader, if that time alone exceeds the bound and is of the size of the figure.
+    fn election(&self, result: &RunResult) -> Option<(usize, Outage)> {
+        let waits_for_leader =
+            matches!(self.metric, Metric::Outage(_) | Metric::LeaderOutage | Metric::Latency { .. } | Metric::SlowestMember { .. });
+        let is_in_phase = |number: usize| fault_of_phase(self.phase).is_none_or(|phase| phase == ("during", number));
+        let leaderless = (1..).zip(&result.faults).filter_map(|(number, fault)| Some((number, fault.without_leader()?)));
+        let longest = leaderless.filter(|(number, _)| is_in_phase(*number)).max_by(|one, other| one.1.seconds.total_cmp(&other.1.seconds));
+        longest.filter(|(_, outage)| waits_for_leader && (self.bound..2.0 * self.measured).contains(&(outage.seconds * 1e3)))
+    }
+
+    /// Whether the objective might have been met if other programs had not taken this share of the CPU time.
+    fn may_be_due_to_others(&self, share: f64, result: &RunResult) -> bool {
+        match self.metric {
+            Metric::Members(Resource::Memory | Resource::Database | Resource::Processor) => false,
+            Metric::Outage(_) | Metric::LeaderOutage | Metric::Recovery | Metric::LeaseLateness => {
+                self.measured - self.bound < SCHEDULING_DELAY_MS
+            }
+            Metric::Latency { operation, clock, statistic } | Metric::SlowestMember { operation, clock, statistic } => {
+                let is_below_network = result.peer_round_trip.is_some_and(|added| self.bound <= added.shortest_ns as f64 / 1e6);
+                // The other programs ran before the first fault too.
+                let before = line_of(&result.latency, operation, "before fault 1", clock).map(|line| line.figure(statistic));
+                !is_below_network && before.is_none_or(|before| before.is_lower_bound() || before.value >= self.bound)
+            }
+            Metric::FailedShare | Metric::UnknownShare | Metric::FailedRequests => {
+                2 * result.unexplained_failures() >= result.load.all_failed()
+            }
+            Metric::LeaderChanges => (result.faults.iter().filter(|fault| fault.without_leader().is_some()).count() as f64) < self.bound,
+            // Clients also wait for their turn on a CPU, so a rate can lose more than the others' share. Allow for that loss twice.
+            metric if metric.unit() == Unit::PerSecond => self.measured > self.bound * (1.0 - share).powi(2),
+            _ => true,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ticketcd_base::settings::types::Objective;
+    use ticketcd_base::terminal::Screen;
+
+    use super::*;
+    use crate::deciding::objectives::judge_one;
+    use crate::deciding::result::RunVerdict;
+    use crate::measuring::availability::AvailabilityResult;
+    use crate::measuring::figure::Figure;
+    use crate::measuring::resources::HostResources;
+    use crate::measuring::windows::FaultResult;
+    use crate::rendering::summary;
+
+    /// Other programs took 40% of the CPU time, and a fault cost the leader.
+    fn disturbed(leaderless_seconds: f64) -> RunResult {
+        let mut result = RunResult::default();
+        result.resources.host = Some(HostResources { processors: 2.0, busy_percent: 40.0, ..HostResources::default() });
+        let leader_outage = Some(Outage { start_seconds: 1.0, seconds: leaderless_seconds, is_lower_bound: false });
+        let availability = Some(AvailabilityResult { leader_outage, ..AvailabilityResult::default() });
+        result.faults = vec![FaultResult { availability, ..FaultResult::default() }];
+        (result.load.offered, result.load.achieved, result.load.seconds) = (10, 10, 1.0);
+        result
+    }
+
+    #[test]
+    fn a_busy_machine_is_named_only_if_it_could_explain_the_figure() {
+        for (metric, bound, measured, leaderless, words) in [
+            ("outage.write.max", "below = '2s'", 4_400.0, 4.3, "without a leader for 4.3 s"),
+            ("put.response.p99", "below = '1s'", 4_000.0, 4.3, "election timeout"),
+            ("outage.write.max", "below = '2s'", 5_000.0, 1.5, "The timeline"),
+            ("outage.write.max", "below = '2s'", 2_200.0, 1.5, "quiet machine"),
+            ("put.response.p50", "below = '10ms'", 25.0, 1.5, "quiet machine"),
+            ("members.memory_max", "below = '1MB'", 9e6, 1.5, "The timeline"),
+            ("leader_changes", "below = 1", 1.0, 1.5, "The timeline"),
+            ("operations_per_second", "above = 1000", 700.0, 1.5, "quiet machine"),
+            ("operations_per_second", "above = 1000", 100.0, 1.5, "The timeline"),
+        ] {
+            let objective: Objective = toml::from_str(&format!("metric = '{metric}'\n{bound}")).unwrap();
+            let figure = Ok(Figure::exact(measured, metric.parse::<Metric>().unwrap().unit()));
+            let advice = advice(&RunResult { objectives: vec![judge_one(&objective, &figure, false, None)], ..disturbed(leaderless) });
+            assert!(advice.contains(words), "{metric} was {measured}: {advice}");
+        }
+    }
+
+    #[test]
+    fn every_summary_that_prints_timings_says_that_the_run_was_disturbed() {
+        for verdict in [RunVerdict::Pass, RunVerdict::Unknown, RunVerdict::Violation] {
+            let (result, screen) = (RunResult { verdict, ..disturbed(1.0) }, Screen::plain(200));
+            let on_terminal = [summary::render, summary::brief, summary::story].map(|render| render(&result, screen));
+            for text in on_terminal.into_iter().chain([summary::markdown(&result)]) {
+                assert!(text.contains("Throughput") && text.contains("Disturbed"), "{text}");
+            }
+        }
+    }
+}
