@@ -212,8 +212,8 @@ pub(super) struct RunFlags {
     /// Time limit for the whole command, such as 5m. If necessary, the load is shortened and the faults after its end are skipped
     #[arg(long, value_name = "TIME")]
     pub budget: Option<Span>,
-    /// Stop the load as soon as a metric exceeds a bound. Examples are 'purchase.response.p99>2s' and 'unknown_share>5%'. You can repeat
-    /// this flag
+    /// Stop the load as soon as a metric exceeds a bound. It is judged over the whole load and over the last few seconds. Examples are
+    /// 'outage.write.max>3s' and 'purchase.response.p99>2s'. You can repeat this flag
     #[arg(long, value_name = "CONDITION")]
     pub abort_if: Vec<String>,
     /// Skip faults and maintenance that the cluster does not allow. Without this flag, such a run is rejected

@@ -46,6 +46,9 @@ mod tests {
         scenario.abort_if("unknown_share above 5%").unwrap();
         let texts: Vec<_> = scenario.objectives.iter().map(|objective| objective.below.unwrap().to_string()).collect();
         assert!(scenario.objectives.iter().all(|objective| objective.abort) && texts == ["2s", "5%"], "{texts:?}");
+        for outage in ["outage.write.max>2s", "outage.read.max>2s", "outage.leader.max>2s"] {
+            scenario.clone().abort_if(outage).unwrap();
+        }
         for condition in ["p99", "purchase.response.p99>soon"] {
             assert!(scenario.clone().abort_if(condition).unwrap_err().to_string().contains("is not a valid condition"), "{condition}");
         }

@@ -20,6 +20,7 @@ mod documented_runs;
 mod downloads;
 mod drivers;
 mod earned_pass;
+mod emergency_stop;
 mod error_table;
 mod etcd_install;
 mod etcd_verify;

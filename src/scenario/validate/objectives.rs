@@ -39,8 +39,8 @@ fn check(path: &str, objective: &Objective, scenario: &Scenario) -> Checked {
             format!("this objective on `{metric}` cannot stop the load, because it is only evaluated afterwards"),
         )
         .help(
-            "only an upper bound on an operation's latency, `failed_share`, `unknown_share`, `conflict_share`, or the members' memory, \
-             database size or disk percentiles can stop the load, and it must not have a phase",
+            "only an upper bound on an operation's latency, an outage, `failed_share`, `unknown_share`, `conflict_share`, or the members' \
+             memory, database size or disk percentiles can stop the load, and it must not have a phase",
         ));
     }
     let (side, bound) = match (objective.below, objective.above) {

@@ -300,7 +300,7 @@ impl Metric {
         match self {
             Self::Latency { operation, .. } => !matches!(operation, Timed::Delivery(_)),
             Self::Members(resource) => !matches!(resource, Resource::Processor | Resource::Disk(_, Statistic::Mean)),
-            _ => matches!(self, Self::FailedShare | Self::UnknownShare | Self::ConflictShare),
+            _ => matches!(self, Self::FailedShare | Self::UnknownShare | Self::ConflictShare | Self::Outage(_) | Self::LeaderOutage),
         }
     }
 

@@ -206,8 +206,9 @@ pub struct Objective {
     /// missed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operations_min: Option<u32>,
-    /// Stop the load as soon as the operations so far miss this objective. This works only for a `below` limit, over the whole load, on
-    /// operation latency, `failed_share`, `unknown_share`, `conflict_share`, or the members' memory, database size or disk percentiles.
+    /// Stop the load as soon as this objective is missed, either by the whole load so far or by its last few seconds. This works only for
+    /// a `below` limit without a phase, on operation latency, an outage, `failed_share`, `unknown_share`, `conflict_share`, or the members'
+    /// memory, database size or disk percentiles.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub abort: bool,
 }

@@ -45,6 +45,7 @@ use crate::measuring::outages::Charge;
 use crate::measuring::resources::ResourcesResult;
 use crate::measuring::restores::RestoreResult;
 use crate::measuring::sale_points::SalePoints;
+use crate::measuring::emergency_stop::EmergencyStop;
 use crate::measuring::settling::Settling;
 use crate::measuring::statistics::{LoadModel, Statistics};
 use crate::measuring::windows::{FaultHistory, FaultResult, Timeline};
@@ -115,7 +116,11 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     let (mut majority, mut sale_points) = (Majority::new(&info), SalePoints::new(&info));
     let is_constant = sources.has_planned_requests && terms.is_some_and(|terms| terms.amounts.is_constant);
     let mut settling = is_constant.then(|| Settling::new(model == Some(LoadModel::OpenLoop)));
+    let mut emergency_stop = terms.and_then(|terms| EmergencyStop::new(&terms.objectives));
     let (mut judgement, restores) = judge_history(directory, &info, |event| {
+        if let Some(emergency_stop) = &mut emergency_stop {
+            emergency_stop.observe(event);
+        }
         settling.iter_mut().for_each(|settling| settling.observe(event));
         statistics.observe(event);
         majority.observe(event, &statistics.timeline);
@@ -127,6 +132,7 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
         program.iter_mut().for_each(|program| program.observe(event));
     })?;
 
+    statistics.breach = emergency_stop.and_then(EmergencyStop::into_breach);
     let mut losses = Losses::new(&info.run_tag, &restores);
     if !restores.is_empty() {
         read_again(directory, &mut |events| events.iter().for_each(|event| losses.observe(event)))?;

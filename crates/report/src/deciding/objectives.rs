@@ -6,6 +6,7 @@ use ticketcd_base::settings::types::Objective;
 use crate::deciding::account::share_of_load;
 use crate::deciding::statement::objectives::{Judged, Void};
 use crate::deciding::terms::Amounts;
+use crate::measuring::emergency_stop::Breach;
 use crate::measuring::figure::{Figure, Measured, NotMeasured};
 use crate::measuring::latency::LatencyLine;
 use crate::measuring::metrics::measure;
@@ -44,11 +45,27 @@ pub(crate) fn judge_for(
             }
             None => is_mostly_missing.then_some(Void::LoadMissing),
         };
-        judge_one(objective, &measured, statistics.was_slowed(), untested)
+        let breach = statistics.breach.as_ref().filter(|breach| breach.objective == *objective);
+        with_breach(judge_one(objective, &measured, statistics.was_slowed(), untested), breach)
     };
     // A load that a missed objective has stopped is as long as the user wanted it to be.
     let is_aborted = objectives.iter().any(|objective| objective.abort && judge(objective, false).outcome == ObjectiveOutcome::Missed);
     objectives.iter().map(|objective| judge(objective, is_mostly_missing && !is_aborted)).collect()
+}
+
+/// An objective that stopped the load is missed, even if the healthy time before the trouble keeps the figure of the whole load low.
+fn with_breach(result: ObjectiveResult, breach: Option<&Breach>) -> ObjectiveResult {
+    let Some(breach) = breach.filter(|_| result.outcome != ObjectiveOutcome::Missed) else { return result };
+    let (measured, is_lower_bound) = breach.figure().unzip();
+    ObjectiveResult {
+        measured,
+        is_lower_bound: is_lower_bound.unwrap_or_default(),
+        bucket: None,
+        operations: None,
+        outcome: ObjectiveOutcome::Missed,
+        sentence: breach.to_string(),
+        ..result
+    }
 }
 
 /// Compares an objective to what was measured, or says why nothing was. A load that ticketcd slowed down is not the one that the objective

@@ -111,6 +111,12 @@ impl DiskHistogram {
         *self.0.entry((bucket.above_us, bucket.at_most_us)).or_default() += 1;
     }
 
+    /// How many writes certainly took longer than this.
+    pub(crate) fn slower_than(&self, milliseconds: f64) -> u64 {
+        let slower = self.0.iter().filter(|((above_us, _), _)| *above_us as f64 / 1e3 >= milliseconds);
+        slower.fold(0, |all, (_, count)| all.saturating_add(*count))
+    }
+
     /// None if there were no writes, or if the samples have no buckets.
     pub fn latency(&self) -> Option<DiskLatency> {
         let count = self.0.values().fold(0_u64, |all, count| all.saturating_add(*count));

@@ -220,10 +220,9 @@ impl Failures {
     }
 
     /// The requests of operations other than orders that have not returned: what each is for, and when it was sent.
-    pub(crate) fn take_outstanding_queries(&mut self) -> Vec<(Purpose, Nanos)> {
+    pub(crate) fn outstanding_queries(&self) -> impl Iterator<Item = (Purpose, Nanos)> {
         let is_of_query = |call: &LastCall| !call.is_of_sale() && Metric::OPERATIONS.contains(&Timed::All(call.purpose));
-        let calls = std::mem::take(&mut self.calls).into_values();
-        calls.filter(|call| !call.has_returned && is_of_query(call)).map(|call| (call.purpose, call.sent)).collect()
+        self.calls.values().filter(move |call| !call.has_returned && is_of_query(call)).map(|call| (call.purpose, call.sent))
     }
 
     /// Gives an order without a failed write the read that failed just before it was closed. A script may report an unknown outcome after

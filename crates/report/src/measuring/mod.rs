@@ -26,6 +26,7 @@ pub mod distribution;
 pub(crate) mod downtime;
 pub mod drift;
 pub mod drivers;
+pub mod emergency_stop;
 pub mod environment_failures;
 pub mod failure_causes;
 pub mod failures;

@@ -21,6 +21,7 @@ use crate::measuring::concurrency::{Concurrency, ConcurrencyCurve};
 use crate::measuring::coverage::Reliance;
 use crate::measuring::delivery::Deliveries;
 use crate::measuring::downtime::Downtime;
+use crate::measuring::emergency_stop::Breach;
 use crate::measuring::environment_failures::EnvironmentFailures;
 use crate::measuring::failure_causes::{FailedAttempt, FailedOperations, FailureCause, FailureGroup};
 use crate::measuring::failures::{FailedOperation, FailedRequest, RequestError, RequestErrors};
@@ -424,6 +425,8 @@ pub struct Statistics {
     pub interrupted: bool,
     /// Why the program stopped the load, if it did.
     pub stopped: Option<LoadStopped>,
+    /// The objective with `abort` that was missed while the load ran, if one was.
+    pub(crate) breach: Option<Breach>,
     /// What the run did to an existing cluster.
     pub impact: Option<Impact>,
     /// Whether the record has its last event.

@@ -274,18 +274,24 @@ impl Operations {
         self.measured.is_some_and(|measured| due >= measured)
     }
 
+    /// The operations of the measurement window that have not ended, as if the record ended `now`.
+    pub(crate) fn in_flight(&self, now: Nanos) -> Vec<Sample> {
+        let (of_orders, of_requests) = self.attribution.waiting();
+        let orders = self.open.iter().map(|(order, open)| (*open, of_orders.get(order).copied()));
+        // Other operations are recorded only when they end, so a request without a response is all that shows them.
+        let others = self.failures.outstanding_queries();
+        let others = others.map(|(purpose, sent)| ((purpose, sent, sent), of_requests.get(&(purpose, sent)).copied()));
+        let unfinished =
+            orders.chain(others).map(|((purpose, due, sent), member)| Sample::new(purpose, due, sent, now, false).at_member(member));
+        unfinished.filter(|sample| self.counts(sample.due)).map(|sample| sample.with_outcome(Outcome::Unfinished)).collect()
+    }
+
     /// The operations of the measurement window that are left when the record ends at `last`: unfinished ones, and shed ones whose
     /// waits were not recorded. `samples` are all others.
     pub(crate) fn take_remaining(&mut self, samples: &Spool<Sample>, last: Nanos) -> Vec<Sample> {
-        let (of_orders, of_requests) = self.attribution.waiting();
-        let orders = std::mem::take(&mut self.open).into_iter().map(|(order, open)| (open, of_orders.get(&order).copied()));
-        // Other operations are recorded only when they end, so a request without a response is all that shows them.
-        let others = self.failures.take_outstanding_queries().into_iter();
-        let others = others.map(|(purpose, sent)| ((purpose, sent, sent), of_requests.get(&(purpose, sent)).copied()));
-        let unfinished =
-            orders.chain(others).map(|((purpose, due, sent), member)| Sample::new(purpose, due, sent, last, false).at_member(member));
-        let mut remaining: Vec<Sample> =
-            unfinished.filter(|sample| self.counts(sample.due)).map(|sample| sample.with_outcome(Outcome::Unfinished)).collect();
+        let mut remaining = self.in_flight(last);
+        self.open.clear();
+        self.failures = Failures::default();
         remaining.sort_by_key(|sample| (sample.due, sample.purpose, sample.member));
         remaining.iter().for_each(|sample| self.shed.count_started(sample));
         remaining.extend(self.shed.take_remaining(samples));

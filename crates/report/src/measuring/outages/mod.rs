@@ -161,8 +161,7 @@ impl Outages {
     }
 
     fn returned(&mut self, request: &OpenRequest, returned: &Return, origin: Nanos, load_over: Option<Nanos>) {
-        // These errors are about the request, and say nothing about the cluster.
-        if returned.outcome.api_error().is_some() || returned.outcome.cause() == Some(Cause::NotElected) {
+        if is_about_request(&returned.outcome) {
             return;
         }
         let done = returned.done;
@@ -392,7 +391,12 @@ fn share_of_fault(gap: Gap, fault: usize, timeline: &Timeline) -> Option<Gap> {
     Some(Gap { ended: next.map_or(gap.ended, |from| from.max(gap.began)), ..gap })
 }
 
-fn access(request: &Request) -> Option<Access> {
+/// Whether it is an error about the request, which says nothing about the cluster.
+pub(super) fn is_about_request(outcome: &CallOutcome) -> bool {
+    outcome.api_error().is_some() || outcome.cause() == Some(Cause::NotElected)
+}
+
+pub(super) fn access(request: &Request) -> Option<Access> {
     if request.may_write() {
         return Some(Access::Write);
     }
