@@ -174,7 +174,9 @@ fn words_of_definition(name: &str) -> Option<&'static str> {
         "Span" => "time",
         "Rate" => "rate: operations per second, or a percentage such as `\"60%\"`",
         "Bound" => "number, with or without a unit",
-        "Target" => "target: `leader`, `follower`, `any`, `minority`, `majority`, `all` or a member such as `m1`",
+        "Target" => {
+            "target: `leader`, `follower`, `any`, `minority`, `majority`, `all`, a member such as `m1`, or in a fault a list of members"
+        }
         "TimeScale" => "`auto`, or a number from 1 to 10",
         "PerMember" => "text, or a list with one for each member",
         _ => return None,

@@ -208,6 +208,32 @@ fn a_value_outside_the_choices_lists_them() {
 }
 
 #[test]
+fn a_fault_takes_a_list_of_members() {
+    let fault = |inject: &str| with(&format!("cluster.members = 5\nfault = [{{ at = '1s', inject.{inject} }}]"));
+    let site = fault("kill.target = ['m2', 'm1']").unwrap();
+    assert_eq!(site, fault("kill.target = ['m1', 'm2']").unwrap());
+    assert_eq!(parse("mine.toml", &site.to_toml()).unwrap(), site);
+    assert_eq!(fault("kill.target = ['m2']").unwrap(), fault("kill.target = 'm2'").unwrap());
+    fault("partition = { between = [['m1', 'm2'], ['m3', 'm4']], for = '1s' }").unwrap();
+    for (inject, words) in [
+        ("kill.target = ['m1', 'm6']", "there is no member m6 in a cluster of 5"),
+        ("kill.target = ['m1', 'm99']", "no cluster has a member m99"),
+        ("kill.target = ['m1', 'leader']", "\"leader\" is not a member's name"),
+        ("kill.target = ['m1', 'm1']", "m1 is listed twice"),
+        ("kill.target = []", "the list is empty"),
+        ("kill.target = 'm1,m2'", "as in [\"m1\", \"m2\"]"),
+        ("new_disk.target = ['m1', 'm2']", "they are replaced singly"),
+        ("partition = { isolate = ['m1', 'm2', 'm3', 'm4', 'm5'], for = '1s' }", "cuts nothing"),
+        ("partition = { between = [['m1', 'm2'], 'm2'], for = '1s' }", "both ends of the link are m2"),
+        ("partition = { one_way = { from = 'm2', to = ['m1', 'm2'] }, for = '1s' }", "no link from m2 to itself"),
+    ] {
+        let error = fault(inject).unwrap_err().to_string();
+        assert!(error.contains(words), "{inject}: {error}");
+    }
+    assert!(wrong_override("cluster.leader=['m1', 'm2']").contains("needs one member"));
+}
+
+#[test]
 fn clients_is_an_alias_of_buyers() {
     assert_eq!(with("load.clients = 7").unwrap().load.buyers, 7);
     assert_eq!(load("kv", &["load.clients=7".to_owned()]).unwrap().load.buyers, 7);

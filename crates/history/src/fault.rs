@@ -93,11 +93,61 @@ pub enum TargetRole {
     Member(MemberIndex),
     /// The member that led before the current leader.
     FormerLeader,
+    /// Several members by name.
+    Listed(MemberSet),
 }
 
 recorded!(enum TargetRole {
-    0 => Leader, 1 => Follower, 2 => Any, 3 => Minority, 4 => Majority, 5 => All, 6 => Member(value), 7 => FormerLeader,
+    0 => Leader, 1 => Follower, 2 => Any, 3 => Minority, 4 => Majority, 5 => All, 6 => Member(value), 7 => FormerLeader, 8 => Listed(value),
 });
+
+impl TargetRole {
+    /// Whether it has this member's name, as opposed to a role that the member may have.
+    pub fn names(self, member: MemberIndex) -> bool {
+        self == Self::Member(member) || matches!(self, Self::Listed(set) if set.members().any(|listed| listed == member))
+    }
+}
+
+/// Some members, with one bit for each. It is written as `m1+m2`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(into = "Vec<MemberIndex>", try_from = "Vec<MemberIndex>")]
+pub struct MemberSet {
+    bits: u32,
+}
+
+recorded!(MemberSet { bits });
+
+impl MemberSet {
+    /// None if the member's position is beyond that of any cluster.
+    pub fn with(self, member: MemberIndex) -> Option<Self> {
+        Some(Self { bits: self.bits | 1_u32.checked_shl(member.0.into())? })
+    }
+
+    /// In ascending order.
+    pub fn members(self) -> impl Iterator<Item = MemberIndex> {
+        (0..).take(u32::BITS as usize).map(MemberIndex).filter(move |member| self.with(*member) == Some(self))
+    }
+}
+
+impl From<MemberSet> for Vec<MemberIndex> {
+    fn from(set: MemberSet) -> Self {
+        set.members().collect()
+    }
+}
+
+impl TryFrom<Vec<MemberIndex>> for MemberSet {
+    type Error = &'static str;
+
+    fn try_from(members: Vec<MemberIndex>) -> Result<Self, Self::Error> {
+        members.into_iter().try_fold(Self::default(), Self::with).ok_or("no cluster has so many members")
+    }
+}
+
+impl std::fmt::Display for MemberSet {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str(&self.members().map(|member| member.name()).collect::<Vec<_>>().join("+"))
+    }
+}
 
 /// The target of a fault, as a scenario names it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

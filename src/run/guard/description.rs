@@ -121,7 +121,7 @@ impl Guard {
         let blocked = self.steps.iter().filter_map(|(name, footprint)| {
             let members = match footprint.blocked {
                 Blocked::None => return None,
-                Blocked::OneAtATime(Target::Minority | Target::Majority | Target::All) => "one member at a time".to_owned(),
+                Blocked::OneAtATime(target) if target.may_be_several() => "one member at a time".to_owned(),
                 Blocked::OneAtATime(target) | Blocked::AtOnce(target) => in_words(target),
             };
             Some(format!("{members} ({})", name.replace('_', " ")))
@@ -133,6 +133,7 @@ impl Guard {
 fn in_words(target: Target) -> String {
     match target {
         Target::Member(_) => target.to_string(),
+        Target::Listed(_) => format!("{target} at once, which stops the cluster unless a majority is left"),
         Target::Leader => "the leader".to_owned(),
         Target::FormerLeader => "the former leader".to_owned(),
         Target::Follower => "a follower".to_owned(),

@@ -90,6 +90,7 @@ pub fn check_member(path: String, target: Target, members: u8) -> Checked {
     let message = match target {
         Target::Member(member) if member < members => return Ok(()),
         Target::Member(_) => format!("there is no member {target} in a cluster of {members}"),
+        Target::Listed(_) => "is a list, but this setting needs one member".to_owned(),
         role => format!("is the role {role}, but this setting needs a fixed member"),
     };
     Err(Problem::new(path, message).help(format!("name a member from m1 to m{members}")))

@@ -6,10 +6,10 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
-use serde::de::{Error, Visitor};
+use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use ticketcd_history::MemberIndex;
-use ticketcd_history::fault::TargetRole;
+use ticketcd_history::fault::{MemberSet, TargetRole};
 pub use ticketcd_history::version::ReleaseLine;
 
 use super::suggest::did_you_mean;
@@ -26,6 +26,8 @@ pub enum UnitError {
     Negative { text: String, quantity: &'static str },
     #[error("{text:?} is longer than {} days", Span::MAX.0.as_secs() / DAY_SECONDS)]
     TooLong { text: String },
+    #[error("{text:?} is not a list: put each member in quotes, as in [\"m1\", \"m2\"]")]
+    UnquotedList { text: String },
     #[error("{text:?} is not a target: use {}, or a member such as m1{}", Target::role_names().join(", "), did_you_mean(*nearest))]
     UnknownTarget { text: String, nearest: Option<&'static str> },
 }
@@ -293,6 +295,8 @@ impl fmt::Display for Bound {
 pub enum Target {
     /// The one with this position, from 0: `m1` is the first.
     Member(u8),
+    /// Two or more by name, such as those of one site.
+    Listed(MemberSet),
     /// The leader of the moment.
     Leader,
     /// The member that led before the current leader.
@@ -322,6 +326,20 @@ impl Target {
     fn role_names() -> [&'static str; 7] {
         Self::ROLES.map(|(name, _)| name)
     }
+
+    /// The positions of the members that it has by name. A role has none.
+    pub fn named(self) -> Vec<u8> {
+        match self {
+            Self::Member(index) => vec![index],
+            Self::Listed(set) => set.members().map(|member| member.0).collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Whether it can be more than one member.
+    pub fn may_be_several(self) -> bool {
+        matches!(self, Self::Listed(_) | Self::Minority | Self::Majority | Self::All)
+    }
 }
 
 impl From<Target> for TargetRole {
@@ -335,6 +353,7 @@ impl From<Target> for TargetRole {
             Target::Majority => Self::Majority,
             Target::All => Self::All,
             Target::Member(index) => Self::Member(MemberIndex(index)),
+            Target::Listed(set) => Self::Listed(set),
         }
     }
 }
@@ -346,6 +365,9 @@ impl FromStr for Target {
         if let Some((_, role)) = Self::ROLES.into_iter().find(|(word, _)| *word == text) {
             return Ok(role);
         }
+        if text.contains([',', '+', '[']) {
+            return Err(UnitError::UnquotedList { text: text.to_owned() });
+        }
         let unknown = || UnitError::UnknownTarget { text: text.to_owned(), nearest: super::nearest(text, Self::role_names()) };
         let number = text.strip_prefix('m').and_then(|number| number.parse::<u8>().ok());
         number.and_then(|number| number.checked_sub(1)).map(Self::Member).ok_or_else(unknown)
@@ -356,6 +378,7 @@ impl fmt::Display for Target {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Member(index) => write!(formatter, "m{}", u32::from(*index) + 1),
+            Self::Listed(set) => set.fmt(formatter),
             role => formatter.write_str(Self::ROLES.iter().find(|(_, of)| of == role).map_or("", |(word, _)| *word)),
         }
     }
@@ -428,11 +451,70 @@ written_as_text!(Share, "Share", SHARE, deserialize_str, {
     "description": "A percentage above 0 and up to 100: \"40%\".",
     "pattern": r"^\s*[0-9.]+\s*%\s*$"
 });
-written_as_text!(Target, "Target", "a target such as \"leader\" or \"m1\"", deserialize_str, {
-    "type": "string",
-    "description": "leader, follower, any, minority, majority, all, former_leader, or a member: m1.",
-    "pattern": r"^(leader|follower|any|minority|majority|all|former_leader|m[1-9][0-9]*)$"
-});
+
+impl Serialize for Target {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Self::Listed(set) => serializer.collect_seq(set.members().map(|member| member.name()).collect::<Vec<_>>()),
+            _ => serializer.collect_str(self),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Target {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(TargetVisitor)
+    }
+}
+
+struct TargetVisitor;
+
+impl<'de> Visitor<'de> for TargetVisitor {
+    type Value = Target;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("a target such as \"leader\" or \"m1\"")
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<Target, E> {
+        text.parse().map_err(E::custom)
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut entries: A) -> Result<Target, A::Error> {
+        let wrong = |reason: String| A::Error::custom(format!("{reason}; list members by name, as in [\"m1\", \"m2\"]"));
+        let mut set = MemberSet::default();
+        while let Some(entry) = entries.next_element::<String>()? {
+            let Ok(Target::Member(index)) = entry.parse() else { return Err(wrong(format!("{entry:?} is not a member's name"))) };
+            set = match set.with(MemberIndex(index)) {
+                Some(larger) if larger != set => larger,
+                Some(_) => return Err(wrong(format!("{entry} is listed twice"))),
+                None => return Err(wrong(format!("no cluster has a member {entry}"))),
+            };
+        }
+        match Target::Listed(set).named()[..] {
+            [] => Err(wrong("the list is empty".to_owned())),
+            [only] => Ok(Target::Member(only)),
+            _ => Ok(Target::Listed(set)),
+        }
+    }
+}
+
+impl JsonSchema for Target {
+    fn schema_name() -> Cow<'static, str> {
+        "Target".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({
+            "type": ["string", "array"],
+            "description": "leader, follower, any, minority, majority, all, former_leader, or a member: m1. A fault also takes a list of members.",
+            "pattern": r"^(leader|follower|any|minority|majority|all|former_leader|m[1-9][0-9]*)$",
+            "items": { "type": "string", "pattern": "^m[1-9][0-9]*$" },
+            "minItems": 1,
+            "uniqueItems": true
+        })
+    }
+}
 
 #[cfg(test)]
 mod tests {

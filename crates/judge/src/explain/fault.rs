@@ -76,6 +76,7 @@ impl Explain for TargetRole {
             Self::Majority => "majority".to_owned(),
             Self::All => "all".to_owned(),
             Self::Member(member) => member.name(),
+            Self::Listed(members) => members.to_string(),
         }
     }
 }

@@ -140,7 +140,7 @@ fn aim(target: &FaultTarget, members: &[MemberIndex]) -> String {
         OneWay { from: one, to: other } | Between { one, other } => vec![*one, *other],
         Split(groups) => groups.concat(),
     };
-    let is_obvious = roles.last() == Some(&TargetRole::All) || members.iter().all(|member| roles.contains(&TargetRole::Member(*member)));
+    let is_obvious = roles.last() == Some(&TargetRole::All) || members.iter().all(|member| roles.iter().any(|role| role.names(*member)));
     match members {
         _ if is_obvious => target.in_words(),
         [only] => format!("{} {}", target.in_words(), only.name()),

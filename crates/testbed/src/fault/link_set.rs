@@ -53,8 +53,9 @@ impl Pair {
         let [one, other] = self.0;
         scope.target(&format!("{key}.0"), one)?;
         scope.target(&format!("{key}.1"), other)?;
-        if one == other && !matches!(one, Target::Follower | Target::Any | Target::Minority) {
-            let problem = Problem::new(scope.at(&format!("{key}.1")), format!("both ends of the link are {one}"));
+        let is_same = one == other && !matches!(one, Target::Follower | Target::Any | Target::Minority);
+        if let Some(both) = is_same.then_some(one).or_else(|| named_by_both(one, other)) {
+            let problem = Problem::new(scope.at(&format!("{key}.1")), format!("both ends of the link are {both}"));
             return Err(problem.help("name two different targets, such as [\"leader\", \"follower\"]"));
         }
         Ok(())
@@ -109,11 +110,16 @@ impl Direction {
     pub fn check(&self, scope: &Scope<'_>, key: &str) -> Checked {
         scope.target(&format!("{key}.from"), self.from)?;
         scope.target(&format!("{key}.to"), self.to)?;
-        if self.from == self.to && matches!(self.from, Target::Member(_) | Target::Leader | Target::FormerLeader) {
-            return Err(Problem::new(scope.at(&format!("{key}.to")), format!("there is no link from {} to itself", self.from)));
+        let is_same = self.from == self.to && matches!(self.from, Target::Leader | Target::FormerLeader);
+        if let Some(both) = is_same.then_some(self.from).or_else(|| named_by_both(self.from, self.to)) {
+            return Err(Problem::new(scope.at(&format!("{key}.to")), format!("there is no link from {both} to itself")));
         }
         Ok(())
     }
+}
+
+fn named_by_both(one: Target, other: Target) -> Option<Target> {
+    one.named().into_iter().find(|member| other.named().contains(member)).map(Target::Member)
 }
 
 #[cfg(test)]

@@ -138,7 +138,7 @@ pub struct NewDisk {
 
 impl Fault for NewDisk {
     fn check(&self, scope: &Scope<'_>) -> Checked {
-        if matches!(self.target, Target::Minority | Target::Majority | Target::All) {
+        if self.target.may_be_several() {
             let problem = Problem::new(scope.at("target"), format!("{} may be several members, and they are replaced singly", self.target));
             return Err(problem.help("name \"leader\", \"follower\", \"any\" or a member such as \"m2\""));
         }

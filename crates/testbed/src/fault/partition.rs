@@ -38,8 +38,10 @@ impl Fault for Partition {
     fn check(&self, scope: &Scope<'_>) -> Checked {
         scope.has_peers(scope.path)?;
         match (&self.isolate, &self.split, self.between, &self.one_way) {
-            (Some(Target::All), None, None, None) => Err(Problem::new(scope.at("isolate"), "all members against no others cuts nothing")
-                .help("to cut every link, give each member a group: split = [[\"m1\"], [\"m2\"], …]")),
+            (Some(isolate), None, None, None) if *isolate == Target::All || isolate.named().into_iter().eq(0..scope.members) => {
+                Err(Problem::new(scope.at("isolate"), "all members against no others cuts nothing")
+                    .help("to cut every link, give each member a group: split = [[\"m1\"], [\"m2\"], …]"))
+            }
             (Some(isolate), None, None, None) => scope.target("isolate", *isolate),
             (None, Some(groups), None, None) => check_groups(scope, groups),
             (None, None, Some(pair), None) => pair.check(scope, "between"),
@@ -80,6 +82,9 @@ fn check_groups(scope: &Scope<'_>, groups: &[Vec<Target>]) -> Checked {
             scope.target(&key, *entry)?;
             if *entry == Target::All {
                 return Err(Problem::new(scope.at(&key), "a group of all members leaves no other group"));
+            }
+            if let Target::Listed(_) = entry {
+                return Err(Problem::new(scope.at(&key), "a group is a list already; remove the inner brackets"));
             }
             if !named.insert(*entry) {
                 return Err(Problem::new(scope.at(&key), format!("{entry} is named twice")));

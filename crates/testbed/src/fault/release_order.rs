@@ -87,8 +87,8 @@ fn check(plan: &Plan, members: &[Version], version_of: impl Fn(&str) -> Result<V
         }
         for (position, (lowest, highest)) in (0..).zip(&mut lines) {
             (*lowest, *highest) = match *target {
-                Target::Member(named) if named != position => continue,
-                Target::Member(_) | Target::All => (to.minor, to.minor),
+                Target::Member(_) | Target::Listed(_) if !target.named().contains(&position) => continue,
+                Target::Member(_) | Target::Listed(_) | Target::All => (to.minor, to.minor),
                 // Any of them, or none for now.
                 _ => (to.minor.min(*lowest), to.minor.max(*highest)),
             };

@@ -262,7 +262,7 @@ fn action<T>(member: MemberIndex, step: RecoveryStep, result: &Result<T, ActionF
 }
 
 fn check_one_member(scope: &Scope<'_>, key: &str, target: Target) -> Checked {
-    if matches!(target, Target::Minority | Target::Majority | Target::All) {
+    if target.may_be_several() {
         let problem = Problem::new(scope.at(key), format!("must be a single member, and {target} may be several"));
         return Err(problem.help("name \"leader\", \"follower\", \"any\" or a member such as \"m2\""));
     }

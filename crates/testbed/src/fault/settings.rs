@@ -281,6 +281,7 @@ impl Scope<'_> {
                 Err(Problem::new(path, format!("there is no member {target} in a cluster of {members}"))
                     .help(format!("there {} {names}", if members == 1 { "is only" } else { "are" })))
             }
+            Target::Listed(set) => set.members().try_for_each(|member| self.target(key, Target::Member(member.0))),
             Target::Follower if members == 1 => Err(Problem::new(path, "a cluster of 1 has no follower")),
             Target::FormerLeader if members == 1 => Err(Problem::new(path, "a cluster of 1 has no former leader")),
             Target::Minority if members <= 2 => {

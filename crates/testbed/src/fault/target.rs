@@ -82,6 +82,7 @@ impl Aim<'_> {
         let (Self::Down(target) | Self::Alone(target)) = self else { return 0 };
         match target {
             Target::Member(_) | Target::Leader | Target::FormerLeader | Target::Follower | Target::Any => 1,
+            Target::Listed(set) => set.members().count(),
             Target::Minority => size.saturating_sub(1) / 2,
             Target::Majority => size / 2 + 1,
             Target::All => size,
@@ -193,6 +194,7 @@ impl ClusterState {
         };
         match target {
             Target::Member(index) => exactly(MemberIndex(index)),
+            Target::Listed(set) => set.members().map(exactly).flatten_ok().collect(),
             Target::Leader => exactly(leader?),
             // During an election, it is not known yet which member will be the former leader.
             Target::FormerLeader => exactly(leader.and(self.former_leader.ok_or(NoTarget::NoFormerLeader))?),
@@ -262,6 +264,18 @@ pub(super) mod tests {
         assert_eq!(resolve(Target::Majority), [M1, M3, MemberIndex(4)]);
         assert_eq!(resolve(Target::All).len(), 5);
         assert_eq!(resolve(Target::Member(1)), [M2]);
+    }
+
+    #[test]
+    fn a_list_is_hit_as_a_whole_or_not_at_all() {
+        let site = Target::Listed(vec![M3, M1].try_into().unwrap());
+        let mut cluster = healthy(&[0, 1, 2, 3, 4], 0);
+        assert_eq!(Aim::Down(site).resolve(&cluster).unwrap().members, [M1, M3]);
+        assert_eq!(Aim::Down(site).members_down(5), 2);
+        assert_eq!(Aim::Isolate(site).resolve(&cluster).unwrap().links.len(), 2 * 2 * 3, "its members still reach each other");
+        assert_eq!(cluster.resolve_disjoint(&[Target::Any, site]), Ok(vec![vec![M2], vec![M1, M3]]));
+        cluster.health[2] = MemberHealth::Down;
+        assert_eq!(Aim::Down(site).resolve(&cluster), Err(NoTarget::Down(M3)));
     }
 
     #[test]
