@@ -16,8 +16,8 @@ use super::types::Strategy;
 use super::validate::validate;
 use super::{Scenario, ScenarioError, Source, describe_problem};
 
-/// Keys whose value is one choice of several: setting another choice replaces the one that is there.
-const CHOICES: [&str; 5] = ["arrivals", "strategy", "popularity", "inject", "on"];
+/// The endings of the keys whose value is one choice of several: setting another choice replaces the one that is there.
+const CHOICES: [&str; 8] = [".arrivals", ".when.event", ".inject", ".on", ".popularity", ".strategy", ".trouble", ".workload"];
 
 /// Keys for which one number is short for `min` and `max`, so that either bound can still be set.
 const RANGES: [&str; 2] = ["dataset.stock", "dataset.price"];
@@ -182,7 +182,7 @@ impl Override {
                 Value::Table(table) => !table.contains_key(*next),
                 value => value.is_str(),
             };
-            if CHOICES.contains(step) && steps.get(index + 1).is_some_and(is_replaced) {
+            if CHOICES.iter().any(|choice| path.ends_with(choice)) && steps.get(index + 1).is_some_and(is_replaced) {
                 *here = empty();
             }
         }
@@ -362,7 +362,16 @@ fn related(left: &str, right: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::related;
+    use super::*;
+
+    #[test]
+    fn a_setting_of_another_choice_selects_that_choice() {
+        for section in super::super::keys::sections() {
+            assert_eq!(CHOICES.iter().any(|choice| section.path.ends_with(choice)), section.is_choice, "{}", section.path);
+        }
+        let workload = |set: &str| super::super::load("kv", &[set.to_owned()]).unwrap().load.workload.name();
+        assert_eq!(["load.workload.coordination.names=1", "load.workload.kv.put=2"].map(workload), ["coordination", "kv"]);
+    }
 
     #[test]
     fn paths_are_related_when_one_leads_to_the_other() {

@@ -1,15 +1,19 @@
 //! One value of a varied scenario key or etcd flag: how it is written, and what it changes.
 
+use clap::CommandFactory as _;
 use itertools::Itertools;
 use ticketcd_report::comparison::etcd_flag;
 use toml::{Table, Value};
 
+use crate::cli::Cli;
 use crate::scenario::keys::{Kind, sections};
 use crate::scenario::{Override, Scenario};
 
 /// Other names for scenario keys: ticketcd's own flags, and the etcd flags that ticketcd derives from a key.
-const SHORT_NAMES: [(&str, &str); 12] = [
+const SHORT_NAMES: [(&str, &str); 14] = [
     ("members", "cluster.members"),
+    ("peer-round-trip", "cluster.peer_round_trip"),
+    ("drivers", "load.drivers"),
     ("stock", "dataset.stock"),
     ("price", "dataset.price"),
     ("clients", "load.buyers"),
@@ -22,6 +26,9 @@ const SHORT_NAMES: [(&str, &str); 12] = [
     ("election-timeout", "cluster.election_timeout"),
     ("heartbeat-interval", "cluster.heartbeat_interval"),
 ];
+
+/// The tables whose keys people write like flags. etcd has no flag with the name of one of their keys.
+const MAIN_TABLES: [&str; 4] = ["cluster", "dataset", "load", "load.housekeeping"];
 
 /// The flag whose value is a list of settings, each of which can be varied on its own.
 const GATES: &str = "--feature-gates";
@@ -39,6 +46,21 @@ pub(in crate::cli) fn full_key(name: &str) -> String {
         None if name.contains('-') && !name.contains('.') => format!("--{bare}"),
         None => name.to_owned(),
     }
+}
+
+/// What to write instead of a name that looks like an etcd flag, but is one of ticketcd's own flags or scenario keys.
+fn advice_on_own_name(flag: &str, name: &str) -> Option<String> {
+    let mut keys = sections().into_iter().filter(|section| MAIN_TABLES.contains(&section.path.as_str())).flat_map(|section| section.keys);
+    if let Some(key) = keys.find(|key| key.name == name.replace('-', "_")) {
+        return Some(format!("write {flag} {}=A,B", key.path));
+    }
+    let is_own = |run: &clap::Command| run.get_arguments().any(|own| own.get_long() == Some(name));
+    Cli::command().find_subcommand("run").is_some_and(is_own).then(|| match name {
+        "target-leader" => format!("write {flag} load.members=pinned,leader"),
+        "no-faults" => format!("write {flag} fault=off,on"),
+        "seed" => "to try several seeds, use --runs".to_owned(),
+        _ => "vary a scenario key instead, or run once with each value and use `ticketcd compare`".to_owned(),
+    })
 }
 
 #[derive(Clone)]
@@ -80,6 +102,9 @@ impl Setting {
                 "configuration files cannot be varied. Pass one file with --etcd-config and vary the settings that differ, as in {flag} \
                  election-timeout=1000,2500, or run once with each file and use `ticketcd compare`"
             ));
+        }
+        if let Some(advice) = key.strip_prefix("--").and_then(|name| advice_on_own_name(flag, name)) {
+            return Err(format!("{key} is a setting of ticketcd, not a flag of etcd; {advice}"));
         }
         let values = Override::split_values(list)?;
         if values.len() < 2 {

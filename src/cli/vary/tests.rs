@@ -50,6 +50,18 @@ fn an_etcd_flag_replaces_the_scenarios_own_however_it_is_written() {
 }
 
 #[test]
+fn none_of_our_own_flags_is_taken_for_a_flag_of_etcd() {
+    use clap::CommandFactory as _;
+    for name in Line::command().get_arguments().filter_map(|own| own.get_long()).filter(|name| *name != "etcd-flag") {
+        let variants = planned(&format!("kv --vary --{name}=1,2")).unwrap_or_default();
+        assert!(variants.iter().all(|variant| variant.scenario.cluster.flags.is_empty()), "--{name}");
+    }
+    let distances = each("kv --vary peer-round-trip=10ms,30ms", |kv| kv.cluster.peer_round_trip.unwrap().to_string());
+    assert_eq!(distances, ["10ms", "30ms"]);
+    assert_eq!(each("kv --vary --max-txn-ops=128,256", |kv| kv.cluster.flags.len()), [1, 1]);
+}
+
+#[test]
 fn a_varied_feature_gate_leaves_the_other_gates_as_they_are() {
     let gates = |flags: &str, values: &str| each(&format!("kv {flags} --vary --feature-gates={values}"), |kv| kv.cluster.flags.join(" "));
     let other = "--etcd-flag=--feature-gates=B=true";
@@ -88,6 +100,10 @@ fn a_mistake_is_reported_with_what_to_do() {
         ("--vary load.buyers", "the `=` is missing"),
         ("--vary =1,2", "is not a key"),
         ("--vary etcd-config=a.yml,b.yml", "Pass one file with --etcd-config"),
+        ("--vary --total=100,200", "not a flag of etcd; write --vary load.total=A,B"),
+        ("--vary compact-every=1s,5s", "write --vary load.housekeeping.compact_every=A,B"),
+        ("--vary target-leader=true,false", "write --vary load.members=pinned,leader"),
+        ("--vary fail-fast=true,false", "not a flag of etcd"),
         ("--vary load.buyers=8", "use --set"),
         ("--vary load.buyers=8,,9", "value 2 is empty"),
         ("--vary load.buyers=[8,9", "`[` at character 1 of the values is never closed"),
