@@ -6,6 +6,7 @@ use itertools::{Itertools, iproduct, izip};
 use rand::RngExt;
 use ticketcd_base::printable::shell;
 use ticketcd_base::settings::streams::stream;
+use ticketcd_base::settings::units::Target;
 use ticketcd_base::terminal::note;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_report::index::read_matrix;
@@ -147,7 +148,18 @@ pub(super) fn variants(name: &str, flags: &RunFlags) -> Result<Vec<Variant>, Fai
         }
         variants.push(variant);
     }
+    if variants.len() > 1 && !flags.vary.varies("cluster.leader") {
+        variants.iter_mut().for_each(|variant| fix_leader(&mut variant.scenario));
+    }
     Ok(variants)
+}
+
+/// A client of the leader saves a round trip, and a fault on a named member may or may not hit the leader. Left to the election, either
+/// would decide between the variants by chance.
+fn fix_leader(Scenario { cluster, .. }: &mut Scenario) {
+    if !cluster.exists() {
+        cluster.leader.get_or_insert(Target::Member(0));
+    }
 }
 
 /// The name of a directory for these values: `optimistic`, `3.5.16`, `optimistic-3.5.16`. A path gives its last part.

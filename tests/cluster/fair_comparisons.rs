@@ -71,3 +71,14 @@ fn members_that_do_not_exist_are_rejected() {
     rejected("cluster.leader=follower", "this setting needs a fixed member");
     rejected("load.only_members=[\"m1\",\"m5\"]", "there is no member m5 in a cluster of 3");
 }
+
+#[test]
+fn batched_talks_to_the_leader_in_every_variant_and_the_answer_says_so() {
+    let directory = tempfile::tempdir().unwrap();
+    let scenario = "cluster.election_timeout = \"3s\"\ndataset = { users = 10, events = 1, ticket_types = 1, stock = 1000 }\n\
+                    load = { buyers = 1, strategy = \"batched\", warm_up = \"0s\", total = 10, timeout = \"30s\", duration = \"30s\" }\n";
+    let output = run(directory.path(), scenario, &["--vary", "peer-round-trip=0ms,40ms"]);
+    output.expect_code(0).expect_unwrapped("The clients talked to the leader");
+    let matrix: Value = read_json(&directory.path().join("out/matrix.json"));
+    assert!(matrix["rows"].as_array().unwrap().iter().all(|row| row["leader_share"] == 1.0), "{matrix:#}");
+}

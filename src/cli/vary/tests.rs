@@ -62,6 +62,16 @@ fn none_of_our_own_flags_is_taken_for_a_flag_of_etcd() {
 }
 
 #[test]
+fn all_variants_begin_with_the_same_leader_unless_the_user_chooses() {
+    let leaders = |line: &str| each(line, |kv| kv.cluster.leader.map(|leader| leader.to_string()).unwrap_or_default());
+    assert_eq!(leaders("contention --strategy seats,batched"), ["m1", "m1"]);
+    assert_eq!(leaders("kv --vary clients=1,2 --set cluster.leader=m3"), ["m3", "m3"]);
+    assert_eq!(leaders("kv --vary cluster.leader=m2,default"), ["m2", ""]);
+    assert_eq!(leaders("kv --runs 3"), [""]);
+    assert_eq!(leaders("kv --vary clients=1,2 --endpoints 127.0.0.1:1"), ["", ""]);
+}
+
+#[test]
 fn a_varied_feature_gate_leaves_the_other_gates_as_they_are() {
     let gates = |flags: &str, values: &str| each(&format!("kv {flags} --vary --feature-gates={values}"), |kv| kv.cluster.flags.join(" "));
     let other = "--etcd-flag=--feature-gates=B=true";

@@ -5,6 +5,7 @@ pub(crate) mod choice;
 pub(crate) mod columns;
 pub(crate) mod curves;
 mod effect_text;
+mod leader_text;
 mod ranking_text;
 #[cfg(test)]
 mod variant_tests;

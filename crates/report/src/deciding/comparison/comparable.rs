@@ -164,7 +164,11 @@ fn differences_of(first: &Run, other: &Run) -> Vec<Difference> {
 /// What differs between the sides and may, and everything that stands in the way of comparing them.
 pub(super) fn examine(baseline: &Side, candidate: &Side, is_intended: impl Fn(&Difference) -> bool) -> (Vec<Difference>, Vec<Mismatch>) {
     let all = baseline.first().zip(candidate.first()).map(|(first, other)| differences_of(first, other)).unwrap_or_default();
-    let is_varied = |difference: &Difference| matches!(difference.subject, Subject::Strategy | Subject::Etcd) || is_intended(difference);
+    // A matrix places the leader by itself, which must not keep its runs from being compared with others.
+    let is_placed = |leader: &Difference| leader.key == "cluster.leader" && leader.baseline.is_some() != leader.candidate.is_some();
+    let is_varied = |difference: &Difference| {
+        matches!(difference.subject, Subject::Strategy | Subject::Etcd) || is_intended(difference) || is_placed(difference)
+    };
     let (mut differences, unintended): (Vec<_>, Vec<_>) = all.into_iter().partition(is_varied);
     if differences.iter().any(|difference| difference.key == STRATEGY) {
         // Another strategy has other settings: they go without saying.

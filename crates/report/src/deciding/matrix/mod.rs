@@ -219,6 +219,9 @@ pub struct MatrixRow {
     /// Whether its rate had settled, if its load was meant to be constant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub steady_state: Option<SteadyState>,
+    /// The share of its operations that went to the leader. None if the cluster had only one member, or reported no leader.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub leader_share: Option<f64>,
     /// In how many processes the purchase strategy ran, if it is a built-in one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shop_processes: Option<u64>,
@@ -334,6 +337,7 @@ impl MatrixRow {
             is_unsafe: false,
             load_model: result.load.model,
             steady_state: result.load.steady_state,
+            leader_share: leader_share(result),
             shop_processes: has_built_in_shop.then(|| result.drivers.len().max(1) as u64),
             limited_by: Some(result.capacity.as_ref().map_or(&result.limited_by, |capacity| &capacity.limited_by).by),
             sold_out_share: result.load.sold_out as f64 / result.load.orders().max(1) as f64,
@@ -374,6 +378,14 @@ impl MatrixRow {
             directory,
         }
     }
+}
+
+/// Each member's operations count by the part of the time in which it led.
+fn leader_share(RunResult { member_figures: members, .. }: &RunResult) -> Option<f64> {
+    let led_seconds: f64 = members.iter().map(|member| member.led_seconds).sum();
+    let operations: f64 = members.iter().map(|member| member.outcomes.ended() as f64).sum();
+    let at_leader: f64 = members.iter().map(|member| member.outcomes.ended() as f64 * member.led_seconds).sum();
+    (members.len() > 1 && led_seconds * operations > 0.0).then(|| at_leader / led_seconds / operations)
 }
 
 /// How many anomalies of these kinds were found.

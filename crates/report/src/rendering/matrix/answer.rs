@@ -4,6 +4,7 @@ use itertools::Itertools as _;
 use ticketcd_base::settings::metric::Metric;
 
 use super::columns::title;
+use super::leader_text::{one_sided, unequal_leaders};
 use crate::deciding::matrix::MatrixRow;
 use crate::deciding::matrix::criteria::{Ceiling, UNSERVED_SHARE, criteria, rankings, sold_out_share};
 use crate::deciding::matrix::effects::effects;
@@ -72,7 +73,8 @@ pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested) -> Answer
     sentences.extend(ceiling.map(explain));
     let ranking = rankings.into_iter().next();
     let winners = ranking.iter().filter(|ranking| !ranking.beaten.is_empty()).flat_map(|ranking| &ranking.leaders);
-    let mut doubts = unsettled(variants);
+    let mut doubts = Vec::from_iter(unequal_leaders(variants));
+    doubts.extend(unsettled(variants));
     doubts.extend(winners.clone().filter_map(|entry| unserved(entry.variant)));
     let lucky = ranked.iter().flat_map(|variant| &variant.runs).filter(|row| row.is_unsafe);
     doubts.extend(lucky.map(|row| format!("`{}` passed here, but it is unsafe by design.", row.strategy)).unique());
@@ -84,7 +86,7 @@ pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested) -> Answer
         false if is_clear => GOOD,
         false => DOUBTFUL,
     };
-    Answer { sentences: [sentences, doubts, Vec::from_iter(shop_processes(variants))].concat(), tone, ranking }
+    Answer { sentences: [sentences, doubts, one_sided(variants), Vec::from_iter(shop_processes(variants))].concat(), tone, ranking }
 }
 
 /// A sentence for each reason why variants reached no steady state, and the next step.

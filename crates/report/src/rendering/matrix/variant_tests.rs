@@ -342,3 +342,20 @@ fn locks_are_ranked_by_their_grants() {
     }
     assert_says(&matrix, "Judging by a single run, 2 clients had 3.0 times the grant rate of 64 clients", &["acquire p99"]);
 }
+
+#[test]
+fn the_answer_says_who_talked_to_the_leader() {
+    let with_shares = |key: &str, shares: [f64; 2]| {
+        let mut matrix = sale(key, &[("a", &[80.0]), ("b", &[40.0])]);
+        matrix.rows.iter_mut().zip(shares).for_each(|(row, share)| row.leader_share = Some(share));
+        matrix
+    };
+    let text = |matrix: &MatrixResult| render(matrix, Screen::plain(300));
+    assert_says(&with_shares("load.timeout", [1.0, 0.0]), "Judging", &["the leader far more in 1 of 2 runs (of `timeout=a`)"]);
+    assert_says(&with_shares("load.timeout", [0.0, 0.0]), "Judging", &["The clients talked to a follower"]);
+    assert!(!text(&with_shares("load.timeout", [0.3, 0.4])).contains("talked"));
+    assert!(!text(&with_shares("cluster.leader", [1.0, 0.0])).contains("talked"), "that is what was varied");
+    let mut strategies = with_shares("load.strategy", [1.0, 0.33]);
+    strategies.rows.iter_mut().for_each(|row| row.strategy.clone_from(&row.variant));
+    assert_says(&strategies, "Judging", &["talked", "`a` talked to the leader"]);
+}
