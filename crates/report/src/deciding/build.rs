@@ -36,6 +36,7 @@ use crate::deciding::{account, capacity, flaws, long_run, objectives};
 use crate::measuring::bottleneck::{self, Demand, Pressure, Slowdown};
 use crate::measuring::coverage_points::{CoveragePoint, CoveragePoints};
 use crate::measuring::delivery::Deliveries;
+use crate::measuring::emergency_stop::EmergencyStop;
 use crate::measuring::latency::{self, Clock, Order};
 use crate::measuring::list_sizes::ListSizes;
 use crate::measuring::majority::Majority;
@@ -45,7 +46,6 @@ use crate::measuring::outages::Charge;
 use crate::measuring::resources::ResourcesResult;
 use crate::measuring::restores::RestoreResult;
 use crate::measuring::sale_points::SalePoints;
-use crate::measuring::emergency_stop::EmergencyStop;
 use crate::measuring::settling::Settling;
 use crate::measuring::statistics::{LoadModel, Statistics};
 use crate::measuring::windows::{FaultHistory, FaultResult, Timeline};
@@ -163,7 +163,9 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     result.member_outages = statistics.timeline.load().map(|load| member_outages.finish(result.members.len(), &load)).unwrap_or_default();
     add_measurements(&mut result, &statistics, sources);
     // The live page can add faults to any scenario.
-    result.load.steady_state = settling.filter(|_| result.faults.is_empty()).and_then(|settling| settling.state());
+    if let Some(settling) = settling.filter(|_| result.faults.is_empty()) {
+        (result.load.steady_state, result.load.slow_start) = (settling.state(), settling.slow_start(&statistics));
+    }
     if sources.has_orders {
         add_own_load(&mut result, &mut statistics, terms, members_on_this_host);
     }

@@ -3,6 +3,9 @@
 //! The measurement window begins with nothing in flight, so queues have to form before the rate means anything. A rate has settled if the
 //! window is several response times long, and its two halves got about the same amount of work done. A comparison asks this while the load
 //! runs, to decide whether to go on, and the report asks it again when it reads the history.
+//!
+//! A longer window only dilutes a slow start, and a load that ends as soon as it has settled keeps as much of that bias as the rule allows.
+//! So the steady rate is measured without the start.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -10,7 +13,10 @@ use ticketcd_history::Nanos;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::event::{Event, Phase};
 
+use crate::measuring::latency::{per_second, succeeded_in};
+use crate::measuring::statistics::Statistics;
 use crate::measuring::traffic::Origin;
+use crate::measuring::windows::Window;
 
 /// If more orders than this found no tickets, the stock decided the sales. The fastest variant may even sell least, because it emptied
 /// the shop during the warm-up.
@@ -35,6 +41,23 @@ const RULE_WITH_MARGIN: Rule = Rule { response_times: 3.5, ratio: 1.2, deviation
 /// The work is counted in at most this many buckets, whose length doubles as the window grows.
 const BUCKETS_MAX: u64 = 512;
 const FIRST_BUCKET: Nanos = 1_000_000;
+
+/// A slow start is looked for in this many parts of the window.
+const PARTS: usize = 20;
+
+/// A part belongs to the start if it got less done than this share of a part in the second half.
+const SLOW_SHARE: f64 = 0.9;
+
+/// The beginning of a closed-loop load that was clearly slower than the rest, and the rates without it.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct SlowStart {
+    /// How long it lasted.
+    pub seconds: f64,
+    /// Operations that succeeded per second afterwards.
+    pub operations_per_second: f64,
+    /// Orders sold per second afterwards.
+    pub purchases_per_second: f64,
+}
 
 /// Whether the rate of a constant load had settled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -139,6 +162,20 @@ impl Settling {
         !self.lacks_stock() && self.by(RULE_WITH_MARGIN) != Some(SteadyState::Reached)
     }
 
+    /// None unless the rate has settled. An open loop has none either, because it makes up for a slow start by catching up.
+    pub(crate) fn slow_start(&self, statistics: &Statistics) -> Option<SlowStart> {
+        let (length, load) = (self.slow_start_length()?, statistics.timeline.load()?);
+        let rest = Window { from: load.from.saturating_add(length).min(load.until), ..load };
+        let (succeeded, sold) = succeeded_in(&statistics.samples, &rest);
+        let [operations_per_second, purchases_per_second] = [succeeded, sold].map(|count| per_second(count, rest.seconds()));
+        Some(SlowStart { seconds: length as f64 / 1e9, operations_per_second, purchases_per_second })
+    }
+
+    fn slow_start_length(&self) -> Option<Nanos> {
+        let (from, until) = self.window.filter(|_| !self.is_open_loop && self.state() == Some(SteadyState::Reached))?;
+        if self.orders_placed == 0 { &self.others } else { &self.orders }.slow_start(until - from)
+    }
+
     fn lacks_stock(&self) -> bool {
         self.sold_out as f64 > SOLD_OUT_SHARE * self.orders_placed as f64
     }
@@ -182,6 +219,22 @@ impl Progress {
         let index = (at / self.bucket()) as usize;
         self.useful.resize(self.useful.len().max(index + 1), 0);
         self.useful[index] += 1;
+    }
+
+    /// Only slow parts at the very beginning count, so that a later stall is never left out. They must also be slower than the variation
+    /// of the rest explains, because dropping whatever happened to be low would flatter the rate.
+    fn slow_start(&self, length: Nanos) -> Option<Nanos> {
+        let buckets = (length / self.bucket()) as usize;
+        let each = Some(buckets / PARTS).filter(|each| *each > 0)?;
+        let part = |index: usize| self.useful.iter().skip(index * each).take(each).sum::<u64>() as f64;
+        let parts: Vec<f64> = (0..buckets / each).map(part).collect();
+        let mean = |parts: &[f64]| parts.iter().sum::<f64>() / parts.len() as f64;
+        let (first_half, second_half) = parts.split_at(parts.len() / 2);
+        let slow = first_half.iter().position(|part| *part >= SLOW_SHARE * mean(second_half)).filter(|slow| *slow > 0)?;
+        let (start, rest) = parts.split_at(slow);
+        let variance = rest.iter().map(|part| (part - mean(rest)).powi(2)).sum::<f64>() / (rest.len() - 1) as f64;
+        let error = (variance / start.len() as f64 + variance / rest.len() as f64).sqrt();
+        (mean(rest) - mean(start) > RULE.deviations * error).then(|| (slow * each) as Nanos * self.bucket())
     }
 
     fn bucket(&self) -> Nanos {
@@ -248,6 +301,37 @@ mod tests {
         let borderline = window(false, 20_000, puts((0..10_000).step_by(5).chain((10_000..20_000).step_by(4)), 1));
         assert!(borderline.state() == Some(SteadyState::Reached) && borderline.is_pending());
         assert!(!window(false, 20_000, puts(0..20_000, 1)).is_pending());
+    }
+
+    #[test]
+    fn a_slow_start_is_left_out_of_the_steady_rate() {
+        // 29 operations a second, after a start in which nothing ends.
+        for (late, length) in [(1_000, 5_600), (1_000, 12_000), (400, 6_000)] {
+            let events: Vec<Event> = puts((late..length).step_by(34), 1).collect();
+            let mut statistics = Statistics::default();
+            let phase = |phase, at| Event::Phase(PhaseBegan { at, phase });
+            let ends = [phase(Phase::Measurement, 0), phase(Phase::LoadOver, length * MS)];
+            ends[..1].iter().chain(&events).chain(&ends[1..]).for_each(|event| statistics.observe(event));
+            let start = window(false, length, events).slow_start(&statistics).unwrap();
+            assert!((start.operations_per_second - 1e3 / 34.0).abs() < 0.4, "{start:?}");
+            assert!(statistics.load().operations_per_second < 27.6);
+        }
+    }
+
+    #[test]
+    fn nothing_else_is_left_out_of_the_steady_rate() {
+        let start = |is_open_loop: bool, ends: Vec<Nanos>| window(is_open_loop, 10_000, puts(ends.into_iter(), 1)).slow_start_length();
+        assert_eq!(start(false, (0..10_000).collect()), None);
+        assert_eq!(start(false, (0..600).chain(1_200..10_000).collect()), None, "a stall after a good start");
+        assert_eq!(start(true, (600..10_000).collect()), None);
+        // A rate that is measured from the first wave on would have one wave too many.
+        assert_eq!(start(false, (1..9).flat_map(|wave| [wave * 1_200; 100]).collect()), None);
+        let cut_by_chance = (0..200).filter(|seed| {
+            use rand::RngExt as _;
+            let mut random = ticketcd_base::settings::streams::stream(*seed, "ends", 0);
+            start(false, (0..10_000).filter(|_| random.random_bool(0.03)).collect()).is_some()
+        });
+        assert!(cut_by_chance.count() <= 6);
     }
 
     #[test]

@@ -36,7 +36,7 @@ use crate::measuring::ranked::Ranked;
 use crate::measuring::rate_search::CapacityResult;
 use crate::measuring::resends::Resends;
 use crate::measuring::resources::Samples;
-use crate::measuring::settling::SteadyState;
+use crate::measuring::settling::{SlowStart, SteadyState};
 use crate::measuring::spool::Spool;
 use crate::measuring::traffic::Traffic;
 use crate::measuring::windows::{FOLLOW_ON_TIME, SECOND, Timeline, Window};
@@ -158,6 +158,9 @@ pub struct LoadResult {
     /// Whether the rate had settled. None if the load was not meant to be constant, for example because of faults or a sell-out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub steady_state: Option<SteadyState>,
+    /// Set if the rate settled after a slow start. The other rates here include that start, and a matrix leaves it out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slow_start: Option<SlowStart>,
     /// The closed-loop rate that shares of a rate refer to, operations a second, if it was measured.
     pub calibrated_per_second: Option<f64>,
     /// Seconds that buyers waited for our own recorder, all together: load limited by the harness.

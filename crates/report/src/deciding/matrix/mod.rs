@@ -11,6 +11,7 @@ use std::fmt;
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::metric::Metric;
 use ticketcd_judge::explain::Explain;
 
 use crate::deciding::objectives::ObjectiveResult;
@@ -219,6 +220,9 @@ pub struct MatrixRow {
     /// Whether its rate had settled, if its load was meant to be constant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub steady_state: Option<SteadyState>,
+    /// The length of the slow start that its rates leave out, if it had one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slow_start_seconds: Option<f64>,
     /// The share of its operations that went to the leader. None if the cluster had only one member, or reported no leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader_share: Option<f64>,
@@ -337,6 +341,7 @@ impl MatrixRow {
             is_unsafe: false,
             load_model: result.load.model,
             steady_state: result.load.steady_state,
+            slow_start_seconds: result.load.slow_start.map(|start| start.seconds),
             leader_share: leader_share(result),
             shop_processes: has_built_in_shop.then(|| result.drivers.len().max(1) as u64),
             limited_by: Some(result.capacity.as_ref().map_or(&result.limited_by, |capacity| &capacity.limited_by).by),
@@ -344,7 +349,7 @@ impl MatrixRow {
             // The members of an existing cluster leave no log in the run directory.
             local_members: result.members.iter().filter(|member| member.log.is_some() && result.pods.is_empty()).count() as u64,
             processors: result.host.processors.into(),
-            figures: if shows_something { figures(result) } else { BTreeMap::new() },
+            figures: if shows_something { steady_figures(result) } else { BTreeMap::new() },
             lower_bounds: if shows_something { lower_bounds(result) } else { BTreeSet::new() },
             at_least: measured.map(|line| line.at_least.clone()).unwrap_or_default(),
             strategy: result.strategy.clone(),
@@ -361,7 +366,7 @@ impl MatrixRow {
             missed_situations: result.coverage.missed_situations.clone(),
             sold_late: result.load.sold_late,
             sold_in_warm_up: result.load.warm_up.sold,
-            purchases_per_second: result.load.purchases_per_second,
+            purchases_per_second: result.load.slow_start.map_or(result.load.purchases_per_second, |start| start.purchases_per_second),
             conflict: result.load.conflict,
             unknown: result.load.unknown,
             failed: Some(result.load.order_counts().failed),
@@ -378,6 +383,19 @@ impl MatrixRow {
             directory,
         }
     }
+}
+
+/// The figures of a run, with the rates that it had after a slow start.
+fn steady_figures(result: &RunResult) -> BTreeMap<String, f64> {
+    let (mut figures, load) = (figures(result), &result.load);
+    let Some(start) = load.slow_start.filter(|_| load.operations_per_second > 0.0) else { return figures };
+    // Keys and grants come in a fixed proportion to the operations.
+    let gain = start.operations_per_second / load.operations_per_second;
+    for metric in [Metric::OperationsPerSecond, Metric::KeysPerSecond, Metric::GrantsPerSecond] {
+        figures.entry(metric.to_string()).and_modify(|rate| *rate *= gain);
+    }
+    figures.entry(Metric::PurchasesPerSecond.to_string()).and_modify(|rate| *rate = start.purchases_per_second);
+    figures
 }
 
 /// Each member's operations count by the part of the time in which it led.
@@ -422,6 +440,18 @@ mod tests {
 
     fn row(exit_code: u8) -> MatrixRow {
         MatrixRow::new(&RunResult { exit_code, ..RunResult::default() }, String::new())
+    }
+
+    #[test]
+    fn the_rates_of_a_row_leave_out_a_slow_start() {
+        let mut result = RunResult { verdict: RunVerdict::Pass, ..RunResult::default() };
+        let load = &mut result.load;
+        (load.sold, load.seconds, load.purchases_per_second, load.operations_per_second) = (120, 5.0, 24.0, 48.0);
+        load.slow_start =
+            Some(crate::measuring::settling::SlowStart { seconds: 1.0, operations_per_second: 60.0, purchases_per_second: 30.0 });
+        let row = MatrixRow::new(&result, String::new());
+        assert_eq!([Metric::PurchasesPerSecond, Metric::OperationsPerSecond].map(|rate| row.figure(rate)), [Some(30.0), Some(60.0)]);
+        assert_eq!((row.purchases_per_second, row.slow_start_seconds), (30.0, Some(1.0)));
     }
 
     #[test]

@@ -13,7 +13,7 @@ use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
 use crate::deciding::result::RunVerdict;
 use crate::measuring::bottleneck::LimitKind;
 use crate::measuring::figure::Figure;
-use crate::numbers::{count, counted, list, with_unit};
+use crate::numbers::{count, counted, list, seconds, with_unit};
 use crate::rendering::document::{Block, Format};
 use crate::rendering::summary::verdict_word;
 use crate::table::{Table, Tone, capitalized};
@@ -144,6 +144,10 @@ impl<'a> Choice<'a> {
         notes.extend((!unsettled.is_empty()).then(|| UNSETTLED.to_owned()));
         let has_late_sales = settled.into_iter().flat_map(Variant::measured).any(|row| row.sold_late > row.sold / 20);
         notes.extend(has_late_sales.then(|| SOLD_LATE.to_owned()));
+        let starts = all_runs(self.variants).filter_map(|row| row.slow_start_seconds);
+        notes.extend(starts.clone().reduce(f64::max).map(|longest| {
+            format!("The rates leave out a slow start of up to {} in {}.", seconds(longest), counted(starts.count() as u64, "run"))
+        }));
         let rejected = |variant: &Variant| {
             let sum = variant.measured().map(|row| row.rejected_operations).fold(0, u64::saturating_add);
             let whose = if self.variants.len() > 1 { format!(" of {}", variant.name()) } else { String::new() };
