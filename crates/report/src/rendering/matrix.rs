@@ -4,6 +4,7 @@ pub(crate) mod answer;
 pub(crate) mod choice;
 pub(crate) mod columns;
 pub(crate) mod curves;
+mod distance_text;
 mod effect_text;
 mod leader_text;
 mod ranking_text;

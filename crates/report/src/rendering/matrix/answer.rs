@@ -4,6 +4,7 @@ use itertools::Itertools as _;
 use ticketcd_base::settings::metric::Metric;
 
 use super::columns::title;
+use super::distance_text::costs;
 use super::leader_text::{one_sided, unequal_leaders};
 use crate::deciding::matrix::MatrixRow;
 use crate::deciding::matrix::criteria::{Ceiling, UNSERVED_SHARE, criteria, rankings, sold_out_share};
@@ -54,12 +55,15 @@ pub(super) fn answer<'a>(variants: &'a [Variant<'a>], tested: &Tested) -> Answer
     };
     let effects =
         rankings.first().filter(|_| ranked.len() > 1).map(|first| (effects(variants, &ranked, &unranked, first.metric), first.metric));
+    let (distance, costs) = rankings.first().and_then(|first| costs(variants, &ranked, first.metric, tested)).unzip();
+    sentences.extend(costs.into_iter().flatten());
     // With several settings, the best of all variants would hide that the winner may depend on the load.
     if let Some((effects, metric)) = effects.filter(|(effects, _)| !effects.is_empty()) {
         // An unsettled variant needs no mention here, because no winner is named where it looks better.
         let among = if has_excluded { among } else { "" };
-        sentences.extend(effects.iter().map(|effect| effect.sentence(metric, ranked[0], among)));
-    } else {
+        let others = effects.iter().filter(|effect| Some(&effect.factor) != distance.as_ref());
+        sentences.extend(others.map(|effect| effect.sentence(metric, ranked[0], among)));
+    } else if distance.is_none() {
         if let Some(first) = rankings.first() {
             let better = list(unranked.iter().filter(|variant| first.is_outdone_by(variant)).map(|variant| variant.name()), "and");
             let what = title(first.metric);

@@ -5,9 +5,10 @@ use ticketcd_base::settings::metric::{Metric, Unit};
 use ticketcd_base::settings::units::Bound;
 
 use super::columns::{metrics, needs_steady_state, title};
-use crate::deciding::matrix::MatrixResult;
+use super::distance_text::round_trip_ms;
 use crate::deciding::matrix::effects::Factor;
 use crate::deciding::matrix::variants::{Variant, variants};
+use crate::deciding::matrix::{MatrixResult, VariedSetting};
 use crate::numbers::{MIB, list};
 use crate::rendering::html::{CLASSES, Chart, Line, Point};
 use crate::table::capitalized;
@@ -26,8 +27,16 @@ pub(crate) fn curves(matrix: &MatrixResult) -> Option<Curves> {
     let variants = &variants(matrix);
     let first = variants.first()?;
     let values = |position: usize| variants.iter().map(move |variant| value(variant, position)).unique();
+    // No delay between the members is a distance too, and the one that the others are compared with.
+    let number = |position: usize, text: &str| {
+        let setting = VariedSetting { key: first.settings[position].key.clone(), value: text.to_owned() };
+        round_trip_ms(&setting).or_else(|| number(text))
+    };
     let numbers = |position: usize| -> Vec<(f64, &str)> {
-        values(position).filter_map(|text| Some((number(text)?, text))).sorted_by(|one, other| one.0.total_cmp(&other.0)).collect()
+        values(position)
+            .filter_map(|text| Some((number(position, text)?, text)))
+            .sorted_by(|one, other| one.0.total_cmp(&other.0))
+            .collect()
     };
     // A version such as 3.6 only looks like a number.
     let candidates = first.settings.iter().positions(|setting| setting.key != "cluster.etcd");
@@ -56,7 +65,7 @@ pub(crate) fn curves(matrix: &MatrixResult) -> Option<Curves> {
         Chart::over_values(&format!("curve-{number}"), &capitalized(&title(metric)), unit, &points, lines)
     };
     let mut notes = Vec::new();
-    let words: Vec<&str> = values(axis).filter(|text| number(text).is_none()).collect();
+    let words: Vec<&str> = values(axis).filter(|text| number(axis, text).is_none()).collect();
     notes.extend((!words.is_empty()).then(|| format!("Only numbers are drawn, so see the table for {}.", list(words.iter(), "and"))));
     notes.extend((names.len() > CLASSES.len()).then(|| format!("The first {} of {} lines are drawn.", CLASSES.len(), names.len())));
     let charts: Vec<Chart> = metrics(variants).into_iter().flatten().enumerate().map(chart).collect();

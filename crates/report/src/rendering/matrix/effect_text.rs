@@ -13,6 +13,9 @@ use crate::numbers::{list, rounded};
 /// More combinations than this are counted instead of named.
 const NAMED_COMBINATIONS_MAX: usize = 2;
 
+/// The same for values that the runs cannot tell apart.
+const NAMED_VALUES_MAX: usize = 3;
+
 /// The combinations of the other settings in which the same values led.
 struct Outcome<'e, 'a> {
     /// The names of those values. Empty if no value was beaten.
@@ -28,7 +31,7 @@ impl<'a> Effect<'a> {
         let clause = |outcome: &Outcome| {
             let place = self.place(outcome, &outcomes, sample);
             match outcome.leaders.is_empty() {
-                true => format!("the runs cannot tell the values of {key} apart in {} {place}", title(metric)),
+                true => format!("the runs cannot tell {} apart in {} {place}", self.tied(outcome, &key), title(metric)),
                 false => format!("{} {}{among} {place}{}", list(outcome.leaders.iter(), "and"), superlative(metric), self.margin(outcome)),
             }
         };
@@ -41,6 +44,14 @@ impl<'a> Effect<'a> {
             Some(_) => format!("{clauses}."),
             None => format!("{}.", crate::table::capitalized(&clauses)),
         }
+    }
+
+    /// The values that an outcome without a winner is about, by name if they are few.
+    fn tied(&self, outcome: &Outcome, key: &str) -> String {
+        let entries = outcome.rankings.iter().flat_map(|ranking| &ranking.leaders).sorted_by_key(|entry| entry.position);
+        let names = entries.map(|entry| value_of(&self.factor, entry)).unique().collect_vec();
+        let is_everywhere = outcome.rankings.iter().all(|ranking| ranking.leaders.len() == names.len());
+        if is_everywhere && names.len() <= NAMED_VALUES_MAX { list(names.iter(), "and") } else { format!("the values of {key}") }
     }
 
     /// The outcomes with a winner come first.

@@ -63,6 +63,11 @@ pub(super) fn superlative(metric: Metric) -> String {
     }
 }
 
+/// A finding that rests on too few runs, as a sentence.
+pub(super) fn qualified(finding: &str, runs: usize) -> String {
+    if runs == 1 { format!("Judging by a single run, {finding}.") } else { format!("Judging by only {runs} runs, {finding}.") }
+}
+
 impl Ranking<'_> {
     /// `among` limits a superlative if other variants were left out.
     pub(super) fn sentence(&self, among: &str) -> String {
@@ -96,11 +101,7 @@ impl Ranking<'_> {
             }
             _ => format!("{names} {did_best} ({figures}), and the runs cannot tell them apart"),
         };
-        match self.runs {
-            runs if runs >= self.runs_needed => format!("{finding}."),
-            1 => format!("Judging by a single run, {finding}."),
-            runs => format!("Judging by only {runs} runs, {finding}."),
-        }
+        if self.runs >= self.runs_needed { format!("{finding}.") } else { qualified(&finding, self.runs) }
     }
 
     fn amount(&self, entry: &Entry) -> String {

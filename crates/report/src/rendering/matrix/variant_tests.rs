@@ -286,10 +286,10 @@ fn the_answer_says_where_the_winner_changes() {
 
 #[test]
 fn each_setting_has_a_sentence_and_the_largest_effect_comes_first() {
-    let matrix = grid(&["cluster.members", "cluster.peer_round_trip"], &["3 0ms 1500", "3 30ms 500", "5 0ms 1490", "5 30ms 250"]);
-    let first = "`peer_round_trip=0ms` sold the most with every value of `members`, by a factor of 3.0 to 6.0 over `peer_round_trip=30ms`. \
-        3 members sold the most with `peer_round_trip=30ms`, by a factor of 2.0 over 5 members; the runs cannot tell the values of `members` \
-        apart in orders sold with `peer_round_trip=0ms`.";
+    let matrix = grid(&["cluster.members", "load.think"], &["3 0ms 1500", "3 30ms 500", "5 0ms 1490", "5 30ms 250"]);
+    let first = "`think=0ms` sold the most with every value of `members`, by a factor of 3.0 to 6.0 over `think=30ms`. \
+        3 members sold the most with `think=30ms`, by a factor of 2.0 over 5 members; the runs cannot tell 3 members and 5 members \
+        apart in orders sold with `think=0ms`.";
     assert_says(&matrix, first, &[]);
 }
 
@@ -358,4 +358,27 @@ fn the_answer_says_who_talked_to_the_leader() {
     let mut strategies = with_shares("load.strategy", [1.0, 0.33]);
     strategies.rows.iter_mut().for_each(|row| row.strategy.clone_from(&row.variant));
     assert_says(&strategies, "Judging", &["talked", "`a` talked to the leader"]);
+}
+
+#[test]
+fn a_matrix_over_distances_gives_the_loss_at_each() {
+    let matrix = grid(&["cluster.peer_round_trip"], &["80ms 100", "off 1000", "2ms 990", "10ms 600"]);
+    let first = "The rate of sales was 1,000/s with no delay between members. It was about the same at 2.0 ms (990/s), 40% lower at 10 ms \
+        (600/s) and 90% lower at 80 ms (100/s).";
+    assert_says(&matrix, first, &[]);
+    let curves = curves::curves(&matrix).unwrap();
+    assert!(curves.notes.is_empty() && curves.charts[0].to_string().contains("off: kv 1,000/s"));
+
+    let matrix = grid(&["cluster.peer_round_trip", "load.strategy"], &["10ms a 800", "10ms b 810", "30ms a 400", "30ms b 600"]);
+    let first = "The rate of sales for `a` was 800/s with a round trip of 10 ms between members. It was 50% lower at 30 ms (400/s). \
+        The rate of sales for `b` was 810/s";
+    assert_says(&matrix, first, &["`b` sold the most with `peer_round_trip=30ms`", "cannot tell `a` and `b` apart"]);
+}
+
+#[test]
+fn at_a_fixed_rate_a_distance_costs_latency() {
+    let mut matrix = sale("cluster.peer_round_trip", &[("0ms", &[100.0]), ("10ms", &[100.0])]);
+    matrix.rows.iter_mut().for_each(|row| (row.load_model, row.limited_by) = (Some(LoadModel::OpenLoop), Some(LimitKind::Nothing)));
+    let first = "Judging by a single run, the purchase p99 was 10 ms with no delay between members. It was 10 ms higher at 10 ms (20 ms).";
+    assert_says(&matrix, first, &[]);
 }
