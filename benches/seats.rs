@@ -46,13 +46,12 @@ fn main() {
     let all: Vec<_> = (0..rounds as usize).map(round).collect();
     runtime.block_on(testbed.stop());
 
-    let mut table = "| sale | orders sold per second | transactions per sale | `seats` relative to it |\n|---|---:|---:|---:|\n".to_owned();
+    let mut table = "| sale | transactions per sale | orders sold by `seats`, ratio |\n|---|---:|---:|\n".to_owned();
     for (case, (name, ..)) in CASES.iter().enumerate() {
-        let rate = spread(all.iter().map(|sales| sales[case].orders_per_second).collect(), 0);
         let transactions = spread(all.iter().map(|sales| sales[case].transactions_per_sale).collect(), 2);
         let ratios = all.iter().map(|sales| sales[0].orders_per_second / sales[case].orders_per_second).collect();
         let ratio = if case == 0 { String::new() } else { spread(ratios, 2) };
-        table.push_str(&format!("| {name} | {rate} | {transactions} | {ratio} |\n"));
+        table.push_str(&format!("| {name} | {transactions} | {ratio} |\n"));
     }
     table.push_str(&format!("\n{}", cluster::method(rounds, seconds)));
     println!("{table}");
