@@ -16,7 +16,7 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 
 use crate::support::manual::{pages, value, words};
-use crate::support::{etcd_binary, read_json, ticketcd_binary};
+use crate::support::{Prerequisite, etcd_binary, read_json, require, ticketcd_binary};
 
 const ON_KUBERNETES: &str = "it needs Kubernetes; tests/kubernetes makes runs there";
 
@@ -378,4 +378,47 @@ fn every_documented_command_works() {
         assert_works(at, command, &shortened(command), &endpoints);
     }
     cluster.interrupt();
+}
+
+/// The command of each question in the benchmarking guide, and the sample of its answer.
+fn questions() -> Vec<(String, String)> {
+    let (_, page) = pages().into_iter().find(|(name, _)| name == "docs/guides/benchmarking.md").unwrap();
+    let asked = page.split("\n## ").skip(1).filter(|section| section.lines().next().unwrap().ends_with('?'));
+    let only_block = |section: &str, kind: &str| {
+        let blocks: Vec<&str> = section.split(&format!("```{kind}\n")).skip(1).map(|rest| rest.split("```").next().unwrap()).collect();
+        assert_eq!(blocks.len(), 1, "{section}");
+        blocks[0].trim().to_owned()
+    };
+    asked.map(|section| (only_block(section, "sh"), only_block(section, "text"))).collect()
+}
+
+/// The words of a text that are the same on every machine: no figures or units, and nothing that depends on how close two figures are.
+fn wording(text: &str) -> Vec<&str> {
+    const VARYING: [&str; 14] = ["ms", "s", "met", "at", "least", "lower", "higher", "than", "times", "as", "much", "more", "the", "of"];
+    let words = text.split(|letter: char| letter.is_whitespace() || "(),.:;".contains(letter));
+    words.filter(|word| word.starts_with(char::is_alphabetic) && !word.contains(char::is_numeric) && !VARYING.contains(word)).collect()
+}
+
+#[test]
+#[ignore = "extended"]
+fn every_question_of_the_benchmarking_guide_is_answered_as_shown() {
+    require(Prerequisite::Fuse);
+    let directory = tempfile::tempdir().unwrap();
+    let at = directory.path();
+    std::os::unix::fs::symlink(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs"), at.join("docs")).unwrap();
+    let questions = questions();
+    assert!(questions.len() >= 6, "{questions:#?}");
+    for (command, sample) in questions {
+        assert_eq!(command.lines().count(), 1, "{command}");
+        let mut cluster = command.contains("$ETCDCTL_ENDPOINTS").then(|| start(at, "ticketcd cluster up", "export ETCDCTL_ENDPOINTS="));
+        let endpoints = cluster.as_ref().map_or("", |(_, export)| export.trim_start_matches("export ETCDCTL_ENDPOINTS="));
+        let output = run(at, &command, endpoints);
+        cluster.iter_mut().for_each(|(cluster, _)| cluster.interrupt());
+        let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+        assert!(output.status.code().is_some_and(|code| allowed(&command).contains(&code)), "`{command}`:\n{stdout}\n{stderr}");
+        // The rows of a table, and the end of a sentence, depend on what was measured.
+        let (expected, printed) = (wording(sample.lines().next().unwrap()), wording(&stdout));
+        let is_shown = expected.len() >= 3 && printed.windows(expected.len()).any(|words| words == expected);
+        assert!(is_shown, "`{command}` did not print {expected:?}:\n{stdout}");
+    }
 }
