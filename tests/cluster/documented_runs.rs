@@ -416,9 +416,10 @@ fn every_question_of_the_benchmarking_guide_is_answered_as_shown() {
         cluster.iter_mut().for_each(|(cluster, _)| cluster.interrupt());
         let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
         assert!(output.status.code().is_some_and(|code| allowed(&command).contains(&code)), "`{command}`:\n{stdout}\n{stderr}");
-        // The rows of a table, and the end of a sentence, depend on what was measured.
-        let (expected, printed) = (wording(sample.lines().next().unwrap()), wording(&stdout));
-        let is_shown = expected.len() >= 3 && printed.windows(expected.len()).any(|words| words == expected);
-        assert!(is_shown, "`{command}` did not print {expected:?}:\n{stdout}");
+        // The rows of a table and the end of a sentence depend on what was measured, but a heading or a first line does not.
+        let printed = wording(&stdout);
+        let mut lines = sample.lines().map(|line| wording(line.split(". ").next().unwrap())).filter(|words| words.len() >= 4);
+        let is_shown = lines.any(|expected| printed.windows(expected.len()).any(|words| words == expected));
+        assert!(is_shown, "`{command}` printed nothing like\n{sample}\nbut\n{stdout}");
     }
 }
