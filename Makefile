@@ -190,11 +190,12 @@ bench-compare: build
 	$(CARGO) bench --locked --bench drivers -- $(CURDIR)/docs/reference/performance.md
 	$(CARGO) bench --locked --bench proxy -- $(CURDIR)/docs/reference/performance.md
 
-# reports/hot-ticket, in about 15 minutes after the build, on an idle machine. It needs Python with pip, which installs matplotlib.
+# reports/hot-ticket, in about 18 minutes after the build, on an idle machine. It needs Python with pip, which installs matplotlib.
+# PART=distance measures only the distance between members again.
 study: target/dist/ticketcd
 	python3 -m pip install --quiet --upgrade --target target/study/python 'matplotlib==3.10.*'
 	rm -rf target/study/runs
-	PYTHONPATH=target/study/python python3 reports/hot-ticket/study.py $< target/study/runs
+	PYTHONPATH=target/study/python python3 reports/hot-ticket/study.py $< target/study/runs $(PART)
 
 # The samples of output in the documentation, in ten minutes; SAMPLES="rush verify" for some of them.
 samples: target/dist/ticketcd

@@ -1,8 +1,9 @@
 """Measures the study, and writes its figures, its charts and the generated parts of its page and of the README. `make study` runs it.
 
-    study.py TICKETCD RUNS
+    study.py TICKETCD RUNS [distance]
 
-RUNS is a directory for the runs. If it already has them, they are only drawn again.
+RUNS is a directory for the runs. If it already has them, they are only drawn again. With `distance`, only that part is measured, and the
+other figures are read from figures.csv.
 """
 
 import csv
@@ -12,7 +13,8 @@ import re
 import subprocess
 import sys
 from collections.abc import Callable, Iterable
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, fields
+from itertools import groupby
 from pathlib import Path
 from typing import Any
 
@@ -24,6 +26,9 @@ STRATEGIES = ["batched", "seats", "sharded", "hold", "fenced-lock", "optimistic"
 BUYERS = [16, 100, 500, 3000]
 # The best strategies go on to the second part, with this many buyers.
 FINALISTS, FINAL_BUYERS = ["batched", "seats"], 500
+# The round trips between members at which they are compared, in milliseconds.
+DISTANCES = [10, 30, 80]
+PLACES = {"leader": "the leader", "followers": "a follower"}
 # Single runs of one plan can differ by this factor, so a smaller difference decides nothing. ticketcd's own rankings use the same rule.
 TIE = 1.2
 COLOURS = dict(zip(STRATEGIES, ["#0b62c4", "#b34700", "#1d8a70", "#6a4c93", "#9a2c6b", "#555a66", "#8a7a00"], strict=True))
@@ -44,6 +49,8 @@ class Run:
     gave_up_share: float
     is_settled: bool
     verdict: str
+    # `leader`, `followers` or `both`. Empty if the run did not record it.
+    talked_to: str
 
 
 def rows_of(ticketcd: str, out: Path, strategies: list[str], flags: list[str]) -> list[dict[str, Any]]:
@@ -82,7 +89,26 @@ def run_of(part: str, row: dict[str, Any]) -> Run:
         gave_up_share=round(row["figures"]["conflict_share"], 5),
         is_settled=row.get("steady_state") == "reached",
         verdict=row["verdict"],
+        talked_to="leader" if row["leader_share"] > 0.99 else "followers" if row["leader_share"] < 0.01 else "both",
     )
+
+
+def measure_distance(ticketcd: str, runs: Path) -> list[Run]:
+    """`batched` sends everything to one member, so it runs once with that member as the leader, and once with another."""
+    flags = ["--buyers", str(FINAL_BUYERS), "--vary", f"cluster.peer_round_trip={','.join(f'{time}ms' for time in DISTANCES)}"]
+    placed = ["--set", 'load.only_members=["m1"]', "--vary", "cluster.leader=m1,m3"]
+    batched = measure(ticketcd, runs / "batched" / "distance", ["batched"], flags + placed)
+    if any(len(pick(batched, talked_to=place)) != len(DISTANCES) for place in PLACES):
+        sys.exit(f"The leader or the member of `batched` changed during a run. See {runs}/batched.")
+    return batched + measure(ticketcd, runs / "seats" / "distance", ["seats"], flags)
+
+
+def recorded_runs() -> list[Run]:
+    def value(kind: Any, text: str) -> Any:
+        return text == "True" if kind is bool else kind(text)
+
+    with (HERE / "figures.csv").open(newline="") as file:
+        return [Run(*(value(field.type, row.get(field.name, "")) for field in fields(Run))) for row in csv.DictReader(file)]
 
 
 def pick(runs: list[Run], **wanted: object) -> list[Run]:
@@ -115,29 +141,45 @@ def rivals(runs: list[Run], of: Run) -> list[Run]:
     return [run for run in pick(runs, buyers=of.buyers) if run != of]
 
 
-def recommendation(loads: list[Run], setups: list[Run]) -> list[str]:
+def standing(distance: list[Run], place: str) -> str:
+    """How `batched` did against `seats` on a member: `ahead at 10 ms, level at 30 ms and behind at 80 ms`."""
+
+    def outcome(time: int) -> str:
+        [batched] = pick(distance, strategy="batched", talked_to=place, round_trip_ms=time)
+        [seats] = pick(distance, strategy="seats", round_trip_ms=time)
+        return "ahead" if beats(batched, seats) else "behind" if beats(seats, batched) else "level"
+
+    return joined([f"{word} at {joined([str(time) for time in times])} ms" for word, times in groupby(DISTANCES, outcome)])
+
+
+def joined(items: list[str]) -> str:
+    comma = "," if any(" and " in item for item in items) else ""
+    return f"{', '.join(items[:-1])}{comma} and {items[-1]}" if len(items) > 1 else items[0]
+
+
+def recommendation(loads: list[Run], setups: list[Run], distance: list[Run]) -> list[str]:
     """The headline comes first. The argument is written by hand, so this fails if the runs no longer support it."""
     batched, seats = (pick(loads, strategy=name) for name in FINALISTS)
     slow = [run for run in pick(loads, buyers=BUYERS[-1]) if run.strategy not in FINALISTS]
-    far_batched, far_seats = (pick(setups, strategy=name, processes=1, round_trip_ms=30) for name in FINALISTS)
+    on_leader, on_follower = (pick(distance, strategy="batched", talked_to=place) for place in PLACES)
     split_batched, split_seats = (pick(setups, strategy=name, processes=4) for name in FINALISTS)
     premises = {
         "`batched` wins under every load": all(beats(run, rival) for run in batched for rival in rivals(loads, run)),
         "`seats` is the only other one to withstand a rush": all(beats(seats[-1], run) for run in slow),
-        "distance takes away the lead of `batched`": not any(map(beats, far_batched, far_seats)),
+        "over a distance, `batched` is faster on the leader": all(map(beats, on_leader, on_follower)),
         "several processes make only `batched` give up": all(run.gave_up_share >= 0.01 for run in split_batched)
         and not any(run.gave_up_share for run in split_seats),
-        "the rates of both are steady": all(run.is_settled for run in batched + seats + setups),
+        "the rates of both are steady": all(run.is_settled for run in batched + seats + setups + distance),
     }
     if failed := [premise for premise, holds in premises.items() if not holds]:
         sys.exit(f"The recommendation assumes that {' and that '.join(failed)}. These runs don't show that: see figures.csv.")
     headline = (
         f"**With one shop process and no delay between the etcd members, use `batched`.** It sold {rates(batched)} orders per "
-        f"second, against {rates(seats)} for `seats`. Otherwise, use `seats`."
+        f"second, against {rates(seats)} for `seats`."
     )
-    distance = (
-        f"**With 30 ms between members, `batched` loses its lead.** One process sold {rates(far_batched)} orders per second with it, "
-        f"and {rates(far_seats)} with `seats`."
+    far = (
+        "**Over a distance, `batched` depends on the member that it talks to.** On the leader, compared with `seats`, it was "
+        f"{standing(distance, 'leader')} between members. On a follower, it was {standing(distance, 'followers')}."
     )
     shares = sorted(run.gave_up_share for run in split_batched)
     processes = (
@@ -149,7 +191,7 @@ def recommendation(loads: list[Run], setups: list[Run]) -> list[str]:
         f"**Don't use the other strategies for a rush.** With {BUYERS[-1]:,} buyers, the best of them averaged roughly "
         f"{rounded(max(run.sold_per_second for run in slow))} orders per second."
     )
-    return [headline, distance, processes, others]
+    return [headline, far, processes, others]
 
 
 def gave_up(run: Run) -> str:
@@ -163,6 +205,11 @@ def cell(run: Run) -> str:
 
 def table(headings: list[str], rows: Iterable[list[str]]) -> str:
     return "\n".join(f"| {' | '.join(row)} |" for row in [headings, ["---", *["---:"] * (len(headings) - 1)], *rows])
+
+
+def distance_table(runs: list[Run]) -> str:
+    rows = [[f"`batched` on {words}", *map(cell, pick(runs, strategy="batched", talked_to=place))] for place, words in PLACES.items()]
+    return table(["round trip", *(f"{time} ms" for time in DISTANCES)], [*rows, ["`seats`", *map(cell, pick(runs, strategy="seats"))]])
 
 
 def setup_name(run: Run) -> str:
@@ -231,21 +278,33 @@ def machine(runs: Path) -> str:
     return f"Measured on {result['started'][:10]} with etcd {result['etcd_version']}, on one machine with {processors}."
 
 
-def main(ticketcd: str, runs: Path) -> None:
+def measure_loads_and_setups(ticketcd: str, runs: Path) -> tuple[list[Run], list[Run]]:
     loads = measure(ticketcd, runs / "loads", STRATEGIES, ["--vary", f"clients={','.join(map(str, BUYERS))}"])
     varied = ["--vary", "load.drivers=1,4", "--vary", "cluster.peer_round_trip=0ms,30ms", "--vary", "cluster.members=3,5"]
     setups = measure(ticketcd, runs / "setups", FINALISTS, ["--buyers", str(FINAL_BUYERS), *varied])
-    setups.sort(key=lambda run: (run.processes, run.round_trip_ms, run.members))
+    return loads, sorted(setups, key=lambda run: (run.processes, run.round_trip_ms, run.members))
+
+
+def main(ticketcd: str, runs: Path, is_only_distance: bool) -> None:
     page = HERE / "README.md"
-    replace(page, "machine", machine(runs))
+    if is_only_distance:
+        loads, setups = (pick(recorded_runs(), part=part) for part in ("loads", "setups"))
+    else:
+        loads, setups = measure_loads_and_setups(ticketcd, runs)
+        replace(page, "machine", machine(runs))
+    distance = sorted(measure_distance(ticketcd, runs), key=lambda run: run.round_trip_ms)
+    replace(page, "distance", f"{distance_table(distance)}\n\n{machine(runs / 'seats')}")
     with (HERE / "figures.csv").open("w", newline="") as file:
         figures = csv.DictWriter(file, list(asdict(loads[0])), lineterminator="\n")
         figures.writeheader()
-        figures.writerows(asdict(run) for run in loads + setups)
+        figures.writerows(asdict(run) for run in loads + setups + distance)
 
-    advice = recommendation(loads, setups)
+    advice = recommendation(loads, setups, distance)
     replace(page, "recommendation", "\n".join(f"- {sentence}" for sentence in advice))
-    replace(HERE.parent.parent / "README.md", "study", advice[0])
+    replace(HERE.parent.parent / "README.md", "study", "\n\n".join(advice[:2]))
+    print("\n".join(advice))
+    if is_only_distance:
+        return
     rows = ([f"`{name}`", *map(cell, pick(loads, strategy=name))] for name in STRATEGIES)
     replace(page, "loads", table(["strategy", *(f"{buyers:,} buyers" for buyers in BUYERS)], rows))
 
@@ -253,10 +312,9 @@ def main(ticketcd: str, runs: Path) -> None:
     draw_curves(loads, "sold.svg", "Orders sold per second", lambda run: run.sold_per_second, lambda tick: f"{tick:,g}")
     draw_curves(loads, "p99.svg", "Time until a buyer has a ticket or gives up (p99)", exact_p99, duration)
     draw_setups(setups, FINALISTS)
-    print("\n".join(advice))
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 3:
+    if len(sys.argv) < 3 or sys.argv[3:] not in ([], ["distance"]):
         sys.exit(__doc__)
-    main(sys.argv[1], Path(sys.argv[2]))
+    main(sys.argv[1], Path(sys.argv[2]), is_only_distance=len(sys.argv) == 4)
