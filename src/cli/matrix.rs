@@ -148,7 +148,9 @@ pub(super) fn variants(name: &str, flags: &RunFlags) -> Result<Vec<Variant>, Fai
         }
         variants.push(variant);
     }
-    if variants.len() > 1 && !flags.vary.varies("cluster.leader") {
+    // Repetitions of a scenario with faults are meant to differ, so they keep their elections.
+    let is_benchmark = |Variant { scenario, .. }: &Variant| runs > 1 && scenario.faults.is_empty() && scenario.random_faults.is_none();
+    if (variants.len() > 1 || variants.iter().all(is_benchmark)) && !flags.vary.varies("cluster.leader") {
         variants.iter_mut().for_each(|variant| fix_leader(&mut variant.scenario));
     }
     Ok(variants)

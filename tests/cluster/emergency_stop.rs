@@ -13,6 +13,14 @@ fault = [{ at = "3s", inject.pause = { target = "m1", for = "37s" } }]
 "#;
 
 #[test]
+fn a_search_that_was_stopped_misses_the_objective() {
+    let directory = tempfile::tempdir().unwrap();
+    let search = ticketcd(&["capacity", "kv", "--members", "1", "--abort-if", "put.response.max>0.001ms", "--json"]);
+    let result = search.current_dir(directory.path()).run().json();
+    assert!(result["exit_code"] != 0 && result["objectives"][0]["outcome"] == "missed", "{result:#}");
+}
+
+#[test]
 fn an_outage_stops_the_load_and_misses_the_objective() {
     for (condition, words) in [("failed_share>20%", "failed_share was"), ("outage.write.max>2500ms", "outage.write.max was at least")] {
         let directory = tempfile::tempdir().unwrap();

@@ -142,6 +142,7 @@ fn whole_run() -> RunResult {
     let cost =
         AvailabilityResult { write_outage: outage(1.16), read_outage: outage(1.14), leader_outage: outage(1.1), failed_requests: 63 };
     let fault = FaultResult {
+        availability_during: None,
         sale_point: None,
         held_seconds: None,
         tickets_sold: None,

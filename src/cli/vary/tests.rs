@@ -67,7 +67,7 @@ fn all_variants_begin_with_the_same_leader_unless_the_user_chooses() {
     assert_eq!(leaders("contention --strategy seats,batched"), ["m1", "m1"]);
     assert_eq!(leaders("kv --vary clients=1,2 --set cluster.leader=m3"), ["m3", "m3"]);
     assert_eq!(leaders("kv --vary cluster.leader=m2,default"), ["m2", ""]);
-    assert_eq!(leaders("kv --runs 3"), [""]);
+    assert_eq!(leaders("kv --runs 3"), ["m1"]);
     assert_eq!(leaders("kv --vary clients=1,2 --endpoints 127.0.0.1:1"), ["", ""]);
 }
 

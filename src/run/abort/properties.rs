@@ -6,7 +6,7 @@ use ticketcd_history::annotation::{Purpose, QueryClosed};
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, LoadSample, MemberSample, MemberStatus, Phase, PhaseBegan};
 use ticketcd_history::metrics::{Bucket, MemberMetrics, MetricsSample};
-use ticketcd_history::request::{Put, Request, Response, ResponseBody};
+use ticketcd_history::request::{Put, Range, Request, Response, ResponseBody};
 use ticketcd_history::{MemberIndex, Nanos};
 use ticketcd_report::emergency_stop::EmergencyStop;
 
@@ -176,6 +176,21 @@ fn a_stall_stops_the_load_before_its_requests_time_out() {
     assert_eq!(stop(("outage.write.max", "3s"), &events), Some((63_000, reason.to_owned())));
     assert_eq!(stop(("put.response.p99", "1s"), &events).map(|(at, _)| at), Some(65_000));
     assert_eq!(stop(("outage.read.max", "1s"), &events), None, "the load has no reads");
+}
+
+#[test]
+fn an_outage_stops_a_warm_up_and_a_load_without_writes() {
+    let stuck = [Operation { due: 2_000, took: 30_000, ending: Ending::TimedOut }];
+    let mut events = events(&healthy(0, 2_000, 10).chain(stuck).collect::<Vec<_>>(), 9_000);
+    let stopped_at = |events: &[Event]| stop(("outage.write.max", "3s"), events).map(|(at, _)| at);
+    events[0] = Event::Phase(PhaseBegan { phase: Phase::WarmUp, at: 0 });
+    assert_eq!(stopped_at(&events), Some(5_000));
+    for event in &mut events {
+        if let Event::Invoke(invoke) = event {
+            (invoke.purpose, invoke.request) = (Purpose::Range, Request::Range(Range::default()));
+        }
+    }
+    assert_eq!(stopped_at(&events), Some(5_000));
 }
 
 #[test]

@@ -327,7 +327,7 @@ fn apply_terms(result: &mut RunResult, statistics: &mut Statistics, terms: &Term
     let keys_per_txn = terms.keys_per_txn.filter(|_| sources.has_planned_requests);
     statistics.keys_per_second = keys_per_txn.map(|keys| rate(Purpose::Put) + f64::from(keys) * rate(Purpose::Txn));
     result.load.keys_per_second = statistics.keys_per_second;
-    result.objectives = objectives::judge_for(terms.amounts, &capacity::of_the_run(terms), statistics, &result.latency);
+    result.objectives = objectives::judge_for(terms.amounts, &capacity::of_the_run(terms, statistics), statistics, &result.latency);
     result.known = WaiverResult::all(&terms.known, &result.checks, result.etcd.release(), &result.started);
     if !terms.may_oversell {
         result.known = std::mem::take(&mut result.known).into_iter().map(WaiverResult::without_oversell).collect();

@@ -64,9 +64,11 @@ fn is_about_steps(objective: &&Objective) -> bool {
     objective.phase == "steady" && objective.metric.parse() != Ok(Metric::Capacity)
 }
 
-/// The objectives that are about a run as a whole.
-pub(crate) fn of_the_run(terms: &Terms) -> Vec<Objective> {
-    terms.objectives.iter().filter(|objective| !terms.arrivals.is_search() || !is_about_steps(objective)).cloned().collect()
+/// The objectives that are about a run as a whole. That includes one that has stopped a search.
+pub(crate) fn of_the_run(terms: &Terms, statistics: &Statistics) -> Vec<Objective> {
+    let has_stopped = |objective: &Objective| statistics.breach.as_ref().is_some_and(|breach| breach.objective == *objective);
+    let is_of_run = |objective: &&Objective| !terms.arrivals.is_search() || !is_about_steps(objective) || has_stopped(objective);
+    terms.objectives.iter().filter(is_of_run).cloned().collect()
 }
 
 /// Judges the last step, as soon as it is recorded.

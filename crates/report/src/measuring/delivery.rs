@@ -1,11 +1,11 @@
 //! How long writes take to reach watches: from when a write was sent until each member's collector received its revision.
 //!
-//! A collector stays with its member even while that is down, whereas a client would move on. So what it catches up on afterwards is left
-//! out of the cluster's latency, unless no other member had delivered it.
+//! A collector stays with its member even while that is down, whereas a client would move on. So what it catches up on afterwards counts
+//! in the cluster's latency only until the connection was lost, unless no other member had delivered it.
 //!
 //! If the workload `kv` has watchers, they are measured instead of the collectors, because they are the subject of that load.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
@@ -14,7 +14,7 @@ use ticketcd_history::event::Event;
 use ticketcd_history::request::Request;
 use ticketcd_history::run_info::{RunInfo, WorkloadKind};
 use ticketcd_history::watch::{WatchBody, WatchClosed, WatchEnd, WatchRole};
-use ticketcd_history::{MemberIndex, Revision};
+use ticketcd_history::{MemberIndex, Nanos, Revision};
 
 use crate::measuring::distribution::Distribution;
 use crate::measuring::figure::Unfinished;
@@ -35,8 +35,8 @@ pub(crate) struct Deliveries {
     members: BTreeMap<MemberIndex, u64>,
     /// Writes that timed out. If they were applied, they were the slowest to arrive, but their revisions are not known.
     timed_out: u64,
-    /// The members whose collector has lost its connection.
-    disconnected: BTreeSet<MemberIndex>,
+    /// The members whose collector has lost its connection, and when.
+    disconnected: BTreeMap<MemberIndex, Nanos>,
     /// The newest revision that any collector has received.
     newest: Revision,
     matcher: WriteMatcher,
@@ -75,8 +75,9 @@ impl Deliveries {
                 self.matcher.forget_revisions();
                 self.members.iter_mut().for_each(|(member, writes)| *writes = self.matcher.received(*member));
             }
-            Event::WatchClosed(WatchClosed { subscription, end: WatchEnd::Failed { .. } | WatchEnd::EndedByMember, .. }) => {
-                self.disconnected.extend(self.collectors.get(subscription));
+            Event::WatchClosed(WatchClosed { subscription, at, end: WatchEnd::Failed { .. } | WatchEnd::EndedByMember, .. }) => {
+                let Some(&member) = self.collectors.get(subscription) else { return };
+                self.disconnected.entry(member).or_insert(*at);
             }
             Event::WatchOpened(opened) if opened.role == WatchRole::Collector => {
                 self.collectors.insert(opened.subscription, opened.member);
@@ -84,8 +85,8 @@ impl Deliveries {
             }
             Event::WatchBatch(batch) => {
                 let Some(&member) = self.collectors.get(&batch.subscription) else { return };
-                if self.disconnected.remove(&member) {
-                    self.matcher.note_return(member, self.newest);
+                if let Some(lost_at) = self.disconnected.remove(&member) {
+                    self.matcher.note_return(member, lost_at, self.newest);
                 }
                 if let WatchBody::Events(events) = &batch.body {
                     for revision in events.iter().map(|event| event.kv.mod_revision).dedup() {
@@ -109,7 +110,7 @@ impl Deliveries {
         if let Some(watchers) = self.watchers.as_ref().filter(|watchers| watchers.exist()) {
             return (watchers.undelivered() > 0).then(|| (watchers.at_most(member, statistic), Unfinished::Watchers));
         }
-        let is_meant = |other: &MemberIndex| member.map_or(!self.disconnected.contains(other), |member| member == *other);
+        let is_meant = |other: &MemberIndex| member.map_or(!self.disconnected.contains_key(other), |member| member == *other);
         let meant = self.members.iter().filter(|(other, _)| is_meant(other));
         let untimed: u64 = meant.map(|(other, writes)| writes.saturating_sub(self.matcher.received(*other)) + self.timed_out).sum();
         let timed = Distribution::exact(Clock::Service, self.matcher.of_line(member));
@@ -128,11 +129,11 @@ impl Deliveries {
 
 #[cfg(test)]
 mod tests {
+    use ticketcd_history::Blob;
     use ticketcd_history::call::{CallId, Invoke, Return};
     use ticketcd_history::event::{Phase, PhaseBegan};
     use ticketcd_history::request::{KeyValue, Put, Response, ResponseBody};
     use ticketcd_history::watch::{WatchBatch, WatchEvent, WatchOpened, WatchOptions};
-    use ticketcd_history::{Blob, Nanos};
 
     use super::*;
     use crate::measuring::latency::Statistic;

@@ -45,13 +45,13 @@ pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, late
         Metric::KeysPerSecond => exact(statistics.keys_per_second.ok_or(NotMeasured::NoTransaction)?, load.succeeded_in_time()),
         Metric::GrantsPerSecond => exact(grants_per_second(latency, phase).ok_or(NotMeasured::NoGrant)?, load.succeeded_in_time()),
         Metric::Capacity => exact(statistics.capacity.as_ref().ok_or(NotMeasured::NoSearch)?.per_second.unwrap_or(0.0), load.achieved),
-        Metric::Outage(access) => Ok(availability()
-            .outage(access)
+        Metric::Outage(access) => {
+            let requests = outages.requests(Some(access), window);
             // A program that was idle throughout never waited, which does not show that the cluster was up.
-            .filter(|outage| outage.seconds > 0.0 || outages.requests(Some(access), window) > 0)
-            .ok_or(NotMeasured::NoRequestOf(access))?
-            .figure()
-            .based_on(outages.requests(Some(access), window))),
+            let outage = availability().outage(access).filter(|outage| outage.seconds > 0.0 || requests > 0);
+            let outage = outage.ok_or(NotMeasured::NoRequestOf(access))?;
+            Ok(Figure { caveat: outages.caveat(&outage, timeline), ..outage.figure().based_on(requests) })
+        }
         Metric::LeaderOutage => {
             Ok(availability().leader_outage.ok_or(NotMeasured::NoLeaderReported)?.figure().based_on(outages.requests(None, window)))
         }

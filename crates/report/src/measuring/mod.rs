@@ -63,6 +63,7 @@ pub(crate) mod space_alarm;
 pub(crate) mod spans;
 pub(crate) mod spool;
 pub mod statistics;
+mod steady_state;
 pub mod steps;
 pub(crate) mod traffic;
 pub mod upgrade;

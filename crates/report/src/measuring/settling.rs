@@ -7,14 +7,13 @@
 //! A longer window only dilutes a slow start, and a load that ends as soon as it has settled keeps as much of that bias as the rule allows.
 //! So the steady rate is measured without the start.
 
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 use ticketcd_history::Nanos;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::event::{Event, Phase};
 
 use crate::measuring::latency::{per_second, succeeded_in};
 use crate::measuring::statistics::Statistics;
+pub use crate::measuring::steady_state::{SlowStart, SteadyState};
 use crate::measuring::traffic::Origin;
 use crate::measuring::windows::Window;
 
@@ -47,46 +46,6 @@ const PARTS: usize = 20;
 
 /// A part belongs to the start if it got less done than this share of a part in the second half.
 const SLOW_SHARE: f64 = 0.9;
-
-/// The beginning of a closed-loop load that was clearly slower than the rest, and the rates without it.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct SlowStart {
-    /// How long it lasted.
-    pub seconds: f64,
-    /// Operations that succeeded per second afterwards.
-    pub operations_per_second: f64,
-    /// Orders sold per second afterwards.
-    pub purchases_per_second: f64,
-}
-
-/// Whether the rate of a constant load had settled.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum SteadyState {
-    /// The rate had settled.
-    Reached,
-    /// The measurement window was shorter than three mean response times.
-    TooShort,
-    /// The second half of the window got clearly more done than the first.
-    Rising,
-    /// The second half of the window got clearly less done than the first.
-    Falling,
-    /// Nothing was sold, or nothing succeeded, in the second half of the window.
-    Stalled,
-}
-
-impl SteadyState {
-    /// Why the figures don't describe a steady state, if they don't.
-    pub(crate) fn obstacle(self) -> Option<&'static str> {
-        match self {
-            Self::Reached => None,
-            Self::TooShort => Some("the load lasted less than three response times"),
-            Self::Rising => Some("the rate was still rising"),
-            Self::Falling => Some("the rate was still falling"),
-            Self::Stalled => Some("the second half of the load got nothing done"),
-        }
-    }
-}
 
 /// Follows the measurement window of a load that has no faults and is meant to be constant.
 #[derive(Default)]

@@ -39,10 +39,12 @@ pub(crate) struct WriteMatcher {
     arrived_overdue: Spool<(u64, u64)>,
     /// In microseconds.
     latencies: BTreeMap<MemberIndex, Histogram<u64>>,
-    /// The revision up to which each member only repeats what others delivered while it could not be reached.
-    catching_up_to: BTreeMap<MemberIndex, Revision>,
+    /// When each member became unreachable, and the revision up to which it only repeats what others have delivered since.
+    catching_up: BTreeMap<MemberIndex, (Nanos, Revision)>,
     /// The latencies of those events. No client that can fail over waits for them, so they count only for their own member.
     caught_up: BTreeMap<MemberIndex, Histogram<u64>>,
+    /// How long those events had been owed when their member became unreachable. A client had waited that long before it failed over.
+    owed_at_loss: BTreeMap<MemberIndex, Histogram<u64>>,
 }
 
 impl WriteMatcher {
@@ -67,8 +69,11 @@ impl WriteMatcher {
 
     pub(crate) fn deliver(&mut self, revision: Revision, member: MemberIndex, at: Nanos) {
         if let Some(sent) = self.claim(revision) {
-            let is_repeated = self.catching_up_to.get(&member).is_some_and(|last| revision <= *last);
-            add_latency(if is_repeated { &mut self.caught_up } else { &mut self.latencies }, member, sent, at);
+            let lost_at = self.catching_up.get(&member).filter(|(_, last)| revision <= *last).map(|(lost_at, _)| *lost_at);
+            add_latency(if lost_at.is_some() { &mut self.caught_up } else { &mut self.latencies }, member, sent, at);
+            if let Some(lost_at) = lost_at.filter(|lost_at| sent < *lost_at) {
+                add_latency(&mut self.owed_at_loss, member, sent, lost_at);
+            }
         } else if !self.in_flight.is_empty() {
             self.sweep(at);
             self.early.entry(revision).or_default().push((member, at));
@@ -79,9 +84,9 @@ impl WriteMatcher {
         add_latency(&mut self.latencies, member, sent, arrived);
     }
 
-    /// A member can be reached again. The others have delivered everything up to `revision` meanwhile.
-    pub(crate) fn note_return(&mut self, member: MemberIndex, revision: Revision) {
-        self.catching_up_to.insert(member, revision);
+    /// A member can be reached again. The others have delivered everything up to `revision` since it was lost.
+    pub(crate) fn note_return(&mut self, member: MemberIndex, lost_at: Nanos, revision: Revision) {
+        self.catching_up.insert(member, (lost_at, revision));
     }
 
     /// Counts an event of an acknowledged write, and returns when that was sent.
@@ -106,7 +111,7 @@ impl WriteMatcher {
 
     /// After a restore, the events of lost writes are not owed any more, and their revisions will be used again.
     pub(crate) fn forget_revisions(&mut self) {
-        (self.early, self.waiting, self.overdue, self.arrived_overdue, self.catching_up_to) = Default::default();
+        (self.early, self.waiting, self.overdue, self.arrived_overdue, self.catching_up) = Default::default();
     }
 
     /// The acknowledged writes that are still owed events.
@@ -134,13 +139,16 @@ impl WriteMatcher {
     /// The latencies of the line of one member, or of the line of all.
     pub(crate) fn of_line(&self, member: Option<MemberIndex>) -> Histogram<u64> {
         let mut all = self.delivered(member);
-        member.and_then(|member| self.caught_up.get(&member)).into_iter().for_each(|latencies| all += latencies);
+        match member {
+            Some(member) => self.caught_up.get(&member).into_iter().for_each(|latencies| all += latencies),
+            None => self.owed_at_loss.values().for_each(|latencies| all += latencies),
+        }
         all
     }
 
     /// A line for all members together, which adds to the latencies in `all`, and one for each member. They have no rates.
     pub(crate) fn lines(&self, mut all: Histogram<u64>) -> Vec<LatencyLine> {
-        all += &self.delivered(None);
+        all += &self.of_line(None);
         let mut by_member = self.latencies.clone();
         for (member, latencies) in &self.caught_up {
             *by_member.entry(*member).or_insert_with(empty_histogram) += latencies;

@@ -8,13 +8,15 @@
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use statrs::statistics::Statistics as _;
 use ticketcd_base::settings::metric::{Metric, Timed};
 use ticketcd_history::annotation::Purpose;
 
 use super::bootstrap::{Measure, measures};
 use super::runs::Worsening;
 use super::side::{Run, Side};
-use super::{Comparison, MetricChange, REPETITIONS_MIN, SPREAD_OF_RUNS, Subject, metric_of};
+use super::{Comparison, Difference, MetricChange, REPETITIONS_MIN, SPREAD_OF_RUNS, Subject, metric_of};
+use crate::deciding::matrix::{LEADER_SHARE_DIFFERENCE_MAX, leader_share, places_leader};
 use crate::deciding::result::RunVerdict;
 use crate::deciding::spread::figure;
 use crate::measuring::bottleneck::disturbance;
@@ -107,6 +109,8 @@ pub enum GateReason {
     Regressed,
     /// The metric's change is beyond the threshold, but part of its interval is not.
     Unconfirmed,
+    /// One side's clients talked to the leader far more than the other side's, which saves a round trip.
+    OtherLeader,
     /// The metric is within the threshold over all runs together, but beyond it if every run counts alike.
     UnevenRuns,
     /// Each side needs this many runs before the metric can be judged.
@@ -141,7 +145,11 @@ pub(super) fn decide(
     }));
     checks.extend(baseline.iter().map(|run| check_run(run, GateSubject::Baseline, is_forced)));
     // The figures of runs that are not comparable must not accuse the candidate either.
-    if is_forced || comparison.mismatches.is_empty() {
+    if !is_forced && has_unequal_leaders(comparison, baseline, candidate) {
+        let (subject, outcome) = (GateSubject::Candidate, Some(GateOutcome::Undecided));
+        let undecided = |run: &Run| GateCheck { subject, name: run.described.directory.clone(), outcome, reason: GateReason::OtherLeader };
+        checks.extend(candidate.first().map(undecided));
+    } else if is_forced || comparison.mismatches.is_empty() {
         checks.extend(check_metrics(rule, comparison, measures, baseline, candidate));
     }
     let is_violation =
@@ -155,6 +163,17 @@ pub(super) fn decide(
         _ => (GateOutcome::Undecided, RunVerdict::Unknown),
     };
     Gate { outcome, exit_code: verdict.exit_code(), summary: String::new(), rule: rule.clone(), checks }
+}
+
+/// Whether the election, and no setting, had one side's clients talk to the leader far more than the other side's.
+fn has_unequal_leaders(comparison: &Comparison, baseline: &Side, candidate: &Side) -> bool {
+    let is_intended = |difference: &Difference| {
+        // A matrix sets the leader by itself, so it takes a value on both sides to show that the user moved it.
+        let is_chosen = difference.key != "cluster.leader" || difference.baseline.is_some() == difference.candidate.is_some();
+        difference.subject == Subject::Strategy || places_leader(&difference.key) && is_chosen
+    };
+    let share = |side: &Side| side.iter().filter_map(|run| leader_share(&run.result)).mean();
+    !comparison.differences.iter().any(is_intended) && (share(baseline) - share(candidate)).abs() > LEADER_SHARE_DIFFERENCE_MAX
 }
 
 fn check_run(run: &Run, subject: GateSubject, is_forced: bool) -> GateCheck {
@@ -220,7 +239,7 @@ fn check_metrics(rule: &GateRule, comparison: &Comparison, measures: &[Measure],
 /// The metrics that every baseline run has and a candidate run lacks, if both sides had the same load. Losing a figure must not be a way
 /// to pass.
 fn vanished(comparison: &Comparison, baseline: &Side, candidate: &Side) -> Vec<String> {
-    if comparison.differences.iter().any(|difference| difference.subject != Subject::Etcd) {
+    if comparison.differences.iter().any(|difference| difference.subject == Subject::Strategy || difference.key.starts_with("load.")) {
         return Vec::new();
     }
     let is_common = |metric: Metric| {
@@ -234,8 +253,11 @@ fn vanished(comparison: &Comparison, baseline: &Side, candidate: &Side) -> Vec<S
 
 /// Whether the runs suggest a regression beyond the threshold. Among many metrics some are always beyond it by chance, so one that the user
 /// did not name may be excused by the baseline's own noise, unless the change is large.
-fn is_suspect(Worsening { mean, beyond_noise }: Worsening, rule: &GateRule) -> bool {
-    mean > rule.threshold && (!rule.metrics.is_empty() || mean > SPREAD_OF_RUNS || beyond_noise > rule.threshold)
+fn is_suspect(Worsening { mean, arithmetic_mean, beyond_noise }: Worsening, rule: &GateRule) -> bool {
+    match rule.metrics.is_empty() {
+        true => mean > rule.threshold && (mean > SPREAD_OF_RUNS || beyond_noise > rule.threshold),
+        false => mean.max(arithmetic_mean) > rule.threshold,
+    }
 }
 
 /// Judges a metric that was not shown to have regressed beyond the threshold.

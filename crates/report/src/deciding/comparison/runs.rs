@@ -25,6 +25,8 @@ pub(super) fn relative(metric: Metric, before: f64, after: f64) -> Option<f64> {
 pub(super) struct Worsening {
     /// By the mean of each side's runs.
     pub(super) mean: f64,
+    /// By the arithmetic mean, which a single slow run moves further than the geometric mean that latencies have above.
+    pub(super) arithmetic_mean: f64,
     /// The part of it that would be certain if the candidate's runs agreed exactly, so that only the baseline were noisy. No interval
     /// confirms more than this.
     pub(super) beyond_noise: f64,
@@ -43,7 +45,9 @@ impl Worsening {
         let error = (variance(&baseline, has_logarithms) / baseline.len() as f64).sqrt();
         let margin = if is_spread_known { student(freedom, (1.0 - CONFIDENCE) / 2.0)? * error } else { 0.0 };
         let at_best = shifted(after, -sign * margin, has_logarithms);
-        Some(Self { mean: sign * relative(metric, before, after)?, beyond_noise: sign * relative(metric, before, at_best)? })
+        let worsening = |before, after| Some(sign * relative(metric, before, after)?);
+        let arithmetic_mean = worsening(baseline.mean(), candidate.mean())?;
+        Some(Self { mean: worsening(before, after)?, arithmetic_mean, beyond_noise: worsening(before, at_best)? })
     }
 }
 

@@ -12,6 +12,8 @@ use super::side::Run;
 use super::{Gate, GateOutcome, GateReason, GateRule, decide_with};
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::measuring::latency::{Clock, LatencyLine, Timed, line};
+use crate::measuring::member_figures::MemberFigures;
+use crate::measuring::operations::OutcomeCounts;
 use crate::measuring::ranked::empty_histogram;
 use crate::measuring::resources::MemberResources;
 use crate::measuring::series::SecondResult;
@@ -120,6 +122,36 @@ fn a_run_that_is_too_slow_to_weigh_in_the_percentiles_holds_the_candidate_back()
     let usual = Figures::noisy(&mut ChaCha8Rng::seed_from_u64(1), 0.0);
     let gate = gate(&[usual; 3], &[usual, usual, usual.slowed(100.0)], 0.4, Some("purchase.response.p99"));
     assert_eq!((gate.outcome, gate.checks[0].reason), (GateOutcome::Undecided, GateReason::UnevenRuns));
+}
+
+#[test]
+fn two_runs_near_the_baseline_do_not_excuse_a_third_whose_named_latency_has_more_than_doubled() {
+    let usual = Figures::noisy(&mut ChaCha8Rng::seed_from_u64(1), 0.0);
+    let gate = gate(&[usual; 3], &[1.05, 1.05, 2.4].map(|factor| usual.slowed(factor)), 0.4, Some("purchase.response.p99"));
+    assert_eq!(gate.outcome, GateOutcome::Undecided);
+}
+
+#[test]
+fn an_election_that_favours_one_side_neither_passes_nor_fails_the_candidate() {
+    let purchases = line(Timed::All(Purpose::Purchase), "steady", Clock::Response, &empty_histogram());
+    let usual = Figures::noisy(&mut ChaCha8Rng::seed_from_u64(1), 0.0);
+    // The clients use the first of two members.
+    let side = |figures: Figures, leader: usize, seeds: std::ops::Range<u64>| {
+        let member = |index: usize| MemberFigures {
+            led_seconds: if index == leader { 5.0 } else { 0.0 },
+            outcomes: OutcomeCounts { succeeded: if index == 0 { 1_000 } else { 0 }, ..OutcomeCounts::default() },
+            ..MemberFigures::default()
+        };
+        let mut runs = seeds.map(|seed| figures.run(seed, &purchases)).collect_vec();
+        runs.iter_mut().for_each(|run| run.result.member_figures = vec![member(0), member(1)]);
+        runs
+    };
+    let rule = GateRule { threshold: 0.05, metrics: vec![THROUGHPUT.to_owned()] };
+    for (figures, leaders) in [(usual.slowed(2.0), [0, 1]), (usual, [1, 0])] {
+        let (baseline, candidate) = (side(usual, leaders[0], 0..3), side(figures, leaders[1], 3..6));
+        let gate = decide_with(RESAMPLES, &baseline, &candidate, &[], false, Some(&rule)).unwrap().gate.unwrap();
+        assert_eq!((gate.outcome, gate.checks[0].reason), (GateOutcome::Undecided, GateReason::OtherLeader));
+    }
 }
 
 /// The percentages of gates at 5% that pass, fail and stay undecided, with three runs a side, 7% noise and a candidate of this `rate`.

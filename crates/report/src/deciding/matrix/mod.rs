@@ -398,8 +398,16 @@ fn steady_figures(result: &RunResult) -> BTreeMap<String, f64> {
     figures
 }
 
+/// Runs whose shares of operations at the leader differ by more than this did not have the same conditions.
+pub(crate) const LEADER_SHARE_DIFFERENCE_MAX: f64 = 0.4;
+
+/// Whether a user moves the leader or the clients on purpose with this setting.
+pub(crate) fn places_leader(key: &str) -> bool {
+    ["leader", "load.members", "only_members", "cluster.members", "load.drivers", "fault"].iter().any(|part| key.contains(part))
+}
+
 /// Each member's operations count by the part of the time in which it led.
-fn leader_share(RunResult { member_figures: members, .. }: &RunResult) -> Option<f64> {
+pub(crate) fn leader_share(RunResult { member_figures: members, .. }: &RunResult) -> Option<f64> {
     let led_seconds: f64 = members.iter().map(|member| member.led_seconds).sum();
     let operations: f64 = members.iter().map(|member| member.outcomes.ended() as f64).sum();
     let at_leader: f64 = members.iter().map(|member| member.outcomes.ended() as f64 * member.led_seconds).sum();

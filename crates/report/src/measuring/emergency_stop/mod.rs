@@ -37,6 +37,8 @@ pub struct EmergencyStop {
     watched: Vec<Watched>,
     /// When the measurement window began.
     began: Option<Nanos>,
+    /// When the calibration or the warm-up began. An outage harms the cluster's other clients then too.
+    warming_since: Option<Nanos>,
     is_over: bool,
     /// The second of the measurement window that is being counted.
     second: u64,
@@ -98,6 +100,7 @@ impl EmergencyStop {
         (!watched.is_empty()).then(|| Self {
             watched,
             began: None,
+            warming_since: None,
             is_over: false,
             second: 0,
             operations: Operations::default(),
@@ -126,7 +129,7 @@ impl EmergencyStop {
     }
 
     fn judge_outages(&mut self, event: &Event) -> Option<Breach> {
-        let (began, outages) = (self.began?, self.outages.as_mut()?);
+        let (began, outages) = (self.began.or(self.warming_since)?, self.outages.as_mut()?);
         outages.advance(event);
         self.watched.iter().find_map(|watched| watched.judge_outage(outages, began))
     }
@@ -158,6 +161,9 @@ impl EmergencyStop {
                 }
             }
             Event::Phase(began) if began.phase == Phase::Measurement => self.began = self.began.or(Some(began.at)),
+            Event::Phase(began) if matches!(began.phase, Phase::Calibration | Phase::WarmUp) => {
+                _ = self.warming_since.get_or_insert(began.at)
+            }
             Event::Phase(began) => self.is_over |= matches!(began.phase, Phase::LoadOver | Phase::Drain),
             Event::Metrics(sample) if self.began.is_some_and(|began| began <= sample.at) => self.count_metrics(sample),
             _ => {}
@@ -221,8 +227,9 @@ impl Watched {
     }
 
     fn judge_outage(&self, outages: &OngoingOutages, began: Nanos) -> Option<Breach> {
-        let stretch = outages.of(self.metric)?.map(|at| at.saturating_sub(began) as f64 / 1e9);
-        let length_ms = (stretch[1] - stretch[0]) * 1e3;
+        let moments = outages.of(self.metric)?;
+        let length_ms = moments[1].saturating_sub(moments[0]) as f64 / 1e6;
+        let stretch = moments.map(|at| at.saturating_sub(began) as f64 / 1e9);
         (length_ms >= self.bound).then(|| self.breach(Evidence::AtLeast(length_ms), stretch))
     }
 

@@ -15,7 +15,7 @@ use crate::measuring::traffic::Origin;
 use crate::measuring::windows::SECOND;
 
 /// The machine is sampled every second. If nothing at all is recorded for this long, ticketcd itself was not running.
-const OWN_PAUSE_MIN: Nanos = 5 * SECOND / 2;
+const OWN_PAUSE_MIN: Nanos = 3 * SECOND / 2;
 
 #[derive(Default)]
 pub(super) struct OngoingOutages {
@@ -103,6 +103,10 @@ impl OngoingOutages {
     /// From when until when the outage that this metric is about has lasted so far, if there is one.
     pub(super) fn of(&self, metric: Metric) -> Option<[Nanos; 2]> {
         let since = match metric {
+            // A load without writes must stop too, and no write can succeed while linearizable reads don't.
+            Metric::Outage(Access::Write) if !self.services[Access::Write as usize].is_used => {
+                self.services[Access::Read as usize].unserved_since?
+            }
             Metric::Outage(access) => self.services[access as usize].unserved_since?,
             Metric::LeaderOutage => self.leadership.reigns().last()?.until?.max(self.led_at),
             _ => return None,

@@ -223,6 +223,15 @@ impl Outages {
         self.measure(window, &self.context(timeline, Charge::InFull))
     }
 
+    /// Why the fault table may show less than this outage.
+    pub(crate) fn caveat(&self, outage: &Outage, timeline: &Timeline) -> Option<&'static str> {
+        let overlap = |time: Gap| {
+            timeline.seconds(time.ended).min(outage.start_seconds + outage.seconds) - timeline.seconds(time.began).max(outage.start_seconds)
+        };
+        let is_mostly_stranded = self.stranded.times().any(|time| overlap(time) > outage.seconds / 2.0);
+        is_mostly_stranded.then_some("all clients were waiting at members that were cut off from the majority")
+    }
+
     /// The availability during each fault of the plan; none for a fault that was not injected.
     pub(crate) fn by_fault(&self, timeline: &Timeline, charge: Charge) -> Vec<Option<AvailabilityResult>> {
         let context = self.context(timeline, charge);
@@ -234,7 +243,8 @@ impl Outages {
         let longest_pause = |service: &Service| if self.may_idle { service.longest_pause(&load, timeline, &disruptions) } else { None };
         let leaderless = self.leaderless_times(&load, timeline, &disruptions).unwrap_or_default();
         // Whether a program finds its way to the majority is part of what is tested.
-        let stranded = self.stranded.times().filter(|_| !self.is_of_program).flat_map(|time| time.without(&leaderless));
+        let is_excused = charge == Charge::Share && !self.is_of_program;
+        let stranded = self.stranded.times().filter(|_| is_excused).flat_map(|time| time.without(&leaderless));
         let stranded = stranded.filter(|time| time.length() > 0).collect();
         let own_pauses = self.own_pauses.between_faults(timeline);
         Context { charge, stranded, own_pauses, longest_pauses: self.services.each_ref().map(longest_pause), timeline, load, disruptions }

@@ -1,7 +1,7 @@
 //! The times in which the load was *stranded*: all its requests hung at members that had been partitioned from the majority.
 //!
-//! The majority had nothing to respond to then, so its silence is not an outage. A request stays stranded after the partition heals,
-//! because etcd does not forward a dropped proposal again.
+//! The majority had nothing to respond to then, so the fault table doesn't charge that time to the partition. The metrics count it, since no
+//! client was served. A request stays stranded after the partition heals, because etcd does not forward a dropped proposal again.
 
 use ticketcd_history::fault::{FaultTarget, TargetRole};
 use ticketcd_history::{MemberIndex, Nanos};

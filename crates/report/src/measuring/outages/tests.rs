@@ -433,18 +433,19 @@ fn stranded_client(leader: u64) -> Load {
     load
 }
 
-fn write_outage_ms(load: Load) -> f64 {
+/// The write outage in the fault table, and the one that an objective sees.
+fn write_outages_ms(load: Load) -> [f64; 2] {
     let statistics = load.statistics();
-    let during = statistics.outages.by_fault(&statistics.timeline, Charge::Share).remove(0).unwrap().write_outage.unwrap().seconds;
-    assert_eq!(statistics.outages.of_load(&statistics.timeline).unwrap().whole.write_outage.unwrap().seconds, during);
-    (during * 1e3).round()
+    let of_table = statistics.outages.by_fault(&statistics.timeline, Charge::Share).remove(0).unwrap();
+    let of_load = statistics.outages.of_load(&statistics.timeline).unwrap().whole;
+    [of_table, of_load].map(|availability| (availability.write_outage.unwrap().seconds * 1e3).round())
 }
 
 #[test]
-fn a_client_that_hangs_in_the_minority_is_not_an_outage() {
+fn a_client_that_hangs_in_the_minority_counts_for_objectives_but_not_against_the_partition() {
     let mut load = stranded_client(2);
     load.report(2_000, 9_999, Some((2, 2)));
-    assert_eq!(write_outage_ms(load), 10.0);
+    assert_eq!(write_outages_ms(load), [10.0, 3_060.0]);
 }
 
 #[test]
@@ -452,7 +453,7 @@ fn a_program_that_hangs_in_the_minority_is_out_of_service() {
     let mut load = stranded_client(2);
     load.report(2_000, 9_999, Some((2, 2)));
     load.events.extend(load_of_program().events);
-    assert!(write_outage_ms(load) > 3_000.0);
+    assert!(write_outages_ms(load).iter().all(|outage| *outage > 3_000.0));
 }
 
 #[test]
@@ -462,7 +463,7 @@ fn a_request_that_the_majority_leaves_waiting_is_an_outage() {
     load.call(put(), (3_000, 4_500), ok(), false);
     let Some((_, Event::Invoke(invoke))) = load.events.iter_mut().nth_back(1) else { panic!("no request") };
     invoke.member = MemberIndex(1);
-    assert_eq!(write_outage_ms(load), 1_500.0);
+    assert_eq!(write_outages_ms(load)[0], 1_500.0);
 }
 
 #[test]
@@ -470,7 +471,7 @@ fn the_time_without_a_leader_is_an_outage_wherever_the_clients_hang() {
     let mut load = stranded_client(1);
     load.report(2_200, 3_199, None);
     load.report(3_200, 9_999, Some((2, 3)));
-    assert_eq!(write_outage_ms(load), 1_210.0);
+    assert_eq!(write_outages_ms(load)[0], 1_210.0);
 }
 
 #[test]

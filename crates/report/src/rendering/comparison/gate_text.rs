@@ -69,6 +69,9 @@ fn explain(check: &GateCheck, gate: &Gate, comparison: &Comparison) -> String {
         GateReason::Disturbed => format!("{run} was disturbed by other programs; use an idle machine, or pass --force"),
         GateReason::Unsettled => format!("{run} reached no steady state; make it longer, or pass --force"),
         GateReason::RunsMissing => format!("the candidate {name} lacks some of its planned runs"),
+        GateReason::OtherLeader => {
+            "the clients of one side talked to the leader far more than those of the other; repeat both with --target-leader".to_owned()
+        }
         GateReason::Within => went,
         GateReason::Regressed => format!("{went}, beyond the threshold of {threshold}"),
         GateReason::Unconfirmed => format!("{went}, but it takes more or longer runs to confirm a regression beyond {threshold}"),

@@ -14,7 +14,7 @@ use ticketcd_history::event::{
     Ended, Event, FaultEvent, FaultStage, LoadSample, MemberChange, MemberEvent, MemberSample, MemberStatus, Phase, PhaseBegan, RateStep,
     ShedOperation,
 };
-use ticketcd_history::fault::Leadership;
+use ticketcd_history::fault::{FaultTarget, Leadership, TargetRole};
 use ticketcd_history::member::ProcessExit;
 use ticketcd_history::metrics::{Bucket, MemberMetrics, MetricsSample, Timer};
 use ticketcd_history::request::{self, KeyValue, Put, Request, Response, ResponseBody, ResponseOp, Txn, TxnOp, TxnResponse};
@@ -340,6 +340,12 @@ impl Writer<'_> {
 
     fn faults(&mut self) {
         for (Fault { from, length, member }, fault) in self.plan.all_faults().into_iter().zip(0..) {
+            // Half of the faults on followers are partitions, in which clients can hang although the cluster is up.
+            if member % self.plan.members != 0 && length % 2 == 1 {
+                let target = FaultTarget::Isolate(TargetRole::Minority);
+                let stage = FaultStage::Planned { kind: "partition".to_owned(), target, due: 0, survivable: true };
+                self.push(0, Event::Fault(FaultEvent { fault, at: 0, stage }));
+            }
             let leader = Some(Leadership { member: MemberIndex(0), term: self.plan.term(from) });
             let injected = FaultStage::Injected { members: vec![MemberIndex(member % self.plan.members)], actions: Vec::new(), leader };
             let healed = FaultStage::Healed { actions: Vec::new(), recovered_after: length * MS / 4 };

@@ -8,8 +8,9 @@ use super::columns::title;
 use super::ranking_text::qualified;
 use crate::deciding::matrix::VariedSetting;
 use crate::deciding::matrix::effects::Factor;
-use crate::deciding::matrix::ranking::{Entry, Ranking, Tested};
+use crate::deciding::matrix::ranking::{Ranking, Tested};
 use crate::deciding::matrix::variants::Variant;
+use crate::measuring::figure::Figure;
 use crate::numbers::{list, milliseconds, precise_percent};
 
 /// With more combinations of the other settings than this, the sentences would be harder to read than the table.
@@ -42,10 +43,9 @@ pub(super) fn costs(variants: &[Variant], ranked: &[&Variant], metric: Metric, t
             // What `compare` has tested refers to the order in which the user listed the sides.
             let pair = if base_position < position { [base, variant] } else { [variant, base] };
             let ranking = Ranking::of(&pair, metric, tested)?;
-            let entry = |of: &Variant| ranking.leaders.iter().chain(&ranking.beaten).find(|entry| entry.variant.id == of.id);
-            let change =
-                if ranking.beaten.is_empty() { "about the same".to_owned() } else { change(entry(base)?, entry(variant)?, metric) };
-            clauses.push(format!("{change} at {} ({})", milliseconds(far_ms), entry(variant)?.figure.with_unit()));
+            let doubt = if ranking.beaten.is_empty() { ", not confirmed" } else { "" };
+            let [near, far] = [base.median(metric)?, variant.median(metric)?];
+            clauses.push(format!("{} at {} ({}{doubt})", change(&near, &far), milliseconds(far_ms), far.with_unit()));
             few_runs = few_runs.or((ranking.runs < ranking.runs_needed).then_some(ranking.runs));
         }
         let what = if metric == Metric::PurchasesPerSecond { "the rate of sales".to_owned() } else { format!("the {}", title(metric)) };
@@ -67,13 +67,14 @@ pub(super) fn costs(variants: &[Variant], ranked: &[&Variant], metric: Metric, t
 }
 
 /// `35% lower` for a rate, and `21 ms higher` for a time, because each round trip adds to it.
-fn change(near: &Entry, far: &Entry, metric: Metric) -> String {
-    let difference = far.figure.value - near.figure.value;
+fn change(near: &Figure, far: &Figure) -> String {
+    let difference = far.value - near.value;
     let direction = if difference < 0.0 { "lower" } else { "higher" };
-    let at_least = if near.figure.is_lower_bound() || far.figure.is_lower_bound() { "at least " } else { "" };
-    match metric.unit() {
+    let at_least = if far.is_lower_bound() { "at least " } else { "" };
+    match near.unit {
+        _ if near.is_lower_bound() => "different by an unknown amount".to_owned(),
         Unit::Milliseconds => format!("{at_least}{} {direction}", milliseconds(difference.abs())),
-        _ if near.figure.value > 0.0 => format!("{at_least}{} {direction}", precise_percent(difference.abs() / near.figure.value)),
+        _ if near.value > 0.0 => format!("{at_least}{} {direction}", precise_percent(difference.abs() / near.value)),
         _ => direction.to_owned(),
     }
 }

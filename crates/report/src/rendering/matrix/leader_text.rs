@@ -3,31 +3,24 @@
 
 use itertools::Itertools as _;
 
-use crate::deciding::matrix::MatrixRow;
 use crate::deciding::matrix::variants::{Variant, all_runs};
+use crate::deciding::matrix::{LEADER_SHARE_DIFFERENCE_MAX, MatrixRow, places_leader};
 use crate::numbers::{counted, list};
-
-/// Runs whose shares of operations at the leader differ by more than this did not have the same conditions.
-const DIFFERENCE_MAX: f64 = 0.4;
 
 /// Within this of all or none, a run is said to have talked to the leader, or to followers.
 const STRAY_SHARE: f64 = 0.1;
 
-/// The settings with which a user moves the leader or the clients on purpose.
-const PLACING: [&str; 6] = ["leader", "load.members", "only_members", "cluster.members", "load.drivers", "fault"];
-
 /// A warning if runs that should have been alike differ in their relation to the leader.
 pub(super) fn unequal_leaders(variants: &[Variant]) -> Option<String> {
     let runs = || variants.iter().flat_map(|variant| variant.measured().filter_map(move |row| Some((variant, row, row.leader_share?))));
-    let placing =
-        |variant: &Variant| variant.settings.iter().filter(|setting| PLACING.iter().any(|key| setting.key.contains(key))).join(" ");
+    let placing = |variant: &Variant| variant.settings.iter().filter(|setting| places_leader(&setting.key)).join(" ");
     let groups = runs().into_group_map_by(|(variant, row, _)| (row.strategy.clone(), placing(variant)));
     groups.into_iter().sorted_by(|one, other| one.0.cmp(&other.0)).find_map(|(_, alike)| {
         let (lowest, highest) = alike.iter().map(|(.., share)| *share).minmax().into_option()?;
         let nearer = alike.iter().filter(|(.., share)| *share > f64::midpoint(lowest, highest));
         let (count, names) = (nearer.clone().count(), list(nearer.map(|(variant, ..)| variant.name()).unique(), "and"));
         let of = if variants.len() > 1 { format!(" (of {names})") } else { String::new() };
-        (highest - lowest > DIFFERENCE_MAX).then(|| {
+        (highest - lowest > LEADER_SHARE_DIFFERENCE_MAX).then(|| {
             format!(
                 "The clients talked to the leader far more in {count} of {}{of} than in the others. That saves a round trip, and may \
                  explain the differences. To make the runs alike, add --target-leader.",

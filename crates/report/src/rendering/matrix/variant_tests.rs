@@ -363,8 +363,8 @@ fn the_answer_says_who_talked_to_the_leader() {
 #[test]
 fn a_matrix_over_distances_gives_the_loss_at_each() {
     let matrix = grid(&["cluster.peer_round_trip"], &["80ms 100", "off 1000", "2ms 990", "10ms 600"]);
-    let first = "The rate of sales was 1,000/s with no delay between members. It was about the same at 2.0 ms (990/s), 40% lower at 10 ms \
-        (600/s) and 90% lower at 80 ms (100/s).";
+    let first = "The rate of sales was 1,000/s with no delay between members. It was 1% lower at 2.0 ms (990/s, not confirmed), \
+        40% lower at 10 ms (600/s) and 90% lower at 80 ms (100/s).";
     assert_says(&matrix, first, &[]);
     let curves = curves::curves(&matrix).unwrap();
     assert!(curves.notes.is_empty() && curves.charts[0].to_string().contains("off: kv 1,000/s"));
