@@ -178,8 +178,9 @@ def recommendation(loads: list[Run], setups: list[Run], distance: list[Run]) -> 
         f"second, against {rates(seats)} for `seats`."
     )
     far = (
-        "**Over a distance, `batched` depends on the member that it talks to.** On the leader, compared with `seats`, it was "
-        f"{standing(distance, 'leader')} between members. On a follower, it was {standing(distance, 'followers')}."
+        "**Over a distance, `batched` depends on the member that it talks to.** We compared it with `seats` at three round trips "
+        f"between members. On the leader, it was {standing(distance, 'leader')}. "
+        f"On a follower, it was {standing(distance, 'followers')}."
     )
     shares = sorted(run.gave_up_share for run in split_batched)
     processes = (

@@ -17,7 +17,8 @@ fn a_search_that_was_stopped_misses_the_objective() {
     let directory = tempfile::tempdir().unwrap();
     let search = ticketcd(&["capacity", "kv", "--members", "1", "--abort-if", "put.response.max>0.001ms", "--json"]);
     let result = search.current_dir(directory.path()).run().json();
-    assert!(result["exit_code"] != 0 && result["objectives"][0]["outcome"] == "missed", "{result:#}");
+    let stop = result["objectives"].as_array().unwrap().iter().find(|objective| objective["metric"] == "put.response.max").unwrap();
+    assert!(result["exit_code"] != 0 && stop["outcome"] == "missed", "{}", result["objectives"]);
 }
 
 #[test]
