@@ -2,19 +2,21 @@
 
 use std::error::Error;
 use std::io;
+use std::pin::pin;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use ticketcd_base::platform;
 use ticketcd_client::etcd::collector::MirroredProgress;
 use ticketcd_client::etcd::{Client, Watches};
 use ticketcd_client::record::clock::oversleep;
-use ticketcd_client::record::{Clock, Guest, Sink};
+use ticketcd_client::record::{Clock, Guest, PauseWatch, Sink};
 use ticketcd_history::driver::{DriverIndex, DriverInfo};
 use ticketcd_history::event::Event;
 use ticketcd_history::merging::packet::PacketWriter;
-use ticketcd_history::nanos;
 use ticketcd_history::store::Feature;
+use ticketcd_history::{Nanos, nanos};
 use ticketcd_load::workload::WorkloadContext;
 use ticketcd_load::{Interval, LoadGenerator as _, Share, Throttle, Workers};
 use ticketcd_model::Keyspace;
@@ -42,6 +44,7 @@ struct AssignedLoad {
     workers: Workers,
     watches: Option<Watches>,
     collectors: MirroredProgress,
+    _pauses: PauseWatch,
 }
 
 /// Is a driver until the coordinator has all its events.
@@ -50,12 +53,13 @@ struct AssignedLoad {
 /// When the coordinator is gone before that.
 pub async fn serve(mut coordinator: Connection) -> io::Result<()> {
     coordinator.set_timeout(POLL_TIMEOUT)?;
-    let Welcome { driver, skew } = control::receive(&mut coordinator)?;
+    let Welcome { driver, skew, round_trip } = control::receive(&mut coordinator)?;
     let clock = Clock::of_machine(skew);
     let (sink, events) = Sink::of_driver(driver, clock);
     let shared = Arc::new(Shared::default());
     let (commands, received) = mpsc::unbounded_channel();
-    let responder = Responder { coordinator, clock, events, commands, shared: Arc::clone(&shared), packet: PacketWriter::default() };
+    let responder =
+        Responder { coordinator, clock, round_trip, events, commands, shared: Arc::clone(&shared), packet: PacketWriter::default() };
     let (ended, end) = oneshot::channel();
     std::thread::Builder::new().name("polls".to_owned()).spawn(move || ended.send(responder.run()))?;
     tokio::select! {
@@ -81,6 +85,8 @@ async fn measure_lateness(shared: Arc<Shared>) {
 struct Responder {
     coordinator: Connection,
     clock: Clock,
+    /// Zero except in tests.
+    round_trip: Duration,
     events: mpsc::Receiver<Event>,
     commands: mpsc::UnboundedSender<Command>,
     shared: Arc<Shared>,
@@ -92,7 +98,8 @@ impl Responder {
         loop {
             let poll = control::receive_bytes(&mut self.coordinator)?;
             // In this order: every event before that time, and of all that the status counts, is among the queued ones.
-            control::send(&mut self.coordinator, &self.clock.now())?;
+            let now = self.read_clock();
+            control::send(&mut self.coordinator, &now)?;
             self.accept(serde_json::from_slice(&poll)?);
             let status = self.status();
             control::send(&mut self.coordinator, &status)?;
@@ -101,6 +108,13 @@ impl Responder {
                 return Ok(());
             }
         }
+    }
+
+    fn read_clock(&self) -> Nanos {
+        std::thread::sleep(self.round_trip / 2);
+        let now = self.clock.now();
+        std::thread::sleep(self.round_trip / 2);
+        now
     }
 
     fn accept(&self, poll: Poll) {
@@ -147,10 +161,23 @@ async fn obey(driver: DriverIndex, mut commands: mpsc::UnboundedReceiver<Command
     let mut next = commands.recv().await;
     while let Some(command) = next.take() {
         match (command, shared.load.get()) {
-            (Command::Assign(assignment), _) => match assign(driver, *assignment, &shared.throttle, sink).await {
-                Ok(load) => drop(shared.load.get_or_init(|| load)),
-                Err(error) => shared.status.lock().failure = Some(error.to_string()),
-            },
+            (Command::Assign(assignment, clock_uncertainty), _) => {
+                sink.allow_clock_uncertainty(clock_uncertainty);
+                let stop = CancellationToken::new();
+                let mut assigning = pin!(assign(driver, *assignment, &shared.throttle, sink, &stop));
+                let assigned = tokio::select! {
+                    assigned = &mut assigning => assigned,
+                    command = commands.recv() => {
+                        next = command;
+                        stop.cancel();
+                        assigning.await
+                    }
+                };
+                match assigned {
+                    Ok(load) => drop(shared.load.get_or_init(|| load)),
+                    Err(error) => shared.status.lock().failure = Some(error.to_string()),
+                }
+            }
             (Command::Generate(interval), Some(load)) => next = generate(&load.workers, interval, &mut commands).await,
             (Command::CloseWorkers, Some(load)) => load.workers.close().await,
             (Command::Finish { revision, grace }, load) => {
@@ -184,6 +211,7 @@ async fn assign(
     mut assignment: Assignment,
     throttle: &Arc<Throttle>,
     sink: &Sink,
+    stop: &CancellationToken,
 ) -> Result<AssignedLoad, NotAssigned> {
     if let Some(file) = &assignment.password_file {
         let text = std::fs::read_to_string(file)?;
@@ -196,11 +224,17 @@ async fn assign(
         scenario::parse("the coordinator's scenario", &assignment.scenario)?.with_listed_events(assignment.listed_events.clone()).scaled();
     let settings = &scenario.load;
     let collectors = MirroredProgress::new(assignment.members.len());
-    let mut watches = None;
-    if let Some(watchers) = settings.watches() {
-        let clients = connect(&assignment.members, 1).await?;
-        watches = Some(Watches::start_on(&assignment.etcd, &clients, &watchers, settings.timeout.0, collectors.progress.clone(), sink));
+    let drivers = DriverInfo::sharing(settings.buyers, settings.drivers.unwrap_or(1));
+    let position = usize::from(driver.position);
+    let workers = drivers.get(position).ok_or("the scenario has fewer drivers")?.buyers.clone();
+    let share = Share { workers, processes: drivers.len(), position };
+    let mut members = Vec::new();
+    for Access { endpoint, security } in &assignment.members {
+        members.push(Client::connect_lazily(endpoint, security).await?);
     }
+    let watches = settings.watches().map(|whole| {
+        Watches::start_on(&assignment.etcd, &members, &share.watches(&whole), settings.timeout.0, collectors.progress.clone(), sink)
+    });
     let keys = Keyspace::new(assignment.prefix.as_str());
     let workload = settings.workload_settings().start(&WorkloadContext {
         plan: scenario.workload_plan(assignment.seed, &keys),
@@ -212,21 +246,10 @@ async fn assign(
         watches: watches.clone(),
         supervision: None,
     })?;
-    let drivers = DriverInfo::sharing(settings.buyers, settings.drivers.unwrap_or(1));
-    let position = usize::from(driver.position);
-    let workers = drivers.get(position).ok_or("the scenario has fewer drivers")?.buyers.clone();
-    let clients = connect(&assignment.members, settings.channels).await?;
-    let workers =
-        Workers::new(settings, Share { workers, processes: drivers.len(), position }, assignment.seed, workload, &clients, sink.clone());
+    let clients = share.clients(settings, &members).await?;
+    let workers = Workers::new(settings, share, assignment.seed, workload, &clients, sink.clone());
     let workers = workers.throttled_by(assignment.is_guest.then(|| Arc::clone(throttle)));
-    workers.open(&CancellationToken::new()).await?;
-    Ok(AssignedLoad { workers, watches, collectors })
-}
-
-async fn connect(members: &[Access], channels: u16) -> Result<Vec<Client>, NotAssigned> {
-    let mut clients = Vec::new();
-    for member in members {
-        clients.push(member.connect(channels).await?);
-    }
-    Ok(clients)
+    workers.connect(stop).await?;
+    workers.open(stop).await?;
+    Ok(AssignedLoad { workers, watches, collectors, _pauses: PauseWatch::start(Some(driver), sink.clone())? })
 }

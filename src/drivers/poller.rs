@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ticketcd_client::etcd::CollectorProgress;
-use ticketcd_client::record::clock::{Skew, unix_nanos};
+use ticketcd_client::record::clock::unix_nanos;
 use ticketcd_client::record::{DriverQueue, Sink};
 use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::driver::{DriverIndex, DriverLoss, DriverLost, DriverSample};
@@ -24,6 +24,9 @@ use super::protocol::{Command, Connection, POLL_TIMEOUT, Poll, RESPONSE_TIMEOUT,
 
 /// The history and the progress display are behind by about this much.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
+
+/// The quickest of this many polls shows how far away a driver is.
+const POLLS_FOR_DISTANCE: u32 = 5;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -54,8 +57,8 @@ struct Response {
 
 impl Poller {
     /// Polls until the driver has finished, is lost, or is not needed any more.
-    pub(super) fn run(mut self, skew: Skew) {
-        if let Err(cause) = self.poll_to_end(skew) {
+    pub(super) fn run(mut self, welcome: &Welcome) {
+        if let Err(cause) = self.poll_to_end(welcome) {
             self.record_loss(cause);
         }
         if let Some(mut process) = self.process.take() {
@@ -64,15 +67,16 @@ impl Poller {
         }
     }
 
-    fn poll_to_end(&mut self, skew: Skew) -> Result<(), DriverLoss> {
+    fn poll_to_end(&mut self, welcome: &Welcome) -> Result<(), DriverLoss> {
         self.connection.set_timeout(RESPONSE_TIMEOUT).map_err(loss)?;
-        control::send(&mut self.connection, &Welcome { driver: self.driver, skew }).map_err(loss)?;
+        control::send(&mut self.connection, welcome).map_err(loss)?;
         // The time of this machine at which the run's clock began.
         let epoch = unix_nanos().cast_signed() - self.sink.now().cast_signed();
         let mut packets = PacketReader::default();
         let mut clock = DriverClock::new(self.poll(Vec::new(), &mut packets).map_err(loss)?.probe);
         let mut sample_due = 0;
         let mut is_assigned = false;
+        let mut polls = 0_u32;
         loop {
             let commands = match self.commands.recv_timeout(POLL_INTERVAL) {
                 Ok(command) => vec![command],
@@ -82,6 +86,7 @@ impl Poller {
             if !is_assigned {
                 // The first polls wait for the driver to start, and no event has a time of theirs.
                 clock.take_error();
+                clock.allow(self.sink.clock_uncertainty());
                 is_assigned = !commands.is_empty();
             }
             let Response { probe, status, events } = self.poll(commands, &mut packets).map_err(loss)?;
@@ -108,7 +113,8 @@ impl Poller {
             let on_our_clock = |due: Nanos| probe.received.saturating_sub(probe.shown.saturating_sub(due));
             self.shed.extend(status.shed.iter().map(|shed| ShedOperation { due: on_our_clock(shed.due), ..*shed }));
             let is_finished = status.is_finished;
-            self.status.send_replace(status);
+            polls = polls.saturating_add(1);
+            self.status.send_replace(Status { round_trip: (polls >= POLLS_FOR_DISTANCE).then(|| clock.round_trip()), ..status });
             if is_finished {
                 return Ok(());
             }

@@ -13,9 +13,10 @@ use std::time::Duration;
 
 use ticketcd_client::etcd::CollectorProgress;
 use ticketcd_client::record::clock::Skew;
-use ticketcd_client::record::{DriverQueue, Sink};
+use ticketcd_client::record::{DriverQueue, PauseWatch, Sink};
 use ticketcd_history::driver::DriverIndex;
 use ticketcd_history::event::ShedOperation;
+use ticketcd_history::merging::clock::{ROUND_TRIP_MAX, uncertainty_max};
 use ticketcd_history::{Revision, io_reason};
 use ticketcd_load::worker::Pending;
 use ticketcd_load::{Counts, Interval, LoadGenerator, ShedQueue, Throttle};
@@ -25,10 +26,11 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::poller::Poller;
-use super::protocol::{Assignment, Command, Connection, Status};
+use super::protocol::{Assignment, Command, Connection, Status, Welcome};
 use crate::tasks::blocking;
 
-/// Makes the clocks of drivers wrong, to test the checks: `OFFSET_MS:DRIFT_PPM` for each, separated by commas.
+/// Makes the clocks of drivers wrong, to test the checks: `OFFSET_MS:DRIFT_PPM` for each, separated by commas. A third
+/// number makes a driver seem distant, by adding that many milliseconds to the round trip of its polls.
 pub const SKEW_VARIABLE: &str = "TICKETCD_DRIVER_SKEW";
 
 /// Where the drivers of a run are.
@@ -45,10 +47,17 @@ pub enum Placement {
 pub enum DriverError {
     #[error("cannot start driver {}: {}", .0.name(), io_reason(.1))]
     NotStarted(DriverIndex, io::Error),
+    #[error("cannot start a thread: {}", io_reason(.0))]
+    NoThread(io::Error),
     #[error(transparent)]
     Unreachable(KubernetesError),
     #[error("driver {}: {reason}", driver.name())]
     NotAssigned { driver: DriverIndex, reason: String },
+    #[error(
+        "a round trip to driver {} takes {} ms, and the limit is {} ms: move the drivers or the coordinator closer",
+        driver.name(), round_trip.as_millis(), ROUND_TRIP_MAX.as_millis()
+    )]
+    TooDistant { driver: DriverIndex, round_trip: Duration },
     #[error("{SKEW_VARIABLE} has {0:?}; write OFFSET_MS:DRIFT_PPM for each driver, such as 2000:200,-2000:-200")]
     Skew(String),
 }
@@ -60,6 +69,7 @@ pub struct Drivers {
     sent: AtomicU64,
     progress: Arc<OnceLock<CollectorProgress>>,
     shed: Arc<ShedQueue>,
+    _pauses: PauseWatch,
 }
 
 struct Driver {
@@ -104,28 +114,64 @@ impl Drivers {
                 queue,
                 sink: sink.clone(),
             };
-            let skew = skews.next().unwrap_or_default();
-            std::thread::Builder::new().name(index.name()).spawn(move || poller.run(skew)).map_err(not_started)?;
+            let (skew, round_trip) = skews.next().unwrap_or_default();
+            let welcome = Welcome { driver: index, skew, round_trip };
+            std::thread::Builder::new().name(index.name()).spawn(move || poller.run(&welcome)).map_err(not_started)?;
         }
-        Ok(Self { drivers, sent: AtomicU64::new(0), progress, shed })
+        let pauses = PauseWatch::start(None, sink.clone()).map_err(DriverError::NoThread)?;
+        Ok(Self { drivers, sent: AtomicU64::new(0), progress, shed, _pauses: pauses })
     }
 
-    /// Has every driver make its workers. They learn how far the collectors are from `progress`.
+    /// Has every driver make its workers. They learn how far the collectors are from `progress`. Returns false if `stop` came first.
     ///
     /// # Errors
-    /// When one cannot.
-    pub async fn assign(&self, assignment: Assignment, progress: CollectorProgress) -> Result<(), DriverError> {
+    /// When one cannot, or is too far away.
+    pub async fn assign(
+        &self,
+        assignment: Assignment,
+        progress: CollectorProgress,
+        sink: &Sink,
+        stop: &CancellationToken,
+    ) -> Result<bool, DriverError> {
         self.progress.get_or_init(|| progress);
-        self.execute(Command::Assign(Box::new(assignment))).await;
+        sink.allow_clock_uncertainty(uncertainty_max(self.longest_round_trip().await?));
+        let command = Command::Assign(Box::new(assignment), sink.clock_uncertainty());
+        if stop.run_until_cancelled(self.execute(command)).await.is_none() {
+            self.execute(Command::Stop).await;
+            self.execute(Command::CloseWorkers).await;
+            return Ok(false);
+        }
         let failure =
             |driver: &Driver| Some(DriverError::NotAssigned { driver: driver.index, reason: driver.status.borrow().failure.clone()? });
-        self.drivers.iter().find_map(failure).map_or(Ok(()), Err)
+        self.drivers.iter().find_map(failure).map_or(Ok(true), Err)
+    }
+
+    /// Of the drivers that are not lost.
+    async fn longest_round_trip(&self) -> Result<Duration, DriverError> {
+        let mut longest = Duration::ZERO;
+        for driver in &self.drivers {
+            let mut status = driver.status.clone();
+            let round_trip = status.wait_for(|status| status.round_trip.is_some()).await.ok().and_then(|status| status.round_trip);
+            longest = longest.max(round_trip.unwrap_or_default());
+            if longest > ROUND_TRIP_MAX {
+                return Err(DriverError::TooDistant { driver: driver.index, round_trip: longest });
+            }
+        }
+        Ok(longest)
     }
 
     /// Closes the drivers' watches, each of which may first receive everything up to `revision` until `grace` is over. When it returns,
     /// all that the drivers did is on its way into the record. Finishing again does nothing.
     pub async fn finish(&self, revision: Revision, grace: Duration) {
         self.execute(Command::Finish { revision, grace }).await;
+    }
+
+    /// Waits until every driver is lost or has finished.
+    pub async fn all_gone(&self) {
+        for driver in &self.drivers {
+            // It fails when the poller has ended.
+            let _ = driver.status.clone().wait_for(|_| false).await;
+        }
     }
 
     /// Returns how many commands there were with this one.
@@ -196,10 +242,11 @@ impl Placement {
     }
 }
 
-fn skews(text: &str) -> Result<Vec<Skew>, DriverError> {
+fn skews(text: &str) -> Result<Vec<(Skew, Duration)>, DriverError> {
     let skew = |text: &str| {
-        let (offset, drift) = text.trim().split_once(':')?;
-        Some(Skew { offset_ms: offset.parse().ok()?, drift_ppm: drift.parse().ok()? })
+        let (offset, rest) = text.trim().split_once(':')?;
+        let (drift, round_trip) = rest.split_once(':').unwrap_or((rest, "0"));
+        Some((Skew { offset_ms: offset.parse().ok()?, drift_ppm: drift.parse().ok()? }, Duration::from_millis(round_trip.parse().ok()?)))
     };
     let named = text.split(',').filter(|part| !part.trim().is_empty());
     named.map(|part| skew(part).ok_or_else(|| DriverError::Skew(part.to_owned()))).collect()

@@ -32,6 +32,8 @@ pub(super) const SHED_PER_STATUS_MAX: usize = 10_000;
 pub(super) struct Welcome {
     pub(super) driver: DriverIndex,
     pub(super) skew: Skew,
+    /// What is added to every poll, to test a distant driver.
+    pub(super) round_trip: Duration,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -47,11 +49,11 @@ pub(super) struct Poll {
 /// A driver carries them out in their order, and counts each as completed then.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Command {
-    /// Make the workers.
-    Assign(Box<Assignment>),
+    /// Make the workers, unless the next command comes first. The times of all drivers may be this uncertain.
+    Assign(Box<Assignment>, Duration),
     /// Generate load until the next command comes.
     Generate(Interval),
-    /// Only end what is being generated.
+    /// Only end what is being generated or made.
     Stop,
     CloseWorkers,
     /// Close the watches, each of which may first receive everything up to the revision, and exit.
@@ -109,6 +111,9 @@ pub(super) struct Status {
     pub(super) compacted: Revision,
     pub(super) cpu_us: u64,
     pub(super) late_us: u64,
+    /// How far away it is. The poller fills this in, once it has polled often enough to know.
+    #[serde(skip)]
+    pub(super) round_trip: Option<Duration>,
     /// Whether this is its last response.
     pub(super) is_finished: bool,
 }

@@ -160,7 +160,7 @@ impl Progress {
         }
         let elapsed = seconds(now.saturating_sub(self.counting_since.unwrap_or(now)));
         let mut parts = self.state.describe(if elapsed > 0.0 { self.state.orders().sold as f64 / elapsed } else { 0.0 });
-        if let Some(total) = self.totals.describe(now) {
+        if let Some(total) = self.totals.describe(now).filter(|_| self.state.unfinished_connections().is_none()) {
             parts.insert(1, total);
         }
         let unsuccessful = OutcomeCounts { succeeded: 0, ..self.outcomes }.parts().join(", ");

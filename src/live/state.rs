@@ -6,9 +6,11 @@
 use rustc_hash::FxHashMap;
 use serde::Serialize;
 use ticketcd_history::annotation::OrderOutcome;
+use ticketcd_history::driver::Paused;
 use ticketcd_history::event::{Event, FaultStage, MemberChange, Phase};
 use ticketcd_history::leadership::LeaderTracker;
 use ticketcd_history::program::{ProgramChange, ProgramEvent};
+use ticketcd_history::quantity::duration;
 use ticketcd_history::{MemberIndex, Nanos, OrderKey};
 use ticketcd_judge::explain::{self, Explain};
 use ticketcd_report::numbers::{self, counted};
@@ -95,6 +97,8 @@ pub(super) struct State {
     pub(super) skips_warm_up: bool,
     /// The member whose keys of the snapshot are being read, and how many were.
     reading: Option<(MemberIndex, u64)>,
+    /// The connections of the load that are open, and all that are to be opened.
+    connections: (u64, u64),
 }
 
 impl State {
@@ -102,7 +106,11 @@ impl State {
     pub(super) fn observe(&mut self, event: &Event, ended: Option<&EndedOperation>) -> Option<(Nanos, String)> {
         match event {
             Event::Phase(began) => {
-                self.phase = Some(began.phase);
+                let unfinished = self.unfinished_connections().filter(|_| began.phase == Phase::Drain);
+                (self.phase, self.connections) = (Some(began.phase), (0, 0));
+                if let Some(opened) = unfinished {
+                    return Some((began.at, format!("the load was stopped before it began, when only {opened} (load.channels) were open")));
+                }
                 if began.phase == Phase::Measurement {
                     self.counted_from = Some(began.at);
                 }
@@ -127,6 +135,13 @@ impl State {
                 if page.is_last {
                     return Some((page.at, format!("read {} of the snapshot from {}", counted(keys, "key"), page.member.name())));
                 }
+            }
+            Event::Connecting(more) => {
+                self.connections = (self.connections.0 + u64::from(more.opened), self.connections.1 + u64::from(more.requested));
+            }
+            Event::Paused(Paused { from, until, driver }) => {
+                let who = driver.map_or_else(|| "the coordinator".to_owned(), |driver| format!("driver {}", driver.name()));
+                return Some((*until, format!("{who} was frozen for {}", duration(until - from))));
             }
             Event::Return(_) => self.responses += 1,
             Event::DriverLost(lost) => {
@@ -200,6 +215,12 @@ impl State {
         })
     }
 
+    /// `120 of 5,000 connections`, from when the load begins to open them until all are open or the next phase begins.
+    pub(super) fn unfinished_connections(&self) -> Option<String> {
+        let (opened, requested) = self.connections;
+        (opened < requested).then(|| format!("{} of {}", numbers::count(opened), counted(requested, "connection")))
+    }
+
     /// What the run is doing.
     pub(super) fn activity(&self) -> &'static str {
         match self.phase {
@@ -219,6 +240,9 @@ impl State {
         }
         if let Some((member, keys)) = self.reading {
             return vec![format!("reading the snapshot from {}: {}", member.name(), counted(keys, "key"))];
+        }
+        if let Some(opened) = self.unfinished_connections() {
+            return vec![format!("connecting: {opened} are open")];
         }
         let activity = self.activity();
         if self.before.is_empty() && self.counted.is_empty() {

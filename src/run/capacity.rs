@@ -64,5 +64,9 @@ pub(super) async fn search(load: &mut Load, peak: f64, step: Duration, outcomes:
         }
         let Some(outcome) = outcomes.recv().await else { return };
         search.observe(outcome);
+        // The remaining drivers cannot offer any rate in full.
+        if load.generator().has_lost_workers() {
+            return;
+        }
     }
 }

@@ -18,7 +18,7 @@ use super::phases::run_phases;
 use super::setup::{LoadOrigin, RunError, Setup};
 use super::{capacity, interrupt, readers};
 use crate::live::Progress;
-use crate::tasks::blocking;
+use crate::tasks::{blocking, spawn};
 
 /// Conducts a run, which `setup.interrupted` ends. What goes wrong on the way is part of the record: it makes the run invalid.
 pub(super) async fn conduct(setup: &Setup, is_alone: bool, watches_ctrl_c: bool) -> Result<(), RunError> {
@@ -43,6 +43,7 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, watches_ctrl_c: bool)
 
     let control =
         ControlPlane::start().map_err(|error| RunError::NotCarriedOut(format!("cannot start a thread: {}", io_reason(&error))))?;
+    control.host(async { drop(spawn(setup.threads.proxies.clone().follow())) }).await;
     let registration = setup.prepared.register(&setup.info.run_tag, &setup.keys, &setup.directory);
     // A pod's addresses and files are of no use to the user, whose own command prints what to do.
     let clean_command =
@@ -70,8 +71,8 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, watches_ctrl_c: bool)
         let outcome = tokio::select! {
             outcome = run_phases(&context, outcomes) => outcome,
             // Nothing brings it back: no drain or audit would succeed.
-            (member, container) = context.testbed.await_removed_container() => Err(match setup.in_pod {
-                Some(_) => InvalidReason::PodLost { role: member.name(), detail: "its supervisor cannot be reached".to_owned() },
+            (member, container) = context.testbed.await_removed_container() => Err(match &setup.in_pod {
+                Some(in_pod) => in_pod.unreachable(member.name()),
                 None => InvalidReason::ContainerRemoved { member, container },
             }),
         };

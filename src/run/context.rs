@@ -98,6 +98,7 @@ pub(super) fn unless_stopped<T>(seeded: Result<T, SeedError>) -> Result<Option<T
     match seeded {
         Ok(seeded) => Ok(Some(seeded)),
         Err(SeedError::Stopped) => Ok(None),
+        Err(SeedError::Login(error)) => Err(failed(RunStep::Connect)(error)),
         Err(SeedError::Prepare(error)) => Err(failed(RunStep::PrepareStock)(error)),
         Err(error) => Err(failed(RunStep::Seed)(error)),
     }
@@ -210,7 +211,7 @@ async fn observe<'run>(
     collected.previous = !setup.info.etcd.supports(Feature::KeyVersions);
     let collectors = Collectors::start(&direct, &sink, collected);
     let metrics = MetricsReader::start(metrics_sources(&testbed), &sink);
-    let host = AbortOnDropHandle::new(spawn(host::watch(sink.clone())));
+    let host = AbortOnDropHandle::new(spawn(host::watch(sink.clone(), setup.threads.clone())));
     let database_sizes = AbortOnDropHandle::new(spawn(follow_database_sizes(view, Arc::downgrade(&testbed))));
     let mut watches = None;
     if let (LoadOrigin::Workers, Some(settings)) = (&setup.load, scenario.load.watches()) {
@@ -347,8 +348,9 @@ impl RunContext<'_> {
         Maintainer { clients: self.direct.clone(), collected, quota_bytes, is_measured: true, sink: self.sink.clone() }
     }
 
+    /// Clients that take the load's route to each member, over one connection.
     pub(super) async fn connect(&self) -> Result<Vec<Client>, InvalidReason> {
-        self.testbed.clients(Route::Load, self.scenario.load.channels).await.map_err(failed(RunStep::Connect))
+        self.testbed.clients(Route::Load, 1).await.map_err(failed(RunStep::Connect))
     }
 
     /// What its drivers are to do.

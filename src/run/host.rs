@@ -1,10 +1,13 @@
 //! What machine this is, and how busy it and we are.
 
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use ticketcd_base::platform::{self, CpuTimes};
-use ticketcd_client::record::Sink;
 use ticketcd_client::record::clock::oversleep;
+use ticketcd_client::record::{Reader, Sink};
 use ticketcd_history::event::Event;
 use ticketcd_history::metrics::HostSample;
 use ticketcd_history::run_info::HostInfo;
@@ -14,6 +17,43 @@ use super::open_files;
 
 /// How often the machine is looked at: as often as the members.
 const PERIOD: Duration = Duration::from_secs(1);
+const THREAD_PERIOD: Duration = Duration::from_millis(100);
+
+/// The CPU time of the two threads whose work cannot be spread over cores.
+#[derive(Clone, Default)]
+pub(super) struct Threads {
+    pub(super) recorder: ThreadTime,
+    pub(super) proxies: ThreadTime,
+}
+
+/// The CPU time of one thread in microseconds, which that thread keeps up to date for others to read.
+#[derive(Clone, Default)]
+pub(super) struct ThreadTime(Arc<AtomicU64>);
+
+impl ThreadTime {
+    fn update(&self) {
+        self.0.store(platform::current().thread_cpu_us().unwrap_or(0), Ordering::Relaxed);
+    }
+
+    /// Keeps it up to date for ever, as a task of a runtime with one thread.
+    pub(super) async fn follow(self) {
+        loop {
+            self.update();
+            tokio::time::sleep(THREAD_PERIOD).await;
+        }
+    }
+}
+
+impl Reader for ThreadTime {
+    fn observe(&mut self, _: &Event) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn idle(&mut self) -> io::Result<()> {
+        self.update();
+        Ok(())
+    }
+}
 
 /// Describes this machine. What cannot be read is empty or 0.
 pub fn describe() -> HostInfo {
@@ -25,14 +65,14 @@ pub fn describe() -> HostInfo {
 }
 
 /// Observes this machine for as long as a run lasts.
-pub(super) async fn watch(sink: Sink) {
-    tokio::join!(open_files::watch(sink.clone()), record_samples(sink));
+pub(super) async fn watch(sink: Sink, threads: Threads) {
+    tokio::join!(open_files::watch(sink.clone()), record_samples(sink, threads));
 }
 
 /// Records how busy the machine and this program are, for ever. A system without these figures is not recorded.
-async fn record_samples(sink: Sink) {
+async fn record_samples(sink: Sink, threads: Threads) {
     let mut late = Duration::ZERO;
-    while let Some(sample) = sample(&sink, late) {
+    while let Some(sample) = sample(&sink, late, &threads) {
         sink.record(Event::Host(sample)).await;
         let looked = Instant::now();
         while looked.elapsed() < PERIOD {
@@ -41,10 +81,11 @@ async fn record_samples(sink: Sink) {
     }
 }
 
-fn sample(sink: &Sink, late: Duration) -> Option<HostSample> {
+fn sample(sink: &Sink, late: Duration, threads: &Threads) -> Option<HostSample> {
     let CpuTimes { busy_us, idle_us } = platform::current().cpu_times()?;
     let own_resident_bytes = platform::current().resident_bytes()?;
     let own_cpu_us = platform::own_cpu_us()?;
     let own_late_us = u64::try_from(late.as_micros()).unwrap_or(u64::MAX);
-    Some(HostSample { at: sink.now(), own_cpu_us, busy_us, idle_us, own_resident_bytes, own_late_us })
+    let [recorder_cpu_us, proxies_cpu_us] = [&threads.recorder, &threads.proxies].map(|thread| thread.0.load(Ordering::Relaxed));
+    Some(HostSample { at: sink.now(), own_cpu_us, busy_us, idle_us, own_resident_bytes, own_late_us, recorder_cpu_us, proxies_cpu_us })
 }

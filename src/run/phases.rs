@@ -113,6 +113,7 @@ async fn end_load(
         tokio::select! {
             () = planned_end => {}
             () = await_sell_out(context) => {}
+            () = await_loss_of_drivers(context) => return,
         }
         let extended = Instant::now();
         let is_unsettled = || context.setup.steady_state.as_ref().is_some_and(SteadyStateWatch::is_pending);
@@ -143,6 +144,12 @@ async fn await_sell_out(context: &RunContext<'_>) {
     };
     gate.sold_out().await;
     sleep(context.sink.stretched(AFTER_SELL_OUT)).await;
+}
+
+/// Never returns unless the load came from drivers, and all of them are lost.
+async fn await_loss_of_drivers(context: &RunContext<'_>) {
+    let Some(drivers) = &context.drivers else { return std::future::pending().await };
+    drivers.all_gone().await;
 }
 
 /// Waits until `total` more operations have ended or were shed, but not beyond the deadline. Call it before the first one is due.

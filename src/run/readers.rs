@@ -29,7 +29,7 @@ use crate::live::{LiveSale, Page, Progress};
 pub(super) fn readers(setup: &Setup, progress: Progress, stop: &CancellationToken) -> io::Result<Vec<Box<dyn Reader>>> {
     let run = RunDir::new(&setup.directory);
     let files = Files { history: HistoryWriter::create(&run.history())?, faults: FaultLines::create(&run.faults())?, run };
-    let mut readers = vec![boxed(files), boxed(progress), boxed(Headroom::new(setup, stop.clone()))];
+    let mut readers = vec![boxed(files), boxed(progress), boxed(Headroom::new(setup, stop.clone())), boxed(setup.threads.recorder.clone())];
     readers.extend((!setup.plan.recovers_nospace()).then(|| boxed(NoSpaceStop::new(stop.clone()))));
     readers.extend(Abort::new(&setup.options.scenario.objectives, stop.clone()).map(boxed));
     readers.extend(setup.steady_state.clone().map(boxed));

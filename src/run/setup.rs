@@ -12,7 +12,7 @@ use ticketcd_client::record::clock::wall_time;
 use ticketcd_history::driver::DriverInfo;
 use ticketcd_history::io_reason;
 use ticketcd_history::run_dir::RunDir;
-use ticketcd_history::run_info::{FORMAT_VERSION, Profile, RunInfo, TestbedInfo, WorkloadKind};
+use ticketcd_history::run_info::{Detours, FORMAT_VERSION, Profile, RunInfo, TestbedInfo, WorkloadKind};
 use ticketcd_model::Keyspace;
 use ticketcd_testbed::fault::{Plan, UnavailableFault};
 use ticketcd_testbed::testbed::{Capability, MissingCapability, Prepared, TestbedError};
@@ -138,6 +138,7 @@ pub(super) struct Setup {
     pub(super) interrupted: CancellationToken,
     pub(super) shortened: Shortened,
     pub(super) audit_progress: AuditProgress,
+    pub(super) threads: host::Threads,
 }
 
 impl Setup {
@@ -204,6 +205,10 @@ impl Setup {
                 gateway: capabilities.gateway,
                 restored: prepared.snapshot().map(|snapshot| snapshot.restored),
                 peer_round_trip: scenario.cluster.round_trip_range(),
+                detours: Detours {
+                    peers: in_pod.is_some() && (plan.shapes_peers() || scenario.cluster.has_peer_latency()),
+                    clients: in_pod.is_some() && plan.shapes_clients() && scenario.load.drivers.is_some(),
+                },
             },
             host: host::describe(),
             expect: scenario.expect.clone(),
@@ -234,6 +239,7 @@ impl Setup {
             interrupted: CancellationToken::new(),
             shortened: Shortened::default(),
             audit_progress: AuditProgress::default(),
+            threads: host::Threads::default(),
         };
         // Written again once the members are known. Written now so that a failure before that leaves a readable record.
         setup.write_info(&setup.info)?;

@@ -24,7 +24,7 @@ use super::context::{RunContext, failed, unless_stopped};
 use super::drain_and_audit::OpenShop;
 use super::load_source::LoadSource;
 use super::sale::Buyers;
-use super::setup::purchase_date;
+use super::setup::{LoadOrigin, purchase_date};
 use crate::tasks::spawn;
 
 /// How long queued orders are still served after the load.
@@ -200,11 +200,18 @@ async fn seed(context: &RunContext<'_>) -> Started {
 async fn place(context: &RunContext<'_>, workload: Box<dyn ActiveWorkload>, clients: &[Client]) -> Result<Option<Load>, InvalidReason> {
     let settings = &context.scenario.load;
     let Some(drivers) = &context.drivers else {
-        let workers = Workers::new(settings, Share::whole(settings), context.setup.options.seed, workload, clients, context.sink.clone());
+        let share = Share::whole(settings);
+        let clients = share.clients(settings, clients).await.map_err(failed(RunStep::Connect))?;
+        let workers = Workers::new(settings, share, context.setup.options.seed, workload, &clients, context.sink.clone());
         let workers = workers.throttled_by(context.setup.guard.as_ref().map(|guard| guard.throttle()));
+        // The buyers of a web shop don't talk to etcd.
+        let is_of_etcd = !matches!(context.setup.load, LoadOrigin::Program(_));
+        if is_of_etcd && unless_stopped(workers.connect(&context.stop).await)?.is_none() {
+            return Ok(None);
+        }
         let opened = unless_stopped(workers.open(&context.stop).await)?;
         return Ok(opened.map(|()| Load::with_generator(settings, Arc::new(workers), context.sink.clone())));
     };
-    drivers.assign(context.assignment()?, context.collectors.collector_progress()).await.map_err(failed(RunStep::Connect))?;
-    Ok(Some(Load::with_generator(settings, Arc::clone(drivers) as _, context.sink.clone())))
+    let assigned = drivers.assign(context.assignment()?, context.collectors.collector_progress(), &context.sink, &context.stop).await;
+    Ok(assigned.map_err(failed(RunStep::Connect))?.then(|| Load::with_generator(settings, Arc::clone(drivers) as _, context.sink.clone())))
 }

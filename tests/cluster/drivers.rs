@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::process::Stdio;
+use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -11,7 +12,7 @@ use ticketcd_history::event::Event;
 use ticketcd_history::reader::HistoryReader;
 
 use crate::seeded_bugs::seeded_etcd;
-use crate::support::{Ticketcd, eventually, find_check, ticketcd, unwrapped};
+use crate::support::{Running, Ticketcd, eventually, find_check, ticketcd, unwrapped};
 
 const SKEW: &str = "2000:200,-2000:-200,0:0";
 
@@ -109,17 +110,85 @@ fn drivers_of(coordinator: u32) -> Vec<i32> {
     children.split_whitespace().map(|pid| pid.parse().unwrap()).filter(is_driver).collect()
 }
 
+/// Starts a run, and waits until its record has this many events of a kind.
+async fn started(run: Ticketcd, directory: &Path, count: usize, is_awaited: fn(&Event) -> bool) -> Running {
+    let run = run.stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
+    let events = || HistoryReader::open(&directory.join("run/history.zst")).into_iter().flatten().flatten();
+    eventually("the load runs", async || events().filter(is_awaited).count() >= count).await;
+    run
+}
+
+fn is_order(event: &Event) -> bool {
+    matches!(event, Event::OrderClosed(_))
+}
+
+#[tokio::test]
+async fn a_lost_driver_does_not_withdraw_an_oversell() {
+    let directory = tempfile::tempdir().unwrap();
+    let settings = ["cluster.members=1", "load.duration=3s", "dataset.stock={min=5,max=5}"];
+    let run = started(command(directory.path(), "naive-oversell", &settings), directory.path(), 200, is_order).await;
+    kill(Pid::from_raw(drivers_of(run.id())[0]), Signal::SIGKILL).unwrap();
+    let result = run.finish().json();
+    assert_eq!([&result["verdict"], &find_check(&result, "oversell")["verdict"]], ["violation"; 2], "{}", result["reasons"]);
+    assert_eq!(result["load"]["interruptions"][0]["is_lost"], true);
+}
+
+/// Its leases expire and its watches end, and neither is etcd's fault.
+#[tokio::test]
+async fn a_lost_driver_accuses_nobody_under_every_kind_of_request() {
+    let directory = tempfile::tempdir().unwrap();
+    let run = command(directory.path(), "api", &["cluster.members=1", "load.duration=4s", WAIVER]);
+    let run = started(run, directory.path(), 200, |event| matches!(event, Event::QueryClosed(_))).await;
+    kill(Pid::from_raw(drivers_of(run.id())[0]), Signal::SIGKILL).unwrap();
+    let result = run.finish().json();
+    assert_eq!(result["verdict"], "unknown", "{}", result["reasons"]);
+}
+
+#[tokio::test]
+async fn a_frozen_driver_makes_an_objective_unknown_and_is_named() {
+    let directory = tempfile::tempdir().unwrap();
+    let settings = ["cluster.members=1", "load.warm_up=0s", "load.duration=5s", "load.arrivals={constant={rate=30}}"];
+    let run = command(directory.path(), "kv", &settings).args(&["--objective", "put.response.max below 1s"]);
+    let run = started(run, directory.path(), 5, |event| matches!(event, Event::QueryClosed(_))).await;
+    let driver = Pid::from_raw(drivers_of(run.id())[0]);
+    kill(driver, Signal::SIGSTOP).unwrap();
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    kill(driver, Signal::SIGCONT).unwrap();
+    let objective = &run.finish().json()["objectives"][0];
+    assert!(objective["outcome"] == "unknown" && objective["sentence"].as_str().unwrap().contains("was frozen"), "{objective}");
+}
+
+#[test]
+fn a_driver_in_another_region_works_and_the_summary_states_the_coarser_check() {
+    let directory = tempfile::tempdir().unwrap();
+    let faults = r#"fault=[{at="1s",inject.kill={target="follower",restart_after="10ms"}}]"#;
+    let settings = ["load.buyers=6", "load.duration=3s", "load.housekeeping={compact_every='1s',keep_revisions=50}", faults];
+    let output = command(directory.path(), "quickstart", &settings).env(SKEW_VARIABLE, "2000:200:150").run();
+    let result = output.expect_code(0).json();
+    assert!(result["drivers"][0]["clock_error_ms"].as_f64().unwrap() >= 75.0, "{}", result["drivers"]);
+    ticketcd(&["check", "run"]).current_dir(&directory).run().expect_unwrapped("a read that is stale by less than");
+}
+
+#[tokio::test]
+async fn logins_end_at_ctrl_c() {
+    let directory = tempfile::tempdir().unwrap();
+    // etcd needs about a minute of CPU time for these.
+    let settings = ["cluster={members=1,auth=true,flags=['--bcrypt-cost=10']}", "load.buyers=900", "load.channels=900"];
+    let run = command(directory.path(), "kv", &settings).set(&["load.workload.kv={only='put'}"]);
+    let run = started(run, directory.path(), 1, |event| matches!(event, Event::Connecting(progress) if progress.opened > 0)).await;
+    kill(Pid::from_raw(run.id().cast_signed()), Signal::SIGINT).unwrap();
+    run.finish().expect_code(130);
+    let events = HistoryReader::open(&directory.path().join("run/history.zst")).unwrap().flatten();
+    let opened: u32 = events.filter_map(|event| if let Event::Connecting(progress) = event { Some(progress.opened) } else { None }).sum();
+    assert!(opened < 600, "{opened}");
+}
+
 /// Its last orders are applied, and are in no record: they must not count as phantoms.
 #[tokio::test]
 async fn a_lost_driver_makes_unknown_what_depends_on_it() {
     let directory = tempfile::tempdir().unwrap();
     let settings = ["fault=[]", "load.buyers=30", "load.duration=6s", "load.warm_up=0s", "load.arrivals.closed.think=0s"];
-    let run = command(directory.path(), "quickstart", &settings).stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
-    let orders = || {
-        let events = HistoryReader::open(&directory.path().join("run/history.zst")).into_iter().flatten().flatten();
-        events.filter(|event| matches!(event, Event::OrderClosed(_))).count()
-    };
-    eventually("orders are sold", async || orders() > 30).await;
+    let run = started(command(directory.path(), "quickstart", &settings), directory.path(), 30, is_order).await;
     let drivers = drivers_of(run.id());
     assert_eq!(drivers.len(), 3);
     kill(Pid::from_raw(drivers[0]), Signal::SIGKILL).unwrap();

@@ -15,6 +15,7 @@ mod crash_points;
 mod damaged_runs;
 mod descriptors;
 mod distribution;
+mod divided_load;
 mod docker;
 mod documented_runs;
 mod downloads;

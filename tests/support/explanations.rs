@@ -147,7 +147,8 @@ impl History {
             ["writes" | "has", "the", ..] => copies(row.revision.unwrap_or(Revision::MAX)) == row.state,
             ["did", "not", "write", ..] => copies(revision) == "0",
             ["never" | "no", ..] => copies(Revision::MAX) == "0",
-            ["is", "told", .., answer] => told(answer == "sold"),
+            ["gets", "a", "confirmation"] => told(true),
+            ["is", "told", .., "rejected"] => told(false),
             ["gets", "a", "confirmation", "for", "seat", seat] => self.answers.iter().any(|closed| {
                 let has_seat = closed.seats.iter().any(|(_, number)| seat.parse() == Ok(*number));
                 is_then(closed.done) && row.actor.replace(',', "") == closed.order.buyer.to_string() && has_seat

@@ -33,6 +33,11 @@ impl DriverIndex {
         format!("d{}", u32::from(self.position) + 1)
     }
 
+    /// The driver that a worker runs in. None for a worker of the coordinator.
+    pub fn of_worker(worker: u32) -> Option<Self> {
+        Some(Self { position: u8::try_from((worker / Self::IDS_EACH).checked_sub(1)?).ok()? })
+    }
+
     /// The number of its first worker, and of its first watch. Those of the coordinator begin at 0.
     pub fn first_id(self) -> u32 {
         (u32::from(self.position) + 1).saturating_mul(Self::IDS_EACH)
@@ -75,6 +80,17 @@ pub struct DriverSample {
 }
 
 recorded!(DriverSample { driver, at, offset, error, cpu_us, late_us, is_local });
+
+/// A process of a run with drivers was frozen, as when its machine is paused or swaps. Whatever it was timing took that much longer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Paused {
+    pub from: Nanos,
+    pub until: Nanos,
+    /// None for the coordinator.
+    pub driver: Option<DriverIndex>,
+}
+
+recorded!(Paused { from, until, driver });
 
 /// The record lacks what a driver did from this time on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -10,7 +10,7 @@ use crate::annotation::{CancelPlaced, OrderClosed, OrderPlaced, QueryClosed};
 use crate::audit::{Admissions, AuditClosed, AuditPage};
 use crate::call::{Invoke, Return};
 use crate::coding::{is_default, recorded};
-use crate::driver::{DriverLost, DriverSample};
+use crate::driver::{DriverLost, DriverSample, Paused};
 pub use crate::fault::{FaultEvent, FaultStage};
 use crate::impact::Impact;
 pub use crate::invalid::Invalid;
@@ -91,6 +91,8 @@ pub enum Event {
     Admissions(Admissions),
     /// Something is known of the web shop that the buyers order from.
     WebShop(Box<WebShopEvent>),
+    Paused(Paused),
+    Connecting(Connecting),
 }
 
 recorded!(enum Event {
@@ -101,6 +103,7 @@ recorded!(enum Event {
     22 => Metrics(value), 23 => Host(value), 24 => TokensRenewed(value), 25 => SnapshotPage(value), 26 => RateStep(value),
     27 => DriverSample(value), 28 => DriverLost(value),
     30 => Program(value), 31 => Protocol(value), 32 => Probe(value), 33 => Impact(value), 34 => Admissions(value), 35 => WebShop(value),
+    36 => Paused(value), 37 => Connecting(value),
 });
 
 impl Event {
@@ -141,6 +144,7 @@ impl Event {
             | Self::Sample(MemberSample { at, .. })
             | Self::Load(LoadSample { at, .. })
             | Self::Calibrated(Calibrated { at, .. })
+            | Self::Paused(Paused { until: at, .. })
             | Self::AuditClosed(AuditClosed { at, .. })
             | Self::Invalid(Invalid { at, .. })
             | Self::Ended(Ended { at, .. }) => *at,
@@ -152,6 +156,19 @@ impl Event {
 /// Up to this size a compiler moves an event without calling a function, and one is moved several times before it is checked: what is
 /// large and rare in it is kept apart.
 const _: () = assert!(size_of::<Event>() <= 128);
+
+/// A process has made progress in opening the connections of its clients, before the load. Each event counts only what is new, so the
+/// sums over a history are those of the whole load.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Connecting {
+    pub requested: u32,
+    /// With a user, a connection counts once it has logged in.
+    pub opened: u32,
+    /// For how long this process has been opening them.
+    pub took: Nanos,
+}
+
+recorded!(Connecting { requested, opened, took });
 
 /// A phase of the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, schemars::JsonSchema)]

@@ -118,6 +118,12 @@ pub struct HostSample {
     /// builds of the tool.
     #[serde(default, skip_serializing_if = "is_default")]
     pub own_late_us: u64,
+    /// Processor time of the thread that records all events, microseconds. 0 where it is not known.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub recorder_cpu_us: u64,
+    /// The same for the thread of the link proxies.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub proxies_cpu_us: u64,
 }
 
-recorded!(HostSample { at, own_cpu_us, busy_us, idle_us, own_resident_bytes; own_late_us });
+recorded!(HostSample { at, own_cpu_us, busy_us, idle_us, own_resident_bytes; own_late_us, recorder_cpu_us, proxies_cpu_us });

@@ -103,6 +103,26 @@ pub struct PodInfo {
     pub name: String,
     /// The node that it ran on.
     pub node: String,
+    /// The zone of that node, if it has one and the user may read it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+}
+
+impl PodInfo {
+    pub const COORDINATOR: &str = "coordinator";
+
+    pub fn is_member(&self) -> bool {
+        self.role.starts_with('m')
+    }
+}
+
+/// The traffic between pods that went through a link proxy in the coordinator for the whole run, instead of taking its direct way.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct Detours {
+    /// The Raft traffic between the members.
+    pub peers: bool,
+    /// The requests of the drivers.
+    pub clients: bool,
 }
 
 /// How ticketcd was built.
@@ -268,6 +288,8 @@ pub struct TestbedInfo {
     /// Set where the links between members had lasting latency.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer_round_trip: Option<RoundTrips>,
+    #[serde(default, skip_serializing_if = "crate::coding::is_default")]
+    pub detours: Detours,
 }
 
 /// The range of the round-trip times that were added between members for the whole run.
@@ -326,6 +348,7 @@ impl TestbedInfo {
         gateway: None,
         restored: None,
         peer_round_trip: None,
+        detours: Detours { peers: false, clients: false },
     };
 
     /// Whether the record has every write to the cluster, so that a write that is not in it did not happen.

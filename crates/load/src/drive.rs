@@ -15,7 +15,8 @@ use tokio_util::sync::CancellationToken;
 use super::arrivals::warm_up_arrivals;
 use super::generator::{Counts, Interval, LoadGenerator};
 use super::settings::Load as LoadSettings;
-use super::workers::{Share, Workers};
+use super::share::Share;
+use super::workers::Workers;
 use super::workload::ActiveWorkload;
 
 /// How long the load runs at a new rate before it is measured, so that connections are open and caches are warm.

@@ -85,7 +85,7 @@ pub struct Load {
     pub watchers: Watchers,
     /// Compaction and defragmentation during the load.
     pub housekeeping: Housekeeping,
-    /// Number of connections to each member.
+    /// Number of connections to each member. Drivers divide them among themselves, but each needs at least one.
     pub channels: u16,
 }
 

@@ -4,8 +4,8 @@
 //! open-loop load, operations are handed to the workers when they are due, whether or not the cluster keeps up.
 
 use std::collections::VecDeque;
-use std::ops::Range;
 use std::panic::resume_unwind;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -18,7 +18,7 @@ use ticketcd_base::settings::streams::stream;
 use ticketcd_base::settings::types::{Arrivals as ArrivalSettings, Pinning};
 use ticketcd_client::etcd::{Balancer, Client, RecordingClient, find_leader, member_of_worker};
 use ticketcd_client::record::{Clock, Sink};
-use ticketcd_history::event::ShedOperation;
+use ticketcd_history::event::{Connecting, Event, ShedOperation};
 use ticketcd_history::{MemberIndex, Nanos};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -27,6 +27,7 @@ use tokio_util::sync::CancellationToken;
 use super::arrivals::Arrivals;
 use super::generator::{Counts, Interval, LoadGenerator, ShedQueue};
 use super::settings::Load as LoadSettings;
+use super::share::Share;
 use super::throttle::Throttle;
 use super::worker::{Pending, Worker};
 use super::workload::{ActiveWorkload, Opening, SeedError};
@@ -39,32 +40,17 @@ const NO_RESPONSE_PAUSE: Duration = Duration::from_millis(50);
 /// operation was due, so it includes this wait.
 const QUEUE_WAIT_MAX: Nanos = Duration::from_millis(100).as_nanos() as Nanos;
 
+/// How often the progress of opening the connections is recorded.
+const CONNECTING_INTERVAL: Duration = Duration::from_millis(250);
+
+/// How many logins each member gets at a time, from all processes together. A login keeps one of the member's CPUs busy for a tenth of a
+/// second, and an existing cluster needs its CPUs for others too.
+const LOGINS: u32 = 8;
+const LOGINS_AS_GUEST: u32 = 2;
+
 /// Starts a balancer over `clients` (one per member, in member order) if the scenario's clients fail over between members.
 pub fn balancer(settings: &LoadSettings, clients: &[Client]) -> Option<Arc<Balancer>> {
     (settings.members == Pinning::Failover).then(|| Balancer::start(clients, settings.keep_alive))
-}
-
-/// The part of a load that one process runs.
-#[derive(Clone, Debug)]
-pub struct Share {
-    /// The numbers of the workers in this process.
-    pub workers: Range<u32>,
-    /// The number of processes that share the load. They all generate the same arrival times from the seed, and take them in turn.
-    pub processes: usize,
-    /// This process's position among them, from 0.
-    pub position: usize,
-}
-
-impl Share {
-    /// The share of a process that runs the whole load alone.
-    pub fn whole(settings: &LoadSettings) -> Self {
-        Self { workers: 0..settings.buyers, processes: 1, position: 0 }
-    }
-
-    /// This process's part of a number of operations that the processes take in turn.
-    fn of(&self, total: u32) -> u64 {
-        u64::from(total).saturating_sub(self.position as u64).div_ceil(self.processes as u64)
-    }
 }
 
 /// How many more operations may become due in an interval, if that is limited.
@@ -93,6 +79,8 @@ pub struct Workers {
     clients: Vec<Client>,
     balancer: Option<Arc<Balancer>>,
     pinning: Pinning,
+    /// The members in `only_members`.
+    chosen: Vec<MemberIndex>,
     timeout: Duration,
     /// Present on an existing cluster.
     throttle: Option<Arc<Throttle>>,
@@ -104,7 +92,7 @@ impl LoadGenerator for Workers {
         Box::pin(async move {
             let mut workers = self.take_idle_workers();
             workers.iter_mut().for_each(|counted| counted.worker.begin_interval(stop));
-            let allowance = Allowance(interval.total.map(|total| Arc::new(self.share.of(total).into())));
+            let allowance = Allowance(interval.total.map(|total| Arc::new(u64::from(self.share.of(total)).into())));
             let workers = if let ArrivalSettings::Closed(closed) = &interval.arrivals {
                 let run = |worker: CountedWorker| {
                     worker.run_closed_loop(closed.think.0, allowance.clone(), self.throttle.clone(), self.sink.clock(), stop.clone())
@@ -175,6 +163,7 @@ impl Workers {
             clients: clients.to_vec(),
             balancer,
             pinning: settings.members,
+            chosen,
             timeout: settings.timeout.0,
             throttle: None,
         }
@@ -184,6 +173,41 @@ impl Workers {
     #[must_use]
     pub fn throttled_by(self, throttle: Option<Arc<Throttle>>) -> Self {
         Self { throttle, ..self }
+    }
+
+    /// Opens the workers' connections and logs them in, so that no operation waits for that. If it fails, the workers are closed.
+    pub async fn connect(&self, stop: &CancellationToken) -> Result<(), SeedError> {
+        let connected = stop.run_until_cancelled(self.open_connections()).await.unwrap_or(Err(SeedError::Stopped));
+        if connected.is_err() {
+            self.close().await;
+        }
+        connected
+    }
+
+    async fn open_connections(&self) -> Result<(), SeedError> {
+        let members = if self.pinning == Pinning::Leader { vec![self.leader().await?] } else { self.chosen.clone() };
+        let is_used = |position: usize| members.is_empty() || members.iter().any(|member| member.index() == position);
+        let clients: Vec<Client> =
+            self.clients.iter().enumerate().filter(|(position, _)| is_used(*position)).map(|(_, client)| client.clone()).collect();
+        let logins = self.share.of(if self.throttle.is_some() { LOGINS_AS_GUEST } else { LOGINS }) as usize;
+        let mut connecting = pin!(async {
+            let Some(balancer) = &self.balancer else { return Client::connect_all(&clients, logins).await };
+            balancer.connect_all(logins).await;
+            Ok(())
+        });
+        let (began, mut recorded) = (self.sink.now(), 0);
+        let requested = clients.iter().map(Client::connections).sum::<usize>() as u32;
+        self.sink.record(Event::Connecting(Connecting { requested, ..Connecting::default() })).await;
+        loop {
+            let outcome = timeout(CONNECTING_INTERVAL, &mut connecting).await;
+            let open = self.balancer.as_ref().map_or_else(|| clients.iter().map(Client::connected).sum(), |balancer| balancer.connected());
+            let opened = (open as u32).saturating_sub(recorded);
+            recorded += opened;
+            self.sink.record(Event::Connecting(Connecting { requested: 0, opened, took: self.sink.now() - began })).await;
+            if let Ok(outcome) = outcome {
+                return outcome.map_err(SeedError::Login);
+            }
+        }
     }
 
     /// Lets the workload set up what it holds throughout the load. Call this once, before the first interval. If it fails, the workers are
@@ -201,8 +225,12 @@ impl Workers {
         opened
     }
 
+    async fn leader(&self) -> Result<MemberIndex, SeedError> {
+        find_leader(&self.clients, self.timeout).await.ok_or(SeedError::NoLeader)
+    }
+
     async fn move_to_leader(&self) -> Result<(), SeedError> {
-        let leader = find_leader(&self.clients, self.timeout).await.ok_or(SeedError::NoLeader)?;
+        let leader = self.leader().await?;
         self.idle.lock().iter_mut().for_each(|counted| counted.worker.client().move_to(leader));
         Ok(())
     }

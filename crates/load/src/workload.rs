@@ -13,7 +13,7 @@ use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, Problem, between};
 use ticketcd_base::settings::types::{Dataset, Housekeeping, Watchers};
 use ticketcd_client::etcd::seeding::Target;
-use ticketcd_client::etcd::{CallError, CollectorProgress, RecordingClient, Watches};
+use ticketcd_client::etcd::{CallError, ClientError, CollectorProgress, RecordingClient, Watches};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::run_info::EtcdInfo;
 use ticketcd_history::store::Feature;
@@ -207,6 +207,8 @@ pub enum SeedError {
     Watchers { count: u32 },
     #[error("the load is to go to the leader, but no member says that it is the leader; check that the leader is among the endpoints")]
     NoLeader,
+    #[error(transparent)]
+    Login(ClientError),
     #[error("the run was stopped")]
     Stopped,
 }

@@ -44,7 +44,7 @@ pub struct Cat {
 }
 
 /// The kinds of events: the first word of a printed line.
-const KINDS: [&str; 35] = [
+const KINDS: [&str; 37] = [
     "phase",
     "order_placed",
     "order_closed",
@@ -79,6 +79,8 @@ const KINDS: [&str; 35] = [
     "web_shop",
     "driver_sample",
     "driver_lost",
+    "paused",
+    "connecting",
     "protocol",
 ];
 

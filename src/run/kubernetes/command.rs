@@ -1,31 +1,35 @@
 //! The user's command: it creates the pods of a run, starts the coordinator, and receives the record.
 
-use std::io::{self, BufReader, ErrorKind};
+use std::collections::BTreeMap;
+use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::process::{Child, ChildStdout};
+use std::process::Child;
 use std::sync::Arc;
 use std::thread;
+use std::time::Instant;
 
 use ticketcd_base::printable;
 use ticketcd_base::terminal::announce;
 use ticketcd_history::run_info::{EtcdInfo, PodInfo};
 use ticketcd_history::{MemberIndex, io_reason};
-use ticketcd_testbed::net::control::{self, Token};
+use ticketcd_testbed::net::control::Token;
 use ticketcd_testbed::testbed::kubernetes::manifests::{COORDINATOR, Manifests};
-use ticketcd_testbed::testbed::kubernetes::{self, Deployment, Kubectl, KubernetesError, Layout, Pod, RelayError, UNUSED_TIMEOUT};
+use ticketcd_testbed::testbed::kubernetes::{
+    self, Deployment, Kubectl, KubernetesError, Layout, Pod, RelayError, SILENCE_MAX, UNUSED_TIMEOUT,
+};
 use ticketcd_testbed::testbed::{Capability, Cluster, CoordinatorSite, Prepared, TestbedError};
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::AbortOnDropHandle;
 
 use super::api::Api;
 use super::existing::ExistingPods;
-use super::protocol::{FromCoordinator, Job, Order, Outbox, ToCoordinator, VERSION};
+use super::inbox::Inbox;
+use super::protocol::{FromCoordinator, HEARTBEAT, Job, Order, Outbox, ToCoordinator, VERSION};
 use super::{loss, mirror};
 use crate::run::planned::PlannedRun;
 use crate::run::{Recorded, RunError, RunOptions, directory, interrupt, note_left_out};
 use crate::scenario::Scenario;
-use crate::tasks::{blocking, spawn};
+use crate::tasks::blocking;
 
 impl From<KubernetesError> for RunError {
     fn from(error: KubernetesError) -> Self {
@@ -157,21 +161,25 @@ impl Launch {
         settings.namespace = Some(namespace.clone());
         Deployment::check_permissions(&kubectl, cluster.deletes_pods())?;
         let existing = ExistingPods::find(&kubectl, &self.run)?;
+        self.manifests.nodes_of_existing = existing.pods.iter().map(|pod| pod.node().to_owned()).collect();
 
         let deployment = Deployment::create(kubectl.clone(), self.manifests.clone())?;
         if self.job == Job::RunAlone {
             announce(&format!("starting the pods of {}", self.manifests.name));
         }
         let pods = deployment.await_pods(&self.interrupted)?;
-        let order = self.order(&pods, &existing)?;
+        let order = self.order(&pods, &existing, &kubectl.zones(pods.iter().chain(&existing.pods)))?;
         let coordinator = kubectl.exec(pods.first().map_or("", Pod::name), COORDINATOR, &["ticketcd", "pod", "coordinate"])?;
         let ExistingPods { guard, survives_quorum_loss, .. } = existing;
         let api = Arc::new(Api::new(deployment, pods, guard));
         let mut stream = Stream::new(coordinator)?;
-        let served = self.serve_coordinator(&mut stream, order, &api).map_err(|error| loss::cause(&api, &error));
+        let served = self.serve_coordinator(&stream, order, &api);
+        stream.is_silent = served.as_ref().is_err_and(|error| error.kind() == ErrorKind::TimedOut);
+        let served = served.map_err(|error| loss::cause(&api, &error));
+        let is_silent = stream.is_silent;
         drop(stream);
-        let directory = self.directory.as_deref();
-        let keys = directory.and_then(|directory| loss::settle_keys(&api, &self.run.options.scenario, directory, &self.interrupted));
+        let (directory, scenario) = (self.directory.as_deref(), &self.run.options.scenario);
+        let keys = directory.and_then(|directory| loss::settle_keys(&api, scenario, directory, is_silent, &self.interrupted));
         let etcd = match served {
             Ok(outcome) => outcome?,
             Err(cause) => loss::record(directory, &cause, keys).map(|()| None)?,
@@ -180,7 +188,7 @@ impl Launch {
     }
 
     /// `pods` are those of the run: the coordinator, the members, the drivers.
-    fn order(&self, pods: &[Pod], existing: &ExistingPods) -> Result<Order, RunError> {
+    fn order(&self, pods: &[Pod], existing: &ExistingPods, zones: &BTreeMap<String, String>) -> Result<Order, RunError> {
         let RunOptions { scenario, seed, skip_unavailable_faults, fail_fast, checks_thoroughly, only_online_checks, .. } =
             self.run.options.clone();
         let mut addresses = pods.iter().filter_map(Pod::address);
@@ -188,7 +196,12 @@ impl Launch {
         let members = addresses.by_ref().take(if scenario.cluster.exists() { 0 } else { scenario.cluster.members.into() }).collect();
         let port = self.manifests.settings.port;
         let client_address = |pod: &Pod| Some((pod.name().to_owned(), SocketAddr::new(pod.address()?, port)));
-        let info = |(role, pod): (String, &Pod)| PodInfo { role, name: pod.name().to_owned(), node: pod.node().to_owned() };
+        let info = |(role, pod): (String, &Pod)| PodInfo {
+            role,
+            name: pod.name().to_owned(),
+            node: pod.node().to_owned(),
+            zone: zones.get(pod.node()).cloned(),
+        };
         let of_existing = (0..).map(MemberIndex).map(MemberIndex::name).zip(&existing.pods);
         let layout = Layout {
             coordinator,
@@ -214,20 +227,23 @@ impl Launch {
     }
 
     /// Serves the coordinator until it is done, and returns how that went. Fails when the stream does.
-    fn serve_coordinator(&self, stream: &mut Stream, order: Order, api: &Arc<Api>) -> io::Result<Result<Option<EtcdInfo>, RunError>> {
-        let version: String = control::receive(&mut stream.input)?;
+    fn serve_coordinator(&self, stream: &Stream, order: Order, api: &Arc<Api>) -> io::Result<Result<Option<EtcdInfo>, RunError>> {
+        let version: String = stream.input.receive()?;
         if version != VERSION {
             let other =
                 format!("the image has ticketcd {}, and this is {VERSION}: use an image of this version", printable::cell(&version));
             return Ok(Err(RunError::Refused(other)));
         }
         stream.output.send(&ToCoordinator::Order(Box::new(order)))?;
-        let _passing_on = AbortOnDropHandle::new(spawn(pass_on(self.interrupted.clone(), stream.output.clone())));
+        let served = CancellationToken::new();
+        let _serving = served.clone().drop_guard();
+        let (interrupted, output) = (self.interrupted.clone(), stream.output.clone());
+        thread::spawn(move || beat(&output, &interrupted, &served));
         let mut etcd = None;
         loop {
-            match control::receive(&mut stream.input)? {
+            match stream.input.receive()? {
                 FromCoordinator::File { name, offset } => {
-                    let bytes = control::receive_bytes(&mut stream.input)?;
+                    let bytes = stream.input.receive_bytes()?;
                     let directory = self.directory.as_deref().ok_or(ErrorKind::InvalidData)?;
                     if let Err(error) = mirror::apply(directory, &name, offset, &bytes) {
                         return Ok(Err(RunError::Unrecordable { directory: directory.to_owned(), error }));
@@ -245,39 +261,49 @@ impl Launch {
                     });
                 }
                 FromCoordinator::Etcd(described) => etcd = Some(described),
+                FromCoordinator::Heartbeat => {}
                 FromCoordinator::Done(outcome) => return Ok(outcome.map(|()| etcd).map_err(RunError::from)),
             }
         }
     }
 }
 
-async fn pass_on(interrupted: CancellationToken, coordinator: Outbox) {
-    interrupted.cancelled().await;
-    // A stream that broke is noticed by its reader.
-    let _ = coordinator.send(&ToCoordinator::Interrupt);
+/// Shows the coordinator that the command is there, and passes Ctrl-C on. A stream that broke is noticed by its reader.
+fn beat(coordinator: &Outbox, interrupted: &CancellationToken, served: &CancellationToken) -> io::Result<()> {
+    while !served.is_cancelled() {
+        coordinator.send(if interrupted.is_cancelled() { &ToCoordinator::Interrupt } else { &ToCoordinator::Heartbeat })?;
+        thread::sleep(HEARTBEAT);
+    }
+    Ok(())
 }
 
 /// The standard input and output of the coordinator, through `kubectl exec`.
 struct Stream {
     kubectl: Child,
-    input: BufReader<ChildStdout>,
+    input: Inbox,
     output: Outbox,
+    /// Whether the coordinator was given up, because nothing came from it any more.
+    is_silent: bool,
 }
 
 impl Stream {
     fn new(mut kubectl: Child) -> Result<Self, RunError> {
         let pipes = kubectl.stdout.take().zip(kubectl.stdin.take());
         let (input, output) = pipes.ok_or_else(|| RunError::Internal("kubectl has no pipes".to_owned()))?;
-        Ok(Self { kubectl, input: BufReader::new(input), output: Outbox::new(output) })
+        Ok(Self { kubectl, input: Inbox::new(input), output: Outbox::new(output), is_silent: false })
     }
 }
 
 impl Drop for Stream {
-    /// Ends a coordinator that is not done yet, and waits for that unless the stream is broken.
+    /// Ends a coordinator that is not done yet, and waits a while for that unless it is silent.
     fn drop(&mut self) {
-        self.output.close();
-        // Neither changes how the run went.
-        let _ = io::copy(&mut self.input, &mut io::sink());
+        if !self.is_silent {
+            self.output.close();
+            let deadline = Instant::now() + SILENCE_MAX;
+            while Instant::now() < deadline && self.input.receive_bytes().is_ok() {}
+        }
+        // It has usually exited, and neither changes how the run went.
+        let _ = self.kubectl.kill();
         let _ = self.kubectl.wait();
     }
 }

@@ -15,22 +15,21 @@ use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::run_info::PodInfo;
 use ticketcd_model::Keyspace;
 use ticketcd_shop::dataset;
-use ticketcd_testbed::net::control::{self, Token};
+use ticketcd_testbed::net::control::Token;
 use ticketcd_testbed::testbed::Prepared;
 use ticketcd_testbed::testbed::kubernetes::manifests::WORK_DIRECTORY;
 use ticketcd_testbed::testbed::kubernetes::{self, Disruption, Layout, RunPods, UNUSED_TIMEOUT};
 use tokio_util::sync::CancellationToken;
 
 use super::api::ApiClient;
+use super::inbox::Inbox;
 use super::mirror::Original;
-use super::protocol::{FromCoordinator, Job, Order, Outbox, Request, ToCoordinator, VERSION};
+use super::protocol::{FromCoordinator, HEARTBEAT, Job, Order, Outbox, Request, ToCoordinator, VERSION};
 use crate::run::context::target;
 use crate::run::planned::PlannedRun;
 use crate::run::{RunError, RunOptions, prepare, record};
 use crate::scenario;
-
-/// How far the copy of the run directory is behind, on a fast connection.
-const MIRROR_INTERVAL: Duration = Duration::from_millis(500);
+use crate::tasks::blocking;
 
 /// How long the first process of the pod may take to listen.
 const HOLDER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -65,6 +64,12 @@ impl InPod {
     pub(in crate::run) async fn unregister_keys(&self) {
         let _ = fs::remove_file(keys_marker());
         let _ = self.api.request::<()>(Request::RemovedKeys).await;
+    }
+
+    /// Why the run is invalid if the pod of a member no longer responds.
+    pub(in crate::run) fn unreachable(&self, role: String) -> InvalidReason {
+        let node = self.pods.iter().find(|pod| pod.role == role).map_or("", |pod| &pod.node);
+        InvalidReason::PodLost { detail: format!("it cannot be reached, so check its node, {node}"), role }
     }
 
     /// Why the run is invalid: the pods that were evicted or deleted, and the run's own reason unless it is about one of them.
@@ -120,14 +125,15 @@ pub async fn coordinate() -> io::Result<()> {
     let _holder = connect_to_holder()?;
     let launcher = Outbox::new(io::stdout());
     launcher.send(&VERSION)?;
-    let ToCoordinator::Order(order) = control::receive(&mut io::stdin())? else { return Err(ErrorKind::InvalidData.into()) };
+    let inbox = Inbox::new(io::stdin());
+    let ToCoordinator::Order(order) = inbox.receive()? else { return Err(ErrorKind::InvalidData.into()) };
     let api = Arc::new(ApiClient::new(launcher.clone()));
     let interrupted = api.disconnected.child_token();
     let listening = thread::spawn({
         let api = Arc::clone(&api);
         let interrupted = interrupted.clone();
         let leaves_nothing = !order.layout.members.is_empty();
-        move || listen(&api, &interrupted, leaves_nothing)
+        move || listen(&inbox, &api, &interrupted, leaves_nothing)
     });
     let directory = Path::new(WORK_DIRECTORY).join("run");
     let (running, run_ended) = mpsc::channel();
@@ -136,25 +142,28 @@ pub async fn coordinate() -> io::Result<()> {
         let original = Original::new(directory.clone());
         move || mirror(original, &launcher, &run_ended)
     });
-    let outcome = execute(*order, directory, Arc::clone(&api), &launcher, interrupted).await;
-    if api.disconnected.is_cancelled() {
-        // Other threads may be blocked on the broken stream for ever.
-        std::process::exit(0);
-    }
+    let outcome = execute(*order, directory, Arc::clone(&api), &launcher, interrupted).await.map_err(Into::into);
     drop(running);
-    mirroring.join().map_err(|_| ErrorKind::Other)??;
-    launcher.send(&FromCoordinator::Done(outcome.map_err(Into::into)))?;
+    let done = blocking(move || {
+        mirroring.join().map_err(|_| ErrorKind::Other)??;
+        launcher.send(&FromCoordinator::Done(outcome))
+    });
+    match api.disconnected.run_until_cancelled(done).await {
+        Some(sent) => sent??,
+        // Other threads may be blocked on the broken stream for ever.
+        None => std::process::exit(0),
+    }
     // The end of the pod could cut off what is still on its way.
     listening.join().map_err(|_| ErrorKind::Other.into())
 }
 
-/// Receives until the command disconnects. Then a run on a cluster of its own has nothing to clean up; any other removes its keys.
-fn listen(api: &ApiClient, interrupted: &CancellationToken, leaves_nothing: bool) {
-    while let Ok(message) = control::receive(&mut io::stdin()) {
+/// Receives until the command disconnects or falls silent. Then a run on a cluster of its own has nothing to clean up; any other removes its keys.
+fn listen(inbox: &Inbox, api: &ApiClient, interrupted: &CancellationToken, leaves_nothing: bool) {
+    while let Ok(message) = inbox.receive() {
         match message {
             ToCoordinator::Interrupt => interrupted.cancel(),
             ToCoordinator::Response(number, response) => api.receive(number, response),
-            ToCoordinator::Order(_) => {}
+            ToCoordinator::Order(_) | ToCoordinator::Heartbeat => {}
         }
     }
     if leaves_nothing {
@@ -163,13 +172,15 @@ fn listen(api: &ApiClient, interrupted: &CancellationToken, leaves_nothing: bool
     api.disconnected.cancel();
 }
 
+/// Sends what is new in the run directory, and a heartbeat in case nothing is.
 fn mirror(mut original: Original, launcher: &Outbox, run_ended: &mpsc::Receiver<()>) -> io::Result<()> {
     loop {
-        let is_last = run_ended.recv_timeout(MIRROR_INTERVAL) != Err(mpsc::RecvTimeoutError::Timeout);
+        let is_last = run_ended.recv_timeout(HEARTBEAT) != Err(mpsc::RecvTimeoutError::Timeout);
         original.send_changes(|name, offset, bytes| launcher.send_with(&FromCoordinator::File { name: name.to_owned(), offset }, bytes))?;
         if is_last {
             return Ok(());
         }
+        launcher.send(&FromCoordinator::Heartbeat)?;
     }
 }
 

@@ -1,9 +1,11 @@
 //! The pods of an existing cluster, as the user's command checks them before it creates anything.
 
+use std::collections::BTreeMap;
+
 use ticketcd_base::settings::limits;
 use ticketcd_testbed::fault::{Plan, PlannedFault};
 use ticketcd_testbed::testbed::kubernetes::{self, DeletionGuard, Kubectl, Pod};
-use ticketcd_testbed::testbed::{Capabilities, Capability};
+use ticketcd_testbed::testbed::{Capabilities, Capability, Domain};
 
 use crate::run::RunError;
 use crate::run::planned::PlannedRun;
@@ -24,6 +26,9 @@ impl ExistingPods {
         let PlannedRun { options, plan } = run;
         let cluster = &options.scenario.cluster;
         let pods = cluster.selector().map(|selector| running_members(kubectl, selector)).transpose()?.unwrap_or_default();
+        if let Some(domain) = cluster.kubernetes.as_ref().and_then(|settings| settings.one_member_per).filter(|_| !pods.is_empty()) {
+            check_spread(kubectl, &pods, domain)?;
+        }
         let Some(selector) = cluster.selector().filter(|_| cluster.deletes_pods()) else {
             return Ok(Self { pods, guard: None, survives_quorum_loss: true });
         };
@@ -52,6 +57,24 @@ fn running_members(kubectl: &Kubectl, selector: &str) -> Result<Vec<Pod>, RunErr
         return Err(RunError::NotCarriedOut(format!("the pod {} is not running: a run needs every member that it selects", pod.name())));
     }
     Ok(pods)
+}
+
+/// Refuses members that don't each have a node or a zone of their own.
+fn check_spread(kubectl: &Kubectl, pods: &[Pod], domain: Domain) -> Result<(), RunError> {
+    let zones = if domain == Domain::Zone { kubectl.zones(pods.iter()) } else { BTreeMap::new() };
+    let refused = |why: String| RunError::Refused(format!("cluster.kubernetes.one_member_per is \"{}\", but {why}", domain.name()));
+    let mut occupied = BTreeMap::new();
+    for pod in pods {
+        let place = if domain == Domain::Zone { zones.get(pod.node()).map(String::as_str) } else { Some(pod.node()) };
+        let Some(place) = place else {
+            let advice = "label the node, or grant the ClusterRole in deploy/kubernetes/read-nodes.yaml";
+            return Err(refused(format!("the zone of {} is not known: {advice}", pod.node())));
+        };
+        if let Some(other) = occupied.insert(place, pod.name()) {
+            return Err(refused(format!("{other} and {} share {place}: move one of them, or remove the setting", pod.name())));
+        }
+    }
+    Ok(())
 }
 
 /// The most members that a plan has down at once, if each comes back on time. The guard catches those that are late.

@@ -10,8 +10,8 @@ use ticketcd_base::terminal::{announce, note};
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::io_reason;
 use ticketcd_history::run_dir::RunDir;
-use ticketcd_testbed::testbed::kubernetes::KubernetesError;
 use ticketcd_testbed::testbed::kubernetes::manifests::COORDINATOR;
+use ticketcd_testbed::testbed::kubernetes::{KubernetesError, Pod, SILENCE_MAX};
 use tokio_util::sync::CancellationToken;
 
 use super::api::Api;
@@ -21,6 +21,9 @@ use crate::scenario::Scenario;
 
 /// How long the command waits for a coordinator that it cannot reach. That goes on afterwards.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The same for one that has fallen silent. Its node is probably gone, and then waiting does not help.
+const SILENT_CLEANUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What became of keys whose removal the coordinator did not report.
 pub(super) enum Keys {
@@ -35,16 +38,26 @@ pub(super) fn cause(api: &Api, error: &io::Error) -> String {
     let disruption = disruptions.into_iter().find(|disruption| disruption.role == COORDINATOR).map(|disruption| disruption.detail);
     disruption.unwrap_or_else(|| match error.kind() {
         ErrorKind::InvalidData => "its image has another build of ticketcd".to_owned(),
+        ErrorKind::TimedOut => {
+            let node = api.pods.first().map_or("", Pod::node);
+            format!("nothing came from it for {} s, so check its node, {node}, and your connection", SILENCE_MAX.as_secs())
+        }
         _ => "the connection to it ended".to_owned(),
     })
 }
 
 /// Lets the coordinator remove the run's keys, which deleting its pod would cut short. Call it after the stream is closed. `None` when
 /// the run has no keys in an existing cluster.
-pub(super) fn settle_keys(api: &Api, scenario: &Scenario, directory: &Path, interrupted: &CancellationToken) -> Option<Keys> {
+pub(super) fn settle_keys(
+    api: &Api,
+    scenario: &Scenario,
+    directory: &Path,
+    is_silent: bool,
+    interrupted: &CancellationToken,
+) -> Option<Keys> {
     let prefix = api.unremoved_prefix()?;
     announce("waiting for the coordinator to remove the run's keys");
-    match api.deployment.await_coordinator(CLEANUP_TIMEOUT, interrupted) {
+    match api.deployment.await_coordinator(if is_silent { SILENT_CLEANUP_TIMEOUT } else { CLEANUP_TIMEOUT }, interrupted) {
         Some(0) => return Some(Keys::Removed),
         Some(_) => {}
         None => api.deployment.release(),

@@ -8,6 +8,7 @@ mod api;
 mod command;
 mod coordinator;
 mod existing;
+mod inbox;
 mod loss;
 mod mirror;
 mod protocol;

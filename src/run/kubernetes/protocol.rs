@@ -2,6 +2,7 @@
 
 use std::io::{self, Write};
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -15,6 +16,9 @@ use crate::run::RunError;
 
 /// Both must be the same program: the messages are no interface.
 pub(super) const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// How often each side shows that it is there.
+pub(super) const HEARTBEAT: Duration = Duration::from_millis(500);
 
 /// What the coordinator is to do.
 #[derive(Debug, Serialize, Deserialize)]
@@ -49,6 +53,7 @@ pub(super) enum ToCoordinator {
     Order(Box<Order>),
     /// Ctrl-C.
     Interrupt,
+    Heartbeat,
     /// The response to the request with this number, in JSON; or why it failed.
     Response(u64, Result<serde_json::Value, RelayError>),
 }
@@ -62,6 +67,7 @@ pub(super) enum FromCoordinator {
     },
     Request(u64, Request),
     Etcd(EtcdInfo),
+    Heartbeat,
     /// The last message.
     Done(Result<(), Failed>),
 }

@@ -88,6 +88,11 @@ pub trait Platform: Sync {
         None
     }
 
+    /// The CPU time of the calling thread, in microseconds.
+    fn thread_cpu_us(&self) -> Option<u64> {
+        None
+    }
+
     /// The resident memory of this process, or its peak where only that is known.
     fn resident_bytes(&self) -> Option<u64>;
 
@@ -199,6 +204,10 @@ pub fn free_disk_bytes(path: &Path) -> io::Result<u64> {
 
 /// The user and system time of this process so far, microseconds.
 pub fn own_cpu_us() -> Option<u64> {
-    let usage = getrusage(UsageWho::RUSAGE_SELF).ok()?;
+    cpu_us(UsageWho::RUSAGE_SELF)
+}
+
+fn cpu_us(who: UsageWho) -> Option<u64> {
+    let usage = getrusage(who).ok()?;
     u64::try_from((usage.user_time() + usage.system_time()).num_microseconds()).ok()
 }

@@ -16,8 +16,9 @@ use ticketcd_history::call::CallOutcome;
 use ticketcd_history::code::Code;
 use ticketcd_history::error_table::{self, Cause};
 use ticketcd_history::request::Request;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, sleep, timeout_at};
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::client::Client;
@@ -57,6 +58,10 @@ struct Subchannel {
     client: OnceLock<Client>,
     /// Why the last connection attempt failed.
     failure: Mutex<Option<ClientError>>,
+    /// Limits the attempts to its member until there is a client, because all want to log in at once.
+    first_attempts: Arc<Semaphore>,
+    /// Cancelled when its first attempt has ended.
+    attempted: CancellationToken,
 }
 
 impl Balancer {
@@ -66,15 +71,31 @@ impl Balancer {
         let mut subchannels = Vec::new();
         let mut connecting = Vec::new();
         let connections = clients.iter().map(Client::connections).max().unwrap_or(0);
+        let limits: Vec<_> = clients.iter().map(|client| Arc::new(Semaphore::new(client.concurrent_connections(1)))).collect();
         for (position, client) in (0..connections).flat_map(|_| clients.iter().enumerate()) {
             let readiness = Arc::new(Readiness::new(Arc::clone(&changed)));
             let remote = Remote::observed(client.endpoint(), client.security(), keep_alive, Arc::clone(&readiness));
             let member = super::member_at(position);
-            let subchannel = Arc::new(Subchannel { member, readiness, client: OnceLock::new(), failure: Mutex::default() });
+            let (first_attempts, (client, failure, attempted)) = (Arc::clone(&limits[position]), Default::default());
+            let subchannel = Arc::new(Subchannel { member, readiness, client, failure, first_attempts, attempted });
             connecting.push(AbortOnDropHandle::new(tokio::spawn(Arc::clone(&subchannel).stay_connected(remote, Arc::clone(&changed)))));
             subchannels.push(subchannel);
         }
         Arc::new(Self { subchannels, members: clients.len(), turn: AtomicUsize::new(0), changed, _connecting: connecting })
+    }
+
+    /// Waits until every connection has been opened, or has failed to open once. From now on, each member gets up to `logins` logins at a
+    /// time instead of one.
+    pub async fn connect_all(&self, logins: usize) {
+        self.subchannels.iter().take(self.members).for_each(|first| first.first_attempts.add_permits(logins.saturating_sub(1)));
+        for subchannel in &self.subchannels {
+            subchannel.attempted.cancelled().await;
+        }
+    }
+
+    /// How many connections are ready.
+    pub fn connected(&self) -> usize {
+        self.ready().count()
     }
 
     fn ready(&self) -> impl Iterator<Item = (MemberIndex, &Client)> {
@@ -146,7 +167,10 @@ impl Subchannel {
     async fn stay_connected(self: Arc<Self>, remote: Arc<Remote>, changed: Arc<Notify>) {
         let mut pause = RECONNECT_PAUSE_FIRST;
         loop {
+            let turn = if self.client.get().is_some() { None } else { self.first_attempts.acquire().await.ok() };
             let failure = self.connect(&remote).await.err();
+            drop(turn);
+            self.attempted.cancel();
             let is_connected = failure.is_none();
             *self.failure.lock() = failure;
             if is_connected {

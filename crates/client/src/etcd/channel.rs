@@ -4,7 +4,8 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use etcd_client::{Error, ResponseHeader};
 use ticketcd_wire::transport::Transport;
@@ -31,6 +32,8 @@ pub(super) struct Channel {
     generation: AtomicU64,
     /// All requests in flight are rejected together, and checking a password is expensive for a member: only one of them authenticates.
     renewing: Mutex<()>,
+    /// Whether [`Self::connect`] has succeeded.
+    pub(super) is_connected: AtomicBool,
 }
 
 /// How a call ended.
@@ -45,9 +48,24 @@ impl Channel {
     /// Connecting is lazy, unless there is a user to authenticate.
     pub(super) async fn open(remote: &Arc<Remote>) -> Result<Self, ClientError> {
         let channel = Self::open_lazily(remote).await?;
-        match remote.ask(AUTHENTICATE_TIMEOUT, channel.authenticate()).await {
+        channel.log_in(AUTHENTICATE_TIMEOUT).await.map(|()| channel)
+    }
+
+    /// Connects and logs in ahead of the first call. Returns whether the member was reached.
+    pub(super) async fn connect(&self, login_timeout: Duration) -> Result<bool, ClientError> {
+        if !self.transport.has_token() {
+            self.log_in(login_timeout).await?;
+        }
+        let is_connected = self.transport.connect().await.is_ok();
+        self.is_connected.store(is_connected, Ordering::Relaxed);
+        Ok(is_connected)
+    }
+
+    /// Like `etcdctl`, it ignores the user if the cluster has no authentication.
+    async fn log_in(&self, timeout: Duration) -> Result<(), ClientError> {
+        match self.remote.ask(timeout, self.authenticate()).await {
             Err(error) if error.cause() != Some(Cause::NoUsers) => Err(error),
-            _ => Ok(channel),
+            _ => Ok(()),
         }
     }
 
@@ -56,7 +74,8 @@ impl Channel {
         let transport = connection::transport(remote)?;
         let etcd = etcd_client::Client::from_channel(Arc::clone(&transport).channel(), None).await;
         let etcd = etcd.map_err(|error| ClientError::from_etcd(&remote.endpoint, &error))?;
-        Ok(Self { remote: Arc::clone(remote), transport, etcd, generation: AtomicU64::new(0), renewing: Mutex::new(()) })
+        let (generation, renewing, is_connected) = Default::default();
+        Ok(Self { remote: Arc::clone(remote), transport, etcd, generation, renewing, is_connected })
     }
 
     /// Gets a token for its user, if it has one.

@@ -1,5 +1,6 @@
 //! The client of one member. It does not fail over, and retries only with a new token: what it returns is that member's response.
 
+use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -17,6 +18,7 @@ use ticketcd_history::request::{Range, RangeResponse, Request, Response, Respons
 use ticketcd_wire as wire;
 use ticketcd_wire::response::{Decoded, Malformed, Reply};
 use tokio::io::AsyncWriteExt as _;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use super::channel::{Boxed, Channel, Sent};
@@ -37,6 +39,12 @@ pub struct Client {
     /// Connections, at least one.
     channels: Arc<[Channel]>,
 }
+
+/// How many connections to one member a process opens at a time, unless they have to log in.
+const CONCURRENT_CONNECTIONS: usize = 64;
+
+/// How long one of many logins may take, while those of other processes compete for the member's CPUs.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The hash of a member's content at a revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,6 +108,59 @@ impl Client {
         Ok(Self { remote, channels: channels.into() })
     }
 
+    /// A client of the same member with this many connections (at least one). It sends nothing yet.
+    ///
+    /// # Errors
+    /// When a certificate cannot be read.
+    pub async fn with_connections(&self, connections: u32) -> Result<Self, ClientError> {
+        if connections as usize <= self.connections() {
+            return Ok(self.clone());
+        }
+        let mut channels = Vec::new();
+        for _ in 0..connections {
+            channels.push(Channel::open_lazily(&self.remote).await?);
+        }
+        Ok(Self { remote: Arc::clone(&self.remote), channels: channels.into() })
+    }
+
+    /// Opens all connections of these clients now, instead of each for its first call. Each member gets at most `logins` logins at a
+    /// time. A member that cannot be reached is left to the calls.
+    ///
+    /// # Errors
+    /// When a login fails.
+    pub async fn connect_all(clients: &[Self], logins: usize) -> Result<(), ClientError> {
+        let mut lanes = JoinSet::new();
+        for client in clients {
+            let count = client.concurrent_connections(logins).min(client.connections());
+            for first in 0..count {
+                lanes.spawn(client.clone().connect_lane(first, count));
+            }
+        }
+        while let Some(lane) = lanes.join_next().await {
+            lane.unwrap_or_else(|error| resume_unwind(error.into_panic()))?;
+        }
+        Ok(())
+    }
+
+    /// Opens every nth connection, one after the other.
+    async fn connect_lane(self, first: usize, lanes: usize) -> Result<(), ClientError> {
+        for channel in self.channels.iter().skip(first).step_by(lanes) {
+            if !channel.connect(LOGIN_TIMEOUT).await? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn concurrent_connections(&self, logins: usize) -> usize {
+        if self.security().user.is_some() { logins.max(1) } else { CONCURRENT_CONNECTIONS }
+    }
+
+    /// How many connections [`Self::connect_all`] has opened.
+    pub fn connected(&self) -> usize {
+        self.channels.iter().filter(|channel| channel.is_connected.load(Ordering::Relaxed)).count()
+    }
+
     /// A client of the same member as another user, who has the same password, or as [`ANONYMOUS`]. It sends nothing yet.
     pub(super) async fn as_user(&self, user: &str) -> Result<Self, ClientError> {
         let user = (user != ANONYMOUS).then(|| (user.to_owned(), self.password().to_owned()));
@@ -143,7 +204,7 @@ impl Client {
         &self.remote.security
     }
 
-    pub(super) fn connections(&self) -> usize {
+    pub fn connections(&self) -> usize {
         self.channels.len()
     }
 

@@ -19,11 +19,13 @@ pub mod clock;
 mod guest;
 pub mod losses;
 pub mod outstanding;
+mod pauses;
 mod recorder;
 
 pub use clock::Clock;
 pub use guest::{Guest, LeaseTag};
 pub use outstanding::OutstandingCalls;
+pub use pauses::PauseWatch;
 pub use recorder::{DriverQueue, Reader, Recorder, RecorderError};
 
 /// Events that may wait for the recorder before producers have to.
@@ -63,6 +65,8 @@ struct Shared {
     time_factor: OnceLock<f64>,
     /// Whether the events are merged with those of other processes.
     is_merged: bool,
+    /// How uncertain the time of a driver's event may be, once the distance of the drivers is known.
+    clock_uncertainty: OnceLock<Duration>,
     /// How often the cluster was restored, and the last restore.
     restores: watch::Sender<(u32, Option<Restore>)>,
 }
@@ -203,8 +207,18 @@ impl Sink {
     /// commit wait.
     pub async fn outlast_clock_error(&self) {
         if self.shared.is_merged {
-            tokio::time::sleep(UNCERTAINTY_MAX).await;
+            tokio::time::sleep(self.clock_uncertainty()).await;
         }
+    }
+
+    /// How uncertain the time of a driver's event may be.
+    pub fn clock_uncertainty(&self) -> Duration {
+        self.shared.clock_uncertainty.get().copied().unwrap_or(UNCERTAINTY_MAX)
+    }
+
+    /// Sets [`Self::clock_uncertainty`]. Every process of a run must set the same before any driver sends a request.
+    pub fn allow_clock_uncertainty(&self, uncertainty: Duration) {
+        self.shared.clock_uncertainty.get_or_init(|| uncertainty);
     }
 
     /// How long producers have waited for the recorder so far, all together.

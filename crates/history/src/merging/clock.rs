@@ -21,9 +21,17 @@ use crate::{Nanos, OrderKey};
 /// Two clocks drift apart by at most one part in this many: NTP slews each by up to 500 ppm.
 const DRIFT_ONE_IN: i64 = 1_000;
 
-/// The widest interval of an offset. A member takes longer than this to restart, and a compaction waits as long before it is sent: the
-/// checks rely on the order of both in the history.
+/// The widest interval of an offset while all drivers are near the coordinator. A member waits this long before it restarts, and a
+/// compaction before it is sent, because the checks rely on the order of both in the history.
 pub const UNCERTAINTY_MAX: Duration = Duration::from_millis(50);
+
+/// The longest round trip between the coordinator and a driver. Few places on earth are further apart.
+pub const ROUND_TRIP_MAX: Duration = Duration::from_millis(400);
+
+/// What takes the place of [`UNCERTAINTY_MAX`] if the most distant driver has this round trip. No interval can be narrower than that.
+pub fn uncertainty_max(round_trip: Duration) -> Duration {
+    UNCERTAINTY_MAX + round_trip * 3 / 2
+}
 
 /// One poll.
 #[derive(Clone, Copy, Debug)]
@@ -68,6 +76,7 @@ pub struct DriverClock {
     offset: Offset,
     /// The widest interval that an event had since [`Self::take_error`].
     widest: Nanos,
+    uncertainty_max: Duration,
     /// By how much each open order was moved.
     orders: FxHashMap<OrderKey, i64>,
 }
@@ -75,7 +84,17 @@ pub struct DriverClock {
 impl DriverClock {
     /// The clock as the first poll shows it.
     pub fn new(first: Probe) -> Self {
-        Self { offset: Offset::of(first), widest: 0, orders: FxHashMap::default() }
+        Self { offset: Offset::of(first), widest: 0, uncertainty_max: UNCERTAINTY_MAX, orders: FxHashMap::default() }
+    }
+
+    /// Sets how uncertain the time of an event may be from now on.
+    pub fn allow(&mut self, uncertainty_max: Duration) {
+        self.uncertainty_max = uncertainty_max;
+    }
+
+    /// About the shortest round trip of the recent polls.
+    pub fn round_trip(&self) -> Duration {
+        Duration::from_nanos(self.offset.width())
     }
 
     /// Narrows the offset by another poll.
@@ -111,10 +130,10 @@ impl DriverClock {
     /// Puts the events that the last poll returned on the run's clock.
     ///
     /// # Errors
-    /// When the time of one is less certain than [`UNCERTAINTY_MAX`].
+    /// When the time of one is less certain than is [allowed](Self::allow).
     pub fn place(&mut self, events: impl IntoIterator<Item = Event>) -> Result<Vec<Placed>, DriverLoss> {
         let placed = events.into_iter().map(|mut event| Placed { at: self.translate(&mut event), event }).collect();
-        if self.widest > crate::nanos(UNCERTAINTY_MAX) { Err(DriverLoss::ClockUncertain) } else { Ok(placed) }
+        if self.widest > crate::nanos(self.uncertainty_max) { Err(DriverLoss::ClockUncertain) } else { Ok(placed) }
     }
 
     /// Returns the earliest time at which the event can have happened; 0 for one without a time.
@@ -142,6 +161,10 @@ impl DriverClock {
             }
             Event::OrderClosed(closed) => shift([&mut closed.done], self.orders.remove(&closed.order).unwrap_or(offset.least)),
             Event::QueryClosed(query) => shift([&mut query.due, &mut query.sent, &mut query.done], offset.least),
+            Event::Paused(paused) => {
+                paused.from = paused.from.saturating_add_signed(offset.drifted(paused.from).least);
+                paused.until = latest;
+            }
             // Only the coordinator records the others.
             _ => {}
         }
@@ -233,5 +256,7 @@ mod tests {
         assert_eq!(clock.observe(Probe { shown: honest.shown - 5 * MILLISECOND, ..honest }), Err(DriverLoss::ClockJumped));
         let mut distant = DriverClock::new(probe(0, 30 * MILLISECOND));
         assert_eq!(distant.place(call(HOUR + 30 * MILLISECOND)).unwrap_err(), DriverLoss::ClockUncertain);
+        distant.allow(uncertainty_max(distant.round_trip()));
+        assert!(distant.place(call(HOUR + 60 * MILLISECOND)).is_ok());
     }
 }

@@ -39,6 +39,8 @@ pub struct AnomalyKind {
     pub if_shared: SharedMeaning,
     /// Whether a request that is missing from the history could make a correct etcd appear to have this anomaly.
     pub needs_every_request: bool,
+    /// Whether the stored data or the recorded responses prove it, so that it stands even if any number of requests are missing.
+    pub is_proved_by_data: bool,
 }
 
 /// What a known bug leaves behind, whichever check notices it.
@@ -55,7 +57,8 @@ impl AnomalyKind {
     /// A kind that is always a violation and explains no other findings.
     pub const fn new(name: &'static str, meaning: &'static str) -> Self {
         let if_shared = SharedMeaning::Violation;
-        Self { name, meaning, details: "", names_its_bug: false, explains: None, shows: None, if_shared, needs_every_request: false }
+        let (names_its_bug, needs_every_request, is_proved_by_data) = (false, false, false);
+        Self { name, meaning, details: "", names_its_bug, explains: None, shows: None, if_shared, needs_every_request, is_proved_by_data }
     }
 
     /// Adds the sentences that follow the meaning wherever there is room for them.
@@ -93,6 +96,11 @@ impl AnomalyKind {
     /// bypass the recording proxy.
     pub const fn needing_every_request(self) -> Self {
         Self { needs_every_request: true, ..self }
+    }
+
+    /// Declares that no missing request could excuse this anomaly. It is then a violation even after a driver was lost.
+    pub const fn proved_by_data(self) -> Self {
+        Self { is_proved_by_data: true, ..self }
     }
 
     /// Declares that this anomaly cannot be detected on a shared cluster, and why.

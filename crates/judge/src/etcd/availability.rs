@@ -35,7 +35,7 @@ static REQUEST_FAILS: AnomalyKind = AnomalyKind::new(
     "request_fails",
     "A valid request failed or got no response three times in a row, while the member responded to other requests and the cluster committed writes within 1 s.",
 )
-.undetectable_if_shared(CHANGES_CLUSTER);
+.undetectable_if_shared(CHANGES_CLUSTER).proved_by_data();
 
 /// A response within this time is prompt. The last attempt of a probe waits ten times as long.
 pub(super) const PROMPT: Nanos = 1_000_000_000;

@@ -31,15 +31,19 @@ pub static CHECK: CheckInfo = CheckInfo {
 pub static TICKETS_STILL_RESERVED: Evidence = Evidence::new(&CHECK, "tickets_still_reserved");
 
 pub static LOST_UPDATE: AnomalyKind = AnomalyKind::new("lost_update", "A write based on an outdated stock count overwrote another write.")
-    .with_details("Write only if the key's mod_revision is unchanged since the read.");
+    .with_details("Write only if the key's mod_revision is unchanged since the read.")
+    .proved_by_data();
 pub static VANISHED_TICKETS: AnomalyKind =
     AnomalyKind::new("vanished_tickets", "A transaction took tickets from the stock without reserving or selling them.")
-        .with_details("Lower the stock by exactly what the purchase records, in one transaction, unless the shop declares `reserves_for`.");
+        .with_details("Lower the stock by exactly what the purchase records, in one transaction, unless the shop declares `reserves_for`.")
+        .proved_by_data();
 pub static SURPLUS_TICKETS: AnomalyKind =
     AnomalyKind::new("surplus_tickets", "The remaining, reserved and sold tickets add up to more than the total.")
-        .with_details("Compute the stock from its current value, and change it by exactly what the same transaction records.");
+        .with_details("Compute the stock from its current value, and change it by exactly what the same transaction records.")
+        .proved_by_data();
 pub static EVENT_COUNTER: AnomalyKind = AnomalyKind::new("event_counter", "An event's counter differs from the sum of its tickets.")
-    .with_details("Read, compare and update the event's current_quantity in the same transaction as its tickets.");
+    .with_details("Read, compare and update the event's current_quantity in the same transaction as its tickets.")
+    .proved_by_data();
 pub static ABANDONED_RESERVATION: AnomalyKind =
     AnomalyKind::new("abandoned_reservation", "Reserved tickets were neither sold nor returned to the stock.")
         .with_details("Confirm or release every reservation within `reserves_for`, even if a request fails.");

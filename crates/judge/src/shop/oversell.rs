@@ -25,18 +25,24 @@ pub static CHECK: CheckInfo = CheckInfo {
 pub static SALES: Evidence = Evidence::new(&CHECK, "sales");
 
 pub static NEGATIVE_STOCK: AnomalyKind = AnomalyKind::new("negative_stock", "A ticket's stock is below zero.")
-    .with_details("Refuse an order unless every ticket type has at least its quantity left, and check that again after each new read.");
+    .with_details("Refuse an order unless every ticket type has at least its quantity left, and check that again after each new read.")
+    .proved_by_data();
 pub static STOCK_ABOVE_TOTAL: AnomalyKind = AnomalyKind::new("stock_above_total", "A ticket's stock is above its total.")
-    .with_details("Return tickets to the stock only if they were taken from it, and only once.");
+    .with_details("Return tickets to the stock only if they were taken from it, and only once.")
+    .proved_by_data();
 pub static TOTAL_CHANGED: AnomalyKind = AnomalyKind::new("total_changed", "A ticket's total changed during the sale.")
-    .with_details("Change only current_quantity, and write total_quantity back as it was read.");
+    .with_details("Change only current_quantity, and write total_quantity back as it was read.")
+    .proved_by_data();
 pub static OVERSOLD: AnomalyKind = AnomalyKind::new("oversold", "More tickets were sold than exist.")
-    .with_details("Refuse an order unless every ticket type has at least its quantity left, and check that again after each new read.");
+    .with_details("Refuse an order unless every ticket type has at least its quantity left, and check that again after each new read.")
+    .proved_by_data();
 pub static OVER_RESERVED: AnomalyKind =
     AnomalyKind::new("over_reserved", "Reserved and sold tickets together exceed the number that exist.")
-        .with_details("Take reserved tickets from the stock in the transaction that creates the reservation.");
+        .with_details("Take reserved tickets from the stock in the transaction that creates the reservation.")
+        .proved_by_data();
 pub static SEAT_SOLD_TWICE: AnomalyKind = AnomalyKind::new("seat_sold_twice", "A seat was sold although it had an owner.")
-    .with_details("Create a seat's key only if its create_revision is 0, in the transaction that records the purchase.");
+    .with_details("Create a seat's key only if its create_revision is 0, in the transaction that records the purchase.")
+    .proved_by_data();
 
 /// The evidence of a sale by seat.
 pub static SEAT_SALES: Evidence = Evidence::new(&CHECK, "seat_sales");

@@ -33,7 +33,7 @@ use self::requests::RequestGenerator;
 pub use self::settings::ApiSettings;
 use super::choice::Weights;
 use super::worker::{Pending, Values, Worker, call_etcd, record_operation_end};
-use super::workload::{ActiveWorkload, WorkloadContext};
+use super::workload::{ActiveWorkload, Opening, SeedError, WorkloadContext};
 
 /// The size of an ordinary value.
 const VALUE_BYTES: u32 = 8;
@@ -62,7 +62,7 @@ struct ApiWorkload {
     watches: Option<Watches>,
     /// Cleared as soon as a member turns out not to implement `RangeStream`.
     has_range_stream: AtomicBool,
-    /// `None` during a round. Rounds that overlap would slow each other down until they occupy every client.
+    /// `None` during a round, and in all processes but the first. Rounds that overlap would slow each other down until they occupy every client.
     large_values_due: Mutex<Option<Instant>>,
 }
 
@@ -123,6 +123,12 @@ impl ActiveWorkload for ApiWorkload {
         let rng = stream(self.seed, "choices", number);
         let values = Values::for_load_worker(number, VALUE_BYTES);
         Box::new(ApiWorker { shared: self, client, rng, values, leases: Leases::default(), recently_read: Vec::new() })
+    }
+
+    /// Leaves the large values to the first process.
+    fn open<'a>(&'a self, opening: Opening<'a>) -> Pending<'a, Result<(), SeedError>> {
+        self.large_values_due.lock().take_if(|_| opening.position > 0);
+        Box::pin(std::future::ready(Ok(())))
     }
 }
 

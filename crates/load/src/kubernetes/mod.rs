@@ -29,7 +29,7 @@ pub use self::settings::KubernetesSettings;
 use super::choice::{Weights, random_index};
 use super::seeder::Seeder;
 use super::worker::{ANY_LEASE_ID, NO_LEASE, Pending, Values, Worker, call_etcd, record_operation_end};
-use super::workload::{ActiveWorkload, SeedError};
+use super::workload::{ActiveWorkload, Opening, SeedError};
 
 /// Several clients write the objects of each namespace, so that they sometimes conflict, as controllers and the scheduler do.
 const CLIENTS_PER_NAMESPACE: u32 = 4;
@@ -38,8 +38,8 @@ const WRITE_ATTEMPTS: u32 = 5;
 /// The initial objects are written in transactions of at most this many objects and this many bytes.
 const SEED_BATCH_OBJECTS: usize = 50;
 const SEED_BATCH_BYTES: usize = 512 * 1024;
-/// The revision of an empty etcd, at which no object can have been written.
-const STALE_REVISION: Revision = 1;
+/// How many of their revisions a driver reads at a time.
+const REVISIONS_PER_PAGE: i64 = 1_000;
 
 /// How long an Event object lives. This is the default of the API server's `--event-ttl`.
 const EVENT_TTL_SECONDS: i64 = 3_600;
@@ -133,11 +133,18 @@ impl KubernetesWorkload {
         Ok(())
     }
 
-    /// Caches the initial objects when another process has written them. Their revisions are unknown here, so the first write of each
-    /// object conflicts, and learns the real revision from that conflict.
-    fn cache_initial_objects(&self) {
-        for object in self.initial_objects() {
-            self.namespaces[object.namespace].insert_or_advance(&object.key, STALE_REVISION);
+    /// Reads the revisions of the initial objects, which another process has written. Otherwise the first write of each would conflict.
+    async fn cache_initial_objects(&self, client: &mut RecordingClient) -> Result<(), CallError> {
+        let namespaces: FxHashMap<Blob, usize> = self.initial_objects().map(|object| (object.key, object.namespace)).collect();
+        let mut range = Range { limit: REVISIONS_PER_PAGE, keys_only: true, ..scan(self.prefix_of_all_namespaces()) };
+        loop {
+            let response = CallError::response(call_etcd(client, Purpose::Seed, Request::Range(range.clone())).await)?;
+            let ResponseBody::Range(page) = response.body else { return Ok(()) };
+            for (object, namespace) in page.kvs.iter().filter_map(|object| Some((object, namespaces.get(&object.key)?))) {
+                self.namespaces[*namespace].insert_or_advance(&object.key, object.mod_revision);
+            }
+            let Some(last) = page.kvs.last().filter(|_| page.more) else { return Ok(()) };
+            range.key = successor(&last.key);
         }
     }
 
@@ -194,6 +201,19 @@ impl ActiveWorkload for KubernetesWorkload {
         let rng = stream(self.seed, "choices", number);
         let values = Values::for_load_worker(number, self.settings.object_size);
         Box::new(KubernetesWorker { shared: self, number, client, rng, values, created_count: 0 })
+    }
+
+    fn open<'a>(&'a self, opening: Opening<'a>) -> Pending<'a, Result<(), SeedError>> {
+        Box::pin(async move {
+            // The process that has written the objects knows their revisions.
+            if !self.namespaces[0].0.lock().list.is_empty() {
+                return Ok(());
+            }
+            let mut client = opening.client.fork();
+            let cached = opening.stop.run_until_cancelled(self.cache_initial_objects(&mut client)).await;
+            client.close().await;
+            Ok(cached.ok_or(SeedError::Stopped)??)
+        })
     }
 }
 

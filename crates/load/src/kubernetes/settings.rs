@@ -149,9 +149,7 @@ impl WorkloadSettings for KubernetesSettings {
     }
 
     fn start(&self, context: &WorkloadContext<'_>) -> Started {
-        let workload = self.new_workload(context);
-        workload.cache_initial_objects();
-        Ok(Box::new(workload))
+        Ok(Box::new(self.new_workload(context)))
     }
 
     fn seed<'a>(&'a self, context: &'a WorkloadContext<'a>, target: &'a Target) -> Pending<'a, Started> {

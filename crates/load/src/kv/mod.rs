@@ -3,12 +3,13 @@
 
 mod leases;
 mod renewals;
+mod sequence;
 mod settings;
 mod watchers;
 
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use ticketcd_base::settings::streams::stream;
@@ -22,6 +23,7 @@ use ticketcd_history::{Blob, Nanos};
 use ticketcd_model::Keyspace;
 
 use self::leases::{Lease, Leases};
+use self::sequence::Sequence;
 pub use self::settings::KvSettings;
 use self::settings::LeaseTerms;
 use super::choice::{Popularity, Weights, random_index};
@@ -41,8 +43,8 @@ struct KvWorkload {
     clients: u32,
     seed: u64,
     mix: Weights,
-    /// The number of the next key, if the scenario sets `sequential_keys`.
-    next_sequential_key: AtomicU64,
+    /// The numbers of the next keys, if the scenario sets `sequential_keys`.
+    sequence: Mutex<Sequence>,
     /// Which keys are hot. `None` if all keys are equally popular.
     popularity: Option<Popularity>,
     /// Present if the workload has watchers and its workers run in this process.
@@ -71,7 +73,7 @@ impl KvWorkload {
             clients,
             seed,
             mix: settings.mix(),
-            next_sequential_key: AtomicU64::new(0),
+            sequence: Mutex::new(Sequence::new(settings.keys_per_write_max(), 0, 1)),
             popularity,
             watches,
             leases: OnceLock::new(),
@@ -120,7 +122,7 @@ impl KvWorkload {
         if let Some(popularity) = &self.popularity {
             popularity.sample(rng).unwrap_or(0) as u64
         } else if self.settings.sequential_keys {
-            self.next_sequential_key.fetch_add(u64::from(count), Ordering::Relaxed) % key_count
+            self.sequence.lock().take(count) % key_count
         } else {
             rng.random_range(0..key_count)
         }
@@ -143,6 +145,7 @@ impl ActiveWorkload for KvWorkload {
     fn open<'a>(&'a self, opening: Opening<'a>) -> Pending<'a, Result<(), SeedError>> {
         Box::pin(async move {
             let settings = &self.settings;
+            *self.sequence.lock() = Sequence::new(settings.keys_per_write_max(), opening.position, opening.processes);
             if settings.has_leases() {
                 let leases = self.leases.get_or_init(|| Arc::new(Leases::start(settings, &self.keys, &opening)));
                 let count = opening.share_of(settings.population_size(self.clients)).len();

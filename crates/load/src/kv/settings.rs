@@ -191,6 +191,10 @@ impl KvSettings {
         KvWorkload::new(self, clients, seed, keys.clone(), context.watches.clone())
     }
 
+    pub(super) fn keys_per_write_max(&self) -> u32 {
+        if self.has(KvOperation::Txn) { self.txn_ops } else { 1 }
+    }
+
     /// How many keys are written before the load: all of them if the load has range requests or lists, and otherwise none.
     pub(super) fn initial_key_count(&self) -> u32 {
         if self.has(KvOperation::Range) || self.has(KvOperation::List) { self.key_space_size } else { 0 }

@@ -47,6 +47,9 @@ struct Queue {
     began: Option<Nanos>,
     crowds_arrived: usize,
     orders: VecDeque<CrowdOrder>,
+    /// This process's position, and how many other processes there are. They take the orders of each crowd in turn.
+    position: usize,
+    others: usize,
 }
 
 impl Crowds {
@@ -57,13 +60,19 @@ impl Crowds {
         Some(Self { seed, early, interval, queue: Mutex::default() })
     }
 
+    /// Leaves all but this process's part of each crowd to the other processes.
+    pub(super) fn divide(&self, position: usize, processes: usize) {
+        *self.queue.lock() = Queue { position, others: processes - 1, ..Queue::default() };
+    }
+
     /// The next order, unless the last crowd has been served and the next one has not arrived yet.
     pub(super) fn next_order(&self, catalogue: &Catalogue, now: Nanos) -> Option<CrowdOrder> {
         let mut queue = self.queue.lock();
         let number = queue.crowds_arrived;
         let arrives = *queue.began.get_or_insert(now) + self.interval * number.saturating_sub(self.early) as u64;
         if queue.orders.is_empty() && number < catalogue.scarce && (now >= arrives || number <= self.early) {
-            queue.orders = crowd(catalogue, number, &mut stream(self.seed, "crowd", number as u32));
+            let orders = crowd(catalogue, number, &mut stream(self.seed, "crowd", number as u32));
+            queue.orders = orders.into_iter().skip(queue.position).step_by(queue.others + 1).collect();
             queue.crowds_arrived += 1;
         }
         queue.orders.pop_front()

@@ -34,7 +34,7 @@ pub use watch_workload::WatchWorkload;
 use self::crowds::{CrowdOrder, Crowds};
 use super::choice::{Weights, random_index};
 use super::worker::{Pending, Worker, call_etcd, record_operation_end};
-use super::workload::ActiveWorkload;
+use super::workload::{ActiveWorkload, Opening, SeedError};
 
 /// The number of recent orders that a buyer remembers and may cancel.
 const CANCELLABLE_MAX: usize = 64;
@@ -117,6 +117,11 @@ fn operation_weights(mix: &Mix) -> Weights {
 impl ActiveWorkload for ShopWorkload {
     fn worker(self: Arc<Self>, number: u32, client: RecordingClient) -> Box<dyn Worker> {
         Box::new(Buyer::new(self, number, client))
+    }
+
+    fn open<'a>(&'a self, opening: Opening<'a>) -> Pending<'a, Result<(), SeedError>> {
+        self.crowds.iter().for_each(|crowds| crowds.divide(opening.position, opening.processes));
+        Box::pin(std::future::ready(Ok(())))
     }
 
     /// Stops the purchase strategy's background tasks and processes.

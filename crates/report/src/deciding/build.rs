@@ -13,7 +13,7 @@ use ticketcd_history::reader::{HistoryError, HistoryReader};
 use ticketcd_history::releases::ReleasePeriod;
 use ticketcd_history::run_dir::{RunDir, RunDirError};
 use ticketcd_history::run_file::{self, RunFileError, SCENARIO_BYTES_MAX};
-use ticketcd_history::run_info::{Profile, RunInfo, TestbedInfo};
+use ticketcd_history::run_info::{PodInfo, Profile, RunInfo, TestbedInfo};
 use ticketcd_history::sources::Sources;
 use ticketcd_history::{MemberIndex, Nanos, io_reason};
 use ticketcd_judge::checks::standard_checks;
@@ -110,7 +110,7 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     let (mut revisions, mut list_sizes) = (Revisions::new(&info), ListSizes::new(&info));
     let model = terms.map(|terms| if terms.arrivals.is_closed() { LoadModel::ClosedLoop } else { LoadModel::OpenLoop });
     statistics.model = if sources.has_orders { model } else { Some(LoadModel::Program) };
-    statistics.deliveries = Deliveries::new(&info);
+    (statistics.deliveries, statistics.drivers) = (Deliveries::new(&info), info.drivers.clone());
     statistics.outages.may_idle = terms.is_some_and(|terms| terms.amounts.is_for_class);
     (statistics.concurrency.script_copies, statistics.reliance.sources) = (info.script_copies, sources);
     let (mut majority, mut sale_points) = (Majority::new(&info), SalePoints::new(&info));
@@ -263,6 +263,8 @@ fn add_measurements(result: &mut RunResult, statistics: &Statistics, sources: So
     result.impact.clone_from(&statistics.impact);
     result.load = statistics.load();
     result.load.in_flight_peak = timeline.load().map(|load| statistics.in_flight.peak(&load));
+    result.load.connections = statistics.connections.result();
+    result.load.interruptions = timeline.load().map(|load| statistics.resources.drivers.interruptions(&load, timeline)).unwrap_or_default();
     result.faults = faults(statistics);
     result.availability = statistics.outages.of_load(timeline);
     let order = if sources.has_orders { Order::OfMetrics } else { Order::ByFrequency };
@@ -379,6 +381,7 @@ pub fn describe(info: RunInfo) -> RunResult {
         etcd: info.etcd,
         host: info.host,
         pods: info.pods,
+        detours: Some(info.testbed.detours).filter(|detours| detours.peers || detours.clients),
         requested: info.skipped.into_iter().map(Into::into).collect(),
         ..RunResult::default()
     }
@@ -424,7 +427,7 @@ fn pressure(result: &RunResult, statistics: &Statistics, terms: Option<&Terms>, 
     let in_faults: f64 = result.faults.iter().filter_map(|fault| Some(fault.availability.as_ref()?.write_outage?.seconds)).sum();
     let demand = match terms {
         _ if leaderless.is_some_and(|outage| outage.seconds > load.seconds / 2.0) || in_faults > load.seconds / 2.0 => None,
-        _ if script_start_up(result, statistics).is_some() => None,
+        _ if script_start_up(result, statistics).is_some() || result.was_interrupted_by_driver() => None,
         Some(terms) if terms.arrivals.is_closed() => {
             in_flight.map(|waiting| Demand::of_closed_loop(f64::from(waiting) / f64::from(terms.buyers), load.outcomes.unwrap_or_default()))
         }
@@ -445,6 +448,7 @@ fn pressure(result: &RunResult, statistics: &Statistics, terms: Option<&Terms>, 
         attempts_lost_share: statistics.attempts_lost_share(),
         purchase_ms: result.measured_main(Clock::Service).map(|line| line.p50_ms),
         members_on_this_host,
+        shares_node_with_member: result.pods.iter().any(|pod| pod.is_member() && Some(&pod.node) == result.node_of(PodInfo::COORDINATOR)),
         members: statistics.resources.members().count(),
         slowdown: statistics.impact.as_ref().and_then(Slowdown::of),
     }

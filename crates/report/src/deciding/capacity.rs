@@ -12,8 +12,10 @@ use ticketcd_history::event::RateStep;
 
 use crate::deciding::objectives::{self, ObjectiveOutcome};
 use crate::deciding::result::{RunResult, RunVerdict};
+use crate::deciding::statement::objectives::interrupted;
 use crate::deciding::terms::Terms;
-use crate::measuring::bottleneck::{self, Demand, LimitKind, Pressure, Slowdown};
+use crate::measuring::bottleneck::{self, Demand, LimitKind, LimitResult, Pressure, Slowdown};
+use crate::measuring::drivers::INTERRUPTED_SHARE_MAX;
 use crate::measuring::figure::{Figure, Measured, NotMeasured};
 use crate::measuring::latency::{self, Clock, LatencyLine, Statistic, main_line, per_second, succeeded_in};
 use crate::measuring::metrics;
@@ -98,7 +100,7 @@ fn judge_step(window: Window, step: &RateStep, objectives: &[Objective], statist
     let (succeeded, _) = succeeded_in(&statistics.samples, &window);
     let succeeded_per_second = per_second(succeeded, window.seconds());
 
-    let mut missed: Vec<String> = Vec::new();
+    let mut missed = Vec::from_iter(interruption(&window, statistics));
     if shed_share > LOST_SHARE_MAX {
         let fate = if is_slowed { "shed, or held back by ticketcd" } else { "shed because every client was busy" };
         missed.push(format!("{} {fate}", percent(shed_share)));
@@ -138,6 +140,12 @@ fn judge_step(window: Window, step: &RateStep, objectives: &[Objective], statist
     }
 }
 
+/// The frozen or lost driver that kept a step from offering its rate, in words.
+fn interruption(window: &Window, statistics: &Statistics) -> Option<String> {
+    let longest = statistics.resources.drivers.interruptions(window, &statistics.timeline).into_iter().next()?;
+    (longest.seconds >= INTERRUPTED_SHARE_MAX * window.seconds()).then(|| interrupted(&longest, None))
+}
+
 fn outcome(step: &CapacityStep) -> StepOutcome {
     match step.missed.is_empty() {
         true => StepOutcome::Held,
@@ -167,6 +175,9 @@ pub(crate) fn result(
     let there = above.min_by(|(_, one), (_, other)| one.offered_per_second.total_cmp(&other.offered_per_second));
     let limited_by = there.and_then(|(index, _)| {
         let (step, window) = statistics.timeline.steps.iter().zip(statistics.timeline.step_windows()).nth(index)?;
+        if let Some(what) = interruption(&window, statistics) {
+            return Some(LimitResult { by: LimitKind::OwnClient, sentence: format!("ticketcd: {what}"), also: Vec::new() });
+        }
         let pressure = Pressure {
             demand: Demand::Exceeded,
             queued_and_requests: statistics.in_flight.typical_queue(&window),

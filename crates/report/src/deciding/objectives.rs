@@ -1,21 +1,26 @@
 //! Whether a run met the objectives of its scenario.
 
-use ticketcd_base::settings::metric::{Metric, Unit};
+use ticketcd_base::settings::metric::{Metric, Timed, Unit};
 use ticketcd_base::settings::types::Objective;
 
 use crate::deciding::account::share_of_load;
-use crate::deciding::statement::objectives::{Judged, Void};
+use crate::deciding::statement::objectives::{Judged, Void, interrupted};
 use crate::deciding::terms::Amounts;
+use crate::measuring::drivers::INTERRUPTED_SHARE_MAX;
 use crate::measuring::emergency_stop::Breach;
 use crate::measuring::figure::{Figure, Measured, NotMeasured};
 use crate::measuring::latency::LatencyLine;
 use crate::measuring::metrics::measure;
 use crate::measuring::statistics::Statistics;
+use crate::numbers::milliseconds;
 
 pub use crate::deciding::objective_result::{ObjectiveOutcome, ObjectiveResult};
 
 /// An objective about the whole load is not met by a smaller part of it than this.
 const LOAD_SHARE_MIN: f64 = 0.5;
+
+/// A pause cannot explain a percentile if it delayed less than this share of the operations beyond that percentile.
+const TAIL_SHARE_MAX: f64 = 0.1;
 
 /// The two parts of a phase such as `during fault 2`: the first word, and the fault's number from 1.
 pub fn fault_of_phase(phase: &str) -> Option<(&str, usize)> {
@@ -46,11 +51,56 @@ pub(crate) fn judge_for(
             None => is_mostly_missing.then_some(Void::LoadMissing),
         };
         let breach = statistics.breach.as_ref().filter(|breach| breach.objective == *objective);
-        with_breach(judge_one(objective, &measured, statistics.was_slowed(), untested), breach)
+        let judged = with_breach(judge_one(objective, &measured, statistics.was_slowed(), untested), breach);
+        unless_interrupted(unless_within_clock_error(judged, objective, statistics), statistics)
     };
     // A load that a missed objective has stopped is as long as the user wanted it to be.
     let is_aborted = objectives.iter().any(|objective| objective.abort && judge(objective, false).outcome == ObjectiveOutcome::Missed);
     objectives.iter().map(|objective| judge(objective, is_mostly_missing && !is_aborted)).collect()
+}
+
+/// Watch latency is timed across the clocks of two processes, so the error of a driver's clock can explain a narrow miss.
+fn unless_within_clock_error(result: ObjectiveResult, objective: &Objective, statistics: &Statistics) -> ObjectiveResult {
+    let (
+        Ok(Metric::Latency { operation: Timed::Delivery(_), .. } | Metric::SlowestMember { operation: Timed::Delivery(_), .. }),
+        Some(value),
+    ) = (objective.metric.parse(), result.measured.filter(|_| result.outcome == ObjectiveOutcome::Missed))
+    else {
+        return result;
+    };
+    let widening = statistics.resources.drivers.widening_ms();
+    let at_best = Ok(Figure::exact((value - widening).max(0.0), result.unit));
+    if widening == 0.0 || judge_one(objective, &at_best, false, None).outcome == ObjectiveOutcome::Missed {
+        return result;
+    }
+    let sentence = format!("{}, but the error of the drivers' clocks may have added {}", result.sentence, milliseconds(widening));
+    ObjectiveResult { outcome: ObjectiveOutcome::Unknown, sentence, ..result }
+}
+
+/// Makes an objective unknown if a frozen or lost driver, and not etcd, may have decided it.
+fn unless_interrupted(result: ObjectiveResult, statistics: &Statistics) -> ObjectiveResult {
+    let Statistics { timeline, resources, .. } = statistics;
+    let window = timeline.windows().into_iter().find(|window| window.name == result.phase);
+    let Some((window, metric)) = window.zip(result.metric.parse::<Metric>().ok()) else { return result };
+    let interruptions = resources.drivers.interruptions(&window, timeline);
+    let Some(longest) = interruptions.first() else { return result };
+    let share_min = match (result.outcome, metric) {
+        (ObjectiveOutcome::Unknown, _) => return result,
+        // A pause only adds to a latency, but a long one lightens the load.
+        (ObjectiveOutcome::Met, _) => INTERRUPTED_SHARE_MAX,
+        // The members report these themselves, and a lighter load does not make them worse.
+        (_, Metric::Members(_)) => return result,
+        (_, Metric::Latency { statistic, .. } | Metric::SlowestMember { statistic, .. }) => {
+            statistic.quantile().map_or(0.0, |quantile| (1.0 - quantile) * TAIL_SHARE_MAX)
+        }
+        _ if metric.unit() == Unit::PerSecond => INTERRUPTED_SHARE_MAX,
+        _ => 0.0,
+    };
+    if interruptions.iter().map(|interruption| interruption.seconds).sum::<f64>() < share_min * window.seconds() {
+        return result;
+    }
+    let sentence = format!("{}, but {}", result.sentence, interrupted(longest, None));
+    ObjectiveResult { outcome: ObjectiveOutcome::Unknown, sentence, ..result }
 }
 
 /// An objective that stopped the load is missed, even if the healthy time before the trouble keeps the figure of the whole load low.
@@ -118,6 +168,7 @@ fn compare(figure: &Figure, limit: f64, must_be_below: bool) -> ObjectiveOutcome
 mod tests {
     use ticketcd_history::OrderKey;
     use ticketcd_history::annotation::{OrderClosed, OrderOutcome, OrderPlaced};
+    use ticketcd_history::driver::{DriverIndex, Paused};
     use ticketcd_history::event::{Ended, Event, FaultEvent, FaultStage, Phase, PhaseBegan};
 
     use super::*;
@@ -208,6 +259,27 @@ mod tests {
             assert_eq!(result.outcome, outcome, "{result:?}");
             assert!(result.sentence.contains(words), "{words:?} is not in {:?}", result.sentence);
             assert!(result.measured.is_some());
+        }
+    }
+
+    #[test]
+    fn a_frozen_driver_makes_unknown_what_it_can_explain_and_nothing_else() {
+        use ObjectiveOutcome::{Met, Missed, Unknown};
+        for (frozen_ms, objective, expected) in [
+            (5_000, "metric = 'purchase.response.p50'\nbelow = '50ms'", Unknown),
+            (5_000, "metric = 'purchase.response.p50'\nbelow = '500ms'", Unknown),
+            (5_000, "metric = 'purchases_per_second'\nabove = 5", Unknown),
+            (5_000, "metric = 'purchase.response.p50'\nbelow = '50ms'\nphase = 'after fault 1'", Missed),
+            (50, "metric = 'purchase.response.max'\nbelow = '50ms'", Unknown),
+            (50, "metric = 'purchase.response.max'\nbelow = '500ms'", Met),
+            (50, "metric = 'purchase.response.p50'\nbelow = '50ms'", Missed),
+        ] {
+            let mut statistics = statistics();
+            let driver = Some(DriverIndex { position: 1 });
+            statistics.observe(&Event::Paused(Paused { from: 0, until: frozen_ms * SECOND / 1_000, driver }));
+            let judged = judge(&[toml::from_str(objective).unwrap()], &statistics, &[]).remove(0);
+            assert_eq!(judged.outcome, expected, "{frozen_ms} ms: {judged:?}");
+            assert_eq!(judged.sentence.contains("driver d2 was frozen"), expected == Unknown, "{judged:?}");
         }
     }
 

@@ -27,7 +27,7 @@ use crate::measuring::availability::LoadAvailability;
 use crate::measuring::bottleneck::LimitResult;
 use crate::measuring::coverage::Coverage;
 use crate::measuring::drift::DriftResult;
-use crate::measuring::drivers::DriverResult;
+use crate::measuring::drivers::{DriverResult, INTERRUPTED_SHARE_MAX};
 use crate::measuring::fault_kinds::FaultKindResult;
 use crate::measuring::latency::{Clock, LatencyLine, PercentileDistribution, main_line};
 use crate::measuring::leadership::LeaderPeriod;
@@ -108,6 +108,9 @@ pub struct RunResult {
     /// Where the parts of the run ran, on Kubernetes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pods: Vec<PodInfo>,
+    /// The traffic that went through the coordinator, on Kubernetes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub detours: Option<ticketcd_history::run_info::Detours>,
     /// How much of the stock was sold in the whole run; none without a sale.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tickets: Option<TicketsResult>,
@@ -246,6 +249,16 @@ impl RunResult {
 
     pub(crate) fn has_faults(&self) -> bool {
         self.faults.iter().any(|fault| fault.start_seconds.is_some())
+    }
+
+    /// The node of a member, a driver or the coordinator, on Kubernetes.
+    pub(crate) fn node_of(&self, role: &str) -> Option<&String> {
+        self.pods.iter().find(|pod| pod.role == role).map(|pod| &pod.node)
+    }
+
+    /// Whether a driver or the coordinator was frozen or gone for long enough to change the load.
+    pub(crate) fn was_interrupted_by_driver(&self) -> bool {
+        self.load.interruptions.iter().any(|interruption| interruption.seconds >= INTERRUPTED_SHARE_MAX * self.load.seconds)
     }
 
     /// Whether ticketcd held operations back. If it did, its own pauses look like outages.

@@ -137,6 +137,7 @@ pub(crate) enum Limit<'run> {
     OneMember { member: &'run MemberResources, what: &'static str, ms: f64, others_ms: f64 },
     HostCpu(CpuShares),
     OwnCpu(f64),
+    OwnThread { work: &'static str, share: f64 },
     MemberCpu { member: &'run MemberResources, share: f64, processors: u64 },
     FsyncBusy { share: f64, mean_ms: Option<f64> },
     CommitBusy(f64),
@@ -152,7 +153,7 @@ impl Limit<'_> {
     fn kind(self) -> LimitKind {
         match self {
             Self::KeptUp { .. } | Self::Thinking { .. } => LimitKind::Nothing,
-            Self::Slowed(_) | Self::Recorder(_) | Self::OwnCpu(_) => LimitKind::OwnClient,
+            Self::Slowed(_) | Self::Recorder(_) | Self::OwnCpu(_) | Self::OwnThread { .. } => LimitKind::OwnClient,
             Self::Quota(_) => LimitKind::Quota,
             Self::LockQueue { .. } => LimitKind::Lock,
             Self::Conflicts(_) => LimitKind::Conflicts,
@@ -260,6 +261,8 @@ pub struct Pressure {
     pub purchase_ms: Option<f64>,
     /// Whether the members run on this machine.
     pub members_on_this_host: bool,
+    /// Whether a member's pod runs on this machine although the members as a whole don't.
+    pub shares_node_with_member: bool,
     /// How many members there are, with those whose metrics could not be read twice.
     pub members: usize,
     /// Why ticketcd held operations back, if it did.
@@ -291,6 +294,7 @@ pub fn decide(resources: &ResourcesResult, pressure: &Pressure) -> LimitResult {
     }
     let Pressure { queued_and_requests: (queued, requests), recorder_wait_share, attempts_lost_share, .. } = *pressure;
     let cpu = CpuShares::of(resources, pressure.members_on_this_host.then_some(pressure.members));
+    let cpu = cpu.map(|cpu| CpuShares { lacks_a_member: cpu.lacks_a_member || pressure.shares_node_with_member, ..cpu });
     let quota = quota(&resources.members);
     // A full quota refuses writes, however few there are.
     let demand = if quota.is_some() { Demand::Exceeded } else { pressure.demand };
@@ -313,6 +317,10 @@ pub fn decide(resources: &ResourcesResult, pressure: &Pressure) -> LimitResult {
         network,
     ];
     let mut near = near.into_iter().flatten();
+    if let Some(saturated) = own_thread(resources) {
+        // It delays every request or Raft message, whether or not the load was met.
+        return LimitResult::new(saturated, near);
+    }
     let limit = match demand {
         Demand::Exceeded => near.next().unwrap_or(Limit::NoneNear),
         Demand::KeptUp { offered, shed, excludes_faults } => Limit::KeptUp { offered, shed, excludes_faults },
@@ -320,6 +328,17 @@ pub fn decide(resources: &ResourcesResult, pressure: &Pressure) -> LimitResult {
         Demand::NotKnown => Limit::Disturbed,
     };
     LimitResult::new(limit, near)
+}
+
+/// A thread of ticketcd that has no CPU time to spare, however many CPUs are idle.
+fn own_thread(resources: &ResourcesResult) -> Option<Limit<'static>> {
+    let host = resources.host.as_ref()?;
+    let threads = [("link proxies", host.proxies_cpu_percent / 100.0), ("recorder", host.recorder_cpu_percent / 100.0)];
+    threads.into_iter().find(|(_, share)| *share >= PROCESSORS_BUSY_SHARE).map(|(work, share)| Limit::OwnThread { work, share })
+}
+
+pub(crate) fn has_saturated_thread(resources: &ResourcesResult) -> bool {
+    own_thread(resources).is_some()
 }
 
 fn quota(members: &[MemberResources]) -> Option<Limit<'_>> {
@@ -416,11 +435,25 @@ mod tests {
     /// An idle cluster of three on a machine of four processors.
     fn calm() -> ResourcesResult {
         let host =
-            HostResources { processors: 4.0, busy_percent: 30.0, own_cpu_percent: 20.0, own_resident_mib: 50.0, own_late_share: 0.05 };
+            HostResources { processors: 4.0, busy_percent: 30.0, own_cpu_percent: 20.0, own_late_share: 0.05, ..HostResources::default() };
         ResourcesResult { members: ["m1", "m2", "m3"].map(member).to_vec(), host: Some(host), proposal_ms: None }
     }
 
     /// Buyers who do not think, and wait 10 ms for each response.
+    #[test]
+    fn a_saturated_thread_of_ticketcd_comes_before_the_slow_network_that_it_looks_like() {
+        for (proxies_cpu_percent, recorder_cpu_percent, words) in [(95.0, 20.0, "link proxies"), (5.0, 90.0, "recorder")] {
+            let mut resources = ResourcesResult { proposal_ms: Some(80.0), ..calm() };
+            resources.members.iter_mut().for_each(|member| (member.peer_round_trip_ms, member.status_ms) = (Some(40.0), Some(1.0)));
+            assert_eq!(decide(&resources, &pressed()).by, LimitKind::Network);
+            resources.host = resources.host.map(|host| HostResources { proxies_cpu_percent, recorder_cpu_percent, ..host });
+            for pressure in [pressed(), Pressure::default()] {
+                let limit = decide(&resources, &pressure);
+                assert!(limit.by == LimitKind::OwnClient && limit.sentence.contains(words), "{limit:?}");
+            }
+        }
+    }
+
     fn pressed() -> Pressure {
         Pressure { demand: Demand::Exceeded, purchase_ms: Some(10.0), members_on_this_host: true, ..Pressure::default() }
     }

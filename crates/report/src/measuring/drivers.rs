@@ -1,14 +1,17 @@
-//! The drivers of a run: their clocks, their CPU time, and whether they were lost.
+//! The drivers of a run: their clocks, their CPU time, and whether they were frozen or lost.
 
 use std::collections::BTreeMap;
 
+use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_history::driver::{DriverIndex, DriverInfo, DriverLoss, DriverSample};
+use ticketcd_history::driver::{DriverIndex, DriverInfo, DriverLoss, DriverSample, Paused};
 use ticketcd_history::event::Event;
+use ticketcd_history::run_info::PodInfo;
+use ticketcd_history::{Nanos, seconds};
 
 use crate::measuring::spool::Spool;
-use crate::measuring::windows::Window;
+use crate::measuring::windows::{Timeline, Window};
 
 /// A process that ran a part of the load.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -31,10 +34,27 @@ pub struct DriverResult {
     pub lost: Option<DriverLoss>,
 }
 
+/// A time in which a driver or the coordinator did not work, which says nothing about etcd.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Interruption {
+    /// `d1`, … or `coordinator`.
+    pub process: String,
+    /// When it was lost, or else when it was first frozen, in seconds since the run began.
+    pub start_seconds: f64,
+    /// How long the process was frozen or gone during the measurement window, in all.
+    pub seconds: f64,
+    /// Whether it was lost in the end.
+    pub is_lost: bool,
+}
+
+/// If processes were interrupted for less than this share of a window, rates and loads were practically the intended ones.
+pub(crate) const INTERRUPTED_SHARE_MAX: f64 = 0.01;
+
 #[derive(Default)]
 pub(crate) struct Drivers {
     samples: BTreeMap<DriverIndex, Spool<DriverSample>>,
     lost: BTreeMap<DriverIndex, DriverLoss>,
+    pauses: Vec<Paused>,
 }
 
 impl Drivers {
@@ -44,8 +64,38 @@ impl Drivers {
             Event::DriverLost(lost) => {
                 self.lost.insert(lost.driver, lost.cause);
             }
+            Event::Paused(paused) => self.pauses.push(*paused),
             _ => {}
         }
+    }
+
+    /// When each lost driver last reported.
+    pub(crate) fn last_reports(&self) -> impl Iterator<Item = (DriverIndex, Nanos)> {
+        let last_sample = |driver| self.samples.get(driver).and_then(|samples| samples.iter().next_back());
+        self.lost.keys().map(move |driver| (*driver, last_sample(driver).map_or(0, |sample| sample.at)))
+    }
+
+    /// The processes that were frozen or gone in a window, the longest first.
+    pub(crate) fn interruptions(&self, window: &Window, timeline: &Timeline) -> Vec<Interruption> {
+        let losses = self.last_reports().map(|(driver, from)| Paused { from, until: Nanos::MAX, driver: Some(driver) });
+        let overlapping = self.pauses.iter().copied().chain(losses).filter(|time| time.from < window.until && time.until > window.from);
+        let interruption = |(driver, times): (Option<DriverIndex>, Vec<Paused>)| {
+            let loss = times.iter().find(|time| time.until == Nanos::MAX);
+            Interruption {
+                process: driver.map_or_else(|| PodInfo::COORDINATOR.to_owned(), DriverIndex::name),
+                start_seconds: timeline.seconds(loss.unwrap_or(&times[0]).from),
+                seconds: seconds(times.iter().map(|time| time.until.min(window.until) - time.from.max(window.from)).sum()),
+                is_lost: loss.is_some(),
+            }
+        };
+        let by_process = overlapping.into_group_map_by(|time| time.driver).into_iter().map(interruption);
+        by_process.sorted_by(|one, other| other.seconds.total_cmp(&one.seconds).then_with(|| one.process.cmp(&other.process))).collect()
+    }
+
+    /// By how much the time between two events of different processes may be too long. Each is moved by up to twice the clock error.
+    pub(crate) fn widening_ms(&self) -> f64 {
+        let error = self.samples.values().flat_map(|samples| samples.iter().map(|sample| sample.error)).max();
+        4.0 * error.unwrap_or(0) as f64 / 1e6
     }
 
     /// The CPU time of all drivers on the coordinator's machine, in percent of one CPU.

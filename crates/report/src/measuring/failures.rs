@@ -219,10 +219,11 @@ impl Failures {
         self.workers.insert(worker, (request.at, failed));
     }
 
-    /// The requests of operations other than orders that have not returned: what each is for, and when it was sent.
-    pub(crate) fn outstanding_queries(&self) -> impl Iterator<Item = (Purpose, Nanos)> {
+    /// The requests of operations other than orders that have not returned: their workers, what each is for, and when it was sent.
+    pub(crate) fn outstanding_queries(&self) -> impl Iterator<Item = (u32, Purpose, Nanos)> {
         let is_of_query = |call: &LastCall| !call.is_of_sale() && Metric::OPERATIONS.contains(&Timed::All(call.purpose));
-        self.calls.values().filter(move |call| !call.has_returned && is_of_query(call)).map(|call| (call.purpose, call.sent))
+        let outstanding = self.calls.iter().filter(move |(_, call)| !call.has_returned && is_of_query(call));
+        outstanding.map(|(worker, call)| (*worker, call.purpose, call.sent))
     }
 
     /// Gives an order without a failed write the read that failed just before it was closed. A script may report an unknown outcome after

@@ -18,6 +18,7 @@ pub mod availability;
 pub mod bottleneck;
 pub(crate) mod concurrency;
 pub mod configurations;
+pub mod connections;
 pub mod coverage;
 pub mod coverage_points;
 pub(crate) mod delivery;

@@ -156,6 +156,12 @@ pub struct HostResources {
     /// Share of the time that this program, or the driver that did so most, waited for a processor when it wanted to wake up.
     #[serde(default)]
     pub own_late_share: f64,
+    /// Processor time of the thread that records all events, in percent of one processor.
+    #[serde(default)]
+    pub recorder_cpu_percent: f64,
+    /// The same for the thread of the link proxies.
+    #[serde(default)]
+    pub proxies_cpu_percent: f64,
 }
 
 #[derive(Default)]
@@ -250,7 +256,7 @@ impl Samples {
     pub fn observe(&mut self, event: &Event) {
         match event {
             Event::Metrics(sample) => self.members.entry(sample.member).or_default().push(sample.clone()),
-            Event::DriverSample(_) | Event::DriverLost(_) => self.drivers.observe(event),
+            Event::DriverSample(_) | Event::DriverLost(_) | Event::Paused(_) => self.drivers.observe(event),
             Event::Member(change) => self.lives.push(change.clone()),
             Event::Host(sample) => self.host.push(sample.clone()),
             Event::Sample(sample) => {
@@ -469,6 +475,8 @@ fn host_resources(samples: impl DoubleEndedIterator<Item = HostSample> + Clone) 
         busy_percent: busy / all * 100.0,
         own_cpu_percent: last.own_cpu_us.saturating_sub(first.own_cpu_us) as f64 / micros * 100.0,
         own_late_share: last.own_late_us.saturating_sub(first.own_late_us) as f64 / micros,
+        recorder_cpu_percent: last.recorder_cpu_us.saturating_sub(first.recorder_cpu_us) as f64 / micros * 100.0,
+        proxies_cpu_percent: last.proxies_cpu_us.saturating_sub(first.proxies_cpu_us) as f64 / micros * 100.0,
         own_resident_mib: samples.fold(first.own_resident_bytes, |most, sample| most.max(sample.own_resident_bytes)) as f64 / MIB,
     })
 }
@@ -558,12 +566,14 @@ mod tests {
                 idle_us,
                 own_resident_bytes: 5 << 20,
                 own_late_us: own_cpu_us / 2,
+                recorder_cpu_us: own_cpu_us / 5,
+                proxies_cpu_us: own_cpu_us / 10,
             })
         };
         let resources = during(&[host(10, 0, 0, 0), host(11, 500_000, 1_000_000, 3_010_000)], 10, 20);
         let machine = resources.host.unwrap();
         assert_eq!((machine.processors, machine.own_cpu_percent, machine.own_resident_mib), (4.0, 50.0, 5.0));
-        assert_eq!(machine.own_late_share, 0.25);
+        assert_eq!((machine.own_late_share, machine.recorder_cpu_percent, machine.proxies_cpu_percent), (0.25, 10.0, 5.0));
         assert!((machine.busy_percent - 24.94).abs() < 0.01);
     }
 }

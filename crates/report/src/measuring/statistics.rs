@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::Metric;
 use ticketcd_base::settings::types::Pinning;
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose, RejectionCause};
+use ticketcd_history::driver::{DriverIndex, DriverInfo};
 use ticketcd_history::event::{Event, LoadSample, LoadStopped, Phase};
 use ticketcd_history::impact::Impact;
 use ticketcd_history::invalid::InvalidReason;
@@ -18,9 +19,11 @@ use ticketcd_history::{MemberIndex, Nanos};
 
 use crate::measuring::attempts::{Attempts, AttemptsResult};
 use crate::measuring::concurrency::{Concurrency, ConcurrencyCurve};
+use crate::measuring::connections::{Connections, ConnectionsResult};
 use crate::measuring::coverage::Reliance;
 use crate::measuring::delivery::Deliveries;
 use crate::measuring::downtime::Downtime;
+use crate::measuring::drivers::Interruption;
 use crate::measuring::emergency_stop::Breach;
 use crate::measuring::environment_failures::EnvironmentFailures;
 use crate::measuring::failure_causes::{FailedAttempt, FailedOperations, FailureCause, FailureGroup};
@@ -28,7 +31,7 @@ use crate::measuring::failures::{FailedOperation, FailedRequest, RequestError, R
 use crate::measuring::figure::{Figure, Measured, NotMeasured};
 use crate::measuring::in_flight::InFlight;
 use crate::measuring::latency::{per_second, succeeded_in};
-use crate::measuring::operations::{EndedOperation, Operations, Outcome, OutcomeCounts, Sample};
+use crate::measuring::operations::{EndedOperation, LostDriver, Operations, Outcome, OutcomeCounts, Sample};
 use crate::measuring::orders::OrderCounts;
 use crate::measuring::outages::Outages;
 use crate::measuring::ramp_up;
@@ -161,6 +164,12 @@ pub struct LoadResult {
     /// Set if the rate settled after a slow start. The other rates here include that start, and a matrix leaves it out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slow_start: Option<SlowStart>,
+    /// The connections that ticketcd's clients opened before the load. Older runs and programs have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub connections: Option<ConnectionsResult>,
+    /// The drivers, and their coordinator, that were frozen or lost in the measurement window.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub interruptions: Vec<Interruption>,
     /// The closed-loop rate that shares of a rate refer to, operations a second, if it was measured.
     pub calibrated_per_second: Option<f64>,
     /// Seconds that buyers waited for our own recorder, all together: load limited by the harness.
@@ -378,6 +387,8 @@ pub struct Statistics {
     pub(crate) sales: Spool<(Nanos, ())>,
     /// The totals, once all events are observed. They take a pass over the operations.
     totals: Option<LoadResult>,
+    /// Which buyers each driver had.
+    pub(crate) drivers: Vec<DriverInfo>,
     /// What decides when operations start, if the scenario says.
     pub model: Option<LoadModel>,
     traffic: Traffic,
@@ -404,6 +415,7 @@ pub struct Statistics {
     orders_sold: FxHashMap<u32, u64>,
     /// How long writes took to reach watches.
     pub(crate) deliveries: Deliveries,
+    pub(crate) connections: Connections,
     attempts: Attempts,
     resends: Resends,
     /// How the load went, as it was recorded about once a second.
@@ -448,6 +460,7 @@ impl Statistics {
         self.attempts.observe(event, class);
         self.resends.observe(event, class);
         self.deliveries.observe(event, class);
+        self.connections.observe(event);
         self.environment_failures.observe(event, &self.timeline);
         if let Some(request) = FailedRequest::of(event)
             && self.timeline.began(Phase::Measurement).is_some()
@@ -495,6 +508,11 @@ impl Statistics {
         self.outcomes.script_copies = self.concurrency.script_copies;
         self.in_flight = std::mem::take(&mut self.concurrency).curve();
         self.sold_out_at = sold_out_at;
+        let buyers =
+            |driver: DriverIndex| self.drivers.get(usize::from(driver.position)).map(|info| info.buyers.clone()).unwrap_or_default();
+        let lost =
+            self.resources.drivers.last_reports().map(|(driver, last_report)| LostDriver { driver, buyers: buyers(driver), last_report });
+        self.operations.lost = lost.collect();
         for sample in self.operations.take_remaining(&self.samples, self.timeline.last) {
             // An order that was placed but never closed is unknown.
             if sample.purpose == Purpose::Purchase && sample.outcome == Outcome::Unfinished {

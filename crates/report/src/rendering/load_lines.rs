@@ -58,15 +58,25 @@ pub(crate) fn overview(result: &RunResult, is_short: bool) -> Vec<Line> {
         lines.push(("Attempts", Vec::from_iter(attempts(load).filter(|_| result.faults.is_empty()))));
         let is_limited = load.has_one_buyer() || load.script_copies.is_some() && result.faults.is_empty();
         lines.push(("Concurrency", Vec::from_iter(concurrency(load).filter(|_| !is_short || is_limited))));
-        lines.push(("Clocks", Vec::from_iter(placement::clocks(&result.drivers))));
+        lines.push(("Connections", Vec::from_iter(placement::connections(result).filter(|_| has_many_connections(result) && !is_short))));
+        lines.push(("Interrupted", Vec::from_iter(placement::interruptions(result))));
+        lines.push(("Clocks", Vec::from_iter(placement::clocks(&result.drivers, result.watchers.is_some()))));
         lines.extend(incidents::lines(result).into_iter().map(|(label, sentence)| (label, vec![sentence])));
     } else if result.sources().has_orders {
         lines.push(("Load", vec![stopped_before_load(&result.checks)]));
     }
+    lines.extend(
+        placement::layout(result).into_iter().enumerate().map(|(index, line)| (if index == 0 { "Layout" } else { "" }, vec![line])),
+    );
     lines.push(("Watchers", result.watchers.iter().map(|watchers| watchers.sentence()).collect()));
     lines.push(("Leases", Vec::from_iter(result.lease_expiry.as_ref().map(|expiry| expiry.sentence()))));
     lines.retain(|(_, parts)| !parts.is_empty());
     lines
+}
+
+/// Whether the load had more connections than the usual one for each member.
+fn has_many_connections(result: &RunResult) -> bool {
+    result.load.connections.is_some_and(|connections| connections.requested > result.members.len() as u64)
 }
 
 /// Why the load was as fast as it was. Unlike the overview, these lines are inferred.
@@ -99,6 +109,7 @@ pub(crate) fn details(result: &RunResult) -> Vec<Line> {
     lines.push(("Causes", Vec::from_iter((!rejections.is_empty()).then(|| format!("of failed or declined orders: {rejections}")))));
     lines.push(("Unknown", Vec::from_iter(unknown_orders(load).filter(|_| result.sources().api.is_none()))));
     lines.extend(load.members.map(|mode| ("Clients", vec![clients(mode).to_owned()])));
+    lines.push(("Connections", Vec::from_iter(placement::connections(result).filter(|_| !has_many_connections(result)))));
     // After an incident, the overview shows the outage.
     lines.push(("Outage", Vec::from_iter(outage(result).filter(|_| incidents::lines(result).is_empty()))));
     lines.extend(load.start_lateness.as_ref().map(|lateness| ("Start delay", vec![lateness.sentence()])));

@@ -16,6 +16,7 @@ use crate::deciding::statement::web_shop;
 use crate::deciding::terms::time_scale_note;
 use crate::deciding::waivers;
 use crate::measuring::availability::AvailabilityResult;
+use crate::measuring::bottleneck::has_saturated_thread;
 use crate::measuring::figure::Figure;
 use crate::measuring::latency::{Clock, LatencyLine, Statistic, Timed};
 use crate::measuring::upgrade;
@@ -187,7 +188,14 @@ struct Summary<'run> {
 
 impl<'run> Summary<'run> {
     fn new(result: &'run RunResult, format: Format, screen: Screen) -> Self {
-        Self { result, format, screen, shows_diagnoses: is_about_speed(result), is_short: false, blocks: Vec::new() }
+        Self {
+            result,
+            format,
+            screen,
+            shows_diagnoses: is_about_speed(result) || has_saturated_thread(&result.resources),
+            is_short: false,
+            blocks: Vec::new(),
+        }
     }
 
     fn write(self) -> String {

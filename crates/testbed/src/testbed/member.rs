@@ -164,6 +164,8 @@ impl Member {
     pub async fn start(&self) -> Result<(), TestbedError> {
         let _one_at_a_time = self.starting.lock().await;
         self.check_ended()?;
+        // Otherwise a driver's response from the new process could precede the end of the old one in the history.
+        self.lifecycle.sink.outlast_clock_error().await;
         self.runner.start(&self.lifecycle).await
     }
 

@@ -123,6 +123,15 @@ impl Transport {
         Channel::Custom(BoxCloneSyncService::new(service_fn(move |request| Arc::clone(&self).forward(request))))
     }
 
+    /// Connects now instead of for the first call.
+    pub async fn connect(&self) -> Result<(), TransportError> {
+        self.connection().await.map(drop)
+    }
+
+    pub fn has_token(&self) -> bool {
+        self.token.lock().is_some()
+    }
+
     /// Sets etcd's auth token for all further calls.
     pub fn set_token(&self, token: HeaderValue) {
         *self.token.lock() = Some(token);

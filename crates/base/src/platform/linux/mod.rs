@@ -18,6 +18,7 @@ use nix::errno::Errno;
 use nix::fcntl::{FallocateFlags, fallocate};
 use nix::mount::{MntFlags, umount2};
 use nix::sys::prctl;
+use nix::sys::resource::UsageWho;
 use nix::sys::signal::Signal;
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid, waitpid};
 use socket2::SockRef;
@@ -93,6 +94,10 @@ impl Platform for Linux {
 
     fn cpu_times(&self) -> Option<CpuTimes> {
         proc::cpu_times(&fs::read_to_string("/proc/stat").ok()?)
+    }
+
+    fn thread_cpu_us(&self) -> Option<u64> {
+        super::cpu_us(UsageWho::RUSAGE_THREAD)
     }
 
     fn resident_bytes(&self) -> Option<u64> {

@@ -36,6 +36,8 @@ const RESPONSE_MAX: Duration = Duration::from_secs(10);
 const EVENTS_MAX: usize = 256;
 /// Slow watches that are open at the same time, beside the others: they need seconds to fall behind.
 const SLOW_MAX: usize = 3;
+/// There is at most one of them for this many others, so that drivers divide them too.
+const OTHERS_PER_SLOW: usize = 8;
 /// How often in a row a watch is requested with a new token: that one may be revoked, too.
 const RENEWALS_MAX: u32 = 4;
 
@@ -481,7 +483,8 @@ impl WatchManager {
 
     /// Closes the oldest of the slow watches, or of the others, if there is no room for one more.
     async fn make_room(&mut self, is_slow: bool) {
-        let open_max = if is_slow { SLOW_MAX } else { self.settings.open_max.max(1) as usize };
+        let others = self.settings.open_max.max(1) as usize;
+        let open_max = if is_slow { others.div_ceil(OTHERS_PER_SLOW).min(SLOW_MAX) } else { others };
         let alike = || self.watchers().filter(|watcher| watcher.delivery.is_slow == is_slow && !watcher.is_held);
         if alike().count() < open_max {
             return;

@@ -5,7 +5,7 @@ use itertools::Itertools;
 
 use super::follow_on::Triggers;
 use crate::core::anomalies::{add_faults_in_force, by_time};
-use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::anomaly_kind::{AnomalyKind, Symptom};
 use crate::core::cause::Cause;
 use crate::core::check::{Basis, CheckInfo, End};
 use crate::core::shared_cluster::{SharedMeaning, SharedScope};
@@ -50,8 +50,13 @@ impl Consequences<'_> {
                 }
             }
             if let (Basis::OwnKeys, Some((revision, keys))) = (info.basis, &first_foreign_write) {
-                blame_from_revision(finding, *revision, &Cause::ForeignWrite { revision: *revision });
-                downgrade_pass(finding, format!("Another client wrote under the prefix: {keys}, at revision {revision}."));
+                // The last writes of a lost driver cannot be told from those of another client.
+                let (cause, who) = match self.lost_driver() {
+                    Some(driver) => (Cause::LostDriver { driver: driver.clone() }, format!("The lost driver {driver} or another client")),
+                    None => (Cause::ForeignWrite { revision: *revision }, "Another client".to_owned()),
+                };
+                blame_from_revision(finding, *revision, &cause);
+                downgrade_pass(finding, format!("{who} wrote under the prefix: {keys}, at revision {revision}."));
             }
             if let (Basis::Log | Basis::OwnKeys | Basis::Audits, Some(keys @ 1..)) = (info.basis, self.end.log.keys_before) {
                 blame_from_revision(finding, Revision::MIN, &Cause::EarlierKeys);
@@ -206,17 +211,27 @@ impl Consequences<'_> {
         }
     }
 
-    /// Makes a finding unknown if a load driver was lost, because its last requests may have been applied but are not in the history.
-    /// Checks that rely only on the members or on recorded responses are not affected.
+    fn lost_driver(&self) -> Option<&String> {
+        self.flaws.iter().find_map(|flaw| if let RecordFlaw::DriverLost { driver, .. } = flaw { Some(driver) } else { None })
+    }
+
+    /// Withdraws a pass if a load driver was lost, because its last requests may have been applied but are not in the history. It also
+    /// blames the loss for every anomaly that such a request might excuse. Checks that rely only on the members or on recorded responses
+    /// are not affected.
     fn blame_lost_driver(&self, finding: &mut Finding) {
-        if matches!(self.basis_of(finding), Some(Basis::Deliveries | Basis::EarlierResponses | Basis::MemberLogs)) {
+        let Some((driver, info)) = self.lost_driver().zip(self.check_of(finding)) else { return };
+        if matches!(info.basis, Basis::Deliveries | Basis::EarlierResponses | Basis::MemberLogs | Basis::Protocol) {
             return;
         }
-        let lost = self.flaws.iter().find_map(|flaw| if let RecordFlaw::DriverLost { driver, .. } = flaw { Some(driver) } else { None });
-        let Some(driver) = lost else { return };
-        blame_from_revision(finding, Revision::MIN, &Cause::LostDriver { driver: driver.clone() });
-        finding.verdict = Verdict::Unknown;
-        finding.reason = Some(format!("It needs every request, and the last ones of driver {driver} are missing."));
+        let is_proof = |kind: &AnomalyKind| kind.is_proved_by_data || kind.shows == Some(Symptom::MembersDiffer);
+        let stands = |group: &AnomalyGroup| kind_of(info, group).is_some_and(is_proof);
+        for group in finding.anomalies.iter_mut().filter(|group| !stands(group)) {
+            blame_group(group, &Cause::LostDriver { driver: driver.clone() });
+        }
+        if !finding.anomalies.iter().any(|group| stands(group) && group.cause.as_ref().is_none_or(Cause::is_violation)) {
+            finding.verdict = Verdict::Unknown;
+            finding.reason = Some(format!("It needs every request, and the last ones of driver {driver} are missing."));
+        }
     }
 
     /// Adds a sentence to each anomaly that says which load drivers placed its orders.

@@ -34,10 +34,11 @@ use ticketcd_history::run_info::RunInfo;
 
 pub use self::losses::{Loss, Losses, LostWrite};
 pub use self::timeline::Timeline;
+use crate::core::cause::Cause;
 use crate::core::check::Check;
 use crate::core::engine::{Judge, Judgement};
 pub use crate::core::recorded_restore::RecordedRestore;
-use crate::core::verdict::{Finding, Verdict};
+use crate::core::verdict::{AnomalyGroup, Finding, Verdict};
 
 /// The survivor that these steps of a recovery shut down without having to kill it.
 fn stopped_survivor(actions: &[FaultAction]) -> Option<MemberIndex> {
@@ -90,7 +91,7 @@ impl<'run> RunJudge<'run> {
     /// Returns the verdict on the run in `directory`, whose files have these `flaws`.
     ///
     /// # Errors
-    /// When the history of a run with restores cannot be read again.
+    /// When the history of a run with restores, or with a lost driver, cannot be read again.
     pub fn finish(self, directory: &Path, flaws: Vec<RecordFlaw>) -> Result<Judgement, HistoryError> {
         self.finish_with(Some(directory), flaws, |observe| read_again(directory, observe))
     }
@@ -108,7 +109,19 @@ impl<'run> RunJudge<'run> {
             let mut timeline = Timeline::after(&self.restores[..count]);
             read(&mut |events| judge.observe_batch(&Arc::new(timeline.rewrite(events))))?;
         }
-        let mut judgement = judge.finish_flawed(directory, flaws);
+        let mut judgement = judge.finish_flawed(directory, flaws.clone());
+        if judgement.findings.iter().flat_map(|finding| &finding.anomalies).any(is_excused_by_lost_driver) {
+            // No request is missing before the loss, so that part is judged by itself, like a truncated record.
+            let (mut judge, mut is_whole) = (Judge::in_parallel(self.info, (self.make_checks)(self.info)), true);
+            read(&mut |events| {
+                let before = events.iter().take_while(|event| {
+                    is_whole &= !matches!(event, Event::DriverLost(_));
+                    is_whole
+                });
+                judge.observe_batch(&Arc::new(before.cloned().collect()));
+            })?;
+            judge.finish_flawed(None, flaws).findings.into_iter().for_each(|before| keep_proofs(&mut judgement.findings, before));
+        }
         for finding in earlier {
             add_earlier_finding(&mut judgement.findings, finding);
         }
@@ -123,6 +136,22 @@ impl<'run> RunJudge<'run> {
 /// When the history cannot be read.
 pub fn read_again(directory: &Path, observe: &mut dyn FnMut(&[Event])) -> Result<(), HistoryError> {
     ReadAhead::new(HistoryReader::open(&RunDir::new(directory).history())?).try_for_each(|events| events.map(|events| observe(&events)))
+}
+
+fn is_excused_by_lost_driver(group: &AnomalyGroup) -> bool {
+    matches!(group.cause, Some(Cause::LostDriver { .. }))
+}
+
+/// Puts the violations that a check had found before a driver was lost in the place of the doubtful anomalies of their kinds.
+fn keep_proofs(findings: &mut [Finding], before: Finding) {
+    let is_same = |finding: &&mut Finding| finding.name == before.name && before.verdict == Verdict::Violation;
+    let Some(finding) = findings.iter_mut().find(is_same) else { return };
+    for proof in before.anomalies.into_iter().filter(|group| group.cause.as_ref().is_none_or(Cause::is_violation)) {
+        if let Some(doubtful) = finding.anomalies.iter_mut().find(|group| group.kind == proof.kind && is_excused_by_lost_driver(group)) {
+            *doubtful = proof;
+            (finding.verdict, finding.reason) = (Verdict::Violation, None);
+        }
+    }
 }
 
 /// Adds what a check found in a timeline that a restore ended. Such a timeline has no audit, so its lack of evidence means nothing.

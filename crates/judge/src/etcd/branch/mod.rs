@@ -36,9 +36,9 @@ pub static CHECK: CheckInfo = CheckInfo {
 };
 
 pub static COMPARE_IGNORED: AnomalyKind =
-    AnomalyKind::new("guard_ignored", "A transaction took its success branch although one of its compares did not hold.");
+    AnomalyKind::new("guard_ignored", "A transaction took its success branch although one of its compares did not hold.").proved_by_data();
 static COMPARES_HELD: AnomalyKind =
-    AnomalyKind::new("guards_held", "A transaction took its failure branch although all of its compares held.");
+    AnomalyKind::new("guards_held", "A transaction took its failure branch although all of its compares held.").proved_by_data();
 
 #[derive(Default)]
 pub struct Branch {

@@ -89,9 +89,11 @@ pub static UNACKNOWLEDGED_LOST: Evidence = Evidence::new(&CHECK, "unacknowledged
 pub static CANCELLATIONS_LOST: Evidence = Evidence::new(&CHECK, "cancellations_lost");
 
 pub static LOST_ORDER: AnomalyKind = AnomalyKind::new("lost_order", "An acknowledged order or cancellation is missing from the data.")
-    .with_details("Append to the user's purchases as they were read, and compare that key's mod_revision in the transaction.");
+    .with_details("Append to the user's purchases as they were read, and compare that key's mod_revision in the transaction.")
+    .proved_by_data();
 pub static DUPLICATE_ORDER: AnomalyKind = AnomalyKind::new("duplicate_order", "An order was bought more than once.")
-    .with_details("When a response is lost, resend the same transaction with the same compares, or look for the order first.");
+    .with_details("When a response is lost, resend the same transaction with the same compares, or look for the order first.")
+    .proved_by_data();
 pub static PHANTOM_ORDER: AnomalyKind =
     AnomalyKind::new("phantom_order", "The data contains a purchase that no buyer in this run ordered.")
         .with_details("Record a purchase under the id of its order, and invent no others.");
@@ -107,12 +109,14 @@ pub static DIVERGENT_ORDER: AnomalyKind =
     AnomalyKind::new("divergent_order", "A purchase exists on some members and is missing on others.")
         .with_details("Look at the findings of the checks `replicas` and `divergence`, because a shop cannot make members differ.");
 pub static CANCELLED_TWICE: AnomalyKind = AnomalyKind::new("cancelled_twice", "An order was cancelled twice.")
-    .with_details("Look for an earlier cancellation first, and compare the purchases' mod_revision in the transaction.");
+    .with_details("Look for an earlier cancellation first, and compare the purchases' mod_revision in the transaction.")
+    .proved_by_data();
 pub static CANCELLED_UNBOUGHT: AnomalyKind =
     AnomalyKind::new("cancelled_unbought", "An order was cancelled although it had never been bought.")
         .with_details("Cancel only an order that is in the user's purchases.");
 pub static UNREADABLE_VALUE: AnomalyKind = AnomalyKind::new("unreadable_value", "The shop stored a value that cannot be read.")
-    .with_details("Keep the format in docs/reference/strategies.md, with whole quantities and prices of at most two decimals.");
+    .with_details("Keep the format in docs/reference/strategies.md, with whole quantities and prices of at most two decimals.")
+    .proved_by_data();
 pub static WRONG_SEATS: AnomalyKind =
     AnomalyKind::new("wrong_seats", "An order's purchase record, its seat keys and its receipt do not name the same seats.")
         .with_details("Write the seats' keys in the transaction that records the purchase, and confirm the seats that the record lists.");

@@ -24,9 +24,7 @@ pub(super) fn overwritten(buyer: &str, since: Revision, removed: Revision, at: N
 /// The buyer was told that the order was sold, or the log has it, but it is missing where `finding` says.
 pub(super) fn missing(buyer: &str, order: &Order, finding: &str) -> AnomalyTable {
     let (first, was) = match order.acknowledgement {
-        Acknowledgement::Sold => {
-            (told(buyer, order, order.acknowledged_revision, "is told that the order is sold"), "confirmed to its buyer")
-        }
+        Acknowledgement::Sold => (told(buyer, order, order.acknowledged_revision, "gets a confirmation"), "confirmed to its buyer"),
         _ => (written(buyer, order.log_revision), "written"),
     };
     table(&format!("An order that had been {was} is missing."), vec![first, step("etcd".to_owned(), 0, finding, "0", "should be 1")])

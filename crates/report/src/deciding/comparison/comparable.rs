@@ -94,6 +94,12 @@ pub enum Mismatch {
         /// The run's directory.
         directory: String,
     },
+    /// A driver or the coordinator was frozen or lost.
+    #[error("a process of {directory} was frozen or lost: its figures include ticketcd's own delay")]
+    DriverInterrupted {
+        /// The run's directory.
+        directory: String,
+    },
     /// Other programs took a large share of the machine's processor time meanwhile.
     #[error("{directory} was disturbed: other programs took {} of the CPU time", percent(*.share))]
     Disturbed {
@@ -115,7 +121,11 @@ impl Mismatch {
     pub(crate) fn is_in_setup(&self) -> bool {
         match self {
             Self::SidesDiffer(_) | Self::RunsOfOneSideDiffer { .. } | Self::Repeated { .. } => true,
-            Self::Invalid { .. } | Self::Interrupted { .. } | Self::Slowed { .. } | Self::Disturbed { .. } => false,
+            Self::Invalid { .. }
+            | Self::Interrupted { .. }
+            | Self::Slowed { .. }
+            | Self::DriverInterrupted { .. }
+            | Self::Disturbed { .. } => false,
         }
     }
 }
@@ -191,6 +201,7 @@ pub(super) fn examine(baseline: &Side, candidate: &Side, is_intended: impl Fn(&D
         mismatches.extend((run.result.verdict == RunVerdict::Invalid).then(|| Mismatch::Invalid { directory: directory() }));
         mismatches.extend((run.result.interrupted || run.result.stopped_early).then(|| Mismatch::Interrupted { directory: directory() }));
         mismatches.extend(run.result.was_slowed().then(|| Mismatch::Slowed { directory: directory() }));
+        mismatches.extend(run.result.was_interrupted_by_driver().then(|| Mismatch::DriverInterrupted { directory: directory() }));
         mismatches.extend(disturbed.map(|share| Mismatch::Disturbed { directory: directory(), share }));
         mismatches.extend(is_repeated.then(|| Mismatch::Repeated { directory: directory() }));
     }

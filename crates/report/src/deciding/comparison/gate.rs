@@ -97,6 +97,8 @@ pub enum GateReason {
     CutShort,
     /// ticketcd slowed the run's load down.
     Slowed,
+    /// A driver of the run was lost or paused during the load.
+    DriverInterrupted,
     /// Other programs disturbed the run.
     Disturbed,
     /// The run's rate had not settled.
@@ -184,6 +186,7 @@ fn check_run(run: &Run, subject: GateSubject, is_forced: bool) -> GateCheck {
         Violation | ObjectiveMissed | ProgramFailed if subject == GateSubject::Candidate => (GateOutcome::Failed, verdict),
         _ if result.interrupted || result.stopped_early => (GateOutcome::Undecided, GateReason::CutShort),
         _ if result.was_slowed() => (GateOutcome::Undecided, GateReason::Slowed),
+        _ if result.was_interrupted_by_driver() => (GateOutcome::Undecided, GateReason::DriverInterrupted),
         Unknown | Invalid | ProgramFailed => (GateOutcome::Undecided, verdict),
         _ if !is_forced && disturbance(&result.resources, result.members.len()).is_some() => {
             (GateOutcome::Undecided, GateReason::Disturbed)

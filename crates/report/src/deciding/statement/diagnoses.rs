@@ -48,6 +48,9 @@ impl fmt::Display for Limit<'_> {
             Self::OwnCpu(share) => {
                 format!("ticketcd: it got too little CPU time and spent {} of the time waiting for a CPU", percent(share))
             }
+            Self::OwnThread { work, share } => {
+                format!("ticketcd: the one thread of its {work} used {} of a CPU, so etcd may be faster than this", percent(share))
+            }
             Self::MemberCpu { member, share, processors } => {
                 format!("the members' CPU time: {} used {} of its {}", member.name, percent(share), counted(processors, "CPU"))
             }

@@ -6,11 +6,13 @@ use itertools::Itertools as _;
 use ticketcd_base::settings::metric::Unit;
 use ticketcd_base::settings::types::Objective;
 use ticketcd_base::settings::units::Bound;
+use ticketcd_history::run_info::PodInfo;
 
 use crate::deciding::objective_result::ObjectiveOutcome;
 use crate::measuring::disk_latency::BucketBounds;
+use crate::measuring::drivers::Interruption;
 use crate::measuring::figure::{Figure, Measured, NotMeasured, Precision, Timeout, Unfinished};
-use crate::numbers::{MIB, count, counted, list, with_unit};
+use crate::numbers::{MIB, count, counted, list, milliseconds, seconds, with_unit};
 
 pub(crate) struct Judged<'run> {
     pub(crate) objective: &'run Objective,
@@ -36,6 +38,17 @@ pub(crate) enum Void {
 /// `put.response.p99 during fault 1`.
 pub(crate) fn name(metric: &str, phase: &str) -> String {
     if phase == "steady" { metric.to_owned() } else { format!("{metric} {phase}") }
+}
+
+/// `driver d1 on node3 was frozen for 5.0 s`.
+pub(crate) fn interrupted(interruption: &Interruption, node: Option<&String>) -> String {
+    let Interruption { process, start_seconds, seconds: length, is_lost } = interruption;
+    let who = if process == PodInfo::COORDINATOR { "the coordinator".to_owned() } else { format!("driver {process}") };
+    let place = node.map(|node| format!(" on {node}")).unwrap_or_default();
+    match is_lost {
+        true => format!("{who}{place} was lost at {}", seconds(*start_seconds)),
+        false => format!("{who}{place} was frozen for {}", milliseconds(length * 1e3)),
+    }
 }
 
 impl fmt::Display for Judged<'_> {
@@ -99,7 +112,7 @@ impl fmt::Display for NotMeasured {
             Self::NoLatency => "no such operation completed in that phase",
             Self::NothingTimed => "every such operation in that phase failed, was declined or was shed",
             Self::NoDuration => "the load has no duration",
-            Self::NoSearch => "the load has not searched for it (load.arrivals.search)",
+            Self::NoSearch => "the load completed no step of a search for it (load.arrivals.search)",
             Self::NoRequest => "the load sent no write and no linearizable read in that phase",
             Self::NoLeaderReported => "none of the members that were sampled reported itself as the leader",
             Self::NoExpiry => "no lease expiry could be timed, which takes a lease with keys on a cluster that ticketcd started",

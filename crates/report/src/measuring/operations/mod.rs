@@ -10,6 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::{Clock, Timed};
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose, RejectionCause};
+use ticketcd_history::driver::DriverIndex;
 use ticketcd_history::event::{Event, Phase};
 use ticketcd_history::{MemberIndex, Nanos, OrderKey};
 
@@ -239,6 +240,15 @@ pub struct Operations {
     failures: Failures,
     attribution: Attribution,
     shed: ShedOperations,
+    /// The drivers that were lost.
+    pub(crate) lost: Vec<LostDriver>,
+}
+
+/// Nothing is known of a lost driver's operations after its last report.
+pub(crate) struct LostDriver {
+    pub(crate) driver: DriverIndex,
+    pub(crate) buyers: Range<u32>,
+    pub(crate) last_report: Nanos,
 }
 
 impl Operations {
@@ -277,12 +287,18 @@ impl Operations {
     /// The operations of the measurement window that have not ended, as if the record ended `now`.
     pub(crate) fn in_flight(&self, now: Nanos) -> Vec<Sample> {
         let (of_orders, of_requests) = self.attribution.waiting();
-        let orders = self.open.iter().map(|(order, open)| (*open, of_orders.get(order).copied()));
+        let known_until =
+            |is_own: &dyn Fn(&LostDriver) -> bool| self.lost.iter().find(|lost| is_own(lost)).map_or(now, |lost| lost.last_report);
+        let orders = self.open.iter().map(|(order, &(purpose, due, sent))| {
+            let until = known_until(&|lost| lost.buyers.contains(&order.buyer));
+            Sample::new(purpose, due, sent, until, false).at_member(of_orders.get(order).copied())
+        });
         // Other operations are recorded only when they end, so a request without a response is all that shows them.
-        let others = self.failures.outstanding_queries();
-        let others = others.map(|(purpose, sent)| ((purpose, sent, sent), of_requests.get(&(purpose, sent)).copied()));
-        let unfinished =
-            orders.chain(others).map(|((purpose, due, sent), member)| Sample::new(purpose, due, sent, now, false).at_member(member));
+        let others = self.failures.outstanding_queries().map(|(worker, purpose, sent)| {
+            let until = known_until(&|lost| DriverIndex::of_worker(worker) == Some(lost.driver));
+            Sample::new(purpose, sent, sent, until, false).at_member(of_requests.get(&(purpose, sent)).copied())
+        });
+        let unfinished = orders.chain(others);
         unfinished.filter(|sample| self.counts(sample.due)).map(|sample| sample.with_outcome(Outcome::Unfinished)).collect()
     }
 

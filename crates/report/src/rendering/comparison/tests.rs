@@ -211,7 +211,7 @@ fn strategies_and_builds_of_etcd_may_differ_and_are_named() {
 
 #[test]
 fn the_cpu_time_of_an_unmeasured_member_is_no_disturbance() {
-    let host = HostResources { processors: 2.0, busy_percent: 90.0, own_cpu_percent: 20.0, own_resident_mib: 0.0, own_late_share: 0.0 };
+    let host = HostResources { processors: 2.0, busy_percent: 90.0, own_cpu_percent: 20.0, ..HostResources::default() };
     let is_refused_with = |members| {
         let mut runs = [Made::new(1), Made::new(2)];
         for run in &mut runs {
@@ -231,7 +231,7 @@ fn what_is_not_comparable_is_refused_with_every_reason() {
     other.result.host.processors = 64;
     other.result.verdict = RunVerdict::Invalid;
     other.result.interrupted = true;
-    let host = HostResources { processors: 2.0, busy_percent: 90.0, own_cpu_percent: 20.0, own_resident_mib: 0.0, own_late_share: 0.0 };
+    let host = HostResources { processors: 2.0, busy_percent: 90.0, own_cpu_percent: 20.0, ..HostResources::default() };
     other.result.resources = ResourcesResult { host: Some(host), ..ResourcesResult::default() };
     let mismatches = compared(&[Made::new(1), Made::new(1)], &[other], false).unwrap_err();
     let texts: Vec<String> = mismatches.iter().map(ToString::to_string).collect();

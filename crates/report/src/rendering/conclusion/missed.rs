@@ -5,7 +5,7 @@ use ticketcd_base::settings::metric::{Metric, Resource, Unit};
 use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult, fault_of_phase};
 use crate::deciding::result::RunResult;
 use crate::measuring::availability::Outage;
-use crate::measuring::bottleneck::disturbance;
+use crate::measuring::bottleneck::{disturbance, has_saturated_thread};
 use crate::measuring::latency::line_of;
 
 /// Timers decide how long an outage lasts or how late a lease expires. Waiting for a CPU adds no more than this to them.
@@ -30,6 +30,9 @@ pub(super) fn advice(result: &RunResult) -> String {
         );
     }
     let advice = match disturbance(&result.resources, result.members.len()) {
+        _ if has_saturated_thread(&result.resources) => {
+            "ticketcd itself was the bottleneck, so lower the load or give it a faster CPU before you draw conclusions about etcd."
+        }
         Some(share) if misses.iter().all(|miss| miss.may_be_due_to_others(share, result)) => {
             "Other programs slowed this run down, so repeat it on a quiet machine before you draw conclusions."
         }

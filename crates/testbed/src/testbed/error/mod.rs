@@ -108,9 +108,11 @@ pub enum KubernetesError {
     #[error("the image {image} cannot be pulled: {reason}. Check its name, or set cluster.kubernetes.image_pull_secret")]
     NotPulled { image: String, reason: String },
     #[error(
-        "the pod of {role} cannot be scheduled: {reason}. Check its resources and storage class, or wait longer with cluster.kubernetes.schedule_timeout"
+        "the pod of {role} cannot be scheduled: {reason}. {}Check its resources and storage class, or wait longer with \
+         cluster.kubernetes.schedule_timeout",
+        limited_by(constraints)
     )]
-    Unschedulable { role: String, reason: String },
+    Unschedulable { role: String, reason: String, constraints: Vec<&'static str> },
     #[error("the pod of {role} did not start: {reason}")]
     NotStarted { role: String, reason: String },
     #[error(
@@ -164,6 +166,13 @@ pub enum RelayError {
     /// The text of the command's own error.
     #[error("{0}")]
     Failed(String),
+}
+
+fn limited_by(constraints: &[&str]) -> String {
+    match constraints {
+        [] => String::new(),
+        keys => format!("These settings under cluster.kubernetes limit its nodes, so add nodes or relax them: {}. ", keys.join(", ")),
+    }
 }
 
 fn quoted(reason: Option<&str>) -> String {

@@ -94,7 +94,8 @@ impl Deployment {
             let awaited = roles.iter().zip(&pods).filter(|(_, pod)| pod.and_then(Pod::address).is_none());
             let Some((role, pod)) = awaited.clone().next() else { return Ok(pods.into_iter().flatten().cloned().collect()) };
             let waited = began.elapsed();
-            for (role, pod) in awaited {
+            // The coordinator comes last, because it may only be waiting for a member.
+            for (role, pod) in awaited.sorted_by_key(|(role, _)| *role == COORDINATOR) {
                 self.check_progress(role, *pod, waited, &mut failing_pulls)?;
             }
             if waited > START_TIMEOUT {
@@ -124,7 +125,7 @@ impl Deployment {
         };
         match pod.start_failure() {
             Some(StartFailure::Unschedulable(reason)) if waited > self.manifests.settings.schedule_timeout.0 => {
-                Err(KubernetesError::Unschedulable { role, reason })
+                Err(KubernetesError::Unschedulable { constraints: self.manifests.constraints(&role), role, reason })
             }
             Some(StartFailure::NotPulled { image, reason, is_retried }) => {
                 let since = failing_pulls.entry((role, image.clone())).or_insert_with(Instant::now);

@@ -1,16 +1,19 @@
 //! The user's `kubectl`. It knows their kubeconfig, credential plugins and proxies as no library does, and costs no build time.
 
+use std::collections::BTreeMap;
 use std::io::{ErrorKind, Seek as _};
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, Stdio};
 
+use itertools::Itertools as _;
 use serde_json::{Value, json};
+use ticketcd_base::printable;
 use ticketcd_history::io_reason;
 
-use super::KubernetesError;
 use super::manifests::ROLE_LABEL;
 use super::pod::{Pod, clause};
-use crate::testbed::settings::Kubernetes;
+use super::{KubernetesError, object};
+use crate::testbed::settings::{Domain, Kubernetes};
 
 /// An API server that does not respond is reported in time. A stream has no such limit.
 const REQUEST_TIMEOUT: &str = "--request-timeout=15s";
@@ -101,6 +104,17 @@ impl Kubectl {
     pub(super) fn objects(&self, arguments: &[&str]) -> Result<Vec<Value>, KubernetesError> {
         let what = format!("list {}", arguments.join(" "));
         Ok(items(self.request(&what, &[&["get", "-o=json"], arguments].concat(), None)?))
+    }
+
+    /// The zone of each of these pods' nodes. Kubernetes 1.35 labels the pods with it; before that, the user must be allowed to read nodes.
+    pub fn zones<'pod>(&self, pods: impl Iterator<Item = &'pod Pod> + Clone) -> BTreeMap<String, String> {
+        let zone = |object: &Value| Some(printable::cell(object["metadata"]["labels"][Domain::Zone.label()].as_str()?));
+        let of_pods: Option<_> = pods.clone().map(|pod| Some((pod.node().to_owned(), zone(pod.object())?))).collect();
+        of_pods.unwrap_or_else(|| {
+            let arguments: Vec<&str> = ["nodes"].into_iter().chain(pods.map(Pod::node).unique()).collect();
+            let nodes = self.objects(&arguments).unwrap_or_default();
+            nodes.iter().filter_map(|node| Some((object::name(node).to_owned(), zone(node)?))).collect()
+        })
     }
 
     /// The last warning about an object, if there is one and the user may read it.

@@ -3,27 +3,33 @@
 //! The coordinator's Job owns the others. It ends when the command disconnects, or at its deadline, and Kubernetes then deletes it with
 //! all that it owns.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::driver::DriverIndex;
+use ticketcd_history::run_info::PodInfo;
 
 use super::KubernetesError;
+use super::affinity::{self, Members};
 use super::supervisor::{LOADER, PROGRAM};
 use crate::testbed::Cluster;
 use crate::testbed::settings::Kubernetes;
-use crate::testbed::settings::pod::Resources;
+use crate::testbed::settings::pod::{Resources, RoleSettings};
 
 /// Names the image of ticketcd where the settings do not.
 pub const IMAGE_VARIABLE: &str = "TICKETCD_IMAGE";
 
 /// The role of a pod, and the name of its container.
-pub const COORDINATOR: &str = "coordinator";
+pub const COORDINATOR: &str = PodInfo::COORDINATOR;
 pub(super) const DRIVER: &str = "driver";
+/// What all members have in common, whose roles are their names.
+pub(super) const MEMBER: &str = "member";
 
 pub(super) const ROLE_LABEL: &str = "ticketcd/role";
-const RUN_LABEL: &str = "ticketcd/run";
+pub(super) const RUN_LABEL: &str = "ticketcd/run";
+pub(super) const COMPONENT_LABEL: &str = "app.kubernetes.io/component";
 
 /// Where the coordinator and the drivers may write.
 pub const WORK_DIRECTORY: &str = "/work";
@@ -46,6 +52,8 @@ pub struct Manifests {
     /// Of the coordinator's Job. The other names begin with it.
     pub name: String,
     pub settings: Kubernetes,
+    /// The nodes of an existing cluster's members, once they have been looked up.
+    pub nodes_of_existing: Vec<String>,
     ticketcd_image: String,
     /// How many members the run starts, and their image.
     members: Option<(u8, String)>,
@@ -67,7 +75,7 @@ impl Manifests {
         let members =
             if cluster.exists() { None } else { Some((cluster.members, cluster.image.clone().ok_or(KubernetesError::NoEtcdImage)?)) };
         let name = format!("ticketcd-{:08x}", rand::random::<u32>());
-        Ok(Self { name, settings, ticketcd_image, members, drivers, deadline, token_digest })
+        Ok(Self { name, settings, nodes_of_existing: Vec::new(), ticketcd_image, members, drivers, deadline, token_digest })
     }
 
     /// All objects as one list. The owner has no uid before it is created.
@@ -131,7 +139,7 @@ impl Manifests {
             mounts.push(json!({ "name": "secret", "mountPath": SECRET_DIRECTORY, "readOnly": true }));
         }
         let command: Vec<&str> = [PROGRAM].into_iter().chain(arguments.iter().map(String::as_str)).collect();
-        let resources = self.resources(&self.settings.load_cpu, &self.settings.load_memory);
+        let resources = self.resources(role, &self.settings.load_cpu, &self.settings.load_memory);
         let mut container = self.container(role, &self.ticketcd_image, &command, &resources, mounts);
         container["env"] = json!([pod_ip(), { "name": "HOME", "value": WORK_DIRECTORY }, { "name": "TMPDIR", "value": WORK_DIRECTORY }]);
         json!({ "metadata": self.pod_metadata(role, json!({})), "spec": self.pod_spec(role, &container, volumes) })
@@ -140,18 +148,18 @@ impl Manifests {
     /// A bare pod: no controller may replace or restart a member behind the run's back.
     fn member(&self, member: MemberIndex, image: &str, owner_uid: &str) -> Value {
         let role = member.name();
-        let resources = self.resources(&self.settings.member_cpu, &self.settings.member_memory);
+        let resources = self.resources(MEMBER, &self.settings.member_cpu, &self.settings.member_memory);
         let supervisor = json!({ "name": "supervisor", "mountPath": SUPERVISOR_DIRECTORY });
         let install = [PROGRAM, "pod", "install", SUPERVISOR_DIRECTORY];
         let install = self.container("install", &self.ticketcd_image, &install, &resources, vec![supervisor.clone()]);
         let [loader, program] = [LOADER, PROGRAM].map(|file| format!("{SUPERVISOR_DIRECTORY}/{file}"));
-        let arguments = self.listening("member");
+        let arguments = self.listening(MEMBER);
         let loading = [loader.as_str(), "--library-path", SUPERVISOR_DIRECTORY, program.as_str()];
         let command: Vec<&str> = loading.into_iter().chain(arguments.iter().map(String::as_str)).collect();
         let mut etcd =
             self.container("etcd", image, &command, &resources, vec![supervisor, json!({ "name": "data", "mountPath": DATA_VOLUME })]);
         etcd["env"] = json!([pod_ip()]);
-        let mut spec = self.pod_spec("member", &etcd, vec![json!({ "name": "supervisor", "emptyDir": {} }), self.data_volume()]);
+        let mut spec = self.pod_spec(MEMBER, &etcd, vec![json!({ "name": "supervisor", "emptyDir": {} }), self.data_volume()]);
         spec["initContainers"] = json!([install]);
         spec["activeDeadlineSeconds"] = self.deadline.as_secs().into();
         let metadata = self.pod_metadata(&role, self.metadata(&format!("{}-{role}", self.name), &role, Some(owner_uid)));
@@ -170,11 +178,34 @@ impl Manifests {
         vec!["pod".to_owned(), what.to_owned(), "--listen=$(POD_IP)".to_owned(), format!("--token-digest={}", self.token_digest)]
     }
 
-    /// A pod avoids the nodes of its like most, and those of the run's other pods where there are more nodes.
+    fn settings_of(&self, component: &str) -> &RoleSettings {
+        match component {
+            COORDINATOR => &self.settings.coordinator,
+            DRIVER => &self.settings.drivers,
+            _ => &self.settings.members,
+        }
+    }
+
+    /// The settings that limit which nodes the pod with a role may run on.
+    pub(super) fn constraints(&self, role: &str) -> Vec<&'static str> {
+        let is_member = role.starts_with('m');
+        let (component, own) = match role {
+            COORDINATOR => (COORDINATOR, "coordinator"),
+            _ if is_member => (MEMBER, "members"),
+            _ => (DRIVER, "drivers"),
+        };
+        let settings = [
+            ("one_member_per", is_member && self.settings.one_member_per.is_some()),
+            ("separate_load", self.settings.separate_load),
+            (own, *self.settings_of(component) != RoleSettings::default()),
+            ("pod.node_selector", !self.settings.pod.node_selector.is_empty()),
+        ];
+        settings.into_iter().filter_map(|(key, is_set)| is_set.then_some(key)).collect()
+    }
+
     fn pod_spec(&self, component: &str, container: &Value, volumes: Vec<Value>) -> Value {
-        let avoid = |weight: u32, labels: Value| json!({ "weight": weight, "podAffinityTerm": { "topologyKey": "kubernetes.io/hostname", "labelSelector": { "matchLabels": labels } } });
-        let its_like = json!({ RUN_LABEL: self.name, "app.kubernetes.io/component": component });
-        let avoided = [avoid(100, its_like), avoid(10, json!({ RUN_LABEL: self.name }))];
+        let (all, own) = (&self.settings.pod, self.settings_of(component));
+        let members = self.members.as_ref().map_or(Members::Existing(&self.nodes_of_existing), |(count, _)| Members::Started(*count));
         let pull_secrets: Vec<Value> = self.settings.image_pull_secret.iter().map(|name| json!({ "name": name })).collect();
         json!({
             "restartPolicy": "Never",
@@ -183,9 +214,9 @@ impl Manifests {
             "enableServiceLinks": false,
             "imagePullSecrets": pull_secrets,
             "securityContext": self.security_context(),
-            "nodeSelector": self.settings.pod.node_selector,
-            "tolerations": self.settings.pod.tolerations,
-            "affinity": { "podAntiAffinity": { "preferredDuringSchedulingIgnoredDuringExecution": avoided } },
+            "nodeSelector": all.node_selector.iter().chain(&own.node_selector).collect::<BTreeMap<_, _>>(),
+            "tolerations": all.tolerations.iter().chain(&own.tolerations).collect::<Vec<_>>(),
+            "affinity": affinity::of(component, &self.name, &self.settings, members),
             "containers": [container],
             "volumes": volumes,
         })
@@ -222,13 +253,20 @@ impl Manifests {
     }
 
     /// The request and the limit of `cpu` and `memory` are equal: a measurement must not depend on what a node has to spare.
-    fn resources(&self, cpu: &Option<String>, memory: &Option<String>) -> Resources {
+    fn resources(&self, component: &str, cpu: &Option<String>, memory: &Option<String>) -> Resources {
         let mut resources = self.settings.pod.resources.clone();
         for (name, quantity) in [("cpu", cpu), ("memory", memory)] {
             let entry = quantity.clone().map(|quantity| (name.to_owned(), quantity));
             resources.requests.extend(entry.clone());
             resources.limits.extend(entry);
         }
+        // A role that names a resource replaces both its request and its limit, or the request might end up above the limit.
+        let own = self.settings_of(component).resources.clone();
+        for inherited in [&mut resources.requests, &mut resources.limits] {
+            inherited.retain(|name, _| !own.requests.contains_key(name) && !own.limits.contains_key(name));
+        }
+        resources.requests.extend(own.requests);
+        resources.limits.extend(own.limits);
         resources
     }
 
@@ -246,8 +284,8 @@ impl Manifests {
     }
 
     fn labels(&self, role: &str) -> Value {
-        let component = if [COORDINATOR, DRIVER].contains(&role) { role } else { "member" };
-        json!({ "app.kubernetes.io/name": "ticketcd", "app.kubernetes.io/component": component, RUN_LABEL: self.name, ROLE_LABEL: role })
+        let component = if [COORDINATOR, DRIVER].contains(&role) { role } else { MEMBER };
+        json!({ "app.kubernetes.io/name": "ticketcd", COMPONENT_LABEL: component, RUN_LABEL: self.name, ROLE_LABEL: role })
     }
 
     fn metadata(&self, name: &str, role: &str, owner_uid: Option<&str>) -> Value {
@@ -299,6 +337,31 @@ mod tests {
                 assert_eq!(container["imagePullPolicy"], "Never");
                 assert_eq!(container["resources"]["requests"], json!({ "ephemeral-storage": "20Gi", "cpu": cpu }));
             }
+        }
+    }
+
+    #[test]
+    fn each_role_adds_its_own_nodes_and_resources_to_those_of_all_pods() {
+        let settings = json!({
+            "ticketcd_image": "ticketcd",
+            "load_cpu": "1",
+            "pod": { "node_selector": { "arch": "amd64", "pool": "load" }, "tolerations": [{ "key": "test" }] },
+            "members": { "node_selector": { "pool": "etcd" }, "tolerations": [{ "key": "etcd" }] },
+            "coordinator": { "resources": { "requests": { "cpu": "4" } } },
+        });
+        let kubernetes = Some(serde_json::from_value(settings).unwrap());
+        let cluster = Cluster { members: 1, image: Some("etcd".to_owned()), kubernetes, ..Cluster::default() };
+        let list = Manifests::new(&cluster, 1, Duration::from_secs(60), String::new()).unwrap().list();
+        let expected = [
+            ("load", 1, json!({ "requests": { "cpu": "4" } })),
+            ("etcd", 2, json!({})),
+            ("load", 1, json!({ "requests": { "cpu": "1" }, "limits": { "cpu": "1" } })),
+        ];
+        for (object, (pool, tolerations, resources)) in list["items"].as_array().unwrap().iter().zip(expected) {
+            let spec = &object.pointer("/spec/template").unwrap_or(object)["spec"];
+            assert_eq!(spec["nodeSelector"], json!({ "arch": "amd64", "pool": pool }));
+            assert_eq!(spec["tolerations"].as_array().unwrap().len(), tolerations);
+            assert_eq!(spec["containers"][0]["resources"], resources);
         }
     }
 }

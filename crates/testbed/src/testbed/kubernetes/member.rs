@@ -4,8 +4,8 @@ use std::fs::OpenOptions;
 use std::io::{self, BufReader, PipeWriter, Write as _};
 use std::net::{IpAddr, Shutdown, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
 
 use async_trait::async_trait;
 use nix::sys::signal::Signal;
@@ -15,17 +15,14 @@ use ticketcd_history::{MemberIndex, io_reason};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
-use super::supervisor::{Greeting, HEARTBEAT, Notice, Request, SpawnError};
-use super::{CONTROL_PORT, KubernetesError};
+use super::supervisor::{Greeting, Notice, Request, SpawnError};
+use super::{CONTROL_PORT, KubernetesError, SILENCE_MAX};
 use crate::net::control::{self, Token};
 use crate::release::Reported;
 use crate::testbed::host::capped_log;
 use crate::testbed::lifecycle::Lifecycle;
 use crate::testbed::runner::MemberRunner;
 use crate::testbed::{Cluster, TestbedError};
-
-/// A supervisor that is silent for so long is lost.
-const SILENCE_MAX: Duration = HEARTBEAT.saturating_mul(20);
 
 /// Connects to the supervisor of a member, and returns what its etcd reports.
 pub(super) fn connect(index: MemberIndex, address: IpAddr, token: &Token, image: &str) -> Result<(TcpStream, Reported), KubernetesError> {
@@ -55,7 +52,7 @@ struct State {
 /// Dropping it ends the connection, and with that the pod.
 pub(super) struct PodMember {
     name: String,
-    supervisor: Mutex<TcpStream>,
+    supervisor: Arc<Mutex<TcpStream>>,
     start: Request,
     state: watch::Sender<State>,
 }
@@ -72,11 +69,19 @@ impl PodMember {
         let name = lifecycle.index.name();
         let notices = supervisor.try_clone().map_err(TestbedError::io(format!("read from the pod of {name}")))?;
         let state = watch::Sender::new(State::default());
-        let listener =
-            Listener { lifecycle, state: state.clone(), runtime: Handle::current(), log_path: log, awaited_log_texts, log: None };
+        let supervisor = Arc::new(Mutex::new(supervisor));
+        let listener = Listener {
+            supervisor: Arc::clone(&supervisor),
+            lifecycle,
+            state: state.clone(),
+            runtime: Handle::current(),
+            log_path: log,
+            awaited_log_texts,
+            log: None,
+        };
         thread::spawn(move || listener.run(notices));
         let variables = cluster.variables().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-        Ok(Self { name, supervisor: Mutex::new(supervisor), start: Request::Start { arguments, variables }, state })
+        Ok(Self { name, supervisor, start: Request::Start { arguments, variables }, state })
     }
 
     /// A request has a few hundred bytes at most, so this does not block.
@@ -143,6 +148,8 @@ impl MemberRunner for PodMember {
 
 /// Receives the notices of a supervisor, on a thread of its own.
 struct Listener {
+    /// To respond to its heartbeats.
+    supervisor: Arc<Mutex<TcpStream>>,
     lifecycle: Lifecycle,
     state: watch::Sender<State>,
     runtime: Handle,
@@ -183,7 +190,7 @@ impl Listener {
             }
             Notice::Paused(is_paused) => self.state.send_modify(|state| state.is_paused = is_paused),
             Notice::Exited(exit) => self.exited(exit),
-            Notice::Heartbeat => {}
+            Notice::Heartbeat => control::send(&mut *self.supervisor.lock(), &Request::Heartbeat)?,
         }
         Ok(())
     }

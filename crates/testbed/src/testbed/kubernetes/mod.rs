@@ -7,6 +7,7 @@
 //! member that was killed starts again on its data, at its address. Link proxies are in the coordinator, and only in the way of traffic
 //! that a fault of the plan shapes.
 
+mod affinity;
 mod deletion;
 mod deployment;
 mod existing;
@@ -51,6 +52,9 @@ use crate::release::{Reported, Version, known_bad};
 /// How long all pods of a run may take to run, their images pulled. A pod that nobody connects to ends a minute later.
 pub const START_TIMEOUT: Duration = Duration::from_secs(300);
 pub const UNUSED_TIMEOUT: Duration = Duration::from_secs(360);
+
+/// A process whose partner is silent for this long gives it up. A machine that loses power closes no connection.
+pub const SILENCE_MAX: Duration = Duration::from_secs(20);
 
 /// Where supervisors and drivers listen for the coordinator.
 pub const CONTROL_PORT: u16 = 7379;

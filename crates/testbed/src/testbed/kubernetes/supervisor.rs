@@ -1,4 +1,4 @@
-//! The first process of a member's pod. It runs etcd as the coordinator requests, and ends with the coordinator's connection.
+//! The first process of a member's pod. It runs etcd as the coordinator requests, and ends when the coordinator is gone.
 //!
 //! etcd's images have neither a shell nor a C library. So an init container [installs](install) this program in a volume of the pod,
 //! together with the libraries that it has loaded.
@@ -23,11 +23,12 @@ use ticketcd_base::platform;
 use ticketcd_history::io_reason;
 use ticketcd_history::member::ProcessExit;
 
+use super::{SILENCE_MAX, UNUSED_TIMEOUT};
 use crate::net::control;
 use crate::testbed::flags;
 
-/// How often a supervisor shows that it is there.
-pub(super) const HEARTBEAT: Duration = Duration::from_secs(1);
+/// How often a supervisor shows that it is there. The coordinator responds each time.
+const HEARTBEAT: Duration = Duration::from_secs(1);
 
 /// The names of this program and of the dynamic loader, where they are installed.
 pub(super) const PROGRAM: &str = "ticketcd";
@@ -40,6 +41,7 @@ const ETCD: &str = "etcd";
 pub(super) enum Request {
     Start { arguments: Vec<String>, variables: Vec<(String, String)> },
     Signal(i32),
+    Heartbeat,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -106,7 +108,7 @@ impl Coordinator {
     }
 }
 
-/// Serves the coordinator until it disconnects. The container ends with this process, and etcd with the container. Call it before
+/// Serves the coordinator until it disconnects or falls silent. The container ends with this process, and etcd with the container. Call it before
 /// there is a second thread.
 pub fn serve(mut stream: TcpStream) -> io::Result<()> {
     exit_on_termination()?;
@@ -120,8 +122,11 @@ pub fn serve(mut stream: TcpStream) -> io::Result<()> {
         }
     });
     let mut running = None;
+    // The coordinator responds to heartbeats only once it has connected to every pod, and started the members before this one.
+    stream.set_read_timeout(Some(UNUSED_TIMEOUT))?;
     while let Ok(request) = control::receive(&mut stream) {
         match request {
+            Request::Heartbeat => stream.set_read_timeout(Some(SILENCE_MAX))?,
             Request::Start { arguments, variables } => match etcd().args(arguments).envs(variables).stdout(Stdio::null()).spawn() {
                 Ok(child) => running = Some(follow(child, coordinator.clone())?),
                 Err(error) => coordinator.notify(&Notice::NotStarted(error.into()))?,

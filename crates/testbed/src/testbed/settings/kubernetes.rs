@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::problem::{Checked, Problem, between, span};
 use ticketcd_base::settings::units::Span;
 
-use super::pod::PodSettings;
+use super::pod::{PodSettings, RoleSettings};
 
 /// The longest that a pod may wait for a node or an image: all pods must run within five minutes.
 const TIMEOUT_MAX: Duration = Duration::from_secs(300);
@@ -53,6 +53,21 @@ pub struct Kubernetes {
     /// Settings that are merged into every pod of the run.
     #[serde(skip_serializing_if = "PodSettings::is_default")]
     pub pod: PodSettings,
+    /// Nodes and resources for the members.
+    #[serde(skip_serializing_if = "RoleSettings::is_default")]
+    pub members: RoleSettings,
+    /// Nodes and resources for the drivers.
+    #[serde(skip_serializing_if = "RoleSettings::is_default")]
+    pub drivers: RoleSettings,
+    /// Nodes and resources for the coordinator.
+    #[serde(skip_serializing_if = "RoleSettings::is_default")]
+    pub coordinator: RoleSettings,
+    /// Require every member to have a node or a zone of its own. By default, members only prefer different nodes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub one_member_per: Option<Domain>,
+    /// Require the coordinator and the drivers to run on other nodes than the members. By default, they only prefer that.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub separate_load: bool,
     /// Label selector for the pods of an existing etcd cluster, such as `"app=etcd"`. The run uses that cluster instead of starting one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,
@@ -63,6 +78,33 @@ pub struct Kubernetes {
     pub secret: Option<String>,
     /// The names of the keys in `secret`. Any that the Secret does not contain are ignored.
     pub secret_keys: SecretKeys,
+}
+
+/// What members must not share.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Domain {
+    /// A node.
+    Node,
+    /// A zone, which is the node label `topology.kubernetes.io/zone`.
+    Zone,
+}
+
+impl Domain {
+    /// The node label that has its name.
+    pub(crate) fn label(self) -> &'static str {
+        match self {
+            Self::Node => "kubernetes.io/hostname",
+            Self::Zone => "topology.kubernetes.io/zone",
+        }
+    }
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Node => "node",
+            Self::Zone => "zone",
+        }
+    }
 }
 
 /// The keys under which a Secret stores the etcd credentials.
@@ -101,6 +143,11 @@ impl Default for Kubernetes {
             schedule_timeout: Span::seconds(20),
             pull_timeout: Span::seconds(60),
             pod: PodSettings::default(),
+            members: RoleSettings::default(),
+            drivers: RoleSettings::default(),
+            coordinator: RoleSettings::default(),
+            one_member_per: None,
+            separate_load: false,
             selector: None,
             port: 2379,
             secret: None,

@@ -30,7 +30,7 @@ pub struct PeerLink {
 impl Cluster {
     /// Whether the members' traffic must go through link proxies to be delayed. A round trip of zero counts too, so that runs with and
     /// without latency differ in nothing else.
-    pub(in crate::testbed) fn has_peer_latency(&self) -> bool {
+    pub fn has_peer_latency(&self) -> bool {
         self.peer_round_trip.is_some() || !self.links.is_empty()
     }
 

@@ -14,7 +14,7 @@ use ticketcd_client::etcd::probe::Limits;
 use ticketcd_history::quantity::counted;
 
 pub use external::{External, Maintenance};
-pub use kubernetes::{Kubernetes, SecretKeys};
+pub use kubernetes::{Domain, Kubernetes, SecretKeys};
 pub use latency::PeerLink;
 
 use ticketcd_base::settings::limits;
@@ -394,6 +394,13 @@ impl Cluster {
         let settings = self.kubernetes.clone().unwrap_or_default();
         let unused = [("kubernetes.secret", settings.secret.is_some() && !self.exists())];
         refuse(&unused, "is for an existing cluster", "name its pods with --selector")?;
+        let of_members = [("kubernetes.members", !settings.members.is_default() && self.exists())];
+        refuse(&of_members, "is for members that the run starts", "remove it, because an existing cluster stays where it is")?;
+        let are_unknown = self.exists() && self.selector().is_none();
+        let apart =
+            [("kubernetes.one_member_per", settings.one_member_per.is_some()), ("kubernetes.separate_load", settings.separate_load)];
+        let apart = apart.map(|(key, is_set)| (key, is_set && are_unknown));
+        refuse(&apart, "needs to know the members' nodes", "name their pods with --selector instead of --endpoints")?;
         settings.check()
     }
 

@@ -41,6 +41,27 @@ pub struct PodSettings {
     pub image_pull_policy: Option<PullPolicy>,
 }
 
+/// Where the pods of one role run, and with which resources. These settings are added to those in `pod`, and take precedence.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct RoleSettings {
+    /// Labels that a node must have, such as `{ pool = "etcd" }`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub node_selector: BTreeMap<String, String>,
+    /// Node taints that these pods tolerate.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tolerations: Vec<Toleration>,
+    /// Resource requests and limits. They take precedence over `member_cpu`, `load_cpu` and the like too.
+    #[serde(skip_serializing_if = "Resources::is_empty")]
+    pub resources: Resources,
+}
+
+impl RoleSettings {
+    pub(super) fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
 /// A toleration, as in Kubernetes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]

@@ -91,7 +91,7 @@ fn a_slowed_run_is_not_comparable_without_a_gate_either() {
 
 #[test]
 fn a_disturbed_run_is_judged_only_with_force() {
-    let host = HostResources { processors: 2.0, busy_percent: 90.0, own_cpu_percent: 20.0, own_resident_mib: 0.0, own_late_share: 0.0 };
+    let host = HostResources { processors: 2.0, busy_percent: 90.0, own_cpu_percent: 20.0, ..HostResources::default() };
     let slow = [Made { milliseconds: 11, ..changed(2, |result| result.resources.host = Some(host.clone())) }];
     expect(gated(&[Made::new(1)], &slow, &[P99], false), 2, "--force");
     expect(gated(&[Made::new(1)], &slow, &[P99], true), 3, "purchase.response.p99 went from 5.6 ms to 12 ms");
