@@ -59,10 +59,10 @@ test-cluster test-extended test-waiting: install-stores
 test-extended: NEXTEST += --run-ignored only
 test-cluster test-extended test-waiting: export TICKETCD_TEST_RELEASES ?= $(shell find $(CURDIR)/$(RELEASES)/etcd -name etcd -type f 2>/dev/null | paste -sd, -)
 
-# Runs on a real Kubernetes of one node, which lives in namespaces of its own: it needs root, and the programs that tools/one-node names.
+# Runs on a real Kubernetes cluster, which lives in namespaces of its own. It needs root, and the programs that tools/several-nodes names.
 test-kubernetes: build
 	$(NEXTEST) --test kubernetes --no-run
-	tools/one-node $(TICKETCD) "$$($(TICKETCD) etcd install $(ETCD_GOOD))" $(NEXTEST) --test kubernetes $(TESTS)
+	tools/several-nodes $(TICKETCD) "$$($(TICKETCD) etcd install $(ETCD_GOOD))" $(NEXTEST) --test kubernetes $(TESTS)
 
 # Every stage, one after the other. The tests that mix releases find them through TICKETCD_TEST_RELEASES.
 test-all:

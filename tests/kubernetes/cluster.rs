@@ -1,8 +1,8 @@
-//! A namespace of the cluster of `tools/one-node`, and runs in it.
+//! A namespace of the cluster of `tools/several-nodes`, and runs in it.
 
 use std::fs::{self, File};
 use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::{Duration, Instant};
@@ -13,11 +13,31 @@ use crate::program::{Running, ticketcd, ticketcd_binary, unwrapped};
 
 pub const ETCD_IMAGE: &str = "localhost/etcd:test";
 
+/// Where `tools/several-nodes` keeps the cluster's files.
+fn state() -> PathBuf {
+    std::env::var_os("NODES_STATE").expect("run these tests with `make test-kubernetes`").into()
+}
+
+pub fn nodes() -> Vec<String> {
+    kubectl("get nodes -o=jsonpath={.items[*].metadata.name}", None).split(' ').map(str::to_owned).collect()
+}
+
+/// Gives an image another name on every node.
+pub fn tag_image(image: &str, name: &str) {
+    for node in nodes() {
+        let pid = fs::read_to_string(state().join(format!("{node}.pid"))).unwrap();
+        let mut ctr = Command::new("nsenter");
+        ctr.arg(format!("--mount=/proc/{}/ns/mnt", pid.trim())).args(["ctr", "--namespace=k8s.io", "images", "tag", image, name]);
+        let tagged = ctr.output().unwrap();
+        assert!(tagged.status.success(), "{tagged:?}");
+    }
+}
+
 /// Runs kubectl as the administrator, and returns what it printed.
 pub fn kubectl(arguments: &str, input: Option<&Value>) -> String {
-    // The tests create and delete what they like, so never on a cluster of somebody's own.
-    assert!(std::env::var_os("ONE_NODE_STATE").is_some(), "run these tests with `make test-kubernetes`");
     let mut command = Command::new("kubectl");
+    // The tests create and delete what they like, so never on a cluster of somebody's own.
+    command.env("KUBECONFIG", state().join("kubeconfig"));
     command.args(arguments.split(' ')).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();
     child.stdin.take().unwrap().write_all(input.map(Value::to_string).unwrap_or_default().as_bytes()).unwrap();
@@ -35,9 +55,9 @@ pub fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
-/// Kills the API server, and waits until `tools/one-node` has started another. See [`Namespace::await_other_tests`].
+/// Kills the API server, and waits until `tools/several-nodes` has started another. See [`Namespace::await_other_tests`].
 pub fn restart_api_server() {
-    let file = Path::new(&std::env::var_os("ONE_NODE_STATE").unwrap()).join("apiserver.pid");
+    let file = state().join("apiserver.pid");
     let pid = fs::read_to_string(&file).unwrap();
     assert!(Command::new("kill").args(["-KILL", pid.trim()]).status().unwrap().success());
     let is_ready = || Command::new("kubectl").args(["get", "--raw", "/readyz"]).output().unwrap().status.success();
@@ -87,6 +107,12 @@ impl Namespace {
 
     pub fn grant(&self, role: &str) {
         self.kubectl(&format!("create rolebinding {role} --role={role} --serviceaccount={}:user", self.name));
+    }
+
+    pub fn grant_reading_nodes(&self) {
+        let name = self.name;
+        kubectl(concat!("apply -f ", env!("CARGO_MANIFEST_DIR"), "/deploy/kubernetes/read-nodes.yaml"), None);
+        kubectl(&format!("create clusterrolebinding {name} --clusterrole=ticketcd-read-nodes --serviceaccount={name}:user"), None);
     }
 
     pub fn kubectl(&self, arguments: &str) -> String {

@@ -1,4 +1,4 @@
-//! Runs on a real Kubernetes of one node: `make test-kubernetes`. Each has the Role of `deploy/kubernetes` and no more, in a namespace
+//! Runs on a real Kubernetes cluster: `make test-kubernetes`. Each has the Role of `deploy/kubernetes` and no more, in a namespace
 //! that admits only `restricted` pods.
 
 #[path = "../support/agreement.rs"]
@@ -7,6 +7,7 @@ mod cleanup;
 mod cluster;
 mod deletion;
 mod existing;
+mod nodes;
 #[allow(dead_code, reason = "these tests need only a part of it")]
 #[path = "../support/program.rs"]
 mod program;
@@ -53,7 +54,8 @@ fn quickstart_passes_with_its_faults_and_leaves_nothing() {
     let namespace = Namespace::new("quickstart");
     let ended = namespace.start_in_pods("run", "run quickstart", &[]).end();
     ended.assert(0, "was the leader");
-    assert!(ended.printed.starts_with("Kubernetes context one-node (https://10.88.0.1:6443), namespace quickstart"), "{}", ended.printed);
+    let context = "Kubernetes context several-nodes (https://10.87.0.1:6443), namespace quickstart";
+    assert!(ended.printed.starts_with(context), "{}", ended.printed);
     assert_eq!(
         ended.result["faults"].as_array().unwrap().iter().map(|fault| &fault["kind"]).collect::<Vec<_>>(),
         ["kill", "partition", "lose_responses"]
@@ -172,8 +174,7 @@ fn pods_have_the_users_settings_and_outlast_a_failed_pull() {
         let context = json!({ "runAsNonRoot": true, "runAsUser": 1234, "seccompProfile": { "type": "RuntimeDefault" } });
         assert_eq!(pod["spec"]["securityContext"], context);
     }
-    let tagged = Command::new("ctr").args(["--namespace=k8s.io", "images", "tag", ETCD_IMAGE, "localhost/late:latest"]).output().unwrap();
-    assert!(tagged.status.success(), "{tagged:?}");
+    cluster::tag_image(ETCD_IMAGE, "localhost/late:latest");
     run.end().assert(0, "");
     namespace.await_nothing_left();
 }

@@ -56,7 +56,7 @@ pub fn await_ready(namespace: &Namespace, name: &str) {
     namespace.kubectl(&format!("rollout status statefulset/{name} --timeout=120s"));
 }
 
-/// Stable peer addresses for the three pods of a StatefulSet, on a node without DNS and Services: a port of the node for each.
+/// Stable peer addresses for the three pods of a StatefulSet, in a cluster without DNS and Services: a port of the control plane for each.
 pub struct PeerPorts {
     watch: Child,
 }
