@@ -1,11 +1,12 @@
-//! What it costs to split a load among drivers: the throughput of three beside one, and recording and checking the events of 32 beside
-//! those of one process.
+//! What it costs to split a load among drivers: the coordinator's work for each operation, the throughput of three drivers beside one, and
+//! recording and checking the events of 32 beside those of one process.
 //!
-//! `cargo bench --bench drivers -- [FILE] [ROUNDS] [EXPONENT]` prints the tables, and writes them into FILE if it has `drivers` markers.
+//! `cargo bench --bench drivers -- [FILE] [ROUNDS] [EXPONENT]` prints the tables, and writes them into FILE if it has markers for them.
 //! The synthetic run has 10^EXPONENT operations.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "it prints for developers")]
 
+mod coordinator;
 mod merging;
 #[path = "../driver/tables.rs"]
 mod tables;
@@ -30,6 +31,11 @@ fn main() {
     }
     let (document, rounds, exponent) = tables::arguments(5, 7);
     let scratch = tempfile::tempdir().expect("a temporary directory");
+    let ceilings = coordinator::table(scratch.path(), rounds);
+    println!("{ceilings}");
+    if let Some(path) = &document {
+        tables::replace(path, "coordinator", &ceilings);
+    }
     let merged = merging::table(scratch.path(), rounds.min(MERGE_ROUNDS_MAX), exponent as u32);
     let measured = format!("{}\n{merged}", throughput(scratch.path(), rounds));
     println!("{measured}");

@@ -12,6 +12,8 @@ mod tables;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use nix::sys::resource::{UsageWho, getrusage};
+use nix::sys::time::TimeValLike as _;
 use serde_json::Value;
 
 use tables::spread;
@@ -125,6 +127,8 @@ const LOADS: [Load; 6] = [
 struct Figures {
     per_second: f64,
     median_ms: f64,
+    /// The CPU time of the whole process, divided by what `per_second` counts.
+    cpu_us: f64,
 }
 
 struct Bench<'scratch> {
@@ -148,7 +152,8 @@ fn main() {
     let rows: String = LOADS.iter().map(|load| bench.row(load, rounds)).collect();
     runtime.block_on(testbed.stop());
     let table = format!(
-        "| load | `benchmark`, per second | throughput, ratio | `benchmark`, median ms | median latency, ratio |\n|---|---:|---:|---:|---:|\n\
+        "| load | `benchmark`, per second | throughput, ratio | CPU time, ratio | `benchmark`, median ms | median latency, ratio |\n\
+         |---|---:|---:|---:|---:|---:|\n\
          {rows}\n{}",
         cluster::method(rounds, seconds)
     );
@@ -174,10 +179,11 @@ impl Bench<'_> {
             spread(turns.iter().map(figure).collect(), decimals)
         };
         format!(
-            "| {} | {} | {} | {} | {} |\n",
+            "| {} | {} | {} | {} | {} | {} |\n",
             load.name,
             cell(&saturated, 0, |(_, theirs)| theirs.per_second),
             cell(&saturated, 2, |(ours, theirs)| ours.per_second / theirs.per_second),
+            cell(&saturated, 2, |(ours, theirs)| ours.cpu_us / theirs.cpu_us),
             cell(&paced, 2, |(_, theirs)| theirs.median_ms),
             cell(&paced, 2, |(ours, theirs)| ours.median_ms / theirs.median_ms),
         )
@@ -207,12 +213,13 @@ impl Bench<'_> {
         run.args(["--set", &format!("load.workload={{{}={{{sizes}{}}}}}", load.workload, load.settings), "--set", "load.warm_up=0s"]);
         run.arg(format!("--duration={}s", self.seconds)).arg(format!("--clients={}", pace.clients));
         run.args(pace.rate.map(|rate| format!("--rate={rate}")));
-        let result: Value = serde_json::from_str(&output_of(&mut run)).expect("a result in JSON");
+        let (output, cpu_us) = output_of(&mut run);
+        let result: Value = serde_json::from_str(&output).expect("a result in JSON");
         // `benchmark` starts its clock when it sends, which is ticketcd's service time.
         let is_wanted = |line: &&Value| line["operation"] == load.operation && line["phase"] == "steady" && line["clock"] == "service";
         let line = result["latency"].as_array().and_then(|lines| lines.iter().find(is_wanted)).expect("a latency line");
         let [per_second, median_ms] = ["per_second", "p50_ms"].map(|name| line[name].as_f64().expect("a number"));
-        Figures { per_second, median_ms }
+        Figures { per_second, median_ms, cpu_us: cpu_us / (per_second * self.seconds as f64) }
     }
 
     fn theirs(&self, load: &Load, pace: Pace, total: f64) -> Figures {
@@ -222,7 +229,7 @@ impl Bench<'_> {
         let clients = if load.operation == "delivery" { 3 } else { pace.clients };
         run.arg(format!("--clients={clients}")).arg(format!("{}={total}", load.total_flag));
         run.args((!load.rate_flag.is_empty()).then(|| format!("{}={}", load.rate_flag, pace.rate.unwrap_or(1_000_000))));
-        let report = output_of(&mut run);
+        let (report, cpu_us) = output_of(&mut run);
         let numbers = |label: &'static str| {
             let rests = report.lines().filter_map(move |line| line.trim().strip_prefix(label));
             rests.map(|rest| rest.trim().trim_end_matches(" secs.").parse::<f64>().expect("a number"))
@@ -232,6 +239,7 @@ impl Bench<'_> {
         Figures {
             per_second: numbers("Requests/sec:").next().expect("a rate") * events_per_request(load),
             median_ms: numbers("50% in").sum::<f64>() * 1e3,
+            cpu_us: cpu_us / (total * events_per_request(load)),
         }
     }
 }
@@ -240,8 +248,11 @@ fn events_per_request(load: &Load) -> f64 {
     if load.operation == "delivery" { WATCHERS } else { 1.0 }
 }
 
-fn output_of(command: &mut Command) -> String {
+/// What a program printed, and its CPU time in microseconds.
+fn output_of(command: &mut Command) -> (String, f64) {
+    let used = || getrusage(UsageWho::RUSAGE_CHILDREN).map(|usage| usage.user_time() + usage.system_time()).expect("the CPU time");
+    let before = used();
     let output = command.stderr(Stdio::null()).output().expect("the program starts");
     assert!(output.status.success(), "{command:?} ended with {}", output.status);
-    String::from_utf8_lossy(&output.stdout).into_owned()
+    (String::from_utf8_lossy(&output.stdout).into_owned(), (used() - before).num_microseconds() as f64)
 }
