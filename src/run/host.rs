@@ -35,7 +35,7 @@ impl ThreadTime {
         self.0.store(platform::current().thread_cpu_us().unwrap_or(0), Ordering::Relaxed);
     }
 
-    /// Keeps it up to date for ever, as a task of a runtime with one thread.
+    /// Keeps updating the time and never returns. Spawn it on a runtime that has a single thread.
     pub(super) async fn follow(self) {
         loop {
             self.update();

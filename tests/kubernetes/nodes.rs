@@ -84,7 +84,7 @@ fn the_load_stays_off_the_node_of_an_existing_member() {
     namespace.start("run", "run kv --selector app=etcd --drivers 1", &settings).end().assert(6, "separate_load");
 }
 
-/// Starts a sale in which one pod of a role is on the spare node. The role may use so many nodes.
+/// Starts a sale in which one pod of a role is on the spare node. The role is limited to `node_count` nodes.
 fn start_on_spare_node(namespace: &Namespace, role: &str, node_count: usize, arguments: &str, settings: &[&str]) -> Run {
     let chosen: Vec<String> = nodes().into_iter().take(node_count - 1).chain([spare_node()]).collect();
     kubectl(&format!("label nodes {} {role}=yes", chosen.join(" ")), None);

@@ -157,8 +157,8 @@ impl Event {
 /// large and rare in it is kept apart.
 const _: () = assert!(size_of::<Event>() <= 128);
 
-/// A process has made progress in opening the connections of its clients, before the load. Each event counts only what is new, so the
-/// sums over a history are those of the whole load.
+/// A process has made progress in opening the connections of its clients, before the load. Each event counts only what is new, so add
+/// up all events to get the total for the load.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Connecting {
     pub requested: u32,

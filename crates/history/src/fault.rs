@@ -118,7 +118,7 @@ pub struct MemberSet {
 recorded!(MemberSet { bits });
 
 impl MemberSet {
-    /// None if the member's position is beyond that of any cluster.
+    /// None if the member's number is too high for any cluster.
     pub fn with(self, member: MemberIndex) -> Option<Self> {
         Some(Self { bits: self.bits | 1_u32.checked_shl(member.0.into())? })
     }
@@ -139,7 +139,7 @@ impl TryFrom<Vec<MemberIndex>> for MemberSet {
     type Error = &'static str;
 
     fn try_from(members: Vec<MemberIndex>) -> Result<Self, Self::Error> {
-        members.into_iter().try_fold(Self::default(), Self::with).ok_or("no cluster has so many members")
+        members.into_iter().try_fold(Self::default(), Self::with).ok_or("a member's number is too high")
     }
 }
 

@@ -43,7 +43,7 @@ pub struct Client {
 /// How many connections to one member a process opens at a time, unless they have to log in.
 const CONCURRENT_CONNECTIONS: usize = 64;
 
-/// How long one of many logins may take, while those of other processes compete for the member's CPUs.
+/// How long a login may take. Other processes may be logging in too, and they all compete for the member's CPUs.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The hash of a member's content at a revision.

@@ -50,7 +50,7 @@ impl Consequences<'_> {
                 }
             }
             if let (Basis::OwnKeys, Some((revision, keys))) = (info.basis, &first_foreign_write) {
-                // The last writes of a lost driver cannot be told from those of another client.
+                // A lost driver's last writes are not recorded, so they look exactly like another client's writes.
                 let (cause, who) = match self.lost_driver() {
                     Some(driver) => (Cause::LostDriver { driver: driver.clone() }, format!("The lost driver {driver} or another client")),
                     None => (Cause::ForeignWrite { revision: *revision }, "Another client".to_owned()),

@@ -71,7 +71,7 @@ fn explain(check: &GateCheck, gate: &Gate, comparison: &Comparison) -> String {
         GateReason::Unsettled => format!("{run} reached no steady state; make it longer, or pass --force"),
         GateReason::RunsMissing => format!("the candidate {name} lacks some of its planned runs"),
         GateReason::OtherLeader => {
-            "the clients of one side talked to the leader far more than those of the other; repeat both with --target-leader".to_owned()
+            "one side's clients talked to the leader far more than the other side's clients; repeat both with --target-leader".to_owned()
         }
         GateReason::Within => went,
         GateReason::Regressed => format!("{went}, beyond the threshold of {threshold}"),

@@ -323,7 +323,7 @@ impl<'history> Naive<'history> {
     fn outage(&self, access: Access, window: &Window) -> Expected {
         let calls = || self.calls.iter().filter(|call| call.is_of_load() && call.access().is_some());
         let own = || calls().filter(|call| call.access() == Some(access));
-        // Idle time is no outage, so while nothing of this kind waits or has just failed, any success will do.
+        // Idle time doesn't count as an outage. If no request of this kind is waiting or has just failed, any success ends the gap.
         let is_idle = |at: Nanos| {
             let last = own().filter(|call| (self.load.from..at).contains(&call.done())).max_by_key(|call| call.done());
             own().all(|call| !(call.invoke.sent..call.done()).contains(&at)) && !last.is_some_and(Call::has_failed)

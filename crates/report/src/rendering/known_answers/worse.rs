@@ -195,7 +195,7 @@ proptest! {
             for runs in [[&[worse], &first[1..]].concat(), [&[worse], &first[..]].concat()] {
                 let (code, wins) = standing(metric, &runs, &second);
                 prop_assert_eq!(code == 0, worse.1 == RunVerdict::Pass, "exit code {} with {:?}", code, worse);
-                // One more run can show that a gap is no chance, so only a changed run must never help.
+                // An extra run may prove that a difference is real, so this rule applies only when a run was changed.
                 prop_assert!(won || !wins || runs.len() > first.len(), "{runs:?} wins");
             }
         }

@@ -26,7 +26,7 @@ pub(super) fn of(component: &str, run: &str, settings: &Kubernetes, members: Mem
     let pods_with = |label: &str, value: &str| json!({ RUN_LABEL: run, label: value });
     let term = |labels: Value, topology: &str| json!({ "topologyKey": topology, "labelSelector": { "matchLabels": labels } });
     let avoid = |weight: u32, labels: Value| json!({ "weight": weight, "podAffinityTerm": term(labels, Domain::Node.label()) });
-    // A pod avoids the nodes of its like most, and those of the run's other pods where there are more nodes.
+    // Above all, spread the pods that have the same role. If there are enough nodes, also avoid the run's other pods.
     let avoided = [avoid(100, pods_with(COMPONENT_LABEL, component)), avoid(10, json!({ RUN_LABEL: run }))];
     let mut affinity = json!({ "podAntiAffinity": { PREFERRED: avoided } });
     let beside_members = |domain: Domain| json!([term(pods_with(COMPONENT_LABEL, MEMBER), domain.label())]);
