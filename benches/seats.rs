@@ -24,7 +24,7 @@ const CASES: [(&str, &str, u32); 3] = [
 ];
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Sale {
+struct SalesRate {
     orders_per_second: f64,
     transactions_per_sale: f64,
 }
@@ -35,7 +35,7 @@ fn main() {
     let runtime = ticketcd::cli::runtime().expect("a runtime");
     let (testbed, endpoints) = runtime.block_on(cluster::start());
     let round = |round: usize| {
-        let mut sales = [Sale::default(); CASES.len()];
+        let mut sales = [SalesRate::default(); CASES.len()];
         // The database grows, so each case goes first in turn.
         for case in (0..CASES.len()).map(|step| (round + step) % CASES.len()) {
             sales[case] = sell(CASES[case], &endpoints, seconds, &scratch.path().join(format!("{round}-{case}")));
@@ -60,7 +60,7 @@ fn main() {
     }
 }
 
-fn sell((name, strategy, events): (&str, &str, u32), endpoints: &str, seconds: u64, out: &Path) -> Sale {
+fn sell((name, strategy, events): (&str, &str, u32), endpoints: &str, seconds: u64, out: &Path) -> SalesRate {
     let mut run = Command::new(env!("CARGO_BIN_EXE_ticketcd"));
     run.args(["run", "contention", "--json", "--buyers", "1000", "--strategy", strategy, "--endpoints", endpoints]);
     run.args(["--duration", &format!("{seconds}s"), "--set", &format!("dataset.events={events}")]);
@@ -69,5 +69,5 @@ fn sell((name, strategy, events): (&str, &str, u32), endpoints: &str, seconds: u
     assert!(output.status.success(), "{name} did not pass: {}", String::from_utf8_lossy(&output.stderr));
     let RunResult { load, .. } = serde_json::from_slice(&output.stdout).expect("a result");
     let transactions_per_sale = load.attempts.and_then(|attempts| attempts.per_success()).expect("a sale");
-    Sale { orders_per_second: load.purchases_per_second, transactions_per_sale }
+    SalesRate { orders_per_second: load.purchases_per_second, transactions_per_sale }
 }

@@ -49,7 +49,7 @@ struct Room {
     /// By the number of their buyer.
     phones: Vec<Phone>,
     by_key: HashMap<String, usize>,
-    sale: Option<Sale>,
+    sale: Option<OpenRound>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -73,7 +73,7 @@ struct Round {
 }
 
 #[derive(Debug)]
-struct Sale {
+struct OpenRound {
     wishes: mpsc::Sender<Wish>,
     ended: CancellationToken,
 }
@@ -128,7 +128,7 @@ impl Classroom {
     pub(crate) fn open_sale(&self, seed: u64) -> (mpsc::Receiver<Wish>, CancellationToken) {
         // Each buyer has at most one order in flight, so the queue is never full.
         let ((wishes, received), ended) = (mpsc::channel(BUYERS_MAX), CancellationToken::new());
-        self.change(|room| (room.stage, room.sale) = (Stage::Open, Some(Sale { wishes, ended: ended.clone() })));
+        self.change(|room| (room.stage, room.sale) = (Stage::Open, Some(OpenRound { wishes, ended: ended.clone() })));
         if self.students() < 2 {
             simulated::rush(self, seed);
         }

@@ -60,7 +60,7 @@ fn item(text: &str) -> Result<(String, i64), String> {
 
 /// What happened, as JSON.
 #[derive(Serialize)]
-struct Receipt<'response> {
+struct PrintedOrder<'response> {
     outcome: &'static str,
     reason: Option<String>,
     order: &'response str,
@@ -110,7 +110,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let (exit, outcome, reason) = ended(&bought.outcome, &order, left.as_ref());
     let sentence = sentence(&bought, reason.as_deref(), &id, &order, &event);
     let revision = if let OrderOutcome::Sold { revision } = bought.outcome { Some(revision) } else { None };
-    let response = Receipt {
+    let response = PrintedOrder {
         outcome,
         reason,
         order: &id,

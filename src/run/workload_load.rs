@@ -39,13 +39,13 @@ pub(super) struct WorkloadLoad<'run> {
     /// How the steps of a search for the highest rate went.
     outcomes: Outcomes,
     measurement_began: Nanos,
-    sale: Option<Sale>,
+    sale: Option<RunningShop>,
     /// Cancelled when the teacher ends the round that a class buys in.
     round_ended: Option<CancellationToken>,
 }
 
 /// A shop under load, and the task that releases its expired reservations.
-struct Sale {
+struct RunningShop {
     shop: OpenShop,
     buyers: Arc<Buyers>,
     sweeper: AbortOnDropHandle<()>,
@@ -68,7 +68,8 @@ impl<'run> WorkloadLoad<'run> {
         outcomes: Outcomes,
     ) -> Result<Option<Self>, InvalidReason> {
         let settings = &context.scenario.load;
-        let sale = ShopWorkload::downcast(&*workload).map(|sale| Sale::open(context, clients, sale.shop().clone(), sale.catalogue()));
+        let sale =
+            ShopWorkload::downcast(&*workload).map(|sale| RunningShop::open(context, clients, sale.shop().clone(), sale.catalogue()));
         if let Some((shop, gate)) = ShopWorkload::downcast(&*workload).zip(context.setup.gate.clone()) {
             shop.sell_through(gate);
         }
@@ -143,7 +144,7 @@ impl LoadSource for WorkloadLoad<'_> {
     }
 }
 
-impl Sale {
+impl RunningShop {
     /// A slow script could need minutes for the orders that are queued when the load ends.
     fn close_after(&self, over: CancellationToken) -> AbortOnDropHandle<()> {
         let strategy = Arc::clone(&self.shop.shop.strategy);

@@ -89,10 +89,13 @@ pub struct Shard {
 /// The value of `meta:hall:{event}:{type}`. While this key exists, the ticket type is sold by seat: its `current_quantity` is the number
 /// of seats, and each `seat:` key is one of them that is taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Hall {
+pub struct HallRecord {
     /// False while the taken seats are counted at the end of the sale.
     pub is_open: bool,
 }
+
+#[deprecated(note = "renamed to `HallRecord`")]
+pub type Hall = HallRecord;
 
 /// The value of `seat:{event}:{type}:{number}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,7 +6,7 @@ use std::{fs, io};
 use crate::event_writer::{EventWriter, Sink};
 use crate::mutation::Mutation;
 use crate::run::{BROKEN, Generated, MEMBERS, Size, run_info};
-use crate::sale::Sale;
+use crate::sale::SaleGenerator;
 use crate::strategy::Strategy;
 use ticketcd_history::fault_lines::FaultLines;
 use ticketcd_history::run_dir::{RunDir, RunDirError};
@@ -34,7 +34,7 @@ pub fn generate_run(info: &RunInfo, size: &Size, mutation: Option<Mutation>, sin
         let needed = mutation.strategy();
         return Err(io::Error::other(format!("the mutation {mutation} needs the strategy {needed}, not {strategy}")));
     }
-    Sale::new(info, size, strategy, EventWriter::new(info, mutation, sink)).run()
+    SaleGenerator::new(info, size, strategy, EventWriter::new(info, mutation, sink)).run()
 }
 
 /// A run could not be written.

@@ -11,7 +11,7 @@ use ticketcd_history::web_shop::{ListedOrder, Offer, REQUESTS_PER_ORDER_MAX, Sen
 use ticketcd_history::{Blob, Nanos, OrderId, OrderKey};
 
 #[derive(Default)]
-pub(super) struct Sale {
+pub(super) struct SaleTally {
     /// All false unless the buyers ordered from a web shop.
     pub(super) shop: WebShopInfo,
     run_tag: Box<str>,
@@ -95,7 +95,7 @@ pub(super) struct Order {
 }
 
 pub(super) struct Line {
-    /// Its position in [`Sale::types`].
+    /// Its position in [`SaleTally::types`].
     pub(super) kind: usize,
     pub(super) quantity: i64,
     /// The tickets that had not been confirmed to anybody when the order was sent.
@@ -148,7 +148,7 @@ pub(super) fn add(sum: &mut i64, more: i64) {
     *sum = sum.saturating_add(more);
 }
 
-impl Sale {
+impl SaleTally {
     pub(super) fn new(info: &RunInfo) -> Self {
         let reserves = info.layout == StockLayout::Held || info.reservation_nanos.is_some();
         Self { shop: info.sources().api.unwrap_or_default(), run_tag: info.run_tag.as_str().into(), reserves, ..Self::default() }

@@ -20,12 +20,12 @@ use ticketcd_history::annotation::{CancelPlaced, OrderOutcome, Purpose, Rejectio
 use ticketcd_history::request::{KeyValue, Txn, TxnOp};
 use ticketcd_history::{Blob, Nanos, OrderKey};
 use ticketcd_model::Cents;
-use ticketcd_model::records::{Hall, Purchase, PurchasedTicket, parse_purchases};
+use ticketcd_model::records::{HallRecord, Purchase, PurchasedTicket, parse_purchases};
 
 use super::purchase::refusal::rejected;
 use super::purchase::stock::{ReadError, Stock, fetch, found, reads_with_parts, record};
 use super::purchase::write::{append, change, price_of, put_if_unchanged};
-use super::purchase::{BuyerState, PurchaseResult, RetryPolicy, Sale, TxnOutcome, send};
+use super::purchase::{BuyerState, PurchaseResult, Receipt, RetryPolicy, TxnOutcome, send};
 use super::{Order, Shop, delete, get, json, put, scan, unchanged};
 
 /// A cancellation of an order.
@@ -76,7 +76,7 @@ impl Cancelling {
                     TxnOutcome::Applied(revision) => {
                         shop.strategy.cancelled(event, &tickets);
                         state.gate.iter().for_each(|gate| gate.seats_returned(seats.iter()));
-                        return Ok(Sale { revision, paid });
+                        return Ok(Receipt { revision, paid });
                     }
                     TxnOutcome::Conflict(now) => responses = now,
                 }
@@ -114,7 +114,7 @@ fn work_out(shop: &Shop, stock: &Stock, halls: &[KeyValue], cancel: &Cancel) -> 
         let turn = (cancel.key.buyer.wrapping_add(cancel.key.sequence) as usize).checked_rem(parts.len());
         let hall_key = shop.keys.hall(&order.event, &line.kind);
         if let Some(hall) = halls.iter().find(|hall| hall.key == hall_key) {
-            if !record::<Hall>(hall)?.value.is_open {
+            if !record::<HallRecord>(hall)?.value.is_open {
                 return Err(rejected(RejectionCause::StrategyEnded, "the seats are being counted at the end of the sale"));
             }
             open_halls.push(unchanged(hall_key, hall.mod_revision));

@@ -21,7 +21,7 @@ use super::browser::NoResponse;
 use super::response::Meaning;
 use super::session::{Exchange, Session};
 use super::template::{Line, Named, OF_ORDER, Values, named};
-use crate::shop::purchase::{Buying, Sale};
+use crate::shop::purchase::{Buying, Receipt};
 use crate::shop::{ActiveStrategy, Checkout, Order};
 
 /// With an idempotency key: how often an order is sent twice at once, and the pause before each repetition of an unanswered one.
@@ -191,7 +191,7 @@ impl WebShop {
     }
 
     /// Returns the order's outcome, and records its key, and the shop's ids for it or the reason why the outcome is unknown.
-    pub(super) async fn conclude(&self, order: &Order, answers: Vec<Answer>) -> Result<Sale, OrderOutcome> {
+    pub(super) async fn conclude(&self, order: &Order, answers: Vec<Answer>) -> Result<Receipt, OrderOutcome> {
         if self.form.has_idempotency_key {
             self.record(WebShopEvent::Keyed { order: order.key, key: self.idempotency_key(order.key).to_string().into() }).await;
         }
@@ -228,7 +228,7 @@ impl WebShop {
         })
     }
 
-    async fn confirm(&self, order: &Order, answers: &[Answer]) -> Sale {
+    async fn confirm(&self, order: &Order, answers: &[Answer]) -> Receipt {
         let receipts = || {
             answers
                 .iter()
@@ -247,7 +247,7 @@ impl WebShop {
         if is_free || !ids.is_empty() || !seats.is_empty() {
             self.record(WebShopEvent::Confirmed { order: order.key, ids, is_free, seats }).await;
         }
-        Sale { revision: NO_REVISION, paid: Cents(cents.unwrap_or(0)) }
+        Receipt { revision: NO_REVISION, paid: Cents(cents.unwrap_or(0)) }
     }
 
     /// Tells the faults that wait for the sale how far it has come.

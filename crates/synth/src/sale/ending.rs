@@ -1,6 +1,6 @@
 //! Where a run begins and ends: the dataset, the drain, the barrier and the audits, and the mutations there.
 
-use super::Sale;
+use super::SaleGenerator;
 use crate::mutation::Mutation;
 use crate::run::{BROKEN, SECOND};
 use ticketcd_history::annotation::Purpose;
@@ -18,7 +18,7 @@ const STALL: Nanos = 15 * SECOND;
 /// The first worker of the barrier. Each member has its own.
 const BARRIER: u32 = 3_000_000;
 
-impl Sale<'_> {
+impl SaleGenerator<'_> {
     /// Mutations of what is there before the sale.
     pub(super) fn mutate_dataset(&mut self) {
         self.read_snapshot(SnapshotStage::Before);

@@ -1,6 +1,6 @@
 //! A sale by reservations: they are confirmed, cancelled, or expire and are released.
 
-use super::{Demand, RequestOutcome, Sale};
+use super::{Demand, RequestOutcome, SaleGenerator};
 use crate::mutation::Mutation;
 use crate::run::SECOND;
 use crate::simulation::HeldOrder;
@@ -13,7 +13,7 @@ const HELD_MAX: usize = 12;
 /// Seconds that a reservation is granted.
 const TTL_SECONDS: i64 = 60;
 
-impl Sale<'_> {
+impl SaleGenerator<'_> {
     pub(super) fn sell_by_reservation(&mut self) {
         let Demand { buyer, user, event, items } = self.demand();
         match self.shop.reserve(buyer, &user, &event, &items, TTL_SECONDS) {

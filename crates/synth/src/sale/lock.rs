@@ -1,6 +1,6 @@
 //! A sale under locks, whose leases expire now and then while another client waits.
 
-use super::{Demand, RequestOutcome, Sale, Strategy};
+use super::{Demand, RequestOutcome, SaleGenerator, Strategy};
 use crate::mutation::Mutation;
 use crate::run::SECOND;
 
@@ -11,7 +11,7 @@ const WAITING_TTL_SECONDS: i64 = 60;
 /// The share of orders that receive no response.
 const UNKNOWN_PERMILLE: u64 = 10;
 
-impl Sale<'_> {
+impl SaleGenerator<'_> {
     pub(super) fn sell_under_lock(&mut self) {
         let is_fenced = self.strategy == Strategy::FencedLock;
         let Demand { buyer, user, event, items } = self.demand();

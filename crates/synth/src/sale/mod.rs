@@ -46,7 +46,7 @@ const DELIVERED_PERMILLE: u64 = 400;
 const CANCELLED_PERMILLE: u64 = 60;
 
 /// A sale that is being generated.
-pub(crate) struct Sale<'sink> {
+pub(crate) struct SaleGenerator<'sink> {
     size: Size,
     strategy: Strategy,
     shop: Simulation,
@@ -76,7 +76,7 @@ struct Demand {
     items: Vec<(&'static str, i64)>,
 }
 
-impl<'sink> Sale<'sink> {
+impl<'sink> SaleGenerator<'sink> {
     pub(crate) fn new(info: &RunInfo, size: &Size, strategy: Strategy, writer: EventWriter<'sink>) -> Self {
         let kinds = if size.tickets.is_multiple_of(2) { &KINDS[..] } else { &KINDS[..1] };
         let events = size.tickets / kinds.len() as u32;

@@ -1,6 +1,6 @@
 //! Searches: linearizable reads of one ticket, and pages of an event, which may be stale.
 
-use super::{Demand, RequestOutcome, Sale};
+use super::{Demand, RequestOutcome, SaleGenerator};
 use crate::mutation::Mutation;
 use crate::simulation::{Caller, reads};
 use ticketcd_history::annotation::{Purpose, QueryClosed};
@@ -25,7 +25,7 @@ const ORDER_CALLS: u64 = 10;
 /// How far beyond the last revision a mutated response is.
 const BEYOND: i64 = 1_000_000;
 
-impl Sale<'_> {
+impl SaleGenerator<'_> {
     /// A buyer reads the stock several times, while others buy.
     pub(super) fn search_and_buy(&mut self) {
         let Demand { buyer, event, items, .. } = self.demand();

@@ -1,6 +1,6 @@
 //! A sale by seat.
 
-use super::{Demand, RequestOutcome, Sale};
+use super::{Demand, RequestOutcome, SaleGenerator};
 use crate::mutation::Mutation;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::call::CallOutcome;
@@ -11,7 +11,7 @@ const RACES_PERMILLE: u64 = 150;
 /// The seats that a buyer tries, from a random one on. Looking for the last seats would take quadratic time.
 const LOOKS_MAX: usize = 1_024;
 
-impl Sale<'_> {
+impl SaleGenerator<'_> {
     pub(super) fn sell_seats(&mut self) {
         let Demand { buyer, user, event, items } = self.demand();
         let mut seats = Vec::new();

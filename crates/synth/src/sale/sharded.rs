@@ -1,6 +1,6 @@
 //! A sale out of shards.
 
-use super::{Demand, RequestOutcome, Sale};
+use super::{Demand, RequestOutcome, SaleGenerator};
 use crate::mutation::Mutation;
 
 pub(super) const SHARDS: u32 = 4;
@@ -8,7 +8,7 @@ pub(super) const SHARDS: u32 = 4;
 /// The share of orders that lose a race.
 const RACES_PERMILLE: u64 = 100;
 
-impl Sale<'_> {
+impl SaleGenerator<'_> {
     pub(super) fn sell_from_shards(&mut self) {
         let Demand { buyer, user, event, items } = self.demand();
         let (shard, outcome) = (self.random.below(u64::from(SHARDS)) as u32, self.outcome());

@@ -1,7 +1,7 @@
 //! A sale by transactions with compares on the tickets' own records: buyers order, lose races and cancel. `reads` is what they search.
 
 use super::reads::name_revision;
-use super::{Demand, RequestOutcome, Sale};
+use super::{Demand, RequestOutcome, SaleGenerator};
 use crate::mutation::Mutation;
 use crate::run::BROKEN;
 use ticketcd_history::Revision;
@@ -17,7 +17,7 @@ const RACES_PERMILLE: u64 = 150;
 /// Tickets of a type that are not sold for good before the mutation has happened.
 const SPARED: i64 = 8;
 
-impl Sale<'_> {
+impl SaleGenerator<'_> {
     /// A buyer orders. When another one is faster, it tries again.
     pub(super) fn buy(&mut self) {
         let Demand { buyer, user, event, items } = self.demand();

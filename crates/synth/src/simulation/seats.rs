@@ -5,13 +5,13 @@ use super::orders::{Basket, delete, put};
 use super::records::json;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::{Blob, OrderKey};
-use ticketcd_model::records::Hall;
+use ticketcd_model::records::HallRecord;
 
 impl Simulation {
     pub fn open_halls(&mut self, event: &str) {
         let halls: Vec<Blob> = self.under(self.keys.tickets_of(event)).iter().map(|(kind, _)| self.keys.hall(event, kind)).collect();
         let basket = self.look_as_settler(halls.clone());
-        self.settle_as(&basket, halls.into_iter().map(|hall| put(hall, json(&Hall { is_open: true }))).collect());
+        self.settle_as(&basket, halls.into_iter().map(|hall| put(hall, json(&HallRecord { is_open: true }))).collect());
     }
 
     pub fn close_halls(&mut self, event: &str) {

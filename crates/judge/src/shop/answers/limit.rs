@@ -11,7 +11,7 @@ use ticketcd_history::{Blob, OrderKey};
 use super::LIMIT_EXCEEDED;
 use crate::core::anomalies::Anomalies;
 use crate::shop::anomaly;
-use crate::shop::sale::{Order, Outcome, Sale, add};
+use crate::shop::sale::{Order, Outcome, SaleTally, add};
 
 #[derive(Default)]
 pub(super) struct Limit {
@@ -44,12 +44,12 @@ impl Limit {
         Self { tickets_max: tickets_max.into(), ..Self::default() }
     }
 
-    fn account(&mut self, sale: &Sale, user: &Blob, kind: usize) -> &mut Account {
+    fn account(&mut self, sale: &SaleTally, user: &Blob, kind: usize) -> &mut Account {
         self.accounts.entry((user.clone(), sale.types[kind].offer.event.clone())).or_insert(Account { kind, ..Account::default() })
     }
 
     /// Says what is wrong with the order, if it is the one that takes its user beyond the limit.
-    pub(super) fn count_response(&mut self, sale: &Sale, order: &Order) -> Option<String> {
+    pub(super) fn count_response(&mut self, sale: &SaleTally, order: &Order) -> Option<String> {
         if sale.shop.lists_keys {
             self.users.insert(order.key, order.user.clone());
         }
@@ -76,7 +76,7 @@ impl Limit {
             .then(|| format!("was confirmed, which gave {user} {after} tickets although the limit is {limit}"))
     }
 
-    pub(super) fn count_entry(&mut self, sale: &Sale, entry: &ListedOrder) {
+    pub(super) fn count_entry(&mut self, sale: &SaleTally, entry: &ListedOrder) {
         let user = entry.user.clone().or_else(|| self.users.get(&entry.order?).cloned());
         match (user, sale.tickets_in(entry).next()) {
             (Some(user), Some((kind, _))) => add(&mut self.account(sale, &user, kind).listed, sum(sale.tickets_in(entry))),
@@ -95,7 +95,7 @@ impl Limit {
     }
 
     /// Reports the users whom only the list shows beyond the limit.
-    pub(super) fn report_listed(&self, sale: &Sale, anomalies: &mut Anomalies) {
+    pub(super) fn report_listed(&self, sale: &SaleTally, anomalies: &mut Anomalies) {
         let limit = self.tickets_max;
         for ((user, _), Account { kind, listed, .. }) in self.accounts.iter().filter(|(_, of)| of.confirmed <= limit && of.listed > limit) {
             let (user, event) = (user.to_text(), sale.types[*kind].of_event());

@@ -13,7 +13,7 @@ use self::limit::Limit;
 use self::seats::ConfirmedSeats;
 use super::anomaly;
 use super::replay::{self, ShopChange};
-use super::sale::{Line, Order, Outcome, Sale, own_offer};
+use super::sale::{Line, Order, Outcome, SaleTally, own_offer};
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind};
@@ -50,7 +50,7 @@ pub static SEATS_CONFIRMED_TWICE: Evidence = Evidence::new(&CHECK, "seats_confir
 pub static ORDERS_BEYOND_LIMIT: Evidence = Evidence::new(&CHECK, "orders_beyond_limit");
 
 pub struct Answers {
-    sale: Sale,
+    sale: SaleTally,
     /// A web shop may use ticketcd's keys in its own way, so only its offers say what is on sale.
     reads_keys: bool,
     /// Only on one clock is it certain which orders were sent before a response.
@@ -65,7 +65,7 @@ pub struct Answers {
 
 impl Answers {
     pub fn new(info: &RunInfo) -> Self {
-        let sale = Sale::new(info);
+        let sale = SaleTally::new(info);
         Self {
             limit: sale.shop.limit_per_user.map(Limit::new),
             sale,

@@ -11,7 +11,7 @@ use crate::core::anomalies::Anomalies;
 use crate::core::anomaly_table::{AnomalyRow, AnomalyTable};
 use crate::core::verdict::Anomaly;
 use crate::shop::anomaly;
-use crate::shop::sale::{Order, Sale};
+use crate::shop::sale::{Order, SaleTally};
 
 /// The position of a ticket type in the sale, and the number of a seat.
 type Seat = (usize, u32);
@@ -42,7 +42,7 @@ impl ConfirmedSeats {
         self.cancelled.entry(placed.cancels).or_insert(placed.sent);
     }
 
-    pub(super) fn confirm(&mut self, sale: &Sale, order: &Order) {
+    pub(super) fn confirm(&mut self, sale: &SaleTally, order: &Order) {
         if sale.shop.reports_seats && !order.seats.is_empty() {
             if order.tickets().any(|(_, quantity)| quantity != order.seats.len() as i64) {
                 self.miscounted += 1;
@@ -60,7 +60,7 @@ impl ConfirmedSeats {
 
     /// Call this at the end, when every cancellation is known. On several clocks, a cancellation of either order may have come in between.
     /// Returns the number of different seats that it has reported.
-    pub(super) fn report_shared(&self, sale: &Sale, has_one_clock: bool, anomalies: &mut Anomalies) -> u64 {
+    pub(super) fn report_shared(&self, sale: &SaleTally, has_one_clock: bool, anomalies: &mut Anomalies) -> u64 {
         let mut shared = FxHashSet::default();
         let gave_way =
             |one: &Confirmation, other: &Confirmation| self.cancelled.get(&one.order).is_some_and(|at| !has_one_clock || *at <= other.at);

@@ -11,7 +11,7 @@ pub(super) enum Reader {
 
 /// The effect of an order on the stock of a ticket in one revision.
 #[derive(Clone, Default)]
-pub(in crate::shop) struct Sale {
+pub(in crate::shop) struct StockChange {
     pub(in crate::shop) revision: Revision,
     /// When its revision was delivered.
     pub(super) at: Nanos,
@@ -39,16 +39,16 @@ pub(in crate::shop) struct Sale {
 pub(in crate::shop) struct Conflict {
     /// The sale that it overwrote: its author read the stock from before that one, computed its write from it, and never saw the
     /// current stock. None if the recorded reads do not show that.
-    pub(in crate::shop) erased: Option<Sale>,
+    pub(in crate::shop) erased: Option<StockChange>,
     /// The sale that wrote the wrong stock.
-    pub(in crate::shop) by: Sale,
+    pub(in crate::shop) by: StockChange,
     /// The actual stock before it.
     pub(super) really: i64,
     /// Further sales after the erased one, which were overwritten too.
     pub(super) sales_between: usize,
 }
 
-impl Sale {
+impl StockChange {
     /// How many it took from the available stock.
     pub(super) fn taken(&self) -> i64 {
         self.bought.saturating_add(self.held)

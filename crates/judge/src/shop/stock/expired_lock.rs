@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use rustc_hash::FxHashMap;
 
-use super::conflict::{Conflict, Sale};
+use super::conflict::{Conflict, StockChange};
 use crate::core::check::SequencedRevision;
 use crate::shop::replay::{self, ShopChange};
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
@@ -96,7 +96,7 @@ impl LockTrail {
         (first.at < expired).then(|| ExpiredLock { conflict: conflict.clone(), granted: first.at, expired, granted_again: second.at })
     }
 
-    fn grant_of(&self, sale: &Sale) -> Option<&Grant> {
+    fn grant_of(&self, sale: &StockChange) -> Option<&Grant> {
         let wanted = sale.order_key()?;
         self.purchases.iter().rfind(|(order, _)| *order == wanted).map(|(_, grant)| grant)
     }

@@ -12,7 +12,7 @@ use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{Blob, Nanos, Revision};
 use ticketcd_model::{Keyspace, ShopKey};
 
-use super::conflict::{Reader, Sale};
+use super::conflict::{Reader, StockChange};
 
 #[derive(Default)]
 pub(super) struct Sightings {
@@ -85,7 +85,7 @@ impl Sightings {
     }
 
     /// When the author of a sale read the stock as the revision `version` had left it.
-    pub(super) fn read_at(&self, sale: &Sale, event: &Blob, kind: &Blob, version: Revision) -> Option<Nanos> {
+    pub(super) fn read_at(&self, sale: &StockChange, event: &Blob, kind: &Blob, version: Revision) -> Option<Nanos> {
         let reader = sale.sender.or_else(|| self.worker_of_buyer.get(&sale.order_key()?.buyer).copied().map(Reader::Worker))?;
         let (event, kind) = (event.to_text(), kind.to_text());
         let key = sale.shard.map_or_else(|| self.keys.ticket(&event, &kind), |number| self.keys.shard(&event, &kind, number));

@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use super::conflict::{Conflict, Sale};
+use super::conflict::{Conflict, StockChange};
 use super::expired_lock::ExpiredLock;
 use super::ticket::TicketStock;
 use crate::core::anomaly_table::{AnomalyRow, AnomalyTable};
@@ -16,8 +16,8 @@ pub(in crate::shop) fn conflict_table(conflict: &Conflict) -> AnomalyTable {
 /// The same with further `rows`, which come before the wrong write.
 fn conflict_table_with(conflict: &Conflict, mut rows: Vec<AnomalyRow>) -> AnomalyTable {
     let Conflict { erased, by, really, sales_between } = conflict;
-    let reads = |sale: &Sale, seen| sale.read_at.map(|at| row(Some(at), sale.buyer(), format!("reads {seen}"), seen));
-    let writes = |sale: &Sale| row(Some(sale.at), sale.buyer(), format!("{}, writes {}", sale.action(), sale.left), sale.left);
+    let reads = |sale: &StockChange, seen| sale.read_at.map(|at| row(Some(at), sale.buyer(), format!("reads {seen}"), seen));
+    let writes = |sale: &StockChange| row(Some(sale.at), sale.buyer(), format!("{}, writes {}", sale.action(), sale.left), sale.left);
     let caption = match erased {
         Some(erased) => {
             let is_same_read = erased.read_at.is_some();
@@ -52,7 +52,7 @@ fn conflict_table_with(conflict: &Conflict, mut rows: Vec<AnomalyRow>) -> Anomal
 
 /// The table of a conflict, with the grants and the expiry of the lock that should have prevented it.
 pub(super) fn expired_lock_table(lock: &ExpiredLock) -> AnomalyTable {
-    let (stalled, next) = (lock.conflict.by.buyer(), lock.conflict.erased.as_ref().map(Sale::buyer).unwrap_or_default());
+    let (stalled, next) = (lock.conflict.by.buyer(), lock.conflict.erased.as_ref().map(StockChange::buyer).unwrap_or_default());
     let step = |at, actor: &str, action: String| AnomalyRow {
         at_seconds: Some(seconds(at)),
         actor: actor.to_owned(),

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use itertools::Itertools;
 
-use super::conflict::{Conflict, Reader, Sale};
+use super::conflict::{Conflict, Reader, StockChange};
 use super::sightings::Sightings;
 use crate::shop::find_or_add;
 use ticketcd_history::{Blob, Nanos, Revision};
@@ -47,7 +47,7 @@ pub(in crate::shop) struct TicketStock {
     /// When its last ticket was sold for the first time.
     pub(in crate::shop) sold_out_at: Option<Nanos>,
     /// The last sales.
-    sales: VecDeque<Sale>,
+    sales: VecDeque<StockChange>,
     pub(super) conflicts: u64,
     pub(in crate::shop) conflict: Option<Conflict>,
     pub(in crate::shop) balance: Balance,
@@ -148,7 +148,7 @@ impl TicketStock {
             return;
         }
         let order = order.unwrap_or("without an id").into();
-        self.sales.push_back(Sale { revision: self.revision, order, user: user.clone(), bought, held, ..Sale::default() });
+        self.sales.push_back(StockChange { revision: self.revision, order, user: user.clone(), bought, held, ..StockChange::default() });
     }
 
     /// After all changes of a revision, which was delivered `at`.
@@ -172,11 +172,12 @@ impl TicketStock {
         let Some(really) = before else { return };
         // Orders in one transaction cannot conflict with each other.
         if sales.next().is_none() && sale.computed_from() != really {
-            let read_at = |sale: &Sale, version| sightings.read_at(sale, event, &self.kind, version);
-            let mut by = Sale { read_at: read_at(sale, replaced), ..sale.clone() };
-            let fits = |sale: &&Sale| sale.revision < by.revision && sale.shard == by.shard && sale.before == Some(by.computed_from());
+            let read_at = |sale: &StockChange, version| sightings.read_at(sale, event, &self.kind, version);
+            let mut by = StockChange { read_at: read_at(sale, replaced), ..sale.clone() };
+            let fits =
+                |sale: &&StockChange| sale.revision < by.revision && sale.shard == by.shard && sale.before == Some(by.computed_from());
             let erased = self.sales.iter().filter(fits).rfind(|sale| by.read_at.is_none() && read_at(&by, sale.replaced).is_some());
-            let erased = erased.map(|erased| Sale { read_at: read_at(erased, erased.replaced), ..erased.clone() });
+            let erased = erased.map(|erased| StockChange { read_at: read_at(erased, erased.replaced), ..erased.clone() });
             // In a program, the read of the current stock may be another thread's, so it is not shown.
             by.read_at = by.read_at.filter(|_| sender.is_none()).or_else(|| read_at(&by, erased.as_ref()?.replaced));
             let since = erased.as_ref().map_or(by.revision, |erased| erased.revision);
@@ -252,7 +253,7 @@ impl TicketStock {
     }
 
     /// The sales of the last revision.
-    pub(in crate::shop) fn last_sales(&self) -> impl Iterator<Item = &Sale> {
+    pub(in crate::shop) fn last_sales(&self) -> impl Iterator<Item = &StockChange> {
         self.sales.iter().filter(|sale| sale.revision == self.revision)
     }
 }

@@ -4,7 +4,7 @@ use crate::core::check::SequencedRevision;
 use crate::core::verdict::Anomaly;
 use crate::shop::anomaly;
 use crate::shop::replay::{self, ShopChange};
-use crate::shop::sale::{Reading, Sale, TicketType, add};
+use crate::shop::sale::{Reading, SaleTally, TicketType, add};
 
 impl TicketType {
     /// By how much the stock has fallen.
@@ -18,7 +18,7 @@ impl TicketType {
     }
 }
 
-impl Sale {
+impl SaleTally {
     pub(super) fn count_stored(&mut self, revision: &SequencedRevision<'_>) {
         for change in replay::changes(revision) {
             let ShopChange::Purchases { event, added, removed, .. } = change else { continue };

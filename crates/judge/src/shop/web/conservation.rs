@@ -9,7 +9,7 @@ use crate::core::check::{CheckInfo, End};
 use crate::core::evidence::Evidence;
 use crate::core::verdict::Finding;
 use crate::shop::conservation::{CHECK, SURPLUS_TICKETS, VANISHED_TICKETS};
-use crate::shop::sale::{Books, Sale, TicketType};
+use crate::shop::sale::{Books, SaleTally, TicketType};
 
 /// The tickets that left the stock, but were neither confirmed to a buyer nor listed.
 pub static TICKETS_UNCONFIRMED: Evidence = Evidence::new(&CHECK, "tickets_taken_without_confirmation");
@@ -24,7 +24,7 @@ impl Rule for Conservation {
         shop.reads_stock
     }
 
-    fn finish(self, sale: Sale, _: &End<'_>) -> Finding {
+    fn finish(self, sale: SaleTally, _: &End<'_>) -> Finding {
         let (mut anomalies, is_list_complete) = (Anomalies::default(), sale.is_list_complete());
         for kind @ &TicketType { confirmed, uncertain, books: Books { listed, is_listed_in_full, .. }, .. } in &sale.types {
             let (Some(left), Some(taken)) = (kind.books.left, kind.taken()) else { continue };

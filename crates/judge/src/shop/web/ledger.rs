@@ -18,7 +18,7 @@ use crate::core::check::{CheckInfo, End};
 use crate::core::evidence::Evidence;
 use crate::core::verdict::Finding;
 use crate::shop::ledger::{ACKNOWLEDGED, ALTERED_ORDER, CHECK, DUPLICATE_ORDER, LOST_ORDER, PHANTOM_ORDER, REFUSED_BUT_APPLIED};
-use crate::shop::sale::{Order, Outcome, Sale, add};
+use crate::shop::sale::{Order, Outcome, SaleTally, add};
 use crate::shop::{anomaly, gaps};
 
 /// The orders with an unknown outcome that could not be looked up. Each of them could hide a mistake in another order.
@@ -87,7 +87,7 @@ impl Rule for Ledger {
         shop.lists_orders || shop.uses_keys || shop.repeats_orders
     }
 
-    fn order_closed(&mut self, sale: &Sale, order: Order) {
+    fn order_closed(&mut self, sale: &SaleTally, order: Order) {
         self.confirmed += u64::from(order.outcome == Outcome::Sold);
         self.unknown += u64::from(order.outcome == Outcome::Unknown);
         self.accepted += u64::from(order.outcome == Outcome::Accepted);
@@ -100,17 +100,17 @@ impl Rule for Ledger {
         }
     }
 
-    fn observe(&mut self, _: &Sale, event: &WebShopEvent) {
+    fn observe(&mut self, _: &SaleTally, event: &WebShopEvent) {
         if let WebShopEvent::Listed(entry) = event {
             self.entries.push(entry.clone());
         }
     }
 
-    fn applies(&self, sale: &Sale) -> bool {
+    fn applies(&self, sale: &SaleTally) -> bool {
         sale.shop.lists_orders || sale.shop.uses_keys || !self.findings.anomalies.is_empty()
     }
 
-    fn finish(mut self, mut sale: Sale, end: &End<'_>) -> Finding {
+    fn finish(mut self, mut sale: SaleTally, end: &End<'_>) -> Finding {
         self.orders.extend(std::mem::take(&mut sale.open).into_values());
         let mut lacking = sale.unread().filter(|_| sale.shop.lists_orders);
         if sale.shop.lists_orders && lacking.is_none() {
@@ -138,7 +138,7 @@ impl Rule for Ledger {
 }
 
 impl Ledger {
-    fn compare_with_list(&mut self, sale: &Sale) {
+    fn compare_with_list(&mut self, sale: &SaleTally) {
         let has_users = self.entries.iter().any(|entry| entry.user.is_some());
         let has_ids = self.entries.iter().any(|entry| entry.id.is_some()) && (has_users || !self.do_users_share_ids());
         let identity = |key: Option<OrderKey>, id, kind: Option<usize>, user| match (sale.shop.lists_keys, id) {
@@ -183,7 +183,7 @@ impl Ledger {
 
     /// # Errors
     /// Why the purchase records in ticketcd's keys are not enough evidence.
-    fn compare_with_store(&mut self, sale: &Sale, end: &End<'_>) -> Result<(), String> {
+    fn compare_with_store(&mut self, sale: &SaleTally, end: &End<'_>) -> Result<(), String> {
         gaps(end, 0).pop().map_or(Ok(()), Err)?;
         if end.audited == 0 || end.log.unbroken_until < end.audited {
             return Err("The log of revisions may end before the last sale.".to_owned());
@@ -208,7 +208,7 @@ fn by_type(tickets: impl Iterator<Item = (usize, i64)>) -> BTreeMap<usize, i64> 
 }
 
 impl Findings {
-    fn judge_account(&mut self, sale: &Sale, Account { orders, listed }: &Account<'_>) {
+    fn judge_account(&mut self, sale: &SaleTally, Account { orders, listed }: &Account<'_>) {
         // An order with several ids has been reported already.
         let Some(order) = orders.last().filter(|order| order.ids.len() < 2) else { return };
         let (ordered, listed) = (by_type(orders.iter().flat_map(|order| order.tickets())), by_type(listed.iter().copied()));
@@ -242,11 +242,11 @@ impl Findings {
         self.report(sale, kind, order, what);
     }
 
-    fn has_all_of(&self, sale: &Sale, kind: usize) -> bool {
+    fn has_all_of(&self, sale: &SaleTally, kind: usize) -> bool {
         self.is_list_complete || sale.types[kind].books.is_listed_in_full
     }
 
-    fn judge_pool(&mut self, sale: &Sale, source: &str, kind: usize, of_user: &str, &Pool { confirmed, unknown, listed }: &Pool) {
+    fn judge_pool(&mut self, sale: &SaleTally, source: &str, kind: usize, of_user: &str, &Pool { confirmed, unknown, listed }: &Pool) {
         let (possible, tickets) = (confirmed.saturating_add(unknown), sale.types[kind].name() + of_user);
         if listed < confirmed && !self.has_all_of(sale, kind) {
             self.may_be_elsewhere = true;
@@ -262,7 +262,7 @@ impl Findings {
         }
     }
 
-    fn report(&mut self, sale: &Sale, kind: &'static AnomalyKind, order: &Order, what: String) {
+    fn report(&mut self, sale: &SaleTally, kind: &'static AnomalyKind, order: &Order, what: String) {
         let id = sale.known_as(order);
         let given_id = order.ids.first().map(Blob::to_text).filter(|given| *given != id);
         let outcome = match order.outcome {

@@ -18,7 +18,7 @@ use ticketcd_history::web_shop::{WebShopEvent, WebShopInfo};
 pub use self::conservation::TICKETS_UNCONFIRMED;
 pub use self::ledger::{ACCEPTED_LISTED, ACCEPTED_UNLISTED, ACCEPTED_UNLISTED_IN_STOCK, COMPLETE_LISTS, MATCHED_BY_QUANTITY};
 pub use self::oversell::UNRESOLVED;
-use super::sale::{Order, Sale};
+use super::sale::{Order, SaleTally};
 use crate::core::anomalies::Anomalies;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::verdict::{Finding, TicketSales, Verdict};
@@ -33,11 +33,11 @@ trait Rule: Default + Send + 'static {
     fn can_judge(shop: WebShopInfo) -> bool;
 
     /// `sale` already includes the order.
-    fn order_closed(&mut self, _sale: &Sale, _order: Order) {}
+    fn order_closed(&mut self, _sale: &SaleTally, _order: Order) {}
 
-    fn observe(&mut self, _sale: &Sale, _event: &WebShopEvent) {}
+    fn observe(&mut self, _sale: &SaleTally, _event: &WebShopEvent) {}
 
-    fn applies(&self, _sale: &Sale) -> bool {
+    fn applies(&self, _sale: &SaleTally) -> bool {
         true
     }
 
@@ -45,11 +45,11 @@ trait Rule: Default + Send + 'static {
         None
     }
 
-    fn sales(&self, _sale: &Sale) -> Option<TicketSales> {
+    fn sales(&self, _sale: &SaleTally) -> Option<TicketSales> {
         None
     }
 
-    fn finish(self, sale: Sale, end: &End<'_>) -> Finding;
+    fn finish(self, sale: SaleTally, end: &End<'_>) -> Finding;
 }
 
 /// Combines each rule with the check of the same name that reads etcd's records, if the run has that check.
@@ -61,11 +61,11 @@ pub(crate) fn with_buyers(info: &RunInfo, shop: WebShopInfo, mut checks: Vec<Box
 
 fn extend<Side: Rule>(info: &RunInfo, shop: WebShopInfo, checks: &mut Vec<Box<dyn Check>>) -> Box<dyn Check> {
     let stored = checks.iter().position(|check| check.info().name == Side::CHECK.name).map(|position| checks.remove(position));
-    Box::new(BothSides { buyers: Side::can_judge(shop).then(|| (Side::default(), Sale::new(info))), stored })
+    Box::new(BothSides { buyers: Side::can_judge(shop).then(|| (Side::default(), SaleTally::new(info))), stored })
 }
 
 struct BothSides<Side> {
-    buyers: Option<(Side, Sale)>,
+    buyers: Option<(Side, SaleTally)>,
     /// Present if the shop uses ticketcd's keys. It chooses its own order ids, so this side sees no orders.
     stored: Option<Box<dyn Check>>,
 }

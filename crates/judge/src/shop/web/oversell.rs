@@ -17,7 +17,7 @@ use crate::core::evidence::Evidence;
 use crate::core::verdict::{Anomaly, Finding, OversoldType, SalePoint, TicketSales};
 use crate::shop::oversell::{CHECK, NEGATIVE_STOCK, OVERSOLD, SALES, count_oversold};
 use crate::shop::refusal::{LOST_LAST_TICKET, NONE_LEFT, ONE_TYPE_GONE, TOO_FEW_LEFT};
-use crate::shop::sale::{Books, Line, Order, Outcome, Sale, TicketType};
+use crate::shop::sale::{Books, Line, Order, Outcome, SaleTally, TicketType};
 use crate::shop::stock::curves::{ShopCurve, TicketCurve};
 
 /// The orders whose outcome neither an answer nor a final reading shows.
@@ -62,7 +62,7 @@ impl Rule for Oversell {
         true
     }
 
-    fn order_closed(&mut self, sale: &Sale, order: Order) {
+    fn order_closed(&mut self, sale: &SaleTally, order: Order) {
         match order.outcome {
             Outcome::Sold => self.count_sale(sale, &order),
             Outcome::SoldOut | Outcome::Refused => self.count_refusal(sale, &order),
@@ -72,7 +72,7 @@ impl Rule for Oversell {
         }
     }
 
-    fn observe(&mut self, sale: &Sale, event: &WebShopEvent) {
+    fn observe(&mut self, sale: &SaleTally, event: &WebShopEvent) {
         match event {
             WebShopEvent::Doubt { reason } => self.doubt = Some(reason.clone()),
             WebShopEvent::Listed(entry) => {
@@ -87,7 +87,7 @@ impl Rule for Oversell {
         self.anomalies.alarm()
     }
 
-    fn sales(&self, sale: &Sale) -> Option<TicketSales> {
+    fn sales(&self, sale: &SaleTally) -> Option<TicketSales> {
         let sum = |count: fn(&TicketType) -> i64| sale.types.iter().map(count).fold(0, i64::saturating_add).max(0).unsigned_abs();
         let oversold = self.types.iter().filter_map(|(kind, progress)| Some((&sale.types[*kind], progress.crossing?, progress)));
         let worst = oversold.min_by_key(|(kind, crossing, _)| (kind.offer.total.saturating_sub(kind.sold()), *crossing)).map(
@@ -108,7 +108,7 @@ impl Rule for Oversell {
         })
     }
 
-    fn finish(mut self, sale: Sale, end: &End<'_>) -> Finding {
+    fn finish(mut self, sale: SaleTally, end: &End<'_>) -> Finding {
         self.add_final_reading(&sale);
         let mut counts = evidence([(SALES.name, self.sales_seen()), ("tickets", sale.types.len() as u64)]);
         let is_resolved = sale.shop.uses_keys || sale.is_list_complete();
@@ -131,7 +131,7 @@ impl Rule for Oversell {
 }
 
 impl Oversell {
-    fn count_sale(&mut self, sale: &Sale, order: &Order) {
+    fn count_sale(&mut self, sale: &SaleTally, order: &Order) {
         self.confirmed += 1;
         for (position, quantity) in order.tickets() {
             let kind @ TicketType { confirmed, offer, .. } = &sale.types[position];
@@ -159,7 +159,7 @@ impl Oversell {
         progress.crossing = progress.crossing.or((point.sold > kind.offer.total).then_some(point));
     }
 
-    fn count_refusal(&mut self, sale: &Sale, order: &Order) {
+    fn count_refusal(&mut self, sale: &SaleTally, order: &Order) {
         self.refused += 1;
         self.has_sold_out_response |= order.outcome == Outcome::SoldOut;
         let at_most = |line: &Line| sale.types[line.kind].unsold();
@@ -177,7 +177,7 @@ impl Oversell {
         }
     }
 
-    fn add_final_reading(&mut self, sale: &Sale) {
+    fn add_final_reading(&mut self, sale: &SaleTally) {
         // It is not known when the unconfirmed orders took effect, so they are put with the last response that can mean a sale.
         let last_sale = self.curve.points.last().filter(|_| self.accepted == 0).map_or(sale.now, |point| point.at);
         for (position, kind @ TicketType { confirmed, books: Books { listed, left, .. }, offer, .. }) in sale.types.iter().enumerate() {
@@ -206,7 +206,7 @@ impl Oversell {
         if self.accepted > 0 { self.confirmed.max(self.listed) } else { self.confirmed }
     }
 
-    fn lacking(&self, sale: &Sale, end: &End<'_>) -> Option<String> {
+    fn lacking(&self, sale: &SaleTally, end: &End<'_>) -> Option<String> {
         let (unknown, sold, decided) = (self.unknown, self.sales_seen(), self.confirmed + self.refused + self.accepted);
         let unsold = decided.saturating_sub(sold);
         let too_late = self.situations.get(NONE_LEFT.name).copied().unwrap_or(0);

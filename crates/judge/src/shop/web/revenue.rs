@@ -11,7 +11,7 @@ use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::check::{CheckInfo, End};
 use crate::core::verdict::{Finding, RevenueRow};
 use crate::shop::revenue::{CHECK, COUNTERS_DIFFER_FROM_RECORDS, RECEIPTS, RECEIPTS_DIFFER_FROM_RECORDS};
-use crate::shop::sale::{Order, Outcome, Sale, TicketType, add};
+use crate::shop::sale::{Order, Outcome, SaleTally, TicketType, add};
 
 /// Where the shop states no amount, the tickets count at their prices.
 #[derive(Default)]
@@ -28,7 +28,7 @@ pub(super) struct Revenue {
     anomalies: Anomalies,
 }
 
-fn worth(sale: &Sale, tickets: impl Iterator<Item = (usize, i64)>) -> i64 {
+fn worth(sale: &SaleTally, tickets: impl Iterator<Item = (usize, i64)>) -> i64 {
     tickets.map(|(kind, quantity)| sale.types[kind].worth(quantity)).fold(0, i64::saturating_add)
 }
 
@@ -39,7 +39,7 @@ impl Rule for Revenue {
         shop.lists_orders && (shop.reports_amounts || shop.lists_amounts)
     }
 
-    fn order_closed(&mut self, sale: &Sale, order: Order) {
+    fn order_closed(&mut self, sale: &SaleTally, order: Order) {
         if order.outcome == Outcome::Sold {
             self.receipts += u64::from(order.paid_cents.is_some());
             add(&mut self.paid_cents, order.paid_cents.unwrap_or_else(|| worth(sale, order.tickets())));
@@ -48,7 +48,7 @@ impl Rule for Revenue {
         }
     }
 
-    fn observe(&mut self, sale: &Sale, event: &WebShopEvent) {
+    fn observe(&mut self, sale: &SaleTally, event: &WebShopEvent) {
         let WebShopEvent::Listed(entry) = event else { return };
         let due = worth(sale, sale.tickets_in(entry));
         let listed = entry.amount_cents.unwrap_or(due);
@@ -70,11 +70,11 @@ impl Rule for Revenue {
         }
     }
 
-    fn applies(&self, sale: &Sale) -> bool {
+    fn applies(&self, sale: &SaleTally) -> bool {
         sale.is_list_complete() || !self.anomalies.is_empty()
     }
 
-    fn finish(mut self, sale: Sale, _: &End<'_>) -> Finding {
+    fn finish(mut self, sale: SaleTally, _: &End<'_>) -> Finding {
         if !sale.is_list_complete() {
             return self.anomalies.into_finding(&CHECK, evidence([]), None);
         }

@@ -9,7 +9,7 @@ use ticketcd_history::{Blob, OrderKey};
 use crate::core::anomalies::Anomalies;
 use crate::shop::anomaly;
 use crate::shop::oversell::{SEAT_SALES, SEAT_SOLD_TWICE, SEATS_SOLD_TWICE};
-use crate::shop::sale::Sale;
+use crate::shop::sale::SaleTally;
 
 #[derive(Default)]
 pub(super) struct ListedSeats {
@@ -35,7 +35,7 @@ impl Owner {
 }
 
 impl ListedSeats {
-    pub(super) fn observe(&mut self, sale: &Sale, entry: &ListedOrder, anomalies: &mut Anomalies) {
+    pub(super) fn observe(&mut self, sale: &SaleTally, entry: &ListedOrder, anomalies: &mut Anomalies) {
         let tickets = sale.tickets_in(entry).map(|(_, quantity)| quantity).fold(0, i64::saturating_add);
         if sale.shop.lists_seats && entry.seats.len() as i64 != tickets {
             self.miscounted += 1;

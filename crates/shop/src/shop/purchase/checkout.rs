@@ -32,18 +32,18 @@ pub struct PurchaseResult {
     pub seats: Vec<(Blob, u32)>,
 }
 
-/// An order that was fulfilled.
+/// What a buyer gets for an order that was fulfilled.
 #[derive(Clone, Copy, Debug)]
-pub struct Sale {
+pub struct Receipt {
     /// The revision of the transaction that entered the purchase.
     pub revision: Revision,
     pub paid: Cents,
 }
 
 impl PurchaseResult {
-    pub fn new(sale: Result<Sale, OrderOutcome>, attempts: u32) -> Self {
+    pub fn new(sale: Result<Receipt, OrderOutcome>, attempts: u32) -> Self {
         match sale {
-            Ok(Sale { revision, paid }) => Self { outcome: OrderOutcome::Sold { revision }, paid, attempts, seats: Vec::new() },
+            Ok(Receipt { revision, paid }) => Self { outcome: OrderOutcome::Sold { revision }, paid, attempts, seats: Vec::new() },
             Err(outcome) => Self { outcome, paid: Cents(0), attempts, seats: Vec::new() },
         }
     }
@@ -123,9 +123,9 @@ impl<'a> Checkout<'a> {
     }
 
     /// The sale of an order, written at `revision`. Remembers the stock `after` it.
-    pub fn sold(&mut self, revision: Revision, after: Stock, paid: Cents) -> Sale {
+    pub fn sold(&mut self, revision: Revision, after: Stock, paid: Cents) -> Receipt {
         self.cache.put(&self.order.event, after.sold_at(revision));
-        Sale { revision, paid }
+        Receipt { revision, paid }
     }
 
     /// Works out the next attempt from the stock as the buyer remembers it, or else as it is read, and pauses after a conflict. A compare

@@ -27,11 +27,14 @@ mod sharded;
 mod two_step;
 
 pub(super) use checkout::send;
-pub use checkout::{BuyerState, Checkout, PurchaseResult, RetryPolicy, Sale, TxnOutcome};
+pub use checkout::{BuyerState, Checkout, PurchaseResult, Receipt, RetryPolicy, TxnOutcome};
 pub use fenced_lock::Stall;
 pub use seats::hall::LISTED_SEATS_MAX;
 pub use strategy::*;
 pub use table::*;
+
+#[deprecated(note = "renamed to `Receipt`")]
+pub type Sale = Receipt;
 
 #[deprecated(note = "renamed to `TxnOutcome`")]
 pub type Answered = TxnOutcome;

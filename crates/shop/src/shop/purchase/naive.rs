@@ -23,7 +23,7 @@ use ticketcd_base::settings::units::Span;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::request::{Compare, Txn};
 
-use super::checkout::{Checkout, Sale, TxnOutcome};
+use super::checkout::{Checkout, Receipt, TxnOutcome};
 use super::strategy::{ActiveStrategy, Buying, StrategyContext, StrategyGenerator, StrategyScope, StrategySettings};
 use super::write::decide;
 
@@ -74,7 +74,7 @@ pub(super) async fn get_check_put(
     checkout: &mut Checkout<'_>,
     compares: Vec<Compare>,
     pause: impl FnOnce() -> Duration,
-) -> Result<Sale, OrderOutcome> {
+) -> Result<Receipt, OrderOutcome> {
     let mut stock = checkout.read().await?;
     let write = decide(checkout.shop, &mut stock, checkout.order, None)?;
     let pause = pause();
@@ -82,7 +82,7 @@ pub(super) async fn get_check_put(
         tokio::time::sleep(pause).await;
     }
     match checkout.send(transaction(write.txn, compares)).await? {
-        TxnOutcome::Applied(revision) => Ok(Sale { revision, paid: write.paid }),
+        TxnOutcome::Applied(revision) => Ok(Receipt { revision, paid: write.paid }),
         // The lock had passed to another buyer.
         TxnOutcome::Conflict(_) => Err(OrderOutcome::Conflict),
     }

@@ -19,14 +19,14 @@ use ticketcd_history::run_info::StockLayout;
 use ticketcd_model::records::PurchasedTicket;
 use tokio_util::sync::CancellationToken;
 
-use super::checkout::{Checkout, Sale};
+use super::checkout::{Checkout, Receipt};
 use crate::shop::{Order, Shop};
 
 /// Work that is in progress.
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// A purchase that is in progress. Nothing is written when it fails, unless its outcome is unknown.
-pub type Buying<'a> = Pending<'a, Result<Sale, OrderOutcome>>;
+pub type Buying<'a> = Pending<'a, Result<Receipt, OrderOutcome>>;
 
 /// Stock that is being moved before or after the load.
 pub type MovingStock<'a> = Pending<'a, Result<(), StrategyError>>;

@@ -21,7 +21,7 @@ use ticketcd_base::settings::units::Span;
 use ticketcd_history::Revision;
 use ticketcd_history::annotation::OrderOutcome;
 
-use super::checkout::{Checkout, RetryPolicy, Sale, TxnOutcome};
+use super::checkout::{Checkout, Receipt, RetryPolicy, TxnOutcome};
 use super::stock::Stock;
 use super::strategy::{ActiveStrategy, Buying, StrategyContext, StrategyGenerator, StrategyScope, StrategySettings};
 use super::write::{Change, transaction};
@@ -85,7 +85,7 @@ impl ActiveStrategy for TwoStepSettings {
             // Whatever else this ends with, the tickets stay taken.
             let enter = |stock: &mut Stock| Ok((vec![stock.enter(shop, order, lines.clone())?], ()));
             let (revision, ()) = self.step(checkout, &mut stock, enter).await?;
-            Ok(Sale { revision, paid })
+            Ok(Receipt { revision, paid })
         })
     }
 }

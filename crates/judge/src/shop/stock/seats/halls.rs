@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use itertools::Itertools as _;
 
-use super::{Hall, SeatBook};
+use super::{SeatBook, SeatOwners};
 use crate::core::verdict::{HallSales, Place};
 use crate::shop::stock::EventStock;
 
@@ -16,7 +16,7 @@ const PLACES_MIN: u64 = 500;
 impl SeatBook {
     /// The halls in the order of the catalogue. If there are too many, those with double sales come first, then those that sold most.
     pub(in crate::shop) fn halls(&self, events: &[EventStock]) -> Vec<HallSales> {
-        let empty = Hall::default();
+        let empty = SeatOwners::default();
         let tickets = events.iter().flat_map(|event| event.tickets.iter().map(move |ticket| (event, ticket)));
         let halls = tickets.enumerate().filter_map(|(position, (event, ticket))| {
             let seats = u32::try_from(ticket.total?).ok().filter(|seats| *seats > 0)?;
@@ -42,7 +42,7 @@ impl SeatBook {
     }
 }
 
-impl Hall {
+impl SeatOwners {
     /// Buyers pick their seats at random, so the first seat of each place is a fair sample of the hall. A place that is sold if any of its
     /// seats is would make an empty hall look full. A place is marked as sold twice if any of its seats was.
     fn places(&self, seats: u32, seats_per_place: u32) -> Vec<Place> {

@@ -24,7 +24,7 @@ pub(in crate::shop) struct SeatBook {
     keys: Keyspace,
     run_tag: Box<str>,
     /// By event and ticket type.
-    halls: FxHashMap<(Blob, Blob), Hall>,
+    halls: FxHashMap<(Blob, Blob), SeatOwners>,
     claims: Claims,
     race: Race,
     /// The seats in all purchases so far, including those that were cancelled later.
@@ -33,7 +33,7 @@ pub(in crate::shop) struct SeatBook {
 }
 
 #[derive(Default)]
-struct Hall {
+struct SeatOwners {
     /// The orders that have each sold seat, from the first to the last. More than one is a violation.
     owners: FxHashMap<u32, Vec<Owner>>,
     /// The seats that have had two owners at any time.

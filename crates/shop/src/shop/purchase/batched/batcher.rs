@@ -14,7 +14,7 @@ use ticketcd_history::{OrderKey, Revision};
 use ticketcd_model::Cents;
 use tokio::sync::{mpsc, oneshot};
 
-use super::super::checkout::Sale;
+use super::super::checkout::Receipt;
 use super::super::refusal::refused;
 use super::super::stock::{ReadError, fetch, reads};
 use super::batch::{Batch, BatchContext, Known, fitting};
@@ -25,7 +25,7 @@ use crate::shop::purchase::checkout::contested_key;
 pub struct Job {
     pub order: Order,
     /// Takes its end, and its `attempts`.
-    pub response: oneshot::Sender<(Result<Sale, OrderOutcome>, u32)>,
+    pub response: oneshot::Sender<(Result<Receipt, OrderOutcome>, u32)>,
     /// Writing transactions sent for it.
     pub attempts: u32,
 }
@@ -196,7 +196,7 @@ impl Batcher {
 }
 
 impl Job {
-    fn response(self, sale: Result<Sale, OrderOutcome>) {
+    fn response(self, sale: Result<Receipt, OrderOutcome>) {
         // The buyer may have ended.
         let _ = self.response.send((sale, self.attempts));
     }
@@ -208,7 +208,7 @@ fn is_too_large(jobs: &[Job], error: &CallError) -> bool {
 }
 
 fn respond_to_all(jobs: Vec<Job>, results: Vec<Result<Cents, OrderOutcome>>, revision: Revision) {
-    jobs.into_iter().zip(results).for_each(|(job, result)| job.response(result.map(|paid| Sale { revision, paid })));
+    jobs.into_iter().zip(results).for_each(|(job, result)| job.response(result.map(|paid| Receipt { revision, paid })));
 }
 
 fn refuse_all(jobs: Vec<Job>, outcome: &OrderOutcome) {

@@ -44,7 +44,7 @@ use self::error::ScriptError;
 use self::log::ScriptLog;
 use self::protocol::{ScriptMessage, error_text, order_line, reply};
 use self::script::{Program, Script};
-use super::checkout::{Checkout, Sale};
+use super::checkout::{Checkout, Receipt};
 use super::refusal::rejected;
 use super::strategy::{ActiveStrategy, Buying, MovingStock, Pending, StrategyContext, StrategyScope, StrategySettings};
 use super::write::price_of;
@@ -142,7 +142,7 @@ struct Command {
 #[derive(Default)]
 struct Sent {
     /// The first transaction that is known to have written the order.
-    written: Option<Sale>,
+    written: Option<Receipt>,
     /// The price in the last transaction that tried to write it.
     offered: Cents,
     /// Whether such a transaction got no response. It may have come before the one that did.
@@ -152,8 +152,8 @@ struct Sent {
 }
 
 impl Sent {
-    fn sale(&self) -> Sale {
-        self.written.unwrap_or(Sale { revision: NO_REVISION, paid: self.offered })
+    fn sale(&self) -> Receipt {
+        self.written.unwrap_or(Receipt { revision: NO_REVISION, paid: self.offered })
     }
 
     /// A script that passes on the error of a write without a response promises no more than etcd did.
@@ -164,7 +164,7 @@ impl Sent {
 }
 
 /// What a script tells its buyer.
-type Answer = Result<Sale, OrderOutcome>;
+type Answer = Result<Receipt, OrderOutcome>;
 
 impl ActiveStrategy for Command {
     fn buy<'a>(&'a self, checkout: &'a mut Checkout<'_>) -> Buying<'a> {
@@ -260,7 +260,7 @@ impl Command {
             CallOutcome::Ok(Response { revision, body: ResponseBody::Txn { succeeded, .. }, .. }) => {
                 let revision = if sent.may_be_written { NO_REVISION } else { revision };
                 let charged = if succeeded { offered } else { paid(shop, order, &txn.failure) };
-                sent.written = sent.written.or(charged.map(|paid| Sale { revision, paid }));
+                sent.written = sent.written.or(charged.map(|paid| Receipt { revision, paid }));
             }
             CallOutcome::Unknown { ref code, ref message } => {
                 sent.may_be_written |= offered.is_some();

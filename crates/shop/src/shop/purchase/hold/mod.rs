@@ -45,7 +45,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::release::{Expiry, release};
 use self::reservation::Reservation;
-use super::checkout::{Checkout, RetryPolicy, Sale, TxnOutcome};
+use super::checkout::{Checkout, Receipt, RetryPolicy, TxnOutcome};
 use super::refusal::rejected;
 use super::session::{Lease, revoke};
 use super::strategy::{ActiveStrategy, Buying, MovingStock, Pending, StrategyContext, StrategyGenerator, StrategyScope, StrategySettings};
@@ -171,7 +171,7 @@ impl Hold {
         Self { ttl_max: AtomicU64::new(settings.ttl.lease_seconds().unsigned_abs()), settings }
     }
 
-    async fn purchase(&self, checkout: &mut Checkout<'_>) -> Result<Sale, OrderOutcome> {
+    async fn purchase(&self, checkout: &mut Checkout<'_>) -> Result<Receipt, OrderOutcome> {
         let intention = self.intention(&mut checkout.cache.intentions);
         let mut lease = None;
         let sale = match (self.reserve(checkout, &mut lease).await, intention) {
@@ -230,7 +230,7 @@ impl Hold {
     }
 
     /// Turns the reservation into a purchase, if it is still alive.
-    async fn confirm(&self, checkout: &mut Checkout<'_>, mut reservation: Reservation) -> Result<Sale, OrderOutcome> {
+    async fn confirm(&self, checkout: &mut Checkout<'_>, mut reservation: Reservation) -> Result<Receipt, OrderOutcome> {
         let retries = RetryPolicy::new(self.settings.attempts, self.settings.back_off);
         // A separate count: conflicts during the reservation do not reduce the attempts to confirm a paid order.
         for conflicts in 0..retries.attempts_max {

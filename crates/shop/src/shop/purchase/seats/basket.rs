@@ -7,8 +7,8 @@ use ticketcd_history::request::{Compare, Range, TxnOp, TxnResponse};
 use ticketcd_history::{Blob, Revision};
 use ticketcd_model::records::{PurchasedTicket, Seat};
 
-use super::hall::{Hall, Halls, Offer, SurveyNumber};
-use crate::shop::purchase::checkout::{Checkout, Sale};
+use super::hall::{HallCache, Halls, Offer, SurveyNumber};
+use crate::shop::purchase::checkout::{Checkout, Receipt};
 use crate::shop::purchase::refusal::rejected;
 use crate::shop::purchase::stock::{ReadError, Stock, counted, found, raw};
 use crate::shop::purchase::write::price_of;
@@ -25,7 +25,7 @@ pub(in crate::shop::purchase) struct Basket {
 
 /// The part of an order that is for one ticket type.
 struct Line {
-    hall: Arc<Hall>,
+    hall: Arc<HallCache>,
     quantity: u32,
     /// The last survey of the hall that was sent before the order began. Only a later one can show that the order is too late.
     stale_until: SurveyNumber,
@@ -144,11 +144,11 @@ pub(in crate::shop::purchase) fn receipt(
     checkout: &mut Checkout<'_>,
     tickets: &[PurchasedTicket],
     revision: Revision,
-) -> Result<Sale, OrderOutcome> {
+) -> Result<Receipt, OrderOutcome> {
     let paid = price_of(tickets).map_err(|_| OrderOutcome::Unknown)?;
     for line in tickets {
         halls.of(checkout, &line.kind).win(&line.seats);
         checkout.seats.extend(line.seats.iter().map(|seat| (line.kind.as_str().into(), *seat)));
     }
-    Ok(Sale { revision, paid })
+    Ok(Receipt { revision, paid })
 }

@@ -47,13 +47,13 @@ pub(in crate::shop::purchase) struct Halls(Mutex<Visited>);
 
 #[derive(Debug, Default)]
 struct Visited {
-    by_event: FxHashMap<String, Vec<Arc<Hall>>>,
+    by_event: FxHashMap<String, Vec<Arc<HallCache>>>,
     restore_count: u32,
 }
 
 impl Halls {
     /// The hall of a ticket type of the order's event.
-    pub(super) fn of(&self, checkout: &Checkout<'_>, kind: &str) -> Arc<Hall> {
+    pub(super) fn of(&self, checkout: &Checkout<'_>, kind: &str) -> Arc<HallCache> {
         let (mut visited, event) = (self.0.lock(), &checkout.order.event);
         // A restore of the cluster takes sales back.
         if visited.restore_count < checkout.cache.restore_count {
@@ -63,7 +63,7 @@ impl Halls {
             return Arc::clone(hall);
         }
         let key = checkout.shop.keys.hall(event, kind);
-        let hall = Hall { event: event.clone(), kind: kind.to_owned(), key, known: Mutex::default(), surveyed: Notify::new() };
+        let hall = HallCache { event: event.clone(), kind: kind.to_owned(), key, known: Mutex::default(), surveyed: Notify::new() };
         Arc::clone(visited.by_event.entry(event.clone()).or_default().push_mut(Arc::new(hall)))
     }
 
@@ -78,14 +78,14 @@ impl Halls {
 }
 
 impl Visited {
-    fn find(&self, event: &str, kind: &str) -> Option<&Arc<Hall>> {
+    fn find(&self, event: &str, kind: &str) -> Option<&Arc<HallCache>> {
         self.by_event.get(event)?.iter().find(|hall| hall.kind == kind)
     }
 }
 
-/// The seats of one ticket type of an event.
+/// What this process knows about the seats of one ticket type of an event.
 #[derive(Debug)]
-pub(super) struct Hall {
+pub(super) struct HallCache {
     pub(super) event: String,
     pub(super) kind: String,
     pub(super) key: Blob,
@@ -128,7 +128,7 @@ struct Count {
 
 /// The right to send the next survey.
 struct Turn<'hall> {
-    hall: &'hall Hall,
+    hall: &'hall HallCache,
     number: SurveyNumber,
     /// The seats that the map had as free before the survey was sent.
     free_before: u32,
@@ -141,7 +141,7 @@ impl Drop for Turn<'_> {
     }
 }
 
-impl Hall {
+impl HallCache {
     pub(super) fn surveys_sent(&self) -> SurveyNumber {
         self.known.lock().surveys_sent
     }
@@ -232,7 +232,7 @@ impl Hall {
         let ResponseBody::Txn { responses, .. } = body else { return Err(ReadError::Shape.into()) };
         let [hall, ticket, taken] = responses.as_slice() else { return Err(ReadError::Shape.into()) };
         let ticket = record::<Ticket>(found(ticket)?.first().ok_or_else(no_ticket)?)?.value;
-        let hall = found(hall)?.first().map(record::<records::Hall>).transpose()?.filter(|hall| hall.value.is_open);
+        let hall = found(hall)?.first().map(record::<records::HallRecord>).transpose()?.filter(|hall| hall.value.is_open);
         let hall = hall.ok_or_else(|| rejected(RejectionCause::StrategyEnded, format!("the sale of {} seats has ended", self.kind)))?;
         let in_range = |seats: i64| seats.clamp(0, i64::from(u32::MAX - 1)) as u32;
         let (seats, taken) = (in_range(ticket.current_quantity), in_range(counted(taken)?));

@@ -37,7 +37,7 @@ use ticketcd_model::records::PurchasedTicket;
 
 use self::basket::{Basket, receipt};
 use self::hall::Halls;
-use super::checkout::{Checkout, Sale, TxnOutcome};
+use super::checkout::{Checkout, Receipt, TxnOutcome};
 use super::resend::{find_entry, resend};
 use super::stock::Stock;
 use super::strategy::{ActiveStrategy, Buying, MovingStock, StrategyContext, StrategyGenerator, StrategyScope, StrategySettings};
@@ -126,7 +126,7 @@ impl ActiveStrategy for Seats {
 impl Seats {
     /// Tries seats until the order has some. While a transaction without a response may have been applied, or may still be, `doubt`
     /// holds the revision of the purchases that it compares.
-    async fn claim(&self, checkout: &mut Checkout<'_>, doubt: &mut Option<Revision>) -> Result<Sale, OrderOutcome> {
+    async fn claim(&self, checkout: &mut Checkout<'_>, doubt: &mut Option<Revision>) -> Result<Receipt, OrderOutcome> {
         let mut basket = Basket::new(&self.halls, checkout)?;
         let mut stock = checkout.cache.take(&checkout.order.event).unwrap_or_default();
         let claiming = async {

@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use ticketcd_client::etcd::{CallError, RecordingClient};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::request::{Compare, Relation, Request, Response, ResponseBody, Txn, TxnOp, TxnResponse};
-use ticketcd_model::records::{EventRecord, Hall, Ticket};
+use ticketcd_model::records::{EventRecord, HallRecord, Ticket};
 use ticketcd_model::{Keyspace, ShopKey};
 
 use crate::shop::purchase::stock::{ReadError, counted, found, record};
@@ -82,7 +82,7 @@ async fn for_event(keys: &Keyspace, caller: &mut RecordingClient, event: &str, s
 }
 
 async fn open_hall(keys: &Keyspace, caller: &mut RecordingClient, event: &str, kind: &str) -> Result<(), HallError> {
-    let open = put(keys.hall(event, kind), json(&Hall { is_open: true }));
+    let open = put(keys.hall(event, kind), json(&HallRecord { is_open: true }));
     transact(caller, put_if_unchanged(vec![(open, 0)], Vec::new())).await.map(drop)
 }
 
@@ -90,7 +90,7 @@ async fn close_hall(keys: &Keyspace, caller: &mut RecordingClient, event: &str, 
     let (hall, ticket_key, event_key) = (keys.hall(event, kind), keys.ticket(event, kind), keys.event(event));
     let exists = || Compare { relation: Relation::Greater, ..created(hall.clone(), 0) };
     for _ in 0..ATTEMPTS_MAX {
-        let stop = TxnOp::Put(put(hall.clone(), json(&Hall { is_open: false })));
+        let stop = TxnOp::Put(put(hall.clone(), json(&HallRecord { is_open: false })));
         let reads = [keys.count_seats(event, kind), get(ticket_key.clone()), get(event_key.clone())].map(TxnOp::Range);
         let txn = Txn { compares: vec![exists()], success: [stop].into_iter().chain(reads).collect(), failure: Vec::new() };
         let Some(responses) = transact(caller, txn).await? else { return Ok(()) };
