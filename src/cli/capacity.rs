@@ -53,7 +53,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let name = scenario.as_deref().unwrap_or(SHOP);
     let Scenario { load, objectives, .. } = scenario::load(name, &[])?;
     // The search has no faults, and it misses objectives on purpose.
-    let own = objectives.into_iter().filter(|own| !own.phase.contains("fault")).map(|own| Objective { abort: false, ..own });
+    let own = objectives.into_iter().filter(|own| own.phase.fault().is_none()).map(|own| Objective { abort: false, ..own });
     let mut own = own.map(toml::Table::try_from).collect::<Result<Vec<_>, _>>().map_err(|error| Failure::Usage(error.to_string()))?;
     if own.is_empty() {
         own.push(objective(&format!("{}.response.p99 {BOUND}", load.workload_settings().main_operation()))?);

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::ValueHint;
 use ticketcd_base::printable;
 use ticketcd_base::terminal::Screen;
+use ticketcd_history::names::CheckName;
 use ticketcd_report::numbers::count;
 use ticketcd_report::{PAGE, RunVerdict, summary, with_escaped_text};
 
@@ -46,7 +47,7 @@ const STEPS: [Step; 3] = [
         directory: "1-naive",
         scenario: "demo-naive",
         title: "1. An unsafe shop: {buyers} buyers want the same tickets. Each one reads the stock, checks it and writes it back.",
-        check: Some("oversell"),
+        check: Some(CheckName::Oversell.as_str()),
         explanation: "This violation is expected: nothing stops another buyer from writing between the read and the write. The next run fixes that.",
     },
     Step {

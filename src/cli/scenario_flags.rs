@@ -91,8 +91,8 @@ mod tests {
     fn the_words_between_metric_and_bound_are_the_phase() {
         let objective = ["failed_requests<10", "outage.write.max  during fault 2 below 3s"].map(str::to_owned).into();
         let scenario = load("quickstart", &ScenarioFlags { objective, ..ScenarioFlags::default() });
-        let read: Vec<_> = scenario.objectives.iter().map(|objective| (objective.metric.as_str(), objective.phase.as_str())).collect();
-        assert_eq!(read, [("failed_requests", "steady"), ("outage.write.max", "during fault 2")]);
+        let read: Vec<_> = scenario.objectives.iter().map(|objective| (objective.metric.as_str(), objective.phase.clone())).collect();
+        assert_eq!(read, [("failed_requests", "steady".into()), ("outage.write.max", "during fault 2".into())]);
         assert!(scenario.objectives.iter().all(|objective| objective.below.is_some()));
         assert!(super::objective("outage.write.max under 3s").is_err());
     }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use rand::seq::SliceRandom as _;
 use ticketcd_base::settings::generator::Generator;
+use ticketcd_history::names::FaultKind;
 use ticketcd_load::table::{ApiSettings, AuthSettings, CoordinationSettings};
 use ticketcd_testbed::fault::{Disk, DiskTrouble, FaultGenerator, Inject, Kill, NewDisk, Partition, Pause, SlowCpu};
 
@@ -44,7 +45,7 @@ fn crashes(scenario: &mut Scenario, generator: &mut Generator<'_>) {
     scenario.cluster.members = members;
     write_much(scenario, generator);
     let every_min = generator.milliseconds(&[300, 600, 1_200]);
-    let kinds = ["kill", "crash_loop", "power_loss"];
+    let kinds = [FaultKind::Kill.as_str(), FaultKind::CrashLoop.as_str(), FaultKind::PowerLoss.as_str()];
     let pool = (0..4).map(|_| Inject::generate_among(&mut FaultGenerator::new(generator.random(), members), &kinds)).collect();
     break_often(scenario, pool, every_min, members > 1 && generator.percent(40));
 }

@@ -8,6 +8,7 @@
 //! they write exercises etcd like anything else, and the checks that they fail by design are waived in the generated scenario.
 
 use ticketcd_base::settings::generator::Generator;
+use ticketcd_history::names::StrategyName;
 use ticketcd_judge::known_bugs::KnownBug;
 use ticketcd_load::workload::random_weight;
 use ticketcd_report::waivers::BY_DESIGN;
@@ -81,7 +82,7 @@ pub fn generate(hunt_seed: u64, index: u32) -> Result<GeneratedScenario, Scenari
         // The default cost would make checking passwords most of the load.
         scenario.cluster.flags.push("--bcrypt-cost=4".to_owned());
     }
-    scenario.known = scenario.load.strategy.fails_by_design().iter().map(|check| Known::forever(BY_DESIGN, check)).collect();
+    scenario.known = scenario.load.strategy.fails_by_design().iter().map(|check| Known::forever(BY_DESIGN, check.as_str())).collect();
     // Parsed and validated like a file, because the file that is kept of it must be accepted too.
     let scenario = scenario::parse("the drawn scenario", &scenario.to_toml())?;
     Ok(GeneratedScenario { scenario, seed })
@@ -201,20 +202,21 @@ fn dataset(generator: &mut Generator<'_>, buyers: u32) -> Dataset {
 }
 
 fn load(generator: &mut Generator<'_>, name: &str, buyers: u32, dataset: &mut Dataset) -> Load {
+    let kind = StrategyName::from(name);
     let duration = Span::milliseconds(generator.number(10..=20_u64) * 500);
-    let mix = mix(generator, name);
+    let mix = mix(generator, &kind);
     let is_scarce = dataset.stock.max <= SCARCE;
     let watchers = if mix.watcher > 0 { watchers(generator, dataset) } else { Watchers::default() };
-    let retry = match name {
-        "optimistic" => generator.pick(&[Retry::Never, Retry::Never, Retry::SameCompare, Retry::SameCompare, Retry::Blind]),
+    let retry = match kind {
+        StrategyName::Optimistic => generator.pick(&[Retry::Never, Retry::Never, Retry::SameCompare, Retry::SameCompare, Retry::Blind]),
         _ => Retry::Never,
     };
-    let is_stale = generator.percent(25) && name != "fenced-lock";
+    let is_stale = generator.percent(25) && kind != StrategyName::FencedLock;
     let read = if is_stale { ReadMode::Serializable } else { ReadMode::Linearizable };
     let types_max = generator.number(1..=u32::from(dataset.ticket_types).min(3));
     // What is scarce is to be sold in the load that counts.
     let warm_up = if is_scarce { Span::seconds(0) } else { generator.milliseconds(&[0, 200, 500, 1000]) };
-    let arrivals = arrivals(generator, name, buyers, duration);
+    let arrivals = arrivals(generator, &kind, buyers, duration);
     let quantity_max = generator.number(1..=5);
     let members = match generator.number(0..100_u32) {
         0..45 => Pinning::Pinned,
@@ -240,7 +242,7 @@ fn load(generator: &mut Generator<'_>, name: &str, buyers: u32, dataset: &mut Da
         queries: if has_queries { Queries { read } } else { Queries::default() },
         cancellations: if mix.cancel > 0 { Cancellations { attempts, back_off } } else { Cancellations::default() },
         watchers,
-        housekeeping: housekeeping(generator, name),
+        housekeeping: housekeeping(generator, &kind),
         channels: generator.pick(&[1, 1, 2, 4]),
         mix,
         strategy,
@@ -248,7 +250,7 @@ fn load(generator: &mut Generator<'_>, name: &str, buyers: u32, dataset: &mut Da
     }
 }
 
-fn mix(generator: &mut Generator<'_>, strategy: &str) -> Mix {
+fn mix(generator: &mut Generator<'_>, strategy: &StrategyName) -> Mix {
     let mut nonzero_in_percent = |percent| random_weight(generator, percent);
     let mut mix = Mix {
         purchase: nonzero_in_percent(90),
@@ -260,11 +262,11 @@ fn mix(generator: &mut Generator<'_>, strategy: &str) -> Mix {
         watcher: nonzero_in_percent(50),
     };
     // Orders are cancelled without a lock, on which these strategies rely.
-    if matches!(strategy, "lock" | "fenced-lock") {
+    if matches!(strategy, StrategyName::Lock | StrategyName::FencedLock) {
         mix.cancel = 0;
     }
     // Without a purchase, the checks of locks and reservations have nothing to look at.
-    if matches!(strategy, "lock" | "fenced-lock" | "hold") {
+    if matches!(strategy, StrategyName::Lock | StrategyName::FencedLock | StrategyName::Hold) {
         mix.purchase = mix.purchase.max(10);
     }
     if mix == (Mix { purchase: 0, search: 0, orders: 0, revenue: 0, range_compare: 0, cancel: 0, watcher: 0 }) {
@@ -289,13 +291,13 @@ fn watchers(generator: &mut Generator<'_>, dataset: &mut Dataset) -> Watchers {
 }
 
 /// The closed model, or an open one that offers no more than can be sold: what is shed tests nothing.
-fn arrivals(generator: &mut Generator<'_>, strategy: &str, buyers: u32, duration: Span) -> Arrivals {
+fn arrivals(generator: &mut Generator<'_>, strategy: &StrategyName, buyers: u32, duration: Span) -> Arrivals {
     if generator.percent(55) {
         return Arrivals::Closed(Closed { think: generator.milliseconds(&[0, 0, 1, 10, 50]) });
     }
     let most = match strategy {
-        "lock" | "fenced-lock" => buyers.clamp(2, 20),
-        "hold" => buyers.clamp(2, 60),
+        StrategyName::Lock | StrategyName::FencedLock => buyers.clamp(2, 20),
+        StrategyName::Hold => buyers.clamp(2, 60),
         _ => (2 * buyers).clamp(2, 200),
     };
     let mut rate = || Rate::PerSecond(f64::from(generator.magnitude(2, most)));
@@ -319,9 +321,9 @@ fn within(generator: &mut Generator<'_>, duration: Span) -> Span {
     Span::milliseconds(generator.number(0..=last / 100) * 100)
 }
 
-fn housekeeping(generator: &mut Generator<'_>, strategy: &str) -> Housekeeping {
+fn housekeeping(generator: &mut Generator<'_>, strategy: &StrategyName) -> Housekeeping {
     // Under compaction `quoted` meets etcd#18667 before etcd 3.7, after which a run shows little else.
-    let never = if strategy == "quoted" { 70 } else { 35 };
+    let never = if *strategy == StrategyName::Quoted { 70 } else { 35 };
     Housekeeping {
         compact_every: if generator.percent(never) { Span::seconds(0) } else { generator.milliseconds(&[100, 100, 300, 1_000, 3_000]) },
         keep_revisions: generator.pick(&[0, 1, 1, 10, 100, 1_000, 10_000]),

@@ -146,7 +146,7 @@ impl Record {
         if result.load.sold_out > 0 {
             self.features.insert(features::SOLD_OUT.to_owned());
         }
-        self.faults.retain(|kind| result.coverage.faults.contains(kind));
+        self.faults.retain(|kind| result.coverage.faults.contains(&kind.as_str().into()));
         self.coverage_points = result.coverage.coverage_points.iter().copied().filter(|point| !point.is_of_sale()).collect();
         self.findings = findings(result, scenario);
         self.outcome = outcome(result);

@@ -211,8 +211,8 @@ impl Painter {
     fn observe_fault(&mut self, number: u32, at: Nanos, stage: &FaultStage) {
         match stage {
             FaultStage::Planned { kind, target, due, .. } => {
-                let name = format!("{} ({})", kind.replace('_', " "), target.in_words());
-                self.faults.insert(number, LiveFault { kind: kind.clone(), name, due: *due, injected: None, actions: Vec::new() });
+                let name = format!("{} ({})", kind.in_words(), target.in_words());
+                self.faults.insert(number, LiveFault { kind: kind.to_string(), name, due: *due, injected: None, actions: Vec::new() });
             }
             FaultStage::Injected { members, actions, leader } => {
                 if let Some(fault) = self.faults.get_mut(&number) {

@@ -183,7 +183,7 @@ impl Setup {
             seed: options.seed,
             run_tag,
             prefix: keys.prefix().to_owned(),
-            strategy: scenario.load.subject().to_owned(),
+            strategy: scenario.load.subject().into(),
             workload: WorkloadKind::named(scenario.load.workload.name()),
             layout: scenario.load.strategy.layout(),
             reservation_nanos: script.and_then(|script| script.reserves_for).map(|span| ticketcd_history::nanos(span.0)),

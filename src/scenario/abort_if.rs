@@ -3,6 +3,7 @@
 //! An aborted run has therefore missed an objective, and exits with code 3.
 
 use itertools::Itertools as _;
+use ticketcd_base::settings::period::Period;
 use ticketcd_base::settings::problem::Problem;
 use ticketcd_base::settings::types::Objective;
 use ticketcd_base::settings::units::Bound;
@@ -29,7 +30,7 @@ impl Scenario {
         let (metric, bound) = condition.split_once('>').or_else(|| condition.split_once(" above ")).ok_or_else(malformed)?;
         let below: Bound = bound.trim().parse().map_err(|_| malformed())?;
         let metric = metric.trim().to_owned();
-        let phase = "steady".to_owned();
+        let phase = Period::Steady;
         self.objectives.push(Objective { metric, phase, below: Some(below), above: None, operations_min: None, abort: true });
         validate(self).map_err(|problem| ConditionError::Invalid { condition: condition.to_owned(), problem })
     }

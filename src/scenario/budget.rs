@@ -162,7 +162,7 @@ mod tests {
             operations_min: None,
             abort: false,
             metric: "purchase.response.p99".to_owned(),
-            phase: phase.to_owned(),
+            phase: phase.into(),
             below: Some("2s".parse().unwrap()),
             above: None,
         };

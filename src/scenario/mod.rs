@@ -44,6 +44,7 @@ use std::sync::LazyLock;
 
 use sha2::{Digest, Sha256};
 use ticketcd_history::blob::to_hex;
+use ticketcd_history::names::CheckName;
 use ticketcd_load::table::Workload;
 use ticketcd_report::terms::{Amounts, ProgramTerms, Terms};
 
@@ -155,7 +156,7 @@ pub fn terms(origin: &str, text: &str) -> Result<Terms, ScenarioError> {
         scenario_sha256: fingerprint(text),
         advice: recorded.advice(),
         is_to_sell: scenario.load.is_to_sell(),
-        may_oversell: scenario.name.starts_with(HUNT_PREFIX) && scenario.load.strategy.fails_by_design().contains(&"oversell"),
+        may_oversell: scenario.name.starts_with(HUNT_PREFIX) && scenario.load.strategy.fails_by_design().contains(&CheckName::Oversell),
         program: ProgramTerms {
             must_exit: scenario.program.must_exit,
             fails_on_warnings: scenario.program.fail_on_warnings,

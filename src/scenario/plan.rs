@@ -204,7 +204,7 @@ fn arrivals_line(arrivals: &Arrivals) -> String {
 
 fn objective_line(objective: &Objective) -> String {
     let mut words = vec![objective.metric.clone()];
-    words.extend((objective.phase != "steady").then(|| objective.phase.clone()));
+    words.extend((!objective.phase.is_steady()).then(|| objective.phase.to_string()));
     words.extend(objective.below.map(|bound| format!("below {bound}")));
     words.extend(objective.above.map(|bound| format!("above {bound}")));
     words.extend(objective.abort.then(|| "(stops the load if missed)".to_owned()));

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use itertools::Itertools as _;
+use ticketcd_base::settings::period::Period;
 use ticketcd_history::run_info::{RequestKind, Skipped};
-use ticketcd_report::objectives::fault_of_phase;
 use ticketcd_testbed::fault::Plan;
 use ticketcd_testbed::fault::settings::ScheduledFault;
 
@@ -84,10 +84,10 @@ impl Scenario {
     /// `renumber` returns the new number of a fault, or the reason why the fault is gone.
     fn renumber_objectives(&mut self, renumber: impl Fn(usize) -> Result<usize, String>) {
         self.objectives.retain_mut(|objective| {
-            let Some((when, number)) = fault_of_phase(&objective.phase) else { return true };
+            let Period::Fault(when, number) = objective.phase else { return true };
             let renumbered = renumber(number);
             match &renumbered {
-                Ok(number) => objective.phase = format!("{when} fault {number}"),
+                Ok(number) => objective.phase = Period::Fault(when, *number),
                 Err(reason) => self.skipped.add(RequestKind::Objective, &format!("{} {}", objective.metric, objective.phase), reason),
             }
             renumbered.is_ok()

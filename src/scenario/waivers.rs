@@ -6,7 +6,7 @@ use ticketcd_judge::known_bugs::KnownBug;
 /// Waives every check that may detect the bug, and any check if the bug has follow-on failures.
 pub fn of_checks(bug: &KnownBug) -> Vec<Known> {
     let follow_on = bug.follow_on.map(|_| Known::ANY_CHECK);
-    bug.checks.iter().copied().chain(follow_on).map(|check| Known::forever(bug.name, check)).collect()
+    bug.checks.iter().map(|check| check.as_str()).chain(follow_on).map(|check| Known::forever(bug.name, check)).collect()
 }
 
 /// Only for what has its signature, so that no new bug is waived with it.

@@ -136,7 +136,7 @@ impl Run {
             MemberInfo { name, member_id: 0, endpoint: String::new(), log: None }
         };
         let members = (0..clients.len()).map(member).collect();
-        let (run_tag, strategy) = ("r1".to_owned(), scenario.load.strategy.name().to_owned());
+        let (run_tag, strategy) = ("r1".to_owned(), scenario.load.strategy.kind());
         let info = RunInfo { run_tag, strategy, prefix: prefix.to_owned(), members, ..RunInfo::default() };
         Self { info, events: kept.events() }
     }

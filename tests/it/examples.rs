@@ -60,7 +60,7 @@ fn the_examples_show_a_pass_despite_a_fault_and_a_violation() {
         assert_eq!(result.verdict, verdict);
     }
     let (_, pass) = published("pass");
-    assert!(pass.faults.iter().any(|fault| fault.kind == "kill" && fault.trouble.is_none()), "{:?}", pass.faults);
+    assert!(pass.faults.iter().any(|fault| fault.kind.as_str() == "kill" && fault.trouble.is_none()), "{:?}", pass.faults);
 }
 
 #[test]

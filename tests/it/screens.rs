@@ -66,7 +66,7 @@ fn run_info() -> RunInfo {
     let member = |number: u64| MemberInfo { name: format!("m{number}"), member_id: number, endpoint: String::new(), log: None };
     RunInfo {
         scenario: "flash-sale".to_owned(),
-        strategy: "optimistic".to_owned(),
+        strategy: "optimistic".into(),
         seed: 7,
         started: "2026-11-22T18:00:00Z".to_owned(),
         etcd: EtcdInfo { version: "3.5.30".to_owned(), path: "/usr/bin/etcd".to_owned(), ..EtcdInfo::default() },
@@ -89,7 +89,7 @@ fn finding(name: &str, evidence: &[(&str, u64)]) -> Finding {
 }
 
 fn latency(phase: &str, count: u64, p50_ms: f64, max_ms: f64) -> LatencyLine {
-    let (operation, clock, phase) = (Timed::All(Purpose::Purchase), Clock::Response, phase.to_owned());
+    let (operation, clock, phase) = (Timed::All(Purpose::Purchase), Clock::Response, phase.into());
     let (p90_ms, p95_ms, p99_ms, p999_ms, mean_ms) = (p50_ms * 2.0, p50_ms * 3.0, p50_ms * 5.0, p50_ms * 8.0, p50_ms * 1.2);
     LatencyLine {
         operation,
@@ -170,7 +170,7 @@ fn whole_run() -> RunResult {
     };
     let objective = ObjectiveResult {
         metric: "purchase.response.p99".to_owned(),
-        phase: "steady".to_owned(),
+        phase: "steady".into(),
         below: Some("250ms".to_owned()),
         above: None,
         operations_min: None,
@@ -225,7 +225,7 @@ fn summary_of_an_interrupted_run() {
     let run = whole_run();
     let load = LoadResult { seconds: 4.2, ..run.load };
     let fault = FaultResult {
-        kind: "kill".to_owned(),
+        kind: "kill".into(),
         target: "leader".to_owned(),
         trouble: Some("the run was interrupted before the fault was due".to_owned()),
         ..FaultResult::default()
@@ -284,7 +284,7 @@ fn a_matrix() {
         variant: strategy.to_owned(),
         ..MatrixRow::new(
             &RunResult {
-                strategy: strategy.to_owned(),
+                strategy: strategy.into(),
                 load: LoadResult {
                     sold,
                     sold_out: 0,

@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::coding::recorded;
+use crate::names::FaultKind;
 use crate::program::Instance;
 use crate::{MemberIndex, Nanos, Revision};
 
@@ -23,8 +24,7 @@ recorded!(FaultEvent { fault, at, stage });
 #[serde(rename_all = "snake_case")]
 pub enum FaultStage {
     Planned {
-        /// The name of the fault, as scenarios write it: `kill`, `partition`, …
-        kind: String,
+        kind: FaultKind,
         /// Its target, as the scenario names it.
         target: FaultTarget,
         /// When it is due, counted from the start of the steady phase.

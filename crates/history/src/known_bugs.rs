@@ -6,6 +6,11 @@
 
 use Condition::{Compaction, Defragmentation, EarlierReads, OneMember, Pause, PowerCut, SeveralMembers, UnorderedNames};
 
+use crate::names::CheckName::{
+    self, Alarms, Answers, Authorization, Authorship, Availability, Branch, Collectors, Conservation, Divergence, Durability, Errors,
+    Exclusion, Indexes, Leases, Ledger, Logs, Raft, Reads, RealTime, Recovery, Refusal, Replicas, Responses, Revenue, Serializable,
+    Sessions, Watch,
+};
 use crate::version::Version;
 
 /// When the table was last compared with etcd's releases.
@@ -34,7 +39,7 @@ pub struct KnownBug {
     pub title: &'static str,
     pub severity: Severity,
     /// The checks that may find it. A waiver of this bug covers no finding of another check, except the exit of its member.
-    pub checks: &'static [&'static str],
+    pub checks: &'static [CheckName],
     /// The kind of anomaly that indicates this bug and no other one; none where a new bug would look the same.
     pub kind: Option<&'static str>,
     /// The state in which it leaves the cluster, if findings of that state are attributed to it.
@@ -109,7 +114,7 @@ impl Severity {
     }
 }
 
-const fn bug(name: &'static str, title: &'static str, checks: &'static [&'static str], fixed_in: Releases) -> KnownBug {
+const fn bug(name: &'static str, title: &'static str, checks: &'static [CheckName], fixed_in: Releases) -> KnownBug {
     KnownBug {
         name,
         title,
@@ -165,16 +170,16 @@ pub const DIVERGES_ON_OLD_READS: &str = "etcd#18667";
 /// A member goes back to its old data when it loses power just after it installed a snapshot.
 pub const SNAPSHOT_INSTALL: &str = "etcd/snapshot-install";
 
-const REPLICAS: &[&str] = &["divergence", "replicas"];
+const REPLICAS: &[CheckName] = &[Divergence, Replicas];
 /// What shows that a member applied a request again after a crash. A single member has none to differ from.
-const REAPPLIED: &[&str] = &["divergence", "replicas", "authorship"];
-const READS: &[&str] = &["real_time", "reads", "sessions"];
-const WATCH: &[&str] = &["watch"];
-const AUTHORIZATION: &[&str] = &["authorization"];
+const REAPPLIED: &[CheckName] = &[Divergence, Replicas, Authorship];
+const READS: &[CheckName] = &[RealTime, Reads, Sessions];
+const WATCH: &[CheckName] = &[Watch];
+const AUTHORIZATION: &[CheckName] = &[Authorization];
 const SHOWN_BY_VERIFY: &str = "the run `auth` of `verify` shows it";
-const LEASES: &[&str] = &["leases"];
+const LEASES: &[CheckName] = &[Leases];
 /// What shows that a member ended by itself.
-const EXITS: &[&str] = &["logs", "recovery"];
+const EXITS: &[CheckName] = &[Logs, Recovery];
 /// A member starts with a database that is older than the last snapshot in its log.
 const DATABASE_TOO_OLD: &str = "failed to recover v3 backend from snapshot";
 
@@ -185,7 +190,7 @@ pub const KNOWN_BUGS: [KnownBug; 49] = [
     bug(
         "etcd#14370",
         "a single member loses acknowledged writes in a crash",
-        &["ledger", "answers", "recovery", "replicas", "authorship", "real_time", "durability"],
+        &[Ledger, Answers, Recovery, Replicas, Authorship, RealTime, Durability],
         &[(4, 21), (5, 5), (6, 0)],
     )
     .needing(&[OneMember])
@@ -197,14 +202,14 @@ pub const KNOWN_BUGS: [KnownBug; 49] = [
         .needing(&[Defragmentation])
         .since(&[(5, 0)])
         .serious(Severity::LosesData),
-    bug("etcd#18799", "part of a transaction is applied", &["authorship", "divergence", "replicas"], &[(5, 17), (6, 0)])
+    bug("etcd#18799", "part of a transaction is applied", &[Authorship, Divergence, Replicas], &[(5, 17), (6, 0)])
         .since(&[(5, 0)])
         .serious(Severity::LosesData)
         .without_canary("no load makes a transaction fail halfway"),
     bug(
         "etcd#20271",
         "a member that is defragmented while it receives a snapshot goes back to its old data",
-        &["authorship", "divergence", "ledger", "answers", "logs", "real_time", "recovery", "replicas"],
+        &[Authorship, Divergence, Ledger, Answers, Logs, RealTime, Recovery, Replicas],
         &[(4, 38), (5, 23), (6, 5)],
     )
     .needing(&[SeveralMembers, Defragmentation])
@@ -220,44 +225,39 @@ pub const KNOWN_BUGS: [KnownBug; 49] = [
         DIVERGES_ON_OLD_READS,
         "a transaction that reads a compacted or future revision is rejected, and other members apply it",
         &[
-            "authorship",
-            "availability",
-            "branch",
-            "conservation",
-            "divergence",
-            "errors",
-            "indexes",
-            "ledger",
-            "reads",
-            "real_time",
-            "refusal",
-            "answers",
-            "replicas",
-            "responses",
-            "revenue",
-            "serializable",
-            "sessions",
-            "watch",
+            Authorship,
+            Availability,
+            Branch,
+            Conservation,
+            Divergence,
+            Errors,
+            Indexes,
+            Ledger,
+            Reads,
+            RealTime,
+            Refusal,
+            Answers,
+            Replicas,
+            Responses,
+            Revenue,
+            Serializable,
+            Sessions,
+            Watch,
         ],
         &[(7, 0)],
     )
     .needing(&[EarlierReads])
     .leaving(FollowOnFailures::MembersDiffer),
     // `Mutex.Lock` of clientv3/concurrency/mutex.go, which the lock service runs, checks its own key after the wait only from 3.5 on.
-    bug("etcd#11408", "`Lock` succeeds although the waiter's lease has expired", &["exclusion"], &[(5, 0)])
+    bug("etcd#11408", "`Lock` succeeds although the waiter's lease has expired", &[Exclusion], &[(5, 0)])
         .recognised_by("holder_without_key")
         .without_canary("the run `coordination` of `verify` shows it"),
     bug("etcd#14110", "a member panics when a client gives up a transaction that only reads", EXITS, &[(5, 5), (6, 0)])
         .panicking_with(r#""unexpected error during txn","error":"context "#)
         .since(&[(5, 0)]),
     bug("etcd#15220", "a watch receives a progress notification before the events", WATCH, &[(4, 25), (5, 8), (6, 0)]),
-    bug(
-        "etcd#15271",
-        "a watch goes back in time after its member received a snapshot",
-        &["watch", "collectors"],
-        &[(4, 25), (5, 8), (6, 0)],
-    )
-    .needing(&[SeveralMembers]),
+    bug("etcd#15271", "a watch goes back in time after its member received a snapshot", &[Watch, Collectors], &[(4, 25), (5, 8), (6, 0)])
+        .needing(&[SeveralMembers]),
     bug("etcd#15247", "an old leader revokes leases that are alive", LEASES, &[(4, 31), (5, 13), (6, 0)]).needing(&[SeveralMembers]),
     bug("etcd/idle-watch-progress", "an idle watch receives no progress notification", WATCH, &[(4, 31), (5, 13), (6, 0)])
         .without_canary("no check expects that notification"),
@@ -266,7 +266,7 @@ pub const KNOWN_BUGS: [KnownBug; 49] = [
     bug(
         "etcd#17780",
         "the revision decreases after a crash during a compaction",
-        &["real_time", "recovery", "replicas"],
+        &[RealTime, Recovery, Replicas],
         &[(4, 32), (5, 14), (6, 0)],
     )
     .needing(&[Compaction]),
@@ -279,10 +279,8 @@ pub const KNOWN_BUGS: [KnownBug; 49] = [
         .without_canary("no scenario has shown it yet"),
     bug("etcd/watch-at-minus-one", "a watch from revision -1 resumes wrongly", WATCH, &[(4, 38), (5, 24), (6, 6)])
         .without_canary("no load watches from there"),
-    bug("etcd/watch-memory", "memory grows with watches", &["recovery"], &[(6, 9)])
-        .since(&[(6, 0)])
-        .without_canary("no check judges memory"),
-    bug("etcd/learner-promotion", "a learner whose address is updated is listed with a vote", &["recovery"], &[(5, 31), (6, 12)])
+    bug("etcd/watch-memory", "memory grows with watches", &[Recovery], &[(6, 9)]).since(&[(6, 0)]).without_canary("no check judges memory"),
+    bug("etcd/learner-promotion", "a learner whose address is updated is listed with a vote", &[Recovery], &[(5, 31), (6, 12)])
         .recognised_by("vote_without_promotion"),
     bug("etcd#15069", "a member does not start when the last record of its log is torn", EXITS, &[(5, 7), (6, 0)])
         .since(&[(5, 5)])
@@ -307,28 +305,28 @@ pub const KNOWN_BUGS: [KnownBug; 49] = [
         SNAPSHOT_INSTALL,
         "a member that loses power just after it installed a snapshot goes back to its old data",
         &[
-            "authorship",
-            "availability",
-            "branch",
-            "compaction",
-            "conservation",
-            "divergence",
-            "errors",
-            "indexes",
-            "leases",
-            "ledger",
-            "logs",
-            "reads",
-            "real_time",
-            "recovery",
-            "refusal",
-            "answers",
-            "replicas",
-            "responses",
-            "revenue",
-            "serializable",
-            "sessions",
-            "watch",
+            Authorship,
+            Availability,
+            Branch,
+            CheckName::Compaction,
+            Conservation,
+            Divergence,
+            Errors,
+            Indexes,
+            Leases,
+            Ledger,
+            Logs,
+            Reads,
+            RealTime,
+            Recovery,
+            Refusal,
+            Answers,
+            Replicas,
+            Responses,
+            Revenue,
+            Serializable,
+            Sessions,
+            Watch,
         ],
         &[],
     )
@@ -340,16 +338,16 @@ pub const KNOWN_BUGS: [KnownBug; 49] = [
     bug(
         "etcd/empty-range-end",
         "a range end that is sent but empty means all keys from the start on, also in a deletion",
-        &["authorship", "reads"],
+        &[Authorship, Reads],
         &[(5, 37), (6, 18), (7, 5)],
     )
     .without_canary("the client sends no empty field"),
     // `processMessages` of etcdserver/raft.go.
-    bug("etcd/reversed-messages", "the Raft messages of a batch are sent in reverse order", &["recovery"], &[(7, 3)])
+    bug("etcd/reversed-messages", "the Raft messages of a batch are sent in reverse order", &[Recovery], &[(7, 3)])
         .since(&[(7, 0)])
         .needing(&[SeveralMembers])
         .without_canary("Raft tolerates any order"),
-    bug("etcd/range-stream-key", "RangeStream appends to a key without copying it", &["reads"], &[(7, 3)])
+    bug("etcd/range-stream-key", "RangeStream appends to a key without copying it", &[Reads], &[(7, 3)])
         .since(&[(7, 0)])
         .without_canary("no scenario has shown it yet"),
     // `Apply` of etcdserver/apply/apply.go.
@@ -381,7 +379,7 @@ pub const KNOWN_BUGS: [KnownBug; 49] = [
         .recognised_by("revoked_after_pause")
         .without_canary("it shows in few runs"),
     // `verifySnapshotIndex` of etcdserver/server.go; see docs/findings/assertion-fails-after-restart.md.
-    bug("etcd#20426", "with ETCD_VERIFY, a member that sends a snapshot right after a crash panics", &["logs"], &[])
+    bug("etcd#20426", "with ETCD_VERIFY, a member that sends a snapshot right after a crash panics", &[Logs], &[])
         .formerly("etcd/snapshot-assertion")
         .since(&[(6, 0)])
         .needing(&[SeveralMembers])
@@ -389,44 +387,44 @@ pub const KNOWN_BUGS: [KnownBug; 49] = [
         .leaving(FollowOnFailures::MemberDown)
         .without_canary("it shows in few runs"),
     // `validateConsistentIndex` of verify/verify.go. As in etcd#20426, a crash has lost the last commit index.
-    bug("etcd#22028", "with ETCD_VERIFY, a member that stops soon after a crash fails the verification of its files", &["logs"], &[])
+    bug("etcd#22028", "with ETCD_VERIFY, a member that stops soon after a crash fails the verification of its files", &[Logs], &[])
         .since(&[(5, 0)])
         .recognised_by("commit_index_behind")
         .without_canary("no scenario has shown it yet"),
     // `doCompact` of storage/mvcc/key_index.go, since the fix of etcd#18089. It loses data, but only after a transaction that etcd means to
     // reject: one that deletes an open-ended range and puts a key in it.
-    bug("etcd#22376", "a compaction drops a key that one transaction deleted and put again, and the member exits", &["logs"], &[])
+    bug("etcd#22376", "a compaction drops a key that one transaction deleted and put again, and the member exits", &[Logs], &[])
         .since(&[(4, 34), (5, 16)])
         .needing(&[Compaction])
         .recognised_by("recreated_key_compacted")
         .leaving(FollowOnFailures::MemberDown),
     // `checkRange` of etcdserver/txn/range.go.
-    bug("etcd#13871", "a transaction that reads a negative revision fails as compacted", &["errors"], &[])
+    bug("etcd#13871", "a transaction that reads a negative revision fails as compacted", &[Errors], &[])
         .recognised_by("negative_revision_rejected"),
     // `rangeStream` of etcdserver/v3_server.go pins only revision 0; see docs/findings/range-stream-negative-revision.md.
-    bug("etcd/stream-unpinned", "a RangeStream with a negative revision reads each chunk at another revision", &["reads"], &[])
+    bug("etcd/stream-unpinned", "a RangeStream with a negative revision reads each chunk at another revision", &[Reads], &[])
         .since(&[(7, 0)])
         .recognised_by("stream_not_pinned")
         .without_canary("it shows in few runs"),
     bug("etcd#18055", "a member panics after two snapshots in short order", EXITS, &[]).without_canary("no scenario has shown it yet"),
     // `IsLocalMemberLearner` of etcd's membership/cluster.go, which a request for the member's status reaches while it is being removed.
-    bug("etcd#21966", "a member panics when it is asked for its status while it is removed", &["logs"], &[])
+    bug("etcd#21966", "a member panics when it is asked for its status while it is removed", &[Logs], &[])
         .recognised_by("panic_while_removed")
         .without_canary("it shows in few runs"),
     // `Cleanup` of etcdserver/server.go closes the backend while requests are served; see docs/findings/removed-member-panics.md. The
     // upstream issue describes a test that stops an embedded member, and etcd#14256 has the same top stack frames for 3.4.
-    bug("etcd#17223", "a member panics when it serves a read while it shuts down", &["logs"], &[])
+    bug("etcd#17223", "a member panics when it serves a read while it shuts down", &[Logs], &[])
         .recognised_by("panic_while_stopping")
         .without_canary("it shows in few runs"),
     // `applySnapshot` of etcdserver/server.go closes the old backend too early; see docs/findings/snapshot-closes-auth-backend.md.
-    bug("etcd/snapshot-auth", "a member panics when it checks a permission while it installs a snapshot", &["logs"], &[])
+    bug("etcd/snapshot-auth", "a member panics when it checks a permission while it installs a snapshot", &[Logs], &[])
         .since(&[(5, 0)])
         .needing(&[SeveralMembers])
         .recognised_by("panic_on_old_backend")
         .leaving(FollowOnFailures::MemberDown)
         .without_canary("it shows in few runs"),
     // `rangeKeys` of etcd's storage/mvcc/kvstore_txn.go. The check `reads` accepts such a response.
-    bug("etcd#22209", "a read of keys only returns no leases", &["reads"], &[])
+    bug("etcd#22209", "a read of keys only returns no leases", &[Reads], &[])
         .since(&[(7, 0)])
         .without_canary("the check of reads accepts it"),
     bug(
@@ -453,11 +451,16 @@ pub const KNOWN_BUGS: [KnownBug; 49] = [
 impl KnownBug {
     /// The bug that anomalies of this kind indicate.
     pub fn of(check: &str, kind: &str) -> Option<&'static Self> {
-        KNOWN_BUGS.iter().find(|bug| bug.kind == Some(kind) && bug.checks.contains(&check))
+        KNOWN_BUGS.iter().find(|bug| bug.kind == Some(kind) && bug.lists(check))
     }
 
     pub fn named(name: &str) -> Option<&'static Self> {
         KNOWN_BUGS.iter().find(|bug| bug.name == name || bug.former_name == Some(name))
+    }
+
+    /// Whether this check may find it.
+    pub fn lists(&self, check: &str) -> bool {
+        self.checks.contains(&check.into())
     }
 
     /// Whether its findings can be distinguished from those of a new bug.
@@ -470,8 +473,8 @@ impl KnownBug {
     pub fn can_starve(&self, check: &str) -> bool {
         match self.follow_on {
             None => false,
-            Some(FollowOnFailures::MemberDown) => check != "logs",
-            Some(FollowOnFailures::MembersDiffer) => !["logs", "raft", "durability", "authorization", "alarms"].contains(&check),
+            Some(FollowOnFailures::MemberDown) => CheckName::from(check) != Logs,
+            Some(FollowOnFailures::MembersDiffer) => ![Logs, Raft, Durability, Authorization, Alarms].contains(&check.into()),
         }
     }
 

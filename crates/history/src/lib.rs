@@ -43,6 +43,7 @@ pub mod member_log;
 pub mod membership;
 pub mod merging;
 pub mod metrics;
+pub mod names;
 mod payload;
 pub mod probe;
 pub mod program;

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Nanos;
 use crate::driver::DriverInfo;
+use crate::names::StrategyName;
 use crate::program::ProgramInfo;
 use crate::sources::{Author, Sources};
 use crate::store::{CompatibleStore, Feature};
@@ -32,7 +33,7 @@ pub struct RunInfo {
     /// The prefix of the shop's keys; may be empty.
     pub prefix: String,
     /// The purchase strategy, or the name of another workload than the shop.
-    pub strategy: String,
+    pub strategy: StrategyName,
     /// What the load did.
     #[serde(default)]
     pub workload: WorkloadKind,

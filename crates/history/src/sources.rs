@@ -1,6 +1,7 @@
 //! The evidence that a run has. The checks, the coverage, the situations and the advice ask for the fact that they rely on, and never what
 //! kind of run this is. A new kind of run therefore needs a constructor here, and no new case elsewhere.
 
+use crate::names::StrategyName;
 use crate::web_shop::WebShopInfo;
 
 /// Whose code sent the requests to etcd. It decides who gets the blame for a violation of the shop's rules, and how to address them.
@@ -14,7 +15,7 @@ pub enum Author {
     WebShop,
 }
 
-/// What the history of a run can show.
+/// What the history of a run can show. It has no `Default`, because no set of evidence is right for every run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sources {
     pub author: Author,
@@ -40,9 +41,9 @@ pub struct Sources {
 
 impl Sources {
     /// For a load that ticketcd's own clients send.
-    pub fn of_strategy(name: &str) -> Self {
+    pub fn of_strategy(name: &StrategyName) -> Self {
         Self {
-            author: if name == "command" { Author::Script } else { Author::Ticketcd },
+            author: if *name == StrategyName::Command { Author::Script } else { Author::Ticketcd },
             has_every_request: true,
             has_planned_requests: true,
             has_plain_values: true,
@@ -70,11 +71,5 @@ impl Sources {
             has_receipts: api.is_some_and(|api| api.reports_amounts && !api.uses_keys),
             api,
         }
-    }
-}
-
-impl Default for Sources {
-    fn default() -> Self {
-        Self::of_strategy("")
     }
 }

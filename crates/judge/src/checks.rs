@@ -198,4 +198,11 @@ mod tests {
             assert!(names.contains(&name), "{name} is not among {names:?}");
         }
     }
+
+    #[test]
+    fn the_known_names_are_those_of_the_checks() {
+        let mut names = check_names();
+        names.sort_unstable();
+        assert_eq!(names, ticketcd_history::names::CheckName::NAMES);
+    }
 }

@@ -3,10 +3,11 @@
 pub use ticketcd_history::known_bugs::*;
 
 use crate::core::verdict::{Anomaly, Finding};
+use crate::etcd::logs;
 
 impl QuotesLogs for Finding {
     fn quotes(&self, text: &str) -> bool {
-        self.name == "logs" && self.anomalies.iter().any(|group| group.first.quotes(text) || group.last.quotes(text))
+        self.is(&logs::CHECK) && self.anomalies.iter().any(|group| group.first.quotes(text) || group.last.quotes(text))
     }
 }
 
@@ -32,7 +33,8 @@ mod tests {
         for bug in &KNOWN_BUGS {
             assert!(!bug.checks.is_empty(), "{}", bug.name);
             for name in bug.checks {
-                let info = check_infos().into_iter().find(|info| info.name == *name).unwrap_or_else(|| panic!("{}: {name}", bug.name));
+                let info =
+                    check_infos().into_iter().find(|info| info.name == name.as_str()).unwrap_or_else(|| panic!("{}: {name}", bug.name));
                 assert!(bug.kind.is_none_or(|wanted| info.kinds.iter().any(|kind| kind.name == wanted)), "{}", bug.name);
             }
             assert_eq!(KNOWN_BUGS.iter().filter(|other| other.name == bug.name).count(), 1, "{}", bug.name);

@@ -4,6 +4,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_history::names::CheckName;
 use ticketcd_history::run_info::{Gateway, RunInfo, WorkloadKind};
 use ticketcd_history::store::Feature;
 
@@ -43,48 +44,50 @@ pub fn set_aside(info: &RunInfo, findings: &mut Vec<Finding>) -> Vec<NotChecked>
 
 fn reason(check: &CheckInfo, info: &RunInfo) -> &'static str {
     let (gateway, records_protocol, sources) = (info.testbed.gateway, info.testbed.records_protocol, info.sources());
-    match (check.name, check.if_shared) {
-        ("leases", _) if !info.etcd.supports(Feature::Leases) => "the store does not support leases",
+    match (CheckName::from(check.name), check.if_shared) {
+        (CheckName::Leases, _) if !info.etcd.supports(Feature::Leases) => "the store does not support leases",
         (_, SharedScope::NotPossible(why)) if info.is_shared() => why,
-        ("divergence" | "replicas", _) if gateway.is_some() => "all members were reached through one address",
-        ("divergence" | "replicas", _) => "the run had only one member",
-        ("raft" | "durability", _) if !records_protocol => "the protocol was not recorded (cluster.record_protocol)",
-        ("raft", _) => "a single member sends no Raft messages",
-        ("durability", _) => "the WAL was not recorded, because that needs FUSE",
-        ("serializable", _) if gateway == Some(Gateway::Proxy) => "a grpc-proxy may serve serializable reads from its cache",
-        ("conservation", _) if !sources.has_stock => "the stock was not read (shop.stock)",
-        ("ledger", _) if sources.api.is_some() => "the orders were not listed (shop.orders)",
-        ("revenue", _) if sources.api.is_some() => "it needs amounts, and a complete list of orders (shop.orders)",
-        ("ledger", _) if !sources.has_order_ids => "no purchase record has an id",
-        ("answers", _) if !sources.has_orders => "it needs ticketcd's own buyers",
-        ("holds" | "locks" | "refusal" | "indexes", _) if !sources.has_planned_requests => "it needs ticketcd's own purchase code",
-        (name, _) => missing_activity(name).unwrap_or("the run did nothing that it covers"),
+        (CheckName::Divergence | CheckName::Replicas, _) if gateway.is_some() => "all members were reached through one address",
+        (CheckName::Divergence | CheckName::Replicas, _) => "the run had only one member",
+        (CheckName::Raft | CheckName::Durability, _) if !records_protocol => "the protocol was not recorded (cluster.record_protocol)",
+        (CheckName::Raft, _) => "a single member sends no Raft messages",
+        (CheckName::Durability, _) => "the WAL was not recorded, because that needs FUSE",
+        (CheckName::Serializable, _) if gateway == Some(Gateway::Proxy) => "a grpc-proxy may serve serializable reads from its cache",
+        (CheckName::Conservation, _) if !sources.has_stock => "the stock was not read (shop.stock)",
+        (CheckName::Ledger, _) if sources.api.is_some() => "the orders were not listed (shop.orders)",
+        (CheckName::Revenue, _) if sources.api.is_some() => "it needs amounts, and a complete list of orders (shop.orders)",
+        (CheckName::Ledger, _) if !sources.has_order_ids => "no purchase record has an id",
+        (CheckName::Answers, _) if !sources.has_orders => "it needs ticketcd's own buyers",
+        (CheckName::Holds | CheckName::Locks | CheckName::Refusal | CheckName::Indexes, _) if !sources.has_planned_requests => {
+            "it needs ticketcd's own purchase code"
+        }
+        (name, _) => missing_activity(&name).unwrap_or("the run did nothing that it covers"),
     }
 }
 
 /// What a run lacks if it gave a check nothing to look at.
-fn missing_activity(check: &str) -> Option<&'static str> {
+fn missing_activity(check: &CheckName) -> Option<&'static str> {
     Some(match check {
-        "oversell" | "conservation" | "revenue" | "ledger" | "answers" => "nothing was bought",
-        "holds" => "no ticket was reserved",
-        "locks" => "no buyer acquired a lock",
-        "refusal" => "no order was rejected as sold out",
-        "indexes" => "the dataset has no index",
-        "authorship" => "the record does not contain every write",
-        "branch" => "no transaction with a compare could be checked",
-        "reads" => "no read could be checked",
-        "serializable" => "no serializable read was made",
-        "sessions" => "no client completed two operations",
-        "watch" => "no client received anything on a watch",
-        "leases" => "no lease had a key, or was renewed or revoked",
-        "exclusion" => "no call of the lock or election API succeeded",
-        "authorization" => "no client acted as a user with limited permissions",
-        "alarms" => "no client raised an alarm",
-        "availability" => "no probes were sent (cluster.check_availability)",
-        "compaction" => "nothing was compacted",
-        "errors" => "no request was rejected with an error of the API",
-        "responses" => "no response was received",
-        "snapshot" => "the cluster did not start from a snapshot",
+        CheckName::Oversell | CheckName::Conservation | CheckName::Revenue | CheckName::Ledger | CheckName::Answers => "nothing was bought",
+        CheckName::Holds => "no ticket was reserved",
+        CheckName::Locks => "no buyer acquired a lock",
+        CheckName::Refusal => "no order was rejected as sold out",
+        CheckName::Indexes => "the dataset has no index",
+        CheckName::Authorship => "the record does not contain every write",
+        CheckName::Branch => "no transaction with a compare could be checked",
+        CheckName::Reads => "no read could be checked",
+        CheckName::Serializable => "no serializable read was made",
+        CheckName::Sessions => "no client completed two operations",
+        CheckName::Watch => "no client received anything on a watch",
+        CheckName::Leases => "no lease had a key, or was renewed or revoked",
+        CheckName::Exclusion => "no call of the lock or election API succeeded",
+        CheckName::Authorization => "no client acted as a user with limited permissions",
+        CheckName::Alarms => "no client raised an alarm",
+        CheckName::Availability => "no probes were sent (cluster.check_availability)",
+        CheckName::Compaction => "nothing was compacted",
+        CheckName::Errors => "no request was rejected with an error of the API",
+        CheckName::Responses => "no response was received",
+        CheckName::Snapshot => "the cluster did not start from a snapshot",
         _ => return None,
     })
 }

@@ -29,7 +29,7 @@ pub fn generate(size: &Size, mutation: Option<Mutation>, sink: Sink<'_>) -> io::
 /// # Errors
 /// As for [`generate`], and when there are no synthetic runs of the strategy or the mutation needs another one.
 pub fn generate_run(info: &RunInfo, size: &Size, mutation: Option<Mutation>, sink: Sink<'_>) -> io::Result<Generated> {
-    let strategy: Strategy = info.strategy.parse().map_err(io::Error::other)?;
+    let strategy: Strategy = info.strategy.as_str().parse().map_err(io::Error::other)?;
     if let Some(mutation) = mutation.filter(|mutation| mutation.strategy() != strategy) {
         let needed = mutation.strategy();
         return Err(io::Error::other(format!("the mutation {mutation} needs the strategy {needed}, not {strategy}")));
@@ -56,7 +56,7 @@ pub enum GenerateError {
 pub fn write_run(directory: &Path, info: &RunInfo, size: &Size, mutation: Option<Mutation>) -> Result<Generated, GenerateError> {
     let run = RunDir::new(directory);
     // Before any file is written.
-    info.strategy.parse::<Strategy>().map_err(|error| GenerateError::Generate(io::Error::other(error)))?;
+    info.strategy.as_str().parse::<Strategy>().map_err(|error| GenerateError::Generate(io::Error::other(error)))?;
     let io = |path: PathBuf| move |error| RunDirError::Io { path, error };
     run.write_info(info)?;
     fs::create_dir_all(run.members()).map_err(io(run.members()))?;

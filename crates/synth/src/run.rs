@@ -49,7 +49,7 @@ pub fn run_info_of(size: &Size, strategy: Strategy) -> RunInfo {
         member.log = Some(RunDir::member_log_name(MemberIndex(index)));
     }
     let (scenario, run_tag) = ("generated".to_owned(), format!("g{}", size.seed));
-    RunInfo { scenario, seed: size.seed, run_tag, strategy: strategy.name().to_owned(), layout: strategy.layout(), ..info }
+    RunInfo { scenario, seed: size.seed, run_tag, strategy: strategy.name().into(), layout: strategy.layout(), ..info }
 }
 
 /// The `run.json` of a run on a healthy cluster with this number of members.

@@ -12,7 +12,7 @@ const SECOND: Nanos = 1_000 * MILLISECOND;
 fn is_stopped(objective: (&str, &str), latency: Nanos, tenth: &OrderOutcome, orders: u32) -> bool {
     let objective = Objective {
         metric: objective.0.to_owned(),
-        phase: "steady".to_owned(),
+        phase: "steady".into(),
         below: Some(objective.1.parse().unwrap()),
         above: None,
         operations_min: None,

@@ -94,7 +94,7 @@ impl Exec {
     pub(super) fn describe(&self, scenario: &Scenario, info: &mut RunInfo) {
         let file = self.command.first().and_then(|file| Path::new(file).file_name());
         let name = file.unwrap_or_default().to_string_lossy().into_owned();
-        info.strategy.clone_from(&name);
+        info.strategy = name.as_str().into();
         let web_shop = scenario.shop.as_ref().map(|api| api.info(scenario.program_sells()));
         info.workload = if scenario.program_sells() || web_shop.is_some() { WorkloadKind::Shop } else { WorkloadKind::Program };
         info.layout = StockLayout::Plain;

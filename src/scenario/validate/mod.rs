@@ -7,6 +7,7 @@ use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, Problem, between};
 use ticketcd_base::settings::types::{Dataset, Lesson, Prices};
 use ticketcd_base::settings::units::Span;
+use ticketcd_history::names::StrategyName;
 use ticketcd_report::expectation::Expectation;
 use ticketcd_testbed::fault::Inject;
 use ticketcd_testbed::fault::settings::{check_random, check_timetable};
@@ -43,7 +44,7 @@ pub(super) fn validate(scenario: &Scenario) -> Checked {
 fn rounds(Scenario { lesson, dataset, load, cluster, .. }: &Scenario) -> Checked {
     let rounds = lesson.iter().flat_map(|lesson| &lesson.rounds);
     for (position, round) in rounds.clone().enumerate() {
-        if !["seats", "naive-seats"].contains(&round.strategy.as_str()) {
+        if !matches!(StrategyName::from(round.strategy.as_str()), StrategyName::Seats | StrategyName::NaiveSeats) {
             let problem = Problem::new(format!("lesson.round.{position}.strategy"), "must be a strategy that sells numbered seats");
             return Err(problem.help("use \"seats\" or \"naive-seats\""));
         }

@@ -3,6 +3,7 @@
 use chrono::NaiveDate;
 use itertools::Itertools;
 use ticketcd_base::settings::metric::{Metric, Unit};
+use ticketcd_base::settings::period::Period;
 use ticketcd_base::settings::types::{Arrivals, Canary, Known, Objective};
 use ticketcd_base::settings::{limits, nearest};
 use ticketcd_judge::checks::{check_infos, check_names};
@@ -25,7 +26,7 @@ fn check(path: &str, objective: &Objective, scenario: &Scenario) -> Checked {
         problem.help(format!("{hint}`ticketcd scenario metrics` lists all metrics"))
     })?;
     phase(&at("phase"), objective, metric, scenario)?;
-    let is_of_a_step = objective.phase == "steady" && matches!(scenario.load.arrivals, Arrivals::Search(_));
+    let is_of_a_step = objective.phase.is_steady() && matches!(scenario.load.arrivals, Arrivals::Search(_));
     if is_of_a_step && matches!(metric, Metric::UnknownShare | Metric::ConflictShare | Metric::AttemptsPerSuccess | Metric::Recovery) {
         let message = format!("`{metric}` is not measured for the individual steps of a rate search");
         return Err(Problem::new(at("metric"), message).help("use `failed_share`"));
@@ -33,7 +34,7 @@ fn check(path: &str, objective: &Objective, scenario: &Scenario) -> Checked {
     if let Some(operations) = objective.operations_min {
         between(&at("operations_min"), operations, 1, limits::OPERATIONS_MAX)?;
     }
-    if objective.abort && !(metric.is_watched() && objective.phase == "steady" && objective.below.is_some()) {
+    if objective.abort && !(metric.is_watched() && objective.phase.is_steady() && objective.below.is_some()) {
         return Err(Problem::new(
             at("abort"),
             format!("this objective on `{metric}` cannot stop the load, because it is only evaluated afterwards"),
@@ -62,18 +63,14 @@ fn check(path: &str, objective: &Objective, scenario: &Scenario) -> Checked {
 }
 
 fn phase(path: &str, objective: &Objective, metric: Metric, scenario: &Scenario) -> Checked {
-    let name = objective.phase.as_str();
-    if name == "steady" {
-        return Ok(());
-    }
-    let number = ["before", "during", "after"]
-        .iter()
-        .find_map(|when| name.strip_prefix(when)?.strip_prefix(" fault ")?.parse::<usize>().ok())
-        // Written as the windows are named: no zeros in front.
-        .filter(|number| *number > 0 && name.ends_with(&format!(" {number}")));
-    let Some(number) = number else {
-        let parts = r#""steady", "before fault 1", "during fault 1" or "after fault 1""#;
-        return Err(Problem::new(path, format!("{name:?} is not a phase: use {parts}")));
+    let name = objective.phase.to_string();
+    let number = match objective.phase {
+        Period::Steady => return Ok(()),
+        Period::Fault(_, number) => number,
+        Period::Step(_) | Period::Other(_) => {
+            let parts = r#""steady", "before fault 1", "during fault 1" or "after fault 1""#;
+            return Err(Problem::new(path, format!("{name:?} is not a phase: use {parts}")));
+        }
     };
     if !metric.has_parts() {
         return Err(Problem::new(path, format!("`{metric}` is only measured for the whole load")).help("remove the phase"));
@@ -123,7 +120,7 @@ pub(super) fn canary(canary: &Canary) -> Checked {
         let help = format!("the known bugs are {}", KNOWN_BUGS.iter().map(|bug| bug.name).join(", "));
         return Err(Problem::new("canary.defect", format!("{:?} is not a known etcd bug", canary.bug)).help(help));
     };
-    let checks = check_infos().into_iter().filter(|info| bug.checks.contains(&info.name));
+    let checks = check_infos().into_iter().filter(|info| bug.lists(info.name));
     let kinds: Vec<&str> = checks.flat_map(|info| info.kinds).map(|kind| kind.name).collect();
     if canary.anomalies.is_empty() {
         return Err(Problem::new("canary.anomalies", "the list is empty, so the bug could never be detected"));

@@ -44,7 +44,7 @@ fn javascript_shop() -> [&'static str; 2] {
 
 fn assert_tested_under(ended: &Ended, guarantee: Guarantee, fault: &str) {
     let exercised = &ended.result.coverage.exercised;
-    assert!(exercised.iter().any(|one| one.guarantee == guarantee && one.faults.contains(fault)), "{guarantee:?} under {fault}");
+    assert!(exercised.iter().any(|one| one.guarantee == guarantee && one.faults.contains(&fault.into())), "{guarantee:?} under {fault}");
 }
 
 fn the_naive_shop_oversells(shop: &[&str]) {

@@ -5,6 +5,7 @@ pub mod footprint;
 pub mod generator;
 pub mod limits;
 pub mod metric;
+pub mod period;
 pub mod problem;
 mod ranges;
 pub mod streams;

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::catalogue::{CatalogueFile, ColumnNames, Listing};
 use super::limits;
+use super::period::Period;
 use super::problem::{Checked, Problem};
 pub use super::ranges::{Prices, Stock, price_in_cents};
 use super::units::{Bound, Rate, Span};
@@ -194,8 +195,8 @@ pub struct Objective {
     /// the full list.
     pub metric: String,
     /// The part of the run to measure, such as `steady` (the whole measurement window), `before fault 1` or `during fault 1`.
-    #[serde(default = "steady")]
-    pub phase: String,
+    #[serde(default)]
+    pub phase: Period,
     /// The metric must be less than this value, which is a time (`"250ms"`), a share or a number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub below: Option<Bound>,
@@ -211,10 +212,6 @@ pub struct Objective {
     /// memory, database size or disk percentiles.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub abort: bool,
-}
-
-fn steady() -> String {
-    "steady".to_owned()
 }
 
 /// A waiver for a known bug. Until it expires, the findings that it covers are shown as waived and do not fail the run.

@@ -1,5 +1,7 @@
 //! Typed access to findings. They store the names of checks, anomalies and evidence as text, so that the results of any version open.
 
+use ticketcd_history::names::CheckName;
+
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::CheckInfo;
 use crate::core::verdict::{AnomalyGroup, Finding};
@@ -24,6 +26,10 @@ impl Evidence {
 }
 
 impl Finding {
+    pub fn check(&self) -> CheckName {
+        self.name.as_str().into()
+    }
+
     pub fn is(&self, check: &CheckInfo) -> bool {
         self.name == check.name
     }

@@ -17,12 +17,13 @@ use crate::core::verdict::Finding;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::error_table::Cause;
 use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceRequest, MaintenanceResponse};
+use ticketcd_history::names::CheckName;
 use ticketcd_history::request::{Request, Response, ResponseBody, TxnOp};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Nanos, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "alarms",
+    name: CheckName::Alarms.as_str(),
     promise: "An alarm stays listed until it is disarmed, and no put succeeds while the NOSPACE alarm is raised.",
     source: "etcd's maintenance guide (space quota)",
     kinds: &[&PUT_DESPITE_ALARM, &WRONG_ALARMS],

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use itertools::Itertools as _;
 use ticketcd_history::event::Event;
+use ticketcd_history::names::CheckName;
 use ticketcd_history::probe::{ATTEMPTS, Control, ProbeAttempt, ProbeFailure};
 use ticketcd_history::{MemberIndex, Nanos};
 
@@ -19,7 +20,7 @@ use crate::core::verdict::{Anomaly, Finding};
 use crate::explain::quantity::duration;
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "availability",
+    name: CheckName::Availability.as_str(),
     promise: "On a healthy cluster, every kind of valid request succeeds through every member, and a stream keeps working after one of its requests was rejected.",
     source: "etcd's API reference",
     kinds: &[&REQUEST_FAILS],

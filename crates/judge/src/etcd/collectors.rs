@@ -6,10 +6,11 @@ use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationK
 use crate::core::revision_log::{Irregularity, IrregularityKind};
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
+use ticketcd_history::names::CheckName;
 use ticketcd_history::seconds;
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "collectors",
+    name: CheckName::Collectors.as_str(),
     promise: "The collectors (the watches that gather evidence for the checks) receive every revision, complete and in order.",
     source: "etcd's API guarantees of watches",
     kinds: &[&GAP, &DUPLICATE, &OUT_OF_ORDER, &SPLIT_REVISION, &BEFORE_START],

@@ -13,11 +13,12 @@ use crate::core::revision_log::Disagreement;
 use crate::core::shared_cluster::SharedScope;
 use crate::core::spill::ValueBudget;
 use crate::core::verdict::{Anomaly, Finding};
+use ticketcd_history::names::CheckName;
 use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{MemberIndex, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "divergence",
+    name: CheckName::Divergence.as_str(),
     promise: "All members deliver the same content for the same revision.",
     source: "Raft's state machine safety",
     kinds: &[&MEMBERS_DISAGREE, &REVISION_REWRITTEN],

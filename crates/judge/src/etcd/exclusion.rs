@@ -14,13 +14,13 @@ use crate::core::verdict::Finding;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::election::{ElectionRequest, ElectionResponse, LeaderKey};
 use ticketcd_history::error_table::Cause;
+use ticketcd_history::names::CheckName;
 use ticketcd_history::request::{KeyValue, Request, ResponseBody, prefix_end};
 use ticketcd_history::run_info::RunInfo;
-use ticketcd_history::sources::Sources;
 use ticketcd_history::{Blob, Nanos, Revision};
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "exclusion",
+    name: CheckName::Exclusion.as_str(),
     promise: "A lock or election has one holder at a time, which is the client with the oldest key.",
     source: "etcd's lock and election API",
     kinds: &[&TWO_HOLDERS, &HOLDER_WITHOUT_KEY, &NOT_RELEASED, &WRONG_ELECTION_RESPONSE],
@@ -47,7 +47,7 @@ pub struct Exclusion {
     run_tag: String,
     /// Whether these services were called. Most runs do not call them.
     is_used: bool,
-    sources: Sources,
+    has_planned_requests: bool,
     /// Whether the run owes evidence about them. A user's program owes none for calls that failed.
     owes_evidence: bool,
     bounds: RevisionBounds<Claim>,
@@ -81,8 +81,7 @@ impl Check for Exclusion {
             Observation::Call(invoke, returned) => {
                 if matches!(invoke.request, Request::Lock { .. } | Request::Unlock { .. } | Request::Election(_)) {
                     self.is_used = true;
-                    self.owes_evidence |=
-                        self.sources.has_planned_requests || matches!(returned, Some(Return { outcome: CallOutcome::Ok(_), .. }));
+                    self.owes_evidence |= self.has_planned_requests || matches!(returned, Some(Return { outcome: CallOutcome::Ok(_), .. }));
                 }
                 if let Some(returned) = returned.filter(|_| self.is_used) {
                     self.ended(invoke, returned);
@@ -109,7 +108,7 @@ impl Check for Exclusion {
 
 impl Exclusion {
     pub fn new(info: &RunInfo) -> Self {
-        Self { run_tag: info.run_tag.clone(), sources: info.sources(), ..Self::default() }
+        Self { run_tag: info.run_tag.clone(), has_planned_requests: info.sources().has_planned_requests, ..Self::default() }
     }
 
     fn ended(&mut self, invoke: &Invoke, returned: &Return) {

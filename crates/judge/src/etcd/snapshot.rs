@@ -14,11 +14,12 @@ use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationK
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
 use ticketcd_history::event::Event;
+use ticketcd_history::names::CheckName;
 use ticketcd_history::snapshot::{KeyState, SnapshotPage, SnapshotStage};
 use ticketcd_history::{Blob, MemberIndex};
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "snapshot",
+    name: CheckName::Snapshot.as_str(),
     promise: "Every key that existed before the run is unchanged afterwards, on every member.",
     source: "etcd changes a key only at a client's request",
     kinds: &[&DIFFERENT_KEY],

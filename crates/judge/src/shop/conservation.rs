@@ -10,6 +10,7 @@
 
 use itertools::Itertools;
 use ticketcd_history::Nanos;
+use ticketcd_history::names::CheckName;
 use ticketcd_model::Keyspace;
 
 use super::stock::steps::{change_table, conflict_table, correction, counter_table};
@@ -20,7 +21,7 @@ use crate::core::evidence::Evidence;
 use crate::core::verdict::Anomaly;
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "conservation",
+    name: CheckName::Conservation.as_str(),
     promise: "At every revision, the remaining, reserved and sold tickets add up to the total, and each event's counter equals the sum of its tickets.",
     source: "double-entry bookkeeping",
     kinds: &[&LOST_UPDATE, &VANISHED_TICKETS, &SURPLUS_TICKETS, &EVENT_COUNTER, &ABANDONED_RESERVATION],

@@ -50,7 +50,7 @@ fn program(steps: &[(i64, &[Value])]) -> Record {
 /// The record of a script that gave this answer to every order that the simulation did not sell.
 fn answering(shop: Simulation, answer: &OrderOutcome) -> Record {
     let mut record = shop.finish();
-    record.info.strategy = "command".to_owned();
+    record.info.strategy = "command".into();
     for event in &mut record.events {
         match event {
             Event::OrderClosed(closed) if closed.paid_cents == 0 => closed.outcome = answer.clone(),

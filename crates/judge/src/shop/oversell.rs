@@ -5,6 +5,7 @@
 //! ticket's own record, its shards, holds, a hall).
 
 use itertools::Itertools;
+use ticketcd_history::names::CheckName;
 
 use super::stock::steps::change_table;
 use super::stock::{Case, Conflict, StockBook, StockCheck, StockRule, TicketStock};
@@ -14,7 +15,7 @@ use crate::core::evidence::Evidence;
 use crate::core::verdict::{Anomaly, TicketSales};
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "oversell",
+    name: CheckName::Oversell.as_str(),
     promise: "At every revision, each ticket's stock is between zero and its total, no more tickets are reserved or sold than exist, and no seat has two owners.",
     source: "the shop's rule that a ticket is sold once",
     kinds: &[&NEGATIVE_STOCK, &STOCK_ABOVE_TOTAL, &TOTAL_CHANGED, &OVERSOLD, &OVER_RESERVED, &SEAT_SOLD_TWICE],

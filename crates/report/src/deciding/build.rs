@@ -5,6 +5,7 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use ticketcd_base::settings::metric::Timed;
+use ticketcd_base::settings::period::Period;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::event::Event;
@@ -112,7 +113,7 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     statistics.model = if sources.has_orders { model } else { Some(LoadModel::Program) };
     (statistics.deliveries, statistics.drivers) = (Deliveries::new(&info), info.drivers.clone());
     statistics.outages.may_idle = terms.is_some_and(|terms| terms.amounts.is_for_class);
-    (statistics.concurrency.script_copies, statistics.reliance.sources) = (info.script_copies, sources);
+    (statistics.concurrency.script_copies, statistics.reliance.writes_may_be_sales) = (info.script_copies, !sources.has_orders);
     let (mut majority, mut sale_points) = (Majority::new(&info), SalePoints::new(&info));
     let is_constant = sources.has_planned_requests && terms.is_some_and(|terms| terms.amounts.is_constant);
     let mut settling = is_constant.then(|| Settling::new(model == Some(LoadModel::OpenLoop)));
@@ -325,7 +326,7 @@ fn add_own_load(result: &mut RunResult, statistics: &mut Statistics, terms: Opti
 
 /// Compares the run with what its scenario demands: the objectives, the waivers and the minimum concurrency.
 fn apply_terms(result: &mut RunResult, statistics: &mut Statistics, terms: &Terms, sources: Sources) {
-    let rate = |of| latency::line_of(&result.latency, Timed::All(of), "steady", Clock::Response).map_or(0.0, |line| line.per_second);
+    let rate = |of| latency::line_of(&result.latency, Timed::All(of), &Period::Steady, Clock::Response).map_or(0.0, |line| line.per_second);
     let keys_per_txn = terms.keys_per_txn.filter(|_| sources.has_planned_requests);
     statistics.keys_per_second = keys_per_txn.map(|keys| rate(Purpose::Put) + f64::from(keys) * rate(Purpose::Txn));
     result.load.keys_per_second = statistics.keys_per_second;

@@ -94,7 +94,7 @@ pub enum Outcome {
 pub fn is_shown_by(canary: &Canary, bug: &KnownBug, check: &str, kind: &str, all: &[Finding]) -> bool {
     // Members that end look alike, whatever the bug. Only the message of the panic differs.
     let is_about_an_end = [logs::CHECK.name, recovery::CHECK.name].contains(&check);
-    bug.checks.contains(&check)
+    bug.lists(check)
         && canary.anomalies.iter().any(|shown| shown == kind)
         && (!is_about_an_end || bug.panic.is_none() || bug.has_panicked(all))
 }
@@ -113,7 +113,7 @@ impl Outcome {
         if result.interrupted {
             return Self::NotRun;
         }
-        let is_own = |finding: &&Finding| bug.checks.contains(&finding.name.as_str());
+        let is_own = |finding: &&Finding| bug.lists(&finding.name);
         let has_evidence = result.checks.iter().filter(is_own).any(|finding| finding.verdict != Verdict::Unknown);
         // The open rest of etcd#15247 can look exactly like the bug itself.
         let is_masked =
@@ -223,7 +223,7 @@ pub(crate) mod tests {
     #[test]
     fn a_run_that_was_stopped_early_is_no_evidence() {
         let bug = KnownBug::named("etcd#13766").unwrap();
-        let checks = vec![crate::testing::finding(bug.checks[0], Verdict::Pass, &[])];
+        let checks = vec![crate::testing::finding(bug.checks[0].as_str(), Verdict::Pass, &[])];
         let canary = Canary { bug: String::new(), anomalies: Vec::new() };
         let whole = RunResult { verdict: RunVerdict::Pass, checks, ..RunResult::default() };
         let short = RunResult { stopped_early: true, ..whole.clone() };

@@ -63,7 +63,7 @@ pub fn capacity_schema() -> serde_json::Value {
 
 /// The objectives that a rate must meet. Others are about the run.
 fn is_about_steps(objective: &&Objective) -> bool {
-    objective.phase == "steady" && objective.metric.parse() != Ok(Metric::Capacity)
+    objective.phase.is_steady() && objective.metric.parse() != Ok(Metric::Capacity)
 }
 
 /// The objectives that are about a run as a whole. That includes one that has stopped a search.

@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::Unit;
+use ticketcd_base::settings::period::Period;
 
 use crate::measuring::disk_latency::BucketBounds;
 use crate::numbers::with_unit;
@@ -14,7 +15,7 @@ pub struct ObjectiveResult {
     /// Which figure.
     pub metric: String,
     /// Of which part of the run.
-    pub phase: String,
+    pub phase: Period,
     /// It had to be less than this, as in the scenario.
     pub below: Option<String>,
     /// It had to be more than this, as in the scenario.

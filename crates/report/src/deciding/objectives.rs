@@ -23,6 +23,7 @@ const LOAD_SHARE_MIN: f64 = 0.5;
 const TAIL_SHARE_MAX: f64 = 0.1;
 
 /// The two parts of a phase such as `during fault 2`: the first word, and the fault's number from 1.
+#[deprecated(note = "match on `Period::Fault`")]
 pub fn fault_of_phase(phase: &str) -> Option<(&str, usize)> {
     let (when, number) = phase.split_once(" fault ")?;
     Some((when, number.parse().ok().filter(|number| *number > 0)?))
@@ -44,10 +45,8 @@ pub(crate) fn judge_for(
     let judge = |objective: &Objective, is_mostly_missing: bool| {
         let metric = objective.metric.parse::<Metric>().map_err(NotMeasured::UnknownMetric);
         let measured = metric.and_then(|metric| measure(metric, &objective.phase, statistics, latency));
-        let untested = match fault_of_phase(&objective.phase) {
-            Some((_, number)) => {
-                statistics.timeline.faults.get(number - 1).filter(|fault| !fault.was_tested()).map(|_| Void::FaultUntested)
-            }
+        let untested = match objective.phase.fault() {
+            Some(number) => statistics.timeline.faults.get(number - 1).filter(|fault| !fault.was_tested()).map(|_| Void::FaultUntested),
             None => is_mostly_missing.then_some(Void::LoadMissing),
         };
         let breach = statistics.breach.as_ref().filter(|breach| breach.objective == *objective);
@@ -201,7 +200,7 @@ mod tests {
         let bound = |text: Option<&str>| text.map(|text| text.parse().unwrap());
         let objective = Objective {
             metric: metric.to_owned(),
-            phase: phase.to_owned(),
+            phase: phase.into(),
             below: bound(below),
             above: bound(above),
             operations_min: None,
@@ -220,7 +219,7 @@ mod tests {
     fn a_figure_of_too_few_operations_is_neither_met_nor_missed() {
         let objective = |metric: &str, operations_min| Objective {
             metric: metric.to_owned(),
-            phase: "steady".to_owned(),
+            phase: "steady".into(),
             below: Some("1s".parse().unwrap()),
             above: None,
             operations_min,
@@ -287,7 +286,7 @@ mod tests {
     fn without_operations_there_is_no_share() {
         let mut idle = Statistics::default();
         idle.observe(&Event::Phase(PhaseBegan { at: 0, phase: Phase::Measurement }));
-        assert!(matches!(measure(Metric::ShedShare, "steady", &idle, &[]), Err(NotMeasured::NothingDue)));
+        assert!(matches!(measure(Metric::ShedShare, &"steady".into(), &idle, &[]), Err(NotMeasured::NothingDue)));
     }
 
     #[test]

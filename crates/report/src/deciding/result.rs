@@ -7,7 +7,9 @@ use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::printable;
+use ticketcd_base::settings::period::Period;
 use ticketcd_history::impact::Impact;
+use ticketcd_history::names::StrategyName;
 use ticketcd_history::run_info::{EtcdInfo, HostInfo, PodInfo, Profile, RequestKind, StockLayout};
 use ticketcd_history::sources::Sources;
 use ticketcd_judge::checks::check_infos;
@@ -77,7 +79,7 @@ pub struct RunResult {
     /// The verdict the scenario expects.
     pub expected: Option<String>,
     /// The purchase strategy.
-    pub strategy: String,
+    pub strategy: StrategyName,
     /// Where the stock is kept.
     pub layout: StockLayout,
     /// When the run began, RFC 3339.
@@ -268,7 +270,7 @@ impl RunResult {
 
     /// The operations of the measurement window that were rejected, and so are in no latency.
     pub(crate) fn rejected_operations(&self) -> u64 {
-        let lines = self.latency.iter().filter(|line| line.phase == "steady" && line.clock == Clock::Response);
+        let lines = self.latency.iter().filter(|line| line.phase.is_steady() && line.clock == Clock::Response);
         lines.map(|line| line.unmeasured.rejected).fold(0, u64::saturating_add)
     }
 
@@ -307,7 +309,7 @@ impl RunResult {
 
     /// The latency of the most important operation over the whole counted load, on one clock.
     pub fn measured_main(&self, clock: Clock) -> Option<&LatencyLine> {
-        main_line(&self.latency, "steady", clock)
+        main_line(&self.latency, &Period::Steady, clock)
     }
 }
 

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::{Metric, Unit};
+use ticketcd_base::settings::period::Period;
 
 use crate::deciding::result::RunResult;
 use crate::measuring::availability::Outage;
@@ -56,7 +57,7 @@ pub(crate) fn figure(metric: Metric, result: &RunResult) -> Measured {
     let availability = || result.availability.as_ref().map(|availability| &availability.whole).ok_or(NotMeasured::NoRequest);
     match metric {
         Metric::Latency { operation, clock, statistic } => {
-            Ok(line_of(&result.latency, operation, "steady", clock).ok_or(NotMeasured::NoLatency)?.figure(statistic))
+            Ok(line_of(&result.latency, operation, &Period::Steady, clock).ok_or(NotMeasured::NoLatency)?.figure(statistic))
         }
         Metric::SlowestMember { operation, clock, statistic } => slowest(&result.member_figures, operation, clock, statistic),
         Metric::PurchasesPerSecond if load.orders() == 0 => Err(NotMeasured::NoOrder),
@@ -65,7 +66,7 @@ pub(crate) fn figure(metric: Metric, result: &RunResult) -> Measured {
         Metric::PurchasesPerSecond => Ok(exact(load.purchases_per_second)),
         Metric::OperationsPerSecond => Ok(exact(load.operations_per_second)),
         Metric::KeysPerSecond => load.keys_per_second.map(exact).ok_or(NotMeasured::NoTransaction),
-        Metric::GrantsPerSecond => grants_per_second(&result.latency, "steady").map(exact).ok_or(NotMeasured::NoGrant),
+        Metric::GrantsPerSecond => grants_per_second(&result.latency, &Period::Steady).map(exact).ok_or(NotMeasured::NoGrant),
         Metric::Capacity => result.capacity.as_ref().ok_or(NotMeasured::NoSearch)?.figure(),
         Metric::LeaderOutage => availability()?.leader_outage.map(Outage::figure).ok_or(NotMeasured::NoLeaderReported),
         Metric::Outage(_) if result.was_slowed() => Err(NotMeasured::Slowed),

@@ -19,6 +19,7 @@ use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::types::Known;
+use ticketcd_history::names::CheckName;
 use ticketcd_judge::core::cause::{Cause, Standing};
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, Verdict};
 use ticketcd_judge::etcd::{authorization, recovery};
@@ -31,7 +32,7 @@ use crate::table::{BAD, DOUBTFUL, GOOD, Outcome, WAIVED};
 pub const BY_DESIGN: &str = "unsafe by design";
 
 /// The checks whose findings do not depend on the data that members hold, so that members that differ explain none of them.
-const INDEPENDENT_OF_DATA: [&str; 4] = ["raft", "durability", "logs", "recovery"];
+const INDEPENDENT_OF_DATA: [CheckName; 4] = [CheckName::Raft, CheckName::Durability, CheckName::Logs, CheckName::Recovery];
 
 /// An entry of `[[known]]` and its state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -104,8 +105,12 @@ impl WaiverResult {
         known.iter().map(judge).collect()
     }
 
+    pub(crate) fn is_for(&self, check: &CheckName) -> bool {
+        self.check == check.as_str()
+    }
+
     pub(crate) fn is_for_designed_oversell(&self) -> bool {
-        self.issue == BY_DESIGN && self.check == "oversell"
+        self.issue == BY_DESIGN && self.is_for(&CheckName::Oversell)
     }
 
     /// The same waiver in a run that is not meant to oversell.
@@ -117,7 +122,7 @@ impl WaiverResult {
     /// What can be verified of a known bug that has no signature.
     fn may_have_occurred(&self, findings: &[Finding], release: Option<&str>) -> bool {
         let Some(bug) = KnownBug::named(&self.issue).filter(|bug| !bug.has_signature()) else { return true };
-        let needs_panic = bug.panic.is_some() && ["logs", "recovery"].contains(&self.check.as_str());
+        let needs_panic = bug.panic.is_some() && (self.is_for(&CheckName::Logs) || self.is_for(&CheckName::Recovery));
         release.is_some_and(|release| bug.is_in(release)) && (!needs_panic || bug.has_panicked(findings))
     }
 
@@ -133,7 +138,7 @@ impl WaiverResult {
         if let Some(bug) = bug.filter(|bug| group.known_bug.as_deref() == Some(bug.name)) {
             return (is_named || self.check == Known::ANY_CHECK) && (recognised == Some(bug) || !is_never_excused(finding, group));
         }
-        let can_cause = bug.is_none_or(|bug| !bug.has_signature() && bug.checks.contains(&finding.name.as_str()));
+        let can_cause = bug.is_none_or(|bug| !bug.has_signature() && bug.lists(&finding.name));
         is_named && can_cause && recognised.is_none() && (self.is_for_designed_oversell() || !is_never_excused(finding, group))
     }
 
@@ -141,7 +146,7 @@ impl WaiverResult {
     fn covers_consequence(&self, finding: &Finding, group: &AnomalyGroup) -> bool {
         let can_cause = match KnownBug::named(&self.issue).filter(|bug| bug.has_signature()) {
             Some(bug) => group.known_bug.as_deref() == Some(bug.name),
-            None => !INDEPENDENT_OF_DATA.contains(&finding.name.as_str()),
+            None => !INDEPENDENT_OF_DATA.contains(&finding.check()),
         };
         can_cause && !is_never_excused(finding, group)
     }
@@ -177,7 +182,9 @@ pub fn is_divergence_waived(waivers: &[WaiverResult]) -> bool {
 fn divergence_waiver(waivers: &[WaiverResult]) -> Option<&WaiverResult> {
     let makes_members_differ =
         |waiver| cut_short_by(std::slice::from_ref(waiver)).is_some_and(|bug| bug.follow_on == Some(FollowOnFailures::MembersDiffer));
-    waivers.iter().find(|waiver| waiver.check == "divergence" && waiver.state == WaiverState::Waived || makes_members_differ(*waiver))
+    waivers
+        .iter()
+        .find(|waiver| waiver.is_for(&CheckName::Divergence) && waiver.state == WaiverState::Waived || makes_members_differ(*waiver))
 }
 
 /// The waiver in force that covers these anomalies of a finding.

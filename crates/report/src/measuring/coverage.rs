@@ -15,9 +15,9 @@ use ticketcd_history::call::{CallId, CallOutcome, Return};
 use ticketcd_history::event::Event;
 use ticketcd_history::fault::{FaultAction, FaultEffect};
 use ticketcd_history::maintenance::MaintenanceRequest;
+use ticketcd_history::names::{CheckName, FaultKind};
 use ticketcd_history::request::{Range, Request, TxnOp};
 use ticketcd_history::run_info::RunInfo;
-use ticketcd_history::sources::Sources;
 use ticketcd_history::watch::{WatchBatch, WatchBody};
 use ticketcd_judge::core::verdict::{Finding, Verdict};
 use ticketcd_judge::etcd::leases::EXPIRIES_JUDGED;
@@ -32,7 +32,7 @@ use crate::measuring::windows::{FaultHistory, SECOND};
 const SLOT: Nanos = SECOND / 10;
 
 /// The faults that are named when a run lacks them: each reaches bugs that no other one does.
-const MAIN_FAULTS: [&str; 4] = ["kill", "pause", "partition", "power_loss"];
+const MAIN_FAULTS: [FaultKind; 4] = [FaultKind::Kill, FaultKind::Pause, FaultKind::Partition, FaultKind::PowerLoss];
 
 /// Something that etcd or the shop guarantees, and that a load may or may not rely on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
@@ -82,26 +82,26 @@ pub enum Guarantee {
 type Guarantees = u32;
 
 impl Guarantee {
-    variant_table!(fn name_and_check() -> (&'static str, &'static str) {
-        TicketSale => ("ticket sales", "oversell"),
-        Writes => ("writes", "authorship"),
-        Compares => ("compares", "branch"),
-        LinearizableReads => ("linearizable reads", "real_time"),
-        SerializableReads => ("serializable reads", "reads"),
-        HistoricalReads => ("historical reads", "reads"),
-        RangeStream => ("RangeStream", "reads"),
-        Watches => ("watches", "watch"),
-        Leases => ("leases", "leases"),
-        LeaseExpiry => ("lease expiry", "leases"),
-        Locks => ("locks", "exclusion"),
-        Compaction => ("compaction", "compaction"),
-        Errors => ("API errors", "errors"),
-        Replicas => ("member consistency", "replicas"),
-        Elections => ("the election API", "exclusion"),
-        Permissions => ("permissions", "authorization"),
-        Alarms => ("alarms", "alarms"),
-        Raft => ("the Raft protocol", "raft"),
-        Wal => ("WAL durability", "durability"),
+    variant_table!(fn name_and_check() -> (&'static str, CheckName) {
+        TicketSale => ("ticket sales", CheckName::Oversell),
+        Writes => ("writes", CheckName::Authorship),
+        Compares => ("compares", CheckName::Branch),
+        LinearizableReads => ("linearizable reads", CheckName::RealTime),
+        SerializableReads => ("serializable reads", CheckName::Reads),
+        HistoricalReads => ("historical reads", CheckName::Reads),
+        RangeStream => ("RangeStream", CheckName::Reads),
+        Watches => ("watches", CheckName::Watch),
+        Leases => ("leases", CheckName::Leases),
+        LeaseExpiry => ("lease expiry", CheckName::Leases),
+        Locks => ("locks", CheckName::Exclusion),
+        Compaction => ("compaction", CheckName::Compaction),
+        Errors => ("API errors", CheckName::Errors),
+        Replicas => ("member consistency", CheckName::Replicas),
+        Elections => ("the election API", CheckName::Exclusion),
+        Permissions => ("permissions", CheckName::Authorization),
+        Alarms => ("alarms", CheckName::Alarms),
+        Raft => ("the Raft protocol", CheckName::Raft),
+        Wal => ("WAL durability", CheckName::Durability),
     });
 
     fn bit(self) -> Guarantees {
@@ -124,9 +124,9 @@ pub struct Coverage {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub used_but_unchecked: Vec<Guarantee>,
     /// The kinds of faults that took effect during the load: `kill`, `partition`, …
-    pub faults: BTreeSet<String>,
+    pub faults: BTreeSet<FaultKind>,
     /// Those of `kill`, `pause`, `partition` and `power_loss` that did not.
-    pub faults_not_injected: Vec<String>,
+    pub faults_not_injected: Vec<FaultKind>,
     /// The situations that the history or the members' logs prove.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[serde(rename = "situations")]
@@ -172,15 +172,15 @@ pub struct Exercised {
     /// The guarantee.
     pub guarantee: Guarantee,
     /// The kinds of faults under which it was; empty if only without faults.
-    pub faults: BTreeSet<String>,
+    pub faults: BTreeSet<FaultKind>,
 }
 
 impl Coverage {
-    fn new(exercised: BTreeMap<Guarantee, BTreeSet<String>>, faults: BTreeSet<String>) -> Self {
+    fn new(exercised: BTreeMap<Guarantee, BTreeSet<FaultKind>>, faults: BTreeSet<FaultKind>) -> Self {
         Self {
             not_exercised: Guarantee::all().filter(|guarantee| !exercised.contains_key(guarantee)).collect(),
             exercised: exercised.into_iter().map(|(guarantee, faults)| Exercised { guarantee, faults }).collect(),
-            faults_not_injected: MAIN_FAULTS.into_iter().filter(|kind| !faults.contains(*kind)).map(str::to_owned).collect(),
+            faults_not_injected: MAIN_FAULTS.into_iter().filter(|kind| !faults.contains(kind)).collect(),
             faults,
             ..Self::default()
         }
@@ -189,7 +189,7 @@ impl Coverage {
     /// What two runs cover together. Idle checks and the prefix belong to a single run, and are left out.
     #[must_use]
     pub fn union(&self, other: &Self) -> Self {
-        let mut exercised: BTreeMap<Guarantee, BTreeSet<String>> = BTreeMap::new();
+        let mut exercised: BTreeMap<Guarantee, BTreeSet<FaultKind>> = BTreeMap::new();
         for one in self.exercised.iter().chain(&other.exercised) {
             exercised.entry(one.guarantee).or_default().extend(one.faults.iter().cloned());
         }
@@ -212,7 +212,8 @@ impl Coverage {
 pub(crate) struct Reliance {
     /// What the requests without a response yet rely on.
     open: FxHashMap<CallId, Guarantees>,
-    pub(crate) sources: Sources,
+    /// A user's program places no orders: any of its writes may be a sale, and the check knows whether there were any.
+    pub(crate) writes_may_be_sales: bool,
     slots: Spool<(Nanos, Guarantees)>,
 }
 
@@ -220,8 +221,7 @@ impl Reliance {
     pub(crate) fn observe(&mut self, event: &Event, class: Option<Class>) {
         match event {
             _ if class.is_some_and(|class| !class.earns_coverage()) => {}
-            // A user's program places no orders: any of its writes may be a sale, and the check knows whether there were any.
-            Event::Invoke(invoke) if !self.sources.has_orders && invoke.request.may_write() => {
+            Event::Invoke(invoke) if self.writes_may_be_sales && invoke.request.may_write() => {
                 self.open.insert(invoke.id, relied_on(&invoke.request) | Guarantee::TicketSale.bit());
             }
             Event::Invoke(invoke) => drop(self.open.insert(invoke.id, relied_on(&invoke.request))),
@@ -269,12 +269,12 @@ impl Reliance {
             let over = if fault.is_after_sale { Guarantee::TicketSale.bit() } else { 0 };
             Some((fault.described.kind.clone(), (self.between(fault.from?.saturating_sub(SECOND), until) | throughout) & !over))
         };
-        let injected: Vec<(String, Guarantees)> = faults.iter().filter(|fault| fault.was_tested()).filter_map(around).collect();
+        let injected: Vec<(FaultKind, Guarantees)> = faults.iter().filter(|fault| fault.was_tested()).filter_map(around).collect();
         let ever = self.between(0, Nanos::MAX) | throughout;
         let mut exercised = BTreeMap::new();
         for guarantee in Guarantee::all() {
             let (_, check) = guarantee.name_and_check();
-            let Some(finding) = findings.iter().find(|finding| finding.name == check && finding.verdict != Verdict::Unknown) else {
+            let Some(finding) = findings.iter().find(|finding| finding.check() == check && finding.verdict != Verdict::Unknown) else {
                 continue;
             };
             // Only the check knows which deletions were expiries. It judges lateness between faults.
@@ -353,7 +353,7 @@ mod tests {
         let findings =
             [("authorship", Verdict::Pass), ("real_time", reads), ("reads", Verdict::Pass), ("watch", Verdict::Pass)].map(finding);
         let fault = |kind: &str, from| FaultHistory {
-            described: FaultResult { kind: kind.to_owned(), ..FaultResult::default() },
+            described: FaultResult { kind: kind.into(), ..FaultResult::default() },
             from,
             ended: Some(6 * SECOND),
             ..FaultHistory::default()
@@ -386,7 +386,7 @@ mod tests {
     fn every_guarantee_names_a_check_that_exists() {
         let checks = ticketcd_judge::checks::check_names();
         for guarantee in Guarantee::all() {
-            assert!(checks.contains(&guarantee.name_and_check().1), "{guarantee:?}");
+            assert!(checks.iter().any(|name| *name == guarantee.name_and_check().1.as_str()), "{guarantee:?}");
         }
     }
 }

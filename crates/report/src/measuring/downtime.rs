@@ -5,10 +5,6 @@ use std::collections::BTreeMap;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberSample};
 use ticketcd_history::{MemberIndex, Nanos};
 
-/// The kinds of faults that are steps.
-pub(crate) const REPLACE: &str = "replace";
-pub(crate) const CLUSTER_VERSION: &str = "cluster_version";
-
 /// Gathers from the event stream when members were silent.
 #[derive(Debug, Default)]
 pub(crate) struct Downtime {
@@ -21,7 +17,7 @@ impl Downtime {
     pub(crate) fn observe(&mut self, event: &Event) {
         match event {
             Event::Fault(FaultEvent { stage: FaultStage::Planned { kind, .. }, .. }) => {
-                self.has_steps |= [REPLACE, CLUSTER_VERSION].contains(&kind.as_str());
+                self.has_steps |= kind.changes_release();
             }
             // Without steps, nothing is kept.
             _ if !self.has_steps => {}

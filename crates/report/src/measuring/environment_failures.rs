@@ -11,9 +11,9 @@ use ticketcd_history::annotation::Purpose;
 use ticketcd_history::error_table::{self, Cause};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, Phase};
 use ticketcd_history::fault::{DiskChange, FaultAction};
+use ticketcd_history::names::FaultKind;
 
 use crate::measuring::failures::FailedRequest;
-use crate::measuring::steps::RECOVER_NOSPACE;
 use crate::measuring::windows::{FOLLOW_ON_TIME, Timeline};
 
 /// The share of the operations of one kind that a transient environment failure may stop. A few do not change what a run shows.
@@ -97,7 +97,7 @@ impl EnvironmentFailures {
     /// Notes a request that failed. `timeline` has observed every event up to this one.
     pub fn observe(&mut self, event: &Event, timeline: &Timeline) {
         self.expects_alarm |= timeline.space_alarm.requested.is_some();
-        if matches!(event, Event::Fault(FaultEvent { stage: FaultStage::Planned { kind, .. }, .. }) if kind == RECOVER_NOSPACE) {
+        if matches!(event, Event::Fault(FaultEvent { stage: FaultStage::Planned { kind: FaultKind::RecoverNospace, .. }, .. })) {
             self.expects_alarm = true;
             // The plan is recorded after the warm-up, which may have reached the quota already.
             self.requests.remove(&EnvironmentFailure::Quota);
@@ -235,9 +235,9 @@ mod tests {
     #[test]
     fn the_quota_does_not_invalidate_a_run_with_a_recovery_step() {
         let mut load = Load::new().with_rejected_puts(1, NO_SPACE);
-        assert!(load.reasons()[0].contains(RECOVER_NOSPACE));
+        assert!(load.reasons()[0].contains("recover_nospace"));
         let target = FaultTarget::Members(TargetRole::All);
-        let stage = FaultStage::Planned { kind: RECOVER_NOSPACE.to_owned(), target, due: 0, survivable: true };
+        let stage = FaultStage::Planned { kind: FaultKind::RecoverNospace, target, due: 0, survivable: true };
         load.statistics.observe(&Event::Fault(FaultEvent { fault: 0, at: load.now, stage }));
         assert_eq!(load.with_rejected_puts(50, NO_SPACE).reasons(), [""; 0]);
     }

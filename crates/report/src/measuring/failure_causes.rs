@@ -113,7 +113,7 @@ impl FailureGroup {
             FailureCause::Other => example.clone(),
         };
         let named = |number: &usize| match number.checked_sub(1).and_then(|index| faults.get(index)) {
-            Some(fault) => format!("fault {number}: {}", fault.kind.replace('_', " ")),
+            Some(fault) => format!("fault {number}: {}", fault.kind.in_words()),
             None => format!("fault {number}"),
         };
         let causes = self.fault.iter().chain(&self.faults).unique().map(named).join(", or ");
@@ -266,7 +266,7 @@ mod tests {
 
     fn fault(kind: &str, operation: ProcessOperation, member: MemberIndex, from: Nanos, until: Nanos) -> FaultHistory {
         FaultHistory {
-            described: FaultResult { kind: kind.to_owned(), members: vec![member.name()], ..FaultResult::default() },
+            described: FaultResult { kind: kind.into(), members: vec![member.name()], ..FaultResult::default() },
             members: vec![member],
             from: Some(from * SECOND),
             until: Some(until * SECOND),

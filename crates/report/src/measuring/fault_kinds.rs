@@ -3,6 +3,7 @@
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_history::names::FaultKind;
 
 use crate::measuring::availability::Outage;
 use crate::measuring::recovery::Recovery;
@@ -14,7 +15,7 @@ const REMARKS_MAX: usize = 2;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct FaultKindResult {
     /// `kill`, `partition`, …
-    pub kind: String,
+    pub kind: FaultKind,
     /// How many were injected.
     pub injected: u64,
     /// How many of those the members were not seen to recover from.
@@ -46,7 +47,7 @@ pub struct FaultRemark {
 
 /// In alphabetical order.
 pub(crate) fn summarize(faults: &[FaultResult]) -> Vec<FaultKindResult> {
-    let of_kind = |kind: &String| {
+    let of_kind = |kind: &FaultKind| {
         let numbered = (1..).zip(faults).filter(|(_, fault)| fault.kind == *kind).collect_vec();
         let all = || numbered.iter().map(|(_, fault)| *fault);
         let injected = || all().filter(|fault| fault.start_seconds.is_some());

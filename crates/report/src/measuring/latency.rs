@@ -13,6 +13,7 @@ use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::Metric;
+use ticketcd_base::settings::period::Period;
 use ticketcd_history::annotation::Purpose;
 
 use crate::measuring::distribution::{Distribution, Unmeasured, percentile_ms};
@@ -33,7 +34,7 @@ pub struct LatencyLine {
     /// What was timed: `purchase`, `purchase.sold`, `search`, …
     pub operation: Timed,
     /// `steady` is the whole counted load; then `before fault 1`, `during fault 1`, `after fault 1`, …
-    pub phase: String,
+    pub phase: Period,
     /// Which clock.
     pub clock: Clock,
     /// Operations that have a latency or a lower bound of it.
@@ -219,18 +220,18 @@ pub(crate) fn measure(samples: &Spool<Sample>, windows: &[Window], order: Order)
     (lines, spectra)
 }
 
-pub(crate) fn line_of<'lines>(lines: &'lines [LatencyLine], operation: Timed, phase: &str, clock: Clock) -> Option<&'lines LatencyLine> {
-    lines.iter().find(|line| line.operation == operation && line.phase == phase && line.clock == clock)
+pub(crate) fn line_of<'lines>(lines: &'lines [LatencyLine], operation: Timed, phase: &Period, clock: Clock) -> Option<&'lines LatencyLine> {
+    lines.iter().find(|line| line.operation == operation && line.phase == *phase && line.clock == clock)
 }
 
 /// The rate at which locks were granted, if the waits for them were timed.
-pub(crate) fn grants_per_second(lines: &[LatencyLine], phase: &str) -> Option<f64> {
+pub(crate) fn grants_per_second(lines: &[LatencyLine], phase: &Period) -> Option<f64> {
     line_of(lines, Timed::All(Purpose::Acquire), phase, Clock::Response).map(|line| line.per_second)
 }
 
 /// The latency of the most important operation of the load in one phase, on one clock: of purchases, where there are any.
-pub(crate) fn main_line<'lines>(lines: &'lines [LatencyLine], phase: &str, clock: Clock) -> Option<&'lines LatencyLine> {
-    lines.iter().find(|line| line.phase == phase && line.clock == clock && is_load(line.operation))
+pub(crate) fn main_line<'lines>(lines: &'lines [LatencyLine], phase: &Period, clock: Clock) -> Option<&'lines LatencyLine> {
+    lines.iter().find(|line| line.phase == *phase && line.clock == clock && is_load(line.operation))
 }
 
 /// Whether the operation is part of the load, and not housekeeping, a watch delivery or a subset of another operation.
@@ -256,7 +257,7 @@ pub struct PercentileDistribution {
     /// What was timed.
     pub operation: Timed,
     /// `steady`, `before fault 1`, …
-    pub phase: String,
+    pub phase: Period,
     /// Which clock.
     pub clock: Clock,
     /// Operations.
@@ -322,17 +323,17 @@ pub(crate) fn write_log(mut output: impl Write, samples: &Spool<Sample>, load: O
 }
 
 /// The line of latencies that were all measured, without its rates.
-pub(crate) fn line(operation: Timed, phase: &str, clock: Clock, histogram: &Histogram<u64>) -> LatencyLine {
+pub(crate) fn line(operation: Timed, phase: &Period, clock: Clock, histogram: &Histogram<u64>) -> LatencyLine {
     summarize(operation, phase, clock, &Distribution::exact(clock, histogram.clone()))
 }
 
-fn summarize(operation: Timed, phase: &str, clock: Clock, distribution: &Distribution) -> LatencyLine {
+fn summarize(operation: Timed, phase: &Period, clock: Clock, distribution: &Distribution) -> LatencyLine {
     let [p50_ms, p90_ms, p95_ms, p99_ms, p999_ms, max_ms, mean_ms, stddev_ms] =
         Statistic::ALL.map(|statistic| distribution.at_least(statistic));
     let count = distribution.count();
     LatencyLine {
         operation,
-        phase: phase.to_owned(),
+        phase: phase.clone(),
         clock,
         count,
         per_second: 0.0,
@@ -374,7 +375,7 @@ mod tests {
     }
 
     fn measured() -> Window {
-        Window { name: "steady".to_owned(), from: 0, until: 1_000_000_000, ..Window::default() }
+        Window { name: "steady".into(), from: 0, until: 1_000_000_000, ..Window::default() }
     }
 
     #[test]
@@ -391,9 +392,12 @@ mod tests {
     fn a_spectrum_reaches_as_far_into_the_tail_as_there_are_operations() {
         let purchase = |ms: Nanos| Sample::new(Purpose::Purchase, 0, 0, ms * 1_000_000, true);
         let samples: Vec<Sample> = (1..=1_000).map(purchase).collect();
-        let (_, distributions) = measure(&samples, &[measured(), Window { name: "before fault 1".to_owned(), ..measured() }]);
-        let which: Vec<_> = distributions.iter().map(|distribution| (distribution.phase.as_str(), distribution.clock)).collect();
-        assert_eq!(which, [("steady", Clock::Response), ("steady", Clock::Service), ("before fault 1", Clock::Response)]);
+        let (_, distributions) = measure(&samples, &[measured(), Window { name: "before fault 1".into(), ..measured() }]);
+        let which: Vec<_> = distributions.iter().map(|distribution| (distribution.phase.clone(), distribution.clock)).collect();
+        assert_eq!(
+            which,
+            [(Period::Steady, Clock::Response), (Period::Steady, Clock::Service), ("before fault 1".into(), Clock::Response)]
+        );
         let points = &distributions[0].points;
         let percentiles: Vec<f64> = points.iter().map(|point| point.percentile).collect();
         assert_eq!(percentiles[..3], [0.0, 10.0, 20.0]);
@@ -406,7 +410,7 @@ mod tests {
     #[test]
     fn operations_belong_to_the_window_they_were_due_in() {
         let samples = [Sample::new(Purpose::Search, 2_000_000_000, 2_000_000_000, 2_000_100_000, false)];
-        assert!(measure(&samples, &[Window { name: "before fault 1".to_owned(), ..measured() }]).0.is_empty());
+        assert!(measure(&samples, &[Window { name: "before fault 1".into(), ..measured() }]).0.is_empty());
     }
 
     #[test]

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use ticketcd_history::call::{CallId, CallOutcome, Return};
 use ticketcd_history::event::Event;
 use ticketcd_history::fault::{FaultAction, FaultEffect, Link, LinkChange, MembershipChange, ProcessOperation};
+use ticketcd_history::names::FaultKind;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
@@ -21,7 +22,7 @@ use crate::measuring::windows::{FaultHistory, SECOND, Timeline};
 const MARGIN: Nanos = SECOND / 10;
 
 /// These faults let their members run again and again while they last.
-const INTERMITTENT: [&str; 2] = ["crash_loop", "slow_cpu"];
+const INTERMITTENT: [FaultKind; 2] = [FaultKind::CrashLoop, FaultKind::SlowCpu];
 
 /// A write that was acknowledged although, by the recorded faults, it cannot have reached a majority.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -159,7 +160,7 @@ impl Damage {
     fn of<'run>(faults: impl IntoIterator<Item = &'run FaultHistory>) -> Self {
         use ProcessOperation::{Disconnect, Kill, Pause, Terminate};
         let mut damage = Self::default();
-        let lasting = faults.into_iter().filter(|fault| !INTERMITTENT.contains(&fault.described.kind.as_str()));
+        let lasting = faults.into_iter().filter(|fault| !INTERMITTENT.contains(&fault.described.kind));
         for action in lasting.flat_map(|fault| &fault.actions) {
             match action {
                 FaultAction::Process(done) if done.result.is_ok() && matches!(done.operation, Kill | Terminate | Pause | Disconnect) => {

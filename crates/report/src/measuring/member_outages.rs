@@ -7,12 +7,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberChange};
 use ticketcd_history::fault::{FaultAction, Link, LinkChange, NotRecovered, ProcessOperation};
+use ticketcd_history::names::FaultKind;
 use ticketcd_history::{MemberIndex, Nanos};
 
 use crate::measuring::windows::Window;
-
-/// This fault pauses and resumes a member many times a second, so the member is slow rather than paused.
-const SLOW_CPU: &str = "slow_cpu";
 
 /// A period of the measurement window in which a member was out of service.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -73,7 +71,7 @@ impl MemberOutages {
                 self.changes.extend(has_changed.then_some((at, Change::Member(sample.member, OutageState::Unresponsive, is_silent))));
             }
             Event::Fault(FaultEvent { fault, at, stage }) => match stage {
-                FaultStage::Planned { kind, .. } if kind == SLOW_CPU => drop(self.slow_cpu_faults.insert(*fault)),
+                FaultStage::Planned { kind: FaultKind::SlowCpu, .. } => drop(self.slow_cpu_faults.insert(*fault)),
                 _ if self.slow_cpu_faults.contains(fault) => {}
                 FaultStage::Injected { actions, .. } => self.changes.push((*at, Change::Injected(*fault, actions.clone()))),
                 FaultStage::Healed { recovered_after: waited, .. }
@@ -197,7 +195,7 @@ mod tests {
         let sample = |second, status| Event::Sample(MemberSample { member: MemberIndex(1), at: second * SECOND, status, took: 0 });
         let exited = MemberChange::Exited { exit: ProcessExit::Code(2), expected: false };
         let slow =
-            FaultStage::Planned { kind: SLOW_CPU.to_owned(), target: FaultTarget::Members(TargetRole::Any), due: 0, survivable: true };
+            FaultStage::Planned { kind: FaultKind::SlowCpu, target: FaultTarget::Members(TargetRole::Any), due: 0, survivable: true };
         let events = [
             fault(2, 0, slow),
             fault(0, 11, injected(cut(&[(0, 1), (0, 2)]))),
@@ -211,7 +209,7 @@ mod tests {
         ];
         let mut outages = MemberOutages::default();
         events.iter().for_each(|event| outages.observe(event));
-        let outages = outages.finish(3, &Window { name: String::new(), from: 10 * SECOND, until: 20 * SECOND, ..Window::default() });
+        let outages = outages.finish(3, &Window { from: 10 * SECOND, until: 20 * SECOND, ..Window::default() });
         let found: Vec<_> = outages.iter().map(|one| (one.member.as_str(), one.state, one.from_seconds, one.until_seconds)).collect();
         let expected = [
             ("m1", OutageState::Partitioned, 1.0, 3.0),

@@ -1,6 +1,7 @@
 //! The figure of each metric in a part of the run. Without samples there is no figure, rather than a good one.
 
 use ticketcd_base::settings::metric::{Clock, Metric, Resource, Statistic, Timed};
+use ticketcd_base::settings::period::Period;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_judge::etcd::leases::lateness::LeaseExpiry;
 
@@ -14,11 +15,11 @@ use crate::measuring::statistics::{LoadModel, Statistics};
 use crate::measuring::traffic::Origin;
 use crate::measuring::windows::Window;
 
-pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, latency: &[LatencyLine]) -> Measured {
+pub(crate) fn measure(metric: Metric, phase: &Period, statistics: &Statistics, latency: &[LatencyLine]) -> Measured {
     let Statistics { timeline, outages, .. } = statistics;
-    let window = &timeline.windows().into_iter().find(|window| window.name == phase).ok_or_else(|| match phase {
-        "steady" => NotMeasured::NoLoad,
-        _ => NotMeasured::NoPhase(phase.to_owned()),
+    let window = &timeline.windows().into_iter().find(|window| window.name == *phase).ok_or_else(|| match phase {
+        Period::Steady => NotMeasured::NoLoad,
+        _ => NotMeasured::NoPhase(phase.to_string()),
     })?;
     let load = statistics.load();
     let exact = |value: f64, samples: u64| Ok(Figure::exact(value, metric.unit()).based_on(samples));

@@ -9,6 +9,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::period::Period;
 
 use crate::measuring::bottleneck::LimitResult;
 use crate::measuring::latency::Statistic;
@@ -66,7 +67,7 @@ pub struct CapacityResult {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct CapacityStep {
     /// The part of the run, as in the latencies: `step 3`.
-    pub phase: String,
+    pub phase: Period,
     /// The rate, operations a second.
     pub offered_per_second: f64,
     /// Operations per second that succeeded.

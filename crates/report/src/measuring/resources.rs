@@ -501,7 +501,7 @@ mod tests {
     fn during(events: &[Event], from: u64, until: u64) -> ResourcesResult {
         let mut samples = Samples::default();
         events.iter().for_each(|event| samples.observe(event));
-        samples.during(&Window { name: "steady".to_owned(), from: from * SECOND, until: until * SECOND, ..Window::default() })
+        samples.during(&Window { name: "steady".into(), from: from * SECOND, until: until * SECOND, ..Window::default() })
     }
 
     #[test]

@@ -12,7 +12,6 @@ use ticketcd_history::call::{CallOutcome, Invoke};
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{Put, Request, TxnOp};
 use ticketcd_history::run_info::{RunInfo, WorkloadKind};
-use ticketcd_history::sources::Sources;
 use ticketcd_history::watch::{WatchBatch, WatchBody};
 use ticketcd_history::{Blob, Nanos};
 use ticketcd_judge::core::evidence::Evidence;
@@ -33,7 +32,8 @@ use crate::measuring::windows::{FaultHistory, Timeline};
 pub(crate) struct SalePoints {
     keys: Keyspace,
     is_shop: bool,
-    sources: Sources,
+    has_orders: bool,
+    has_planned_requests: bool,
     reached: BTreeSet<CoveragePoint>,
     states: SaleStates,
     /// The purchase code's requests in flight, by worker: when each was sent, and whether it may write.
@@ -82,7 +82,8 @@ impl SalePoints {
         Self {
             keys: Keyspace::new(info.prefix.as_str()),
             is_shop,
-            sources: info.sources(),
+            has_orders: info.sources().has_orders,
+            has_planned_requests: info.sources().has_planned_requests,
             states: SaleStates::new(info.members.len()),
             ..Self::default()
         }
@@ -105,7 +106,7 @@ impl SalePoints {
             Event::Invoke(invoke) => self.invoked(invoke),
             Event::Return(returned) => {
                 let Some((sent, may_write)) = self.requests.remove(&returned.id.worker) else { return };
-                if !self.sources.has_orders {
+                if !self.has_orders {
                     self.users.end(returned.id.worker);
                     self.stock_writes.remove(&returned.id.worker);
                 }
@@ -117,7 +118,7 @@ impl SalePoints {
                             self.states.sold(returned.done);
                         }
                     }
-                    CallOutcome::Ok(_) if !self.sources.has_orders => self.last_refusal = self.last_refusal.max(sent),
+                    CallOutcome::Ok(_) if !self.has_orders => self.last_refusal = self.last_refusal.max(sent),
                     CallOutcome::Ok(_) => {}
                     _ => self.reached.extend((!returned.retried).then_some(ReadFailed)),
                 }
@@ -135,13 +136,12 @@ impl SalePoints {
     }
 
     fn invoked(&mut self, Invoke { id, sent, purpose, request, .. }: &Invoke) {
-        let is_of_purchase =
-            if self.sources.has_planned_requests { *purpose == Purpose::Purchase } else { Origin::of(*purpose) == Origin::Load };
+        let is_of_purchase = if self.has_planned_requests { *purpose == Purpose::Purchase } else { Origin::of(*purpose) == Origin::Load };
         if !is_of_purchase || !matches!(request, Request::Range(_) | Request::Txn(_) | Request::Put(_)) {
             return;
         }
         self.requests.insert(id.worker, (*sent, request.may_write()));
-        let (Request::Txn(txn), false) = (request, self.sources.has_orders) else { return };
+        let (Request::Txn(txn), false) = (request, self.has_orders) else { return };
         for operation in &txn.success {
             let TxnOp::Put(Put { key, value, .. }) = operation else { continue };
             match self.keys.parse(key.as_bytes()) {
@@ -183,9 +183,7 @@ impl SalePoints {
         let [unanswered, applied] = [&ATTEMPTS_WITHOUT_RESPONSE, &RESOLVED_ATTEMPTS].map(|writes| writes.count_in(findings).unwrap_or(0));
         let meets_sale = |fault: &FaultHistory| {
             let in_flight = fault.from.map(|from| statistics.in_flight.at(from)).unwrap_or_default();
-            fault.was_tested()
-                && !fault.is_after_sale
-                && if self.sources.has_orders { in_flight.orders > 0 } else { in_flight.requests > 0 }
+            fault.was_tested() && !fault.is_after_sale && if self.has_orders { in_flight.orders > 0 } else { in_flight.requests > 0 }
         };
         let found = [
             (LastTicketContested, has(&refusal::LOST_LAST_TICKET)),

@@ -9,9 +9,6 @@ use ticketcd_judge::explain::Explain;
 
 use crate::numbers::{MIB, mebibytes};
 
-/// The name of the step that recovers from the NOSPACE alarm, as scenarios write it.
-pub(crate) const RECOVER_NOSPACE: &str = "recover_nospace";
-
 /// What a maintenance step achieved.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct StepResult {

@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::period::{Period, When};
 use ticketcd_history::fault::{FaultAction, ProcessAction, ProcessOperation};
+use ticketcd_history::names::FaultKind;
 use ticketcd_history::{MemberIndex, Nanos};
 
 use crate::measuring::availability::AvailabilityResult;
-use crate::measuring::downtime::{CLUSTER_VERSION, REPLACE};
 use crate::measuring::figure::Figure;
 use crate::measuring::latency::{Clock, LatencyLine, Statistic, line_of};
 use crate::measuring::statistics::Statistics;
@@ -90,21 +91,21 @@ pub(crate) fn steps(statistics: &Statistics, faults: &[FaultResult], latency: &[
     for (fault, history) in (1..).zip(&statistics.timeline.faults) {
         let until = history.ended.unwrap_or(statistics.timeline.last);
         let within = |at: Nanos| history.from.is_some_and(|from| from <= at && at <= until);
-        let line = |when: &str| line_of(latency, latency.first()?.operation, &format!("{when} fault {fault}"), Clock::Response);
+        let line = |when: When| line_of(latency, latency.first()?.operation, &Period::Fault(when, fault), Clock::Response);
         let p99 = |when| line(when).map(|line| line.p99_ms);
-        let is_lower_bound = |when: &&str| line(when).is_some_and(|line| line.at_least.contains(&Statistic::P99));
+        let is_lower_bound = |when: &When| line(*when).is_some_and(|line| line.at_least.contains(&Statistic::P99));
         let replaced = history.actions.iter().rev().find_map(|action| match action {
             FaultAction::Process(ProcessAction { member, operation: ProcessOperation::Replace, etcd, .. }) => Some((*member, etcd.clone())),
             _ => None,
         });
         let member = replaced.as_ref().map(|(member, _)| *member);
-        let change = match history.described.kind.as_str() {
-            REPLACE => {
+        let change = match history.described.kind {
+            FaultKind::Replace => {
                 let to = replaced.and_then(|(_, etcd)| etcd);
                 let from = member.zip(to.clone()).map(|(member, to)| versions.insert(member, to).unwrap_or_else(|| first.to_owned()));
                 UpgradeChange::Member { member: member.map_or_else(|| history.described.target.clone(), |member| member.name()), from, to }
             }
-            CLUSTER_VERSION => {
+            FaultKind::ClusterVersion => {
                 let requested =
                     |action: &FaultAction| if let FaultAction::ClusterVersion { to } = action { Some(to.clone()) } else { None };
                 UpgradeChange::ClusterVersion { to: history.actions.iter().rev().find_map(requested) }
@@ -128,10 +129,10 @@ pub(crate) fn steps(statistics: &Statistics, faults: &[FaultResult], latency: &[
             down_seconds: down.map(|down| down as f64 / 1e9),
             availability: faults[fault - 1].availability.clone().unwrap_or_default(),
             leader_changes: statistics.timeline.leadership.elections().filter(|at| within(*at)).count() as u64,
-            p99_before_ms: p99("before"),
-            p99_during_ms: p99("during"),
-            p99_after_ms: p99("after"),
-            p99_at_least: ["before", "during", "after"].into_iter().filter(is_lower_bound).map(str::to_owned).collect(),
+            p99_before_ms: p99(When::Before),
+            p99_during_ms: p99(When::During),
+            p99_after_ms: p99(When::After),
+            p99_at_least: When::ALL.into_iter().filter(is_lower_bound).map(|when| when.as_str().to_owned()).collect(),
             trouble: history.described.trouble.clone(),
         });
     }
@@ -164,7 +165,7 @@ impl UpgradeStepResult {
         let is_begun = self.state != StepState::NotBegun;
         let [writes, reads] = if is_begun { self.availability.outage_cells() } else { Default::default() };
         let failed = if is_begun { count(self.availability.failed_requests) } else { String::new() };
-        let [before, during] = [("before", self.p99_before_ms), ("during", self.p99_during_ms)].map(latency);
+        let [before, during] = [(When::Before.as_str(), self.p99_before_ms), (When::During.as_str(), self.p99_during_ms)].map(latency);
         [count(number), title, time(self.lasted_seconds), time(self.down_seconds), writes, reads, failed, before, during]
     }
 }

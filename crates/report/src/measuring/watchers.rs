@@ -321,7 +321,7 @@ mod tests {
         statistics.observe(&began(Phase::Measurement));
         let watchers = statistics.deliveries.watchers.insert(Watchers::default());
         events.iter().for_each(|event| watchers.observe(event));
-        let range = |metric: &str| metrics::measure(metric.parse().unwrap(), "steady", &statistics, &lines).unwrap().range();
+        let range = |metric: &str| metrics::measure(metric.parse().unwrap(), &"steady".into(), &statistics, &lines).unwrap().range();
         assert_eq!(range("delivery.service.max")[1], f64::INFINITY, "no objective can be met by it");
         assert_eq!(range("delivery.service.p50"), [2.0; 2], "the median does not depend on the missing event");
     }

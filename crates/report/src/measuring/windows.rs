@@ -6,16 +6,17 @@ use std::ops::Range;
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::period::{Period, When};
 use ticketcd_history::event::{Event, FaultStage, MemberChange, MemberEvent, Phase, RateStep};
 use ticketcd_history::fault::{
     Assessment, DiskChange, FaultAction, FaultEffect, FaultTarget, Leadership, Link, LinkChange, MaintenanceStep, NotInjected, TargetRole,
 };
+use ticketcd_history::names::FaultKind;
 use ticketcd_history::program::Instance;
 use ticketcd_history::{MemberIndex, Nanos};
 use ticketcd_judge::explain::{self, Explain};
 
 use crate::measuring::availability::{AvailabilityResult, Outage};
-use crate::measuring::downtime::{CLUSTER_VERSION, REPLACE};
 use crate::measuring::in_flight::InFlight;
 use crate::measuring::leadership::LeadershipLog;
 use crate::measuring::recovery::Recovery;
@@ -33,7 +34,7 @@ pub(crate) const FOLLOW_ON_TIME: Nanos = 3 * SECOND;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct FaultResult {
     /// `kill`, `partition`, …
-    pub kind: String,
+    pub kind: FaultKind,
     /// Its target as the scenario names it.
     pub target: String,
     /// Its target together with the members that it turned out to be: `leader m2`. A stored result has only the two parts.
@@ -218,8 +219,7 @@ pub struct Timeline {
 /// A named span of the run. An operation belongs to it when it was meant to start within it.
 #[derive(Clone, Default)]
 pub struct Window {
-    /// `steady`, `before fault 1`, …
-    pub name: String,
+    pub name: Period,
     pub from: Nanos,
     /// Until when, exclusive.
     pub until: Nanos,
@@ -355,16 +355,16 @@ impl Timeline {
     pub fn load(&self) -> Option<Window> {
         let from = self.began(Phase::Measurement)?;
         let until = self.began(Phase::LoadOver).or(self.began(Phase::Drain)).unwrap_or(self.last).max(from);
-        Some(Window { is_whole_load: true, owns_its_end: true, ..self.window("steady".to_owned(), from, until) })
+        Some(Window { is_whole_load: true, owns_its_end: true, ..self.window(Period::Steady, from, until) })
     }
 
-    fn window(&self, name: String, from: Nanos, until: Nanos) -> Window {
+    fn window(&self, name: Period, from: Nanos, until: Nanos) -> Window {
         Window { name, from, until, ramp_up: self.ramp_ups.get(&from).copied(), ..Window::default() }
     }
 
     /// The steps of the search for the highest rate: `step 1` is the first.
     pub(crate) fn step_windows(&self) -> impl Iterator<Item = Window> {
-        (1..).zip(&self.steps).map(|(number, step): (usize, _)| self.window(format!("step {number}"), step.from, step.until))
+        (1..).zip(&self.steps).map(|(number, step): (usize, _)| self.window(Period::Step(number), step.from, step.until))
     }
 
     /// Whether any fault was in force between two moments, or ended at most `follow_on` before them.
@@ -380,7 +380,7 @@ impl Timeline {
         let fault = self.faults.get(index)?;
         let from = fault.from.filter(|from| *from >= load.from)?;
         let until = fault.until.unwrap_or(load.until).clamp(from, load.until.max(from));
-        Some(Window { fault: Some(index), owns_its_end: true, ..self.window(format!("during fault {}", index + 1), from, until) })
+        Some(Window { fault: Some(index), owns_its_end: true, ..self.window(Period::Fault(When::During, index + 1), from, until) })
     }
 
     /// The load as a whole, the steps of a search, then before, during and after each fault that was injected. "Before" reaches back to where the
@@ -398,17 +398,17 @@ impl Timeline {
             self.faults.iter().enumerate().filter_map(|(index, fault)| Some((moment(fault)?, index))).sorted_unstable().collect_vec()
         };
         let (injected, healed) = (sorted(|fault| fault.from), sorted(|fault| fault.until));
-        let is_wanted = |index: &usize| *index < faults || matches!(self.faults[*index].described.kind.as_str(), REPLACE | CLUSTER_VERSION);
+        let is_wanted = |index: &usize| *index < faults || self.faults[*index].described.kind.changes_release();
         for (index, during) in (0..self.faults.len()).filter(is_wanted).filter_map(|index| Some((index, self.during(index)?))) {
             let Window { from, until, .. } = during;
             let of_another = |(at, other): &(Nanos, usize)| (*other != index).then_some(*at);
             let calm_since = healed[..healed.partition_point(|(at, _)| *at <= from)].iter().rev().find_map(of_another).unwrap_or(load.from);
             let calm_until = injected[injected.partition_point(|(at, _)| *at < until)..].iter().find_map(of_another).unwrap_or(load.until);
-            let calm = |when: &str, from, until| Window {
+            let calm = |when: When, from, until| Window {
                 owns_its_end: until == load.until,
-                ..self.window(format!("{when} fault {}", index + 1), from, until)
+                ..self.window(Period::Fault(when, index + 1), from, until)
             };
-            let around = [calm("before", calm_since.max(load.from), from), during, calm("after", until, calm_until)];
+            let around = [calm(When::Before, calm_since.max(load.from), from), during, calm(When::After, until, calm_until)];
             windows.extend(around.into_iter().filter(|window| window.from < window.until));
         }
         windows
@@ -584,14 +584,14 @@ mod tests {
             ("during fault 2", 60, 70),
             ("after fault 2", 70, 100),
         ];
-        assert_eq!(spans, expected.map(|(name, from, until)| (name.to_owned(), from, until)));
+        assert_eq!(spans, expected.map(|(name, from, until)| (Period::from(name), from, until)));
         assert!(timeline.disturbed(35, 36, 0) && timeline.disturbed(45, 46, 10) && !timeline.disturbed(45, 46, 1));
     }
 
     #[test]
     fn an_upgrade_step_has_its_windows_however_late_it_comes() {
         let mut faults = vec![fault(10, 20), fault(30, 40), fault(50, 60)];
-        faults[2].described.kind = REPLACE.to_owned();
+        faults[2].described.kind = FaultKind::Replace;
         let timeline = Timeline { phases: vec![(Phase::Measurement, 0), (Phase::Drain, 100)], ..Timeline::default() }.with_faults(faults);
         assert_eq!(timeline.windows_up_to(1).iter().filter_map(|window| window.fault).dedup().collect_vec(), [0, 2]);
     }
@@ -601,8 +601,11 @@ mod tests {
         let timeline = Timeline { phases: vec![(Phase::Measurement, 0), (Phase::Drain, 100)], ..Timeline::default() }
             .with_faults(vec![fault(20, 60), fault(40, 80)]);
         let names: Vec<_> = timeline.windows().into_iter().map(|window| window.name).collect();
-        assert!(names.contains(&"after fault 2".to_owned()));
-        assert_eq!(timeline.windows().iter().find(|window| window.name == "after fault 1").map(|window| window.until), Some(100));
+        assert!(names.contains(&Period::Fault(When::After, 2)));
+        assert_eq!(
+            timeline.windows().iter().find(|window| window.name == Period::Fault(When::After, 1)).map(|window| window.until),
+            Some(100)
+        );
     }
 
     #[test]

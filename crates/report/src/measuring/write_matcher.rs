@@ -6,6 +6,7 @@ use hdrhistogram::Histogram;
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::limits;
+use ticketcd_base::settings::period::Period;
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
 use crate::measuring::latency::{Clock, LatencyLine, Timed, line};
@@ -156,7 +157,7 @@ impl WriteMatcher {
         // Members beyond those that metrics are named for are in the first line only.
         let members = by_member.range(..MemberIndex(*limits::MEMBERS.end())).map(|(member, latencies)| (Some(*member), latencies));
         let groups = std::iter::once((None, &all)).chain(members).filter(|(_, latencies)| !latencies.is_empty());
-        groups.map(|(member, latencies)| line(Timed::Delivery(member), "steady", Clock::Service, latencies)).collect()
+        groups.map(|(member, latencies)| line(Timed::Delivery(member), &Period::Steady, Clock::Service, latencies)).collect()
     }
 }
 

@@ -1,13 +1,13 @@
 //! What each fault cost, as a table for the terminal and for Markdown.
 
 use itertools::Itertools as _;
+use ticketcd_history::names::FaultKind;
 
 use crate::deciding::result::RunResult;
 use crate::deciding::statement::coverage::fault_names;
 use crate::measuring::availability::Outage;
 use crate::measuring::fault_kinds::FaultKindResult;
 use crate::measuring::in_flight::Unit;
-use crate::measuring::steps::RECOVER_NOSPACE;
 use crate::measuring::windows::FaultResult;
 use crate::numbers::{count, counted, counted_were, milliseconds, seconds};
 use crate::table::Table;
@@ -103,7 +103,7 @@ pub(crate) fn kind_table(result: &RunResult) -> Table {
     let headings = ["Fault", "#injected", "#without leader", "#write outage", "#in fault", "#recovery", "#failed operations"];
     let rows = result.fault_kinds.iter().map(|kind| {
         let cells = [
-            Some(kind.kind.replace('_', " ")),
+            Some(kind.kind.in_words()),
             Some(count(kind.injected)),
             kind.leader_outage.map(Outage::length),
             kind.write_outage.map(Outage::length),
@@ -129,7 +129,7 @@ pub(crate) fn kind_legend(result: &RunResult) -> Option<String> {
 
 /// The remarks that were kept for each kind, in the order of the table.
 pub(crate) fn kind_remarks(result: &RunResult) -> Vec<String> {
-    let remarks = result.fault_kinds.iter().flat_map(|kind| kind.remarks.iter().map(move |remark| (kind.kind.replace('_', " "), remark)));
+    let remarks = result.fault_kinds.iter().flat_map(|kind| kind.remarks.iter().map(move |remark| (kind.kind.in_words(), remark)));
     remarks.map(|(kind, remark)| format!("Fault {} ({kind}): {}", remark.fault, remark.text)).collect()
 }
 
@@ -152,17 +152,19 @@ pub(crate) fn fault_name(fault: &FaultResult) -> String {
         "all" => "all instances",
         other => other,
     };
-    match fault.kind.as_str() {
+    match &fault.kind {
         // These steps have no target to choose.
-        "compact" => fault.kind.clone(),
-        RECOVER_NOSPACE => "recover from NOSPACE".to_owned(),
-        "lose_responses" => format!("lose responses to {}", instances.trim_start_matches("to ")),
-        "break_watches" => format!("break watches of {instances}"),
-        kind if kind.ends_with("_instance") => format!("{} {instances}", kind.trim_end_matches("_instance")),
+        FaultKind::Compact => fault.kind.in_words(),
+        FaultKind::RecoverNospace => "recover from NOSPACE".to_owned(),
+        FaultKind::LoseResponses => format!("lose responses to {}", instances.trim_start_matches("to ")),
+        FaultKind::BreakWatches => format!("break watches of {instances}"),
+        FaultKind::PauseInstance => format!("pause {instances}"),
+        FaultKind::KillInstance => format!("kill {instances}"),
+        FaultKind::CutInstance => format!("cut {instances}"),
         kind => {
             let aim = fault.aim.as_ref().unwrap_or(&fault.target);
-            let to = if kind == "latency" && (aim.starts_with("peers of") || aim.starts_with("clients of")) { "to " } else { "" };
-            format!("{} {to}{aim}", kind.replace('_', " "))
+            let to = if *kind == FaultKind::Latency && (aim.starts_with("peers of") || aim.starts_with("clients of")) { "to " } else { "" };
+            format!("{} {to}{aim}", kind.in_words())
         }
     }
 }
@@ -205,7 +207,7 @@ mod tests {
 
     #[test]
     fn a_latency_fault_reads_as_a_phrase() {
-        let fault = FaultResult { kind: "latency".to_owned(), aim: Some("peers of leader m1".to_owned()), ..FaultResult::default() };
+        let fault = FaultResult { kind: "latency".into(), aim: Some("peers of leader m1".to_owned()), ..FaultResult::default() };
         assert_eq!(fault_name(&fault), "latency to peers of leader m1");
     }
 }

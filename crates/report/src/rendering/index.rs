@@ -90,7 +90,7 @@ fn cells(name: &str, result: &RunResult) -> [String; 9] {
         verdict_word(result.verdict).to_owned(),
         result.started_at(),
         result.scenario.clone(),
-        result.strategy.clone(),
+        result.strategy.to_string(),
         result.etcd_version.clone(),
         result.seed.to_string(),
         if result.is_sale() && result.load.accepted() == 0 { rate(result.load.purchases_per_second) } else { dash() },

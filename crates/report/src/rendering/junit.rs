@@ -79,7 +79,7 @@ fn suite_of_run(name: &str, result: &RunResult) -> TestSuite {
     }
     suite.add_properties([
         ("seed", result.seed.to_string().as_str()),
-        ("strategy", &result.strategy),
+        ("strategy", result.strategy.as_str()),
         ("etcd", &result.etcd_version),
         ("members", &result.members.len().to_string()),
         ("ticketcd", &result.tool_version),

@@ -4,7 +4,9 @@ pub(crate) mod incidents;
 
 use itertools::Itertools as _;
 use ticketcd_base::settings::metric::Metric;
+use ticketcd_base::settings::period::Period;
 use ticketcd_base::settings::types::Pinning;
+use ticketcd_history::names::StrategyName;
 use ticketcd_history::sources::Author;
 use ticketcd_judge::core::verdict::Finding;
 use ticketcd_judge::explain::Explain;
@@ -51,7 +53,7 @@ pub(crate) fn overview(result: &RunResult, is_short: bool) -> Vec<Line> {
         lines.push(("Unknown", Vec::from_iter(result.sources().api.and_then(|_| unknown_orders(load)))));
         let speed = throughput(load).map(|(_, per_second, basis)| format!("{} ({basis}){}", rate(per_second), after_sell_out(result)));
         let keys = load.keys_per_second.map(|keys| format!("keys written: {}", rate(keys)));
-        let grants = grants_per_second(&result.latency, "steady").map(|grants| format!("locks granted: {}", rate(grants)));
+        let grants = grants_per_second(&result.latency, &Period::Steady).map(|grants| format!("locks granted: {}", rate(grants)));
         lines.push(("Throughput", speed.into_iter().chain(keys).chain(grants).collect()));
         lines.push(("Latency", if !result.is_sale() && result.sources().has_orders { Vec::new() } else { latency(result, is_short) }));
         lines.push(("Staged", Vec::from_iter(staged(result))));
@@ -173,7 +175,7 @@ fn tickets(result: &RunResult) -> Option<String> {
     let warm_up = if result.load.warm_up.sold > 0 { " (warm-up included)" } else { "" };
     // Fewer tickets than orders would look like a mistake.
     let net = if result.load.cancelled > 0 && tickets.sold < result.load.sold { ", net of cancellations" } else { "" };
-    let reserved = NONE_LEFT.count_in(&result.checks).filter(|_| result.strategy == "hold");
+    let reserved = NONE_LEFT.count_in(&result.checks).filter(|_| result.strategy == StrategyName::Hold);
     let reserved = reserved.map(|_| "reservations caused temporary sell-outs".to_owned());
     // After an oversell, "sold out" could be false, because the shop may have kept selling.
     let ending = sold_out(tickets).or(reserved).filter(|_| oversold(result).is_none());
@@ -452,7 +454,7 @@ mod tests {
         let sales = TicketsResult { stock: 210, sold: 83, types: 3, types_sold_out: 0, types_sold_out_in_faults: 0 };
         let checks = vec![finding("refusal", Verdict::Pass, &[("refused_with_none_left", 58)])];
         let load = LoadResult { cancelled: 40, ..script };
-        let held = RunResult { tickets: Some(sales), strategy: "hold".to_owned(), checks, load, ..RunResult::default() };
+        let held = RunResult { tickets: Some(sales), strategy: StrategyName::Hold, checks, load, ..RunResult::default() };
         assert_eq!(tickets(&held).unwrap(), "83 of 210 sold, net of cancellations; reservations caused temporary sell-outs");
         let benchmark = LoadResult { achieved: 90, failed_operations: Some(2), shed: 10, ..LoadResult::default() };
         assert_eq!(outcomes(&benchmark)[0].1, ["100 = 88 succeeded + 2 failed + 10 shed (never sent, because every client was busy)"]);

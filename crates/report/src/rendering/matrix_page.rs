@@ -107,7 +107,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let run = |strategy: &str, sold: u64| {
             let series = (0..3).map(|second| SecondResult { second, sold, ..SecondResult::default() }).collect();
-            RunResult { strategy: strategy.to_owned(), series, ..describe(RunInfo::default()) }
+            RunResult { strategy: strategy.into(), series, ..describe(RunInfo::default()) }
         };
         let mut rows = Vec::new();
         for (index, (strategy, sold)) in [("optimistic", 5), ("lock <b>", 7)].into_iter().enumerate() {

@@ -1,6 +1,7 @@
 //! A row for each member, and the remarks about members, for the terminal, Markdown and the page.
 
 use ticketcd_base::settings::metric::DiskWrite;
+use ticketcd_base::settings::period::Period;
 
 use crate::deciding::result::RunResult;
 use crate::measuring::figure::{Figure, Measured, NotMeasured};
@@ -50,7 +51,7 @@ pub(crate) fn legend(result: &RunResult) -> Vec<String> {
 
 fn left_out(result: &RunResult) -> Option<String> {
     let operation = result.measured_main(Clock::Response)?.operation;
-    let counted_in = |lines: &[LatencyLine]| line_of(lines, operation, "steady", Clock::Response).map_or(0, |line| line.count);
+    let counted_in = |lines: &[LatencyLine]| line_of(lines, operation, &Period::Steady, Clock::Response).map_or(0, |line| line.count);
     let members = || result.member_figures.iter();
     let all: u64 = members().map(|member| counted_in(&member.latency)).sum();
     let kept: u64 = members().map(|member| counted_in(member.latency_with_quorum.as_ref().unwrap_or(&member.latency))).sum();
@@ -77,7 +78,7 @@ fn resources<'run>(result: &'run RunResult, member: &MemberFigures) -> Option<&'
 
 fn latencies(result: &RunResult, member: &MemberFigures) -> [Measured; 2] {
     let lines = member.latency_with_quorum.as_ref().unwrap_or(&member.latency);
-    let line = result.measured_main(Clock::Response).and_then(|main| line_of(lines, main.operation, "steady", Clock::Response));
+    let line = result.measured_main(Clock::Response).and_then(|main| line_of(lines, main.operation, &Period::Steady, Clock::Response));
     [Statistic::P50, Statistic::P99].map(|statistic| Ok(line.ok_or(NotMeasured::NoMemberLatency)?.figure(statistic)))
 }
 

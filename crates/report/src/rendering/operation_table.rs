@@ -1,5 +1,6 @@
 //! The throughput and latency of each kind of operation of a benchmark, as a table for the terminal and for Markdown.
 
+use ticketcd_base::settings::period::Period;
 use ticketcd_history::annotation::Purpose;
 
 use crate::deciding::result::RunResult;
@@ -71,8 +72,8 @@ pub(crate) fn legend(result: &RunResult) -> Vec<String> {
     let collectors = is_of_collectors.then(|| format!("Watch latency is measured on {OWN_WATCHES}, for acknowledged writes only."));
     let orders = result.load.order_counts();
     let unsold = (orders.sold_out + orders.declined > 0).then(|| "Sold-out and declined orders count as succeeded.".to_owned());
-    let acquire =
-        grants_per_second(&result.latency, "steady").map(|_| "acquire is the first part of lock: the wait for the grant.".to_owned());
+    let acquire = grants_per_second(&result.latency, &Period::Steady)
+        .map(|_| "acquire is the first part of lock: the wait for the grant.".to_owned());
     explain_marks(&figures).into_iter().chain(unsold).chain(uncounted).chain(acquire).chain(collectors).collect()
 }
 
@@ -94,7 +95,7 @@ pub(crate) fn operation_title(operation: Timed) -> String {
 }
 
 fn measured_lines(result: &RunResult) -> impl Iterator<Item = &LatencyLine> {
-    result.latency.iter().filter(|line| line.phase == "steady").filter(|line| match line.operation {
+    result.latency.iter().filter(|line| line.phase.is_steady()).filter(|line| match line.operation {
         Timed::All(_) => line.clock == Clock::Response,
         Timed::Delivery(member) => member.is_none(),
         Timed::SoldPurchase => false,

@@ -353,7 +353,7 @@ impl<'run> Summary<'run> {
         let members = if result.members.is_empty() { "no members".to_owned() } else { counted(result.members.len() as u64, "member") };
         let members = result.peer_round_trip.map_or(members.clone(), |round_trip| format!("{members}, {round_trip}"));
         let etcd = format!("etcd {}", result.etcd_version);
-        let mut what = vec![result.scenario.clone(), result.strategy.clone(), etcd, members, format!("seed {}", result.seed)];
+        let mut what = vec![result.scenario.clone(), result.strategy.to_string(), etcd, members, format!("seed {}", result.seed)];
         what.extend(result.time_scale.filter(|_| self.is_short).map(|factor| format!("times multiplied by {factor}")));
         self.blocks.extend([Block::Verbatim(self.screen.wrapped_parts("", &what.iter().dedup().collect_vec(), " · ")), Block::Gap]);
         if let Some(bug) = &result.etcd.known_bad {
@@ -530,11 +530,11 @@ impl<'run> Summary<'run> {
         let few = result.faults.len() <= FAULTS_MAX && result.upgrade.is_empty() && result.capacity.is_none();
         // Where every order was sold, the latency of the sold ones is that of all.
         let says_more = |line: &LatencyLine| line.operation != Timed::SoldPurchase || result.load.sold < result.load.orders();
-        let shown = |line: &&LatencyLine| (line.phase == "steady" && says_more(line)) || (few && line.operation == main);
+        let shown = |line: &&LatencyLine| (line.phase.is_steady() && says_more(line)) || (few && line.operation == main);
         let mut shown_figures = Vec::new();
         // The window before a fault can be the window after the previous one.
         let is_repeated = |above: &&LatencyLine, line: &&LatencyLine| {
-            above.phase != "steady" && **line == LatencyLine { phase: line.phase.clone(), ..LatencyLine::clone(above) }
+            !above.phase.is_steady() && **line == LatencyLine { phase: line.phase.clone(), ..LatencyLine::clone(above) }
         };
         for line in lines.into_iter().filter(shown).dedup_by(is_repeated) {
             let figures = [Statistic::P50, Statistic::P95, Statistic::P99, Statistic::P999, Statistic::Max];
@@ -543,7 +543,7 @@ impl<'run> Summary<'run> {
             // Each write is delivered once by each member: a rate says nothing new.
             let is_delivery = matches!(line.operation, Timed::Delivery(_));
             let per_second = if is_delivery { String::new() } else { whole(per_second) };
-            let names = [operation_title(line.operation), line.phase.clone(), count(line.count)];
+            let names = [operation_title(line.operation), line.phase.to_string(), count(line.count)];
             table.row("", String::new(), names.into_iter().chain(figures.iter().map(Figure::in_table)).chain([per_second]));
             shown_figures.extend(figures);
         }
@@ -604,7 +604,7 @@ fn what_happened(fault: &FaultResult) -> String {
         Some(_) => &fault.what_happened,
         None => fault.trouble.as_ref().unwrap_or(&fault.what_happened),
     };
-    format!("{} ({}): {what}", fault.kind.replace('_', " "), fault.target)
+    format!("{} ({}): {what}", fault.kind.in_words(), fault.target)
 }
 
 /// The verdict in a word, as in the last line.
@@ -747,7 +747,7 @@ mod tests {
     #[test]
     fn every_time_counts_from_the_start_of_the_run_and_what_was_not_injected_has_a_reason() {
         let injected = FaultResult {
-            kind: "kill".to_owned(),
+            kind: "kill".into(),
             target: "leader".to_owned(),
             members: Vec::new(),
             start_seconds: Some(3.0),

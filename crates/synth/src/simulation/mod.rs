@@ -70,7 +70,7 @@ impl Default for Shape {
 
 /// The `run.json` of a run of that shape.
 pub fn run_info(shape: &Shape) -> RunInfo {
-    let (prefix, strategy) = (shape.prefix.clone(), shape.strategy.clone());
+    let (prefix, strategy) = (shape.prefix.clone(), shape.strategy.as_str().into());
     let info = healthy(shape.members);
     RunInfo { scenario: "simulation".to_owned(), seed: 1, run_tag: "r1".to_owned(), prefix, strategy, layout: shape.layout, ..info }
 }
@@ -167,7 +167,7 @@ impl Simulation {
         let fault = self.faults;
         self.faults += 1;
         let target = FaultTarget::Members(TargetRole::Member(member));
-        self.fault(fault, FaultStage::Planned { kind: kind.to_owned(), target, due: 0, survivable: true });
+        self.fault(fault, FaultStage::Planned { kind: kind.into(), target, due: 0, survivable: true });
         let is_killed = kind == "kill";
         let actions = is_killed.then(|| self.etcd.action(member, ProcessOperation::Kill)).into_iter().collect();
         self.fault(fault, FaultStage::Injected { members: vec![member], actions, leader: None });

@@ -5,6 +5,7 @@ use rand_chacha::ChaCha8Rng;
 use ticketcd_base::settings::generator as settings;
 use ticketcd_base::settings::units::{Span, Target};
 use ticketcd_history::fault::RaftMessage;
+use ticketcd_history::names::FaultKind;
 
 use super::link_faults::{BlackHole, Congestion, HoldMessages, Latency, Reset};
 use super::membership::{MEMBERS_MIN, MoveLeader, NewDisk};
@@ -67,7 +68,7 @@ impl Inject {
     /// One of these faults with random settings, for a cluster of the size that `generator` knows.
     pub fn generate_among(generator: &mut FaultGenerator<'_>, names: &[&str]) -> Self {
         let fitting = GENERATED.iter().filter(|(name, members_min, _)| names.contains(name) && generator.members >= *members_min);
-        let weight = |name| if name == "power_loss" { POWER_LOSS_WEIGHT } else { 1 };
+        let weight = |name| if name == FaultKind::PowerLoss.as_str() { POWER_LOSS_WEIGHT } else { 1 };
         let weighted: Vec<_> = fitting.flat_map(|generated| std::iter::repeat_n(generated, weight(generated.0))).collect();
         let (.., generate) = generator.values.one_of(&weighted, &GENERATED[0]);
         generate(generator)

@@ -406,7 +406,7 @@ impl Injector {
             (Aim::Instances(role), Some(instances)) => instances.target(role),
             (aim, _) => aim.recorded(),
         };
-        let stage = FaultStage::Planned { kind: inject.name().to_owned(), target, due: nanos(due), survivable };
+        let stage = FaultStage::Planned { kind: inject.kind(), target, due: nanos(due), survivable };
         self.record(fault, self.sink.now(), stage).await;
     }
 

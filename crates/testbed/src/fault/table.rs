@@ -4,6 +4,7 @@ use std::ops::Deref;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_history::names::FaultKind;
 
 use super::definition::Fault;
 
@@ -26,6 +27,13 @@ macro_rules! faults {
         impl Inject {
             /// The names of all faults, as scenarios write them.
             pub const NAMES: &'static [&'static str] = &[$($name),*];
+
+            /// Its kind, as the history records it.
+            pub fn kind(&self) -> FaultKind {
+                match self {
+                    $(Self::$fault(_) => FaultKind::$fault,)*
+                }
+            }
 
             /// Its name, as scenarios write it.
             pub fn name(&self) -> &'static str {
@@ -79,4 +87,14 @@ faults! {
     "compact" => maintenance::Compact,
     "defragment" => maintenance::Defragment,
     "recover_nospace" => maintenance::RecoverNospace,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn scenarios_and_results_use_the_same_names() {
+        assert_eq!(Inject::NAMES, FaultKind::NAMES);
+    }
 }

@@ -18,6 +18,7 @@ use ticketcd_history::call::Invoke;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};
 use ticketcd_history::fault::FaultEffect;
 use ticketcd_history::known_bugs::{DIVERGES_ON_OLD_READS, FollowOnFailures, KnownBug, QuotesLogs as _, SNAPSHOT_INSTALL};
+use ticketcd_history::names::CheckName;
 use ticketcd_history::protocol::{ProtocolEvent, Step};
 use ticketcd_history::request::{Request, TxnOp};
 use ticketcd_history::run_info::RunInfo;
@@ -85,12 +86,14 @@ impl Triggers {
         let mut occurred: Vec<Trigger> = triggered.chain(logged_exits(findings)).collect();
         occurred.sort_by(|one, other| one.at_seconds.total_cmp(&other.at_seconds));
         for trigger in occurred {
-            let exits = groups(findings).filter(|(check, group)| *check == "logs" && trigger.is_logged_in(group));
+            let exits = groups(findings).filter(|(check, group)| *check == CheckName::Logs && trigger.is_logged_in(group));
             let exits = exits.map(|(_, group)| group.count).sum();
             let can_diverge = trigger.bug.follow_on == Some(FollowOnFailures::MembersDiffer);
-            let diverged_before = groups(findings).any(|(check, group)| check == "divergence" && !trigger.precedes(group));
+            let diverged_before = groups(findings).any(|(check, group)| check == CheckName::Divergence && !trigger.precedes(group));
             for Finding { name, anomalies, .. } in findings.iter_mut() {
-                for group in anomalies.iter_mut().filter(|group| trigger.can_cause(name, group, symptom(checks, group), exits)) {
+                for group in
+                    anomalies.iter_mut().filter(|group| trigger.can_cause(&name.as_str().into(), group, symptom(checks, group), exits))
+                {
                     // A request that was in flight at the trigger is dated before it, but its revision is after the divergence.
                     let follows = can_diverge && !diverged_before && matches!(group.cause, Some(Cause::Divergence { .. }));
                     if trigger.precedes(group) || follows {
@@ -145,24 +148,26 @@ impl Trigger {
     }
 
     /// Whether the bug can cause these anomalies, in a run in which members logged its fatal error `exits` times.
-    fn can_cause(&self, check: &str, group: &AnomalyGroup, shown: Option<Symptom>, exits: u64) -> bool {
-        let is_listed = self.bug.checks.contains(&check);
+    fn can_cause(&self, check: &CheckName, group: &AnomalyGroup, shown: Option<Symptom>, exits: u64) -> bool {
+        let is_listed = self.bug.checks.contains(check);
         match (check, shown) {
             // An exit beyond those has another cause.
-            ("recovery", Some(Symptom::MemberExited)) => group.count <= exits,
-            ("recovery", Some(Symptom::NoRecovery)) => is_listed || exits > 0,
-            ("recovery", _) => false,
+            (CheckName::Recovery, Some(Symptom::MemberExited)) => group.count <= exits,
+            (CheckName::Recovery, Some(Symptom::NoRecovery)) => is_listed || exits > 0,
+            (CheckName::Recovery, _) => false,
             // Members that compare their hashes notice that they differ.
-            ("logs", Some(Symptom::CorruptionReported)) => is_listed && self.bug.follow_on == Some(FollowOnFailures::MembersDiffer),
-            ("logs", _) => self.is_logged_in(group),
+            (CheckName::Logs, Some(Symptom::CorruptionReported)) => {
+                is_listed && self.bug.follow_on == Some(FollowOnFailures::MembersDiffer)
+            }
+            (CheckName::Logs, _) => self.is_logged_in(group),
             _ => is_listed,
         }
     }
 }
 
 /// Each group of anomalies with the name of its check.
-fn groups(findings: &[Finding]) -> impl Iterator<Item = (&str, &AnomalyGroup)> {
-    findings.iter().flat_map(|finding| finding.anomalies.iter().map(|group| (finding.name.as_str(), group)))
+fn groups(findings: &[Finding]) -> impl Iterator<Item = (CheckName, &AnomalyGroup)> {
+    findings.iter().flat_map(|finding| finding.anomalies.iter().map(|group| (finding.check(), group)))
 }
 
 /// The triggers that are a bug's own fatal error in a member's log.

@@ -15,6 +15,7 @@ use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};
 use ticketcd_history::fault::{DiskChange, FaultAction};
 use ticketcd_history::integrity::RecordFlaw;
+use ticketcd_history::names::FaultKind;
 use ticketcd_history::request::Request;
 use ticketcd_history::watch::{WatchBatch, WatchBody};
 
@@ -30,7 +31,7 @@ pub(super) struct ReplayState {
     /// Interprets each revision for the checks that need more than its events, such as the shop's checks.
     view: Option<Box<dyn View>>,
     /// The kind of each planned fault, and whether etcd promises to survive it.
-    planned: FxHashMap<u32, (String, bool)>,
+    planned: FxHashMap<u32, (FaultKind, bool)>,
     /// The faults so far, in the order they were injected.
     pub(super) faults: Vec<FaultWindow>,
     pub(super) triggers: Triggers,
@@ -193,7 +194,7 @@ impl ReplayState {
             FaultStage::Planned { kind, survivable, .. } => drop(self.planned.insert(fault, (kind.clone(), *survivable))),
             FaultStage::Injected { actions, members, leader } => {
                 // If the plan is missing from the history, assume that the fault is survivable, so that it excuses nothing.
-                let (kind, survivable) = self.planned.get(&fault).map_or(("fault", true), |(kind, survivable)| (kind, *survivable));
+                let (kind, survivable) = self.planned.get(&fault).cloned().unwrap_or_else(|| ("fault".into(), true));
                 let refusing_disks = actions.iter().filter_map(|action| match action {
                     FaultAction::Disk { member, change: DiskChange::Full | DiskChange::Failing } => Some(*member),
                     _ => None,
@@ -201,15 +202,15 @@ impl ReplayState {
                 let hits_leader = leader.is_some_and(|leader| members.contains(&leader.member));
                 self.faults.push(FaultWindow {
                     fault,
-                    name: fault_name(kind, members, actions, *leader),
+                    name: fault_name(kind.as_str(), members, actions, *leader),
                     members: members.clone(),
                     refusing_disks: refusing_disks.collect(),
-                    is_pause: kind == "pause",
+                    is_pause: kind == FaultKind::Pause,
                     leader_sync_delay: actions.iter().find_map(|action| match action {
                         FaultAction::Disk { change: DiskChange::Slow { delay }, .. } if hits_leader => Some(*delay),
                         _ => None,
                     }),
-                    ends_term: kind == "move_leader" || ["kill", "power_loss"].contains(&kind) && hits_leader,
+                    ends_term: kind == FaultKind::MoveLeader || [FaultKind::Kill, FaultKind::PowerLoss].contains(&kind) && hits_leader,
                     from: at,
                     until: None,
                     survivable,

@@ -35,12 +35,13 @@ use ticketcd_history::auth::{ANONYMOUS, AuthRequest};
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::error_table::Cause;
 use ticketcd_history::event::Event;
+use ticketcd_history::names::CheckName;
 use ticketcd_history::request::Request;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, MemberIndex, Nanos, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "authorization",
+    name: CheckName::Authorization.as_str(),
     promise: "Each request is allowed or denied according to the permissions that its user had at some moment while the request was in flight.",
     source: "etcd's role-based access control",
     kinds: &[

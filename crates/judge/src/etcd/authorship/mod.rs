@@ -47,13 +47,14 @@ use crate::explain::order_names;
 use ticketcd_history::audit::AuditClosed;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
+use ticketcd_history::names::CheckName;
 use ticketcd_history::request::ResponseBody;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::store::Feature;
 use ticketcd_history::{Nanos, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "authorship",
+    name: CheckName::Authorship.as_str(),
     promise: "Every revision was written by exactly one author (a request or a lease expiry), and contains exactly what that author sent.",
     source: "etcd's API guarantees (operations are atomic and durable)",
     kinds: &[&UNAUTHORED, &ALTERED, &TWICE_APPLIED, &TWO_AUTHORS, &ACKNOWLEDGED_BUT_ABSENT, &REFUSED_BUT_WRITTEN, &WRITTEN_DESPITE_COMPARE],

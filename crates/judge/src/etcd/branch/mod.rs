@@ -20,12 +20,13 @@ use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
 use crate::explain::order_names;
 use ticketcd_history::call::{CallOutcome, Return};
+use ticketcd_history::names::CheckName;
 use ticketcd_history::request::{Compare, Request, ResponseBody, ResponseOp, Txn, TxnOp, TxnResponse};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "branch",
+    name: CheckName::Branch.as_str(),
     promise: "A transaction takes its success branch if all of its compares hold, and its failure branch otherwise.",
     source: "etcd's API (`Txn`)",
     kinds: &[&COMPARE_IGNORED, &COMPARES_HELD],

@@ -24,13 +24,14 @@ use ticketcd_history::api_error::ApiError;
 use ticketcd_history::audit::{AuditClosed, AuditStatus};
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
+use ticketcd_history::names::CheckName;
 use ticketcd_history::request::{Request, Response};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::watch::{WatchBatch, WatchBody};
 use ticketcd_history::{MemberIndex, Nanos, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "compaction",
+    name: CheckName::Compaction.as_str(),
     promise: "A compaction discards the history before the requested revision, and nothing else.",
     source: "etcd's API (`Compact`)",
     kinds: &[&UNREQUESTED_COMPACTION, &COMPACTION_LOST],

@@ -24,12 +24,13 @@ use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::Finding;
 use ticketcd_history::api_error::ApiError;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
+use ticketcd_history::names::CheckName;
 use ticketcd_history::request::{Request, Response};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, Nanos, Revision};
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "errors",
+    name: CheckName::Errors.as_str(),
     promise: "An error such as \"key not found\" is returned only when it is true, and a request that cannot be carried out fails.",
     source: "etcd's API (`rpctypes`)",
     kinds: &[&UNJUSTIFIED_ERROR, &NEGATIVE_REVISION_REJECTED, &MISSING_ERROR],

@@ -30,13 +30,14 @@ use crate::explain::quantity::counted;
 use ticketcd_history::audit::AuditClosed;
 use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::event::{Event, MemberSample};
+use ticketcd_history::names::CheckName;
 use ticketcd_history::request::Request;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::store::Feature;
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "leases",
+    name: CheckName::Leases.as_str(),
     promise: "A lease lasts for its granted TTL, and when it ends, every key attached to it is deleted.",
     source: "etcd's API guarantees (the TTL of a lease)",
     kinds: &[&EARLY_EXPIRY, &LOST_LEASE, &REVOKED_AFTER_PAUSE, &LATE_EXPIRY, &PARTIAL_END, &LEASE_OUTLIVED, &WRONG_LEASE_RESPONSE],

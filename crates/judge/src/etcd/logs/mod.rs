@@ -33,12 +33,13 @@ use ticketcd_history::event::{Event, FaultEvent, FaultStage};
 use ticketcd_history::fault::FaultEffect;
 use ticketcd_history::member::LOG_CUT;
 use ticketcd_history::member_log::{CORRUPTION_WORDS, STARTING, is_routine};
+use ticketcd_history::names::CheckName;
 use ticketcd_history::run_file::{self, MEMBER_LOG_BYTES_MAX};
 use ticketcd_history::run_info::MemberInfo;
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "logs",
+    name: CheckName::Logs.as_str(),
     promise: "No member logs a panic, a fatal error or corruption.",
     source: "etcd's own log messages",
     kinds: &[

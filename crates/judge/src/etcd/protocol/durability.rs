@@ -18,12 +18,13 @@ use crate::etcd::calls::{Call, deletions, puts};
 use crate::known_bugs::KnownBug;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
+use ticketcd_history::names::CheckName;
 use ticketcd_history::protocol::{Command, LogPosition, Message, MessageBody, ProtocolEvent, Step, WalRecord};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{MemberIndex, Nanos, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "durability",
+    name: CheckName::Durability.as_str(),
     promise: "Votes, acknowledged entries and successful writes are synced to the WAL first, and stay in the WAL until the backend has stored them.",
     source: "Ongaro, “Consensus: Bridging Theory and Practice” (2014), sections 3.8 and 10.2.1",
     kinds: &[&VOTE_BEFORE_SYNC, &ACK_BEFORE_SYNC, &RESPONSE_BEFORE_SYNC, &SNAPSHOT_BEFORE_COMMIT, &WAL_RELEASED_EARLY],

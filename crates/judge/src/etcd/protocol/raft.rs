@@ -11,13 +11,14 @@ use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationK
 use crate::core::verdict::Finding;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
+use ticketcd_history::names::CheckName;
 use ticketcd_history::protocol::Step;
 use ticketcd_history::request::Request;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::seconds;
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "raft",
+    name: CheckName::Raft.as_str(),
     promise: "Elections, log replication, commits and linearizable reads follow the rules of Raft.",
     source: "Ongaro and Ousterhout, “In Search of an Understandable Consensus Algorithm” (2014), sections 5 and 8",
     kinds: &[

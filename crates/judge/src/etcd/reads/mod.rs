@@ -26,16 +26,16 @@ use crate::core::key_space::KeyRange;
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
 use crate::explain::{call_name, order_names};
+use ticketcd_history::names::CheckName;
 use ticketcd_history::request::{
     Delete, KeyValue, Put, Range, RangeResponse, Request, ResponseBody, ResponseOp, TxnOp, TxnResponse, executed,
 };
 use ticketcd_history::run_info::RunInfo;
-use ticketcd_history::sources::Sources;
 use ticketcd_history::store::Feature;
 use ticketcd_history::{Blob, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "reads",
+    name: CheckName::Reads.as_str(),
     promise: "A read returns the data as it was at the revision in its response header.",
     source: "etcd's API (`ResponseHeader.revision`)",
     kinds: &[&WRONG_VALUE, &MISSING_KEY, &PHANTOM_KEY, &TORN_READ, &WRONG_COUNT, &WRONG_ORDER, &WRONG_PREV_KV, &STREAM_NOT_PINNED],
@@ -71,7 +71,7 @@ static STREAM_NOT_PINNED: AnomalyKind = AnomalyKind::new(
 pub struct Reads {
     records_every_write: bool,
     /// A user's program need not read.
-    sources: Sources,
+    has_planned_requests: bool,
     /// Whether the store returns previous values that were not requested. They must be right all the same.
     volunteers_previous: bool,
     run_tag: String,
@@ -113,7 +113,7 @@ impl Check for Reads {
     }
 
     fn applies(&self) -> bool {
-        self.ranges > 0 || (self.records_every_write && (self.sources.has_planned_requests || self.too_old > 0))
+        self.ranges > 0 || (self.records_every_write && (self.has_planned_requests || self.too_old > 0))
     }
 
     fn alarm(&self) -> Option<String> {
@@ -151,7 +151,7 @@ impl Reads {
         let volunteers_previous = !info.etcd.supports(Feature::OptionalPrevKv);
         Self {
             records_every_write: info.records_every_write(),
-            sources: info.sources(),
+            has_planned_requests: info.sources().has_planned_requests,
             volunteers_previous,
             run_tag: info.run_tag.clone(),
             ..Self::default()

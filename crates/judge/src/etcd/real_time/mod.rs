@@ -34,12 +34,13 @@ use crate::core::spill::{SpillList, threshold};
 use crate::core::verdict::{Anomaly, Finding};
 use crate::explain::order_names;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
+use ticketcd_history::names::CheckName;
 use ticketcd_history::request::{Request, Response, ResponseBody};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{MemberIndex, Nanos, OrderKey, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "real_time",
+    name: CheckName::RealTime.as_str(),
     promise: "Operations are linearizable: each one sees everything that was acknowledged before it was sent.",
     source: "Herlihy and Wing, “Linearizability” (1990); etcd's API guarantees",
     kinds: &[&STALE_READ, &WRITE_WENT_BACK, &BEYOND_WHAT_EXISTS],

@@ -14,6 +14,7 @@ use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberChange, MemberEvent, MemberSample};
 use ticketcd_history::fault::{FaultAction, FaultEffect, FaultTarget, RecoveryStep};
 use ticketcd_history::member::ProcessExit;
+use ticketcd_history::names::FaultKind;
 use ticketcd_history::request::ResponseBody;
 use ticketcd_history::watch::WatchBody;
 use ticketcd_history::{MemberIndex, Nanos, Revision, seconds};
@@ -127,7 +128,7 @@ impl LossLimit {
     fn fault(&mut self, event: &FaultEvent) {
         match &event.stage {
             FaultStage::Planned { kind, target, .. } => {
-                self.is_needed |= kind == "save_snapshot" || matches!(target, FaultTarget::Survivor(_));
+                self.is_needed |= *kind == FaultKind::SaveSnapshot || matches!(target, FaultTarget::Survivor(_));
             }
             // This is recorded once the snapshot is saved, with a time before its request.
             FaultStage::Injected { actions, .. } => {

@@ -27,10 +27,11 @@ use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberChange, MemberEvent, MemberSample, Phase};
 use ticketcd_history::fault::{FaultEffect, HealthGap, NotRecovered};
 use ticketcd_history::member::ProcessExit;
+use ticketcd_history::names::CheckName;
 use ticketcd_history::{MemberIndex, Nanos, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "recovery",
+    name: CheckName::Recovery.as_str(),
     promise: "Members exit only when they are stopped and can always start again, learners do not vote until they are promoted, a disaster recovery keeps what its source member had served, and the cluster makes progress after a fault is healed.",
     source: "etcd's promise to survive the loss of a minority",
     kinds: &[

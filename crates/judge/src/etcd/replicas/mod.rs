@@ -37,12 +37,13 @@ use crate::core::verdict::{Anomaly, Finding};
 use ticketcd_history::audit::{AuditFacts, AuditStage, MemberList};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};
 use ticketcd_history::fault::FaultEffect;
+use ticketcd_history::names::CheckName;
 use ticketcd_history::request::KeyValue;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, MemberIndex, Nanos, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "replicas",
+    name: CheckName::Replicas.as_str(),
     promise: "All members hold the same data once the cluster is idle, and again after all members are restarted.",
     source: "Raft's state machine safety, and etcd's durability",
     kinds: &[

@@ -21,12 +21,13 @@ use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::Finding;
 use ticketcd_history::call::{CallOutcome, Invoke};
 use ticketcd_history::event::{Event, MemberSample};
+use ticketcd_history::names::CheckName;
 use ticketcd_history::request::{Request, Response, ResponseBody, ResponseOp, Txn, TxnOp, TxnResponse, executed};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "responses",
+    name: CheckName::Responses.as_str(),
     promise: "Every response has a correct header and contains the parts that its request calls for.",
     source: "etcd's API (`TxnResponse`, `ResponseHeader`)",
     kinds: &[&MALFORMED_RESPONSE, &WRONG_PARTS, &WRONG_MEMBER, &TERM_WENT_BACK, &STALE_HEADER],

@@ -30,12 +30,13 @@ use crate::core::verdict::{Anomaly, Finding};
 use crate::explain::quantity::duration;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
+use ticketcd_history::names::CheckName;
 use ticketcd_history::request::{Request, Response};
 use ticketcd_history::run_info::{Gateway, RunInfo};
 use ticketcd_history::{Nanos, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "serializable",
+    name: CheckName::Serializable.as_str(),
     promise: "A serializable read may be stale, but it returns a state that really existed, and never an older state than that member returned before.",
     source: "etcd's API (`RangeRequest.serializable`)",
     kinds: &[&MEMBER_WENT_BACK, &BEYOND_WHAT_EXISTS],

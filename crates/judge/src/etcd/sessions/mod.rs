@@ -28,13 +28,13 @@ use crate::core::verdict::{Anomaly, Finding};
 use crate::explain::order_names;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
+use ticketcd_history::names::CheckName;
 use ticketcd_history::request::{Request, Response};
 use ticketcd_history::run_info::RunInfo;
-use ticketcd_history::sources::Sources;
 use ticketcd_history::{Nanos, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "sessions",
+    name: CheckName::Sessions.as_str(),
     promise: "A client's reads never go back in time, and always reflect that client's own writes.",
     source: "Terry et al., “Session Guarantees for Weakly Consistent Replicated Data” (1994)",
     kinds: &[&READ_WENT_BACK, &SERIALIZABLE_READ_WENT_BACK, &OWN_WRITE_MISSED, &WRITES_OUT_OF_ORDER, &WRITE_BEFORE_READ],
@@ -58,7 +58,7 @@ static WRITE_BEFORE_READ: AnomalyKind =
 pub struct Sessions {
     run_tag: String,
     /// The processes of a user's program may send one request each.
-    sources: Sources,
+    has_planned_requests: bool,
     workers: FxHashMap<u32, Session>,
     responders: Responders,
     /// Whether calls were widened by the error of a clock: then those of a worker seem to overlap, although they never do.
@@ -99,7 +99,7 @@ impl Check for Sessions {
     }
 
     fn applies(&self) -> bool {
-        self.sources.has_planned_requests || self.compared > 0
+        self.has_planned_requests || self.compared > 0
     }
 
     fn alarm(&self) -> Option<String> {
@@ -117,7 +117,7 @@ impl Sessions {
     pub fn new(info: &RunInfo) -> Self {
         Self {
             run_tag: info.run_tag.clone(),
-            sources: info.sources(),
+            has_planned_requests: info.sources().has_planned_requests,
             responders: Responders::new(info),
             are_calls_widened: !info.drivers.is_empty(),
             ..Self::default()

@@ -55,14 +55,14 @@ use crate::core::verdict::{Anomaly, Finding};
 use crate::known_bugs::KnownBug;
 use ticketcd_history::call::Invoke;
 use ticketcd_history::event::Event;
+use ticketcd_history::names::CheckName;
 use ticketcd_history::request::{Request, prefix_end};
 use ticketcd_history::run_info::{RunInfo, WorkloadKind};
-use ticketcd_history::sources::Sources;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchOpened, WatchRole};
 use ticketcd_history::{MemberIndex, Nanos, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "watch",
+    name: CheckName::Watch.as_str(),
     promise: "A watch receives every event in its range exactly once, in order, complete and unaltered.",
     source: "etcd's API guarantees of watches",
     kinds: &[
@@ -162,7 +162,8 @@ pub struct Watch {
     /// Whether others use the cluster too: then compactions and restarts are not recorded.
     is_shared: bool,
     /// A user's program may watch keys that never change, and compact past the proxy.
-    sources: Sources,
+    has_planned_requests: bool,
+    has_every_request: bool,
     /// Whether the load may ask for more events than the members can send.
     may_overload: bool,
     watches: FxHashMap<u32, ClientWatch>,
@@ -233,7 +234,7 @@ impl Check for Watch {
 
     fn applies(&self) -> bool {
         let has_received = || self.deliveries > 0 || !self.anomalies.is_empty();
-        self.opened > 0 && (self.sources.has_planned_requests || has_received())
+        self.opened > 0 && (self.has_planned_requests || has_received())
     }
 
     fn alarm(&self) -> Option<String> {
@@ -277,7 +278,8 @@ impl Watch {
             release: info.etcd.release().map(str::to_owned),
             dialect: Dialect::for_store(&info.etcd),
             is_shared: info.is_shared(),
-            sources: info.sources(),
+            has_planned_requests: info.sources().has_planned_requests,
+            has_every_request: info.sources().has_every_request,
             may_overload: info.workload == WorkloadKind::Kv,
             ..Self::default()
         }
@@ -373,7 +375,7 @@ impl Watch {
         self.messages += 1;
         self.recall(batch.subscription);
         // An unrecorded compaction may have removed any previous value, so a missing one is then not reported.
-        let possible = if self.is_shared || !self.sources.has_every_request { Revision::MAX } else { self.members.compacted_max() };
+        let possible = if self.is_shared || !self.has_every_request { Revision::MAX } else { self.members.compacted_max() };
         let Some(watch) = self.watches.get_mut(&batch.subscription) else { return };
         let message = match &batch.body {
             WatchBody::Created => {

@@ -4,6 +4,7 @@ mod limit;
 mod seats;
 
 use ticketcd_history::event::Event;
+use ticketcd_history::names::CheckName;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::seconds;
 use ticketcd_history::web_shop::{Offer, WebShopEvent};
@@ -21,7 +22,7 @@ use crate::core::evidence::Evidence;
 use crate::core::verdict::Finding;
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "answers",
+    name: CheckName::Answers.as_str(),
     promise: "The shop confirms no more tickets than exist and no seat to two buyers, keeps its limit for each user, charges the list price, and answers \"sold out\" only if other orders could have taken the tickets.",
     source: "the shop's promises to its buyers",
     kinds: &[&CONFIRMED_BEYOND_STOCK, &WRONG_AMOUNT, &FALSE_SOLD_OUT, &SEAT_CONFIRMED_TWICE, &LIMIT_EXCEEDED],

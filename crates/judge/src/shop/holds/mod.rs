@@ -28,12 +28,13 @@ use crate::shop::replay::{self, ShopChange};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
+use ticketcd_history::names::CheckName;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, Nanos, Revision, seconds};
 use ticketcd_model::Keyspace;
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "holds",
+    name: CheckName::Holds.as_str(),
     promise: "Every reservation ends exactly once: it is confirmed, cancelled, or released after its lease expires.",
     source: "the shop's own rule, and etcd's guarantee that a lease lives for the time it was granted",
     kinds: &[&EARLY_RELEASE, &DOUBLE_RELEASE, &CONFIRMED_AFTER_EXPIRY, &UNRELEASED_PURCHASE, &LEAKED_HOLD],

@@ -23,13 +23,14 @@ use crate::core::evidence::Evidence;
 use crate::core::verdict::{Anomaly, Finding};
 use ticketcd_history::audit::{AuditClosed, AuditPage, AuditStage};
 use ticketcd_history::event::Event;
+use ticketcd_history::names::CheckName;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, MemberIndex, seconds};
 use ticketcd_model::records::EventRecord;
 use ticketcd_model::{Keyspace, ShopKey};
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "indexes",
+    name: CheckName::Indexes.as_str(),
     promise: "A search by type, location or word returns every matching event and no others.",
     source: "the shop's search query",
     kinds: &[&MISSING_ENTRY, &WRONG_ENTRY, &DANGLING_ENTRY],

@@ -52,6 +52,7 @@ use ticketcd_history::annotation::{CancelPlaced, OrderClosed, OrderOutcome, Purp
 use ticketcd_history::audit::AuditStage;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
+use ticketcd_history::names::CheckName;
 use ticketcd_history::run_info::{RunInfo, StockLayout};
 use ticketcd_history::sources::Author;
 use ticketcd_history::watch::WatchEvent;
@@ -60,7 +61,7 @@ use ticketcd_model::Keyspace;
 use ticketcd_model::records::Purchase;
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "ledger",
+    name: CheckName::Ledger.as_str(),
     promise: "On every member, an acknowledged order exists exactly once, a rejected order does not exist, and an order with an unknown outcome exists at most once.",
     source: "etcd's API guarantees (a completed operation is durable), and the shop's unique order ids",
     kinds: &[

@@ -26,13 +26,14 @@ use crate::core::verdict::Finding;
 use crate::shop::replay::{self, ShopChange};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
+use ticketcd_history::names::CheckName;
 use ticketcd_history::request::{Request, ResponseBody, Txn, TxnOp};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, Nanos, OrderId, OrderKey, Revision, seconds};
 use ticketcd_model::{Keyspace, ShopKey};
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "locks",
+    name: CheckName::Locks.as_str(),
     promise: "A write that is protected by a fenced lock succeeds only for the client that holds the lock.",
     source: "etcd's lock API (the oldest key holds the lock); Kleppmann, “How to do distributed locking”",
     kinds: &[&FENCE_PASSED],

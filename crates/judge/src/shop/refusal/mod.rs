@@ -35,12 +35,13 @@ use crate::shop::replay::{self, ShopChange};
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome, OrderPlaced};
 use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::event::Event;
+use ticketcd_history::names::CheckName;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, Nanos, OrderId, OrderKey, Revision, seconds};
 use ticketcd_model::Keyspace;
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "refusal",
+    name: CheckName::Refusal.as_str(),
     promise: "An order is rejected as sold out only if there really are too few tickets left, and a script keeps selling while there are enough.",
     source: "the shop's own rule, applied to linearizable reads",
     kinds: &[&REFUSED_THOUGH_AVAILABLE, &STOPPED_SELLING],

@@ -30,13 +30,14 @@ use crate::core::verdict::{Anomaly, EventStock, Finding, RevenueRow};
 use crate::shop::replay::{self, EventState, ShopChange};
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome};
 use ticketcd_history::event::{Event, Phase};
+use ticketcd_history::names::CheckName;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, Nanos, OrderId, OrderKey, Revision, seconds};
 use ticketcd_model::records::Purchase;
 use ticketcd_model::{Keyspace, Total};
 
 pub static CHECK: CheckInfo = CheckInfo {
-    name: "revenue",
+    name: CheckName::Revenue.as_str(),
     promise: "For each event type, the stock counters, the purchase records and the buyers' receipts show the same revenue, to the cent.",
     source: "the shop's revenue query, and double-entry bookkeeping",
     kinds: &[&COUNTERS_DIFFER_FROM_RECORDS, &RECEIPTS_DIFFER_FROM_RECORDS],

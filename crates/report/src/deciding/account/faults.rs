@@ -20,7 +20,7 @@ pub(super) fn entries(statistics: &Statistics, amounts: Amounts) -> Vec<Entry<'_
     let has_random_effect = faults.iter().filter(may_be_random).any(FaultHistory::was_tested);
     let has_met_sale = faults.iter().any(|fault| fault.was_tested() && !fault.is_after_sale);
     // The numbers of random faults that were never due stay unused.
-    let recorded = faults.iter().enumerate().filter(|(_, fault)| !fault.described.kind.is_empty());
+    let recorded = faults.iter().enumerate().filter(|(_, fault)| !fault.described.kind.as_str().is_empty());
     let entry = |(index, fault): (usize, _)| Entry {
         outcome: after_sale(fault, has_met_sale).unwrap_or_else(|| outcome(fault, statistics, has_random_effect)),
         subject: Subject::Fault(index + 1, fault),

@@ -59,15 +59,7 @@ fn history(faults: &[Fault], mut events: Vec<Event>) -> Vec<Event> {
         let [from, until] = fault.span_ms.map(|ms| ms * MS);
         let leader = Some(Leadership { member: LEADER, term: 2 });
         let mut stages = vec![
-            (
-                0,
-                FaultStage::Planned {
-                    kind: "fault".to_owned(),
-                    target: FaultTarget::Members(TargetRole::Any),
-                    due: from,
-                    survivable: true,
-                },
-            ),
+            (0, FaultStage::Planned { kind: "fault".into(), target: FaultTarget::Members(TargetRole::Any), due: from, survivable: true }),
             (from, FaultStage::Injected { members: vec![fault.member], actions: vec![fault.action], leader }),
         ];
         stages.extend(fault.effects.iter().map(|effect| (until, FaultStage::Effect(*effect))));

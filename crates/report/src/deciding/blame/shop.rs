@@ -37,11 +37,9 @@ pub(crate) fn root_causes<'run>(found: &[Cause<'run>], result: &RunResult) -> Ve
 /// Whether a broken etcd is the only explanation for the harm. Purchase code that is unsafe, or a user's, may have done it by itself, and so
 /// may a blind retry. No purchase code can make members differ.
 pub(crate) fn is_seller_cleared(harms: &Harms<'_>, result: &RunResult) -> bool {
-    let may_be_unsafe = match result.strategy.as_str() {
-        "naive" | "naive-seats" | "lock" | "two-step" => true,
-        "optimistic" => harms.causes().any(|harm| harm.is(&DUPLICATE_ORDER)),
-        _ => result.sources().author != Author::Ticketcd,
-    };
+    // A result does not record the strategy's settings, but a duplicate order is what a blind retry leaves behind.
+    let may_retry_blindly = harms.causes().any(|harm| harm.is(&DUPLICATE_ORDER));
+    let may_be_unsafe = result.sources().author != Author::Ticketcd || !result.strategy.fails_by_design(may_retry_blindly).is_empty();
     !may_be_unsafe || harms.causes().all(|harm| harm.is(&DIVERGENT_ORDER))
 }
 

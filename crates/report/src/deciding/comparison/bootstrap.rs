@@ -9,6 +9,7 @@ use itertools::Itertools as _;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use ticketcd_base::settings::metric::{Access, Clock, Metric, Resource, Statistic, Timed, Unit};
+use ticketcd_base::settings::period::Period;
 use ticketcd_history::annotation::Purpose;
 
 use super::runs::{plausible, relative};
@@ -161,7 +162,7 @@ fn shortest_bound(run: &Run, metric: Metric) -> Option<f64> {
     if load.outcomes.is_none() && (load.shed > 0 || load.unknown_operations.is_some_and(|unknown| unknown > 0)) {
         return Some(0.0);
     }
-    Some((line_of(&run.result.latency, operation, "steady", clock)?.unmeasured.shortest_bound_ms? * 1e3).round())
+    Some((line_of(&run.result.latency, operation, &Period::Steady, clock)?.unmeasured.shortest_bound_ms? * 1e3).round())
 }
 
 /// The whole load of runs with faults, and each of their faults if there are several and all runs have the same.

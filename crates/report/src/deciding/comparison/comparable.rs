@@ -152,7 +152,7 @@ fn facts(run: &Run) -> BTreeMap<(Subject, String), String> {
     let result = &run.result;
     let fact = |subject, key: &str, value: String| ((subject, key.to_owned()), value);
     let others = [
-        fact(Subject::Strategy, STRATEGY, result.strategy.clone()),
+        fact(Subject::Strategy, STRATEGY, result.strategy.to_string()),
         fact(Subject::Etcd, "version", ticketcd_judge::explain::version(&result.etcd)),
         fact(Subject::Etcd, "commit", result.etcd.git_sha.clone()),
         fact(Subject::Host, "system", result.host.system.clone()),

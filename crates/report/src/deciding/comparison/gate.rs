@@ -10,6 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use statrs::statistics::Statistics as _;
 use ticketcd_base::settings::metric::{Metric, Timed};
+use ticketcd_base::settings::period::Period;
 use ticketcd_history::annotation::Purpose;
 
 use super::bootstrap::{Measure, measures};
@@ -289,6 +290,6 @@ fn has_mostly_failed(run: &Run, metric: Option<Metric>) -> bool {
     let Some(Metric::Latency { operation, clock, .. }) = metric else { return false };
     // The line of the sales does not list the orders that failed.
     let with_failures = if operation == Timed::SoldPurchase { Timed::All(Purpose::Purchase) } else { operation };
-    let [timed, all] = [operation, with_failures].map(|operation| line_of(&run.result.latency, operation, "steady", clock));
+    let [timed, all] = [operation, with_failures].map(|operation| line_of(&run.result.latency, operation, &Period::Steady, clock));
     timed.zip(all).is_some_and(|(timed, all)| all.unmeasured.rejected.saturating_sub(all.unmeasured.declined) > timed.count)
 }

@@ -180,7 +180,7 @@ impl Run {
         let described = ComparedRun {
             directory: directory.display().to_string(),
             scenario: result.scenario.clone(),
-            strategy: result.strategy.clone(),
+            strategy: result.strategy.to_string(),
             etcd_version: result.etcd_version.clone(),
             seed: result.seed,
             verdict: result.verdict,

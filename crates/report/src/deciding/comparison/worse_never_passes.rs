@@ -6,6 +6,7 @@ use proptest::prelude::*;
 use proptest::sample::{Index, select};
 use rand::SeedableRng as _;
 use rand_chacha::ChaCha8Rng;
+use ticketcd_base::settings::period::Period;
 use ticketcd_history::annotation::Purpose;
 
 use super::side::Run;
@@ -66,7 +67,7 @@ impl Figures {
 
 fn gate(baseline: &[Figures], candidate: &[Figures], threshold: f64, metric: Option<&str>) -> Gate {
     thread_local! {
-        static PURCHASES: LatencyLine = line(Timed::All(Purpose::Purchase), "steady", Clock::Response, &empty_histogram());
+        static PURCHASES: LatencyLine = line(Timed::All(Purpose::Purchase), &Period::Steady, Clock::Response, &empty_histogram());
     }
     let runs =
         baseline.iter().chain(candidate).zip(0..).map(|(figures, seed)| PURCHASES.with(|line| figures.run(seed, line))).collect_vec();
@@ -133,7 +134,7 @@ fn two_runs_near_the_baseline_do_not_excuse_a_third_whose_named_latency_has_more
 
 #[test]
 fn an_election_that_favours_one_side_neither_passes_nor_fails_the_candidate() {
-    let purchases = line(Timed::All(Purpose::Purchase), "steady", Clock::Response, &empty_histogram());
+    let purchases = line(Timed::All(Purpose::Purchase), &Period::Steady, Clock::Response, &empty_histogram());
     let usual = Figures::noisy(&mut ChaCha8Rng::seed_from_u64(1), 0.0);
     // The clients use the first of two members.
     let side = |figures: Figures, leader: usize, seeds: std::ops::Range<u64>| {

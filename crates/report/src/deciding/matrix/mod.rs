@@ -12,6 +12,7 @@ use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::Metric;
+use ticketcd_history::names::{FaultKind, StrategyName};
 use ticketcd_judge::explain::Explain;
 
 use crate::deciding::objectives::ObjectiveResult;
@@ -114,7 +115,7 @@ pub struct MatrixRow {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub settings: Vec<VariedSetting>,
     /// The purchase strategy.
-    pub strategy: String,
+    pub strategy: StrategyName,
     /// Version of etcd.
     pub etcd_version: String,
     /// The seed: the same in every row of a repetition.
@@ -137,7 +138,7 @@ pub struct MatrixRow {
     pub operations: u64,
     /// The kinds of faults that took effect during the load.
     #[serde(default)]
-    pub faults: BTreeSet<String>,
+    pub faults: BTreeSet<FaultKind>,
     /// The situations that the scenario is meant to reach, and that this run did not.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub missed_situations: BTreeSet<CoveragePoint>,
@@ -328,7 +329,7 @@ impl MatrixRow {
     pub fn new(result: &RunResult, directory: String) -> Self {
         let measured = result.measured_main(Clock::Response);
         let shows_something = result.verdict != RunVerdict::Invalid && !result.interrupted && !result.stopped_early;
-        let lines = result.latency.iter().filter(|line| line.phase == "steady");
+        let lines = result.latency.iter().filter(|line| line.phase.is_steady());
         let has_built_in_shop = result.load.orders() > 0 && result.load.script_copies.is_none() && result.sources().api.is_none();
         Self {
             variant: String::new(),

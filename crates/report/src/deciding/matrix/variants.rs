@@ -20,7 +20,7 @@ pub(crate) struct Variant<'runs> {
 pub(crate) fn variants(matrix: &MatrixResult) -> Vec<Variant<'_>> {
     // The earliest matrices name no variants.
     fn id_of(row: &MatrixRow) -> &str {
-        if row.variant.is_empty() { &row.strategy } else { &row.variant }
+        if row.variant.is_empty() { row.strategy.as_str() } else { &row.variant }
     }
     let planned = matrix.variants.iter().map(|variant| (variant.variant.as_str(), &variant.settings));
     let all = planned.filter(|(id, _)| !id.is_empty()).chain(matrix.rows.iter().map(|row| (id_of(row), &row.settings)));

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use itertools::Itertools as _;
+use ticketcd_history::names::FaultKind;
 
 use crate::measuring::coverage::{Coverage, CrashPoints, Exercised, Guarantee};
 use crate::measuring::coverage_points::CoveragePoint;
@@ -33,16 +34,16 @@ impl Coverage {
         // Expiries are not related to faults: see `Reliance::coverage`.
         let related = || self.exercised.iter().filter(|one| one.guarantee != Guarantee::LeaseExpiry);
         let expiry = self.has(Guarantee::LeaseExpiry).then(|| "Lease expiry was exercised too.".to_owned());
-        let group = |faults: &BTreeSet<String>| {
+        let group = |faults: &BTreeSet<FaultKind>| {
             let names = list(related().filter(|one| one.faults == *faults).map(|one| one.guarantee.name()), "and");
             match faults.len() {
                 0 => format!("Without faults, the load exercised {names}."),
-                _ => format!("Under {}, the load exercised {names}.", list(faults.iter().map(|kind| fault_plural(kind)), "and")),
+                _ => format!("Under {}, the load exercised {names}.", list(faults.iter().map(fault_plural), "and")),
             }
         };
         let by_faults = related().map(|one| &one.faults).unique().sorted_by_key(|faults| std::cmp::Reverse(faults.len()));
         let guarantees = list(self.not_exercised.iter().map(|guarantee| guarantee.name()), "or");
-        let faults = list(self.faults_not_injected.iter().map(|kind| fault_plural(kind)), "or");
+        let faults = list(self.faults_not_injected.iter().map(fault_plural), "or");
         let untested = [
             self.missed_line(),
             (!guarantees.is_empty()).then(|| format!("The verdict does not cover {guarantees}.")),
@@ -141,37 +142,39 @@ impl Coverage {
     }
 }
 
-pub(crate) fn fault_names<'kind>(kinds: impl IntoIterator<Item = &'kind String>) -> String {
-    let name = |kind: &String| if kind == "disk" { "disk fault".to_owned() } else { kind.replace('_', " ") };
+pub(crate) fn fault_names<'kind>(kinds: impl IntoIterator<Item = &'kind FaultKind>) -> String {
+    let name = |kind: &FaultKind| if *kind == FaultKind::Disk { "disk fault".to_owned() } else { kind.in_words() };
     Some(kinds.into_iter().map(name).join(", ")).filter(|names| !names.is_empty()).unwrap_or_else(|| "none".to_owned())
 }
 
 /// A kind of fault as a noun in the plural. Scenarios name most kinds by a verb.
-fn fault_plural(kind: &str) -> String {
+fn fault_plural(kind: &FaultKind) -> String {
     match kind {
-        "kill" | "pause" | "partition" | "restart" | "black_hole" | "crash_loop" => format!("{}s", kind.replace('_', " ")),
-        "crash_points" => "crashes at crash points".to_owned(),
-        "save_snapshot" => "backups".to_owned(),
-        "restore" => "restores".to_owned(),
-        "force_new_cluster" => "forced new clusters".to_owned(),
-        "defragment" => "defragmentations".to_owned(),
-        "terminate" => "graceful shutdowns".to_owned(),
-        "latency" => "network delays".to_owned(),
-        "reset" => "connection resets".to_owned(),
-        "slow_cpu" => "slow CPUs".to_owned(),
-        "disconnect" => "disconnections".to_owned(),
-        "replace" => "binary replacements".to_owned(),
-        "cluster_version" => "cluster version changes".to_owned(),
-        "congestion" => "congested links".to_owned(),
-        "hold_messages" => "held messages".to_owned(),
-        "new_disk" => "disk replacements".to_owned(),
-        "power_loss" => "power losses".to_owned(),
-        "move_leader" => "leader transfers".to_owned(),
-        "pause_instance" => "paused instances".to_owned(),
-        "kill_instance" => "killed instances".to_owned(),
-        "cut_instance" => "disconnected instances".to_owned(),
-        "lose_responses" => "lost responses".to_owned(),
-        "break_watches" => "broken watches".to_owned(),
-        other => format!("{} faults", other.replace('_', " ")),
+        FaultKind::Kill | FaultKind::Pause | FaultKind::Partition | FaultKind::Restart | FaultKind::BlackHole | FaultKind::CrashLoop => {
+            format!("{}s", kind.in_words())
+        }
+        FaultKind::CrashPoints => "crashes at crash points".to_owned(),
+        FaultKind::SaveSnapshot => "backups".to_owned(),
+        FaultKind::Restore => "restores".to_owned(),
+        FaultKind::ForceNewCluster => "forced new clusters".to_owned(),
+        FaultKind::Defragment => "defragmentations".to_owned(),
+        FaultKind::Terminate => "graceful shutdowns".to_owned(),
+        FaultKind::Latency => "network delays".to_owned(),
+        FaultKind::Reset => "connection resets".to_owned(),
+        FaultKind::SlowCpu => "slow CPUs".to_owned(),
+        FaultKind::Disconnect => "disconnections".to_owned(),
+        FaultKind::Replace => "binary replacements".to_owned(),
+        FaultKind::ClusterVersion => "cluster version changes".to_owned(),
+        FaultKind::Congestion => "congested links".to_owned(),
+        FaultKind::HoldMessages => "held messages".to_owned(),
+        FaultKind::NewDisk => "disk replacements".to_owned(),
+        FaultKind::PowerLoss => "power losses".to_owned(),
+        FaultKind::MoveLeader => "leader transfers".to_owned(),
+        FaultKind::PauseInstance => "paused instances".to_owned(),
+        FaultKind::KillInstance => "killed instances".to_owned(),
+        FaultKind::CutInstance => "disconnected instances".to_owned(),
+        FaultKind::LoseResponses => "lost responses".to_owned(),
+        FaultKind::BreakWatches => "broken watches".to_owned(),
+        other => format!("{} faults", other.in_words()),
     }
 }

@@ -4,6 +4,7 @@ use std::fmt;
 
 use itertools::Itertools as _;
 use ticketcd_base::settings::metric::Unit;
+use ticketcd_base::settings::period::Period;
 use ticketcd_base::settings::types::Objective;
 use ticketcd_base::settings::units::Bound;
 use ticketcd_history::run_info::PodInfo;
@@ -36,8 +37,8 @@ pub(crate) enum Void {
 }
 
 /// `put.response.p99 during fault 1`.
-pub(crate) fn name(metric: &str, phase: &str) -> String {
-    if phase == "steady" { metric.to_owned() } else { format!("{metric} {phase}") }
+pub(crate) fn name(metric: &str, phase: &Period) -> String {
+    if phase.is_steady() { metric.to_owned() } else { format!("{metric} {phase}") }
 }
 
 /// `driver d1 on node3 was frozen for 5.0 s`.

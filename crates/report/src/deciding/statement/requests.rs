@@ -66,7 +66,7 @@ impl fmt::Display for Subject<'_> {
             Self::Objective(objective) => out.write_str(&name(&objective.metric, &objective.phase)),
             Self::Capacity => out.write_str("the search for the highest rate"),
             Self::Fault(number, fault) => {
-                write!(out, "fault {number}, {} ({})", fault.described.kind.replace('_', " "), fault.described.target)
+                write!(out, "fault {number}, {} ({})", fault.described.kind.in_words(), fault.described.target)
             }
             Self::RandomFaults => out.write_str("random faults"),
         }

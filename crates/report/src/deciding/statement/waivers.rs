@@ -2,6 +2,7 @@
 
 use itertools::Itertools as _;
 use ticketcd_base::settings::types::Known;
+use ticketcd_history::names::CheckName;
 use ticketcd_judge::known_bugs::KnownBug;
 
 use crate::deciding::waivers::{BY_DESIGN, WaiverResult, WaiverState, cut_short_by};
@@ -19,7 +20,7 @@ impl WaiverResult {
     }
 
     fn looks_generated(&self) -> bool {
-        let is_for = |bug: &KnownBug| self.check == Known::ANY_CHECK || bug.checks.contains(&self.check.as_str());
+        let is_for = |bug: &KnownBug| self.check == Known::ANY_CHECK || bug.lists(&self.check);
         self.until == Known::forever(&self.issue, &self.check).until && KnownBug::named(&self.issue).is_some_and(is_for)
     }
 
@@ -45,7 +46,7 @@ impl WaiverResult {
                  unsafe strategy."
             ),
             WaiverState::Unused if issue == BY_DESIGN => format!("The waiver \"{issue}\" matched no finding of {check}."),
-            WaiverState::Unused if check == "oversell" => {
+            WaiverState::Unused if self.is_for(&CheckName::Oversell) => {
                 format!(
                     "The waiver of {issue} has no effect, because an oversell cannot be waived. To expect one, use \
                      --expect violation:oversell."

@@ -95,7 +95,7 @@ impl Load {
 /// The outages of writes and of reads in milliseconds, and the failed requests. For a fault, they are its share in the table.
 fn figures(statistics: &Statistics, window: &str) -> (Option<u64>, Option<u64>, u64) {
     let timeline = &statistics.timeline;
-    let window = timeline.windows().into_iter().find(|candidate| candidate.name == window).unwrap();
+    let window = timeline.windows().into_iter().find(|candidate| candidate.name == window.into()).unwrap();
     let result = statistics.outages.measure(&window, &statistics.outages.context(timeline, Charge::Share));
     let length = |outage: Outage| (outage.seconds * 1e3).round() as u64;
     (result.write_outage.map(length), result.read_outage.map(length), result.failed_requests)
@@ -198,7 +198,7 @@ fn a_busy_program_that_a_fault_silences_has_an_outage() {
 
 /// The longest time without a leader, in milliseconds.
 fn without_leader(statistics: &Statistics, window: &str) -> Option<u64> {
-    let window = statistics.timeline.windows().into_iter().find(|candidate| candidate.name == window).unwrap();
+    let window = statistics.timeline.windows().into_iter().find(|candidate| candidate.name == window.into()).unwrap();
     statistics.outages.in_window(&window, &statistics.timeline).leader_outage.map(|outage| (outage.seconds * 1e3).round() as u64)
 }
 
@@ -297,7 +297,8 @@ fn an_election_counts_even_if_it_ends_after_the_load_or_never() {
         load.report(0, 9_400, Some((1, 2)));
         load.report(9_600, 10_400, None);
         load.report(10_600, 11_000, elected);
-        let changes = crate::measuring::metrics::measure("leader_changes".parse().unwrap(), "steady", &load.statistics(), &[]).unwrap();
+        let changes =
+            crate::measuring::metrics::measure("leader_changes".parse().unwrap(), &"steady".into(), &load.statistics(), &[]).unwrap();
         assert_eq!((changes.value, changes.is_lower_bound()), expected);
     }
 }
@@ -423,7 +424,7 @@ fn no_outage_begins_before_the_first_request() {
 fn stranded_client(leader: u64) -> Load {
     let mut load = Load::default();
     let target = FaultTarget::Isolate(TargetRole::Minority);
-    let planned = FaultStage::Planned { kind: "partition".to_owned(), target, due: 0, survivable: true };
+    let planned = FaultStage::Planned { kind: "partition".into(), target, due: 0, survivable: true };
     load.events.push((0, Event::Fault(FaultEvent { fault: 0, at: 0, stage: planned })));
     load.report(0, 1_999, Some((leader, 2)));
     load.serve(put, 10, 1_990);

@@ -46,7 +46,7 @@ impl Made {
             seed: number,
             started: format!("2026-01-01T00:00:{number:02}Z"),
             scenario: "made".to_owned(),
-            strategy: "optimistic".to_owned(),
+            strategy: "optimistic".into(),
             series: series.collect(),
             ..describe(RunInfo::default())
         };
@@ -64,7 +64,7 @@ impl Made {
         };
         let seconds = self.result.load.seconds as u64;
         let samples: Vec<Sample> = (0..seconds * 100).map(sample).collect();
-        let load = Window { name: "steady".to_owned(), from: 0, until: seconds * SECOND, ..Window::default() };
+        let load = Window { name: "steady".into(), from: 0, until: seconds * SECOND, ..Window::default() };
         let mut result = self.result.clone();
         result.load.sold = result.series.iter().map(|second| second.sold).sum();
         result.load.purchases_per_second = result.load.sold as f64 / result.load.seconds;
@@ -200,7 +200,7 @@ fn searches_are_compared_by_what_they_found() {
 #[test]
 fn strategies_and_builds_of_etcd_may_differ_and_are_named() {
     let mut other = Made::new(2);
-    other.result.strategy = "lock".to_owned();
+    other.result.strategy = "lock".into();
     other.result.etcd.version = "3.5.16".to_owned();
     other.scenario = "[load]\nbuyers = 10\nstrategy.lock = { ttl = \"4s\" }\n";
     let (comparison, _) = compared(&[Made::new(1)], &[other], false).unwrap();
@@ -295,7 +295,7 @@ fn a_lower_bound_is_never_the_better_figure() {
     let timing_out = |number, milliseconds: u64| {
         let mut made = Made { milliseconds, ..Made::new(number) };
         let sample = Sample::new(Purpose::Purchase, 0, 0, milliseconds * 1_000_000, false).with_outcome(Outcome::TimedOut);
-        let load = Window { name: "steady".to_owned(), from: 0, until: SECOND, ..Window::default() };
+        let load = Window { name: "steady".into(), from: 0, until: SECOND, ..Window::default() };
         made.result.latency = measure(&Spool::from_iter([sample]), &[load], Order::OfMetrics).0;
         made
     };
@@ -314,7 +314,7 @@ fn a_lower_bound_is_never_the_better_figure() {
 fn the_notes_say_what_the_latencies_leave_out() {
     let mut candidate = Made::new(2);
     let succeeded = Sample::new(Purpose::Purchase, 0, 0, 1_000, true);
-    let load = Window { name: "steady".to_owned(), from: 0, until: SECOND, ..Window::default() };
+    let load = Window { name: "steady".into(), from: 0, until: SECOND, ..Window::default() };
     candidate.result.latency = measure(
         &Spool::from_iter([succeeded, Sample { sold: false, ..succeeded }.with_outcome(Outcome::Error)]),
         &[load],

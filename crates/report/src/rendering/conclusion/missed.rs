@@ -1,8 +1,9 @@
 //! What to do about missed objectives. A busy machine is named only if it could explain all of them, because its advice is to try again.
 
 use ticketcd_base::settings::metric::{Metric, Resource, Unit};
+use ticketcd_base::settings::period::{Period, When};
 
-use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult, fault_of_phase};
+use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
 use crate::deciding::result::RunResult;
 use crate::measuring::availability::Outage;
 use crate::measuring::bottleneck::{disturbance, has_saturated_thread};
@@ -14,7 +15,7 @@ const SCHEDULING_DELAY_MS: f64 = 1_000.0;
 /// A missed objective whose metric, figure and bound are known.
 struct Miss<'run> {
     metric: Metric,
-    phase: &'run str,
+    phase: &'run Period,
     measured: f64,
     bound: f64,
 }
@@ -51,7 +52,7 @@ impl<'run> Miss<'run> {
     fn election(&self, result: &RunResult) -> Option<(usize, Outage)> {
         let waits_for_leader =
             matches!(self.metric, Metric::Outage(_) | Metric::LeaderOutage | Metric::Latency { .. } | Metric::SlowestMember { .. });
-        let is_in_phase = |number: usize| fault_of_phase(self.phase).is_none_or(|phase| phase == ("during", number));
+        let is_in_phase = |number: usize| self.phase.fault().is_none() || *self.phase == Period::Fault(When::During, number);
         let leaderless = (1..).zip(&result.faults).filter_map(|(number, fault)| Some((number, fault.without_leader()?)));
         let longest = leaderless.filter(|(number, _)| is_in_phase(*number)).max_by(|one, other| one.1.seconds.total_cmp(&other.1.seconds));
         longest.filter(|(_, outage)| waits_for_leader && (self.bound..2.0 * self.measured).contains(&(outage.seconds * 1e3)))
@@ -67,7 +68,7 @@ impl<'run> Miss<'run> {
             Metric::Latency { operation, clock, statistic } | Metric::SlowestMember { operation, clock, statistic } => {
                 let is_below_network = result.peer_round_trip.is_some_and(|added| self.bound <= added.shortest_ns as f64 / 1e6);
                 // The other programs ran before the first fault too.
-                let before = line_of(&result.latency, operation, "before fault 1", clock).map(|line| line.figure(statistic));
+                let before = line_of(&result.latency, operation, &Period::Fault(When::Before, 1), clock).map(|line| line.figure(statistic));
                 !is_below_network && before.is_none_or(|before| before.is_lower_bound() || before.value >= self.bound)
             }
             Metric::FailedShare | Metric::UnknownShare | Metric::FailedRequests => {

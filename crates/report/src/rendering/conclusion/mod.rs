@@ -57,7 +57,9 @@ pub fn conclusion(result: &RunResult) -> Conclusion<'_> {
         RunVerdict::Invalid => invalid(result),
     };
     conclusion.details.splice(0..0, interruption(result));
-    let kind = |fault: u32| result.faults.iter().zip(1..).find(|(_, number)| *number == fault).map_or("recovery", |(fault, _)| &fault.kind);
+    let kind = |fault: u32| {
+        result.faults.iter().zip(1..).find(|(_, number)| *number == fault).map_or("recovery", |(fault, _)| fault.kind.as_str())
+    };
     conclusion.details.extend(result.restores.iter().map(|restore| restore.sentence(kind(restore.fault))));
     let waivers = result.known.iter().filter(|waiver| matches!(waiver.state, WaiverState::Waived | WaiverState::Expired));
     conclusion.details.extend(waivers.map(|waiver| waiver.sentence()));

@@ -1,6 +1,7 @@
 //! The conclusion of a run in which the shop broke its rules, and etcd was not found to break any.
 
 use itertools::Itertools as _;
+use ticketcd_history::names::StrategyName;
 use ticketcd_history::sources::Author;
 use ticketcd_judge::program::kinds;
 use ticketcd_judge::shop::oversell::{self, NEGATIVE_STOCK, OVERSOLD};
@@ -30,7 +31,7 @@ pub(super) fn conclude<'run>(result: &'run RunResult, causes: Vec<Cause<'run>>, 
     let mistake = Mistake::behind(first, result);
     let what = mistake.map_or("is at fault", mistake_in_words);
     // This strategy is safe with its default settings.
-    let is_blind = matches!(mistake, Some(Mistake::BlindRetry)) && built_in_strategy(result) == Some("optimistic");
+    let is_blind = matches!(mistake, Some(Mistake::BlindRetry)) && built_in_strategy(result) == Some(&StrategyName::Optimistic);
     let setting = if is_blind { ", as it does with retry = \"blind\"" } else { "" };
     let blame = Some(format!("{} {what}{setting}. etcd kept its guarantees.", capitalized(&seller)));
     let advice = causes.iter().flat_map(|cause| advice(cause, result)).unique().collect();
@@ -52,7 +53,7 @@ pub(super) fn seller(result: &RunResult) -> String {
     }
 }
 
-fn built_in_strategy(result: &RunResult) -> Option<&str> {
+fn built_in_strategy(result: &RunResult) -> Option<&StrategyName> {
     (result.sources().author == Author::Ticketcd).then_some(&result.strategy)
 }
 
@@ -117,10 +118,12 @@ fn advice(cause: &Cause<'_>, result: &RunResult) -> impl Iterator<Item = String>
             Some("If it reserves on purpose, declare that with load.strategy.command.reserves_for.")
         }
         (Mistake::SplitTransaction, None) => Some("If it reserves on purpose, declare that with program.reserves_for."),
-        (Mistake::BlindRetry, Some("optimistic")) => Some("Try --set load.strategy.optimistic.retry=same-guard."),
-        (Mistake::LostUpdate | Mistake::SplitTransaction, Some(strategy)) if strategy != "optimistic" => Some("Try --strategy optimistic."),
-        (Mistake::TakenSeat, Some(strategy)) if strategy != "seats" => Some("Try --strategy seats."),
-        (Mistake::UnfencedLock, Some(strategy)) if strategy != "fenced-lock" => Some("Try --strategy fenced-lock."),
+        (Mistake::BlindRetry, Some(StrategyName::Optimistic)) => Some("Try --set load.strategy.optimistic.retry=same-guard."),
+        (Mistake::LostUpdate | Mistake::SplitTransaction, Some(strategy)) if *strategy != StrategyName::Optimistic => {
+            Some("Try --strategy optimistic.")
+        }
+        (Mistake::TakenSeat, Some(strategy)) if *strategy != StrategyName::Seats => Some("Try --strategy seats."),
+        (Mistake::UnfencedLock, Some(strategy)) if *strategy != StrategyName::FencedLock => Some("Try --strategy fenced-lock."),
         _ => None,
     });
     fix.into_iter().chain(next).map(str::to_owned)

@@ -19,11 +19,7 @@ fn found(name: &str, kinds: &[&str], evidence: &[(&str, u64)]) -> Finding {
 fn violated(strategy: &str, mut checks: Vec<Finding>) -> RunResult {
     checks.extend(["authorship", "real_time"].map(|name| found(name, &[], &[])));
     let members = vec![MemberInfo { name: "m2".to_owned(), member_id: 2, endpoint: String::new(), log: Some("members/m2.log".to_owned()) }];
-    RunResult {
-        verdict: RunVerdict::Violation,
-        checks,
-        ..describe(RunInfo { strategy: strategy.to_owned(), members, ..RunInfo::default() })
-    }
+    RunResult { verdict: RunVerdict::Violation, checks, ..describe(RunInfo { strategy: strategy.into(), members, ..RunInfo::default() }) }
 }
 
 fn naive(types: u64) -> RunResult {
@@ -57,7 +53,7 @@ fn an_oversell_has_one_cause_and_its_headline_has_the_figures() {
 #[test]
 fn an_ignored_compare_leads_the_headline_with_its_oversell_and_is_its_cause_only_in_safe_code() {
     let broken = |strategy: &str, of_authorship: &[&str]| {
-        let mut result = RunResult { strategy: strategy.to_owned(), revenue: Vec::new(), ..naive(2) };
+        let mut result = RunResult { strategy: strategy.into(), revenue: Vec::new(), ..naive(2) };
         let mut branch = found("branch", &["guard_ignored"], &[]);
         branch.anomalies[0].first.orders = vec!["r1-1-1".to_owned()];
         result.checks.splice(3.., [found("real_time", &["stale_read"], &[]), found("authorship", of_authorship, &[]), branch]);

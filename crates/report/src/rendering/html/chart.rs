@@ -322,7 +322,7 @@ mod tests {
         let points = vec![point(0.0, 1.0), point(50.0, 2.0), point(90.0, 4.0), point(99.9, 30.0), point(100.0, 44.0)];
         let distribution = PercentileDistribution {
             operation: Timed::All(Purpose::Purchase),
-            phase: "steady".to_owned(),
+            phase: "steady".into(),
             clock: Clock::Response,
             count: 1_000,
             points,

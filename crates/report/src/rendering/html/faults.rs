@@ -64,7 +64,7 @@ pub(super) fn swimlane_of(marks: Vec<Mark<'_>>, axis: &Axis) -> Option<Swimlane>
     let mut tracks: Vec<Track> = Vec::new();
     for (number, fault, band) in marks.into_iter().sorted_by(|(.., one), (.., other)| one.from.total_cmp(&other.from)) {
         let hit = fault.members.iter().chain(&fault.instances).join(", ");
-        let labels = [number.to_string(), printable::text(&fault.kind).replace('_', " "), hit].into_iter().filter(|_| has_labels);
+        let labels = [number.to_string(), printable::text(fault.kind.as_str()).replace('_', " "), hit].into_iter().filter(|_| has_labels);
         let span = Span::new(axis, band.from, band.to, "fault", band.text).labelled(labels);
         let is_free = |track: &Track| track.spans.last().is_none_or(|last| last.left + last.width <= span.left);
         let row = tracks.iter().position(is_free).unwrap_or(tracks.len().min(TRACKS_MAX - 1));

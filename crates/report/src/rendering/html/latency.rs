@@ -1,5 +1,7 @@
 //! The latency of a run on its page: tables of percentiles, their charts, and the curve of a capacity search.
 
+use ticketcd_base::settings::period::{Period, When};
+
 use super::chart::{Band, CLASSES, Chart, Line};
 use crate::deciding::result::RunResult;
 use crate::measuring::latency::{Clock, PercentileDistribution, Statistic, clock_name, line_of};
@@ -15,9 +17,9 @@ const DISTRIBUTIONS_MAX: usize = 12;
 /// Every percentile of every phase. Around faults only the response time is listed, because that is what clients experience.
 pub(super) fn all_phases(result: &RunResult) -> Table {
     let figures = [Statistic::P50, Statistic::P90, Statistic::P95, Statistic::P99, Statistic::P999, Statistic::Max];
-    let lines = result.latency.iter().filter(|line| line.phase == "steady" || line.clock == Clock::Response);
+    let lines = result.latency.iter().filter(|line| line.phase.is_steady() || line.clock == Clock::Response);
     let rows = lines.map(|line| {
-        let names = [operation_title(line.operation), line.phase.clone(), clock_name(line.clock).to_owned(), count(line.count)];
+        let names = [operation_title(line.operation), line.phase.to_string(), clock_name(line.clock).to_owned(), count(line.count)];
         names.into_iter().chain(figures.map(|statistic| line.figure(statistic).with_unit()))
     });
     Table::new(&["operation", "phase", "clock", "#count", "#p50", "#p90", "#p95", "#p99", "#p99.9", "#max"]).named("wide").with(rows)
@@ -39,17 +41,17 @@ pub(super) fn distributions(result: &RunResult) -> Vec<Chart> {
     let distributions = &result.distributions;
     let Some(operation) = distributions.first().map(|distribution| distribution.operation) else { return Vec::new() };
     let in_phase =
-        |phase: String| distributions.iter().filter(move |distribution| distribution.operation == operation && distribution.phase == phase);
+        |phase: Period| distributions.iter().filter(move |distribution| distribution.operation == operation && distribution.phase == phase);
     let name = operation_title(operation);
-    let measured = in_phase("steady".to_owned()).zip(CLASSES);
+    let measured = in_phase(Period::Steady).zip(CLASSES);
     let measured: Vec<_> =
         measured.map(|(distribution, class)| (format!("{} time", clock_name(distribution.clock)), class, distribution)).collect();
     let bound = |distribution: &PercentileDistribution| shortest_bound_ms(result, distribution);
     let mut charts = vec![Chart::distribution("spectrum", &format!("Percentiles of {name} in the measurement window"), &measured, bound)];
     for (number, fault) in (1..).zip(&result.faults).take(DISTRIBUTIONS_MAX) {
-        let around = ["before", "during", "after"].into_iter().zip(CLASSES);
+        let around = When::ALL.into_iter().zip(CLASSES);
         let lines: Vec<(_, _, &PercentileDistribution)> =
-            around.filter_map(|(when, class)| Some((when.into(), class, in_phase(format!("{when} fault {number}")).next()?))).collect();
+            around.filter_map(|(when, class)| Some((when.as_str().into(), class, in_phase(Period::Fault(when, number)).next()?))).collect();
         if !lines.is_empty() {
             let title = format!("Percentiles of {name} around fault {number}, {}", fault_name(fault));
             charts.push(Chart::distribution(&format!("spectrum-fault-{number}"), &title, &lines, bound));

@@ -2,6 +2,7 @@
 
 use itertools::Itertools as _;
 use ticketcd_base::settings::metric::{Access, Metric};
+use ticketcd_history::names::CheckName;
 use ticketcd_judge::core::verdict::Verdict;
 
 use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
@@ -41,7 +42,7 @@ pub(super) fn tiles(result: &RunResult) -> Vec<Tile> {
     let mut tiles: Vec<Tile> =
         [tickets(result), revenue(result)].into_iter().chain(of_load.into_iter().filter(|_| has_load)).flatten().collect();
     for objective in result.objectives.iter().filter(|objective| objective.outcome == ObjectiveOutcome::Missed) {
-        let metric = objective.metric.parse().ok().filter(|_| objective.phase == "steady");
+        let metric = objective.metric.parse().ok().filter(|_| objective.phase.is_steady());
         match tiles.iter_mut().find(|tile| metric.is_some() && tile.metric == metric) {
             Some(tile) => (tile.class, tile.remark) = (BAD.class, requirement(objective)),
             None => {
@@ -60,8 +61,8 @@ fn requirement(objective: &ObjectiveResult) -> String {
     format!("missed the objective: {bounds}")
 }
 
-fn is_violated(result: &RunResult, check: &str) -> bool {
-    result.checks.iter().any(|finding| finding.name == check && finding.verdict == Verdict::Violation)
+fn is_violated(result: &RunResult, check: &CheckName) -> bool {
+    result.checks.iter().any(|finding| finding.check() == *check && finding.verdict == Verdict::Violation)
 }
 
 fn tickets(result: &RunResult) -> Option<Tile> {
@@ -71,7 +72,7 @@ fn tickets(result: &RunResult) -> Option<Tile> {
         let remark = format!("of {} on record, but {harm}", count(tickets.stock));
         return Some(Tile { class: BAD.class, ..Tile::new("Tickets sold", count(tickets.sold), remark) });
     }
-    if !is_violated(result, "oversell") {
+    if !is_violated(result, &CheckName::Oversell) {
         let remark = [format!("of {}", count(tickets.stock))].into_iter().chain(sold_out(tickets)).join("; ");
         return Some(Tile::new("Tickets sold", count(tickets.sold), remark));
     }
@@ -91,7 +92,7 @@ fn revenue(result: &RunResult) -> Option<Tile> {
     let ((first, cents), others) = sources.split_first()?;
     let differing =
         others.iter().filter(|(_, other)| other != cents).map(|(source, cents)| format!("{} by {source}", money(*cents))).join(" and ");
-    let is_violated = is_violated(result, "revenue");
+    let is_violated = is_violated(result, &CheckName::Revenue);
     let remark = match (differing.is_empty(), is_violated) {
         (true, false) => format!("the same by {}", sources.iter().map(|(source, _)| source).join(", ")),
         (true, true) => "the totals agree, but their parts do not".to_owned(),

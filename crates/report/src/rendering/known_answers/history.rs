@@ -170,7 +170,7 @@ pub(super) struct Run {
 
 impl Run {
     pub(super) fn line(&self, purpose: Purpose, clock: Clock) -> &LatencyLine {
-        line_of(&self.report.result.latency, Timed::All(purpose), "steady", clock).unwrap()
+        line_of(&self.report.result.latency, Timed::All(purpose), &"steady".into(), clock).unwrap()
     }
 
     /// Decides an objective such as `put.response.p90 below 1s`, which may be followed by a phase.

@@ -9,6 +9,7 @@ use itertools::{Itertools as _, iproduct};
 use proptest::prelude::*;
 use proptest::sample::select;
 use ticketcd_base::settings::metric::{Access, Clock, DiskWrite, Metric, Resource, Statistic, Timed};
+use ticketcd_base::settings::period::Period;
 use ticketcd_history::annotation::{OrderOutcome, Purpose};
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, FaultStage};
@@ -523,7 +524,7 @@ fn every_metric_of_a_run_directory_equals_its_naive_definition() {
     let (naive, mut objections) = (Naive::new(&events, load.clone()), BTreeSet::new());
     for (metric, name) in Metric::all() {
         // Objectives read the samples, and matrices and comparisons read the stored result.
-        for measured in [measure(metric, "steady", &report.statistics, &report.result.latency), figure(metric, &report.result)] {
+        for measured in [measure(metric, &Period::Steady, &report.statistics, &report.result.latency), figure(metric, &report.result)] {
             objections.extend(measured.as_ref().err().map(|reason| format!("{name} was not measured: {reason}")));
             objections.extend(naive.objection(metric, &load, &measured));
         }
@@ -544,7 +545,7 @@ proptest! {
         let plan = Plan { is_search, ..plan };
         let events = plan.history();
         let (statistics, lines) = plan.measured(&events);
-        let windows = statistics.timeline.windows().into_iter().filter(|window| !window.name.starts_with("step")).collect_vec();
+        let windows = statistics.timeline.windows().into_iter().filter(|window| !matches!(window.name, Period::Step(_))).collect_vec();
         let naive = Naive::new(&events, windows[0].clone());
         for (metric, window) in iproduct!(metrics_of_plans(statistic, clock), &windows).filter(|(metric, window)| applies(*metric, window)) {
             let objection = naive.objection(metric, window, &measure(metric, &window.name, &statistics, &lines));

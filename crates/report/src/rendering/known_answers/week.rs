@@ -34,7 +34,7 @@ fn put(history: &mut History, round: u64, sent: Nanos, took: Nanos, responded: b
 }
 
 fn fault(history: &mut History, round: u64, from: Nanos) {
-    let (kind, target) = (["kill", "pause"][round as usize % 2].to_owned(), FaultTarget::Members(TargetRole::Any));
+    let (kind, target) = (["kill", "pause"][round as usize % 2].into(), FaultTarget::Members(TargetRole::Any));
     let stages = [
         (from, FaultStage::Planned { kind, target, due: from, survivable: true }),
         (from, FaultStage::Injected { members: vec![MemberIndex(0)], actions: Vec::new(), leader: None }),

@@ -121,7 +121,7 @@ fn newly_met(metric: Metric, before: &Measured, after: &Measured) -> Option<Stri
         Unit::Bytes => (Some(Bound::Size(limit)), None),
         Unit::Share | Unit::Processors | Unit::Count => (Some(Bound::Number(limit)), None),
     };
-    let objective = Objective { metric: metric.to_string(), phase: "steady".to_owned(), below, above, operations_min: None, abort: false };
+    let objective = Objective { metric: metric.to_string(), phase: "steady".into(), below, above, operations_min: None, abort: false };
     let [before, after] = [before, after].map(|measured| judge_one(&objective, measured, false, None));
     (before.outcome != ObjectiveOutcome::Met && after.outcome == ObjectiveOutcome::Met)
         .then(|| format!("at first {}; then {}", before.sentence, after.sentence))

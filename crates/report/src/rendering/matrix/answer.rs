@@ -2,6 +2,7 @@
 
 use itertools::Itertools as _;
 use ticketcd_base::settings::metric::Metric;
+use ticketcd_history::names::StrategyName;
 
 use super::columns::title;
 use super::distance_text::costs;
@@ -115,7 +116,7 @@ fn unsettled(variants: &[Variant]) -> Vec<String> {
 /// A strategy may rely on all buyers sharing one process, which few real shops can do.
 fn shop_processes(variants: &[Variant]) -> Option<String> {
     let counts = all_runs(variants).filter_map(|row| row.shop_processes).unique().collect_vec();
-    let has_batches = all_runs(variants).any(|row| row.strategy == "batched");
+    let has_batches = all_runs(variants).any(|row| row.strategy == StrategyName::Batched);
     Some(match counts[..] {
         _ if variants.len() == 1 => return None,
         [] => return None,

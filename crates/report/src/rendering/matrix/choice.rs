@@ -193,7 +193,7 @@ impl Column {
 fn objectives(variants: &[Variant]) -> Vec<String> {
     let name = |ObjectiveResult { metric, phase, below, above, .. }: &ObjectiveResult| {
         let bound = below.iter().map(|bound| format!("below {bound}")).chain(above.iter().map(|bound| format!("above {bound}"))).join(" ");
-        if phase == "steady" { format!("`{metric} {bound}`") } else { format!("`{metric} {bound}` ({phase})") }
+        if phase.is_steady() { format!("`{metric} {bound}`") } else { format!("`{metric} {bound}` ({phase})") }
     };
     let all = || all_runs(variants).flat_map(|row| &row.objectives);
     let sentence = |named: String| {

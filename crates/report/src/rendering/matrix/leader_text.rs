@@ -2,6 +2,7 @@
 //! is being compared.
 
 use itertools::Itertools as _;
+use ticketcd_history::names::StrategyName;
 
 use crate::deciding::matrix::variants::{Variant, all_runs};
 use crate::deciding::matrix::{LEADER_SHARE_DIFFERENCE_MAX, MatrixRow, places_leader};
@@ -33,7 +34,7 @@ pub(super) fn unequal_leaders(variants: &[Variant]) -> Option<String> {
 /// A sentence for each strategy whose runs all talked only to the leader, or only to followers.
 pub(super) fn one_sided(variants: &[Variant]) -> Vec<String> {
     let strategies = all_runs(variants).map(|row| &row.strategy).unique().collect_vec();
-    let sentence = |strategy: &&String| {
+    let sentence = |strategy: &&StrategyName| {
         let shares = || all_runs(variants).filter(|row| row.strategy == **strategy).filter_map(|row: &MatrixRow| row.leader_share);
         let who = if strategies.len() > 1 { format!("`{strategy}`") } else { "The clients".to_owned() };
         match shares().minmax().into_option()? {

@@ -234,7 +234,7 @@ fn the_flaws_of_a_winner_are_part_of_the_answer() {
     let mut matrix = strategies();
     matrix.variants[1].is_unsafe = true;
     matrix.variants[1].strategy_settings = vec!["attempts=3".to_owned()];
-    matrix.add(MatrixRow { strategy: "batched".to_owned(), ..matrix.rows[4].clone() });
+    matrix.add(MatrixRow { strategy: "batched".into(), ..matrix.rows[4].clone() });
     assert!(Choice::new(&variants(&matrix), &[]).tone == crate::table::DOUBTFUL);
     matrix.rows.iter_mut().for_each(|row| row.figures.extend([("failed_share".to_owned(), 0.3)]));
     assert_says(
@@ -356,7 +356,7 @@ fn the_answer_says_who_talked_to_the_leader() {
     assert!(!text(&with_shares("load.timeout", [0.3, 0.4])).contains("talked"));
     assert!(!text(&with_shares("cluster.leader", [1.0, 0.0])).contains("talked"), "that is what was varied");
     let mut strategies = with_shares("load.strategy", [1.0, 0.33]);
-    strategies.rows.iter_mut().for_each(|row| row.strategy.clone_from(&row.variant));
+    strategies.rows.iter_mut().for_each(|row| row.strategy = row.variant.as_str().into());
     assert_says(&strategies, "Judging", &["talked", "`a` talked to the leader"]);
 }
 

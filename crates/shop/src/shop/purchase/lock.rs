@@ -79,10 +79,6 @@ impl StrategySettings for LockSettings {
         true
     }
 
-    fn fails_by_design(&self) -> &'static [&'static str] {
-        &["oversell", "conservation", "revenue", "ledger", "refusal", "locks", "answers"]
-    }
-
     fn start(&self, _context: &StrategyContext<'_>) -> Arc<dyn ActiveStrategy> {
         Arc::new(Locking::new(self.locking(), false))
     }

@@ -50,10 +50,6 @@ impl StrategySettings for NaiveSettings {
         self.read
     }
 
-    fn fails_by_design(&self) -> &'static [&'static str] {
-        &["oversell", "conservation", "revenue", "ledger", "refusal", "answers"]
-    }
-
     fn start(&self, _context: &StrategyContext<'_>) -> Arc<dyn ActiveStrategy> {
         Arc::new(self.clone())
     }

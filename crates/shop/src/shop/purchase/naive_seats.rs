@@ -58,10 +58,6 @@ impl StrategySettings for NaiveSeatsSettings {
         StockLayout::Seated
     }
 
-    fn fails_by_design(&self) -> &'static [&'static str] {
-        &["oversell", "conservation", "revenue", "ledger", "answers"]
-    }
-
     fn start(&self, _context: &StrategyContext<'_>) -> Arc<dyn ActiveStrategy> {
         Arc::new(NaiveSeats { settings: self.clone(), halls: Halls::default() })
     }

@@ -77,13 +77,6 @@ impl StrategySettings for OptimisticSettings {
         self.retry
     }
 
-    fn fails_by_design(&self) -> &'static [&'static str] {
-        match self.retry {
-            Retry::Blind => &["revenue", "ledger", "answers"],
-            Retry::Never | Retry::SameCompare => &[],
-        }
-    }
-
     fn start(&self, _context: &StrategyContext<'_>) -> Arc<dyn ActiveStrategy> {
         Arc::new(self.clone())
     }

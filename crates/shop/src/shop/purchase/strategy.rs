@@ -59,11 +59,6 @@ pub trait StrategySettings: fmt::Debug + Send + Sync {
         false
     }
 
-    /// The checks that may report violations on a correct etcd, because the strategy is unsafe. None when it is safe.
-    fn fails_by_design(&self) -> &'static [&'static str] {
-        &[]
-    }
-
     /// The strategy in a run, ready to buy.
     fn start(&self, context: &StrategyContext<'_>) -> Arc<dyn ActiveStrategy>;
 

@@ -5,8 +5,9 @@ use std::ops::Deref;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
+use ticketcd_history::names::{CheckName, StrategyName};
 
-use super::strategy::{StrategyGenerator, StrategySettings};
+use super::strategy::{Retry, StrategyGenerator, StrategySettings};
 
 /// Makes the types in which a scenario writes strategies.
 macro_rules! strategies {
@@ -42,6 +43,13 @@ macro_rules! strategies {
                 match name {
                     $($name => $settings::generate(generator).map(Self::$strategy),)*
                     _ => None,
+                }
+            }
+
+            /// Its name as a type.
+            pub fn kind(&self) -> StrategyName {
+                match self {
+                    $(Self::$strategy(_) => StrategyName::$strategy,)*
                 }
             }
 
@@ -119,6 +127,11 @@ impl Strategy {
         Self::NAMES.iter().copied().filter(|name| Self::with_defaults(name).is_some()).collect()
     }
 
+    /// The checks that may report violations on a correct etcd, because the strategy is unsafe. None when it is safe.
+    pub fn fails_by_design(&self) -> &'static [CheckName] {
+        self.kind().fails_by_design(self.retry() == Retry::Blind)
+    }
+
     /// Its settings by their keys in a scenario.
     pub fn settings(&self) -> Map<String, Value> {
         json!(self)[self.name()].as_object().cloned().unwrap_or_default()
@@ -141,5 +154,15 @@ impl Alternatives {
     /// Whether no strategy has settings here.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn scenarios_and_results_use_the_same_names() {
+        assert_eq!(Strategy::NAMES, StrategyName::NAMES);
     }
 }

@@ -55,10 +55,6 @@ impl StrategySettings for TwoStepSettings {
         Leases::NONE
     }
 
-    fn fails_by_design(&self) -> &'static [&'static str] {
-        &["conservation", "revenue", "answers"]
-    }
-
     fn start(&self, _context: &StrategyContext<'_>) -> Arc<dyn ActiveStrategy> {
         Arc::new(self.clone())
     }

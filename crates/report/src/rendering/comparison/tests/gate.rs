@@ -162,7 +162,7 @@ fn a_lower_bound_does_not_earn_a_pass() {
 fn failing_fast_does_not_earn_a_pass() {
     let sold = Sample::new(Purpose::Purchase, 0, 0, 1_000, true);
     let failed = Sample { sold: false, ..sold }.with_outcome(Outcome::Error);
-    let load = [Window { name: "steady".to_owned(), from: 0, until: SECOND, ..Window::default() }];
+    let load = [Window { name: "steady".into(), from: 0, until: SECOND, ..Window::default() }];
     let candidate = changed(2, |result| result.latency = measure(&Spool::from_iter([sold, failed, failed]), &load, Order::OfMetrics).0);
     expect(gated(&[Made::new(1)], &[candidate], &[P99], false), 2, "leaves out most operations");
 }

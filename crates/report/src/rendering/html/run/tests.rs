@@ -41,7 +41,7 @@ fn result() -> RunResult {
         (0..120).map(|tick| RequestCounts { writes: if (46..59).contains(&tick) { 0 } else { 90 }, reads: 0, failed: 0 }).collect();
     let availability = Some(LoadAvailability { whole: cost.clone(), retried_requests: 0, interval_seconds: 0.1, intervals });
     let fault = FaultResult {
-        kind: "kill".to_owned(),
+        kind: "kill".into(),
         target: "leader".to_owned(),
         aim: Some("leader m1".to_owned()),
         members: vec!["m1".to_owned()],
@@ -62,7 +62,7 @@ fn result() -> RunResult {
     let stock = vec![EventStock { event: "e1".to_owned(), name: "Concert".to_owned(), seconds }];
     let distribution = |phase: &str, ms| PercentileDistribution {
         operation: Timed::All(Purpose::Purchase),
-        phase: phase.to_owned(),
+        phase: phase.into(),
         clock: Clock::Response,
         count: 10,
         points: vec![PercentilePoint { percentile: 50.0, ms }, PercentilePoint { percentile: 100.0, ms: 2.0 * ms }],
@@ -169,7 +169,7 @@ fn a_figure_that_violates_something_is_highlighted() {
     let missed = |phase: &str| ObjectiveResult {
         bucket: None,
         metric: "outage.write.max".to_owned(),
-        phase: phase.to_owned(),
+        phase: phase.into(),
         below: Some("1s".to_owned()),
         above: None,
         operations_min: None,
@@ -214,7 +214,7 @@ fn a_check_says_what_it_verifies() {
 fn a_benchmark_has_no_buyers_and_no_strategy() {
     let load = LoadResult { offered: 9, achieved: 5, shed: 4, seconds: 1.0, ..LoadResult::default() };
     let series = vec![SecondResult { achieved: 5, shed: 4, requests_in_flight: 64, ..SecondResult::default() }];
-    let page = page(&RunResult { strategy: "kv".to_owned(), load, series, ..describe(RunInfo::default()) });
+    let page = page(&RunResult { strategy: "kv".into(), load, series, ..describe(RunInfo::default()) });
     assert_in_order(&page, &["Workload kv", "0 s: requests 64"]);
     assert!(["buyer", "strategy", "ticket types", "orders"].iter().all(|word| !page.to_lowercase().contains(word)), "{page}");
 }
@@ -225,7 +225,7 @@ fn a_page_escapes_what_it_shows_and_loads_nothing() {
     let mut result = result();
     let markup = || "\"><script>".to_owned();
     (result.faults[0].kind, result.faults[0].events[0].text, result.members[0].name, result.stock[0].name) =
-        (markup(), markup(), markup(), markup());
+        (markup().into(), markup(), markup(), markup());
     let page = page(&result);
     assert!(!page.contains("<script") && page.contains("script&#62;alert"), "the explanation is not escaped");
     assert!(!page.contains("http://") && !page.contains("https://") && !page.contains("url("), "the page refers to something outside");
