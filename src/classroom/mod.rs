@@ -154,11 +154,6 @@ impl Classroom {
         self.room.lock().by_key.len()
     }
 
-    /// The name of each buyer, by its number.
-    pub fn names(&self) -> Vec<String> {
-        self.room.lock().phones.iter().map(|phone| phone.name.clone()).collect()
-    }
-
     /// Lets a phone in, and returns the key with which it acts from now on.
     pub(crate) fn join(&self, name: &str, address: IpAddr) -> Result<String, Refusal> {
         let (name, mut room) = (valid_name(name)?, self.room.lock());

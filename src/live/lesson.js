@@ -73,10 +73,10 @@ function reveal(count) {
   byId("stepper").lastElementChild.textContent = revealed === 0 ? "Press → to see how it happened, step by step." : `Step ${revealed} of ${steps.length}`;
   if (revealed === 0) return;
   const actors = [...new Set(steps.map(({ actor }) => actor))];
-  const subject = race.subject.replace(" in etcd", "");
-  const headings = [...actors, ...(subject ? [`${subject} in etcd`] : [])].map((name) => element("th", { scope: "col" }, element("bdi", {}, name)));
+  const { subject } = race;
+  const headings = [...actors, ...(subject ? [subject] : [])].map((name) => element("th", { scope: "col" }, element("bdi", {}, name)));
   const row = ({ actor, action, belief, held, remark }, index) => {
-    const believed = belief === null ? [] : [element("small", {}, beliefText(subject, belief))];
+    const believed = belief === null ? [] : [element("small", {}, belief)];
     const wrong = remark ? [element("strong", {}, ` ✖ ${remark}`)] : [];
     const cells = actors.map((name) => element("td", {}, ...(name === actor ? [action, ...believed] : [])));
     const state = subject ? [element("td", { class: "held" }, element("bdi", {}, held ?? ""), ...wrong)] : [];
@@ -84,11 +84,6 @@ function reveal(count) {
   };
   byId("race").firstElementChild.textContent = race.caption;
   byId("race").lastElementChild.replaceChildren(element("tr", {}, ...headings), ...steps.map(row));
-}
-
-function beliefText(subject, belief) {
-  if (!subject.startsWith("owner of ")) return `believes that the ${subject} is ${belief}`;
-  return `believes that ${subject.replace("owner of ", "")} is ${belief === "nobody" ? "free" : "theirs"}`;
 }
 
 function connectLessonControls() {

@@ -18,7 +18,6 @@ mod totals;
 pub(crate) use checking::while_checking;
 pub use line::Progress;
 pub use page::{Page, Viewer};
-pub(crate) use race::name_buyers;
 pub(crate) use sale::LiveSale;
 pub use server::{Address, open, open_for};
 pub use totals::AuditProgress;

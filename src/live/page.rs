@@ -184,8 +184,8 @@ impl Page {
 
     /// Shows how the run ended. Another one may follow.
     pub fn conclude(&self, result: &RunResult) {
-        let names = self.entrance.iter().flat_map(|entrance| entrance.classroom.names()).collect::<Vec<_>>();
-        let (verdict, race) = (shown([verdict_word(result.verdict), &headline(result)]), Race::of(&with_escaped_text(result), &names));
+        let (verdict, race) =
+            (shown([verdict_word(result.verdict), &headline(result)]), Race::of(&with_escaped_text(result), self.entrance.is_some()));
         let mut state = self.state.lock();
         (state.verdict, state.race) = (Some(verdict), race.filter(|_| state.is_lesson));
     }

@@ -14,7 +14,7 @@ use super::{Args, CUT_SHORT, expectation, explain, guess, load, question, warn};
 use crate::classroom::{BUYERS_MAX, Classroom};
 use crate::cli::output::create_directory;
 use crate::cli::{Exit, Failure, cannot, print};
-use crate::live::{Page, name_buyers};
+use crate::live::Page;
 use crate::run::{self, Finished, RunOptions, interrupt};
 use crate::scenario::{Override, Scenario};
 
@@ -61,7 +61,7 @@ pub(super) async fn teach(
             let name = if attempt == 1 { format!("round-{number}") } else { format!("round-{number}-try-{attempt}") };
             let options = RunOptions::new(scenario.clone(), args.seed, Some(directory.join(name)));
             let finished = run::run(RunOptions { page: page.clone(), classroom: Some(classroom.clone()), ..options }).await?;
-            tell(&finished, classroom, screen)?;
+            tell(&finished, screen)?;
             last = finished.directory;
             if finished.result.interrupted {
                 exit = Exit::INTERRUPTED;
@@ -107,10 +107,8 @@ async fn start(classroom: &Classroom, waits_for_teacher: bool) -> Result<bool, F
     Ok(started.is_some())
 }
 
-/// Prints the verdict of a round, with the students' names in place of their numbers.
-fn tell(Finished { result, directory }: &Finished, classroom: &Classroom, screen: Screen) -> Result<Exit, Failure> {
-    let (mut result, names) = (with_escaped_text(result), classroom.names());
-    let groups = result.checks.iter_mut().flat_map(|finding| &mut finding.anomalies);
-    groups.filter_map(|group| group.first.table.as_mut()).for_each(|table| name_buyers(table, &names));
+/// Prints the verdict of a round.
+fn tell(Finished { result, directory }: &Finished, screen: Screen) -> Result<Exit, Failure> {
+    let result = with_escaped_text(result);
     print(&format!("\n{}\n{}\n", summary::story(&result, screen), summary::last_line(&result, directory, screen)))
 }

@@ -8,7 +8,7 @@ use ticketcd_history::restore::{Bumps, Restore};
 use ticketcd_history::{Nanos, Revision, seconds};
 
 use super::Process;
-use crate::core::anomaly_table::{AnomalyRow, AnomalyTable};
+use crate::core::anomaly_table::{ActorHeading, AnomalyRow, AnomalyTable};
 use crate::core::key_space::FIRST_REVISION;
 
 /// A longer value would not fit in a table.
@@ -134,7 +134,7 @@ impl<'run> Steps<'run> {
             }
         };
         let rows = self.steps.into_iter().map(|Step { actor, row, .. }| AnomalyRow { actor: name(actor), ..row }).collect();
-        AnomalyTable { caption: caption.into(), actor_heading: "who".to_owned(), rows, ..AnomalyTable::default() }
+        AnomalyTable { caption: caption.into(), actor_heading: ActorHeading::Anyone, rows, ..AnomalyTable::default() }
     }
 }
 

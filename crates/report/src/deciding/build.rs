@@ -35,6 +35,7 @@ use crate::deciding::terms::{Terms, time_scale_note};
 use crate::deciding::waivers::WaiverResult;
 use crate::deciding::{account, capacity, flaws, long_run, objectives};
 use crate::measuring::bottleneck::{self, Demand, Pressure, Slowdown};
+use crate::measuring::buyer_names::BuyerNames;
 use crate::measuring::coverage_points::{CoveragePoint, CoveragePoints};
 use crate::measuring::delivery::Deliveries;
 use crate::measuring::emergency_stop::EmergencyStop;
@@ -79,6 +80,8 @@ pub struct Report {
     pub(crate) sales: Option<TicketSales>,
     /// What each restore lost.
     pub(crate) losses: Vec<Loss>,
+    /// Empty unless the buyers go by their names.
+    pub(crate) buyer_names: BuyerNames,
     /// The run directory, for reporters that look for more than one reading shows.
     pub(crate) directory: PathBuf,
 }
@@ -112,17 +115,19 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     let model = terms.map(|terms| if terms.arrivals.is_closed() { LoadModel::ClosedLoop } else { LoadModel::OpenLoop });
     statistics.model = if sources.has_orders { model } else { Some(LoadModel::Program) };
     (statistics.deliveries, statistics.drivers) = (Deliveries::new(&info), info.drivers.clone());
-    statistics.outages.may_idle = terms.is_some_and(|terms| terms.amounts.is_for_class);
+    statistics.outages.may_idle = terms.is_some_and(|terms| terms.amounts.may_idle);
     (statistics.concurrency.script_copies, statistics.reliance.writes_may_be_sales) = (info.script_copies, !sources.has_orders);
     let (mut majority, mut sale_points) = (Majority::new(&info), SalePoints::new(&info));
     let is_constant = sources.has_planned_requests && terms.is_some_and(|terms| terms.amounts.is_constant);
     let mut settling = is_constant.then(|| Settling::new(model == Some(LoadModel::OpenLoop)));
     let mut emergency_stop = terms.and_then(|terms| EmergencyStop::new(&terms.objectives));
+    let mut buyer_names = terms.filter(|terms| terms.names_buyers).map(|_| BuyerNames::default());
     let (mut judgement, restores) = judge_history(directory, &info, |event| {
         if let Some(emergency_stop) = &mut emergency_stop {
             emergency_stop.observe(event);
         }
         settling.iter_mut().for_each(|settling| settling.observe(event));
+        buyer_names.iter_mut().for_each(|names| names.observe(event));
         statistics.observe(event);
         majority.observe(event, &statistics.timeline);
         coverage_points.observe(event);
@@ -144,6 +149,8 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
         read_again(directory, &mut |events| events.iter().for_each(|event| retelling.observe(event)))?;
         retelling.finish(&mut judgement.findings);
     }
+    let buyer_names = buyer_names.unwrap_or_default().finish();
+    buyer_names.apply_to(&mut judgement.findings);
     let is_partial = !judgement.complete || judgement.missing_revisions > 0;
     let notes = notes_on_history(&info, &judgement, &list_sizes, &statistics);
     let drivers = statistics.resources.drivers.results(&info.drivers, statistics.timeline.load().as_ref());
@@ -196,7 +203,7 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     let of_restored = restored.map(|restored| of_restored(restored, &result)).unwrap_or_default();
     result.notes.splice(0..0, of_restored.into_iter().chain(record_lacks));
     long_run::condense(&mut result);
-    Ok(Report { result, is_partial, statistics, sales, losses, directory: directory.to_owned() })
+    Ok(Report { result, is_partial, statistics, sales, losses, buyer_names, directory: directory.to_owned() })
 }
 
 /// Runs the checks over the history, and passes each event to `observe` on the way. Returns the verdict and the restores.

@@ -18,6 +18,8 @@ pub struct Terms {
     pub reaches: Vec<CoveragePoint>,
     pub arrivals: Arrivals,
     pub buyers: u32,
+    /// Whether the report calls each buyer by the name of its user, instead of by its number.
+    pub names_buyers: bool,
     pub amounts: Amounts,
     /// The concurrency below which the run is invalid.
     pub in_flight_min: Option<u32>,
@@ -49,8 +51,8 @@ pub struct Amounts {
     pub needs_random_fault: bool,
     /// Whether the load was to be the same throughout, so that its rate can settle.
     pub is_constant: bool,
-    /// Whether people were to place the orders, whenever they liked.
-    pub is_for_class: bool,
+    /// Whether the load was to send requests only when it liked, so that a time without any is no outage.
+    pub may_idle: bool,
     /// Whether a missed objective was to stop the load.
     pub may_abort: bool,
 }

@@ -16,6 +16,7 @@ macro_rules! variant_table {
 pub mod attempts;
 pub mod availability;
 pub mod bottleneck;
+pub(crate) mod buyer_names;
 pub(crate) mod concurrency;
 pub mod configurations;
 pub mod connections;

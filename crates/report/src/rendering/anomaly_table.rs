@@ -13,7 +13,8 @@ pub(crate) fn steps(table: &AnomalyTable) -> Table {
         let revision = row.revision.map(|revision| count(revision.unsigned_abs())).unwrap_or_default();
         [time, revision, row.actor.clone(), row.action.clone(), row.state.clone(), row.remark.clone()]
     };
-    let headings = ["#time", "#revision", &table.actor_heading, "action", &table.state_heading, ""];
+    let (actor, state) = (table.actor_heading.to_string(), table.state_heading.to_string());
+    let headings = ["#time", "#revision", &actor, "action", &state, ""];
     let used: Vec<usize> = (0..headings.len()).filter(|column| table.rows.iter().any(|row| !cells(row)[*column].is_empty())).collect();
     let mut steps = Table::new(&used.iter().map(|column| headings[*column]).collect::<Vec<_>>()).named("steps");
     for row in &table.rows {
@@ -42,8 +43,12 @@ mod tests {
             ..AnomalyRow::default()
         };
         let rows = vec![row(0.5, "i1", "reads 7", ""), row(10.25, "i2", "writes 8", "too late")];
-        let table =
-            AnomalyTable { caption: "Two writers.".to_owned(), actor_heading: "instance".to_owned(), rows, ..AnomalyTable::default() };
+        let table = AnomalyTable {
+            caption: "Two writers.".to_owned(),
+            actor_heading: "instance".to_owned().into(),
+            rows,
+            ..AnomalyTable::default()
+        };
         let lines = [
             "  Two writers.",
             "",

@@ -17,6 +17,7 @@ use ticketcd_judge::core::restores::read_again;
 use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Finding};
 
 use crate::deciding::result::groups;
+use crate::measuring::buyer_names::BuyerNames;
 
 /// Anomalies that get a diagram, at most: the first of each kind.
 const ANOMALIES_MAX: usize = 8;
@@ -129,6 +130,7 @@ pub struct Surroundings {
     audited: Vec<(MemberIndex, Source)>,
     /// What the watch received that it is about.
     pub deliveries: Option<WatchDeliveries>,
+    pub(crate) buyer_names: BuyerNames,
 }
 
 pub struct Swimlane<'calls> {
@@ -197,7 +199,7 @@ impl Surroundings {
         self.calls.iter().map(|call| call.id.worker).unique().map(|worker| {
             let calls: Vec<&CallFact> = self.calls.iter().filter(|call| call.id.worker == worker).collect();
             let name = match calls.iter().find_map(|call| call.order) {
-                Some(order) => format!("buyer {}, order {}", order.buyer, order.sequence),
+                Some(order) => format!("{}, order {}", self.buyer_names.of(order.buyer), order.sequence),
                 None => format!("client {worker}"),
             };
             Swimlane { name, calls }

@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 use super::calls::{Call, revision_read};
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
-use crate::core::anomaly_table::{AnomalyRow, AnomalyTable};
+use crate::core::anomaly_table::{ActorHeading, AnomalyRow, AnomalyTable};
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::evidence::Evidence;
 use crate::core::galloping::partition_point_from_end;
@@ -325,7 +325,7 @@ fn steps(knew: Mark, missed: Mark) -> AnomalyTable {
         AnomalyRow { at_seconds: Some(seconds(missed.at)), ..step(missed, format!("then sends {}", request(missed))) },
         AnomalyRow { remark: format!("should be at least {lowest}"), ..step(missed, response(missed)) },
     ];
-    AnomalyTable { caption, actor_heading: "client".to_owned(), rows, ..AnomalyTable::default() }
+    AnomalyTable { caption, actor_heading: ActorHeading::Client, rows, ..AnomalyTable::default() }
 }
 
 /// The index of an operation's kind.

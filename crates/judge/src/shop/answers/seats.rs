@@ -8,7 +8,7 @@ use ticketcd_history::{Nanos, OrderKey, seconds};
 
 use super::SEAT_CONFIRMED_TWICE;
 use crate::core::anomalies::Anomalies;
-use crate::core::anomaly_table::{AnomalyRow, AnomalyTable};
+use crate::core::anomaly_table::{ActorHeading, AnomalyRow, AnomalyTable};
 use crate::core::verdict::Anomaly;
 use crate::shop::anomaly;
 use crate::shop::sale::{Order, SaleTally};
@@ -96,7 +96,7 @@ fn table(seat: u32, first: Confirmation, second: Confirmation) -> AnomalyTable {
     };
     AnomalyTable {
         caption: "A seat was confirmed for two orders, and neither had been cancelled.".to_owned(),
-        actor_heading: "buyer".to_owned(),
+        actor_heading: ActorHeading::Buyer,
         rows: vec![row(first, ""), row(second, "should have been refused")],
         ..AnomalyTable::default()
     }

@@ -1,7 +1,7 @@
 //! Tables that show step by step what happened to one order.
 
 use super::order::{Acknowledgement, Order};
-use crate::core::anomaly_table::{AnomalyRow, AnomalyTable};
+use crate::core::anomaly_table::{ActorHeading, AnomalyRow, AnomalyTable, StateHeading};
 use ticketcd_history::{Nanos, Revision, seconds};
 
 /// The order was written at revision `first`, and again at revision `again`.
@@ -54,5 +54,5 @@ fn step(actor: String, revision: Revision, action: &str, copies: &str, remark: &
 }
 
 fn table(caption: &str, rows: Vec<AnomalyRow>) -> AnomalyTable {
-    AnomalyTable { caption: caption.to_owned(), actor_heading: "who".to_owned(), state_heading: "copies in etcd".to_owned(), rows }
+    AnomalyTable { caption: caption.to_owned(), actor_heading: ActorHeading::Anyone, state_heading: StateHeading::Copies, rows }
 }

@@ -23,7 +23,7 @@ use ticketcd_model::Keyspace;
 use self::words::{Words, buyer};
 use super::ledger::UNREADABLE_VALUE;
 use crate::checks::{check_infos, is_of_shop};
-use crate::core::anomaly_table::{AnomalyRow, AnomalyTable};
+use crate::core::anomaly_table::{ActorHeading, AnomalyRow, AnomalyTable};
 use crate::core::verdict::{Anomaly, AnomalyGroup, Finding};
 use crate::etcd::{divergence, replicas};
 
@@ -135,7 +135,7 @@ impl Retelling {
             _ => "had different contents",
         };
         let caption = format!("Revision {} {what}.", count(revision.unsigned_abs()));
-        Some(AnomalyTable { caption, actor_heading: "on".to_owned(), rows, ..AnomalyTable::default() })
+        Some(AnomalyTable { caption, actor_heading: ActorHeading::Members, rows, ..AnomalyTable::default() })
     }
 
     /// What two members had in a key at the end, if a buyer could tell the difference.
@@ -152,7 +152,7 @@ impl Retelling {
         let mut audits = [AuditStage::Healed, AuditStage::Restarted].into_iter().filter_map(rows);
         let rows = audits.find(|rows| !rows.iter().map(|row| &row.action).all_equal())?;
         let caption = format!("After the sale, the members disagreed about {subject}.");
-        Some(AnomalyTable { caption, actor_heading: "on".to_owned(), rows, ..AnomalyTable::default() })
+        Some(AnomalyTable { caption, actor_heading: ActorHeading::Members, rows, ..AnomalyTable::default() })
     }
 
     /// When and where an anomaly of etcd happened, and to whom. `None` if it has nothing to do with the shop.

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use super::conflict::{Conflict, StockChange};
 use super::expired_lock::ExpiredLock;
 use super::ticket::TicketStock;
-use crate::core::anomaly_table::{AnomalyRow, AnomalyTable};
+use crate::core::anomaly_table::{ActorHeading, AnomalyRow, AnomalyTable, StateHeading};
 use ticketcd_history::{Nanos, seconds};
 
 /// Who read which stock, and whose write overwrote whose.
@@ -46,7 +46,7 @@ fn conflict_table_with(conflict: &Conflict, mut rows: Vec<AnomalyRow>) -> Anomal
     };
     let remark = correction(really.saturating_sub(by.taken()));
     rows.push(AnomalyRow { remark, ..writes(by) });
-    let state_heading = by.shard.map_or_else(|| "stock in etcd".to_owned(), |number| format!("stock in shard {number}"));
+    let state_heading = by.shard.map_or(StateHeading::Stock, StateHeading::StockInShard);
     table(caption, state_heading, rows)
 }
 
@@ -79,14 +79,14 @@ pub(in crate::shop) fn correction(left: i64) -> String {
 pub(in crate::shop) fn change_table(ticket: &TicketStock, at: Nanos, caption: &str, remark: String) -> AnomalyTable {
     let (actor, action) = last_change(ticket);
     let change = AnomalyRow { remark, ..row(Some(at), actor, action, ticket.available().unwrap_or(0)) };
-    table(caption, "stock in etcd".to_owned(), vec![before(ticket.available_before()), change])
+    table(caption, StateHeading::Stock, vec![before(ticket.available_before()), change])
 }
 
 /// How a revision changed an event's counter without changing its tickets by the same amount, or the other way round.
 pub(in crate::shop) fn counter_table(changed: Option<&TicketStock>, at: Nanos, counter: i64, left: i64) -> AnomalyTable {
     let (actor, action) = changed.map_or_else(|| (UNKNOWN.to_owned(), "writes the counter".to_owned()), last_change);
     let change = AnomalyRow { remark: format!("should be {left}"), ..row(Some(at), actor, action, counter) };
-    table("After this write, the event's counter no longer matched the sum of its tickets.", "event counter".to_owned(), vec![change])
+    table("After this write, the event's counter no longer matched the sum of its tickets.", StateHeading::EventCounter, vec![change])
 }
 
 /// The log does not say who wrote a revision that has no order in it.
@@ -110,6 +110,6 @@ fn row(at: Option<Nanos>, actor: String, action: String, stock: i64) -> AnomalyR
     AnomalyRow { at_seconds: at.map(seconds), actor, action, state: stock.to_string(), ..AnomalyRow::default() }
 }
 
-fn table(caption: &str, state_heading: String, rows: Vec<AnomalyRow>) -> AnomalyTable {
-    AnomalyTable { caption: caption.to_owned(), actor_heading: "buyer".to_owned(), state_heading, rows }
+fn table(caption: &str, state_heading: StateHeading, rows: Vec<AnomalyRow>) -> AnomalyTable {
+    AnomalyTable { caption: caption.to_owned(), actor_heading: ActorHeading::Buyer, state_heading, rows }
 }

@@ -80,6 +80,7 @@ pub(crate) mod tests {
             .samples
             .push(Sample::new(Purpose::Purchase, 2_500_000_000, 2_501_000_000, 2_505_000_000, true).at_member(Some(MemberIndex(1))));
         Report {
+            buyer_names: Default::default(),
             result: describe(RunInfo::default()),
             is_partial: false,
             statistics,

@@ -146,6 +146,7 @@ impl History {
 
 pub(super) fn terms(_: &str, arrivals: &str) -> Result<Terms, toml::de::Error> {
     Ok(Terms {
+        names_buyers: false,
         amounts: Default::default(),
         scenario_sha256: String::new(),
         objectives: Vec::new(),

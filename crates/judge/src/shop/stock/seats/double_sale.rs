@@ -7,7 +7,7 @@ use ticketcd_model::Keyspace;
 
 use super::Owner;
 use super::claims::Claim;
-use crate::core::anomaly_table::{AnomalyRow, AnomalyTable};
+use crate::core::anomaly_table::{ActorHeading, AnomalyRow, AnomalyTable, StateHeading};
 use crate::core::verdict::Anomaly;
 use crate::shop::anomaly;
 
@@ -61,7 +61,12 @@ impl DoubleSale {
             row(owner.at, owner, format!("buys {seat}{condition}"), buyer(owner))
         };
         rows.extend([buys(&self.first), AnomalyRow { remark: "should have been refused".to_owned(), ..buys(&self.second) }]);
-        AnomalyTable { caption: caption.to_owned(), actor_heading: "buyer".to_owned(), state_heading: format!("owner of {seat}"), rows }
+        AnomalyTable {
+            caption: caption.to_owned(),
+            actor_heading: ActorHeading::Buyer,
+            state_heading: StateHeading::OwnerOfSeat(self.seat),
+            rows,
+        }
     }
 }
 
