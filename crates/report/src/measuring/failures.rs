@@ -251,7 +251,8 @@ impl Failures {
                 let failed = request.unwrap_or(FailedOperation::NO_RESPONSE);
                 Some(FailedOperation { failure: if failed.failure.is_unknown() { failed.failure } else { Failure::NoResponse }, ..failed })
             }
-            OrderOutcome::Rejected { cause: RejectionCause::NotPaid | RejectionCause::Cancelled, .. } => None,
+            // The buyer gave the tickets up, or etcd showed that the seat is taken. An earlier request that failed changes neither.
+            OrderOutcome::Rejected { cause: RejectionCause::NotPaid | RejectionCause::Cancelled | RejectionCause::SeatTaken, .. } => None,
             // Whatever cause the strategy gives, the order has failed if it was rejected after one of its requests did.
             OrderOutcome::Rejected { cause, reason } => {
                 let timed_out = *cause == RejectionCause::TimedOut || error_table::causes_in(reason).any(|cause| cause == Cause::Timeout);
@@ -462,6 +463,17 @@ mod tests {
         }
         assert_eq!(failures.of_order(order, &rejected(RejectionCause::RefusedByEtcd)).unwrap().failure, Failure::Refused);
         assert_eq!(failures.of_order(order, &OrderOutcome::Unknown).unwrap().failure, Failure::NoResponse);
+    }
+
+    #[test]
+    fn a_seat_that_a_resent_request_finds_taken_is_no_failure() {
+        let order = OrderKey { buyer: 1, sequence: 1 };
+        let has_failed = |cause| {
+            let mut failures = Failures::default();
+            failures.orders.insert(order, FailedOperation::NO_RESPONSE);
+            failures.of_order(order, &OrderOutcome::Rejected { reason: String::new(), cause }).is_some()
+        };
+        assert_eq!([RejectionCause::SeatTaken, RejectionCause::Unstated].map(has_failed), [false, true]);
     }
 
     #[test]

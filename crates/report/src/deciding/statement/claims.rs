@@ -1,5 +1,6 @@
 //! What a run that passed may claim, and the limits of those claims. Each claim needs a check that passed and had something to look at.
 
+use ticketcd_history::annotation::RejectionCause;
 use ticketcd_judge::core::evidence::Evidence;
 use ticketcd_judge::core::verdict::Verdict;
 use ticketcd_judge::etcd::{authorship, divergence, reads, real_time, replicas};
@@ -104,10 +105,11 @@ fn sentence(claims: &[Claim], result: &RunResult) -> Option<String> {
         (only, []) => only.clone(),
         (last, others) => format!("{}, and {last}", others.join(", ")),
     };
-    // Reservations can take the last ticket too, and then only the refusals show it.
+    // Reservations can take the last ticket too, and then only the refusals show it. A seat that two buyers want is a last ticket.
     let is_untested = matches!(claims, [Claim::NoOversell, ..])
         && result.tickets.as_ref().is_some_and(|tickets| tickets.types_sold_out == 0)
-        && refusal::NONE_LEFT.count_in(&result.checks).is_none();
+        && refusal::NONE_LEFT.count_in(&result.checks).is_none()
+        && result.load.rejected_because(RejectionCause::SeatTaken) == 0;
     let limit = match claims {
         _ if is_untested => ", but nothing sold out, so the last ticket was never at stake",
         [Claim::NoOversell, ..] if result.load.has_one_buyer() => ", but there was only one buyer, so races were not tested",
