@@ -68,15 +68,15 @@ impl<'run> WorkloadLoad<'run> {
         outcomes: Outcomes,
     ) -> Result<Option<Self>, InvalidReason> {
         let settings = &context.scenario.load;
-        let sale =
-            ShopWorkload::downcast(&*workload).map(|sale| RunningShop::open(context, clients, sale.shop().clone(), sale.catalogue()));
-        if let Some((shop, gate)) = ShopWorkload::downcast(&*workload).zip(context.setup.gate.clone()) {
+        let shop = ShopWorkload::downcast(&*workload);
+        let sale = shop.map(|shop| RunningShop::open(context, clients, shop.shop().clone(), shop.catalogue()));
+        if let Some((shop, gate)) = shop.zip(context.setup.gate.clone()) {
             shop.sell_through(gate);
         }
-        let (placed, round_ended) = match &context.setup.options.classroom {
-            Some(classroom) => {
+        let (placed, round_ended) = match context.setup.options.classroom.as_ref().zip(shop) {
+            Some((classroom, shop)) => {
                 let (wishes, ended) = classroom.open_sale(context.setup.options.seed);
-                let office = BoxOffice::new(workload, shop_client(context, clients), wishes);
+                let office = BoxOffice::new(shop, shop_client(context, clients), wishes);
                 (office.map(|office| Load::with_generator(settings, Arc::new(office), context.sink.clone())), Some(ended))
             }
             None => (place(context, workload, clients).await?, None),

@@ -1,21 +1,22 @@
-//! A load that people make: each of their wishes for a seat becomes an ordinary order of an ordinary buyer.
+//! A load that people make: each of their wishes for a seat becomes an order, which is bought and recorded like any other.
 
-use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use ticketcd_base::settings::streams::stream;
 use ticketcd_client::etcd::RecordingClient;
-use ticketcd_history::event::ShedOperation;
-use ticketcd_shop::shop::Order;
+use ticketcd_client::gate::SaleGate;
+use ticketcd_history::OrderKey;
+use ticketcd_history::event::{Event, ShedOperation};
+use ticketcd_shop::shop::{BuyerState, Order, Shop};
 use tokio::sync::{Mutex as AsyncMutex, mpsc};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::{Buyer, ShopWorkload};
+use super::{ShopWorkload, record_order_end};
 use crate::generator::{Counts, Interval, LoadGenerator};
-use crate::worker::{Pending, Worker as _};
-use crate::workload::ActiveWorkload;
+use crate::worker::Pending;
 
 /// Somebody wants a seat of the shop's first ticket type.
 #[derive(Debug)]
@@ -28,37 +29,71 @@ pub struct Wish {
 
 /// Places an order for each wish that arrives during the load.
 pub struct BoxOffice {
-    workload: Arc<ShopWorkload>,
+    shop: Shop,
+    /// The event and the ticket type that the seats belong to.
+    event: String,
+    kind: String,
+    seed: u64,
+    buyers_max: u32,
+    gate: Option<Arc<SaleGate>>,
     wishes: AsyncMutex<mpsc::Receiver<Wish>>,
     client: RecordingClient,
-    buyers: Mutex<BTreeMap<u32, Arc<AsyncMutex<Buyer>>>>,
+    customers: Mutex<BTreeMap<u32, Arc<AsyncMutex<Customer>>>>,
     counts: Arc<Mutex<Counts>>,
 }
 
+/// What the box office keeps for one person between orders.
+struct Customer {
+    client: RecordingClient,
+    state: BuyerState,
+    order_count: u32,
+}
+
 impl BoxOffice {
-    /// Each buyer gets a fork of `client`. None if the workload is not the shop.
-    pub fn new(workload: Box<dyn ActiveWorkload>, client: RecordingClient, wishes: mpsc::Receiver<Wish>) -> Option<Self> {
-        let workload = Arc::from((workload as Box<dyn Any>).downcast::<ShopWorkload>().ok()?);
-        Some(Self { workload, wishes: AsyncMutex::new(wishes), client, buyers: Mutex::default(), counts: Arc::default() })
+    /// Sells from the workload's shop, in place of its generated buyers. Each customer gets a fork of `client`. None if the shop has no
+    /// tickets.
+    pub fn new(workload: &ShopWorkload, client: RecordingClient, wishes: mpsc::Receiver<Wish>) -> Option<Self> {
+        let event = workload.catalogue().events.first()?;
+        Some(Self {
+            shop: workload.shop.clone(),
+            event: event.id.clone(),
+            kind: event.kinds.first()?.kind.clone(),
+            seed: workload.seed,
+            buyers_max: workload.buyers,
+            gate: workload.gate.get().cloned(),
+            wishes: AsyncMutex::new(wishes),
+            client,
+            customers: Mutex::default(),
+            counts: Arc::default(),
+        })
+    }
+
+    fn customer(&self, buyer: u32) -> Arc<AsyncMutex<Customer>> {
+        let newcomer = || {
+            let state =
+                BuyerState::new(stream(self.seed, "back-off", buyer)).with_cancellations(false).in_sale(self.buyers_max, self.gate.clone());
+            Arc::new(AsyncMutex::new(Customer { client: self.client.fork(), state, order_count: 0 }))
+        };
+        Arc::clone(self.customers.lock().entry(buyer).or_insert_with(newcomer))
     }
 
     fn serve(&self, Wish { buyer, user, seat }: Wish) -> impl Future<Output = ()> + use<> {
-        let (workload, counts, due) = (Arc::clone(&self.workload), Arc::clone(&self.counts), self.client.sink().now());
-        let newcomer = || Arc::new(AsyncMutex::new(Buyer::new(Arc::clone(&workload), buyer, self.client.fork())));
-        let buyer = Arc::clone(self.buyers.lock().entry(buyer).or_insert_with(newcomer));
+        let (shop, customer, counts) = (self.shop.clone(), self.customer(buyer), Arc::clone(&self.counts));
+        let (event, items, due) = (self.event.clone(), vec![(self.kind.clone(), 1)], self.client.sink().now());
         async move {
-            let Some((event, ticket)) = workload.catalogue().events.first().and_then(|event| Some((event, event.kinds.first()?))) else {
-                return;
-            };
-            let mut buyer = buyer.lock().await;
-            buyer.state.wanted_seat = Some(seat);
-            let order = Order { key: buyer.next_order_key(), user, event: event.id.clone(), items: vec![(ticket.kind.clone(), 1)], due };
+            let mut customer = customer.lock().await;
+            let Customer { client, state, order_count } = &mut *customer;
+            *order_count += 1;
+            let order = Order { key: OrderKey { buyer, sequence: *order_count }, user, event, items, due };
             let add = |more: Counts| {
                 let mut counts = counts.lock();
                 *counts = *counts + more;
             };
             add(Counts { offered: 1, started: 1, ..Counts::default() });
-            let responded = buyer.place(&workload, order).await;
+            let sink = client.sink().clone();
+            sink.record(Event::OrderPlaced(order.placed(sink.now()))).await;
+            let result = shop.buy_seat(client, state, &order, seat).await;
+            let responded = record_order_end(client, order.key, result).await;
             add(Counts { ended: 1, responded: responded.into(), ..Counts::default() });
         }
     }
@@ -90,11 +125,13 @@ impl LoadGenerator for BoxOffice {
 
     fn close(&self) -> Pending<'_, ()> {
         Box::pin(async {
-            let buyers = std::mem::take(&mut *self.buyers.lock());
-            for buyer in buyers.into_values().filter_map(Arc::into_inner) {
-                Box::new(buyer.into_inner()).close().await;
+            let customers = std::mem::take(&mut *self.customers.lock());
+            for customer in customers.into_values().filter_map(Arc::into_inner) {
+                let Customer { mut client, state, .. } = customer.into_inner();
+                state.close(&mut client).await;
+                client.close().await;
             }
-            self.workload.close().await;
+            self.shop.close().await;
         })
     }
 }

@@ -193,15 +193,11 @@ impl Buyer {
         record_operation_end(&self.client, purpose, due, sent, responded).await
     }
 
-    /// Generates an order and places it. Returns whether it got a response.
+    /// Generates an order, buys it with the scenario's strategy, and records its start and its outcome. Returns whether it got a
+    /// response.
     async fn purchase(&mut self, shared: &ShopWorkload, due: Nanos) -> bool {
         let Some(mut order) = self.next_order(shared, due) else { return false };
         shared.shop.strategy.fit(&mut order);
-        self.place(shared, order).await
-    }
-
-    /// Buys an order with the scenario's strategy, and records its start and its outcome. Returns whether it got a response.
-    async fn place(&mut self, shared: &ShopWorkload, order: Order) -> bool {
         let key = order.key;
         let sink = self.client.sink().clone();
         sink.record(Event::OrderPlaced(order.placed(sink.now()))).await;
@@ -209,7 +205,7 @@ impl Buyer {
         if shared.has_cancellations && matches!(result.outcome, OrderOutcome::Sold { .. }) {
             self.cancellable.add(order);
         }
-        self.record_order_end(key, result).await
+        record_order_end(&self.client, key, result).await
     }
 
     /// The next order of the current crowd, or else an ordinary order. `None` if there is nothing to buy.
@@ -236,29 +232,13 @@ impl Buyer {
         if result.outcome == OrderOutcome::Conflict {
             self.cancellable.add(cancel.order);
         }
-        self.record_order_end(cancel.key, result).await
+        record_order_end(&self.client, cancel.key, result).await
     }
 
     /// Returns the identifier for this buyer's next order or cancellation, which is unique within the run.
     fn next_order_key(&mut self) -> OrderKey {
         self.order_count += 1;
         OrderKey { buyer: self.number, sequence: self.order_count }
-    }
-
-    /// Records the outcome of an order or a cancellation. Returns false if it was rejected or if its outcome is unknown.
-    async fn record_order_end(&self, order: OrderKey, result: PurchaseResult) -> bool {
-        let sink = self.client.sink();
-        let responded = !matches!(result.outcome, OrderOutcome::Unknown | OrderOutcome::Rejected { .. });
-        let closed = OrderClosed {
-            order,
-            done: sink.now(),
-            outcome: result.outcome,
-            paid_cents: result.paid.0,
-            attempts: result.attempts,
-            seats: result.seats,
-        };
-        sink.record(Event::OrderClosed(closed)).await;
-        responded
     }
 
     /// Writes a key of this buyer in a transaction that compares the whole range of user keys. The compare always holds. Returns whether
@@ -276,6 +256,22 @@ impl Buyer {
         let txn = Txn { compares: vec![all_users_exist], success: vec![TxnOp::Put(put)], failure: Vec::new() };
         matches!(call_etcd(&mut self.client, Purpose::RangeCompare, Request::Txn(txn)).await, CallOutcome::Ok(_))
     }
+}
+
+/// Records the outcome of an order or a cancellation. Returns false if it was rejected or if its outcome is unknown.
+async fn record_order_end(client: &RecordingClient, order: OrderKey, result: PurchaseResult) -> bool {
+    let sink = client.sink();
+    let responded = !matches!(result.outcome, OrderOutcome::Unknown | OrderOutcome::Rejected { .. });
+    let closed = OrderClosed {
+        order,
+        done: sink.now(),
+        outcome: result.outcome,
+        paid_cents: result.paid.0,
+        attempts: result.attempts,
+        seats: result.seats,
+    };
+    sink.record(Event::OrderClosed(closed)).await;
+    responded
 }
 
 impl Worker for Buyer {

@@ -35,7 +35,17 @@ pub struct Shop {
 impl Shop {
     /// Buys an order. Nothing is written unless the outcome is `Sold` or `Unknown`.
     pub async fn buy(&self, caller: &mut RecordingClient, state: &mut BuyerState, order: &Order) -> PurchaseResult {
+        self.check_out(Checkout::new(self, caller, state, order)).await
+    }
+
+    /// Buys this seat or none. The order must be for one ticket, and the strategy must sell numbered seats.
+    pub async fn buy_seat(&self, caller: &mut RecordingClient, state: &mut BuyerState, order: &Order, seat: u32) -> PurchaseResult {
         let mut checkout = Checkout::new(self, caller, state, order);
+        checkout.chosen_seat = Some(seat);
+        self.check_out(checkout).await
+    }
+
+    async fn check_out(&self, mut checkout: Checkout<'_>) -> PurchaseResult {
         let sale = self.strategy.buy(&mut checkout).await;
         PurchaseResult { seats: checkout.seats, ..PurchaseResult::new(sale, checkout.attempts) }
     }

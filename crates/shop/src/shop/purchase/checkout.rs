@@ -59,6 +59,8 @@ pub struct Checkout<'a> {
     /// What the buyer keeps between orders.
     pub cache: &'a mut BuyerState,
     pub order: &'a Order,
+    /// The only seat that the order may get. Without one, the strategy chooses the seats.
+    pub(in crate::shop) chosen_seat: Option<u32>,
     /// Writing transactions sent for the order.
     pub attempts: u32,
     /// The seats for the receipt, once they are sold.
@@ -95,6 +97,7 @@ impl<'a> Checkout<'a> {
             caller,
             cache,
             order,
+            chosen_seat: None,
             attempts: 0,
             seats: Vec::new(),
             claimed: Vec::new(),
@@ -248,8 +251,6 @@ pub struct BuyerState {
     pub(super) session: Option<Session>,
     /// Whether any buyer may cancel an order, so that a seat that was seen taken can be free again.
     pub(super) seats_may_return: bool,
-    /// The seat that the buyer insists on, if it has chosen one. Its orders must then be for one ticket.
-    pub wanted_seat: Option<u32>,
     /// How often the cluster had been restored when the current order began.
     pub(super) restore_count: u32,
     /// Present if a fault or the end of the load waits for the sale.
@@ -269,7 +270,6 @@ impl BuyerState {
             random,
             session: None,
             seats_may_return: true,
-            wanted_seat: None,
             restore_count: 0,
             gate: None,
             buyers: 1,

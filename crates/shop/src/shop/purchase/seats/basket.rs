@@ -55,7 +55,7 @@ impl Basket {
     /// # Errors
     /// The order's outcome, if a ticket type is sold out or cannot be read, or if the only seat that the buyer wants is taken.
     pub(in crate::shop::purchase) async fn choose(&mut self, checkout: &mut Checkout<'_>) -> Result<(), OrderOutcome> {
-        if let Some(seat) = checkout.cache.wanted_seat {
+        if let Some(seat) = checkout.chosen_seat {
             if self.has_lost_seat {
                 return Err(rejected(RejectionCause::SeatTaken, format!("seat {seat} is taken")));
             }

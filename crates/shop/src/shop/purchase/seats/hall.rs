@@ -177,7 +177,7 @@ impl HallCache {
         stale_until: SurveyNumber,
         chosen: &mut Vec<u32>,
     ) -> Result<Offer, OrderOutcome> {
-        let (keys, is_chosen) = (&checkout.shop.keys, checkout.cache.wanted_seat.is_some());
+        let (keys, is_chosen) = (&checkout.shop.keys, checkout.chosen_seat.is_some());
         if let Some(turn) = self.turn_if_surprised() {
             // The order can do without this survey.
             let _ = turn.survey(keys, checkout.caller).await;
