@@ -28,15 +28,22 @@ use crate::shop::purchase::refusal::rejected;
 use crate::shop::purchase::stock::{ReadError, counted, found, record};
 use crate::shop::purchase::write::no_ticket;
 
-/// The seats that one request lists at most, because etcd builds a response in memory.
+// These constants weigh the cost of surveys against that of failed transactions. None of them affects who gets a seat.
+
+/// The seats that one request lists at most. etcd builds a response in memory, and this many keys take a few megabytes.
 pub const LISTED_SEATS_MAX: u32 = 16_384;
-/// Seats are listed once the map is wrong about one in this many of those that it offers.
+/// Seats are listed once the map is wrong about more than one in this many of those that it offers. Until then a seat takes at most 8/7
+/// attempts on average, which is not worth a list of the hall.
 const WRONG_ONE_IN: u32 = 8;
-/// A survey is due after this many seats were unexpectedly taken, and one more for each `SEATS_PER_SURPRISE` that it has to count.
+/// A *surprise* is a seat that the map offered and etcd found taken. A survey is due after this many. A few don't show that another process
+/// sells too, because the loser of a race within this process may get its response before the winner does.
 const SURPRISES_MIN: u32 = 32;
+/// A count walks over every taken seat, so a fuller hall waits for one more surprise for each this many of them. That limits what the counts
+/// add to each failed transaction, however large the hall is.
 const SEATS_PER_SURPRISE: u32 = 256;
-/// The surveys that one attempt waits for. Each finds seats, but other buyers may be quicker to take them.
-const SURVEYS_MAX: u32 = 100;
+/// The surveys that one attempt waits for. Each finds seats, but other buyers may be quicker to take them, so without a limit an order
+/// might never end. A lost survey is a lost race, so the limit is the same as for those.
+const SURVEYS_MAX: u32 = super::ATTEMPTS;
 
 /// The surveys of a hall are numbered from 1, in the order in which they are sent.
 pub(super) type SurveyNumber = u64;
@@ -258,43 +265,148 @@ impl HallCache {
 impl Turn<'_> {
     async fn survey(self, keys: &Keyspace, caller: &mut RecordingClient) -> Result<(), OrderOutcome> {
         let hall = self.hall;
-        let Count { offer, seats, left, revision } = hall.count(keys, caller).await?;
-        let after = {
-            let mut known = hall.known.lock();
-            if known.map.seats() != seats {
-                (known.map, known.listed_until) = (SeatMap::new(seats), 0);
-            }
-            (known.offer, known.counted_by, known.left) = (Some(offer), self.number, left);
-            let free = known.map.free();
-            if left == 0 {
-                known.map.take_all();
-                return Ok(());
-            } else if left > free.max(self.free_before) {
-                // Seats have come back, and only a complete list shows which.
-                0
-            } else if free.saturating_sub(left) > free / WRONG_ONE_IN {
-                known.listed_until
-            } else {
-                return Ok(());
-            }
-        };
+        let count = hall.count(keys, caller).await?;
+        let Some(after) = self.learn_count(&count) else { return Ok(()) };
+        let Count { seats, left, revision, .. } = count;
         hall.surveyed.notify_waiters();
         for first in (1..=seats).step_by(LISTED_SEATS_MAX as usize) {
             let numbers = first..first.saturating_add(LISTED_SEATS_MAX).min(seats + 1);
             let taken = hall.list(keys, caller, numbers.clone(), after).await?;
-            let mut known = hall.known.lock();
-            if after == 0 && left > self.free_before {
-                numbers.filter(|seat| !taken.contains(seat)).for_each(|seat| known.map.release(seat));
-            }
-            for seat in taken {
-                known.map.take(seat);
-            }
+            self.learn_list(numbers, &taken, after, left);
         }
         hall.known.lock().listed_until = revision;
         Ok(())
+    }
+
+    /// Takes in the count. If the map is too far off, returns the revision after which the sold seats have to be listed.
+    fn learn_count(&self, &Count { offer, seats, left, .. }: &Count) -> Option<Revision> {
+        let mut known = self.hall.known.lock();
+        if known.map.seats() != seats {
+            (known.map, known.listed_until) = (SeatMap::new(seats), 0);
+        }
+        (known.offer, known.counted_by, known.left) = (Some(offer), self.number, left);
+        let free = known.map.free();
+        if left == 0 {
+            known.map.take_all();
+            None
+        } else if left > free.max(self.free_before) {
+            // Seats have come back, and only a complete list shows which.
+            Some(0)
+        } else {
+            (free.saturating_sub(left) > free / WRONG_ONE_IN).then_some(known.listed_until)
+        }
+    }
+
+    /// Takes in the seats among `numbers` that were sold `after` a revision. The count has found `left` seats free in the whole hall.
+    fn learn_list(&self, numbers: Numbers<u32>, taken: &FxHashSet<u32>, after: Revision, left: u32) {
+        let mut known = self.hall.known.lock();
+        // Unless seats have come back, a seat that only the map has as taken was sold after the list was read.
+        if after == 0 && left > self.free_before {
+            numbers.filter(|seat| !taken.contains(seat)).for_each(|seat| known.map.release(seat));
+        }
+        for seat in taken {
+            known.map.take(*seat);
+        }
     }
 }
 
 async fn read(caller: &mut RecordingClient, request: Request) -> Result<Response, ReadError> {
     Ok(CallError::response(caller.call(Purpose::Purchase, &[], request).await)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A hall whose first survey has found all its seats free.
+    fn hall(seats: u32) -> HallCache {
+        let hall = HallCache {
+            event: "e1".to_owned(),
+            kind: "pink".to_owned(),
+            key: "hall".into(),
+            known: Mutex::default(),
+            surveyed: Notify::new(),
+        };
+        assert_eq!(turn(&hall).learn_count(&count(seats, seats)), None);
+        hall
+    }
+
+    fn turn(hall: &HallCache) -> Turn<'_> {
+        hall.turn(&mut hall.known.lock()).unwrap()
+    }
+
+    fn count(seats: u32, left: u32) -> Count {
+        Count { offer: Offer::default(), seats, left, revision: 9 }
+    }
+
+    fn free(hall: &HallCache) -> u32 {
+        hall.known.lock().map.free()
+    }
+
+    #[test]
+    fn only_one_survey_is_in_flight() {
+        let hall = hall(10);
+        let second = turn(&hall);
+        assert!(hall.turn(&mut hall.known.lock()).is_none());
+        // A survey that fails or is cancelled must let the next buyer try.
+        drop(second);
+        assert_eq!(turn(&hall).number, 3);
+    }
+
+    #[test]
+    fn a_fuller_hall_waits_for_more_surprises() {
+        let surprises_until_due = |sold: u32| {
+            let hall = hall(10_000);
+            hall.win(&Vec::from_iter(1..=sold));
+            (1..).find(|lost| {
+                hall.lose(sold + lost);
+                hall.turn_if_surprised().is_some()
+            })
+        };
+        assert_eq!([0, 2_560].map(surprises_until_due), [Some(32), Some(42)]);
+    }
+
+    #[test]
+    fn a_race_within_the_process_is_no_surprise() {
+        let hall = hall(100);
+        for seat in 1..=50 {
+            hall.lose(seat);
+            hall.win(&[seat]);
+            hall.lose(seat);
+        }
+        assert!(hall.turn_if_surprised().is_none());
+        assert_eq!(free(&hall), 50);
+    }
+
+    #[test]
+    fn new_sales_are_listed_only_if_the_map_is_far_off() {
+        let hall = hall(80);
+        hall.known.lock().listed_until = 7;
+        assert_eq!([70, 69].map(|left| turn(&hall).learn_count(&count(80, left))), [None, Some(7)]);
+        turn(&hall).learn_list(1..81, &(1..=11).collect(), 7, 69);
+        assert_eq!(free(&hall), 69);
+    }
+
+    #[test]
+    fn a_sold_out_hall_needs_no_list_until_a_seat_comes_back() {
+        let hall = hall(4);
+        assert_eq!(turn(&hall).learn_count(&count(4, 0)), None);
+        assert_eq!(free(&hall), 0);
+        hall.known.lock().listed_until = 7;
+        let survey = turn(&hall);
+        assert_eq!(survey.learn_count(&count(4, 1)), Some(0));
+        survey.learn_list(1..5, &[1, 2, 4].into_iter().collect(), 0, 1);
+        assert_eq!(free(&hall), 1);
+        assert!(hall.known.lock().map.take(3));
+    }
+
+    #[test]
+    fn a_seat_that_is_won_during_a_survey_has_not_come_back() {
+        let hall = hall(4);
+        let survey = turn(&hall);
+        hall.win(&[1, 2]);
+        assert_eq!(survey.learn_count(&count(4, 4)), None);
+        survey.learn_list(1..5, &FxHashSet::default(), 0, 4);
+        assert_eq!(free(&hall), 2);
+    }
 }
