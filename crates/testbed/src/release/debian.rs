@@ -9,6 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::Version;
 use super::archive::{RESOLVER_OPTIONS, downloaded};
+use super::download::TOOL_DOWNLOAD_TIMEOUT;
 use super::error::FetchError;
 use super::process::{run_checked, run_until};
 use super::versions::is_wanted;
@@ -21,8 +22,6 @@ const CLIENT_PACKAGE: &str = "etcd-client";
 const KEYRINGS: [&str; 2] = ["/usr/share/keyrings/debian-archive-keyring.gpg", "/usr/share/keyrings/debian-archive-keyring.pgp"];
 /// Longest time for a command that needs no network.
 const LOCAL_TIMEOUT: Duration = Duration::from_secs(20);
-/// Longest time for a command that needs the network.
-const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Downloads a version, or the newest that may be a default, from one of `suites` into `directory`; returns the binary.
 /// Its tools are beside it.
@@ -40,7 +39,7 @@ pub(super) fn fetch(
         std::fs::create_dir_all(state.join("lists/partial"))?;
         std::fs::create_dir_all(state.join("cache/archives/partial"))?;
         std::fs::write(state.join("sources.list"), format!("deb [signed-by={keyring}] {mirror} {suite} main\n"))?;
-        run_until(apt("apt-get", &state).args(["-q", "update"]), DOWNLOAD_TIMEOUT, interrupted)?;
+        run_until(apt("apt-get", &state).args(["-q", "update"]), TOOL_DOWNLOAD_TIMEOUT, interrupted)?;
         let offered = run_checked(apt("apt-cache", &state).args(["madison", PACKAGE]), LOCAL_TIMEOUT)?;
         let offered: Vec<_> = offered.lines().filter_map(|line| Some(line.split('|').nth(1)?.trim().to_owned())).collect();
         let found = offered.iter().filter_map(|text| Some((upstream(text)?, text))).filter(|(version, _)| is_wanted(version, wanted));
@@ -116,7 +115,7 @@ fn unpack(
     destination: &Path,
     interrupted: &CancellationToken,
 ) -> Result<(), FetchError> {
-    run_until(apt("apt-get", state).args(["-q", "download", &format!("{package}={package_version}")]), DOWNLOAD_TIMEOUT, interrupted)?;
+    run_until(apt("apt-get", state).args(["-q", "download", &format!("{package}={package_version}")]), TOOL_DOWNLOAD_TIMEOUT, interrupted)?;
     let file = downloaded(state, "deb", "apt-get")?;
     run_checked(Command::new("dpkg-deb").arg("-x").arg(&file).arg(destination), LOCAL_TIMEOUT)?;
     Ok(std::fs::remove_file(file)?)

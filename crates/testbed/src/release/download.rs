@@ -1,4 +1,7 @@
 //! Downloads as this machine is set up for them: through its proxy, and with the CAs that it trusts.
+//!
+//! A download has no deadline, so that it finishes on a slow link too. It fails when the server goes silent, or when several attempts in a
+//! row get no further.
 
 use std::cell::Cell;
 use std::io::{ErrorKind, Read as _};
@@ -7,18 +10,22 @@ use std::path::Path;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
+use chrono::{NaiveDateTime, Utc};
 use ticketcd_base::terminal::note;
 use tokio_rustls::rustls::{self, CertificateError};
 use tokio_util::sync::CancellationToken;
-use ureq::http::Uri;
+use ureq::http::header::{CONTENT_RANGE, DATE, LOCATION, RANGE, RETRY_AFTER};
+use ureq::http::response::Parts;
+use ureq::http::{HeaderMap, HeaderName, Uri};
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use ureq::{Agent, Proxy, Timeout};
+use url::Url;
 
 use super::error::FetchError;
 use super::proxy::ProxySettings;
 
-/// Longest time for a download.
-pub(super) const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(300);
+/// The longest time for a download by apt or pip. Both give up on a silent server by themselves, so this only ends a program that hangs.
+pub(super) const TOOL_DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// Longest times to connect, and until a connected host responds.
 const DIRECT_TIMEOUTS: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(10));
 /// The same through a proxy, which may scan a whole file before it responds.
@@ -29,6 +36,11 @@ const RESOLVE_TIMEOUT: Duration = Duration::from_secs(12);
 const STALL_TIMEOUT: Duration = Duration::from_secs(20);
 /// The pause before each further attempt.
 const RETRY_PAUSES: [Duration; 3] = [Duration::from_millis(500), Duration::from_secs(2), Duration::from_secs(4)];
+/// The longest `Retry-After` that is waited for. If a server asks for more, the next source is likely to be quicker.
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
+/// The three forms of an HTTP date (RFC 9110, 5.6.7).
+const DATE_FORMATS: [&str; 3] = ["%a, %d %b %Y %T GMT", "%A, %d-%b-%y %T GMT", "%a %b %e %T %Y"];
+const REDIRECTS_MAX: usize = 10;
 /// How often a waiting download looks for Ctrl-C.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const CHUNK_BYTES: usize = 64 << 10;
@@ -38,11 +50,10 @@ const SYSTEM_CERTIFICATES: &str = "/etc/ssl/certs";
 /// A server with release archives.
 pub(super) struct Server {
     agent: Agent,
-    /// The proxy in front of it, without credentials.
-    proxy: Option<String>,
+    proxy: Option<Proxy>,
     /// Why a file of CAs was not read.
     unread_roots: Option<String>,
-    /// Whether a download from it has succeeded.
+    /// Whether it has ever responded, which shows that this machine has a network.
     has_responded: Cell<bool>,
 }
 
@@ -50,113 +61,199 @@ impl Server {
     /// Nothing is sent yet.
     pub(super) fn at(base_url: &str) -> Result<Self, FetchError> {
         let url: Uri = base_url.parse().map_err(|_| FetchError::NotUrl)?;
-        let is_encrypted = url.scheme_str() == Some("https");
-        if !is_encrypted && !is_on_this_machine(&url) {
-            return Err(FetchError::Unencrypted);
-        }
+        check_encryption(&url)?;
         let proxy = ProxySettings::of_process().map(|settings| settings.proxy_for(&url)).transpose()?.flatten();
-        let used_proxy = proxy.as_ref().filter(|proxy| !proxy.is_no_proxy(&url)).map(address_of);
-        let (connect_timeout, response_timeout) = if used_proxy.is_some() { PROXY_TIMEOUTS } else { DIRECT_TIMEOUTS };
+        let uses_proxy = proxy.as_ref().is_some_and(|proxy| !proxy.is_no_proxy(&url));
+        let (connect_timeout, response_timeout) = if uses_proxy { PROXY_TIMEOUTS } else { DIRECT_TIMEOUTS };
         let (roots, unread_roots) = roots();
         let config = Agent::config_builder()
-            .proxy(proxy)
+            .proxy(proxy.clone())
             .tls_config(TlsConfig::builder().root_certs(roots).build())
-            // A redirection must not drop the encryption.
-            .https_only(is_encrypted)
+            // A redirect must not drop the encryption.
+            .https_only(url.scheme_str() == Some("https"))
+            // The client's own errors lack both the host that a redirect led to and the headers of the response.
+            .max_redirects(0)
+            .http_status_as_error(false)
             .timeout_resolve(Some(RESOLVE_TIMEOUT))
             .timeout_connect(Some(connect_timeout))
             .timeout_recv_response(Some(response_timeout))
-            .timeout_global(Some(DOWNLOAD_TIMEOUT));
-        Ok(Self { agent: config.build().into(), proxy: used_proxy, unread_roots, has_responded: Cell::new(false) })
+            // It ends the thread of a download that has stalled.
+            .timeout_per_read(Some(response_timeout + STALL_TIMEOUT));
+        Ok(Self { agent: config.build().into(), proxy, unread_roots, has_responded: Cell::new(false) })
     }
 
-    /// Downloads a file of at most `limit` bytes. It tries again after a failure that may be temporary.
+    /// Downloads a file of at most `limit` bytes. After a failure that may be temporary, it asks for the rest of the file.
     pub(super) fn download(&self, url: &str, limit: u64, interrupted: &CancellationToken) -> Result<Vec<u8>, FetchError> {
-        let mut pauses = RETRY_PAUSES.into_iter();
+        let url: Uri = url.parse().map_err(|_| FetchError::NotUrl)?;
+        let (mut content, mut most_bytes, mut pauses) = (Vec::new(), 0, RETRY_PAUSES.into_iter());
         loop {
-            let (error, is_temporary) = match self.attempt(url, limit, interrupted) {
-                Ok(content) => {
-                    self.has_responded.set(true);
-                    return Ok(content);
-                }
-                Err(Failure::Interrupted) => return Err(FetchError::Interrupted),
-                Err(Failure::Stalled { bytes }) => (FetchError::Stalled { bytes, after: STALL_TIMEOUT }, true),
-                Err(Failure::Body { bytes, error }) => {
-                    let is_temporary = is_temporary(&error);
-                    (FetchError::Cut { bytes, error }, is_temporary)
-                }
-                Err(Failure::Request(error)) => {
-                    let is_temporary = is_temporary(&error) || (self.has_responded.get() && is_unreachable(&error));
-                    (self.classify(error), is_temporary)
-                }
-            };
-            let Some(pause) = pauses.next().filter(|_| is_temporary) else { return Err(error) };
-            note(format_args!("{error}; trying again"));
+            let Err(error) = self.attempt(&url, &mut content, limit, interrupted) else { return Ok(content) };
+            if content.len() > most_bytes {
+                (most_bytes, pauses) = (content.len(), RETRY_PAUSES.into_iter());
+            }
+            let Some((requested, usual)) = self.retry_after(&error).zip(pauses.next()) else { return Err(error) };
+            note(format_args!("{}: {error}; trying again", host_of(&url)));
             let failed = Instant::now();
-            while failed.elapsed() < pause && !interrupted.is_cancelled() {
+            while failed.elapsed() < requested.max(usual) {
+                if interrupted.is_cancelled() {
+                    return Err(FetchError::Interrupted);
+                }
                 std::thread::sleep(POLL_INTERVAL);
             }
         }
     }
 
-    /// A blocking read cannot be interrupted, so a thread does the reading. If it is abandoned, it ends with its next read.
-    fn attempt(&self, url: &str, limit: u64, interrupted: &CancellationToken) -> Result<Vec<u8>, Failure> {
-        let (request, (sender, chunks)) = (self.agent.get(url), mpsc::sync_channel(16));
-        let read = move |sender: &mpsc::SyncSender<_>| {
-            let mut body = request.call()?.into_body().into_with_config().limit(limit).reader();
-            // The first chunk is empty, and says that the response has begun.
-            let (mut buffer, mut length) = (vec![0; CHUNK_BYTES], 0);
-            while sender.send(Ok(Some(buffer[..length].to_vec()))).is_ok() {
-                length = body.read(&mut buffer)?;
-                if length == 0 {
-                    break;
-                }
-            }
-            Ok::<_, ureq::Error>(None)
-        };
-        std::thread::spawn(move || sender.send(read(&sender)));
-        let (mut content, mut last_chunk) = (Vec::new(), None::<Instant>);
-        while !interrupted.is_cancelled() {
-            match chunks.recv_timeout(POLL_INTERVAL) {
-                Ok(Ok(None)) => return Ok(content),
-                Ok(Ok(Some(chunk))) => {
-                    content.extend(chunk);
-                    last_chunk = Some(Instant::now());
-                }
-                Ok(Err(error)) if last_chunk.is_some() => return Err(Failure::Body { bytes: content.len(), error }),
-                Ok(Err(error)) => return Err(Failure::Request(error)),
-                Err(RecvTimeoutError::Timeout) if last_chunk.is_none_or(|last| last.elapsed() < STALL_TIMEOUT) => {}
-                Err(_) => return Err(Failure::Stalled { bytes: content.len() }),
+    /// Every attempt begins at the first URL, because the URL that GitHub redirects to expires.
+    fn attempt(&self, first: &Uri, content: &mut Vec<u8>, limit: u64, interrupted: &CancellationToken) -> Result<(), FetchError> {
+        let mut url = first.clone();
+        for _ in 0..=REDIRECTS_MAX {
+            match self.request(&url, content, limit, interrupted) {
+                Ok(None) => return Ok(()),
+                Ok(Some(next)) => url = next,
+                Err(error) if host_of(&url) == host_of(first) => return Err(error),
+                Err(error) => return Err(FetchError::Redirected { host: host_of(&url), error: Box::new(error) }),
             }
         }
-        Err(Failure::Interrupted)
+        Err(ureq::Error::TooManyRedirects.into())
     }
 
-    fn classify(&self, error: ureq::Error) -> FetchError {
-        match (certificate_error(&error), &self.proxy) {
+    /// Completes `content`, or returns the URL to ask instead.
+    fn request(&self, url: &Uri, content: &mut Vec<u8>, limit: u64, interrupted: &CancellationToken) -> Result<Option<Uri>, FetchError> {
+        check_encryption(url)?;
+        let (response, mut last_heard) = (self.get(url, content.len()), None::<Instant>);
+        while !interrupted.is_cancelled() {
+            match response.recv_timeout(POLL_INTERVAL) {
+                Ok(Ok(Received::Head(head))) => {
+                    self.has_responded.set(true);
+                    if let Some(next) = read_head(url, &head, content)? {
+                        return Ok(Some(next));
+                    }
+                }
+                Ok(Ok(Received::Chunk(chunk))) if (content.len() + chunk.len()) as u64 > limit => {
+                    return Err(ureq::Error::BodyExceedsLimit(limit).into());
+                }
+                Ok(Ok(Received::Chunk(chunk))) => content.extend(chunk),
+                Ok(Ok(Received::End)) => return Ok(None),
+                Ok(Err(error)) if last_heard.is_some() => return Err(FetchError::Cut { bytes: content.len(), error }),
+                Ok(Err(error)) => return Err(self.classify(url, error)),
+                Err(RecvTimeoutError::Timeout) if last_heard.is_none_or(|last| last.elapsed() < STALL_TIMEOUT) => continue,
+                Err(_) => return Err(FetchError::Stalled { bytes: content.len(), after: STALL_TIMEOUT }),
+            }
+            last_heard = Some(Instant::now());
+        }
+        Err(FetchError::Interrupted)
+    }
+
+    /// Asks for a file from a byte on. A blocking read cannot be interrupted, so a thread does the reading. If the receiver is dropped,
+    /// the thread ends with its next read.
+    fn get(&self, url: &Uri, first_byte: usize) -> mpsc::Receiver<Result<Received, ureq::Error>> {
+        let (mut request, (sender, response)) = (self.agent.get(url.clone()), mpsc::sync_channel(16));
+        if first_byte > 0 {
+            request = request.header(RANGE, format!("bytes={first_byte}-"));
+        }
+        let read = move |sender: &mpsc::SyncSender<Result<Received, ureq::Error>>| {
+            let (head, body) = request.call()?.into_parts();
+            let (mut body, mut buffer) = (body.into_reader(), vec![0; CHUNK_BYTES]);
+            let mut received = Received::Head(Box::new(head));
+            while sender.send(Ok(received)).is_ok() {
+                received = match body.read(&mut buffer)? {
+                    0 => break,
+                    length => Received::Chunk(buffer[..length].to_vec()),
+                };
+            }
+            Ok::<_, ureq::Error>(Received::End)
+        };
+        std::thread::spawn(move || sender.send(read(&sender)).is_ok());
+        response
+    }
+
+    /// Why a request got no response.
+    fn classify(&self, url: &Uri, error: ureq::Error) -> FetchError {
+        let proxy = self.proxy.as_ref().filter(|proxy| !proxy.is_no_proxy(url)).map(address_of);
+        match (certificate_error(&error), proxy) {
             (Some(CertificateError::UnknownIssuer | CertificateError::BadSignature), _) => {
                 FetchError::UntrustedCertificate { unread_roots: self.unread_roots.clone() }
             }
             (Some(other), _) => FetchError::RejectedCertificate(other.clone()),
-            (None, _) if matches!(error, ureq::Error::StatusCode(404)) => FetchError::NoVersion,
-            (None, Some(proxy)) => FetchError::HttpThroughProxy { proxy: proxy.clone(), error },
+            (None, Some(proxy)) => match proxy_status(&error) {
+                Some(status) => FetchError::ProxyStatus { proxy, host: host_of(url), status },
+                None => FetchError::HttpThroughProxy { proxy, error },
+            },
             (None, None) => FetchError::Http(error),
         }
     }
+
+    /// How long the server wants us to wait before the next attempt; `None` if another attempt would not help.
+    fn retry_after(&self, error: &FetchError) -> Option<Duration> {
+        let is_temporary = match error {
+            FetchError::Redirected { error, .. } => return self.retry_after(error),
+            // The status does not matter, because GitHub also limits rates with 403.
+            FetchError::Status { retry_after: Some(pause), .. } => return (*pause <= RETRY_AFTER_MAX).then_some(*pause),
+            FetchError::Status { status, .. } | FetchError::ProxyStatus { status, .. } => matches!(status, 408 | 429 | 500 | 502..=504),
+            FetchError::Cut { .. } | FetchError::Stalled { .. } => true,
+            FetchError::Http(error) | FetchError::HttpThroughProxy { error, .. } => {
+                is_dropped(error) || (self.has_responded.get() && is_unreachable(error))
+            }
+            _ => false,
+        };
+        is_temporary.then_some(Duration::ZERO)
+    }
 }
 
-/// Why one attempt at a download failed, with the bytes that it had received.
-enum Failure {
-    Interrupted,
-    Request(ureq::Error),
-    Body { bytes: usize, error: ureq::Error },
-    Stalled { bytes: usize },
+/// A part of a response.
+enum Received {
+    Head(Box<Parts>),
+    Chunk(Vec<u8>),
+    End,
 }
 
-fn is_temporary(error: &ureq::Error) -> bool {
+/// Prepares `content` for the body of a response, or returns the URL to ask instead.
+fn read_head(url: &Uri, head: &Parts, content: &mut Vec<u8>) -> Result<Option<Uri>, FetchError> {
+    let continues = header(&head.headers, &CONTENT_RANGE).is_some_and(|range| range.starts_with(&format!("bytes {}-", content.len())));
+    match head.status.as_u16() {
+        206 if continues => Ok(None),
+        // The server cannot send the rest, so it is asked for the whole file.
+        206 | 416 if !content.is_empty() => {
+            content.clear();
+            Ok(Some(url.clone()))
+        }
+        200 | 203 => {
+            content.clear();
+            Ok(None)
+        }
+        301..=303 | 307 | 308 => {
+            let target = |location: &str| Url::parse(&url.to_string()).ok()?.join(location).ok()?.as_str().parse::<Uri>().ok();
+            Ok(Some(header(&head.headers, &LOCATION).and_then(target).ok_or(ureq::Error::RedirectFailed)?))
+        }
+        404 => Err(FetchError::NoVersion),
+        status => Err(FetchError::Status { status, retry_after: requested_pause(&head.headers) }),
+    }
+}
+
+fn header<'headers>(headers: &'headers HeaderMap, name: &HeaderName) -> Option<&'headers str> {
+    headers.get(name)?.to_str().ok().map(str::trim)
+}
+
+/// `Retry-After` is a number of seconds or a date (RFC 9110, 10.2.3). A date is compared with the server's clock, because ours may differ.
+fn requested_pause(headers: &HeaderMap) -> Option<Duration> {
+    let date = |text: &str| DATE_FORMATS.iter().find_map(|format| NaiveDateTime::parse_from_str(text, format).ok());
+    let requested = header(headers, &RETRY_AFTER)?;
+    requested.parse().ok().map(Duration::from_secs).or_else(|| {
+        let now = header(headers, &DATE).and_then(date).unwrap_or_else(|| Utc::now().naive_utc());
+        Some((date(requested)? - now).to_std().unwrap_or_default())
+    })
+}
+
+/// The status with which a proxy has refused to connect. ureq reports it only as text: "proxy server responded 503/503".
+fn proxy_status(error: &ureq::Error) -> Option<u16> {
+    let ureq::Error::ConnectProxyFailed(reason) = error else { return None };
+    reason.split([' ', '/']).find_map(|word| word.parse().ok())
+}
+
+/// Whether the server or the proxy accepted the connection, and then did not respond.
+fn is_dropped(error: &ureq::Error) -> bool {
     match error {
-        ureq::Error::StatusCode(status) => matches!(status, 408 | 429 | 500 | 502..=504),
-        ureq::Error::Timeout(timeout) => *timeout == Timeout::RecvResponse,
+        ureq::Error::Timeout(Timeout::RecvResponse) | ureq::Error::ConnectProxyFailed(_) => true,
         ureq::Error::Io(error) => {
             matches!(
                 error.kind(),
@@ -171,6 +268,12 @@ fn is_temporary(error: &ureq::Error) -> bool {
 fn is_unreachable(error: &ureq::Error) -> bool {
     matches!(error, ureq::Error::Timeout(Timeout::Resolve | Timeout::Connect) | ureq::Error::HostNotFound | ureq::Error::ConnectionFailed)
         || (matches!(error, ureq::Error::Io(_)) && certificate_error(error).is_none())
+}
+
+/// The host and any port. The rest of a URL may contain a password or a token.
+fn host_of(url: &Uri) -> String {
+    let host = url.host().unwrap_or_default();
+    url.port_u16().map_or_else(|| host.to_owned(), |port| format!("{host}:{port}"))
 }
 
 fn address_of(proxy: &Proxy) -> String {
@@ -203,6 +306,10 @@ fn roots() -> (RootCerts, Option<String>) {
     (found.certs.iter().map(|root| Certificate::from_der(root).to_owned()).into(), unread)
 }
 
+fn check_encryption(url: &Uri) -> Result<(), FetchError> {
+    if url.scheme_str() == Some("https") || is_on_this_machine(url) { Ok(()) } else { Err(FetchError::Unencrypted) }
+}
+
 /// Whether a URL without encryption leads to this machine, where nobody is in between.
 fn is_on_this_machine(url: &Uri) -> bool {
     let host = url.host().unwrap_or_default();
@@ -219,27 +326,103 @@ mod tests {
 
     const WHOLE: &str = "200 OK\r\nContent-Length: 4\r\n\r\netcd";
     const CUT: &str = "200 OK\r\nContent-Length: 4\r\n\r\net";
-    const BUSY: &str = "503 Busy\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
+    const BUSY: &str = "503 Busy\r\nContent-Length: 0\r\n\r\n";
 
-    /// Downloads from a server that sends these responses, one on each connection. With `interrupts`, it presses Ctrl-C instead of closing.
-    fn download(responses: &'static [&'static str], interrupts: bool) -> Result<Vec<u8>, String> {
-        let (listener, interrupted) = (TcpListener::bind("127.0.0.1:0").unwrap(), CancellationToken::new());
-        let (url, ctrl_c) = (format!("http://{}", listener.local_addr().unwrap()), interrupted.clone());
-        let server = std::thread::spawn(move || {
-            let mut open = Vec::new();
-            for (response, stream) in responses.iter().zip(listener.incoming().map(Result::unwrap)) {
-                BufReader::new(&stream).lines().find(|line| line.as_ref().unwrap().is_empty());
-                write!(&stream, "HTTP/1.1 {response}").unwrap();
-                if interrupts {
+    /// Sends these responses, one on each connection. With `ctrl_c`, it presses Ctrl-C instead of closing. Returns its address, and each
+    /// request as it arrives.
+    fn serve(responses: &[&str], ctrl_c: Option<CancellationToken>) -> (String, mpsc::Receiver<String>) {
+        let (listener, (sender, requests)) = (TcpListener::bind("127.0.0.1:0").unwrap(), mpsc::channel());
+        let address = listener.local_addr().unwrap().to_string();
+        let responses: Vec<String> = responses.iter().map(|response| response.replacen("\r\n", "\r\nConnection: close\r\n", 1)).collect();
+        std::thread::spawn(move || {
+            for (response, mut stream) in responses.iter().zip(listener.incoming().map(Result::unwrap)) {
+                let request: Vec<String> =
+                    BufReader::new(&stream).lines().map(Result::unwrap).take_while(|line| !line.is_empty()).collect();
+                let _ = sender.send(request.join("\n").to_lowercase());
+                stream.write_all(format!("HTTP/1.1 {response}").as_bytes()).unwrap();
+                if let Some(ctrl_c) = &ctrl_c {
                     ctrl_c.cancel();
-                    open.push(stream);
+                    let _ = stream.read(&mut [0]);
                 }
             }
-            open
         });
-        let downloaded = Server::at(&url).unwrap().download(&url, 100, &interrupted);
-        server.join().unwrap();
-        downloaded.map_err(|error| error.to_string())
+        (address, requests)
+    }
+
+    fn download_from(address: &str, interrupted: &CancellationToken) -> Result<Vec<u8>, String> {
+        let url = format!("http://{address}/v1/file");
+        Server::at(&url).unwrap().download(&url, 100, interrupted).map_err(|error| error.to_string())
+    }
+
+    fn download(responses: &[&str], interrupts: bool) -> Result<Vec<u8>, String> {
+        let interrupted = CancellationToken::new();
+        download_from(&serve(responses, interrupts.then(|| interrupted.clone())).0, &interrupted)
+    }
+
+    fn empty(status: u16, header: &str) -> String {
+        format!("{status} X\r\n{header}\r\nContent-Length: 0\r\n\r\n")
+    }
+
+    #[test]
+    fn retry_after_is_obeyed_unless_it_is_too_long() {
+        let began = Instant::now();
+        assert_eq!(download(&[&empty(403, "Retry-After: 2"), WHOLE], false), Ok(b"etcd".to_vec()));
+        assert!(began.elapsed() >= Duration::from_secs(2));
+        let error = download(&[&empty(429, "Retry-After: 3600"), WHOLE], false).unwrap_err();
+        assert_eq!(error, "the server responded with status 429, and asks to wait 3,600 s");
+        assert_eq!(download(&[&empty(503, "Retry-After: 60"), WHOLE], true).unwrap_err(), "the download was interrupted");
+    }
+
+    #[test]
+    fn a_date_in_retry_after_is_compared_with_the_servers_clock() {
+        for (requested, seconds) in [
+            ("Sun, 06 Nov 1994 08:49:37 GMT", Some(7)),
+            ("Sunday, 06-Nov-94 08:49:37 GMT", Some(7)),
+            ("Sun Nov  6 08:49:37 1994", Some(7)),
+            ("Sun, 06 Nov 1994 08:00:00 GMT", Some(0)),
+            ("soon", None),
+        ] {
+            let headers = [(DATE, "Sun, 06 Nov 1994 08:49:30 GMT"), (RETRY_AFTER, requested)];
+            let headers: HeaderMap = headers.into_iter().map(|(name, value)| (name, ureq::http::HeaderValue::from_static(value))).collect();
+            assert_eq!(requested_pause(&headers), seconds.map(Duration::from_secs), "{requested}");
+        }
+    }
+
+    #[test]
+    fn a_cut_download_is_continued_as_long_as_it_gets_further() {
+        let part = |from: usize| format!("206 Part\r\nContent-Range: bytes {from}-4/5\r\nContent-Length: {}\r\n\r\n{from}", 5 - from);
+        let (address, requests) = serve(&["200 OK\r\nContent-Length: 5\r\n\r\n0", &part(1), &part(2), &part(3), &part(4)], None);
+        assert_eq!(download_from(&address, &CancellationToken::new()), Ok(b"01234".to_vec()));
+        assert!(requests.try_iter().last().unwrap().contains("range: bytes=4-"));
+        assert_eq!(download(&[CUT, &part(4), WHOLE], false), Ok(b"etcd".to_vec()), "another part than the one that was asked for");
+    }
+
+    #[test]
+    fn a_failure_after_a_redirect_names_the_host_but_not_the_token() {
+        let (second, requests) = serve(&[BUSY, &empty(307, "Location: ../moved"), WHOLE, &empty(403, "Server: x")], None);
+        let redirect = empty(302, &format!("Location: http://{second}/assets/1?token=secret"));
+        assert_eq!(download(&[&redirect, &redirect], false), Ok(b"etcd".to_vec()));
+        assert!(requests.try_iter().last().unwrap().starts_with("get /moved "));
+        let error = download(&[&redirect], false).unwrap_err();
+        assert_eq!(error, format!("after a redirect to {second}, the server responded with status 403"));
+        assert!(download(&[empty(302, "Location: /").as_str(); 11], false).unwrap_err().contains("too many redirects"));
+    }
+
+    #[test]
+    fn a_busy_proxy_is_asked_again_and_a_refusal_names_the_host() {
+        let (address, requests) = serve(&[BUSY, &empty(403, "Server: x")], None);
+        let (proxy, url) = (Some(Proxy::new(&format!("http://{address}")).unwrap()), "https://127.0.0.1:1/file");
+        let agent = Agent::config_builder().proxy(proxy.clone()).build().into();
+        let server = Server { agent, proxy, unread_roots: None, has_responded: Cell::new(false) };
+        let error = server.download(url, 100, &CancellationToken::new()).unwrap_err().to_string();
+        assert!(error.ends_with("status 403; it must allow connections to 127.0.0.1:1"), "{error}");
+        assert_eq!(requests.try_iter().count(), 2);
+    }
+
+    #[test]
+    fn a_file_beyond_the_limit_is_rejected() {
+        let error = download(&[&format!("200 OK\r\nContent-Length: 101\r\n\r\n{}", "x".repeat(101))], false).unwrap_err();
+        assert!(error.contains("limit"), "{error}");
     }
 
     #[test]

@@ -116,6 +116,16 @@ pub(super) enum FetchError {
     Http(#[from] ureq::Error),
     #[error("the download through the proxy {proxy} failed: {}; check HTTPS_PROXY and NO_PROXY", http_reason(error))]
     HttpThroughProxy { proxy: String, error: ureq::Error },
+    #[error("the download through the proxy {proxy} failed, because it responded with status {status}; {}", proxy_advice(*status, host))]
+    ProxyStatus { proxy: String, host: String, status: u16 },
+    #[error(
+        "the server responded with status {status}{}",
+        retry_after.map(|pause| format!(", and asks to wait {} s", count(pause.as_secs()))).unwrap_or_default()
+    )]
+    Status { status: u16, retry_after: Option<Duration> },
+    /// The error is that of another host than the one that was asked first.
+    #[error("after a redirect to {host}, {error}")]
+    Redirected { host: String, error: Box<FetchError> },
     #[error("the download broke off after {} bytes: {}", count(*bytes as u64), http_reason(error))]
     Cut { bytes: usize, error: ureq::Error },
     #[error("the server sent nothing for {} s, after {} bytes", after.as_secs(), count(*bytes as u64))]
@@ -131,6 +141,15 @@ pub(super) enum FetchError {
     /// The file that it provided is not usable.
     #[error(transparent)]
     Unusable(#[from] ReleaseError),
+}
+
+fn proxy_advice(status: u16, host: &str) -> String {
+    match status {
+        403 => format!("it must allow connections to {host}"),
+        407 => "check the user and the password in HTTPS_PROXY".to_owned(),
+        429 | 500.. => format!("it is busy or cannot reach {host}"),
+        _ => "check HTTPS_PROXY and NO_PROXY".to_owned(),
+    }
 }
 
 fn http_reason(error: &ureq::Error) -> String {
