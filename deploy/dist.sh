@@ -35,7 +35,10 @@ cp -R reports/README.md reports/example reports/hot-ticket "$root/reports"
 "$binary" man "$root/man/man1" >/dev/null
 
 # Neither the time nor the user who packs is in the archive.
-epoch=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || echo 0)}
+if ! epoch=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}; then
+    echo "warning: the date of the commit is unknown, so the files are dated 1970. To choose a date, set SOURCE_DATE_EPOCH." >&2
+    epoch=0
+fi
 tar --create --directory="$work" --sort=name --mtime="@$epoch" --owner=0 --group=0 --numeric-owner --mode=go=rX,u+rw,a-s "$name" |
     gzip -n >"$out/$name.tar.gz"
 (cd "$out" && sha256sum "$name.tar.gz" >SHA256SUMS)

@@ -4,7 +4,7 @@
 # CI system: what is installed already is not installed again.
 #
 #   deploy/ci/install.sh DIR
-#   deploy/ci/install.sh --fingerprint   prints a hash of all that is built, for the key of that cache
+#   deploy/ci/install.sh --fingerprint   prints a hash of the sources and the system, for the key of that cache
 set -euo pipefail
 
 if [ $# -ne 1 ]; then
@@ -13,7 +13,9 @@ if [ $# -ne 1 ]; then
 fi
 source=$(dirname "$0")/../..
 sums=$(cd "$source" && find Cargo.toml Cargo.lock src crates scenarios deploy/ci -type f -print0 | LC_ALL=C sort -z | xargs -0 sha256sum)
-fingerprint=$(sha256sum <<<"$sums ${TICKETCD_RELEASE_URL:-}" | cut -c1-32)
+# A binary that was compiled on a newer system does not start on an older one, so each system needs its own cache.
+system="${ImageOS:-} $(getconf GNU_LIBC_VERSION 2>/dev/null || true)"
+fingerprint=$(sha256sum <<<"$sums $system ${TICKETCD_RELEASE_URL:-}" | cut -c1-32)
 if [ "$1" = --fingerprint ]; then
     echo "$fingerprint"
     exit
@@ -30,16 +32,20 @@ trap 'rm -rf "$work"' EXIT
 
 # Saves a file of the release, and returns false if the server does not have it. Any other failure ends the step: compiling would hide it.
 download() {
-    local status
+    local response host is_complete=true
     # By itself, --retry does not cover a connection that is cut. curl has the other flag since 7.71.
     local retry=(--retry 3)
     if curl --retry-all-errors --version >/dev/null 2>&1; then retry+=(--retry-all-errors); fi
-    status=$(curl --silent --show-error --location "${retry[@]}" --speed-limit 1 --speed-time 20 --max-time 300 \
-        --output "$work/$1" --write-out '%{http_code}' "$release/$1") || exit 6
-    case $status in
-    200) ;;
-    404) return 1 ;;
-    *) fail "cannot download $1: the server answered $status. Check TICKETCD_RELEASE_URL." ;;
+    # There is no deadline, so that a slow download can finish. Only a silent server ends it.
+    response=$(curl --silent --show-error --location "${retry[@]}" --connect-timeout 20 --speed-limit 1 --speed-time 20 \
+        --output "$work/$1" --write-out '%{http_code} %{url_effective}' "$release/$1") || is_complete=false
+    # GitHub redirects to a second host. The rest of the URL may contain a password or a token.
+    host=$(sed -E 's|^[^/]*//([^/@]*@)?([^/?]*).*|\2|' <<<"$response")
+    $is_complete || fail "cannot download $1 from $host. Check that this machine may connect to that host."
+    case $response in
+    200*) ;;
+    404*) return 1 ;;
+    *) fail "cannot download $1: $host responded with status ${response%% *}. Check TICKETCD_RELEASE_URL." ;;
     esac
 }
 

@@ -200,6 +200,49 @@ fn every_job_of_a_matrix_gets_an_artifact_name_that_github_accepts() {
 }
 
 #[test]
+fn a_pinned_commit_gets_the_release_of_its_tag_and_each_system_has_its_own_cache() {
+    let naming = commands(&template("deploy/ci/github/action.yml")).remove(0);
+    let job = Job::new();
+    let history = "git init --quiet owner/ticketcd && cd owner/ticketcd && git config user.name t && git config user.email t@localhost
+        commit() { git commit --quiet --allow-empty -m next && git rev-parse HEAD; }
+        commit && git tag v0 && git tag v0.1.0 && commit && git tag -a -m next v0.2.0 && commit";
+    let commits = String::from_utf8(job.shell(history, &[]).stdout).unwrap();
+    let [light, annotated, untagged] = commits.lines().collect::<Vec<_>>()[..] else { panic!("{commits}") };
+    let output = |name: &str, reference: &str, image: &str| {
+        let server = job.directory.path().to_str().unwrap();
+        let variables =
+            [("GITHUB_SERVER_URL", server), ("ACTION_REPOSITORY", "owner/ticketcd"), ("ACTION_REF", reference), ("ImageOS", image)];
+        let named = job.shell(&naming, &variables);
+        assert!(named.status.success(), "{named:?}");
+        fs::read_to_string(job.at("output")).unwrap().lines().rev().find_map(|line| line.strip_prefix(name)).unwrap().to_owned()
+    };
+    for (reference, tag) in [("v0.1.0", "v0.1.0"), (light, "v0.1.0"), (annotated, "v0.2.0"), (untagged, "")] {
+        assert_eq!(output("release=", reference, "").rsplit("/releases/download/").next(), Some(tag), "{reference}");
+    }
+    assert_ne!(output("fingerprint=", "v0.1.0", "ubuntu22"), output("fingerprint=", "v0.1.0", "ubuntu24"));
+}
+
+#[test]
+fn every_action_that_we_use_is_pinned_to_a_commit() {
+    let text = template("deploy/ci/github/action.yml") + &template(".github/workflows/release.yml");
+    let references: Vec<&str> = text.lines().filter_map(|line| line.split_once("uses: ")?.1.split(['@', ' ']).nth(1)).collect();
+    let is_commit = |reference: &&str| reference.len() == 40 && reference.bytes().all(|digit| digit.is_ascii_hexdigit());
+    assert!(!references.is_empty() && references.iter().all(is_commit), "{references:?}");
+}
+
+#[test]
+fn a_release_gets_its_archives_whether_or_not_it_exists_already() {
+    let publish = commands(&template(".github/workflows/release.yml")).pop().unwrap();
+    let job = Job::new();
+    fs::write(job.at("a.tar.gz"), "").unwrap();
+    for (exists, expected) in [("true", "release upload v1 --clobber "), ("false", "release create v1 ")] {
+        let gh = format!("gh() {{ if [ $2 = view ]; then {exists}; else echo \"$*\"; fi; }}");
+        let called = String::from_utf8(job.shell(&format!("{gh}\n{publish}"), &[("GITHUB_REF_NAME", "v1")]).stdout).unwrap();
+        assert!(called.starts_with(expected) && called.ends_with("./a.tar.gz SHA256SUMS\n"), "{called}");
+    }
+}
+
+#[test]
 fn the_images_have_the_oldest_rust_that_is_supported_and_build_with_it() {
     for path in ["deploy/Containerfile", "deploy/ci/gitlab.yml", ".github/workflows/release.yml"] {
         let text = template(path);

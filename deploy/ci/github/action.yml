@@ -17,7 +17,7 @@ inputs:
     description: Name of the artifact with the run directory. By default one that no other job or step has.
     default: ""
   release-url:
-    description: The folder with ticketcd's archives and their SHA256SUMS. By default the release of the tag that the action is used at.
+    description: The folder with ticketcd's archives and their SHA256SUMS. By default the release of the tag or commit that the action is used at.
     default: ""
 outputs:
   artifact:
@@ -28,6 +28,7 @@ outputs:
     value: ${{ inputs.out }}/report.html
 runs:
   using: composite
+  # A policy that requires actions to be pinned to commits also applies to these steps.
   steps:
     # The sources are beside this file, in whatever repository the job is.
     - name: Name the release, the cache and the artifact
@@ -44,12 +45,19 @@ runs:
       run: |
         unique="ticketcd-${SCENARIO##*/}-${TICKETCD_ETCD##*/}-$(od -An -N4 -tx4 /dev/urandom | tr -d ' ')"
         artifact=$(printf %s "${ARTIFACT:-$unique}" | tr '"\\/:<>|*?\r\n' -)
-        release=${RELEASE_URL:-${ACTION_REF:+$GITHUB_SERVER_URL/$ACTION_REPOSITORY/releases/download/$ACTION_REF}}
+        tag=$ACTION_REF
+        # Releases are filed under their tags, so look up the tag of a pinned commit. An annotated tag lists its commit as TAG^{}.
+        if [[ -z $RELEASE_URL && $ACTION_REF =~ ^[0-9a-f]{40}$ ]]; then
+          tags=$(GIT_TERMINAL_PROMPT=0 git ls-remote --tags "$GITHUB_SERVER_URL/$ACTION_REPOSITORY" 'v*') || true
+          tag=$(sed -n "s|^${ACTION_REF}[[:space:]]*refs/tags/\([^^]*\).*|\1|p" <<<"$tags" | sort -V | tail -n 1)
+          [ -n "$tag" ] || echo "::notice::No version tag was found for the commit $ACTION_REF. Set release-url to avoid compiling ticketcd."
+        fi
+        release=${RELEASE_URL:-${tag:+$GITHUB_SERVER_URL/$ACTION_REPOSITORY/releases/download/$tag}}
         fingerprint=$(TICKETCD_RELEASE_URL=$release "$GITHUB_ACTION_PATH/../install.sh" --fingerprint)
         printf 'artifact=%s\nrelease=%s\nfingerprint=%s\n' "$artifact" "$release" "$fingerprint" >> "$GITHUB_OUTPUT"
     - name: Restore ticketcd
       id: restore
-      uses: actions/cache/restore@v5
+      uses: actions/cache/restore@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
       with:
         path: ~/.ticketcd
         key: ticketcd-${{ runner.os }}-${{ runner.arch }}-${{ steps.names.outputs.fingerprint }}
@@ -63,13 +71,13 @@ runs:
     # Before the run, so that a job that fails has filled the cache too.
     - name: Save ticketcd
       if: steps.restore.outputs.cache-hit != 'true'
-      uses: actions/cache/save@v5
+      uses: actions/cache/save@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
       with:
         path: ~/.ticketcd
         key: ${{ steps.restore.outputs.cache-primary-key }}
     - name: Cache etcd
       if: ${{ !contains(inputs.etcd, '/') }}
-      uses: actions/cache@v5
+      uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
       with:
         path: ${{ env.TICKETCD_CACHE || '~/.cache/ticketcd' }}/etcd
         # GitHub never updates a cache, and what `latest` means changes with ticketcd.
@@ -86,8 +94,9 @@ runs:
         read -r -a flags <<<"${FLAGS//$'\n'/ }"
         "$GITHUB_ACTION_PATH/../run.sh" "$SCENARIO" "${flags[@]}"
     - name: Keep the run
-      if: always()
-      uses: actions/upload-artifact@v6
+      # upload-artifact does not support GitHub Enterprise Server, where it would fail a run that has passed.
+      if: always() && (github.server_url == 'https://github.com' || endsWith(github.server_url, '.ghe.com'))
+      uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
       with:
         name: ${{ steps.names.outputs.artifact }}
         path: ${{ inputs.out }}
