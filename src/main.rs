@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use nix::sys::resource::{Resource, getrlimit, rlim_t, setrlimit};
 use ticketcd::allocator::Allocator;
-use ticketcd::cli::Cli;
+use ticketcd::cli::{Cli, Exit};
 use ticketcd_base::printable;
 use ticketcd_base::terminal::{Screen, is_coloured, note};
 use tracing_subscriber::filter::{LevelFilter, Targets};
@@ -15,9 +15,6 @@ use tracing_subscriber::util::SubscriberInitExt;
 /// Thousands of buyers make many small allocations on few threads.
 #[global_allocator]
 static ALLOCATOR: Allocator = Allocator;
-
-/// clap's own exit code for a wrong command line is 2, which here means "unknown".
-const EXIT_USAGE: u8 = 64;
 
 /// Enough for any load. A hard limit may be a billion, and programs that inherit it may try to close every descriptor below it.
 const OPEN_FILES_WANTED: rlim_t = 1 << 16;
@@ -39,7 +36,8 @@ fn main() -> ExitCode {
                 shown => shown.into_owned(),
             };
             note(Screen::of_stderr().message(message.trim_end()));
-            return EXIT_USAGE.into();
+            // clap's own exit code for a wrong command line is 2, which here means "unknown".
+            return Exit::USAGE.0.into();
         }
     };
     log_to_standard_error();

@@ -109,7 +109,7 @@ impl Shop {
         listing.iter().flat_map(|listing| &listing.remarks).for_each(|remark| note_wrapped(&format!("note: {remark}")));
         let catalogue = self.catalogue.clone().map(|path| CatalogueFile { path, listing });
         let spec = types::Dataset { users, catalogue, events, ticket_types, stock, price, ..types::Dataset::default() };
-        Dataset::generate(&spec, seed, keys).map_err(failure)
+        Dataset::generate(&spec, seed, keys).map_err(Failure::from)
     }
 }
 
@@ -165,7 +165,7 @@ pub(super) async fn execute(command: Command) -> Result<Exit, Failure> {
             note(format_args!("ticketcd: {interrupted}"));
             Ok(Exit::INTERRUPTED)
         }
-        Err(error) => Err(failure(error)),
+        Err(error) => Err(error.into()),
     }
 }
 
@@ -249,13 +249,6 @@ async fn target(connection: &Connection, stop: CancellationToken) -> Result<Targ
     let retry_timeout = connection.limit(COMMAND_TIMEOUT).0.mul_f64(0.5).min(dataset::RETRY_TIMEOUT);
     let timeout = TIMEOUT.min(retry_timeout);
     Ok(Target { clients: connection.connect().await?, sink: Sink::discarding(), timeout, retry_timeout, stop })
-}
-
-fn failure(error: DatasetError) -> Failure {
-    match error {
-        DatasetError::Unsuitable(_) | DatasetError::NoPrefix => Failure::usage(error),
-        _ => Failure::not_executed(error),
-    }
 }
 
 /// How often a line is printed when standard error is not a terminal.

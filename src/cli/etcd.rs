@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use ticketcd_base::terminal::{Screen, Table, note};
 use ticketcd_judge::known_bugs::outdated_table_remark;
-use ticketcd_testbed::release::{self, BuildState, Installed, ReleaseError, VerifiedBuild};
+use ticketcd_testbed::release::{self, BuildState, Installed, VerifiedBuild};
 
 use super::{Exit, Failure, block_on, interruptible, note_wrapped, print, print_as};
 use crate::tasks::blocking;
@@ -127,10 +127,4 @@ fn bugs(installed: &[Installed], screen: Screen) -> String {
     let remark = installed.iter().find_map(|etcd| outdated_table_remark(&etcd.version.to_string()));
     text.extend(remark.map(|remark| format!("\n{}", screen.message(&remark))));
     if text.is_empty() { text } else { format!("{text}\n") }
-}
-
-impl From<ReleaseError> for Failure {
-    fn from(error: ReleaseError) -> Self {
-        if error.is_usage() { Self::usage(error) } else { Self::not_executed(error) }
-    }
 }

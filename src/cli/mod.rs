@@ -14,6 +14,7 @@ mod etcd;
 mod etcd_config;
 mod exec;
 mod exit;
+mod failure;
 mod grade;
 mod heal;
 mod help;
@@ -54,12 +55,12 @@ use std::pin::Pin;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use nix::sys::stat::{Mode, umask};
-use ticketcd_testbed::release::installation_was_cut_short;
 use tokio_util::sync::CancellationToken;
 
-pub use exit::{Exit, Failure};
+pub use exit::Exit;
+pub use failure::Failure;
 
-use exit::cannot;
+use failure::cannot;
 use output::{cannot_write, note_wrapped, print, print_as, print_json, shown, to_json};
 use ticketcd_base::terminal::Screen;
 use ticketcd_client::etcd::variables;
@@ -241,10 +242,7 @@ impl Cli {
             umask(Mode::S_IRWXG | Mode::S_IRWXO);
         }
         set_cloexec();
-        exit::guarded(|| self.dispatch()).map_err(|failure| match failure {
-            Failure::Usage(text) | Failure::NotCarriedOut(text) if installation_was_cut_short() => Failure::Interrupted(text),
-            failure => failure,
-        })
+        failure::guarded(|| self.dispatch())
     }
 
     fn dispatch(self) -> Result<Exit, Failure> {

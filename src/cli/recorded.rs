@@ -61,13 +61,8 @@ fn ask(source: &Path, actions: &[&str], consent: Consent) -> Result<(), Failure>
 }
 
 fn failure(source: &Path, error: InputError) -> Failure {
-    let message = format!("cannot repeat {}: {error}", source.display());
     match error {
         InputError::Scenario(error) => error.into(),
-        InputError::UnknownEtcd { .. } | InputError::NoEtcd { .. } => {
-            Failure::NotCarriedOut(format!("{message}\nTo choose the etcd yourself, use `ticketcd rerun --etcd VERSION|PATH`."))
-        }
-        InputError::Unwritable { .. } | InputError::Cache(_) => Failure::NotCarriedOut(message),
-        _ => Failure::Usage(message),
+        error => Failure::Repeat { directory: source.to_owned(), error: Box::new(error) },
     }
 }

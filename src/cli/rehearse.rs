@@ -66,8 +66,7 @@ pub(super) struct Args {
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let (from, to, back) = (args.from.clone(), args.to.clone(), args.back);
     // It may install a release.
-    let path = blocking(move || upgrade_path(&from, &to, back)).await?;
-    let path = path.map_err(|error| if error.is_usage() { Failure::usage(error) } else { Failure::not_executed(error) })?;
+    let path = blocking(move || upgrade_path(&from, &to, back)).await??;
     path.warnings.iter().for_each(|warning| note_wrapped(&format!("warning: {warning}")));
     let scenario = scenario_of(&args, &path)?;
     let way: Vec<String> = path.releases.iter().map(|etcd| etcd.version.to_string()).collect();

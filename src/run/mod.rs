@@ -156,7 +156,7 @@ async fn prepare(run: &mut PlannedRun, pods: Option<RunPods>) -> Result<Prepared
     // No other testbed replaces a member's etcd.
     if wanted.backend == Backend::Local {
         let plan = run.plan.clone();
-        later = blocking(move || fault::replacements(&plan)).await?.map_err(|error| RunError::Refused(error.to_string()))?;
+        later = blocking(move || fault::replacements(&plan)).await?.map_err(|error| RunError::Releases(error.into()))?;
     }
     let prepared = blocking(move || Prepared::with(&wanted, &Provided { later, pods })).await??;
     let mut pinned = scenario.cluster.clone();
@@ -188,7 +188,7 @@ async fn check_releases(run: &PlannedRun, prepared: &Prepared) -> Result<(), Run
         return Ok(());
     }
     let checked = blocking(move || fault::check_releases(&plan, &versions)).await?;
-    checked.map_err(|error| RunError::Refused(error.to_string()))
+    checked.map_err(|error| RunError::Releases(error.into()))
 }
 
 /// A run that was started, and has a record however it went on.
@@ -231,7 +231,7 @@ async fn record(
     run.check_capabilities(&prepared.capabilities())?;
     check_releases(&run, &prepared).await?;
     let (plan, cluster) = (run.plan.clone(), run.options.scenario.cluster.clone());
-    blocking(move || fault::prepare_restores(&plan, &cluster)).await?.map_err(|error| RunError::Refused(error.to_string()))?;
+    blocking(move || fault::prepare_restores(&plan, &cluster)).await?.map_err(|error| RunError::Restore(error.into()))?;
     let guard = Guard::admit(&run, &prepared, &keys)?;
     if let Some(guard) = &guard {
         note(Preflight::inspect(&run, &prepared, guard).await?.render(Screen::of_stderr()).trim_end());

@@ -14,7 +14,7 @@ use ticketcd_history::io_reason;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::run_info::{Detours, FORMAT_VERSION, Profile, RunInfo, TestbedInfo, WorkloadKind};
 use ticketcd_model::Keyspace;
-use ticketcd_testbed::fault::{Plan, UnavailableFault};
+use ticketcd_testbed::fault::{Plan, ReleaseOrderError, RestoreError, UnavailableFault};
 use ticketcd_testbed::testbed::{Capability, MissingCapability, Prepared, TestbedError};
 use tokio::task::JoinError;
 use tokio_util::sync::CancellationToken;
@@ -45,6 +45,12 @@ pub enum RunError {
     /// The testbed cannot be prepared: there is no etcd to run.
     #[error("{0}")]
     Testbed(#[from] TestbedError),
+    /// The members cannot run the releases of the plan.
+    #[error(transparent)]
+    Releases(Box<ReleaseOrderError>),
+    /// The restores of the plan lack their tool.
+    #[error(transparent)]
+    Restore(Box<RestoreError>),
     /// The testbed cannot inject a fault of the plan.
     #[error("{fault}. Skip what the cluster does not allow with --skip-unavailable-faults{remedy}", remedy = what_allows(.fault, *.has_pods))]
     Unavailable { fault: UnavailableFault, has_pods: bool },

@@ -109,6 +109,7 @@ impl From<RunError> for Failed {
         let text = error.to_string();
         match error {
             RunError::Unavailable { .. } | RunError::NotAllowed(_) | RunError::Refused(_) => Self::Refused(text),
+            RunError::Releases(_) | RunError::Restore(_) => Self::Refused(text),
             RunError::Testbed(TestbedError::Kubernetes(error)) if error.is_rejection() => Self::Refused(text),
             RunError::Internal(_) => Self::Internal(text),
             _ => Self::NotCarriedOut(text),

@@ -49,7 +49,7 @@ pub use link_set::{Direction, LinkSet, Pair};
 pub use links::isolating;
 pub use membership::{grow, make_leader};
 pub use plan::{Follows, Plan, PlannedFault, UnavailableFault, trigger_available};
-pub use release_order::{check_releases, replacements};
+pub use release_order::{ReleaseOrderError, check_releases, replacements};
 pub use restore::{RestoreError, prepare_restores};
 pub use settings::Scope;
 pub use table::*;

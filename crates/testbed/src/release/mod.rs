@@ -5,7 +5,6 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::sync::LazyLock;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use ticketcd_history::io_reason;
 use tokio_util::sync::CancellationToken;
@@ -45,16 +44,10 @@ pub use versions::known_bad;
 const BASE_URL: &str = "https://github.com/etcd-io/etcd/releases/download";
 
 static INTERRUPTED: LazyLock<CancellationToken> = LazyLock::new(CancellationToken::new);
-static WAS_CUT_SHORT: AtomicBool = AtomicBool::new(false);
 
 /// Ends the downloads and builds of this process, now and later. Any [`resolve`] may start one, so call this at Ctrl-C.
 pub fn interrupt_installations() {
     INTERRUPTED.cancel();
-}
-
-/// Whether an installation has failed because it was interrupted. Its error may reach the user inside many others.
-pub fn installation_was_cut_short() -> bool {
-    WAS_CUT_SHORT.load(Ordering::Relaxed)
 }
 
 /// Where etcd is looked for and installed.
@@ -94,11 +87,7 @@ impl Environment {
 
     /// The error of an installation that no source completed. After Ctrl-C, the sources are not to blame.
     fn failure(&self, error: ReleaseError) -> ReleaseError {
-        if !self.interrupted.is_cancelled() {
-            return error;
-        }
-        WAS_CUT_SHORT.store(true, Ordering::Relaxed);
-        ReleaseError::Interrupted
+        if self.interrupted.is_cancelled() { ReleaseError::Interrupted } else { error }
     }
 
     /// The files of this name on `$PATH`, whether they are there or not. An empty entry means the working directory, from which nothing is
