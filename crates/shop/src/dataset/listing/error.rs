@@ -115,6 +115,8 @@ pub enum RowProblem {
     CommentedOut,
     #[error("the {0} is empty; fill it in (in every row, if cells were merged), or delete the row")]
     Empty(Column),
+    #[error("the quantity is merged with that of row {0}; unmerge the cells, and give each row its own number of tickets")]
+    MergedQuantity(usize),
     #[error("a catalogue can have at most {} events; remove the rest", count(EVENTS_MAX as u64))]
     TooManyEvents,
 }

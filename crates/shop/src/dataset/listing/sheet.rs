@@ -46,6 +46,15 @@ pub(super) struct Record<'text> {
     pub(super) written: &'text str,
     /// The positions of a workbook's error cells, and of its formulas without a result.
     pub(super) broken: Vec<usize>,
+    /// The cells of a workbook that are merged with one in an earlier row, by position.
+    pub(super) merged: BTreeMap<usize, MergedCell>,
+}
+
+/// A workbook stores the value of merged cells only in the first of them.
+#[derive(Clone)]
+pub(super) struct MergedCell {
+    pub(super) first_row: usize,
+    pub(super) text: String,
 }
 
 impl Sheet {
@@ -79,9 +88,21 @@ impl Sheet {
                 record.check_shape(&header, separator.into()).map_err(|problem| problem.at(record.number))?;
             }
             let cells = header.positions.iter().filter_map(|(column, position)| Some((*column, record.cells.get(*position)?.clone())));
-            let row = Row { number: record.number, cells: cells.collect() };
-            if record.is_comment() || row.is_decoration(&header) {
+            let mut row = Row { number: record.number, cells: cells.collect() };
+            let was_decoration = row.is_decoration(&header);
+            // A heading that is two rows high is no value.
+            let merged = |column: Column| record.merged.get(header.positions.get(&column)?).filter(|cell| cell.first_row > header_row);
+            for (column, text) in &mut row.cells {
+                if let Some(cell) = merged(*column) {
+                    // A merged quantity is ambiguous: each row may have that many tickets, or the rows may divide them.
+                    *text = if *column == Column::Quantity { String::new() } else { cell.text.clone() };
+                }
+            }
+            // Merged cells can complete a row, but they don't turn a subtotal or a note into an error.
+            if record.is_comment() || (was_decoration && (row.is_decoration(&header) || row.check(&header).is_err())) {
                 skipped.push(row.number);
+            } else if let Some(cell) = merged(Column::Quantity) {
+                return Err(RowProblem::MergedQuantity(cell.first_row).at(row.number));
             } else if record.written.strip_prefix('#').is_some_and(|rest| !rest.starts_with(char::is_numeric)) {
                 return Err(RowProblem::CommentedOut.at(row.number));
             } else if let Some((column, _)) = header.positions.iter().find(|(_, position)| record.broken.contains(position)) {
@@ -161,7 +182,7 @@ fn records(text: &str, separator: u8) -> impl Iterator<Item = Record<'_>> {
         // The reader skips empty lines, but a spreadsheet counts them.
         let written = consumed.trim_start_matches('\n');
         number += consumed.len() - written.len() + 1;
-        Some(Record { number, cells: record.iter().map(tidy).collect(), written, broken: Vec::new() })
+        Some(Record { number, cells: record.iter().map(tidy).collect(), written, broken: Vec::new(), merged: BTreeMap::new() })
     });
     all.filter(|record| record.cells.iter().any(|cell| !cell.is_empty()))
 }

@@ -124,7 +124,8 @@ fn workbook(properties: &str, sheets: &[(&str, &str)]) -> Vec<u8> {
     for (id, (state, rows)) in sheets.iter().enumerate() {
         list += &format!("<sheet name='S{id}' state='{state}' r:id='r{id}'/>");
         links += &format!("<Relationship Id='r{id}' Type='{SCHEMA}/worksheet' Target='worksheets/{id}.xml'/>");
-        add(&format!("xl/worksheets/{id}.xml"), &format!("<worksheet><sheetData>{rows}</sheetData></worksheet>"));
+        let (rows, merged) = rows.split_at(rows.find("<mergeCells>").unwrap_or(rows.len()));
+        add(&format!("xl/worksheets/{id}.xml"), &format!("<worksheet><sheetData>{rows}</sheetData>{merged}</worksheet>"));
     }
     let root = format!("<Relationship Id='r' Type='{SCHEMA}/officeDocument' Target='xl/workbook.xml'/>");
     add("_rels/.rels", &format!("<Relationships>{root}</Relationships>"));
@@ -154,6 +155,28 @@ fn cells_of_a_workbook_are_read_by_their_type() {
         assert_says(xlsx(false, &[("visible", &table(cells))]), expected);
     }
     assert_says(xlsx(true, &[("visible", &table(dated))]), "4 May 2031 20:00");
+}
+
+#[test]
+fn a_merged_cell_counts_for_each_of_its_rows() {
+    let file = |second: &str, ranges: &str| {
+        let rows = row(1, "event|type|price|quantity|venue") + &row(2, "Jazz|Seat|5|10|Hall") + &row(3, &second.replace('_', "<c/>"));
+        let ranges: String = ranges.split(' ').map(|range| format!("<mergeCell ref='{range}'/>")).collect();
+        xlsx(false, &[("visible", &format!("{rows}<mergeCells>{ranges}</mergeCells>"))])
+    };
+    for second in ["Slam|Seat|8|90", "Slam|Seat|8|90|Hidden"] {
+        assert_eq!(parse(file(second, "E2:E3")).unwrap().events[1].location.as_deref(), Some("Hall"));
+    }
+    for (second, ranges, expected) in [
+        ("_|Box|_|20", "A2:A3 C2:C3", "row 3: 20 \"Box\" at 5.00 for Jazz"),
+        ("_|_|_|20|Club", "A2:A3 B2:B3 C2:C3", "row 3: 20 \"Seat\" at 5.00 for Jazz"),
+        ("Jazz|Box|8", "D2:D3", "row 3: the quantity is merged with that of row 2"),
+        ("_|_|_|10", "A2:A3", "row 3 of the catalogue is skipped"),
+        ("_|_|_|_|_|a note", "A2:A3 B2:B3 C2:C3 D2:D3", "row 3 of the catalogue is skipped"),
+        ("Prices include tax", "A3:E3 A5:XFD1048576", "row 3 of the catalogue is skipped"),
+    ] {
+        assert_says(file(second, ranges), expected);
+    }
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use calamine::DataRef;
 use itertools::Itertools as _;
 
-use super::super::sheet::Record;
+use super::super::sheet::{MergedCell, Record};
 use super::{CELLS_MAX, UNPACKED_BYTES_MAX, Workbook, WorkbookProblem, values};
 
 /// What all sheets have used so far. Text is counted again here, because any number of cells can share one long string.
@@ -52,9 +52,34 @@ pub(super) fn records(
         let cells = columns.iter().map(|column| cells.remove(&(row, *column))).collect_vec();
         let broken = cells.iter().positions(|cell| cell.as_ref().is_some_and(|cell| cell.is_broken)).collect();
         let cells = cells.into_iter().map(|cell| cell.map(|cell| cell.text).unwrap_or_default()).collect();
-        Record { number: row as usize + 1, cells, written: "", broken }
+        Record { number: row as usize + 1, cells, written: "", broken, merged: BTreeMap::new() }
     });
-    Ok(records.collect())
+    let mut records = records.collect_vec();
+    for range in workbook.merge_cells_by_sheet_name(sheet)? {
+        if let Ok(position) = columns.binary_search(&range.start.1) {
+            merge_down(&mut records, position, range.start.0 as usize + 1, range.end.0 as usize + 1, usage)?;
+        }
+    }
+    Ok(records)
+}
+
+/// Tells the later rows of a merged range its value. Only the range's first column gets it, because a title that is merged across columns
+/// is not also a price and a quantity.
+fn merge_down(
+    records: &mut [Record<'_>],
+    position: usize,
+    first_row: usize,
+    last_row: usize,
+    usage: &mut Usage,
+) -> Result<(), WorkbookProblem> {
+    let Ok(first) = records.binary_search_by_key(&first_row, |record| record.number) else { return Ok(()) };
+    let Some((first, later)) = records[first..].split_first_mut() else { return Ok(()) };
+    let text = &first.cells[position];
+    for record in later.iter_mut().take_while(|record| record.number <= last_row) {
+        usage.add(1, text.len())?;
+        record.merged.insert(position, MergedCell { first_row, text: text.clone() });
+    }
+    Ok(())
 }
 
 fn filled_cells(workbook: &mut Workbook, sheet: &str, usage: &mut Usage) -> Result<BTreeMap<(u32, u32), Cell>, WorkbookProblem> {
