@@ -278,7 +278,7 @@ impl<'run> Summary<'run> {
             self.objectives();
             self.checks();
             self.revenue();
-            self.labelled_group(self.result.coverage.lines());
+            self.labelled_group(self.result.coverage.lines_for(self.result.program.as_ref()));
             self.blocks.extend(web_shop::unchecked(self.result).map(|sentence| Block::Labelled("", sentence)));
             return self.blocks.push(Block::Gap);
         }
@@ -297,7 +297,7 @@ impl<'run> Summary<'run> {
 
     fn folded_details(&mut self) {
         let mut blocks = spaced_table(checks(self.result));
-        blocks.extend(labelled(self.result.coverage.lines()));
+        blocks.extend(labelled(self.result.coverage.lines_for(self.result.program.as_ref())));
         blocks.extend(spaced_table(load_lines::as_table(load_lines::details(self.result))));
         self.blocks.push(Block::Folded { summary: "Checks, objectives and details", is_open: false, blocks });
     }
@@ -594,7 +594,7 @@ fn untested(result: &RunResult) -> Option<String> {
     // A user's purchase code is tested for its own mistakes, and not for etcd's.
     let tests_etcd = result.is_sale() && result.sources().author == Author::Ticketcd;
     of_shop
-        .or_else(|| if tests_etcd { coverage.summary_of_sale() } else { coverage.summary() })
+        .or_else(|| if tests_etcd { coverage.summary_of_sale() } else { coverage.summary_for(result.program.as_ref()) })
         .filter(|_| result.verdict == RunVerdict::Pass)
 }
 

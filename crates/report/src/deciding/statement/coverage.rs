@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 
 use itertools::Itertools as _;
 use ticketcd_history::names::FaultKind;
+use ticketcd_judge::program::NotCheckedCause;
+use ticketcd_judge::program::kinds::STALE_HOLDER;
 
+use crate::deciding::program::ProgramResult;
 use crate::measuring::coverage::{Coverage, CrashPoints, Exercised, Guarantee};
 use crate::measuring::coverage_points::CoveragePoint;
 use crate::measuring::sale_states::SALE_STATES;
@@ -14,6 +17,15 @@ use crate::table::{DOUBTFUL, GOOD, Table};
 /// Those that a short summary mentions when they were not exercised.
 const MAIN_GUARANTEES: [Guarantee; 6] =
     [Guarantee::Writes, Guarantee::LinearizableReads, Guarantee::Watches, Guarantee::Leases, Guarantee::Locks, Guarantee::Permissions];
+
+/// What to call a guarantee that was not exercised. A program can build locks from transactions and leases, as etcd's Go client does, and
+/// then only etcd's own API for them is untested.
+fn name_of_gap(guarantee: Guarantee, program: Option<&ProgramResult>) -> &'static str {
+    let may_have_locks = |program: &ProgramResult| {
+        program.not_checked.iter().all(|kind| kind.warning != STALE_HOLDER.name || kind.cause != NotCheckedCause::NotApplicable)
+    };
+    if guarantee == Guarantee::Locks && program.is_some_and(may_have_locks) { "the lock API" } else { guarantee.name() }
+}
 
 impl Coverage {
     /// How many crash points were covered, in total and perhaps for each operation. `None` if no member was crashed in that way.
@@ -28,6 +40,11 @@ impl Coverage {
 
     /// Lines with their labels: what was exercised, what was not, and any crash points. None for a result that does not state its coverage.
     pub(crate) fn lines(&self) -> Vec<(&'static str, String)> {
+        self.lines_for(None)
+    }
+
+    /// The same for a load that may be a user's program.
+    pub(crate) fn lines_for(&self, program: Option<&ProgramResult>) -> Vec<(&'static str, String)> {
         if self.exercised.is_empty() && self.not_exercised.is_empty() {
             return Vec::new();
         }
@@ -42,7 +59,7 @@ impl Coverage {
             }
         };
         let by_faults = related().map(|one| &one.faults).unique().sorted_by_key(|faults| std::cmp::Reverse(faults.len()));
-        let guarantees = list(self.not_exercised.iter().map(|guarantee| guarantee.name()), "or");
+        let guarantees = list(self.not_exercised.iter().map(|guarantee| name_of_gap(*guarantee, program)), "or");
         let faults = list(self.faults_not_injected.iter().map(fault_plural), "or");
         let untested = [
             self.missed_line(),
@@ -75,7 +92,12 @@ impl Coverage {
 
     /// The main parts of etcd that were left out, for a short summary.
     pub fn summary(&self) -> Option<String> {
-        self.summary_with(None)
+        self.summary_for(None)
+    }
+
+    /// The same for a load that may be a user's program.
+    pub(crate) fn summary_for(&self, program: Option<&ProgramResult>) -> Option<String> {
+        self.summary_with(None, program)
     }
 
     /// The same for a sale. The states in which etcd can lose its data matter more to it than the APIs that it has no use for.
@@ -87,7 +109,7 @@ impl Coverage {
         };
         let states = SALE_STATES.into_iter().filter(|state| !may_be_reached(state) && !self.missed_situations.contains(state));
         let states = list(states.map(CoveragePoint::name), "or");
-        self.summary_with((!states.is_empty()).then(|| format!("The sale went through no {states}.")))
+        self.summary_with((!states.is_empty()).then(|| format!("The sale went through no {states}.")), None)
     }
 
     /// The states that a sale went through.
@@ -97,11 +119,11 @@ impl Coverage {
     }
 
     /// `gaps` takes the place of the parts of etcd that the load did not use.
-    fn summary_with(&self, gaps: Option<String>) -> Option<String> {
+    fn summary_with(&self, gaps: Option<String>, program: Option<&ProgramResult>) -> Option<String> {
         let missing = MAIN_GUARANTEES.into_iter().filter(|guarantee| self.not_exercised.contains(guarantee));
         let (used, unused): (Vec<_>, Vec<_>) = missing.partition(|guarantee| self.used_but_unchecked.contains(guarantee));
-        let [used, unused] =
-            [(used, "and"), (unused, "or")].map(|(some, conjunction)| list(some.into_iter().map(Guarantee::name), conjunction));
+        let [used, unused] = [(used, "and"), (unused, "or")]
+            .map(|(some, conjunction)| list(some.into_iter().map(|guarantee| name_of_gap(guarantee, program)), conjunction));
         let unused = gaps.or_else(|| (!unused.is_empty()).then(|| format!("The load did not exercise {unused}.")));
         let used = (!used.is_empty()).then(|| format!("The load used {used}, but they could not be checked."));
         self.missed_line().into_iter().chain(unused).chain(used).reduce(|first, second| format!("{first} {second}"))
