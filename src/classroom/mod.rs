@@ -27,6 +27,9 @@ pub const SEATS_MAX: u32 = 96;
 /// The most buyers that a round can have.
 pub const BUYERS_MAX: usize = PHONES_MAX + simulated::BUYERS;
 
+/// The characters in the key of a phone.
+const KEY_LENGTH: usize = 32;
+
 /// The room of one lesson. Cloning shares it.
 #[derive(Clone, Debug)]
 pub struct Classroom {
@@ -44,6 +47,8 @@ struct Room {
     next: Option<Round>,
     /// Why the shown round did not make its point, if it didn't.
     remark: String,
+    /// What the class is to learn from all the rounds. Empty until the last one is over.
+    explanation: String,
     /// The users whom etcd's purchase records give each seat to.
     seats: Vec<Vec<String>>,
     /// By the number of their buyer.
@@ -119,6 +124,11 @@ impl Classroom {
         sentence.clone_into(&mut self.room.lock().remark);
     }
 
+    /// Shows the lesson's explanation beside the last round.
+    pub(crate) fn explain(&self, explanation: &str) {
+        explanation.clone_into(&mut self.room.lock().explanation);
+    }
+
     pub async fn started(&self) {
         self.wait_until(|room| room.next.is_none()).await;
     }
@@ -156,7 +166,18 @@ impl Classroom {
 
     /// Lets a phone in, and returns the key with which it acts from now on.
     pub(crate) fn join(&self, name: &str, address: IpAddr) -> Result<String, Refusal> {
+        self.join_with_key(secret(KEY_LENGTH), name, address)
+    }
+
+    /// The same with a key that the phone has chosen. If the response is lost, the phone can ask again without finding its name taken.
+    pub(crate) fn join_with_key(&self, key: String, name: &str, address: IpAddr) -> Result<String, Refusal> {
+        if key.len() != KEY_LENGTH || !key.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
+            return Err(Refusal::UnknownPhone);
+        }
         let (name, mut room) = (valid_name(name)?, self.room.lock());
+        if room.by_key.contains_key(&key) {
+            return Ok(key);
+        }
         let at_address = || room.phones.iter().filter(|phone| phone.address == Some(address)).count();
         if room.by_key.len() >= PHONES_MAX || at_address() >= PHONES_PER_ADDRESS_MAX {
             return Err(Refusal::RoomFull);
@@ -167,7 +188,7 @@ impl Classroom {
         if is_reserved || room.phones.iter().any(|other| other.folded_name == phone.folded_name) {
             return Err(Refusal::NameTaken);
         }
-        let (key, buyer) = (secret(32), room.phones.len());
+        let buyer = room.phones.len();
         room.by_key.insert(key.clone(), buyer);
         room.phones.push(phone);
         Ok(key)
@@ -219,6 +240,29 @@ mod tests {
         for taken in ["blue fox", "Blue Fox\u{fe0f}", "Robot 1", "Nobody"] {
             assert_eq!(classroom.join(taken, address(2)), Err(Refusal::NameTaken), "{taken}");
         }
+    }
+
+    #[test]
+    fn a_phone_that_asks_twice_joins_once() {
+        let classroom = Classroom::new(4);
+        let join = |key: &str| classroom.join_with_key(key.to_owned(), "Ann", address(1));
+        let [key, other] = ["a", "b"].map(|letter| letter.repeat(KEY_LENGTH));
+        assert_eq!(
+            [join(&key), join(&key), join(&other), join("a")],
+            [Ok(key.clone()), Ok(key.clone()), Err(Refusal::NameTaken), Err(Refusal::UnknownPhone)]
+        );
+        assert_eq!((classroom.students(), classroom.admit(&key)), (1, Ok(0)));
+    }
+
+    #[test]
+    fn an_order_without_a_response_is_never_told_as_sold() {
+        let classroom = Classroom::new(4);
+        classroom.join("Ann", address(1)).unwrap();
+        classroom.change(|room| (room.phones[0].taps, room.seats[0]) = (vec![(1, Told::Unknown)], vec!["Ann".to_owned()]));
+        assert_eq!(
+            classroom.view_of_phone(0)["taps"][0],
+            serde_json::json!({ "seat": 1, "told": "unknown", "is_held": true, "others": [] })
+        );
     }
 
     #[test]

@@ -8,8 +8,9 @@ use serde_json::{Value, json};
 use super::Classroom;
 use super::phone::{SEATS_PER_PHONE_MAX, Told};
 
-/// How long a phone's request waits for news. Proxies and phones drop connections that are silent for much longer.
-const WAIT_MAX: Duration = Duration::from_secs(20);
+/// How long a phone's request waits for news. A phone cannot tell that its connection is dead until this time is over, and a class sells
+/// out in seconds. `phone.js` has the same constant.
+const WAIT_MAX: Duration = Duration::from_secs(5);
 
 impl Classroom {
     /// Waits until the room has changed since a phone saw this version of it, but not for long.
@@ -25,8 +26,9 @@ impl Classroom {
         let phone = &room.phones[buyer];
         let tap = |(seat, told): &(u32, Told)| {
             let users = room.seats.get(*seat as usize - 1).map_or(&[][..], Vec::as_slice);
-            let told = if *told == Told::Unknown && users.contains(&phone.name) { Told::Sold } else { *told };
-            json!({ "seat": seat, "told": told, "others": users.iter().filter(|user| **user != phone.name).collect_vec() })
+            let others = users.iter().filter(|user| **user != phone.name).collect_vec();
+            // An order without a response stays unknown, as it does in the report, even once etcd is seen to hold it.
+            json!({ "seat": seat, "told": told, "is_held": users.contains(&phone.name), "others": others })
         };
         json!({
             "version": version,
@@ -47,6 +49,7 @@ impl Classroom {
             "round": room.round,
             "next": room.next,
             "remark": room.remark,
+            "explanation": room.explanation,
             "students": room.by_key.len(),
             "seats": room.seats,
             "refusals": taps.filter(|(_, told)| *told == Told::Taken).counts_by(|(seat, _)| seat),

@@ -13,31 +13,53 @@ const NAMES_MAX = 2;
 // The race on display, and how many of its steps are revealed. With none, the page shows the sale.
 let race = null;
 let revealed = 0;
+let shownStage = null;
 
-function showClassroom({ classroom, title, description, members, is_open, verdict }) {
+function showClassroom({ classroom, title, description, members, is_open, is_answer }) {
   byId("classroom").hidden = !classroom;
   document.body.classList.toggle("in-class", Boolean(classroom));
   if (!classroom) return;
-  const { stage, round, next, remark, students, seats, refusals } = classroom.room;
-  if (!byId("qr").src) byId("qr").src = at("qr.svg");
+  const { stage, round, next, remark, explanation, students, seats, refusals } = classroom.room;
+  // What went wrong with a button no longer matters once the lesson has moved on.
+  if (stage !== shownStage) byId("refused").textContent = "";
+  shownStage = stage;
   byId("link").textContent = classroom.link.replace("http://", "");
   byId("students").textContent = `${students} ${students === 1 ? "phone has" : "phones have"} joined`;
-  // In the end the banner has the lesson's answer, so the question returns, and the last round's verdict goes below it.
-  const isAnswered = stage === "over" && classroom.verdict && verdict[0] !== classroom.verdict[0];
-  byId("title").textContent = round && !isAnswered ? `Round ${round.number}: ${round.introduction}` : title;
+  // When the banner has the lesson's answer, the question returns.
+  byId("title").textContent = round && !is_answer ? `Round ${round.number}: ${round.introduction}` : title;
   byId("description").textContent = round ? "" : description;
+  // The answer stands only above a hall that shows it. If no round has, the last round's verdict takes the hall's place.
+  const isShared = seats.some((names) => names.length > 1);
+  const isAnswerAlone = is_answer && stage === "over" && !isShared;
+  byId("classroom").hidden = isAnswerAlone;
+  if (is_answer && isShared) byId("banner").className = "verdict violation";
+  const { verdict } = classroom;
+  const summary = isAnswerAlone && verdict ? `Round ${round.number}: ${verdict[0].toUpperCase()}. ${verdict[1]}` : refusalsText(refusals) + explanation;
   const upcoming = next && round ? `Next: ${next.introduction}` : "";
-  const usual = isAnswered ? `Round ${round.number}: ${classroom.verdict[0].toUpperCase()}. ${classroom.verdict[1]}` : (STAGES[stage] ?? upcoming);
+  const usual = stage === "over" ? summary : (STAGES[stage] ?? upcoming);
   const alert = remark || (stage === "open" ? trouble(members) : "");
   byId("activity").replaceChildren(alert ? element("strong", {}, alert) : usual);
-  byId("start").hidden = !next;
+  Object.assign(byId("start"), { hidden: !next, disabled: false });
   byId("start").textContent = next ? `${next.number === round?.number ? "Repeat" : "Start"} round ${next.number}` : "";
   for (const id of ["kill-leader", "end"]) byId(id).hidden = !["starting", "open"].includes(stage);
   byId("end").disabled = stage !== "open";
   byId("kill-leader").disabled = !is_open || !members.includes("leads") || members.includes("down");
   const states = members.map((state, index) => `m${index + 1} ${STATES[state]}`).join(" · ");
-  byId("members").textContent = stage === "open" ? byId("refused").textContent || states : "";
+  byId("members").textContent = byId("refused").textContent || (stage === "open" ? states : "");
   byId("hall").replaceChildren(...seats.map((names, index) => seatInHall(names, index, refusals[index + 1])));
+}
+
+function refusalsText(refusals) {
+  const count = Object.values(refusals).reduce((sum, more) => sum + more, 0);
+  if (count === 0) return "";
+  return count === 1 ? "1 order was refused, because its seat was taken. " : `${count.toLocaleString("en")} orders were refused, because their seats were taken. `;
+}
+
+/** The page fetches the image itself, so that it can ask again if the response is lost. */
+async function showQrCode() {
+  if (byId("qr").src) return;
+  const { ok, text } = await request("qr.svg");
+  if (ok) byId("qr").src = `data:image/svg+xml,${encodeURIComponent(text)}`;
 }
 
 /** What the class should know about a member that is down. */
@@ -61,16 +83,20 @@ function showRace(picture) {
   reveal(0);
 }
 
-/** Shows the first steps of the race, in a column for each actor and one for etcd. */
+/** Shows the first steps of the race, in a column for each actor and one for etcd. After the last step, the sale returns. */
 function reveal(count) {
   const steps = race?.steps ?? [];
-  revealed = Math.min(Math.max(count, 0), steps.length);
+  revealed = count > steps.length ? 0 : Math.max(count, 0);
   byId("stepper").hidden = steps.length === 0;
   byId("race").hidden = revealed === 0;
   document.body.classList.toggle("racing", revealed > 0);
   byId("back").disabled = revealed === 0;
-  byId("forward").disabled = revealed === steps.length;
-  byId("stepper").lastElementChild.textContent = revealed === 0 ? "Press → to see how it happened, step by step." : `Step ${revealed} of ${steps.length}`;
+  const isLast = revealed > 0 && revealed === steps.length;
+  const progress = `Step ${revealed} of ${steps.length}${isLast ? ". Press → to return to the sale." : ""}`;
+  byId("step").textContent = revealed === 0 ? "Press → to see how it happened, step by step." : progress;
+  // The race hides the hall and its buttons, but the teacher can go straight on from the last step.
+  if (isLast) byId("stepper").append(byId("start"));
+  else byId("kill-leader").before(byId("start"));
   if (revealed === 0) return;
   const actors = [...new Set(steps.map(({ actor }) => actor))];
   const { subject } = race;
@@ -93,7 +119,7 @@ function connectLessonControls() {
   byId("back").onclick = () => reveal(revealed - 1);
   byId("forward").onclick = () => reveal(revealed + 1);
   // A presenter's remote control sends Page Up and Page Down.
-  const moves = { ArrowLeft: -1, PageUp: -1, ArrowRight: 1, PageDown: 1 };
+  const moves = { ArrowLeft: -1, PageUp: -1, ArrowRight: 1, PageDown: 1, Escape: -Infinity };
   addEventListener("keydown", (event) => {
     if (!race || !moves[event.key]) return;
     event.preventDefault();

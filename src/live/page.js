@@ -3,6 +3,9 @@
 "use strict";
 
 const INTERVAL = 400;
+// A request without a response is given up after this long, and the picture is asked for again.
+const TIMEOUT = 5000;
+const RETRY = 1000;
 // How long what a button breaks stays broken, unless it is healed before.
 const BROKEN_FOR = "10s";
 const STATES = {
@@ -25,12 +28,34 @@ const BUTTONS = {
 };
 
 // The token is taken out of the address bar, where a class could read it off the projector.
-const token = new URLSearchParams(location.search).get("token") ?? sessionStorage.getItem("token");
-if (token) sessionStorage.setItem("token", token);
-history.replaceState(null, "", location.pathname);
+// A reload finds it in the history entry, even if the browser blocks its storage.
+const token = new URLSearchParams(location.search).get("token") ?? history.state?.token ?? withStorage((storage) => storage.getItem("token"));
+if (token) withStorage((storage) => storage.setItem("token", token));
+history.replaceState({ token }, "", location.pathname);
 const viewer = Math.random().toString(36).slice(2);
 const at = (path) => `${path}?viewer=${viewer}${token ? `&token=${token}` : ""}`;
 const byId = (id) => document.getElementById(id);
+
+/** Null if the browser blocks its storage or has none. */
+function withStorage(use) {
+  try {
+    return use(sessionStorage);
+  } catch {
+    return null;
+  }
+}
+
+/** Sends a request, and reads the whole response within the timeout. */
+async function request(path, options = {}) {
+  const controller = new AbortController();
+  const timer = setTimeout(() => controller.abort(new Error("no response")), TIMEOUT);
+  try {
+    const response = await fetch(at(path), { ...options, signal: controller.signal });
+    return { ok: response.ok, text: await response.text() };
+  } finally {
+    clearTimeout(timer);
+  }
+}
 
 /** An element with attributes and content, in SVG where it belongs there. */
 function element(name, attributes, ...content) {
@@ -42,8 +67,12 @@ function element(name, attributes, ...content) {
 }
 
 async function ask(path, body) {
-  const answer = await fetch(at(path), { method: "POST", headers: { "x-ticketcd": "page" }, body });
-  byId("refused").textContent = answer.ok ? "" : `Not done: ${await answer.text()}.`;
+  try {
+    const { ok, text } = await request(path, { method: "POST", headers: { "x-ticketcd": "page" }, body });
+    byId("refused").textContent = ok ? "" : `Not done: ${text}.`;
+  } catch {
+    byId("refused").textContent = "ticketcd did not respond. If nothing happens, click again.";
+  }
 }
 
 /** Members in a circle, the first on top. */
@@ -187,9 +216,9 @@ async function keepReport() {
 }
 
 async function update() {
-  const answer = await fetch(at("picture"));
-  if (!answer.ok) throw new Error(await answer.text());
-  const { picture: drawn, ...state } = await answer.json();
+  const { ok, text } = await request("picture");
+  if (!ok) throw new Error(text);
+  const { picture: drawn, ...state } = JSON.parse(text);
   const picture = { ...drawn, ...state };
   if (picture.is_over && !picture.is_lesson) {
     location.replace(at("report.html"));
@@ -208,15 +237,18 @@ async function update() {
   showFaults(picture);
   showClassroom(picture);
   showRace(picture);
-  if (picture.is_over) await keepReport();
-  else setTimeout(refresh, INTERVAL);
+  // Without the report, the page lacks only its link.
+  if (picture.is_over) return keepReport().catch(() => {});
+  if (picture.classroom) await showQrCode();
+  setTimeout(refresh, INTERVAL);
 }
 
-/** The page stays as it is when the program has ended. */
+/** The page stays as it is while ticketcd doesn't respond, and goes on when it does again. */
 function refresh() {
   update().catch((error) => {
     byId("activity").textContent = `no connection to ticketcd: ${error.message}`;
     for (const button of document.querySelectorAll("main button, #classroom button")) button.disabled = true;
+    setTimeout(refresh, RETRY);
   });
 }
 

@@ -231,6 +231,7 @@ impl Page {
             // The same in a plain sentence. The name of the check comes before the colon.
             "alarm": state.violation.as_deref().and_then(|violation| violation.split(':').next()).map(plain_sentence),
             "verdict": state.answer.as_ref().or(state.verdict.as_ref()),
+            "is_answer": state.answer.is_some(),
             "race": state.race,
             "classroom": classroom,
             // Whether faults can be injected now.

@@ -5,15 +5,49 @@
 // The pause between two requests for news, and after one that failed.
 const PAUSE = 300;
 const RETRY = 1000;
+// A request can hang for a minute after a phone has slept or changed its access point, so the page gives up on it much sooner.
+const TIMEOUT = 5000;
+// How long the server may hold a request for news: WAIT_MAX in classroom/view.rs.
+const WAIT_MAX = 5000;
+const KEY = /^[a-z0-9]{32}$/;
 const SIGNS = { free: "", taken: "–", waiting: "…", unknown: "?", sold: "✓", twice: "✖" };
 
 const base = location.pathname;
 const byId = (id) => document.getElementById(id);
 const sleep = (milliseconds) => new Promise((resolve) => setTimeout(resolve, milliseconds));
-let key = localStorage.getItem(base);
+// A browser may have no storage, and an app's built-in browser doesn't share its own, so the key is also in the address.
+const storedKey = withStorage((storage) => storage.getItem(base));
+let key = storedKey ?? location.hash.slice(1).match(KEY)?.[0];
 let view = null;
-// Why the last tap was refused. It is shown until the next tap or stage.
+// Why the last tap placed no order. It is shown until the next tap, order or stage.
 let refusal = "";
+// Aborts the current request for news.
+let polling = null;
+
+/** Null if the browser blocks its storage or has none. */
+function withStorage(use) {
+  try {
+    return use(localStorage);
+  } catch {
+    return null;
+  }
+}
+
+function keepKey() {
+  withStorage((storage) => storage.setItem(base, key));
+  history.replaceState(null, "", `#${key}`);
+}
+
+/** Sends a request, and reads the whole response within the timeout. A request with a body is a POST. */
+async function request(path, { body, timeout = TIMEOUT, controller = new AbortController() }) {
+  const timer = setTimeout(() => controller.abort(), timeout);
+  try {
+    const response = await fetch(`${base}/${path}`, { method: body === undefined ? "GET" : "POST", body, signal: controller.signal });
+    return { ok: response.ok, status: response.status, text: await response.text() };
+  } finally {
+    clearTimeout(timer);
+  }
+}
 
 function stageText({ name, stage, round, seats_max }) {
   if (stage === "open") return `Round ${round.number}: tap up to ${seats_max} seats. The front row is the best!`;
@@ -23,11 +57,12 @@ function stageText({ name, stage, round, seats_max }) {
 }
 
 /** What became of an order, and the tone to say it in. */
-function answerTo({ seat, told, others }) {
+function answerTo({ seat, told, is_held, others }) {
   const rivals = others.length > 2 ? `${others.length} other people` : others.join(" and ");
   if (told === "sold") return rivals ? [`✖ Seat ${seat} is yours, but it was also sold to ${rivals}!`, "violation"] : [`✓ Seat ${seat} is yours.`, "pass"];
   if (told === "taken") return [`– Seat ${seat} ${rivals ? `went to ${rivals}` : "is taken"}. You were not charged.`, "soft"];
   if (told === "waiting") return [`… Buying seat ${seat}`, "unknown"];
+  if (told === "unknown" && is_held) return [`✓ The shop's request failed, but etcd had carried it out: seat ${seat} is yours.`, rivals ? "violation" : "pass"];
   if (told === "unknown") return [`? The shop got no response for seat ${seat}, so it may or may not be yours.`, "unknown"];
   return [`Your order for seat ${seat} failed, and you were not charged. ${rivals ? `It went to ${rivals}.` : "Try again."}`, "unknown"];
 }
@@ -40,7 +75,7 @@ function say(text, tone) {
 function show(next) {
   // The response to a tap can overtake, or be overtaken by, the news.
   if (view && (next.version < view.version || (next.version === view.version && next.taps.length < view.taps.length))) return;
-  if (next.stage !== view?.stage) refusal = "";
+  if (next.stage !== view?.stage || next.taps.length !== view.taps.length) refusal = "";
   view = next;
   const hall = byId("hall");
   // The buttons are made once, so that none is replaced under a finger.
@@ -48,7 +83,8 @@ function show(next) {
     const seat = hall.childElementCount + 1;
     hall.append(Object.assign(document.createElement("button"), { id: `seat-${seat}`, onclick: () => buy(seat) }));
   }
-  const mine = view.taps.filter(({ told }) => ["sold", "waiting", "unknown"].includes(told));
+  const ordered = view.taps.filter(({ told }) => ["sold", "waiting", "unknown"].includes(told));
+  const mine = ordered.map(({ seat, told, is_held }) => ({ seat, told: told === "unknown" && is_held ? "sold" : told }));
   view.owners.forEach((owners, index) => {
     const told = mine.find(({ seat }) => seat === index + 1)?.told;
     const state = owners > 1 ? "twice" : (told ?? (owners > 0 ? "taken" : "free"));
@@ -60,51 +96,86 @@ function show(next) {
   byId("mine").textContent = sold.length > 0 ? `Your ${sold.length === 1 ? "seat" : "seats"}: ${sold.join(", ")}` : "";
   byId("stage").textContent = stageText(view);
   say(...(refusal ? [refusal, "unknown"] : view.taps.length > 0 ? answerTo(view.taps[view.taps.length - 1]) : ["", ""]));
+  byId("other-student").textContent = `Not ${view.name}? Join under your own name.`;
   document.querySelector("main").hidden = false;
 }
 
 async function buy(seat) {
+  const orders = view.taps.length;
+  refusal = "";
+  if (!view.taps.some(({ told }) => told === "waiting")) say(`… Buying seat ${seat}`, "unknown");
   try {
-    const response = await fetch(`${base}/buy?phone=${key}`, { method: "POST", body: seat });
-    refusal = response.ok ? "" : await response.text();
-    show(response.ok ? await response.json() : view);
-    // Otherwise it would hide the answer that the student is waiting for.
-    if (view.taps.some(({ told }) => told === "waiting")) refusal = "";
+    const { ok, text } = await request(`buy?phone=${key}`, { body: seat });
+    // A refusal must not hide the answer that the student is waiting for.
+    if (!ok && !view.taps.some(({ told }) => told === "waiting")) refusal = text;
+    show(ok ? JSON.parse(text) : view);
   } catch {
-    say("The connection failed. Your order may not have reached the shop.", "unknown");
+    // The news may have shown the order meanwhile.
+    if (view.taps.length !== orders) return;
+    refusal = "The connection failed. Your order may not have reached the shop.";
+    show(view);
+    askAgain();
   }
+}
+
+/** Gives up on the current request for news, whose connection may be dead. */
+function askAgain() {
+  polling?.abort();
 }
 
 /** Asks for news until the lesson is over, or until the server no longer knows this phone. */
 async function follow() {
   byId("join").hidden = true;
+  byId("stage").textContent = "Connecting to the shop…";
+  // After a failure, the server is asked to respond at once, which shows whether the connection works again.
+  let failures = 0;
   while (view?.stage !== "over") {
+    const mayWait = view && failures === 0;
+    polling = new AbortController();
     try {
-      const response = await fetch(`${base}/hall?phone=${key}${view ? `&seen=${view.version}` : ""}`);
-      if (response.status === 401) return void (byId("join").hidden = false);
-      if (response.status === 404) return void (byId("stage").textContent = "This link has expired. Scan the QR code again.");
-      if (response.ok) show(await response.json());
-      await sleep(response.ok ? PAUSE : RETRY);
+      const path = `hall?phone=${key}${mayWait ? `&seen=${view.version}` : ""}`;
+      const { ok, status, text } = await request(path, { timeout: TIMEOUT + (mayWait ? WAIT_MAX : 0), controller: polling });
+      if (status === 401) return showForm();
+      if (status === 404) return void (byId("stage").textContent = "This link has expired. Scan the QR code again.");
+      if (ok) show(JSON.parse(text));
+      failures = 0;
+      await sleep(ok ? PAUSE : RETRY);
     } catch {
+      if (++failures === 1) continue;
       byId("stage").textContent = "There is no connection to the shop. Trying again…";
-      if (view) view.version = 0;
       await sleep(RETRY);
     }
   }
 }
 
+function showForm() {
+  // The phone chooses its key, so that it can repeat a request to join whose response was lost.
+  key = Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, "0")).join("");
+  byId("join").hidden = false;
+  byId("other-student").hidden = true;
+  byId("stage").textContent = "";
+}
+
 byId("join").onsubmit = async (event) => {
   event.preventDefault();
+  const button = byId("join").querySelector("button");
+  button.disabled = true;
+  keepKey();
   try {
-    const response = await fetch(`${base}/join`, { method: "POST", body: byId("name").value });
-    if (!response.ok) return say(await response.text(), "unknown");
-    key = await response.text();
-    localStorage.setItem(base, key);
-    follow();
+    const { ok, text } = await request(`join?phone=${key}`, { body: byId("name").value });
+    say(ok ? "" : text, ok ? "" : "unknown");
+    if (ok) follow();
   } catch {
     say("There is no connection to the shop. Try again.", "unknown");
   }
+  button.disabled = false;
 };
 
+document.addEventListener("visibilitychange", askAgain);
+addEventListener("online", askAgain);
+
+// A key that is only in the address may have come with a link from a neighbour.
+Object.assign(byId("other-student"), { href: base, hidden: Boolean(storedKey) });
+if (storedKey) keepKey();
 if (key) follow();
-else byId("join").hidden = false;
+else showForm();

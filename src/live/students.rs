@@ -78,8 +78,16 @@ impl IntoResponse for Refusal {
     }
 }
 
-async fn join(State(classroom): State<Classroom>, ConnectInfo(Peer(address)): ConnectInfo<Peer>, name: String) -> Result<String, Refusal> {
-    classroom.join(&name, address)
+async fn join(
+    State(classroom): State<Classroom>,
+    ConnectInfo(Peer(address)): ConnectInfo<Peer>,
+    uri: Uri,
+    name: String,
+) -> Result<String, Refusal> {
+    match query(&uri, "phone") {
+        Some(key) => classroom.join_with_key(key.to_owned(), &name, address),
+        None => classroom.join(&name, address),
+    }
 }
 
 async fn buy(State(classroom): State<Classroom>, uri: Uri, seat: String) -> Result<Response, Refusal> {

@@ -17,6 +17,16 @@ use crate::support::{chromium, read_json, ticketcd};
 
 const PHONE: (u32, u32) = (360, 740);
 
+/// Lets the page's next request hang until the page aborts it.
+const LOSE_A_RESPONSE: &str = "{
+    const working = fetch;
+    window.fetch = (_, options) => new Promise((_, reject) => {
+        Object.assign(window, { fetch: working, hasLost: true });
+        options?.signal?.addEventListener('abort', () => reject(new Error('aborted')));
+    });
+    true
+}";
+
 /// A lesson that waits for its teacher.
 struct Class {
     run: Run,
@@ -141,12 +151,20 @@ fn two_phones_get_the_same_seat_in_the_first_round_and_only_one_does_in_the_seco
     projector.wait_for(&format!("{} && {}", has_text("hall", names[0]), has_text("hall", names[1])));
     assert_eq!(projector.evaluate("document.querySelector('#hall .twice').innerText.includes('sold 2×')"), true);
     keep(&mut projector, "class-sold-twice.png");
-    // A phone that has slept loads the page again.
-    phones[0].evaluate("window.isOld = true; location.reload()");
-    phones[0].wait_for(&format!("!window.isOld && {}", has_text("mine", "Your seat: 5")));
+    // A phone that has slept loads the page again. The other one has lost its storage, as in an app's built-in browser.
+    for (phone, change) in phones.iter_mut().zip(["history.replaceState(null, '', location.pathname)", "localStorage.clear()"]) {
+        phone.evaluate(&format!("{change}; window.isOld = true; location.reload()"));
+        phone.wait_for(&format!("!window.isOld && {}", has_text("mine", "Your seat: 5")));
+    }
+    // Each page loses a response, and has to notice that by itself before the lesson can go on.
+    for page in phones.iter_mut().chain([&mut projector]) {
+        page.evaluate(LOSE_A_RESPONSE);
+        page.wait_for("window.hasLost === true");
+    }
 
     click(&mut projector, "end");
     projector.wait_for(&format!("{} && {}", has_text("banner", "1 seat was sold twice"), has_text("start", "Start round 2")));
+    assert_eq!(projector.evaluate(&format!("{} && {}", has_text("banner", "both of you"), has_text("hall", "sold 2×"))), true);
     keep(&mut projector, "class-verdict.png");
     let press = |key: &str| format!("dispatchEvent(new KeyboardEvent('keydown', {{ key: '{key}' }}))");
     projector.evaluate(&press("ArrowRight"));
@@ -155,7 +173,9 @@ fn two_phones_get_the_same_seat_in_the_first_round_and_only_one_does_in_the_seco
     assert_eq!(projector.evaluate(&has_text("race", "believes that seat 5 is theirs")), true);
     assert_eq!(projector.evaluate(&has_text("race", names[0])), true);
     keep(&mut projector, "class-race.png");
-    projector.evaluate(&[0; 4].map(|_| press("ArrowLeft")).join(";"));
+    assert_eq!(projector.evaluate("document.getElementById('start').checkVisibility()"), true);
+    projector.evaluate(&press("ArrowRight"));
+    assert_eq!(projector.evaluate("document.getElementById('hall').checkVisibility()"), true);
 
     click(&mut projector, "start");
     for phone in &mut phones {
@@ -173,7 +193,9 @@ fn two_phones_get_the_same_seat_in_the_first_round_and_only_one_does_in_the_seco
     projector.wait_for(&has_text("hall", "5 · 1 refused"));
     keep(&mut projector, "class-second-round.png");
     click(&mut projector, "end");
-    projector.wait_for(&format!("{} && {}", has_text("banner", "both of you"), has_text("activity", "Round 2: PASS")));
+    projector.wait_for(&format!("{} && {}", has_text("banner", "No ticket was oversold"), has_text("activity", "1 order was refused")));
+    let page = projector.evaluate("document.body.innerText").as_str().unwrap().to_owned();
+    assert!(page.contains("for only one buyer") && !page.contains("both of you") && !page.contains("never at stake"), "{page}");
     keep(&mut projector, "class-answer.png");
     class.run.end(0);
 
@@ -240,6 +262,21 @@ fn three_hundred_phones_buy_while_the_leader_is_killed_and_one_floods_the_server
     assert!(winners.iter().all(|(seat, name)| owners[&(*seat as u64)] == [name.clone()].into()), "{owners:?}");
     let mut losers = told.iter().positions(|(_, told)| told == "taken" || told == "failed");
     assert!(losers.all(|number| owners.values().flatten().all(|owner| *owner != format!("phone {number}"))));
+    let outcomes: BTreeMap<_, _> =
+        reconciled_orders(&round).into_iter().map(|order| (order["user"].clone(), order["outcome"].clone())).collect();
+    for (number, (_, told)) in told.iter().enumerate() {
+        let expected = match told.as_str() {
+            "sold" => "sold",
+            "taken" => "declined",
+            _ => "failed",
+        };
+        assert_eq!(outcomes[&format!("phone {number}")], expected, "phone {number} was told `{told}`");
+    }
+    // The checks know the two students who collided as buyers 0 and 1.
+    for file in ["summary.md", "report.html", "result.json"] {
+        let text = std::fs::read_to_string(directory.path().join("out/round-1").join(file)).unwrap();
+        assert!(text.contains("phone 0") && text.contains("phone 1") && !text.contains("buyer 0"), "{file}: {text}");
+    }
     assert_eq!(read_json(&round.join("result.json"))["faults"][0]["kind"], "kill");
 }
 

@@ -139,11 +139,15 @@ fn warn(sentence: &str, screen: Screen) -> Result<Exit, Failure> {
     print(&format!("\n{}", screen.wrapped("  ", &screen.paint(WARNING, sentence))))
 }
 
+fn answer(lesson: &Lesson) -> String {
+    let right = lesson.guesses.get(usize::from(lesson.answer).saturating_sub(1)).map_or("", String::as_str);
+    format!("Answer {}: {right}.", lesson.answer)
+}
+
 /// Gives the answer, in the terminal and on the page.
 fn explain(lesson: &Lesson, guess: Option<u8>, page: Option<&Page>, directory: &Path) -> Result<Exit, Failure> {
     let screen = Screen::of_stdout();
-    let right = lesson.guesses.get(usize::from(lesson.answer).saturating_sub(1)).map_or("", String::as_str);
-    let answer = format!("Answer {}: {right}.", lesson.answer);
+    let answer = answer(lesson);
     if let Some(page) = page {
         page.answer(answer.clone(), &lesson.explanation.replace('`', ""));
     }

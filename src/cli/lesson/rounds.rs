@@ -7,10 +7,10 @@ use ticketcd_base::settings::types::Lesson;
 use ticketcd_base::terminal::{Screen, TITLE, note};
 use ticketcd_report::decide::unmet;
 use ticketcd_report::expectation::Expectation;
-use ticketcd_report::{RunVerdict, summary, with_escaped_text};
+use ticketcd_report::{RunVerdict, headline, summary, with_escaped_text};
 use tokio_util::sync::CancellationToken;
 
-use super::{Args, CUT_SHORT, expectation, explain, guess, load, question, warn};
+use super::{Args, CUT_SHORT, answer, expectation, explain, guess, load, question, warn};
 use crate::classroom::{BUYERS_MAX, Classroom};
 use crate::cli::output::create_directory;
 use crate::cli::{Exit, Failure, cannot, print};
@@ -45,6 +45,7 @@ pub(super) async fn teach(
     let waits_for_teacher = page.is_some() && !args.no_wait;
     let guess = if page.is_some() || args.no_wait { None } else { guess(lesson).await? };
     let (mut exit, mut last, mut is_answer_in_doubt) = (Exit::PASS, PathBuf::new(), false);
+    let mut is_answer_on_page = false;
     let remark = |sentence: &str| {
         classroom.remark(sentence);
         warn(sentence, screen)
@@ -58,6 +59,8 @@ pub(super) async fn teach(
                 exit = Exit::INTERRUPTED;
                 break 'lesson;
             }
+            // The hall is empty again, so the last round's verdict must go too.
+            page.iter().for_each(|page| page.introduce(scenario));
             let name = if attempt == 1 { format!("round-{number}") } else { format!("round-{number}-try-{attempt}") };
             let options = RunOptions::new(scenario.clone(), args.seed, Some(directory.join(name)));
             let finished = run::run(RunOptions { page: page.clone(), classroom: Some(classroom.clone()), ..options }).await?;
@@ -68,7 +71,14 @@ pub(super) async fn teach(
                 break 'lesson;
             }
             let (expected, result) = (expectation(scenario), &finished.result);
-            let Some(difference) = unmet(&expected, result.verdict, &result.checks) else { break };
+            let Some(difference) = unmet(&expected, result.verdict, &result.checks) else {
+                // The projector gives the answer while the hall shows it. The later rounds then show the remedy.
+                if waits_for_teacher && result.verdict == RunVerdict::Violation && !is_answer_on_page {
+                    page.iter().for_each(|page| page.answer(answer(lesson), &headline(result)));
+                    is_answer_on_page = true;
+                }
+                break;
+            };
             // Only the class's own choices are a reason to try again. Anything else is a finding, and must reach the exit code.
             let has_no_collision = result.verdict == RunVerdict::Pass && matches!(expected, Expectation::Violation(_));
             let advice = match result.verdict {
@@ -88,7 +98,8 @@ pub(super) async fn teach(
         remark(CUT_SHORT)?;
     }
     if !is_answer_in_doubt {
-        explain(lesson, guess, page.as_ref(), &last)?;
+        classroom.explain(&printable::text(&lesson.explanation.replace('`', "")));
+        explain(lesson, guess, page.as_ref().filter(|_| !is_answer_on_page), &last)?;
     }
     classroom.finish();
     Ok((exit, last))
