@@ -173,8 +173,9 @@ fn groups(findings: &[Finding]) -> impl Iterator<Item = (CheckName, &AnomalyGrou
 /// The triggers that are a bug's own fatal error in a member's log.
 fn logged_exits(findings: &[Finding]) -> impl Iterator<Item = Trigger> {
     let recognised = groups(findings).filter(|(_, group)| group.known_bug.is_some());
-    let triggers = recognised
-        .filter_map(|(check, group)| Some(Trigger { bug: KnownBug::of(check, &group.kind)?, at_seconds: group.first.at_seconds? }));
+    let triggers = recognised.filter_map(|(check, group)| {
+        Some(Trigger { bug: KnownBug::of(check.as_str(), &group.kind)?, at_seconds: group.first.at_seconds? })
+    });
     triggers.filter(|trigger| trigger.bug.follow_on.is_some())
 }
 
