@@ -8,6 +8,7 @@
 //! provoked the mistake. See [`Unchecked`].
 
 mod holdings;
+mod lead_up;
 mod lease_leak;
 mod load_end;
 mod lost_update;

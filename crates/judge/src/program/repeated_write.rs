@@ -4,7 +4,7 @@
 //! An attempt without a response counts as committed if a revision contains its puts and no call was acknowledged with that revision. If
 //! other attempts without a response have the same puts, such revisions are attributed to them first. Three kinds of repetition are not
 //! retries: a request that the process also repeats after an acknowledgement, such as a heartbeat; another attempt to take a lock; and a
-//! write that follows the same step as the first attempt did, but with new values, such as the log entry of the next sale.
+//! write that belongs to new work (see `lead_up`).
 //!
 //! The retry may come from the client library rather than the program. Go's `client/v3` resends any request, including a write, when the
 //! server responds with `Canceled` or `DeadlineExceeded`. A compare in the write protects the program in either case.
@@ -16,6 +16,7 @@ use itertools::Itertools;
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 
 use super::holdings::is_lock_attempt;
+use super::lead_up::{Repetition, Write, family};
 use super::steps::{Actor, Commits, Steps};
 use super::warnings::Warnings;
 use super::{Process, ProgramCall, Unchecked};
@@ -53,23 +54,14 @@ pub(super) struct RepeatedWrites {
     retried: FxHashMap<u64, Attempts>,
     /// The fingerprints of the writes that were acknowledged.
     completed: FxHashSet<u64>,
-    /// The last call of each worker, if it was an acknowledged write.
-    last_steps: FxHashMap<u32, Step>,
-}
-
-/// The hashes of a write's keys, and of its keys with their values.
-#[derive(Clone, Copy)]
-struct Step {
-    keys: u64,
-    puts: u64,
+    /// The acknowledged writes of each process, in the order of their responses.
+    writes: FxHashMap<Process, Vec<Write>>,
 }
 
 /// The attempts of one write, the first of which had no response.
 struct Attempts {
     keys: Vec<Blob>,
     puts_hash: u64,
-    /// The write of other keys that directly preceded the first attempt.
-    lead_up: Option<Step>,
     without_response: Vec<UnknownAttempt>,
     /// The last attempt, if it was acknowledged, and its revision.
     acknowledged: Option<(ProgramCall, Revision)>,
@@ -110,15 +102,17 @@ impl RepeatedWrites {
 
     /// Adds a call that puts keys to the attempts of its write, if it was applied or may have been.
     pub(super) fn observe_return(&mut self, call: ProgramCall, request: &Request, returned: &Return) {
-        let lead_up = self.last_steps.remove(&call.id.worker);
         let Some(puts_hash) = hash_of_puts(request) else { return };
         let write_id = write_fingerprint(call.process, puts_hash, request);
-        let keys = FxBuildHasher.hash_one(success_puts(request).iter().map(|put| &put.key).collect_vec());
-        let lead_up = lead_up.filter(|step| step.keys != keys);
+        let puts = success_puts(request);
+        let keys = FxBuildHasher.hash_one(puts.iter().map(|put| &put.key).collect_vec());
+        let writes = self.writes.entry(call.process).or_default();
+        let is_retry = self.retried.get(&write_id).is_some_and(|attempts| attempts.is_retry(call, keys, writes));
         match &returned.outcome {
             CallOutcome::Ok(response) if response.wrote() => {
-                self.last_steps.insert(call.id.worker, Step { keys, puts: puts_hash });
-                self.record_success(write_id, call, lead_up, response.revision);
+                let family = puts.first().map_or(0, |put| family(&put.key));
+                writes.push(Write { sent: call.sent_at, done: returned.done, family, keys, puts: puts_hash });
+                self.record_success(write_id, call, is_retry, response.revision);
             }
             CallOutcome::Unknown { message, .. } => {
                 *self.unknown_counts.entry(puts_hash).or_default() += 1;
@@ -127,10 +121,10 @@ impl RepeatedWrites {
                     self.retried.remove(&write_id);
                     return;
                 }
-                let keys = success_puts(request).iter().map(|put| put.key.clone()).collect();
-                let first = Attempts { keys, puts_hash, lead_up, without_response: Vec::new(), acknowledged: None };
+                let keys = puts.iter().map(|put| put.key.clone()).collect();
+                let first = Attempts { keys, puts_hash, without_response: Vec::new(), acknowledged: None };
                 let attempts = self.retried.entry(write_id).or_insert(first);
-                if attempts.without_response.is_empty() || attempts.is_retry(call, lead_up) {
+                if attempts.without_response.is_empty() || is_retry {
                     let timed_out = returned.outcome.is_timeout();
                     attempts.without_response.push(UnknownAttempt { call, done: returned.done, error: message.clone(), timed_out });
                 }
@@ -140,12 +134,10 @@ impl RepeatedWrites {
     }
 
     /// Records an acknowledged attempt. A write that is acknowledged twice is repeated on purpose, so it stops being tracked.
-    fn record_success(&mut self, write_id: u64, call: ProgramCall, lead_up: Option<Step>, revision: Revision) {
+    fn record_success(&mut self, write_id: u64, call: ProgramCall, is_retry: bool, revision: Revision) {
         if !self.completed.insert(write_id) {
             self.retried.remove(&write_id);
-        } else if let Some(attempts) = self.retried.get_mut(&write_id)
-            && attempts.is_retry(call, lead_up)
-        {
+        } else if let Some(attempts) = self.retried.get_mut(&write_id).filter(|_| is_retry) {
             attempts.acknowledged = Some((call, revision));
         }
     }
@@ -194,10 +186,11 @@ impl RepeatedWrites {
 }
 
 impl Attempts {
-    /// Whether a call with the same request, which directly followed `lead_up`, is a further attempt.
-    fn is_retry(&self, call: ProgramCall, lead_up: Option<Step>) -> bool {
-        let is_new_work = self.lead_up.zip(lead_up).is_some_and(|(first, this)| first.keys == this.keys && first.puts != this.puts);
-        !is_new_work && self.without_response.last().is_some_and(|last| last.can_be_retried_by(call))
+    /// Whether a call with the same request is a further attempt. `keys` is the hash of its keys, and `writes` are those of its process.
+    fn is_retry(&self, call: ProgramCall, keys: u64, writes: &[Write]) -> bool {
+        let Some((first, last)) = self.without_response.first().zip(self.without_response.last()) else { return false };
+        let repetition = Repetition { keys, first_sent: first.call.sent_at, failed: last.done, sent: call.sent_at };
+        last.can_be_retried_by(call) && !repetition.is_new_work(writes)
     }
 
     /// The revision of another change to one of the keys between the first and the last of `revisions`. The retry overwrote that change.

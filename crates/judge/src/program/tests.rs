@@ -257,6 +257,14 @@ fn the_same_write_after_a_new_step_is_no_retry() {
     assert_eq!(again_after(Some("8")), NONE);
     assert_eq!(again_after(Some("9")), ["applied_twice"], "both steps were repeated");
     assert_eq!(again_after(None), ["applied_twice"]);
+
+    // The calls of a process take any idle worker, so the second sale and its note need not share one.
+    let mut history = History::new();
+    sell(&mut history, "9");
+    history.commit("a").without_response(1, "a");
+    sell(&mut history, "8");
+    history.record_change(ProgramChange::Worker { worker: 3, process: 1 });
+    assert_eq!(history.put(3, "a").warnings(), NONE);
 }
 
 #[test]
