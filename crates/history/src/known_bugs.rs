@@ -169,6 +169,8 @@ impl KnownBug {
 pub const DIVERGES_ON_OLD_READS: &str = "etcd#18667";
 /// A member goes back to its old data when it loses power just after it installed a snapshot.
 pub const SNAPSHOT_INSTALL: &str = "etcd/snapshot-install";
+/// The bug that makes a read of keys only leave out the leases.
+pub const KEYS_WITHOUT_LEASES: &str = "etcd#22209";
 
 const REPLICAS: &[CheckName] = &[Divergence, Replicas];
 /// What shows that a member applied a request again after a crash. A single member has none to differ from.
@@ -423,8 +425,8 @@ pub const KNOWN_BUGS: [KnownBug; 49] = [
         .recognised_by("panic_on_old_backend")
         .leaving(FollowOnFailures::MemberDown)
         .without_canary("it shows in few runs"),
-    // `rangeKeys` of etcd's storage/mvcc/kvstore_txn.go. The check `reads` accepts such a response.
-    bug("etcd#22209", "a read of keys only returns no leases", &[Reads], &[])
+    // `rangeKeys` of etcd's storage/mvcc/kvstore_txn.go. The check `reads` accepts such a response, and a note counts them.
+    bug(KEYS_WITHOUT_LEASES, "a read of keys only returns no leases", &[Reads], &[])
         .since(&[(7, 0)])
         .without_canary("the check of reads accepts it"),
     bug(

@@ -23,6 +23,7 @@ use ticketcd_judge::core::restores::{Loss, Losses, RecordedRestore, RunJudge, re
 use ticketcd_judge::core::verdict::{Finding, TicketSales};
 use ticketcd_judge::etcd::leases::lateness::LeaseExpiry;
 use ticketcd_judge::etcd::protocol::walkthrough::Walkthroughs;
+use ticketcd_judge::etcd::reads::RANGES_WITHOUT_LEASES;
 use ticketcd_judge::explain;
 use ticketcd_judge::shop::retelling::Retelling;
 
@@ -243,6 +244,7 @@ fn notes_on_history(info: &RunInfo, judgement: &Judgement, list_sizes: &ListSize
         list_sizes.finish().map(Note::Lists),
         statistics.stopped.as_ref().map(Note::StoppedEarly),
         (statistics.tokens_renewed > 0).then_some(Note::TokensRenewed(statistics.tokens_renewed)),
+        RANGES_WITHOUT_LEASES.count_in(&judgement.findings).map(Note::LeasesOmitted),
     ];
     let notes = judgement
         .left_out
@@ -380,6 +382,7 @@ pub fn describe(info: RunInfo) -> RunResult {
         expected: info.expect,
         strategy: info.strategy,
         layout: info.layout,
+        reserves: info.reservation_nanos.is_some(),
         started: info.started,
         tool_version: env!("CARGO_PKG_VERSION").to_owned(),
         tool_profile: info.tool_profile,

@@ -82,6 +82,9 @@ pub struct RunResult {
     pub strategy: StrategyName,
     /// Where the stock is kept.
     pub layout: StockLayout,
+    /// Whether the shop has declared that it reserves tickets before it sells them. Only the advice needs this, so it is not stored.
+    #[serde(skip)]
+    pub reserves: bool,
     /// When the run began, RFC 3339.
     pub started: String,
     /// Version of the tool that judged.

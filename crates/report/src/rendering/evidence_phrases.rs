@@ -59,6 +59,7 @@ static PHRASES: &[(&str, &str, &str)] = &[
     ("raft", "copies_compared", "copies of entries compared"),
     ("reads", "ranges", "range reads"),
     ("reads", "ranges_too_old", "range reads too old to check"),
+    ("reads", "ranges_without_leases", "reads of keys only without their leases"),
     ("real_time", "operations_judged", "operations checked"),
     ("real_time", "operations_compared", "operations compared with an earlier one"),
     ("recovery", "samples", "polls of member status"),

@@ -12,11 +12,13 @@
 //!
 //! Each response costs a walk over the keys of its range, about as many as it returned.
 
+mod omitted_leases;
 mod response;
 #[cfg(test)]
 mod tests;
 
-use response::{Mismatch, View, is_unpinned_stream, mismatch, previous_mismatch};
+use omitted_leases::OmittedLeases;
+use response::{Mismatch, View, is_unpinned_stream, mismatch, omitted_lease, previous_mismatch};
 
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
@@ -28,7 +30,7 @@ use crate::core::verdict::{Anomaly, Finding};
 use crate::explain::{call_name, order_names};
 use ticketcd_history::names::CheckName;
 use ticketcd_history::request::{
-    Delete, KeyValue, Put, Range, RangeResponse, Request, ResponseBody, ResponseOp, TxnOp, TxnResponse, executed,
+    Delete, KeyValue, Put, Range, RangeResponse, Request, ResponseBody, ResponseOp, SortTarget, TxnOp, TxnResponse, executed,
 };
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::store::Feature;
@@ -46,6 +48,8 @@ pub static CHECK: CheckInfo = CheckInfo {
 };
 
 pub static RANGES: Evidence = Evidence::new(&CHECK, "ranges");
+/// The reads of keys only that were accepted although they lacked a lease.
+pub static RANGES_WITHOUT_LEASES: Evidence = Evidence::new(&CHECK, "ranges_without_leases");
 
 static WRONG_VALUE: AnomalyKind =
     AnomalyKind::new("wrong_value", "A read returned a value that was not current at the revision in its response header.");
@@ -79,6 +83,7 @@ pub struct Reads {
     keys: u64,
     serializable: u64,
     too_old: u64,
+    omitted_leases: OmittedLeases,
     anomalies: Anomalies,
 }
 
@@ -88,10 +93,13 @@ impl Check for Reads {
     }
 
     fn observes(&self, kind: ObservationKind) -> bool {
-        matches!(kind, ObservationKind::ReplayedRead | ObservationKind::Replayed)
+        matches!(kind, ObservationKind::Event | ObservationKind::ReplayedRead | ObservationKind::Replayed)
     }
 
     fn observe(&mut self, observation: &Observation<'_>) {
+        if let Observation::Event(event) = observation {
+            self.omitted_leases.observe(event);
+        }
         let Observation::Replayed(call) = observation else { return };
         match (&call.invoke.request, &call.response.body) {
             (Request::Range(range), ResponseBody::Range(found)) => {
@@ -120,13 +128,16 @@ impl Check for Reads {
         self.anomalies.alarm()
     }
 
-    fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
-        let counts = evidence([
+    fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
+        let mut counts = evidence([
             (RANGES.name, self.ranges),
             ("keys", self.keys),
             ("serializable_ranges", self.serializable),
             ("ranges_too_old", self.too_old),
         ]);
+        let (accepted, violations) = std::mem::take(&mut self.omitted_leases).finish();
+        counts.extend((accepted > 0).then(|| (RANGES_WITHOUT_LEASES.name.to_owned(), accepted)));
+        violations.into_iter().for_each(|(at, anomaly)| self.anomalies.add(&WRONG_VALUE, at, anomaly));
         let lacking = if self.ranges == 0 {
             Some("No read could be checked against the log.".to_owned())
         } else {
@@ -153,6 +164,7 @@ impl Reads {
             records_every_write: info.records_every_write(),
             has_planned_requests: info.sources().has_planned_requests,
             volunteers_previous,
+            omitted_leases: OmittedLeases::new(info),
             run_tag: info.run_tag.clone(),
             ..Self::default()
         }
@@ -200,7 +212,14 @@ impl Reads {
         self.ranges += 1;
         self.keys += found.kvs.len() as u64;
         self.serializable += u64::from(range.serializable);
-        let mismatch = mismatch(range, found, view, call.versions)?;
+        let Some(mismatch) = mismatch(range, found, view, call.versions) else {
+            let omitted = omitted_lease(range, found, view, call.versions)?;
+            if range.sort.target == SortTarget::Value {
+                return Some(omitted);
+            }
+            self.omitted_leases.add(call.returned.done, || anomaly(call, view.revision, &omitted, &self.run_tag));
+            return None;
+        };
         let kind = if is_unpinned_stream(range, found, view, call.versions) { &STREAM_NOT_PINNED } else { mismatch.kind };
         Some(Mismatch { kind, ..mismatch })
     }
@@ -240,15 +259,18 @@ impl Reads {
     }
 
     fn add(&mut self, call: &ReplayedCall<'_>, at: Revision, mismatch: &Mismatch) {
-        let (invoke, done) = (call.invoke, call.returned.done);
-        let call_name = call_name(invoke.id, &self.run_tag, invoke.orders.first().copied());
-        let how = if invoke.request.is_linearizable() { "call" } else { "the serializable or historical call" };
-        let explanation = vec![
-            format!("At {:.3} s {how} {call_name} received from {} a response for revision {at}.", seconds(done), invoke.member.name()),
-            format!("However, {}.", mismatch.what),
-        ];
-        let (keys, orders) = (vec![mismatch.key.to_text()], order_names(&self.run_tag, &invoke.orders));
-        let anomaly = Anomaly { revision: Some(at), keys, orders, ..Anomaly::of_member(invoke.member, explanation) };
-        self.anomalies.add(mismatch.kind, done, anomaly);
+        self.anomalies.add(mismatch.kind, call.returned.done, anomaly(call, at, mismatch, &self.run_tag));
     }
+}
+
+fn anomaly(call: &ReplayedCall<'_>, at: Revision, mismatch: &Mismatch, run_tag: &str) -> Anomaly {
+    let (invoke, done) = (call.invoke, call.returned.done);
+    let call_name = call_name(invoke.id, run_tag, invoke.orders.first().copied());
+    let how = if invoke.request.is_linearizable() { "call" } else { "the serializable or historical call" };
+    let explanation = vec![
+        format!("At {:.3} s {how} {call_name} received from {} a response for revision {at}.", seconds(done), invoke.member.name()),
+        format!("However, {}.", mismatch.what),
+    ];
+    let (keys, orders) = (vec![mismatch.key.to_text()], order_names(run_tag, &invoke.orders));
+    Anomaly { revision: Some(at), keys, orders, ..Anomaly::of_member(invoke.member, explanation) }
 }

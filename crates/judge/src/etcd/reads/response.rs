@@ -214,14 +214,20 @@ fn differing(kv: &KeyValue, right: Option<&KeyValue>, versions: &Versions) -> Mi
 
 /// Whether a key was returned correctly. The keys are already known to be equal.
 ///
-/// From 3.7.0 on, etcd serves a keys-only read from its index, which knows neither values nor leases: such a key has its lease or none
-/// (etcd#22209; `FastKeysOnly` in etcd's `server/storage/mvcc/kvstore_txn.go`).
+/// A read of keys only may lack the lease here, because [`omitted_lease`] reports that separately.
 fn same(responded: &KeyValue, right: &KeyValue, keys_only: bool) -> bool {
     let KeyValue { key: _, value, create_revision, mod_revision, version, lease } = responded;
     let counts_agree = (*create_revision, *mod_revision, *version) == (right.create_revision, right.mod_revision, right.version);
     let lease_agrees = *lease == right.lease || (keys_only && *lease == 0);
     let value_agrees = || if keys_only { value.is_empty() } else { *value == right.value };
     counts_agree && lease_agrees && value_agrees()
+}
+
+/// The first leased key that a read of keys only returned without its lease, in a response that is otherwise right.
+pub(super) fn omitted_lease(range: &Range, found: &RangeResponse, view: View<'_>, versions: &Versions) -> Option<Mismatch> {
+    let bare = if range.keys_only { found.kvs.as_slice() } else { &[] }.iter().filter(|kv| kv.lease == 0);
+    let (kv, right) = bare.filter_map(|kv| Some((kv, view.get(&kv.key, versions)?))).find(|(_, right)| right.lease != 0)?;
+    Some(differing(kv, Some(right), versions))
 }
 
 /// The part of a value that is shown.

@@ -1,12 +1,13 @@
-use super::Reads;
+use super::{RANGES_WITHOUT_LEASES, Reads};
 use crate::core::engine::Judge;
 use crate::core::verdict::{Finding, Verdict};
 use crate::testing::{Etcd, Record, RequestOutcome, Shape, Simulation};
+use ticketcd_history::event::{Event, MemberSample, MemberStatus, MemberVersions};
 use ticketcd_history::request::{
     Delete, KeyValue, Put, Range, RangeResponse, Request, Response, ResponseBody, ResponseOp, RevisionFilter, Sort, SortOrder, SortTarget,
     Txn, TxnOp,
 };
-use ticketcd_history::{Blob, Revision};
+use ticketcd_history::{Blob, MemberIndex, Revision};
 
 fn judge(record: &Record) -> Finding {
     let mut judge = Judge::new(&record.info, vec![Box::new(Reads::new(&record.info))]);
@@ -199,7 +200,7 @@ fn rejected(request: Request, edit: impl FnOnce(&mut RangeResponse)) -> (String,
 }
 
 /// Two keys, of which the second has a lease, and a read of their names only, whose response is edited.
-fn names_with_a_lease(sort: Sort, edit: impl FnOnce(&mut KeyValue)) -> Finding {
+fn names_with_a_lease(release: &str, sort: Sort, edit: impl FnOnce(&mut KeyValue)) -> Record {
     let mut etcd = Etcd::default();
     let ResponseBody::Lease { id: lease, .. } = etcd.call(1, Request::LeaseGrant { id: 0, ttl: 10 }).body else { panic!("no lease") };
     etcd.call(1, txn(vec![TxnOp::Put(put("a", "1")), TxnOp::Put(Put { lease, ..put("b", "1") })]));
@@ -209,16 +210,36 @@ fn names_with_a_lease(sort: Sort, edit: impl FnOnce(&mut KeyValue)) -> Finding {
         assert_eq!(kv.lease, lease);
         edit(kv);
     });
-    judge(&etcd.finish())
+    let mut record = etcd.finish();
+    record.info.etcd.version = release.to_owned();
+    record
+}
+
+#[test]
+fn a_missing_lease_is_counted_on_3_7_and_is_a_violation_elsewhere() {
+    let bare = |release: &str, target| names_with_a_lease(release, Sort { order: SortOrder::None, target }, |kv| kv.lease = 0);
+    let outcome = |record: &Record| {
+        let finding = judge(record);
+        (finding.verdict, finding.count(&RANGES_WITHOUT_LEASES))
+    };
+    assert_eq!(outcome(&bare("3.7.5", SortTarget::Key)), (Verdict::Pass, Some(1)));
+    assert_eq!(outcome(&bare("3.7.5", SortTarget::Value)), (Verdict::Violation, None), "that read does not come from the index");
+    assert_eq!(outcome(&names_with_a_lease("3.7.5", Sort::default(), |_| {})), (Verdict::Pass, None));
+    let mut record = bare("3.6.18", SortTarget::Key);
+    assert_eq!(outcome(&record), (Verdict::Violation, None));
+    let versions = Some(Box::new(MemberVersions { etcd: "3.7.5".to_owned(), storage: None, downgrade_target: None }));
+    let status = Some(MemberStatus { versions, ..MemberStatus::default() });
+    record.events.push(Event::Sample(MemberSample { member: MemberIndex(0), at: 0, status, took: 0 }));
+    assert_eq!(outcome(&record), (Verdict::Pass, Some(1)), "a member was upgraded");
 }
 
 #[test]
 fn a_read_of_keys_only_may_lack_the_lease_but_have_no_other() {
     for sort in [Sort::default(), Sort { order: SortOrder::Ascend, target: SortTarget::Version }] {
-        assert_eq!(names_with_a_lease(sort, |_| {}).verdict, Verdict::Pass);
-        assert_eq!(kinds(&names_with_a_lease(sort, |kv| kv.lease = 0)), (Verdict::Pass, vec![]));
-        assert_eq!(kinds(&names_with_a_lease(sort, |kv| kv.lease += 1)), (Verdict::Violation, vec![("wrong_value", 1)]));
-        assert_eq!(kinds(&names_with_a_lease(sort, |kv| kv.version = 2)), (Verdict::Violation, vec![("wrong_value", 1)]));
+        assert_eq!(judge(&names_with_a_lease("3.7.5", sort, |_| {})).verdict, Verdict::Pass);
+        assert_eq!(kinds(&judge(&names_with_a_lease("3.7.5", sort, |kv| kv.lease = 0))), (Verdict::Pass, vec![]));
+        assert_eq!(kinds(&judge(&names_with_a_lease("3.7.5", sort, |kv| kv.lease += 1))), (Verdict::Violation, vec![("wrong_value", 1)]));
+        assert_eq!(kinds(&judge(&names_with_a_lease("3.7.5", sort, |kv| kv.version = 2))), (Verdict::Violation, vec![("wrong_value", 1)]));
     }
 }
 

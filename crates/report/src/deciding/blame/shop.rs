@@ -23,11 +23,16 @@ pub(crate) fn root_causes<'run>(found: &[Cause<'run>], result: &RunResult) -> Ve
     let rank = |cause: &Cause<'_>| listed(cause).map_or(usize::MAX, |position| position - usize::from(cause.is(&VANISHED_TICKETS)));
     // A web shop's final stock does not show how it went wrong, so the order that oversold is the better example.
     let rank = |cause: &Cause<'_>| if cause.is(&OVERSOLD) && cause.is_from_outside(result) { 0 } else { rank(cause) };
+    // Reservations blur which write caused a surplus, so one of a ticket type that was not oversold would explain nothing.
+    let oversold = found.iter().find(|cause| result.reserves && cause.is(&OVERSOLD));
+    let instead_of = |cause: &Cause<'_>| {
+        oversold.filter(|oversold| cause.is(&SURPLUS_TICKETS) && oversold.example.keys.first() != cause.example.keys.first())
+    };
     let mut explained: Vec<&AnomalyKind> = Vec::new();
     let mut roots = Vec::new();
     for cause in found.iter().sorted_by_key(|cause| rank(cause)) {
         if !explained.iter().any(|kind| cause.is(kind)) {
-            roots.push(*cause);
+            roots.push(*instead_of(cause).unwrap_or(cause));
         }
         explained.extend(listed(cause).into_iter().flat_map(|position| CONSEQUENCES[position].1.concat()));
     }
@@ -90,7 +95,7 @@ impl Mistake {
             (Self::LostUpdate, cause.is(&LOST_UPDATE)),
             (Self::TakenSeat, cause.is(&SEAT_SOLD_TWICE)),
             (Self::BlindRetry, cause.is(&DUPLICATE_ORDER)),
-            (Self::SplitTransaction, cause.is(&VANISHED_TICKETS) && cause.example.orders.is_empty()),
+            (Self::SplitTransaction, cause.is(&VANISHED_TICKETS) && cause.example.orders.is_empty() && !result.reserves),
             (Self::EmptyPromise, cause.is(&LOST_ORDER) && cause.example.revision.is_none()),
         ];
         shown.into_iter().find_map(|(mistake, is_shown)| is_shown.then_some(mistake))

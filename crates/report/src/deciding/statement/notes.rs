@@ -4,6 +4,7 @@ use std::fmt;
 
 use itertools::Itertools as _;
 use ticketcd_history::event::LoadStopped;
+use ticketcd_history::known_bugs::KEYS_WITHOUT_LEASES;
 use ticketcd_history::run_info::{Gateway, RequestKind, Restored, Skipped, WorkloadKind};
 use ticketcd_history::version::ReleaseLine;
 use ticketcd_judge::core::check::CheckInfo;
@@ -49,6 +50,8 @@ pub(crate) enum Note<'run> {
         reason: &'run str,
     },
     TokensRenewed(u64),
+    /// This many reads of keys only were accepted without their leases.
+    LeasesOmitted(u64),
     ScenarioModified,
     DevelopmentBuild,
 }
@@ -133,6 +136,12 @@ impl fmt::Display for Note<'_> {
                 let tokens = counted(*tokens, "auth token");
                 write!(out, "{tokens} had to be renewed during the run, because members rejected tokens that had expired or been revoked.")
             }
+            Self::LeasesOmitted(reads) => write!(
+                out,
+                "{} of keys only returned leased keys without their leases. That is accepted, because etcd does so from 3.7.0 on \
+                 ({KEYS_WITHOUT_LEASES}).",
+                counted(*reads, "read")
+            ),
             Self::ScenarioModified => {
                 out.write_str("scenario.toml was modified after the run (its hash differs); its current objectives and waivers are used.")
             }

@@ -37,6 +37,7 @@ pub(super) fn advice(result: &RunResult) -> String {
         Some(share) if misses.iter().all(|miss| miss.may_be_due_to_others(share, result)) => {
             "Other programs slowed this run down, so repeat it on a quiet machine before you draw conclusions."
         }
+        _ if result.faults.is_empty() => "The timeline in the report shows how the figures changed during the run.",
         _ => "The timeline in the report shows when the cluster fell behind, and --verbose shows the latency around each fault.",
     };
     advice.to_owned()

@@ -102,6 +102,19 @@ fn web_shop_advice(cause: &Cause<'_>, result: &RunResult) -> Option<&'static str
     advice.into_iter().find(|(kind, _)| cause.is(kind) && cause.is_from_outside(result)).map(|(_, advice)| advice)
 }
 
+/// The usual advice asks for the stock and the purchase in one transaction, which a shop that reserves never has.
+fn reservation_advice(cause: &Cause<'_>, result: &RunResult) -> Option<&'static str> {
+    let too_many = "Record a purchase only if its reservation still exists, with a compare on the reservation in the same transaction. \
+                    Return a reservation's tickets only once, and write the stock only if its mod_revision is unchanged.";
+    let advice = [
+        (&conservation::SURPLUS_TICKETS, too_many),
+        (&OVERSOLD, too_many),
+        (&answers::CONFIRMED_BEYOND_STOCK, too_many),
+        (&conservation::VANISHED_TICKETS, conservation::ABANDONED_RESERVATION.details),
+    ];
+    advice.into_iter().find(|(kind, _)| result.reserves && cause.is(kind)).map(|(_, advice)| advice)
+}
+
 /// How to fix a cause, and for a built-in strategy how to see the fix at work.
 fn advice(cause: &Cause<'_>, result: &RunResult) -> impl Iterator<Item = String> + use<> {
     let (mistake, is_script) = (Mistake::behind(cause, result), result.sources().author == Author::Script);
@@ -113,6 +126,9 @@ fn advice(cause: &Cause<'_>, result: &RunResult) -> impl Iterator<Item = String>
         }
         _ => web_shop_advice(cause, result).or_else(|| kind_of(cause.finding, cause.group).map(|kind| kind.details)),
     };
+    // What is seen only from outside may have any cause, so the usual advice stays beside that about reservations.
+    let of_reservations = reservation_advice(cause, result);
+    let fix = fix.filter(|_| of_reservations.is_none() || cause.is_from_outside(result));
     let next = mistake.and_then(|mistake| match (mistake, built_in_strategy(result)) {
         (Mistake::SplitTransaction, _) if is_script => {
             Some("If it reserves on purpose, declare that with load.strategy.command.reserves_for.")
@@ -126,5 +142,5 @@ fn advice(cause: &Cause<'_>, result: &RunResult) -> impl Iterator<Item = String>
         (Mistake::UnfencedLock, Some(strategy)) if *strategy != StrategyName::FencedLock => Some("Try --strategy fenced-lock."),
         _ => None,
     });
-    fix.into_iter().chain(next).map(str::to_owned)
+    of_reservations.into_iter().chain(fix).chain(next).map(str::to_owned)
 }

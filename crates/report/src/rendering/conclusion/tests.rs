@@ -75,6 +75,25 @@ fn an_ignored_compare_leads_the_headline_with_its_oversell_and_is_its_cause_only
 }
 
 #[test]
+fn a_shop_that_reserves_gets_advice_on_reservations_and_an_example_of_the_oversold_type() {
+    let concluded = |reserves: bool, key_of_surplus: &str| {
+        let mut checks = vec![found("oversell", &["oversold"], &[]), found("conservation", &["surplus_tickets"], &[])];
+        checks[0].anomalies[0].first.keys = vec!["ticket:1".to_owned()];
+        checks[1].anomalies[0].first.keys = vec![key_of_surplus.to_owned()];
+        let result = RunResult { reserves, ..violated("command", checks) };
+        let conclusion = conclusion(&result);
+        (kinds(&conclusion).join(" "), conclusion.advice.join(" "))
+    };
+    let (_, usual) = concluded(false, "ticket:1");
+    assert!(usual.starts_with("Compute the stock"), "{usual}");
+    for (key, kind) in [("ticket:1", "surplus_tickets"), ("ticket:2", "oversold")] {
+        let (shown, advice) = concluded(true, key);
+        assert_eq!(shown, kind);
+        assert!(advice.starts_with("Record a purchase only if its reservation still exists") && !advice.contains(&usual), "{advice}");
+    }
+}
+
+#[test]
 fn the_key_that_differs_is_shown_instead_of_the_hash() {
     for found_kinds in [&["different_hash"][..], &["different_hash", "different_content"]] {
         let result = violated("optimistic", vec![found("replicas", found_kinds, &[])]);
