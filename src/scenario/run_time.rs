@@ -25,16 +25,21 @@ pub(crate) struct RunTime {
 }
 
 impl Scenario {
+    /// How long the load lasts at this rate, without its warm-up.
+    pub(crate) fn expected_duration(&self, rate: f64) -> Duration {
+        // A sell-out needs about one order for each key that the load adds, and stands still during its faults.
+        let faults: f64 = self.faults.iter().map(|fault| fault.inject.lasts().as_secs_f64()).sum();
+        let sell_out = Duration::try_from_secs_f64(self.estimated_space().keys.added_max / rate + faults).ok();
+        self.load.duration_at(rate).min(sell_out.filter(|_| self.load.ends_sold_out).unwrap_or(Duration::MAX))
+    }
+
     /// The time that a run is expected to take, if the scenario's times are already [scaled](Self::scaled). It leaves out downloads and the
     /// start of containers or pods.
     pub(crate) fn run_time(&self) -> RunTime {
         let (load, space) = (&self.load, self.estimated_space());
         let seconds_if = |applies: bool, seconds: f64| if applies { seconds } else { 0.0 };
         let rate = self.fixed_rate().unwrap_or(ASSUMED_RATE);
-        // A sell-out needs about one order for each key that the load adds, and stands still during its faults.
-        let faults: f64 = self.faults.iter().map(|fault| fault.inject.lasts().as_secs_f64()).sum();
-        let sell_out = Duration::try_from_secs_f64(space.keys.added_max / rate + faults).ok().filter(|_| load.ends_sold_out);
-        let duration = load.duration_at(rate).min(sell_out.unwrap_or(Duration::MAX));
+        let duration = self.expected_duration(rate);
         let (length, calibrates) = (load.warm_up.0 + duration, load.arrivals.has_share());
         let seeding = space.keys.initial / KEYS_PER_SECOND + space.bytes.initial / BYTES_PER_SECOND;
         let finishing = self.volume(rate, length).finishing_time();

@@ -5,7 +5,6 @@
 use std::time::Duration;
 
 use ticketcd_base::settings::footprint::Space;
-use ticketcd_load::table::Workload;
 use ticketcd_model::Keyspace;
 use ticketcd_report::numbers::MIB;
 
@@ -22,10 +21,12 @@ const EVENTS_PER_MEMBER_SECOND: f64 = 10.0;
 const AUDITS: f64 = 2.0;
 
 /// The memory of the checks: a fixed part, buffers that only a run with much data fills, and what they keep of each key and order.
+/// An order that sells nothing leaves only its entry in the ledger.
 const MEMORY_MIN: f64 = 64.0 * MIB;
 const MEMORY_BUFFERS: f64 = 128.0 * MIB;
 const MEMORY_PER_KEY: f64 = 400.0;
-const MEMORY_PER_ORDER: f64 = 800.0;
+const MEMORY_PER_ORDER: f64 = 100.0;
+const MEMORY_PER_SALE: f64 = 700.0;
 
 /// Bytes on disk. The workloads' values compress to almost nothing.
 const HISTORY_PER_EVENT: f64 = 20.0;
@@ -50,6 +51,8 @@ pub(crate) struct Volume {
     pub writes: f64,
     pub written_bytes: f64,
     pub orders: f64,
+    /// The orders that bought tickets.
+    pub sales: f64,
     pub events: f64,
 }
 
@@ -65,7 +68,8 @@ impl Volume {
 
     /// ticketcd's memory while it checks the run, in bytes.
     pub fn checking_memory(&self) -> f64 {
-        MEMORY_MIN + (self.members * self.written_bytes).min(MEMORY_BUFFERS) + self.keys * MEMORY_PER_KEY + self.orders * MEMORY_PER_ORDER
+        let buffers = (self.members * self.written_bytes).min(MEMORY_BUFFERS);
+        MEMORY_MIN + buffers + self.keys * MEMORY_PER_KEY + self.orders * MEMORY_PER_ORDER + self.sales * MEMORY_PER_SALE
     }
 
     /// The size of the finished history.
@@ -107,15 +111,20 @@ impl Scenario {
     pub(crate) fn volume(&self, rate: f64, length: Duration) -> Volume {
         let (space, members, operations) = (self.estimated_space(), f64::from(self.cluster.members), rate * length.as_secs_f64());
         let lifetime = self.load.workload_settings().key_lifetime().unwrap_or(length).min(length);
-        let writes = space.keys.per_operation * operations;
+        let [orders, sales] = self.load.workload_settings().estimated_orders(&self.workload_plan(0, &Keyspace::default()));
+        let (orders, sales) = (orders.after(operations), sales.after(operations));
+        // Once the tickets are gone, an order writes nothing.
+        let writing = if orders > 0.0 { operations * sales / orders } else { operations };
+        let writes = space.keys.per_operation * writing;
         let watches = f64::from(self.load.watches().map_or(0, |watches| watches.open_max));
         let deliveries = space.keys.initial * members + writes * (members + watches);
         Volume {
             members,
-            keys: space.keys.after(rate * lifetime.as_secs_f64()),
+            keys: space.keys.after(writing.min(rate * lifetime.as_secs_f64())),
             writes: space.keys.initial + writes,
-            written_bytes: space.bytes.after(operations),
-            orders: if self.load.workload == Workload::Shop { writes } else { 0.0 },
+            written_bytes: space.bytes.after(writing),
+            orders,
+            sales,
             events: operations * EVENTS_PER_OPERATION + deliveries + members * length.as_secs_f64() * EVENTS_PER_MEMBER_SECOND,
         }
     }

@@ -79,6 +79,11 @@ pub trait WorkloadSettings: Send + Sync {
         self.footprint(plan).map_or(Space::NONE, |footprint| footprint.space)
     }
 
+    /// The orders that the load places, and the sales among them.
+    fn estimated_orders(&self, _plan: &WorkloadPlan<'_>) -> [Amount; 2] {
+        [Amount::NONE; 2]
+    }
+
     /// How long the keys that the load creates last, if they do not pile up.
     fn key_lifetime(&self) -> Option<Duration> {
         None

@@ -19,6 +19,8 @@ const MEMBER_MEMORY_PER_BYTE: f64 = 2.0;
 const WAL_MIN: f64 = 128e6;
 const WAL_KEPT: f64 = 320e6;
 const ENTRIES_PER_SNAPSHOT: f64 = 10_000.0;
+/// A client with its requests in flight. The 3,000 buyers of `concert` add about 50 MiB to what its checks need.
+const MEMORY_PER_CLIENT: f64 = 18_000.0;
 
 /// What a run is expected to need. All sizes are in bytes.
 #[derive(Clone, Debug)]
@@ -26,6 +28,8 @@ pub struct Estimate {
     time: RunTime,
     volume: Volume,
     is_rate_assumed: bool,
+    /// What ticketcd itself needs.
+    memory: f64,
     /// What all members on this machine need together.
     members_memory: f64,
     members_disk: f64,
@@ -40,7 +44,7 @@ impl Estimate {
     pub fn of(scenario: &Scenario) -> Self {
         let Scenario { load, cluster, .. } = scenario;
         let rate = scenario.fixed_rate().unwrap_or(ASSUMED_RATE);
-        let (volume, bytes) = (scenario.volume(rate, load.warm_up.0 + load.duration_at(rate)), scenario.estimated_space().bytes);
+        let (volume, bytes) = (scenario.volume(rate, load.warm_up.0 + scenario.expected_duration(rate)), scenario.estimated_space().bytes);
         let interval = load.housekeeping.compact_every.0;
         let uncompacted = bytes.added_by(rate * interval.as_secs_f64() + f64::from(load.housekeeping.keep_revisions));
         let kept = if interval.is_zero() { volume.written_bytes } else { (volume.live_bytes() + uncompacted).min(volume.written_bytes) };
@@ -51,6 +55,7 @@ impl Estimate {
         Self {
             time: scenario.run_time(),
             volume,
+            memory: volume.checking_memory() + f64::from(load.buyers) * MEMORY_PER_CLIENT,
             is_rate_assumed: scenario.fixed_rate().is_none(),
             members_memory: members * (MEMBER_MEMORY_MIN + database.min(quota) * MEMBER_MEMORY_PER_BYTE),
             members_disk: members * (database.min(quota) + wal),
@@ -66,7 +71,7 @@ impl Estimate {
 
     /// The lines of the plan, with a warning for whatever would end the load early. `directory` is the run directory, if it was chosen.
     pub fn render(&self, directory: Option<&Path>, screen: Screen) -> String {
-        let (memory, history) = (self.volume.checking_memory(), self.volume.history_bytes());
+        let (memory, history) = (self.memory, self.volume.history_bytes());
         let members = if self.members_memory > 0.0 { format!(" and {} for the members", size(self.members_memory)) } else { String::new() };
         let mut lines = vec![
             format!("time: {}", self.time),
@@ -124,5 +129,17 @@ mod tests {
         assert_eq!(hour.volume.checking_memory(), week.volume.checking_memory());
         assert!(week.volume.history_bytes() > 100.0 * hour.volume.history_bytes());
         assert!(week.exceeded_quota.is_none() && estimate("7d", "0s").exceeded_quota.is_some());
+    }
+
+    #[test]
+    fn a_sale_needs_memory_for_its_tickets_and_little_for_the_orders_that_come_too_late() {
+        let mib = |name: &str, settings: &[&str]| {
+            let settings: Vec<String> = settings.iter().map(|setting| (*setting).to_owned()).collect();
+            Estimate::of(&scenario::load(name, &settings).unwrap()).memory / MIB
+        };
+        // A concert takes under 200 MiB.
+        assert!((150.0..250.0).contains(&mib("concert", &[])), "{}", mib("concert", &[]));
+        let day = |stock: &str| mib("soak", &["load.duration=24h", "load.arrivals.poisson.rate=200", stock]);
+        assert!(day("dataset.stock=10") < 1_600.0 && day("dataset.stock=1000000") > 8_000.0);
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ticketcd_history::annotation::{OrderClosed, OrderOutcome};
 use ticketcd_history::event::{Event, MemberSample};
 use ticketcd_history::metrics::MetricsSample;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchEvent, WatchRole};
@@ -36,6 +37,8 @@ impl Tally {
             Event::Invoke(invoke) => self.call_number_max = self.call_number_max.max(invoke.id.sequence),
             Event::Return(_) => self.volume.events += (event.payload_bytes() / RESPONSE_BYTES_PER_EVENT) as f64,
             Event::OrderPlaced(_) => self.volume.orders += 1.0,
+            // An order with an unknown outcome may have bought its tickets.
+            Event::OrderClosed(OrderClosed { outcome: OrderOutcome::Sold { .. } | OrderOutcome::Unknown, .. }) => self.volume.sales += 1.0,
             Event::WatchOpened(opened) if opened.role == WatchRole::Collector => self.collectors.push(opened.subscription),
             Event::WatchClosed(closed) => self.collectors.retain(|subscription| *subscription != closed.subscription),
             Event::WatchBatch(WatchBatch { subscription, body: WatchBody::Events(changes), .. }) => {

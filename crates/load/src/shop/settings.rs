@@ -177,11 +177,8 @@ impl WorkloadSettings for ShopSettings<'_> {
     /// Does without generating the dataset, and assumes one index key for each event.
     fn estimated_space(&self, plan: &WorkloadPlan<'_>) -> Space {
         let dataset = plan.dataset;
-        let [users, events, types] = [dataset.users, dataset.events, dataset.ticket_types.into()].map(f64::from);
-        let (events, all_types, tickets) = match dataset.listing() {
-            Some(listing) => (listing.events.len() as f64, listing.ticket_types().count() as f64, listing.ticket_count() as f64),
-            None => (events, events * types, events * types * f64::midpoint(dataset.stock.min.into(), dataset.stock.max.into())),
-        };
+        let users = f64::from(dataset.users);
+        let (events, all_types, tickets) = size_of_sale(plan);
         let scarce = dataset.scarce();
         let keys = users + 2.0 * events + all_types + f64::from(scarce.events) * (2.0 + f64::from(scarce.ticket_types));
         let (orders, purchase_bytes) = (self.order_share(), PURCHASE_BYTES as f64);
@@ -193,6 +190,13 @@ impl WorkloadSettings for ShopSettings<'_> {
             key_bytes: KEY_BYTES,
         };
         self.with_seats(space, tickets)
+    }
+
+    fn estimated_orders(&self, plan: &WorkloadPlan<'_>) -> [Amount; 2] {
+        let (orders, (.., tickets)) = (Amount::growing(0.0, self.order_share()), size_of_sale(plan));
+        let tickets_per_order = f64::midpoint(1.0, self.types_max.into()) * f64::midpoint(1.0, self.quantity_max.into());
+        // Cancelled tickets are sold again.
+        [orders, if self.mix.cancel > 0 { orders } else { orders.adding_at_most(tickets / tickets_per_order) }]
     }
 
     /// Writes the dataset, lets the strategy move the stock to the keys that it sells from, and starts the workload.
@@ -211,6 +215,16 @@ impl WorkloadSettings for ShopSettings<'_> {
     /// Starts the workload on a dataset that another process has written. The same seed generates the same catalogue here.
     fn start(&self, context: &WorkloadContext<'_>) -> Started {
         Ok(self.workload(&context.plan, context.watches.clone(), self.open_shop(context), &generate_dataset(&context.plan)?.catalogue))
+    }
+}
+
+/// The numbers of events, ticket types and tickets, without generating the dataset.
+fn size_of_sale(plan: &WorkloadPlan<'_>) -> (f64, f64, f64) {
+    let dataset = plan.dataset;
+    let [events, types] = [dataset.events, dataset.ticket_types.into()].map(f64::from);
+    match dataset.listing() {
+        Some(listing) => (listing.events.len() as f64, listing.ticket_types().count() as f64, listing.ticket_count() as f64),
+        None => (events, events * types, events * types * f64::midpoint(dataset.stock.min.into(), dataset.stock.max.into())),
     }
 }
 
