@@ -263,7 +263,11 @@ fn harm(result: &RunResult, text: &str) -> Rules {
             "revenue is off only if its check says so",
             !outputs.contains("evenue is off by") || found.iter().any(|(finding, _)| finding.name == "revenue"),
         ),
-        ("nothing is said to be lost if the ledger has every order", !is_ledger_right || !outputs.contains(" are lost")),
+        (
+            "nothing is said to be lost if the ledger has every order",
+            !is_ledger_right
+                || !["confirmed order was lost", "1 stored order was lost", "orders were lost"].iter().any(|words| outputs.contains(words)),
+        ),
     ]
 }
 

@@ -75,8 +75,10 @@ async fn where_processes_are_unknown_every_output_says_that_warnings_were_not_ch
     assert!(reason.starts_with("the process behind a connection was not found"), "{reason}");
     let files = ["report.html", "summary.md", "junit.xml"].map(|file| ended.run.read(&format!("run/{file}")));
     for output in files.iter().chain([&ended.summary]) {
-        assert!(output.contains("not checked: the process behind a connection") && !output.contains("no lost update"), "{output}");
+        assert!(output.contains("not checked: the process behind a connection"), "{output}");
+        assert!(!output.contains("checked and not found") && !output.contains("none of the 10 kinds"), "{output}");
     }
+    assert!(ended.summary.contains("could not rule out any kind of warning"), "{}", ended.summary);
     assert_eq!(files[2].matches("<error").count(), 10, "one for each kind of warning");
 
     // Without the flag the run passes, and still says so.

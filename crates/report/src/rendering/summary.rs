@@ -710,7 +710,7 @@ mod tests {
             verbose(&result, Screen::none())
         };
         let waived = shown(WaiverState::Waived);
-        assert!(!waived.contains("No ticket oversold"), "{waived}");
+        assert!(!waived.contains("No ticket was oversold") && waived.contains("apart from known bugs"), "{waived}");
         assert!(waived.contains("etcd#1 and waived until 2026-12-31") && waived.contains("    waived    ledger"), "{waived}");
         assert!(shown(WaiverState::Expired).contains("    VIOLATION ledger"));
     }

@@ -292,7 +292,7 @@ fn an_order_is_counted_once_however_many_members_have_it_wrong() {
     let finding = judge(&record);
     let altered = group(&finding, "altered_order");
     assert_eq!((altered.count, altered.first.members.as_slice()), (2, ["m2".to_owned()].as_slice()));
-    assert!(!altered.first.explanation.join(" ").contains("It shows"), "{altered:#?}");
+    assert!(!altered.first.explanation.join(" ").contains("It was found"), "{altered:#?}");
 }
 
 /// A value that other members have, too, is not parsed again, but its orders count.
