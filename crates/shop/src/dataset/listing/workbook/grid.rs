@@ -45,6 +45,7 @@ pub(super) fn records(
             cells.insert(cell.pos, Cell { text: "=…".to_owned(), is_broken: true });
         }
     }
+    drop(reader);
     let rows = cells.keys().map(|(row, _)| *row).dedup().collect_vec();
     let columns = cells.keys().map(|(_, column)| *column).unique().sorted().collect_vec();
     usage.add(rows.len().saturating_mul(columns.len()) - cells.len(), 0)?;
