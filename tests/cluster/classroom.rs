@@ -157,10 +157,8 @@ fn two_phones_get_the_same_seat_in_the_first_round_and_only_one_does_in_the_seco
         phone.wait_for(&format!("!window.isOld && {}", has_text("mine", "Your seat: 5")));
     }
     // Each page loses a response, and has to notice that by itself before the lesson can go on.
-    for page in phones.iter_mut().chain([&mut projector]) {
-        page.evaluate(LOSE_A_RESPONSE);
-        page.wait_for("window.hasLost === true");
-    }
+    phones.iter_mut().chain([&mut projector]).for_each(|page| drop(page.evaluate(LOSE_A_RESPONSE)));
+    projector.wait_for("window.hasLost === true");
 
     click(&mut projector, "end");
     projector.wait_for(&format!("{} && {}", has_text("banner", "1 seat was sold twice"), has_text("start", "Start round 2")));
@@ -179,7 +177,7 @@ fn two_phones_get_the_same_seat_in_the_first_round_and_only_one_does_in_the_seco
 
     click(&mut projector, "start");
     for phone in &mut phones {
-        phone.wait_for(&has_text("stage", "Round 2: tap"));
+        phone.wait_for(&format!("window.hasLost && {}", has_text("stage", "Round 2: tap")));
     }
     // The second phone's button may be disabled already, and the test is about what etcd decides.
     phones.iter_mut().for_each(|phone| drop(phone.evaluate("buy(5)")));
