@@ -157,7 +157,7 @@ fn whole_run() -> RunResult {
         recovered_after_seconds: None,
         recovery: None,
         without_sales_seconds: None,
-        kind: "kill".to_owned(),
+        kind: "kill".into(),
         target: "leader".to_owned(),
         aim: Some("leader m2".to_owned()),
         members: vec!["m2".to_owned()],

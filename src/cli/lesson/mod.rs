@@ -10,6 +10,7 @@ use ticketcd_base::settings::limits::STOCK_MAX;
 use ticketcd_base::settings::types::Lesson;
 use ticketcd_base::settings::units::Span;
 use ticketcd_base::terminal::{GOOD, Screen, TITLE, WARNING};
+use ticketcd_history::names::CheckName;
 use ticketcd_report::coverage_points::CoveragePoint;
 use ticketcd_report::decide::unmet;
 use ticketcd_report::expectation::Expectation;
@@ -82,7 +83,7 @@ fn load(name: &str, args: &Args, changes: Vec<Override>) -> Result<Scenario, Fai
 fn prolonging(scenario: &Scenario, duration: Span) -> Vec<Override> {
     let mut overrides =
         vec![Override::from_flag("--duration", "load.duration", &duration.to_string()), Override::new("load.ends_with_faults", false)];
-    let expects_oversell = matches!(expectation(scenario), Expectation::Violation(Some(check)) if check == "oversell");
+    let expects_oversell = matches!(expectation(scenario), Expectation::Violation(Some(check)) if check == CheckName::Oversell.as_str());
     let needs_sell_out = expects_oversell || scenario.load.ends_sold_out || scenario.reaches.contains(&CoveragePoint::AfterSellOut);
     if scenario.load.is_to_sell() && !needs_sell_out {
         let (stock, factor) = (scenario.dataset.stock, duration.0.div_duration_f64(scenario.load.duration.0).max(1.0));

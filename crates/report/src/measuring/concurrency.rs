@@ -228,7 +228,7 @@ mod tests {
         let at = |millisecond: Nanos| counts(curve.at(millisecond * RESOLUTION));
         assert_eq!([99, 100, 112, 120, 127, 130, 200].map(at), [[0; 3], [1, 0, 1], [1; 3], [2, 1, 2], [2; 3], [1; 3], [0; 3]]);
         let window = |from: Nanos, until: Nanos| Window {
-            name: String::new(),
+            name: "steady".into(),
             from: from * RESOLUTION,
             until: until * RESOLUTION,
             ..Window::default()

@@ -8,6 +8,7 @@ use ticketcd_base::terminal::Screen;
 use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
 use ticketcd_judge::etcd::serializable::{self, READS_JUDGED, READS_STALE};
 use ticketcd_judge::known_bugs::KnownBug;
+use ticketcd_judge::shop::answers::FALSE_SOLD_OUT;
 
 use crate::deciding::result::{RunResult, groups};
 use crate::deciding::waivers;
@@ -75,7 +76,7 @@ pub(crate) fn explanations(findings: &[Finding], verbosity: Verbosity, screen: S
 /// How often a kind of anomaly occurred, and under which name the verbose output and `result.json` have it.
 pub(crate) fn frequency(finding: &Finding, group: &AnomalyGroup) -> String {
     // Only the refusals that no order in flight can explain are counted.
-    let bound = if group.kind == "false_sold_out" { "at least " } else { "" };
+    let bound = if group.is(&FALSE_SOLD_OUT) { "at least " } else { "" };
     format!("This happened {bound}{}. The `{}` check reports it as `{}`.", times(group.count), finding.name, group.kind)
 }
 

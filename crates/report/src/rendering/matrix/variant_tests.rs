@@ -41,7 +41,7 @@ fn timeouts() -> MatrixResult {
                 ("members.memory_max", 50.0 * crate::numbers::MIB),
             ];
             let lower_bounds = (outage == 9_000.0).then(|| "outage.write.max".to_owned()).into_iter().collect();
-            matrix.add(MatrixRow { faults: ["kill".to_owned()].into(), lower_bounds, ..run(variant, &figures) });
+            matrix.add(MatrixRow { faults: ["kill".into()].into(), lower_bounds, ..run(variant, &figures) });
         }
     }
     matrix
@@ -76,7 +76,7 @@ fn places_of_the_leader_are_not_ranked_by_the_outage_of_moving_it() {
     let mut matrix = planned(&["fault.0.inject.move_leader.to"], &[&["m1"], &["m3"]], 1);
     for (variant, outage, p99) in [("m1", 900.0, 10.0), ("m3", 100.0, 400.0)] {
         let figures = [("operations_per_second", 15.0), ("outage.write.max", outage), ("put.response.p99", p99)];
-        matrix.add(MatrixRow { faults: ["move_leader".to_owned()].into(), ..run(variant, &figures) });
+        matrix.add(MatrixRow { faults: ["move_leader".into()].into(), ..run(variant, &figures) });
     }
     let text = render(&matrix, Screen::none());
     let answer = text.split("\n\n").next().unwrap();
@@ -103,7 +103,7 @@ fn a_variant_without_figures_says_why() {
     assert!(text.contains("bytes=1 (invalid): The quota was exceeded."), "{text}");
     assert!(curves::curves(&matrix).is_none());
     matrix.add(MatrixRow { verdict: RunVerdict::Invalid, exit_code: 4, ..run("1", &[]) });
-    matrix.add(MatrixRow { faults: ["kill".to_owned()].into(), limited_by: Some(LimitKind::Nothing), ..run("1", &[("shed_share", 0.3)]) });
+    matrix.add(MatrixRow { faults: ["kill".into()].into(), limited_by: Some(LimitKind::Nothing), ..run("1", &[("shed_share", 0.3)]) });
     assert_says(&matrix, "No variant", &["had 2 runs with the verdict", "leave out 2 invalid or unfinished runs", "none outside faults"]);
 }
 
