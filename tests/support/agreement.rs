@@ -288,6 +288,7 @@ fn sentences(result: &RunResult, text: &str) -> Rules {
         ("a shop that sold its stock has sold out", !sold_out || !text.contains("nothing sold out")),
         ("a warning that was not checked is not ruled out", unchecked.all(|kind| !ruled_out.split(", ").any(|name| name == kind.warning))),
         ("a program whose locks were checked has used locks", !ruled_out.contains("stale_holder") || !line("Untested").contains(" locks")),
+        ("a program whose watches were checked has watches", !ruled_out.contains("watch_lost") || !line("Untested").contains(" watches")),
         (
             "the advice is not the run's own strategy",
             !conclusion.advice.iter().any(|advice| advice.contains(&format!("--strategy {}.", result.strategy))),

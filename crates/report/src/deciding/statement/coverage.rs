@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use itertools::Itertools as _;
 use ticketcd_history::names::FaultKind;
 use ticketcd_judge::program::NotCheckedCause;
-use ticketcd_judge::program::kinds::STALE_HOLDER;
+use ticketcd_judge::program::kinds::{STALE_HOLDER, WATCH_LOST};
 
 use crate::deciding::program::ProgramResult;
 use crate::measuring::coverage::{Coverage, CrashPoints, Exercised, Guarantee};
@@ -18,13 +18,18 @@ use crate::table::{DOUBTFUL, GOOD, Table};
 const MAIN_GUARANTEES: [Guarantee; 6] =
     [Guarantee::Writes, Guarantee::LinearizableReads, Guarantee::Watches, Guarantee::Leases, Guarantee::Locks, Guarantee::Permissions];
 
-/// What to call a guarantee that was not exercised. A program can build locks from transactions and leases, as etcd's Go client does, and
-/// then only etcd's own API for them is untested.
+/// What to call a guarantee that was not exercised. A program may have used the feature without relying on etcd's guarantee, and then the
+/// name must not deny that: it can build locks from transactions and leases, as etcd's Go client does, or watch keys that never change.
 fn name_of_gap(guarantee: Guarantee, program: Option<&ProgramResult>) -> &'static str {
-    let may_have_locks = |program: &ProgramResult| {
-        program.not_checked.iter().all(|kind| kind.warning != STALE_HOLDER.name || kind.cause != NotCheckedCause::NotApplicable)
+    let may_apply = |warning: &str| {
+        let not_checked = program.map(|program| &program.not_checked);
+        not_checked.is_some_and(|kinds| kinds.iter().all(|kind| kind.warning != warning || kind.cause != NotCheckedCause::NotApplicable))
     };
-    if guarantee == Guarantee::Locks && program.is_some_and(may_have_locks) { "the lock API" } else { guarantee.name() }
+    match guarantee {
+        Guarantee::Locks if may_apply(STALE_HOLDER.name) => "the lock API",
+        Guarantee::Watches if may_apply(WATCH_LOST.name) => "watch events",
+        _ => guarantee.name(),
+    }
 }
 
 impl Coverage {
