@@ -457,6 +457,8 @@ pub fn with_escaped_text(result: &RunResult) -> RunResult {
         distributions: take_escaped(&mut rest.distributions),
         member_figures: take_escaped(&mut rest.member_figures),
         faults: take_escaped(&mut rest.faults),
+        // This is not serialised, so escaping would lose it.
+        reserves: result.reserves,
         ..escape(rest)
     };
     // An aim is not serialised, and has only ticketcd's own words.

@@ -5,7 +5,7 @@ use ticketcd_judge::core::verdict::{Anomaly, LogLine, RevenueRow, Verdict};
 
 use super::*;
 use crate::deciding::build::describe;
-use crate::deciding::result::TicketsResult;
+use crate::deciding::result::{TicketsResult, with_escaped_text};
 use crate::testing::{finding, found_by_ledger};
 
 /// A finding with one anomaly of each of these kinds; a pass if there are none.
@@ -80,7 +80,7 @@ fn a_shop_that_reserves_gets_advice_on_reservations_and_an_example_of_the_overso
         let mut checks = vec![found("oversell", &["oversold"], &[]), found("conservation", &["surplus_tickets"], &[])];
         checks[0].anomalies[0].first.keys = vec!["ticket:1".to_owned()];
         checks[1].anomalies[0].first.keys = vec![key_of_surplus.to_owned()];
-        let result = RunResult { reserves, ..violated("command", checks) };
+        let result = with_escaped_text(&RunResult { reserves, ..violated("command", checks) });
         let conclusion = conclusion(&result);
         (kinds(&conclusion).join(" "), conclusion.advice.join(" "))
     };
