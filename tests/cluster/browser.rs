@@ -94,7 +94,9 @@ impl OpenPage {
             response.pop().expect("the browser has ended");
             let response: Value = serde_json::from_slice(&response).unwrap();
             if response["id"] == self.next {
-                assert!(response["error"].is_null(), "{method}: {response}");
+                // A page that is being reloaded has no result yet, and whoever waits for one asks again.
+                let is_reloading = method == "Runtime.evaluate" && response["error"]["message"] == "Inspected target navigated or closed";
+                assert!(response["error"].is_null() || is_reloading, "{method}: {response}");
                 return response["result"].clone();
             }
         }
