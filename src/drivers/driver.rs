@@ -8,8 +8,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use ticketcd_base::platform;
-use ticketcd_client::etcd::collector::MirroredProgress;
-use ticketcd_client::etcd::{Client, Watches};
+use ticketcd_client::etcd::{Client, CollectorProgress, Watches};
 use ticketcd_client::record::clock::oversleep;
 use ticketcd_client::record::{Clock, Guest, PauseWatch, Sink};
 use ticketcd_history::driver::{DriverIndex, DriverInfo};
@@ -43,7 +42,7 @@ struct Shared {
 struct AssignedLoad {
     workers: Workers,
     watches: Option<Watches>,
-    collectors: MirroredProgress,
+    collectors: CollectorProgress,
     _pauses: PauseWatch,
 }
 
@@ -119,7 +118,7 @@ impl Responder {
 
     fn accept(&self, poll: Poll) {
         if let Some(load) = self.shared.load.get() {
-            load.collectors.update(&poll.collected, poll.compacted);
+            load.collectors.mirror(&poll.collected, poll.compacted);
         }
         if let Some(pace) = poll.pace {
             self.shared.throttle.update(|own| *own = pace);
@@ -135,7 +134,7 @@ impl Responder {
         if let Some(load) = self.shared.load.get() {
             status.counts = load.workers.counts();
             status.shed = load.workers.take_shed(SHED_PER_STATUS_MAX);
-            status.compacted = load.collectors.progress.compacted();
+            status.compacted = load.collectors.compacted();
         }
         Status { cpu_us: platform::own_cpu_us().unwrap_or(0), ..status }
     }
@@ -223,7 +222,7 @@ async fn assign(
     let scenario =
         scenario::parse("the coordinator's scenario", &assignment.scenario)?.with_listed_events(assignment.listed_events.clone()).scaled();
     let settings = &scenario.load;
-    let collectors = MirroredProgress::new(assignment.members.len());
+    let collectors = CollectorProgress::new(assignment.members.len());
     let drivers = DriverInfo::sharing(settings.buyers, settings.drivers.unwrap_or(1));
     let position = usize::from(driver.position);
     let workers = drivers.get(position).ok_or("the scenario has fewer drivers")?.buyers.clone();
@@ -232,9 +231,9 @@ async fn assign(
     for Access { endpoint, security } in &assignment.members {
         members.push(Client::connect_lazily(endpoint, security).await?);
     }
-    let watches = settings.watches().map(|whole| {
-        Watches::start_on(&assignment.etcd, &members, &share.watches(&whole), settings.timeout.0, collectors.progress.clone(), sink)
-    });
+    let watches = settings
+        .watches()
+        .map(|whole| Watches::start_on(&assignment.etcd, &members, &share.watches(&whole), settings.timeout.0, collectors.clone(), sink));
     let keys = Keyspace::new(assignment.prefix.as_str());
     let workload = settings.workload_settings().start(&WorkloadContext {
         plan: scenario.workload_plan(assignment.seed, &keys),
@@ -242,7 +241,7 @@ async fn assign(
         date: &assignment.date,
         store: &assignment.etcd,
         owns_key_space: assignment.owns_key_space,
-        progress: collectors.progress.clone(),
+        progress: collectors.clone(),
         watches: watches.clone(),
         supervision: None,
     })?;

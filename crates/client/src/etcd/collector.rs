@@ -5,7 +5,6 @@
 //! (etcd issue 15220).
 
 use std::convert::Infallible;
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -14,8 +13,7 @@ use ticketcd_history::event::Event;
 use ticketcd_history::request::{Range, prefix_end};
 use ticketcd_history::restore::Restore;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchOpened, WatchOptions};
-use ticketcd_history::{MemberIndex, Nanos, Revision};
-use tokio::sync::watch;
+use ticketcd_history::{MemberIndex, Nanos, Revision, nanos};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -34,6 +32,8 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause before a member is asked again: it doubles up to the second value while the member does not respond.
 const BACK_OFF_MIN: Duration = Duration::from_millis(50);
 const BACK_OFF_MAX: Duration = Duration::from_millis(500);
+/// How often somebody who waits for a revision looks at the progress.
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The keys that every collector watches, from the same revision on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -93,36 +93,24 @@ pub(super) fn range_of(prefix: &str) -> Range {
 /// The revision of the last event that each member's collector has delivered, and of the last compaction. Cloning shares it.
 #[derive(Clone, Debug)]
 pub struct CollectorProgress {
-    /// In the order of their members.
-    collectors: Vec<watch::Receiver<Revision>>,
+    /// In the order of their members. They change with every write, and are rarely waited for, so nobody is woken.
+    collectors: Arc<[AtomicI64]>,
     compacted: Arc<AtomicI64>,
 }
 
-/// Keeps a [`CollectorProgress`] up to date in a process that has no collectors: a driver.
-#[derive(Debug)]
-pub struct MirroredProgress {
-    collectors: Vec<watch::Sender<Revision>>,
-    pub progress: CollectorProgress,
-}
-
-impl MirroredProgress {
-    pub fn new(members: usize) -> Self {
-        let collectors: Vec<_> = (0..members).map(|_| watch::Sender::new(0)).collect();
-        let progress =
-            CollectorProgress { collectors: collectors.iter().map(watch::Sender::subscribe).collect(), compacted: Arc::default() };
-        Self { collectors, progress }
-    }
-
-    /// Takes over what [`CollectorProgress::of_each`] and [`CollectorProgress::compacted`] returned where the collectors are.
-    pub fn update(&self, of_each: &[Revision], compacted: Revision) {
-        for (collector, revision) in self.collectors.iter().zip(of_each) {
-            collector.send_replace(*revision);
-        }
-        self.progress.note_compaction(compacted);
-    }
-}
-
 impl CollectorProgress {
+    pub fn new(members: usize) -> Self {
+        Self { collectors: (0..members).map(|_| AtomicI64::new(0)).collect(), compacted: Arc::default() }
+    }
+
+    /// In a process without collectors, takes over what [`Self::of_each`] and [`Self::compacted`] returned where they are.
+    pub fn mirror(&self, of_each: &[Revision], compacted: Revision) {
+        for (collector, revision) in self.collectors.iter().zip(of_each) {
+            collector.store(*revision, Ordering::Release);
+        }
+        self.note_compaction(compacted);
+    }
+
     /// A compaction up to this revision was acknowledged.
     pub fn note_compaction(&self, revision: Revision) {
         self.compacted.fetch_max(revision, Ordering::AcqRel);
@@ -134,7 +122,7 @@ impl CollectorProgress {
     }
 
     pub fn of_each(&self) -> Vec<Revision> {
-        self.collectors.iter().map(|progress| *progress.borrow()).collect()
+        self.collectors.iter().map(|progress| progress.load(Ordering::Acquire)).collect()
     }
 
     /// The newest revision that one of them knows; 0 before the first.
@@ -157,12 +145,12 @@ impl Collectors {
         let collected = collected.into();
         let stop = CancellationToken::new();
         let largest_bytes = Arc::<AtomicUsize>::default();
-        let MirroredProgress { collectors, progress: all } = MirroredProgress::new(clients.len());
+        let all = CollectorProgress::new(clients.len());
         let mut tasks = Vec::new();
-        for ((member, client), progress) in (0..).map(MemberIndex).zip(clients.iter().cloned()).zip(collectors) {
+        for (member, client) in (0..).map(MemberIndex).zip(clients.iter().cloned()) {
             let (remaining, all, largest_bytes) = (collected.clone(), all.clone(), Arc::clone(&largest_bytes));
-            let worker = Worker { client, sink: sink.clone(), remaining, responds_to_progress: false, progress, all, largest_bytes };
-            tasks.push(tokio::spawn(worker.collect(member, sink.restores(), stop.clone())));
+            let worker = Worker { member, client, sink: sink.clone(), remaining, responds_to_progress: false, all, largest_bytes };
+            tasks.push(tokio::spawn(worker.collect(sink.restores(), stop.clone())));
         }
         Self { progress: all, tasks, stop: stop.drop_guard(), largest_bytes }
     }
@@ -192,14 +180,14 @@ impl Collectors {
     }
 
     async fn lagging_at(&self, revision: Revision, deadline: Instant) -> Vec<MemberIndex> {
-        let mut lagging = Vec::new();
-        for (index, mut progress) in self.progress.collectors.iter().cloned().enumerate() {
-            let reached = tokio::time::timeout_at(deadline, progress.wait_for(|&seen| seen >= revision)).await;
-            if !matches!(reached, Ok(Ok(_))) {
-                lagging.push(super::member_at(index));
+        loop {
+            let members = (0..).map(MemberIndex).zip(self.progress.of_each());
+            let lagging: Vec<_> = members.filter(|(_, seen)| *seen < revision).map(|(member, _)| member).collect();
+            if lagging.is_empty() || Instant::now() >= deadline {
+                return lagging;
             }
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
-        lagging
     }
 
     /// Closes every watch and waits until that is recorded.
@@ -213,6 +201,7 @@ impl Collectors {
 }
 
 struct Worker {
+    member: MemberIndex,
     client: Client,
     sink: Sink,
     /// It starts after the last event so far.
@@ -220,18 +209,21 @@ struct Worker {
     /// Whether a bookmark ever arrived: etcd's `grpc-proxy` sends none, so that its silence means nothing. A dead connection is
     /// then noticed by its keep-alive.
     responds_to_progress: bool,
-    progress: watch::Sender<Revision>,
     /// The progress of all collectors.
     all: CollectorProgress,
     largest_bytes: Arc<AtomicUsize>,
 }
 
 impl Worker {
-    async fn collect(mut self, member: MemberIndex, mut restores: Restores, stop: CancellationToken) {
+    fn progress(&self) -> &AtomicI64 {
+        &self.all.collectors[self.member.index()]
+    }
+
+    async fn collect(mut self, mut restores: Restores, stop: CancellationToken) {
         let mut back_off = BACK_OFF_MIN;
         loop {
             let subscription = self.sink.next_subscription();
-            let opened = self.remaining.opened(subscription, member, self.sink.now());
+            let opened = self.remaining.opened(subscription, self.member, self.sink.now());
             self.sink.record(Event::WatchOpened(opened)).await;
             back_off = (back_off * 2).min(BACK_OFF_MAX);
             let end = tokio::select! {
@@ -268,7 +260,8 @@ impl Worker {
             *next_revision = (restore.kept + 1).min(*next_revision);
             self.all.compacted.fetch_min(restore.kept, Ordering::AcqRel);
         }
-        self.progress.send_replace(*next_revision - 1);
+        let delivered = *next_revision - 1;
+        self.progress().store(delivered, Ordering::Release);
     }
 
     /// Reads one subscription until it ends; the error is why. A message resets the pause before the next one.
@@ -278,23 +271,22 @@ impl Worker {
         let mut watch = opened.map_err(|_| WatchEnd::NotOpened)?.map_err(failed)?;
         let mut ticks = tokio::time::interval_at(Instant::now() + PROGRESS_INTERVAL, PROGRESS_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let silence_max = self.sink.stretched(SILENCE_MAX);
-        // Postponing a timer is much cheaper than registering one for each message.
-        let mut silence = pin!(tokio::time::sleep(silence_max));
+        let silence_max = nanos(self.sink.stretched(SILENCE_MAX));
+        // The ticks look for silence, because a timer of its own would have to be postponed for every message.
+        let mut heard = self.sink.now();
         let (start_revision, mut starts_in_future) = (watched.start_revision, false);
         loop {
             let (revision, body) = tokio::select! {
                 message = watch.message() => message?,
-                () = &mut silence, if self.responds_to_progress => {
+                _ = ticks.tick() => {
                     // etcd sends no bookmark to a watch that starts in the future, as one does that resumes on an idle cluster.
                     // Reopening it would not help, and would add a login to the Raft log while the members are audited.
-                    if !starts_in_future || self.all.newest() >= start_revision {
+                    if starts_in_future && self.all.newest() < start_revision {
+                        heard = self.sink.now();
+                    }
+                    if self.responds_to_progress && self.sink.now() - heard >= silence_max {
                         return Err(WatchEnd::Silent);
                     }
-                    silence.as_mut().reset(Instant::now() + silence_max);
-                    continue;
-                }
-                _ = ticks.tick() => {
                     watch.request_progress();
                     continue;
                 }
@@ -318,12 +310,12 @@ impl Worker {
             }
             self.sink.record(Event::WatchBatch(WatchBatch { subscription, at, revision, body })).await;
             // Published after recording, so that a revision that was waited for is in the record.
-            self.progress.send_modify(|progress| *progress = last_event.max(*progress));
+            self.progress().fetch_max(last_event, Ordering::AcqRel);
             if is_cancelled {
                 return Err(WatchEnd::Cancelled);
             }
             *back_off = BACK_OFF_MIN;
-            silence.as_mut().reset(Instant::now() + silence_max);
+            heard = at;
         }
     }
 }
