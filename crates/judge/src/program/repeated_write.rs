@@ -16,7 +16,7 @@ use itertools::Itertools;
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 
 use super::holdings::is_lock_attempt;
-use super::lead_up::{Repetition, Write, family};
+use super::lead_up::{Repetition, Shape, Write};
 use super::steps::{Actor, Commits, Steps};
 use super::warnings::Warnings;
 use super::{Process, ProgramCall, Unchecked};
@@ -106,12 +106,12 @@ impl RepeatedWrites {
         let write_id = write_fingerprint(call.process, puts_hash, request);
         let puts = success_puts(request);
         let keys = FxBuildHasher.hash_one(puts.iter().map(|put| &put.key).collect_vec());
+        let shape = puts.first().map(|put| Shape::of(&put.key)).unwrap_or_default();
         let writes = self.writes.entry(call.process).or_default();
-        let is_retry = self.retried.get(&write_id).is_some_and(|attempts| attempts.is_retry(call, keys, writes));
+        let is_retry = self.retried.get(&write_id).is_some_and(|attempts| attempts.is_retry(call, keys, shape, writes));
         match &returned.outcome {
             CallOutcome::Ok(response) if response.wrote() => {
-                let family = puts.first().map_or(0, |put| family(&put.key));
-                writes.push(Write { sent: call.sent_at, done: returned.done, family, keys, puts: puts_hash });
+                writes.push(Write { sent: call.sent_at, done: returned.done, shape, keys, puts: puts_hash });
                 self.record_success(write_id, call, is_retry, response.revision);
             }
             CallOutcome::Unknown { message, .. } => {
@@ -187,9 +187,9 @@ impl RepeatedWrites {
 
 impl Attempts {
     /// Whether a call with the same request is a further attempt. `keys` is the hash of its keys, and `writes` are those of its process.
-    fn is_retry(&self, call: ProgramCall, keys: u64, writes: &[Write]) -> bool {
+    fn is_retry(&self, call: ProgramCall, keys: u64, shape: Shape, writes: &[Write]) -> bool {
         let Some((first, last)) = self.without_response.first().zip(self.without_response.last()) else { return false };
-        let repetition = Repetition { keys, first_sent: first.call.sent_at, failed: last.done, sent: call.sent_at };
+        let repetition = Repetition { keys, shape, first_sent: first.call.sent_at, failed: last.done, sent: call.sent_at };
         last.can_be_retried_by(call) && !repetition.is_new_work(writes)
     }
 
