@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use ticketcd_model::Keyspace;
 use ticketcd_report::numbers::{MIB, time_left};
 
 use super::{ASSUMED_RATE, Scenario};
@@ -27,9 +28,10 @@ pub(crate) struct RunTime {
 impl Scenario {
     /// How long the load lasts at this rate, without its warm-up.
     pub(crate) fn expected_duration(&self, rate: f64) -> Duration {
-        // A sell-out needs about one order for each key that the load adds, and stands still during its faults.
+        let operations = self.load.workload_settings().operations_to_sell_out(&self.workload_plan(0, &Keyspace::default()));
+        // A sale stands still during its faults.
         let faults: f64 = self.faults.iter().map(|fault| fault.inject.lasts().as_secs_f64()).sum();
-        let sell_out = Duration::try_from_secs_f64(self.estimated_space().keys.added_max / rate + faults).ok();
+        let sell_out = Duration::try_from_secs_f64(operations / rate + faults).ok();
         self.load.duration_at(rate).min(sell_out.filter(|_| self.load.ends_sold_out).unwrap_or(Duration::MAX))
     }
 
@@ -82,6 +84,20 @@ mod tests {
         // On two busy cores, this plan took 11 s with `batched`, 22 s with `optimistic`, and 28 s with `fenced-lock`.
         let time = scenario::load("contention", &["load.duration=3s".to_owned(), "load.buyers=500".to_owned()]).unwrap().run_time();
         assert!((11.0..20.0).contains(&time.usual_seconds) && (28.0..40.0).contains(&time.overloaded_seconds), "{time:?}");
+    }
+
+    #[test]
+    fn a_sell_out_takes_as_many_orders_as_its_tickets_need() {
+        let seconds = |cancellations: u32| {
+            let settings = ["load.strategy=batched", "dataset.stock=5000000", "load.duration=1h"].map(str::to_owned);
+            let mut concert = scenario::load("concert", &settings).unwrap();
+            concert.load.mix.cancel = cancellations;
+            concert.expected_duration(5_000.0).as_secs()
+        };
+        // 3.3 million orders are 95% of the operations.
+        assert!((650..800).contains(&seconds(0)), "{}", seconds(0));
+        assert!((1_000..1_200).contains(&seconds(20)), "{}", seconds(20));
+        assert_eq!(seconds(95), 3_600, "this sale never sells out");
     }
 
     #[test]

@@ -84,6 +84,11 @@ pub trait WorkloadSettings: Send + Sync {
         [Amount::NONE; 2]
     }
 
+    /// How many operations it takes to sell every ticket. Infinite if that never happens.
+    fn operations_to_sell_out(&self, _plan: &WorkloadPlan<'_>) -> f64 {
+        f64::INFINITY
+    }
+
     /// How long the keys that the load creates last, if they do not pile up.
     fn key_lifetime(&self) -> Option<Duration> {
         None

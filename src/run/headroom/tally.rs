@@ -37,8 +37,10 @@ impl Tally {
             Event::Invoke(invoke) => self.call_number_max = self.call_number_max.max(invoke.id.sequence),
             Event::Return(_) => self.volume.events += (event.payload_bytes() / RESPONSE_BYTES_PER_EVENT) as f64,
             Event::OrderPlaced(_) => self.volume.orders += 1.0,
-            // An order with an unknown outcome may have bought its tickets.
-            Event::OrderClosed(OrderClosed { outcome: OrderOutcome::Sold { .. } | OrderOutcome::Unknown, .. }) => self.volume.sales += 1.0,
+            // An order that was only accepted, or has an unknown outcome, may have bought its tickets.
+            Event::OrderClosed(OrderClosed {
+                outcome: OrderOutcome::Sold { .. } | OrderOutcome::Accepted | OrderOutcome::Unknown, ..
+            }) => self.volume.sales += 1.0,
             Event::WatchOpened(opened) if opened.role == WatchRole::Collector => self.collectors.push(opened.subscription),
             Event::WatchClosed(closed) => self.collectors.retain(|subscription| *subscription != closed.subscription),
             Event::WatchBatch(WatchBatch { subscription, body: WatchBody::Events(changes), .. }) => {
@@ -88,10 +90,21 @@ impl Tally {
 
 #[cfg(test)]
 mod tests {
+    use ticketcd_history::OrderKey;
     use ticketcd_history::request::KeyValue;
     use ticketcd_history::watch::WatchOpened;
 
     use super::*;
+
+    #[test]
+    fn an_order_that_may_have_bought_tickets_counts_as_a_sale() {
+        let sales = |outcome| {
+            let (mut tally, order) = (Tally::new(1), OrderKey { buyer: 0, sequence: 1 });
+            tally.observe(&Event::OrderClosed(OrderClosed { order, done: 0, outcome, paid_cents: 0, attempts: 1, seats: Vec::new() }));
+            tally.volume.sales
+        };
+        assert_eq!((sales(OrderOutcome::Accepted), sales(OrderOutcome::Unknown), sales(OrderOutcome::SoldOut)), (1.0, 1.0, 0.0));
+    }
 
     #[test]
     fn each_change_counts_once_and_deleted_keys_do_not_count() {

@@ -62,6 +62,12 @@ impl ShopSettings<'_> {
         fraction_of_mix(self.mix.purchase + self.mix.range_compare + self.mix.cancel, &self.weights())
     }
 
+    /// How many orders of average size buy all tickets.
+    fn orders_for_stock(&self, plan: &WorkloadPlan<'_>) -> f64 {
+        let (.., tickets) = size_of_sale(plan);
+        tickets / (f64::midpoint(1.0, self.types_max.into()) * f64::midpoint(1.0, self.quantity_max.into()))
+    }
+
     /// The most keys for seats that one order creates.
     fn seats_per_order(&self) -> u64 {
         if self.strategy.layout() == StockLayout::Seated { u64::from(self.types_max) * u64::from(self.quantity_max) } else { 0 }
@@ -193,10 +199,15 @@ impl WorkloadSettings for ShopSettings<'_> {
     }
 
     fn estimated_orders(&self, plan: &WorkloadPlan<'_>) -> [Amount; 2] {
-        let (orders, (.., tickets)) = (Amount::growing(0.0, self.order_share()), size_of_sale(plan));
-        let tickets_per_order = f64::midpoint(1.0, self.types_max.into()) * f64::midpoint(1.0, self.quantity_max.into());
+        let orders = Amount::growing(0.0, self.order_share());
         // Cancelled tickets are sold again.
-        [orders, if self.mix.cancel > 0 { orders } else { orders.adding_at_most(tickets / tickets_per_order) }]
+        [orders, if self.mix.cancel > 0 { orders } else { orders.adding_at_most(self.orders_for_stock(plan)) }]
+    }
+
+    /// Each cancellation undoes a purchase.
+    fn operations_to_sell_out(&self, plan: &WorkloadPlan<'_>) -> f64 {
+        let net_purchases = (self.mix.purchase + self.mix.range_compare).saturating_sub(self.mix.cancel);
+        self.orders_for_stock(plan) / fraction_of_mix(net_purchases, &self.weights())
     }
 
     /// Writes the dataset, lets the strategy move the stock to the keys that it sells from, and starts the workload.
