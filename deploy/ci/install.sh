@@ -34,10 +34,10 @@ trap 'rm -rf "$work"' EXIT
 download() {
     local response host is_complete=true
     # By itself, --retry does not cover a connection that is cut. curl has the other flag since 7.71.
-    local retry=(--retry 3)
+    local retry=(--retry 3 --retry-max-time 120)
     if curl --retry-all-errors --version >/dev/null 2>&1; then retry+=(--retry-all-errors); fi
-    # There is no deadline, so that a slow download can finish. Only a silent server ends it.
-    response=$(curl --silent --show-error --location "${retry[@]}" --connect-timeout 20 --speed-limit 1 --speed-time 20 \
+    # There is no deadline, so that a slow download can finish. Only a server that sends next to nothing ends it.
+    response=$(curl --silent --show-error --location "${retry[@]}" --connect-timeout 20 --speed-limit 1024 --speed-time 20 \
         --output "$work/$1" --write-out '%{http_code} %{url_effective}' "$release/$1") || is_complete=false
     # GitHub redirects to a second host. The rest of the URL may contain a password or a token.
     host=$(sed -E 's|^[^/]*//([^/@]*@)?([^/?]*).*|\2|' <<<"$response")

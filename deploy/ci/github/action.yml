@@ -48,7 +48,8 @@ runs:
         tag=$ACTION_REF
         # Releases are filed under their tags, so look up the tag of a pinned commit. An annotated tag lists its commit as TAG^{}.
         if [[ -z $RELEASE_URL && $ACTION_REF =~ ^[0-9a-f]{40}$ ]]; then
-          tags=$(GIT_TERMINAL_PROMPT=0 git ls-remote --tags "$GITHUB_SERVER_URL/$ACTION_REPOSITORY" 'v*') || true
+          tags=$(GIT_TERMINAL_PROMPT=0 git -c http.lowSpeedLimit=1024 -c http.lowSpeedTime=20 \
+            ls-remote --tags "$GITHUB_SERVER_URL/$ACTION_REPOSITORY" 'v*') || true
           tag=$(sed -n "s|^${ACTION_REF}[[:space:]]*refs/tags/\([^^]*\).*|\1|p" <<<"$tags" | sort -V | tail -n 1)
           [ -n "$tag" ] || echo "::notice::No version tag was found for the commit $ACTION_REF. Set release-url to avoid compiling ticketcd."
         fi
