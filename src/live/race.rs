@@ -1,6 +1,7 @@
 //! A violation in words that a class can follow: without ids, revisions or the names of checks.
 
 use serde::Serialize;
+use ticketcd_history::names::CheckName;
 use ticketcd_judge::core::anomaly_table::{ActorHeading, AnomalyRow, AnomalyTable, StateHeading};
 use ticketcd_report::conclusion::conclusion;
 use ticketcd_report::numbers::count;
@@ -86,11 +87,11 @@ fn belief(heading: &StateHeading, AnomalyRow { actor, state, .. }: &AnomalyRow) 
 
 /// What it means that the check with this name has failed.
 pub(super) fn plain_sentence(check: &str) -> &'static str {
-    match check {
-        "oversell" => "The shop has sold a ticket that was already sold.",
-        "conservation" => "The stock no longer matches the tickets that were sold.",
-        "divergence" | "replicas" => "The members of the cluster no longer hold the same data.",
-        "real_time" => "A client got an outdated response.",
+    match CheckName::from(check) {
+        CheckName::Oversell => "The shop has sold a ticket that was already sold.",
+        CheckName::Conservation => "The stock no longer matches the tickets that were sold.",
+        CheckName::Divergence | CheckName::Replicas => "The members of the cluster no longer hold the same data.",
+        CheckName::RealTime => "A client got an outdated response.",
         _ => "A guarantee has been broken.",
     }
 }
@@ -107,6 +108,12 @@ mod tests {
         let table = AnomalyTable { actor_heading: ActorHeading::Buyer, state_heading, rows, ..AnomalyTable::default() };
         let steps = Race::of_table(&table, is_of_class).steps;
         steps.into_iter().map(|step| format!("{}: {}", step.actor, step.belief.unwrap_or_default())).collect()
+    }
+
+    #[test]
+    fn a_check_without_a_sentence_of_its_own_gets_a_general_one() {
+        assert_eq!(plain_sentence("real_time"), "A client got an outdated response.");
+        assert_eq!(plain_sentence("of_a_later_version"), "A guarantee has been broken.");
     }
 
     #[test]
