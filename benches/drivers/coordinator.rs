@@ -28,22 +28,24 @@ const LOADS: [(&str, &str, &str); 4] = [
 
 /// The beginning of the names of some threads, and how many independent tasks share their time. All the time of the runtime's threads is
 /// charged to the three collectors, which receive the same events.
-const TASKS: [(&str, f64); 4] = [("recorder", 1.0), ("control-plane", 1.0), ("tokio", 3.0), ("d1", 1.0)];
+const TASKS: [(&str, f64); 5] = [("recorder", 1.0), ("compressor", 1.0), ("control-plane", 1.0), ("tokio", 3.0), ("d1", 1.0)];
 
 pub(crate) fn table(scratch: &Path, rounds: u64) -> String {
-    let mut table = "| load | recorder, µs | proxies, µs | a collector, µs | polling a driver, µs | ceiling, per second |\n".to_owned();
-    table.push_str("|---|---:|---:|---:|---:|---:|\n");
+    let mut table =
+        "| load | recorder, µs | compressor, µs | proxies, µs | a collector, µs | polling a driver, µs | ceiling, per second |\n"
+            .to_owned();
+    table.push_str("|---|---:|---:|---:|---:|---:|---:|\n");
     for (name, operation, faults) in LOADS {
-        let all: Vec<[f64; 4]> = (0..rounds).map(|round| measure(operation, faults, &scratch.join(format!("{name}-{round}")))).collect();
-        let costs = [0, 1, 2, 3].map(|task| spread(all.iter().map(|round| round[task]).collect(), 1));
-        let ceiling = |round: &[f64; 4]| (1e3 / round.iter().copied().fold(0.0, f64::max)).floor() * 1e3;
+        let all: Vec<[f64; 5]> = (0..rounds).map(|round| measure(operation, faults, &scratch.join(format!("{name}-{round}")))).collect();
+        let costs = [0, 1, 2, 3, 4].map(|task| spread(all.iter().map(|round| round[task]).collect(), 1));
+        let ceiling = |round: &[f64; 5]| (1e3 / round.iter().copied().fold(0.0, f64::max)).floor() * 1e3;
         table.push_str(&format!("| {name} | {} | {} |\n", costs.join(" | "), spread(all.iter().map(ceiling).collect(), 0)));
     }
     table
 }
 
 /// Microseconds of each task for one operation.
-fn measure(operation: &str, faults: &str, directory: &Path) -> [f64; 4] {
+fn measure(operation: &str, faults: &str, directory: &Path) -> [f64; 5] {
     let workload = format!("load.workload={{kv={{only=\"{operation}\",limit=1,key_space_size=10000}}}}");
     let mut run = Command::new(env!("CARGO_BIN_EXE_ticketcd"));
     run.args(["run", "kv", "--json", "--drivers=3", "--clients=1000", "--duration=8s", "--set", &workload, "--set", faults]);

@@ -19,10 +19,11 @@ use super::open_files;
 const PERIOD: Duration = Duration::from_secs(1);
 const THREAD_PERIOD: Duration = Duration::from_millis(100);
 
-/// The CPU time of the two threads whose work cannot be spread over cores.
+/// The CPU time of the threads whose work cannot be spread over cores.
 #[derive(Clone, Default)]
 pub(super) struct Threads {
     pub(super) recorder: ThreadTime,
+    pub(super) compressor: ThreadTime,
     pub(super) proxies: ThreadTime,
 }
 
@@ -31,7 +32,7 @@ pub(super) struct Threads {
 pub(super) struct ThreadTime(Arc<AtomicU64>);
 
 impl ThreadTime {
-    fn update(&self) {
+    pub(super) fn update(&self) {
         self.0.store(platform::current().thread_cpu_us().unwrap_or(0), Ordering::Relaxed);
     }
 
@@ -86,6 +87,9 @@ fn sample(sink: &Sink, late: Duration, threads: &Threads) -> Option<HostSample> 
     let own_resident_bytes = platform::current().resident_bytes()?;
     let own_cpu_us = platform::own_cpu_us()?;
     let own_late_us = u64::try_from(late.as_micros()).unwrap_or(u64::MAX);
-    let [recorder_cpu_us, proxies_cpu_us] = [&threads.recorder, &threads.proxies].map(|thread| thread.0.load(Ordering::Relaxed));
+    let [recorder, compressor, proxies_cpu_us] =
+        [&threads.recorder, &threads.compressor, &threads.proxies].map(|thread| thread.0.load(Ordering::Relaxed));
+    // The busier of the recorder's two threads is the one that limits it.
+    let recorder_cpu_us = recorder.max(compressor);
     Some(HostSample { at: sink.now(), own_cpu_us, busy_us, idle_us, own_resident_bytes, own_late_us, recorder_cpu_us, proxies_cpu_us })
 }

@@ -5,6 +5,7 @@
 
 mod abort;
 mod capacity;
+mod compressor;
 mod conduct;
 mod context;
 mod control_plane;

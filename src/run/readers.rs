@@ -8,7 +8,7 @@ use ticketcd_history::event::Event;
 use ticketcd_history::fault_lines::FaultLines;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::run_info::{RunInfo, WorkloadKind};
-use ticketcd_history::writer::HistoryWriter;
+use ticketcd_history::writer::{FrameFile, HistoryWriter};
 use ticketcd_judge::checks::{alarming_checks, check_names, online_checks};
 use ticketcd_judge::core::check::Check;
 use ticketcd_judge::core::engine::Judge;
@@ -17,6 +17,7 @@ use ticketcd_report::waivers::is_in_force;
 use tokio_util::sync::CancellationToken;
 
 use super::abort::Abort;
+use super::compressor::Compressor;
 use super::headroom::Headroom;
 use super::no_space::NoSpaceStop;
 use super::sale::TicketCounter;
@@ -28,7 +29,8 @@ use crate::live::{LiveSale, Page, Progress};
 /// The readers of a run, which may `stop` its load.
 pub(super) fn readers(setup: &Setup, progress: Progress, stop: &CancellationToken) -> io::Result<Vec<Box<dyn Reader>>> {
     let run = RunDir::new(&setup.directory);
-    let files = Files { history: HistoryWriter::create(&run.history())?, faults: FaultLines::create(&run.faults())?, run };
+    let compressor = Compressor::start(FrameFile::create(&run.history())?, setup.threads.compressor.clone())?;
+    let files = Files { history: HistoryWriter::new(compressor), faults: FaultLines::create(&run.faults())?, run };
     let mut readers = vec![boxed(files), boxed(progress), boxed(Headroom::new(setup, stop.clone())), boxed(setup.threads.recorder.clone())];
     readers.extend((!setup.plan.recovers_nospace()).then(|| boxed(NoSpaceStop::new(stop.clone()))));
     readers.extend(Abort::new(&setup.options.scenario.objectives, stop.clone()).map(boxed));
@@ -54,7 +56,7 @@ fn boxed(reader: impl Reader + 'static) -> Box<dyn Reader> {
 struct Files {
     run: RunDir,
     /// Every event.
-    history: HistoryWriter,
+    history: HistoryWriter<Compressor>,
     /// What happened to the faults, for a person to read.
     faults: FaultLines,
 }

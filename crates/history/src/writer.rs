@@ -29,20 +29,25 @@ const COMPRESSION_LEVEL: i32 = 1;
 /// The size of the compressor's hash table, as a power of two. The default of 14 does not stay in the CPU's cache beside a load.
 const HASH_LOG: u32 = 12;
 
-/// Writes events into a history file. Each frame goes to the file in one piece, past any buffer of ours.
-pub struct HistoryWriter {
-    file: File,
-    compressor: Encoder<'static, Vec<u8>>,
-    frame: Output,
-    records: u32,
-    began: Option<Instant>,
-    /// Frames written, the hash of everything written, and events in it.
-    frames: u32,
-    chain: Chain,
-    events: u64,
+/// Takes the frames of a history, in their order.
+pub trait FrameSink {
+    /// Writes a frame with this many records. It may leave `content` empty.
+    fn write(&mut self, content: &mut Vec<u8>, records: u32) -> io::Result<()>;
+
+    /// Returns when every frame is on disk.
+    fn finish(self) -> io::Result<()>;
 }
 
-impl HistoryWriter {
+/// Compresses and chains frames. Each goes to the file in one piece, past any buffer of ours.
+pub struct FrameFile {
+    file: File,
+    compressor: Encoder<'static, Vec<u8>>,
+    /// Frames written, and the hash of everything written.
+    frames: u32,
+    chain: Chain,
+}
+
+impl FrameFile {
     /// Creates the file.
     ///
     /// # Errors
@@ -54,10 +59,60 @@ impl HistoryWriter {
         let mut compressor = Encoder::new(Vec::new(), COMPRESSION_LEVEL)?;
         compressor.window_log(WINDOW_LOG)?;
         compressor.set_parameter(CParameter::HashLog(HASH_LOG))?;
-        let mut frame = Output::default();
-        frame.bytes.reserve(FRAME_BYTES + (16 << 10));
-        let chain = first_chain(FORMAT_VERSION, &header);
-        Ok(Self { file, compressor, frame, records: 0, began: None, frames: 0, chain, events: 0 })
+        Ok(Self { file, compressor, frames: 0, chain: first_chain(FORMAT_VERSION, &header) })
+    }
+}
+
+impl FrameSink for FrameFile {
+    fn write(&mut self, content: &mut Vec<u8>, records: u32) -> io::Result<()> {
+        self.compressor.write_all(content)?;
+        self.compressor.flush()?;
+        let size = |bytes: usize| u32::try_from(bytes).map_err(io::Error::other);
+        let encoded = self.compressor.get_mut();
+        let header = FrameHeader {
+            compressed_bytes: size(encoded.len() + CHECKSUM_BYTES)?,
+            bytes: size(content.len())?,
+            records,
+            number: self.frames,
+            chain: self.chain,
+        };
+        encoded.splice(..0, header.encode());
+        self.chain = frame_hash(encoded);
+        encoded.extend(self.chain.iter().take(CHECKSUM_BYTES));
+        self.file.write_all(encoded)?;
+        encoded.clear();
+        self.frames = self.frames.checked_add(1).ok_or_else(|| io::Error::other("a history holds no more than 2^32 frames"))?;
+        Ok(())
+    }
+
+    fn finish(self) -> io::Result<()> {
+        self.file.sync_all()
+    }
+}
+
+/// Encodes events into the frames of a history file.
+pub struct HistoryWriter<Frames = FrameFile> {
+    frames: Frames,
+    frame: Output,
+    records: u32,
+    began: Option<Instant>,
+    /// Events in the frames that have ended.
+    events: u64,
+}
+
+impl HistoryWriter {
+    /// Creates the file.
+    ///
+    /// # Errors
+    /// When it exists already or cannot be created.
+    pub fn create(path: &Path) -> io::Result<Self> {
+        FrameFile::create(path).map(Self::new)
+    }
+}
+
+impl<Frames: FrameSink> HistoryWriter<Frames> {
+    pub fn new(frames: Frames) -> Self {
+        Self { frames, frame: Output::default(), records: 0, began: None, events: 0 }
     }
 
     /// Adds an event. It is in the file after the next [`flush`](Self::flush), at the latest when the frame is full.
@@ -68,7 +123,7 @@ impl HistoryWriter {
         let is_alone = self.records == 0;
         let start = self.frame.bytes.len();
         self.frame.bytes.extend_from_slice(&[0; RECORD_HEADER_BYTES]);
-        event.encode(&mut self.frame);
+        encode(event, &mut self.frame);
         let bytes = self.frame.bytes.len() - start - RECORD_HEADER_BYTES;
         let bytes_max = if is_alone { FRAME_BYTES_MAX } else { SHARED_FRAME_BYTES_MAX };
         if self.frame.bytes.len() > bytes_max {
@@ -91,7 +146,7 @@ impl HistoryWriter {
         if self.began.is_some_and(|began| began.elapsed() >= FRAME_AGE) { self.flush() } else { Ok(()) }
     }
 
-    /// Ends the frame: everything appended so far can be read from the file.
+    /// Ends the frame. With a [`FrameFile`], everything appended so far can then be read from the file.
     pub fn flush(&mut self) -> io::Result<()> {
         if self.records == 0 {
             return Ok(());
@@ -100,25 +155,10 @@ impl HistoryWriter {
     }
 
     fn write_frame(&mut self) -> io::Result<()> {
-        self.compressor.write_all(&self.frame.bytes)?;
-        self.compressor.flush()?;
-        let size = |bytes: usize| u32::try_from(bytes).map_err(io::Error::other);
-        let encoded = self.compressor.get_mut();
-        let header = FrameHeader {
-            compressed_bytes: size(encoded.len() + CHECKSUM_BYTES)?,
-            bytes: size(self.frame.bytes.len())?,
-            records: self.records,
-            number: self.frames,
-            chain: self.chain,
-        };
-        encoded.splice(..0, header.encode());
-        self.chain = frame_hash(encoded);
-        encoded.extend(self.chain.iter().take(CHECKSUM_BYTES));
-        self.file.write_all(encoded)?;
-        encoded.clear();
-        self.frames = self.frames.checked_add(1).ok_or_else(|| io::Error::other("a history holds no more than 2^32 frames"))?;
+        self.frames.write(&mut self.frame.bytes, self.records)?;
         self.events += u64::from(self.records);
         self.frame.bytes.clear();
+        self.frame.bytes.reserve(FRAME_BYTES + (16 << 10));
         self.frame.written.clear();
         self.records = 0;
         self.began = None;
@@ -131,6 +171,12 @@ impl HistoryWriter {
         self.flush()?;
         Closing { events: self.events, files }.encode(&mut self.frame);
         self.write_frame()?;
-        self.file.sync_all()
+        self.frames.finish()
     }
+}
+
+/// This is not generic, so that it is compiled here, and not in a package that is optimised for size.
+#[inline(never)]
+fn encode(event: &Event, frame: &mut Output) {
+    event.encode(frame);
 }
