@@ -138,6 +138,9 @@ fn with_three_drivers_the_concert_passes_and_naive_seats_is_caught() {
     ended.assert(0, "");
     let used: BTreeSet<&str> = ended.result["pods"].as_array().unwrap().iter().filter_map(|pod| pod["node"].as_str()).collect();
     assert!(used.len() >= 3, "{used:?}");
-    namespace.start_in_pods("naive", "run concert --drivers 3 --strategy naive-seats", &[]).end().assert(1, "sold");
+    let naive = namespace.start_in_pods("naive", "run concert --drivers 3 --strategy naive-seats", &[]).end();
+    naive.assert(1, "");
+    let oversell = naive.result["checks"].as_array().unwrap().iter().find(|check| check["name"] == "oversell").unwrap();
+    assert_eq!(oversell["verdict"], "violation", "{oversell}");
     namespace.await_nothing_left();
 }
