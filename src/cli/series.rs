@@ -74,6 +74,11 @@ pub(super) struct Completed {
 struct Series<'a> {
     /// The runs that have not begun, each with its label in `not_run` of the matrix.
     pending: VecDeque<(PlannedRun, String)>,
+    /// The same for the runs that mostly wait. One at a time runs beside the others.
+    background: VecDeque<(PlannedRun, String)>,
+    /// How many runs are in progress: apart from the background, and in it.
+    busy: usize,
+    is_background_busy: bool,
     /// Those that are to be repeated, and the directories of all that ever were.
     to_repeat: VecDeque<(PlannedRun, String)>,
     repeated: Vec<String>,
@@ -109,7 +114,7 @@ pub(super) async fn run_series(
         }
     }
     if let Some(verification) = &mut matrix.verification {
-        let remark = runs.first().and_then(|run| run.scenario.time_scale_note());
+        let remark = runs.iter().find_map(|run| run.scenario.time_scale_note());
         verification.notes.extend(remark.filter(|remark| !verification.notes.contains(remark)));
     }
     check_releases(&runs, flags).await?;
@@ -119,12 +124,17 @@ pub(super) async fn run_series(
     }
     let interrupted = interruptible("healing faults, checking the current run and printing the table")?;
     let jobs = policy.jobs;
+    let order = runs.iter().map(|run| run.directory.clone()).collect();
+    let usual = runs.iter().unique_by(|run| &run.variant).map(|run| (run.variant.clone(), run.scenario.scaled().run_time().usual_seconds));
+    let time_left = TimeLeft::new(usual);
+    let (background, pending) = runs.into_iter().zip(matrix.not_run.clone()).partition(Series::is_in_background);
     let mut series = Series {
-        order: runs.iter().map(|run| run.directory.clone()).collect(),
-        time_left: TimeLeft::new(
-            runs.iter().unique_by(|run| &run.variant).map(|run| (run.variant.clone(), run.scenario.scaled().run_time().usual_seconds)),
-        ),
-        pending: runs.into_iter().zip(matrix.not_run.clone()).collect(),
+        order,
+        time_left,
+        pending,
+        background,
+        busy: 0,
+        is_background_busy: false,
         to_repeat: VecDeque::new(),
         repeated: Vec::new(),
         is_stopped: false,
@@ -165,22 +175,15 @@ impl Suite for Series<'_> {
     type Error = Failure;
 
     fn plan(&mut self, running: usize) -> Result<Option<(Self::Key, RunOptions)>, Failure> {
-        let is_first = running == 0 && self.completed.matrix.rows.is_empty();
-        if !is_first && self.pending.front().is_some_and(|(run, _)| !self.has_time_for(run)) {
-            self.leave_out_pending()?;
-        }
-        if running > 0 && (self.is_saturated || self.pending.front().is_some_and(|(run, _)| run.saturates())) {
-            return Ok(None);
-        }
-        let Some((run, label)) = self.pending.pop_front().or_else(|| self.to_repeat.pop_front_if(|_| running == 0)) else {
+        let Some((run, label)) = self.next_in_background()?.map_or_else(|| self.next_job(running), |next| Ok(Some(next)))? else {
             return Ok(None);
         };
-        self.is_saturated = run.saturates();
         let is_quiet = self.policy.is_quiet;
         let position = self.order.iter().take_while(|directory| **directory != run.directory).count() + 1;
         if is_quiet {
             let again = if self.repeated.contains(&run.directory) { ", second try" } else { "" };
-            note_wrapped(&format!("[{position}/{}] {}{again}: {}", self.order.len(), run.directory, run.scenario.description));
+            let beside = if run.scenario.verify.in_background { ", in the background" } else { "" };
+            note_wrapped(&format!("[{position}/{}] {}{beside}{again}: {}", self.order.len(), run.directory, run.scenario.description));
         } else {
             let variant =
                 self.completed.matrix.variants.iter().find(|variant| variant.variant == run.variant && !variant.settings.is_empty());
@@ -198,7 +201,16 @@ impl Suite for Series<'_> {
         Ok(Some(((run, label), options)))
     }
 
+    fn is_in_background((run, _): &Self::Key) -> bool {
+        run.scenario.verify.in_background
+    }
+
     fn observe(&mut self, (run, label): Self::Key, ended: Ended) -> Result<ControlFlow<()>, Failure> {
+        if run.scenario.verify.in_background {
+            self.is_background_busy = false;
+        } else {
+            self.busy -= 1;
+        }
         self.time_left.record(&run.variant, ended.took.as_secs_f64());
         let finished = ended.outcome?;
         let result = &finished.result;
@@ -227,22 +239,53 @@ impl Suite for Series<'_> {
         if (self.policy.stops_after)(result) {
             self.is_stopped = true;
             self.pending.clear();
+            self.background.clear();
             self.to_repeat.clear();
         }
-        Ok(ControlFlow::Continue(()))
+        // The result is known, so nobody should wait minutes for the background.
+        Ok(if self.is_stopped && self.busy == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
     }
 }
 
 impl Series<'_> {
+    fn next_in_background(&mut self) -> Result<Option<(PlannedRun, String)>, Failure> {
+        if self.is_background_busy {
+            return Ok(None);
+        }
+        // Leaving out a second try would hide that the first had no verdict.
+        if self.background.front().is_some_and(|(run, _)| !self.has_time_for(run) && !self.repeated.contains(&run.directory)) {
+            let runs = std::mem::take(&mut self.background);
+            self.leave_out(runs)?;
+        }
+        self.is_background_busy = !self.background.is_empty();
+        Ok(self.background.pop_front())
+    }
+
+    fn next_job(&mut self, running: usize) -> Result<Option<(PlannedRun, String)>, Failure> {
+        let is_first = running == 0 && self.completed.matrix.rows.is_empty();
+        if !is_first && self.pending.front().is_some_and(|(run, _)| !self.has_time_for(run)) {
+            let runs = std::mem::take(&mut self.pending);
+            self.leave_out(runs)?;
+        }
+        if running > 0 && (self.is_saturated || self.pending.front().is_some_and(|(run, _)| run.saturates())) {
+            return Ok(None);
+        }
+        let next = self.pending.pop_front().or_else(|| self.to_repeat.pop_front_if(|_| running == 0));
+        if let Some((run, _)) = &next {
+            (self.is_saturated, self.busy) = (run.saturates(), running + 1);
+        }
+        Ok(next)
+    }
+
     /// Whether a run that begins now ends within the budget, and leaves time for those that are to be repeated.
     fn has_time_for(&self, run: &PlannedRun) -> bool {
         let needed: Duration = self.to_repeat.iter().map(|(run, _)| run).chain([run]).map(PlannedRun::estimate).sum();
         self.policy.budget.is_none_or(|budget| self.began.elapsed() + needed <= budget)
     }
 
-    /// Takes the runs that have not begun out of the plan.
-    fn leave_out_pending(&mut self) -> Result<(), Failure> {
-        let left_out: Vec<String> = self.pending.drain(..).map(|(_, label)| label).collect();
+    /// Takes runs that have not begun out of the plan.
+    fn leave_out(&mut self, runs: VecDeque<(PlannedRun, String)>) -> Result<(), Failure> {
+        let left_out: Vec<String> = runs.into_iter().map(|(_, label)| label).collect();
         let Completed { matrix, directory, .. } = &mut self.completed;
         matrix.leave_out(&left_out);
         save(matrix, directory)
@@ -258,7 +301,11 @@ impl Series<'_> {
             verification.add_first_try(RepeatedRun { run: run.directory.clone(), first_try: name, reason }, &first_try.result);
         }
         self.repeated.push(run.directory.clone());
-        self.to_repeat.push_back((run, label));
+        if run.scenario.verify.in_background {
+            self.background.push_front((run, label));
+        } else {
+            self.to_repeat.push_back((run, label));
+        }
         Ok(())
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::ValueHint;
 use ticketcd_base::settings::streams::stream;
 use ticketcd_base::settings::units::Span;
+use ticketcd_history::run_info::EtcdInfo;
 use ticketcd_judge::known_bugs::{bugs_of, outdated_table_remark};
 use ticketcd_report::configurations::Configurations;
 use ticketcd_report::matrix::MatrixResult;
@@ -45,7 +46,8 @@ const ROUNDS_MAX: u32 = 288;
 /// Runs at a time by default, at most: more would compete for the disk.
 const JOBS_MAX: u8 = 8;
 
-const BEYOND_THE_SUITE: &str = "The suite does not test upgrades; `ticketcd rehearse` does.";
+const BEYOND_THE_SUITE: &str = "The suite never uses cluster discovery, TLS between members, users from client certificates, or the gRPC proxy. It \
+     does not test upgrades either; `ticketcd rehearse` does.";
 
 const ONLY_LOCAL: &str = "Availability, other configurations, crash points, recovery procedures, the rush, permissions, the election API, membership changes and \
      the canaries were not tested, because they need the local backend.";
@@ -55,8 +57,8 @@ const ONLY_LOCAL: &str = "Availability, other configurations, crash points, reco
 /// `verify` runs a fixed suite of scenarios against the build: a ticket sale, every kind of request, permissions and locks, under crashes,
 /// partitions and power loss, followed by the reproducers of known bugs. It crashes members at each step of their disk operations, rehearses
 /// disaster recovery, and checks that every kind of valid request succeeds afterwards. Each run gets a seeded configuration (members,
-/// authentication, TLS, size limits, the JSON gateway and feature gates), turns on etcd's own assertions, and checks Raft and the
-/// WAL. The suite takes about five minutes on two cores and stops at the first violation. On a slow or busy machine, all of its times are
+/// authentication, TLS, size limits, the JSON gateway, corruption checks and feature gates), turns on etcd's own assertions, and checks Raft
+/// and the WAL. The suite takes about six minutes, because one run waits for etcd's five-minute timers, and stops at the first violation. On a slow or busy machine, all of its times are
 /// stretched by a measured factor. It then takes longer, and may cover fewer crash points.
 ///
 /// A run that ends without a verdict is repeated once, at half the pace. A known bug does not fail the suite if no patch release of the
@@ -139,7 +141,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     }
 
     // Only local members can be given every setting.
-    let configurator = if is_local { Some(configurator(&etcd.path).await?) } else { None };
+    let configurator = if is_local { Some(configurator(&etcd).await?) } else { None };
     let (runs, configurations) = plan(&scenarios, args.seed.unwrap_or_else(new_seed), rounds, configurator);
     // Members that differ would keep the end of a run waiting until they agree.
     let flags = RunFlags { out: args.out, fail_fast: true, has_only_cheap_checks: true, ..RunFlags::default() };
@@ -166,10 +168,11 @@ fn plan(scenarios: &[Scenario], seed: u64, rounds: u32, mut configurator: Option
     (runs, configurations)
 }
 
-async fn configurator(etcd: &str) -> Result<Configurator, RunError> {
-    let path = PathBuf::from(etcd);
+async fn configurator(etcd: &EtcdInfo) -> Result<Configurator, RunError> {
+    let path = PathBuf::from(&etcd.path);
     // The binary has just been found. If it has gone since, the first run reports that.
-    Ok(blocking(move || Configurator::new(EtcdBinary::at(&path).map(|etcd| etcd.feature_gates()).unwrap_or_default())).await?)
+    let gates = blocking(move || EtcdBinary::at(&path).map(|etcd| etcd.feature_gates()).unwrap_or_default()).await?;
+    Ok(Configurator::new(gates, &etcd.version))
 }
 
 /// A note is one paragraph, so the lines of a message become its clauses.

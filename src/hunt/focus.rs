@@ -115,6 +115,7 @@ fn thresholds(scenario: &mut Scenario, generator: &mut Generator<'_>) {
             rejoin_after: Span::seconds(1),
             readdress: false,
             remove_running,
+            as_voter: false,
         }));
     }
     faults.shuffle(generator.random());

@@ -121,7 +121,7 @@ fn allows(scenario: &Scenario, plan: &Plan, coverage_point: CoveragePoint) -> bo
         CoveragePoint::Learner => injects(|inject| matches!(inject, Inject::NewDisk(_))),
         CoveragePoint::RemovedWhileRunning => injects(|inject| matches!(inject, Inject::NewDisk(new) if new.remove_running)),
         CoveragePoint::WaiterGaveUp => behaviours.abandons_waits,
-        // A hunt looks for bugs in etcd, so the situations of a sale don't steer it.
+        // A hunt looks for bugs in etcd, so the situations of a sale don't steer it. The rest need settings that only `verify` has.
         _ => false,
     }
 }
@@ -158,7 +158,17 @@ mod tests {
     #[test]
     fn every_coverage_point_that_needs_no_directed_faults_is_allowed_by_some_generated_scenario() {
         let allowed: CoveragePoints = (1..=500).flat_map(|run| allowed_by(&generate(1, run).unwrap())).collect();
-        let directed = [CoveragePoint::SnapshotWithMembers, CoveragePoint::VoterRestarted];
+        let directed = [
+            CoveragePoint::SnapshotWithMembers,
+            CoveragePoint::VoterRestarted,
+            CoveragePoint::PeriodicCompaction,
+            CoveragePoint::RevisionCompaction,
+            CoveragePoint::DefragmentationAtStart,
+            CoveragePoint::CorruptionAlarm,
+            CoveragePoint::LeaseCheckpoint,
+            CoveragePoint::ProbedInIsolation,
+            CoveragePoint::VoterAdded,
+        ];
         assert_eq!(allowed, CoveragePoint::of_etcd().filter(|coverage_point| !directed.contains(coverage_point)).collect());
     }
 }

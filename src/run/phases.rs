@@ -71,6 +71,7 @@ async fn run_load(
         instances: source.instances(),
         maintainer: Some(context.maintainer()),
         keys: context.setup.keys.clone(),
+        cluster: context.scenario.cluster.clone(),
         gate: context.setup.gate.clone(),
     };
     let injector = Injector::with_services(seed, &context.testbed, context.sampler.view(), &context.sink, began, ends, services);

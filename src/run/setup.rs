@@ -182,6 +182,8 @@ impl Setup {
         let scenario_sha256 = fingerprint(&inputs.scenario);
         inputs.write(&directory).map_err(unwritable)?;
         let script = if let Strategy::Command(script) = &scenario.load.strategy { Some(script) } else { None };
+        // After a downgrade, members may stop keeping lease checkpoints on disk.
+        let keeps_release = !plan.faults.iter().any(|fault| fault.inject.kind().changes_release());
         let mut info = RunInfo {
             format_version: FORMAT_VERSION,
             scenario: scenario.name.clone(),
@@ -206,6 +208,8 @@ impl Setup {
                 restarts_for_audit: capabilities.restarts_for_audit,
                 members_on_this_host: capabilities.members_on_this_host,
                 records_every_compaction: capabilities.owns_key_space && !scenario.cluster.compacts_by_itself(),
+                auto_compaction: scenario.cluster.retention(),
+                lease_checkpoints: scenario.cluster.lease_checkpoints(&prepared.etcd().version).filter(|_| keeps_release),
                 records_protocol: scenario.cluster.record_protocol,
                 grew: scenario.cluster.grows,
                 gateway: capabilities.gateway,

@@ -24,6 +24,11 @@ pub trait Suite {
     /// Plans the next run, while `running` others are in progress. The suite is over when there is none and none is in progress.
     fn plan(&mut self, running: usize) -> Result<Option<(Self::Key, RunOptions)>, Self::Error>;
 
+    /// Whether a run mostly waits. It then counts neither as a job nor as `running`.
+    fn is_in_background(_key: &Self::Key) -> bool {
+        false
+    }
+
     /// Observes a run that has ended, also an interrupted one. After a break or an error, the runs in progress are stopped and not
     /// observed, except that an error must not hide a violation that one of them has found.
     fn observe(&mut self, key: Self::Key, ended: Ended) -> Result<ControlFlow<()>, Self::Error>;
@@ -64,9 +69,10 @@ fn without_panic<T, E: From<RunError>>(step: impl FnOnce() -> Result<T, E>) -> R
 
 async fn schedule<S: Suite>(suite: &mut S, jobs: u8, running: &mut Running<S::Key>, stopped: &CancellationToken) -> Result<(), S::Error> {
     loop {
-        while running.runs.len() < usize::from(jobs)
+        while let busy = running.runs.iter().filter(|run| !S::is_in_background(&run.key)).count()
+            && busy < usize::from(jobs)
             && !stopped.is_cancelled()
-            && let Some((key, options)) = without_panic(|| suite.plan(running.runs.len()))?
+            && let Some((key, options)) = without_panic(|| suite.plan(busy))?
         {
             let span = if jobs > 1 { named_span(options.directory.as_deref()) } else { Span::none() };
             let task = spawn_run(&mut running.tasks, options, stopped.clone(), span);

@@ -4,13 +4,15 @@
 //! adds the most values, and then the most *pairs* of values, to what the runs before it have tried.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::iter::repeat_with;
 
 use itertools::Itertools as _;
 use rand::Rng;
 use rand::seq::IndexedRandom as _;
 use ticketcd_report::configurations::Setting;
+use ticketcd_testbed::release::Version;
+use ticketcd_testbed::testbed::JwtMethod;
 
 use super::Scenario;
 use super::types::Cluster;
@@ -23,6 +25,10 @@ const CANDIDATES: usize = 64;
 const PRICE_OF_SLOW_SETTING: usize = 7;
 
 const GATEWAY: &str = "--enable-grpc-gateway";
+const CORRUPTION_CHECK: &str = "--corrupt-check-time";
+
+/// The first release that signs tokens with Ed25519 keys.
+const HAS_ED25519: Version = Version::new(3, 6, 0);
 
 /// etcd once assumed that no WAL entry exceeds 10 MiB, and gRPC limits a message to 4 MiB by default.
 const RAISED_LIMITS: [&str; 2] = ["--max-request-bytes=11534336", "--max-txn-ops=1024"];
@@ -40,6 +46,7 @@ enum Choice {
     Tls(bool),
     Gateway(bool),
     RaisedLimits(bool),
+    CorruptionCheck(bool),
     Gate { name: String, is_on: bool, is_default: bool },
 }
 
@@ -53,14 +60,19 @@ enum Tokens {
 pub struct Configurator {
     /// The feature gates of the release, each with its default.
     gates: Vec<(String, bool)>,
+    /// The runs with JWT tokens take these in turn. No other setting depends on them, so they are in no pair.
+    jwt_methods: VecDeque<JwtMethod>,
     tried: BTreeSet<Choice>,
     covered: BTreeSet<(Choice, Choice)>,
     possible: BTreeSet<(Choice, Choice)>,
 }
 
 impl Configurator {
-    pub fn new(gates: Vec<(String, bool)>) -> Self {
-        Self { gates, tried: BTreeSet::new(), covered: BTreeSet::new(), possible: BTreeSet::new() }
+    pub fn new(gates: Vec<(String, bool)>, version: &str) -> Self {
+        let mut jwt_methods = VecDeque::from([JwtMethod::Rsa, JwtMethod::Ecdsa, JwtMethod::Ed25519, JwtMethod::Hmac]);
+        jwt_methods
+            .retain(|method| *method != JwtMethod::Ed25519 || Version::reported(version).is_some_and(|release| release >= HAS_ED25519));
+        Self { gates, jwt_methods, tried: BTreeSet::new(), covered: BTreeSet::new(), possible: BTreeSet::new() }
     }
 
     /// How many pairs of settings the runs so far could have had.
@@ -91,6 +103,10 @@ impl Configurator {
 
         let flags = chosen.iter().flat_map(|choice| choice.apply(&mut scenario.cluster)).collect_vec();
         scenario.cluster.flags.splice(0..0, flags);
+        if scenario.cluster.jwt {
+            scenario.cluster.jwt_method = self.jwt_methods.front().copied();
+            self.jwt_methods.rotate_left(1);
+        }
         chosen.iter().map(Choice::setting).collect()
     }
 
@@ -119,7 +135,7 @@ impl Configurator {
         // Limits that a flag sets are neither etcd's defaults nor the raised ones, so they count as neither.
         let has_free_limits = is_unset("--max-request-bytes") && is_unset("--max-txn-ops");
         let switch = |set: Option<bool>, default: bool| set.map_or_else(|| vec![default, !default], |is_on| vec![is_on]).into_iter();
-        let gateway = last_switch(flags.iter().map(String::as_str), GATEWAY);
+        let has_free_check = is_unset(CORRUPTION_CHECK);
         let mut choices = vec![
             vec![Choice::Workload(load.workload.name())],
             members.into_iter().map(Choice::Members).collect(),
@@ -130,22 +146,16 @@ impl Configurator {
                 (Choice::Auth(Some(Tokens::Jwt)), may_be_jwt),
             ]),
             vec![Choice::Tls(false), Choice::Tls(true)],
-            switch(gateway, false).map(Choice::Gateway).collect(),
+            switch(cluster.switch(GATEWAY), false).map(Choice::Gateway).collect(),
             possible(&[(Choice::RaisedLimits(false), has_free_limits), (Choice::RaisedLimits(true), has_free_limits)]),
+            possible(&[(Choice::CorruptionCheck(false), has_free_check), (Choice::CorruptionCheck(true), has_free_check)]),
         ];
-        let gates = cluster.flag::<String>("--feature-gates").unwrap_or_default();
         for (name, default) in &self.gates {
             let gate = |is_on| Choice::Gate { name: name.clone(), is_on, is_default: is_on == *default };
-            choices.push(switch(last_switch(gates.split(','), name), *default).map(gate).collect());
+            choices.push(switch(cluster.gate(name), *default).map(gate).collect());
         }
         choices
     }
-}
-
-/// The value of the last `NAME` or `NAME=VALUE`, read as Go reads a boolean.
-fn last_switch<'a>(switches: impl DoubleEndedIterator<Item = &'a str>, name: &str) -> Option<bool> {
-    let mut values = switches.map(|switch| switch.split_once('=').unwrap_or((switch, "true")));
-    values.rfind(|(found, _)| *found == name).map(|(_, value)| value.starts_with(['t', 'T', '1']))
 }
 
 fn pair((one, other): (&Choice, &Choice)) -> (Choice, Choice) {
@@ -185,6 +195,7 @@ impl Choice {
             Self::Tls(true) => cluster.tls = true,
             Self::Gateway(true) => flags.push(format!("{GATEWAY}=true")),
             Self::RaisedLimits(true) => flags.extend(RAISED_LIMITS.map(str::to_owned)),
+            Self::CorruptionCheck(true) => flags.push(format!("{CORRUPTION_CHECK}=2s")),
             Self::Gate { name, is_on, is_default: false } => {
                 flags.push(format!("--feature-gates={name}={is_on}"));
                 // By default, the first comparison of hashes would come after the run has ended.
@@ -196,6 +207,7 @@ impl Choice {
             | Self::Tls(false)
             | Self::Gateway(false)
             | Self::RaisedLimits(false)
+            | Self::CorruptionCheck(false)
             | Self::Gate { is_default: true, .. } => {}
         }
         flags
@@ -214,6 +226,7 @@ impl Choice {
             Self::Tls(is_on) => switch("TLS", *is_on),
             Self::Gateway(is_on) => switch("gateway", *is_on),
             Self::RaisedLimits(are_raised) => Setting::new("limits", if *are_raised { "raised" } else { Setting::DEFAULT }),
+            Self::CorruptionCheck(is_on) => switch("corruption check", *is_on),
             Self::Gate { name, is_default: true, .. } => Setting::new(name, Setting::DEFAULT),
             Self::Gate { name, is_on, .. } => Setting::new(name, &is_on.to_string()),
         }
@@ -237,7 +250,7 @@ mod tests {
 
     fn configured_with(flags: &[&str], passes: u32, seed: u64) -> (Configurator, Vec<Scenario>) {
         let gates = ["LeaseCheckpoint", "LeaseCheckpointPersist", "InitialCorruptCheck", "A", "B", "C", "D", "E", "F"];
-        let mut configurator = Configurator::new(gates.map(|gate| (gate.to_owned(), false)).into());
+        let mut configurator = Configurator::new(gates.map(|gate| (gate.to_owned(), false)).into(), "3.7.5");
         let names = names(&[RunsOn::Any, RunsOn::Local]).unwrap();
         let mut suite = names.into_iter().map(|name| load(name, &[]).unwrap()).filter(is_varied).collect_vec();
         suite.iter_mut().for_each(|scenario| scenario.cluster.flags.extend(flags.iter().map(ToString::to_string)));
@@ -267,6 +280,15 @@ mod tests {
             for tokens in [Tokens::Simple, Tokens::Jwt] {
                 assert!(covered.contains(&(Choice::Workload("api"), Choice::Auth(Some(tokens)))), "{tokens:?} with seed {seed}");
             }
+        }
+    }
+
+    #[test]
+    fn one_pass_signs_tokens_with_every_kind_of_key() {
+        for seed in 0..10 {
+            let methods =
+                configured(1, seed).1.iter().filter_map(|scenario| scenario.cluster.jwt_method).map(JwtMethod::name).collect_vec();
+            assert_eq!(methods.into_iter().unique().collect_vec(), ["RS256", "ES256", "EdDSA", "HS256"], "seed {seed}");
         }
     }
 

@@ -81,6 +81,7 @@ const REST_OF_SUITE: &[Embedded] = embed!(
         "coordination",
         "watches",
         "recovery",
+        "upkeep",
         "snapshot-install",
         "slow-apply",
         "snapshots",
@@ -91,6 +92,7 @@ const REST_OF_SUITE: &[Embedded] = embed!(
         "membership",
         "missed-membership",
         "five",
+        "timers",
     ]
 );
 

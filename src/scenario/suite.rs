@@ -16,7 +16,17 @@ use super::{Scenario, ScenarioError, parse, suite_files, waivers};
 pub const CATCH_UP: &str = "--snapshot-catchup-entries";
 
 /// The flags of built-in scenarios that older releases lack, each with the first release that has it.
-const NEWER_FLAGS: [(&str, Version); 2] = [(CATCH_UP, Version::new(3, 5, 14)), ("--compaction-sleep-interval", Version::new(3, 5, 16))];
+const NEWER_FLAGS: [(&str, Version); 6] = [
+    (CATCH_UP, Version::new(3, 5, 14)),
+    ("--compaction-sleep-interval", Version::new(3, 5, 16)),
+    ("--bootstrap-defrag-threshold-megabytes", Version::new(3, 5, 0)),
+    ("--backend-bbolt-freelist-type", Version::new(3, 5, 0)),
+    ("--feature-gates=CompactHashCheck", Version::new(3, 5, 5)),
+    (PERSIST_CHECKPOINTS, Version::new(3, 5, 2)),
+];
+
+/// Only 3.5 needs this, and etcd plans to remove it.
+const PERSIST_CHECKPOINTS: &str = "--feature-gates=LeaseCheckpointPersist";
 
 /// Every run adds users, and at etcd's default cost each password would take the members 100 ms of CPU time.
 const CHEAP_PASSWORDS: &str = "--bcrypt-cost=4";
@@ -40,7 +50,7 @@ pub fn short_name(scenario: &Scenario) -> &str {
 
 /// Whether a run gets a seeded configuration and the availability probes. A canary needs the exact conditions of its bug.
 pub fn is_varied(scenario: &Scenario) -> bool {
-    scenario.canary.is_none() && !scenario.verify.alone
+    scenario.canary.is_none() && !scenario.verify.alone && !scenario.verify.in_background
 }
 
 /// The names of the scenarios that are written for these kinds of cluster, in the order of the suite.
@@ -64,8 +74,10 @@ pub fn adapt_cluster(scenario: &mut Scenario, flags: &[String]) {
         scenario.cluster.assertions = true;
     }
     let is_local = scenario.cluster.backend == Backend::Local;
-    // The checks of Raft follow one log, which a restore replaces.
-    scenario.cluster.record_protocol = is_local && !scenario.faults.iter().any(|fault| fault.inject.restores());
+    // The checks of Raft follow one log, which a restore replaces. A run in the background must not depend on this busy process for its
+    // heartbeats.
+    let restores = scenario.faults.iter().any(|fault| fault.inject.restores());
+    scenario.cluster.record_protocol = is_local && !restores && !scenario.verify.in_background;
     if is_local && is_varied(scenario) {
         scenario.cluster.check_availability = true;
         scenario.cluster.flags.insert(0, CHEAP_PASSWORDS.to_owned());
@@ -99,7 +111,11 @@ pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> 
     for scenario in scenarios.iter_mut() {
         // Whether a cluster can be restored depends on the settings of each run.
         let can_restore = scenario.cluster.backend == Backend::Local && !scenario.cluster.record_protocol;
-        let capabilities = target.capabilities.with(Capability::Restore, can_restore);
+        let as_started = Cluster { flags: [&scenario.cluster.flags, target.flags].concat(), ..scenario.cluster.clone() };
+        let can_corrupt = as_started.backend == Backend::Local && as_started.corruption_check_period().is_some();
+        // etcd would refuse to start.
+        scenario.cluster.flags.retain(|flag| !flag.starts_with(PERSIST_CHECKPOINTS) || as_started.gate("LeaseCheckpoint") == Some(true));
+        let capabilities = target.capabilities.with(Capability::Restore, can_restore).with(Capability::Corrupt, can_corrupt);
         unavailable.extend(scenario.leave_out_unavailable(&capabilities));
         scenario.leave_out_housekeeping(&target.capabilities);
         if let Some(release) = target.etcd.release() {
@@ -173,6 +189,7 @@ impl Scenario {
     pub fn fit_release(&mut self, version: &str) {
         let is_before = |since: &Version| version.parse().is_ok_and(|release: Version| release < *since);
         self.cluster.flags.retain(|flag| !NEWER_FLAGS.iter().any(|(name, since)| flag.starts_with(name) && is_before(since)));
+        self.cluster.flags.retain(|flag| !flag.starts_with(PERSIST_CHECKPOINTS) || is_before(&Version::new(3, 6, 0)));
         if let Workload::Api(settings) = &mut self.load.workload
             && KnownBug::named(DIVERGES_ON_OLD_READS).is_some_and(|bug| bug.is_in(version))
         {
@@ -220,6 +237,7 @@ mod tests {
         let whole = loaded(&[RunsOn::Any, RunsOn::Local, RunsOn::CompatibleStore]);
         let with = |has: fn(&Scenario) -> bool| whole.iter().filter(|scenario| has(scenario)).map(short_name).join(" ");
         assert_eq!(with(|scenario| scenario.verify.alone), "rush backlog");
+        assert_eq!(with(|scenario| scenario.verify.in_background), "timers");
         assert_eq!(with(|scenario| scenario.verify.any_size), "sale api power-loss restart locks coordination");
         assert_eq!(with(|scenario| scenario.verify.needed == Needed::Always), "kubernetes sale api locks");
         assert_eq!(whole.iter().filter(|scenario| scenario.verify.needed == Needed::IfAffected).count(), 9);

@@ -13,6 +13,9 @@ pub struct SuiteRole {
     pub needed: Needed,
     /// The scenario needs the whole machine, so it runs alone and its configuration is not varied.
     pub alone: bool,
+    /// The scenario mostly waits, so it runs beside all the others without counting as a job, and its configuration is not varied.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub in_background: bool,
     /// The scenario's faults make sense on any number of members, so its configuration may change that number.
     pub any_size: bool,
 }

@@ -284,7 +284,8 @@ mod tests {
     fn every_time_of_the_suite_and_the_demo_follows_the_machine() {
         for file in suite_files().chain(library().iter().filter(|file| file.name.starts_with("demo-"))) {
             let scenario = with(file.name, &[]);
-            assert!(scenario.adapts_to_machine(), "{}", file.name);
+            // That run waits for timers that etcd does not let anybody stretch.
+            assert_eq!(scenario.adapts_to_machine(), file.name != "verify-timers", "{}", file.name);
             let scaled = Scenario { time_scale: Some(TimeScale::Fixed(Factor::MAX)), ..scenario.clone() }.scaled();
             let [before, after] = [&scenario, &scaled].map(|scenario| times(&scenario.to_table().into()));
             assert_eq!(before.iter().map(|time| Span(time.0 * 10)).collect::<Vec<_>>(), after, "{}", file.name);

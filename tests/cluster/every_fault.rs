@@ -117,6 +117,10 @@ faults! {
         let mut from_alarm = run.writes.iter().skip_while(|write| !format!("{:?}", write.outcome).contains("database space exceeded"));
         from_alarm.any(|write| write.response().is_some() && write.done > run.fault.until)
     };
+    corrupt: "" with ["cluster.flags=['--corrupt-check-time=300ms']"] => |run| {
+        let mut from_alarm = run.writes.iter().skip_while(|write| !format!("{:?}", write.outcome).contains("corrupt cluster"));
+        from_alarm.any(|write| write.response().is_some())
+    };
 }
 
 fn etcd_3_7() -> String {

@@ -31,7 +31,7 @@ async fn a_member_that_lost_its_disk_joins_again_as_another_and_has_all_data() {
     let client = bench.client(old, Route::Harness).await;
     assert!(put(&client, PATIENCE).await);
     let before = client.status(PATIENCE).await.unwrap();
-    let fault = NewDisk { target: Target::Leader, rejoin_after: Span::default(), readdress: true, remove_running: false };
+    let fault = NewDisk { target: Target::Leader, rejoin_after: Span::default(), readdress: true, remove_running: false, as_voter: false };
     bench.inject(vec![Inject::NewDisk(fault)], &CancellationToken::new()).await;
     assert!(bench.record.is_healed(0));
     let has_vote = bench.record.effects(0).iter().any(|effect| matches!(effect, FaultEffect::VoteWithoutPromotion { .. }));
@@ -70,7 +70,13 @@ async fn a_new_member_does_not_take_its_id_from_a_peer_that_missed_the_replaceme
     }
     let old_id = bench.client(*replaced, Route::Harness).await.status(PATIENCE).await.unwrap().member_id;
 
-    let fault = NewDisk { target: Target::Member(replaced.0), rejoin_after: Span::default(), readdress: false, remove_running: false };
+    let fault = NewDisk {
+        target: Target::Member(replaced.0),
+        rejoin_after: Span::default(),
+        readdress: false,
+        remove_running: false,
+        as_voter: false,
+    };
     bench.inject(vec![Inject::NewDisk(fault)], &CancellationToken::new()).await;
 
     let stale = bench.client(*lagging, Route::Harness).await.member_list(PATIENCE).await.unwrap();

@@ -281,6 +281,11 @@ pub enum MaintenanceStep {
 recorded!(number MaintenanceStep { 0 => Compact, 1 => Defragment, 2 => RecoverNospace });
 
 impl FaultAction {
+    /// Whether it alters a member's database, so that etcd is right to raise the CORRUPT alarm.
+    pub fn corrupts(&self) -> bool {
+        matches!(self, Self::Disk { change: DiskChange::Corrupted, .. })
+    }
+
     /// The instance that it was done to, if any.
     pub fn instance(&self) -> Option<Instance> {
         if let Self::Instance { instance, .. } = self { Some(*instance) } else { None }
@@ -318,11 +323,13 @@ pub enum DiskChange {
     SlowDatabase { delay: Nanos },
     /// Writes to the copy that a defragmentation makes fail: no space is left for it.
     NearlyFull,
+    /// One value in the database differs from what the member wrote there.
+    Corrupted,
 }
 
 recorded!(enum DiskChange {
     0 => Slow { delay }, 1 => Full, 2 => Failing, 3 => LostUnsynced, 4 => Restored, 5 => PoweredOff, 6 => SlowDatabase { delay },
-    7 => NearlyFull,
+    7 => NearlyFull, 8 => Corrupted,
 });
 
 /// What is asked of etcd for a member.
@@ -338,9 +345,11 @@ pub enum MembershipChange {
     Lead,
     /// Tell the others its address again.
     Readdress,
+    /// Add it with a vote, before it has started.
+    AddVoter,
 }
 
-recorded!(number MembershipChange { 0 => Remove, 1 => AddLearner, 2 => Promote, 3 => Lead, 4 => Readdress });
+recorded!(number MembershipChange { 0 => Remove, 1 => AddLearner, 2 => Promote, 3 => Lead, 4 => Readdress, 5 => AddVoter });
 
 /// Something that was done to a member's process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -596,6 +605,16 @@ pub enum FaultEffect {
     SaleReached { sold: u64, stock: u64, held: Nanos },
     /// Purchases were held for this long, and the fault was then not injected.
     HeldInVain { held: Nanos },
+    /// A new member was given a vote without being a learner first.
+    AddedAsVoter { member: MemberIndex },
+    /// While this new voter had not started, the cluster accepted another one, and so had no quorum of started members.
+    AddedBeyondQuorum { member: MemberIndex },
+    /// What `/livez` and `/readyz` said while a member was cut off from all others.
+    ProbedInIsolation { member: MemberIndex, is_live: bool, is_ready: bool },
+    /// The cluster raised the CORRUPT alarm this long after the corrupted member had started.
+    CorruptionNoticed { member: MemberIndex, after: Nanos },
+    /// The hashes of the corrupted member and the leader differed for this long, and no alarm was raised.
+    CorruptionUnnoticed { member: MemberIndex, waited: Nanos },
 }
 
 recorded!(enum FaultEffect {
@@ -612,6 +631,8 @@ recorded!(enum FaultEffect {
     28 => TrafficDelayed { bytes }, 29 => Unreachable { member }, 30 => LeaderMoved { from, to }, 31 => VersionReached,
     32 => InstancePaused { instance }, 33 => InstanceEnded { instance }, 34 => WatchesBroken { streams },
     35 => RequestsLost { reads, writes }, 36 => SaleReached { sold, stock, held }, 37 => HeldInVain { held },
+    38 => AddedAsVoter { member }, 39 => AddedBeyondQuorum { member }, 40 => ProbedInIsolation { member, is_live, is_ready },
+    41 => CorruptionNoticed { member, after }, 42 => CorruptionUnnoticed { member, waited },
 });
 
 /// Why a fault was not injected.

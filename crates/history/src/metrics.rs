@@ -5,7 +5,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::coding::{is_default, recorded};
-use crate::{MemberIndex, Nanos};
+use crate::{MemberIndex, Nanos, Revision};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberMetrics {
@@ -46,6 +46,9 @@ pub struct MemberMetrics {
     /// The buckets of the `backend_commit` histogram that are not empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub backend_commit_buckets: Vec<Bucket>,
+    /// `etcd_debugging_mvcc_compact_revision`; 0 before the first compaction, and in older records.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub compact_revision: Revision,
 }
 
 recorded!(MemberMetrics {
@@ -64,7 +67,8 @@ recorded!(MemberMetrics {
     apply_backlog,
     processors,
     fsync_buckets,
-    backend_commit_buckets
+    backend_commit_buckets,
+    compact_revision
 });
 
 /// A bucket of a histogram of durations. Unlike in Prometheus' format, its count does not include the lower buckets.

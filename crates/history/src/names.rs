@@ -137,6 +137,7 @@ names! {
         Compact => "compact",
         Defragment => "defragment",
         RecoverNospace => "recover_nospace",
+        Corrupt => "corrupt",
     }
 }
 

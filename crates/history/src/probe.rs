@@ -8,6 +8,9 @@ use crate::{MemberIndex, Nanos};
 /// How often a probe is attempted before it counts as failing.
 pub const ATTEMPTS: usize = 3;
 
+/// The [`ProbeFailure::request`] that fails by succeeding.
+pub const FORGED_TOKEN: &str = "A range request with a forged token";
+
 /// One attempt of a probe has ended. A probe is a few requests that belong together.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProbeAttempt {

@@ -291,6 +291,26 @@ pub struct TestbedInfo {
     pub peer_round_trip: Option<RoundTrips>,
     #[serde(default, skip_serializing_if = "crate::coding::is_default")]
     pub detours: Detours,
+    /// Set where the members were told to compact by themselves.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auto_compaction: Option<Retention>,
+    /// Set where the members were told to make lease checkpoints, and keep them on disk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lease_checkpoints: Option<LeaseCheckpoints>,
+}
+
+/// How much history an automatic compaction keeps: `--auto-compaction-retention`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Retention {
+    PeriodNanos(Nanos),
+    Revisions(u32),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LeaseCheckpoints {
+    /// A new leader adds this to the time that a checkpoint leaves.
+    pub election_timeout_nanos: Nanos,
 }
 
 /// The range of the round-trip times that were added between members for the whole run.
@@ -350,6 +370,8 @@ impl TestbedInfo {
         restored: None,
         peer_round_trip: None,
         detours: Detours { peers: false, clients: false },
+        auto_compaction: None,
+        lease_checkpoints: None,
     };
 
     /// Whether the record has every write to the cluster, so that a write that is not in it did not happen.

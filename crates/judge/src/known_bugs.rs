@@ -1,13 +1,13 @@
 //! Recognises etcd's known bugs in the findings of a run. The table of the bugs is in [`ticketcd_history::known_bugs`].
 
 pub use ticketcd_history::known_bugs::*;
+use ticketcd_history::names::CheckName;
 
 use crate::core::verdict::{Anomaly, Finding};
-use crate::etcd::logs;
 
 impl QuotesLogs for Finding {
     fn quotes(&self, text: &str) -> bool {
-        self.is(&logs::CHECK) && self.anomalies.iter().any(|group| group.first.quotes(text) || group.last.quotes(text))
+        self.name == CheckName::Logs.as_str() && self.anomalies.iter().any(|group| group.first.quotes(text) || group.last.quotes(text))
     }
 }
 

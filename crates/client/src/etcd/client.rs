@@ -447,7 +447,15 @@ impl Client {
 
     /// Adds a member without a vote, and returns its id.
     pub async fn add_learner(&self, peer_urls: Vec<String>, timeout: Duration) -> Result<u64, ClientError> {
-        let options = Some(MemberAddOptions::new().with_is_learner());
+        self.add_member(peer_urls, Some(MemberAddOptions::new().with_is_learner()), timeout).await
+    }
+
+    /// Adds a member that counts towards the quorum at once, and returns its id.
+    pub async fn add_voter(&self, peer_urls: Vec<String>, timeout: Duration) -> Result<u64, ClientError> {
+        self.add_member(peer_urls, None, timeout).await
+    }
+
+    async fn add_member(&self, peer_urls: Vec<String>, options: Option<MemberAddOptions>, timeout: Duration) -> Result<u64, ClientError> {
         let response =
             self.ask(timeout, |etcd| async { etcd.cluster_client().member_add(peer_urls.clone(), options.clone()).await }).await?;
         Ok(response.member().map_or(0, etcd_client::Member::id))

@@ -12,8 +12,8 @@ use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
 use ticketcd_history::fault::{FaultAction, FaultEffect, MaintenanceStep};
 use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceRequest, MaintenanceResponse};
-use ticketcd_history::request::{Compact, Range, Request, Response, ResponseBody};
-use ticketcd_history::{MemberIndex, Revision};
+use ticketcd_history::request::{Compact, Range, Request, Response, ResponseBody, put};
+use ticketcd_history::{Blob, MemberIndex, Revision};
 use tokio::time::{Instant, sleep};
 
 use super::{Client, CollectorProgress, RecordingClient, ask_all};
@@ -141,7 +141,8 @@ impl Maintainer {
         let is_full = is_compacted && sizes.min().is_some_and(|bytes| bytes >= self.quota_bytes);
         outcome.effects.extend(effects);
         outcome.failures.extend(failures);
-        outcome.add(MaintenanceStep::RecoverNospace, if is_full { Err(StepError::StillFull) } else { self.disarm().await });
+        let disarmed = if is_full { Err(StepError::StillFull) } else { self.disarm(AlarmKind::NoSpace).await };
+        outcome.add(MaintenanceStep::RecoverNospace, disarmed);
         outcome
     }
 
@@ -159,7 +160,22 @@ impl Maintainer {
 
     /// Whether the cluster lists a NOSPACE alarm.
     pub async fn has_nospace_alarm(&self) -> bool {
-        self.nospace_alarms().await.is_ok_and(|alarms| !alarms.is_empty())
+        self.has_alarm(AlarmKind::NoSpace).await == Some(true)
+    }
+
+    /// Whether the cluster lists an alarm of this kind. `None` if it does not respond.
+    pub async fn has_alarm(&self, kind: AlarmKind) -> Option<bool> {
+        self.alarms(kind).await.ok().map(|alarms| !alarms.is_empty())
+    }
+
+    /// Disarms every alarm of this kind, and returns whether that succeeded.
+    pub async fn disarm_all(&self, kind: AlarmKind) -> bool {
+        self.disarm(kind).await.is_ok()
+    }
+
+    /// Writes a key, and returns whether that succeeded.
+    pub async fn put(&self, key: Blob, value: Blob) -> bool {
+        matches!(self.send_to_leader(&Request::Put(put(key, value)), ALARM_TIMEOUT).await, Ok((_, CallOutcome::Ok(_))))
     }
 
     /// Waits for the collectors to record `revision`, and returns the highest revision up to it at which a compaction is safe.
@@ -217,18 +233,18 @@ impl Maintainer {
     }
 
     /// Each member that reached the quota has raised an alarm of its own, and writes are rejected until all of them are disarmed.
-    async fn disarm(&self) -> Result<FaultEffect, StepError> {
+    async fn disarm(&self, kind: AlarmKind) -> Result<FaultEffect, StepError> {
         let began = self.sink.now();
-        for alarm in self.nospace_alarms().await? {
+        for alarm in self.alarms(kind).await? {
             self.send_alarm(AlarmAction::Disarm, alarm).await?;
         }
         Ok(FaultEffect::AlarmDisarmed { took: self.sink.now() - began })
     }
 
-    async fn nospace_alarms(&self) -> Result<Vec<Alarm>, StepError> {
+    async fn alarms(&self, kind: AlarmKind) -> Result<Vec<Alarm>, StepError> {
         Ok(match self.send_alarm(AlarmAction::List, Alarm::default()).await?.body {
             ResponseBody::Maintenance(MaintenanceResponse::Alarms(alarms)) => {
-                alarms.into_iter().filter(|alarm| alarm.kind == AlarmKind::NoSpace).collect()
+                alarms.into_iter().filter(|alarm| alarm.kind == kind).collect()
             }
             _ => Vec::new(),
         })

@@ -108,6 +108,7 @@ pub fn parse(page: &str) -> Option<MemberMetrics> {
             "etcd_server_quota_backend_bytes" => metrics.quota_bytes += whole,
             "etcd_mvcc_db_total_size_in_bytes" => metrics.database_bytes += whole,
             "etcd_mvcc_db_total_size_in_use_in_bytes" => metrics.database_in_use_bytes += whole,
+            "etcd_debugging_mvcc_compact_revision" => metrics.compact_revision = (value as i64).max(0),
             "etcd_server_proposals_committed_total" => committed = Some(whole),
             "etcd_server_proposals_applied_total" => applied = Some(whole),
             "go_sched_gomaxprocs_threads" => metrics.processors = Some(whole).filter(|processors| *processors > 0),
@@ -203,6 +204,7 @@ go_gc_duration_seconds{quantile="0"} NaN
     #[test]
     fn a_page_is_read() {
         let expected = MemberMetrics {
+            compact_revision: 0,
             fsync: Timer { count: 5, sum_us: 59_710 },
             backend_commit: Timer { count: 6, sum_us: 1_500_000 },
             peer_round_trip: Timer { count: 3, sum_us: 3_000 },

@@ -211,6 +211,8 @@ pub struct FaultWindow {
     pub refusing_disks: Vec<MemberIndex>,
     /// Whether its members were frozen, and continue with what they knew before.
     pub is_pause: bool,
+    /// Whether it altered a member's database.
+    pub corrupts: bool,
     /// How long it delays each sync of the member that was the leader.
     pub leader_sync_delay: Option<Nanos>,
     /// Whether it ended the term of the leader at once, by ending its process or by a transfer: no deposed leader acts afterwards.
@@ -223,6 +225,12 @@ pub struct FaultWindow {
 }
 
 impl End<'_> {
+    /// Whether no other fault was in force at any time during this one.
+    pub fn was_alone(&self, fault: u32) -> bool {
+        let Some(own) = self.faults.iter().find(|window| window.fault == fault) else { return false };
+        !self.faults.iter().any(|other| other.fault != fault && other.is_in_force(own.from, own.until.unwrap_or(Nanos::MAX)))
+    }
+
     /// The highest revision that the cluster can have reached, or `None` if the history does not rule out higher ones.
     pub fn last_that_existed(&self) -> Option<Revision> {
         let is_whole = self.complete && self.log.missing == 0 && self.audited > 0;

@@ -1,6 +1,7 @@
-//! Alarms: a raised alarm is listed until it is disarmed, and under `NOSPACE` no put succeeds.
+//! Alarms: a raised alarm is listed until it is disarmed, no put succeeds under it, and a corrupted member raises one.
 //!
-//! Source: etcd's maintenance guide (space quota). Alarms go through consensus. Only those that a client has raised are judged.
+//! Source: etcd's guides to maintenance (space quota) and to data corruption. Alarms go through consensus. `NOSPACE` is judged where a
+//! client has raised it, and `CORRUPT` from when a client has seen it. The check `logs` reports a `CORRUPT` alarm that no fault explains.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -13,20 +14,22 @@ use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationK
 use crate::core::evidence::Evidence;
 use crate::core::shared_cluster::SharedScope;
 use crate::core::spill::SpillMap;
-use crate::core::verdict::Finding;
+use crate::core::verdict::{Anomaly, Finding};
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::error_table::Cause;
+use ticketcd_history::event::{Event, FaultEvent, FaultStage};
+use ticketcd_history::fault::FaultEffect;
 use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceRequest, MaintenanceResponse};
 use ticketcd_history::names::CheckName;
 use ticketcd_history::request::{Request, Response, ResponseBody, TxnOp};
 use ticketcd_history::run_info::RunInfo;
-use ticketcd_history::{Nanos, seconds};
+use ticketcd_history::{MemberIndex, Nanos, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: CheckName::Alarms.as_str(),
-    promise: "An alarm stays listed until it is disarmed, and no put succeeds while the NOSPACE alarm is raised.",
-    source: "etcd's maintenance guide (space quota)",
-    kinds: &[&PUT_DESPITE_ALARM, &WRONG_ALARMS],
+    promise: "An alarm stays listed until it is disarmed, no put succeeds while it is raised, and the periodic corruption check notices a corrupted member.",
+    source: "etcd's guides to maintenance (space quota) and to data corruption",
+    kinds: &[&PUT_DESPITE_ALARM, &WRONG_ALARMS, &CORRUPTION_UNNOTICED],
     basis: Basis::Audits,
     view: None,
     online: false,
@@ -35,20 +38,30 @@ pub static CHECK: CheckInfo = CheckInfo {
 
 pub static ALARMS_ACKNOWLEDGED: Evidence = Evidence::new(&CHECK, "alarms_acknowledged");
 
-static PUT_DESPITE_ALARM: AnomalyKind = AnomalyKind::new("put_despite_alarm", "A put succeeded while the NOSPACE alarm was raised.");
+static PUT_DESPITE_ALARM: AnomalyKind =
+    AnomalyKind::new("put_despite_alarm", "A put succeeded while the NOSPACE or CORRUPT alarm was raised.");
 static WRONG_ALARMS: AnomalyKind =
     AnomalyKind::new("wrong_alarms", "An alarm list omitted a raised alarm, or included one that had been disarmed.");
+static CORRUPTION_UNNOTICED: AnomalyKind = AnomalyKind::new(
+    "corruption_unnoticed",
+    "A follower's hash differed from the leader's for ten periods of `--corrupt-check-time` and at least 10 s, and no alarm was raised.",
+)
+.with_details("The fault `corrupt` tests this.");
 
 #[derive(Default)]
 pub struct Alarms {
     run_tag: String,
     /// `NOSPACE`, by the member id that it was raised for.
     switches: BTreeMap<u64, Switch>,
+    /// From when a list showed `CORRUPT` until it was asked to be disarmed.
+    corrupt: Vec<Range<Nanos>>,
+    /// Each corrupted member that raised no alarm, with its fault, the end of that, and how long it waited.
+    unnoticed: Vec<(MemberIndex, u32, Nanos, Nanos)>,
     /// The puts since the first request to raise an alarm, numbered, with when each was sent and done.
     puts: SpillMap<(Call, Nanos, Nanos)>,
     put_count: i64,
     lists: Vec<(Call, Range<Nanos>, Vec<Alarm>)>,
-    /// Requests to raise an alarm, whether or not they took effect.
+    /// Requests to raise an alarm, whether or not they took effect, and `CORRUPT` alarms that were seen.
     raised: u64,
     acknowledged: u64,
     puts_rejected: u64,
@@ -60,10 +73,15 @@ impl Check for Alarms {
     }
 
     fn observes(&self, kind: ObservationKind) -> bool {
-        kind == ObservationKind::Call
+        matches!(kind, ObservationKind::Call | ObservationKind::Event)
     }
 
     fn observe(&mut self, observation: &Observation<'_>) {
+        if let Observation::Event(Event::Fault(FaultEvent { fault, at, stage })) = *observation
+            && let FaultStage::Effect(FaultEffect::CorruptionUnnoticed { member, waited }) = *stage
+        {
+            self.unnoticed.push((member, *fault, *at, waited));
+        }
         let Observation::Call(invoke, returned) = *observation else { return };
         match (&invoke.request, returned) {
             (Request::Maintenance(MaintenanceRequest::Alarm(request)), _) => self.alarm_call(request, invoke, returned),
@@ -77,23 +95,36 @@ impl Check for Alarms {
     }
 
     fn applies(&self) -> bool {
-        self.raised > 0
+        self.raised > 0 || !self.unnoticed.is_empty()
     }
 
-    fn finish(self: Box<Self>, _: &End<'_>) -> Finding {
+    fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
         let mut anomalies = Anomalies::default();
         for (member_id, switch) in &self.switches {
             self.check_against_alarm_periods(*member_id, &switch.periods().collect::<Vec<_>>(), &mut anomalies);
         }
+        self.check_puts_under_corrupt(&mut anomalies);
         let lists = self.lists.len() as u64;
-        let lacking = "An alarm was requested, but no list of alarms and no rejected put shows whether it took effect.";
+        let mut lacking = (lists + self.puts_rejected == 0)
+            .then(|| "An alarm was requested, but no list of alarms and no rejected put shows whether it took effect.".to_owned());
+        for &(member, fault, at, waited) in &self.unnoticed {
+            let (name, waited) = (member.name(), seconds(waited));
+            let what = format!(
+                "A value in {name}'s database was altered. Its hash differed from the leader's for {waited:.1} s, and no alarm was raised."
+            );
+            if end.was_alone(fault) {
+                anomalies.add(&CORRUPTION_UNNOTICED, at, Anomaly::of_member(member, vec![what]));
+            } else {
+                lacking = Some(format!("{what} Another fault may have kept the leader from checking."));
+            }
+        }
         let counts = evidence([
             ("alarms_raised", self.raised),
             (ALARMS_ACKNOWLEDGED.name, self.acknowledged),
             ("lists_judged", lists),
             ("puts_rejected", self.puts_rejected),
         ]);
-        anomalies.into_finding(&CHECK, counts, (lists + self.puts_rejected == 0).then(|| lacking.to_owned()))
+        anomalies.into_finding(&CHECK, counts, lacking)
     }
 }
 
@@ -108,12 +139,29 @@ impl Alarms {
                 && let ResponseBody::Maintenance(MaintenanceResponse::Alarms(listed)) = body
             {
                 self.lists.push((Call::new(invoke), invoke.sent..*done, listed.clone()));
+                let is_known = self.corrupt.last().is_some_and(|period| period.end > invoke.sent);
+                if !is_known && listed.iter().any(|alarm| alarm.kind == AlarmKind::Corrupt) {
+                    self.corrupt.push(*done..Nanos::MAX);
+                    self.raised += 1;
+                    self.acknowledged += 1;
+                }
             }
+        } else if request.action == AlarmAction::Disarm && request.alarm.kind == AlarmKind::Corrupt {
+            self.corrupt.iter_mut().for_each(|period| period.end = period.end.min(invoke.sent));
         } else if let Some(change) = Change::from_call(invoke, returned).filter(|_| request.alarm.kind == AlarmKind::NoSpace) {
             let is_raised = request.action == AlarmAction::Raise;
             self.raised += u64::from(is_raised);
             self.acknowledged += u64::from(is_raised && matches!(returned, Some(Return { outcome: CallOutcome::Ok(_), .. })));
             self.switches.entry(request.alarm.member_id).or_default().set(is_raised, change);
+        }
+    }
+
+    fn check_puts_under_corrupt(&self, anomalies: &mut Anomalies) {
+        for period in &self.corrupt {
+            for (_, (call, _, done)) in self.puts.iter().filter(|(_, (_, sent, done))| period.start < *sent && *done < period.end) {
+                let contradiction = format!("The alarm CORRUPT had been listed at {:.3} s, and was not disarmed.", seconds(period.start));
+                anomalies.add(&PUT_DESPITE_ALARM, done, call.contradicted(&self.run_tag, done, "put a key", contradiction));
+            }
         }
     }
 
@@ -197,6 +245,32 @@ mod tests {
         let put = || vec![TxnOp::Put(Put { key: "a".into(), ..Put::default() })];
         assert_eq!(found_in(Txn { success: put(), ..Txn::default() }), ["put_despite_alarm"]);
         assert_eq!(found_in(Txn { failure: put(), ..Txn::default() }), [""; 0]);
+    }
+
+    #[test]
+    fn no_put_succeeds_from_the_listing_of_corrupt_until_it_is_disarmed() {
+        let found = |is_disarmed: bool| {
+            let (mut etcd, alarm) = (Etcd::default(), Alarm { member_id: 2, kind: AlarmKind::Corrupt });
+            call(&mut etcd, AlarmAction::List, &[alarm]);
+            if is_disarmed {
+                let disarm = MaintenanceRequest::Alarm(AlarmRequest { action: AlarmAction::Disarm, alarm });
+                etcd.without_response(1, Request::Maintenance(disarm), false);
+            }
+            etcd.call(2, Request::Put(Put { key: "a".into(), ..Put::default() }));
+            anomalies_of(&etcd.finish(), "alarms")
+        };
+        assert_eq!((found(false), found(true)), (vec!["put_despite_alarm".to_owned()], vec![]));
+    }
+
+    #[test]
+    fn a_corruption_must_be_noticed_unless_another_fault_is_in_the_way() {
+        let judged = |faults| {
+            let mut etcd = Etcd::default();
+            etcd.overlapping_faults(faults, FaultEffect::CorruptionUnnoticed { member: MemberIndex(1), waited: 10 });
+            finding_of(&etcd.finish(), "alarms").unwrap()
+        };
+        assert_eq!(judged(1).anomalies[0].kind, "corruption_unnoticed");
+        assert_eq!(judged(2).verdict, Verdict::Unknown);
     }
 
     #[test]

@@ -3,14 +3,17 @@
 //! etcd promises no response time, so one failure proves nothing. A probe is a violation only if all of its attempts failed, and after each
 //! of them the member reported its status and the same leader committed a write, both promptly. If those were slow too, the machine may be
 //! the cause, and the verdict is unknown.
+//!
+//! A member that is cut off from all others must say so on `/readyz`, and must go on passing `/livez` (KEP-4331).
 
 use std::collections::BTreeMap;
 
 use itertools::Itertools as _;
-use ticketcd_history::event::Event;
+use ticketcd_history::event::{Event, FaultEvent, FaultStage};
+use ticketcd_history::fault::FaultEffect;
 use ticketcd_history::names::CheckName;
-use ticketcd_history::probe::{ATTEMPTS, Control, ProbeAttempt, ProbeFailure};
-use ticketcd_history::{MemberIndex, Nanos};
+use ticketcd_history::probe::{ATTEMPTS, Control, FORGED_TOKEN, ProbeAttempt, ProbeFailure};
+use ticketcd_history::{MemberIndex, Nanos, seconds};
 
 use crate::core::anomalies::{Anomalies, evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
@@ -21,9 +24,9 @@ use crate::explain::quantity::duration;
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: CheckName::Availability.as_str(),
-    promise: "On a healthy cluster, every kind of valid request succeeds through every member, and a stream keeps working after one of its requests was rejected.",
-    source: "etcd's API reference",
-    kinds: &[&REQUEST_FAILS],
+    promise: "On a healthy cluster, every kind of valid request succeeds through every member, and a stream keeps working after one of its requests was rejected. An isolated member is live, and not ready.",
+    source: "etcd's API reference, and its guide to monitoring",
+    kinds: &[&REQUEST_FAILS, &READY_WITHOUT_QUORUM, &NOT_LIVE_WITHOUT_QUORUM],
     basis: Basis::Audits,
     view: None,
     online: false,
@@ -38,6 +41,17 @@ static REQUEST_FAILS: AnomalyKind = AnomalyKind::new(
 )
 .undetectable_if_shared(CHANGES_CLUSTER).proved_by_data();
 
+static READY_WITHOUT_QUORUM: AnomalyKind =
+    AnomalyKind::new("ready_without_quorum", "A member passed `/readyz` while it was cut off from all other members.")
+        .with_details("Kubernetes would keep sending clients to it.")
+        .undetectable_if_shared(CHANGES_CLUSTER);
+static NOT_LIVE_WITHOUT_QUORUM: AnomalyKind = AnomalyKind::new(
+    "not_live_without_quorum",
+    "An isolated member failed `/livez` twice in a row, although it served a serializable read after each failure.",
+)
+.with_details("Kubernetes would restart every member of a cluster that has lost its quorum.")
+.undetectable_if_shared(CHANGES_CLUSTER);
+
 /// A response within this time is prompt. The last attempt of a probe waits ten times as long.
 pub(super) const PROMPT: Nanos = 1_000_000_000;
 
@@ -47,6 +61,9 @@ pub struct Availability {
     failed_attempts: u64,
     /// The probes that have not succeeded yet, with the time of their last attempt.
     failing: BTreeMap<(MemberIndex, String), (Nanos, Vec<ProbeFailure>)>,
+    /// What isolated members got wrong, with the fault that isolated them and when it ended.
+    in_isolation: Vec<(&'static AnomalyKind, MemberIndex, u32, Nanos)>,
+    isolations: u64,
 }
 
 impl Check for Availability {
@@ -59,24 +76,26 @@ impl Check for Availability {
     }
 
     fn observe(&mut self, observation: &Observation<'_>) {
-        let Observation::Event(Event::Probe(ProbeAttempt { member, at, probe, failure })) = observation else { return };
-        let key = (*member, probe.clone());
-        if let Some(failure) = failure {
-            self.failed_attempts += 1;
-            let (last, failures) = self.failing.entry(key).or_default();
-            *last = *at;
-            failures.push((**failure).clone());
-        } else {
-            self.succeeded += 1;
-            self.failing.remove(&key);
+        match observation {
+            Observation::Event(Event::Probe(attempt)) => self.probed(attempt),
+            Observation::Event(Event::Fault(FaultEvent {
+                fault,
+                at,
+                stage: FaultStage::Effect(FaultEffect::ProbedInIsolation { member, is_live, is_ready }),
+            })) => {
+                self.isolations += 1;
+                let wrong = [is_ready.then_some(&READY_WITHOUT_QUORUM), (!is_live).then_some(&NOT_LIVE_WITHOUT_QUORUM)];
+                self.in_isolation.extend(wrong.into_iter().flatten().map(|kind| (kind, *member, *fault, *at)));
+            }
+            _ => {}
         }
     }
 
     fn applies(&self) -> bool {
-        self.succeeded + self.failed_attempts > 0
+        self.succeeded + self.failed_attempts > 0 || !self.in_isolation.is_empty()
     }
 
-    fn finish(self: Box<Self>, _: &End<'_>) -> Finding {
+    fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
         let (mut anomalies, mut reasons) = (Anomalies::default(), Vec::new());
         for ((member, _), (at, failures)) in &self.failing {
             let Some(ProbeFailure { request, error, .. }) = failures.last() else { continue };
@@ -96,8 +115,39 @@ impl Check for Availability {
                 None => reasons.push(format!("{failed} The cluster was slow or unstable then, so the machine may be the cause.")),
             }
         }
-        let counts = evidence([("probes_succeeded", self.succeeded), ("failed_attempts", self.failed_attempts)]);
+        for &(kind, member, fault, at) in &self.in_isolation {
+            let what = if *kind == READY_WITHOUT_QUORUM { "passed /readyz" } else { "kept failing /livez" };
+            let what = format!("{} {what} while it was cut off from all other members, until {:.3} s.", member.name(), seconds(at));
+            // Another fault may have made it the only voter, or stopped it.
+            if end.was_alone(fault) {
+                anomalies.add(kind, at, Anomaly::of_member(member, vec![what]));
+            } else {
+                reasons.push(format!("{what} Another fault was in force too, so this proves nothing."));
+            }
+        }
+        let mut counts = evidence([("probes_succeeded", self.succeeded), ("failed_attempts", self.failed_attempts)]);
+        counts.extend((self.isolations > 0).then(|| ("isolations_probed".to_owned(), self.isolations)));
         anomalies.into_finding(&CHECK, counts, one_reason(&reasons))
+    }
+}
+
+impl Availability {
+    fn probed(&mut self, ProbeAttempt { member, at, probe, failure }: &ProbeAttempt) {
+        let key = (*member, probe.clone());
+        match failure {
+            // The check `authorization` reports it.
+            Some(failure) if failure.request == FORGED_TOKEN => {}
+            Some(failure) => {
+                self.failed_attempts += 1;
+                let (last, failures) = self.failing.entry(key).or_default();
+                *last = *at;
+                failures.push((**failure).clone());
+            }
+            None => {
+                self.succeeded += 1;
+                self.failing.remove(&key);
+            }
+        }
     }
 }
 
@@ -112,7 +162,7 @@ fn slowest_control(failures: &[ProbeFailure]) -> Option<Nanos> {
 mod tests {
     use super::*;
     use crate::core::verdict::Verdict;
-    use crate::testing::{Etcd, finding_of};
+    use crate::testing::{Etcd, anomalies_of, finding_of};
 
     const HEALTHY: Option<Control> = Some(Control { took: PROMPT, term: 2 });
 
@@ -134,6 +184,32 @@ mod tests {
         assert_eq!(verdict(&[HEALTHY; 2], Some(0)), Verdict::Pass);
         assert_eq!(verdict(&[HEALTHY; 3], None), Verdict::Violation);
         assert_eq!(verdict(&[HEALTHY; 3], Some(1)), Verdict::Violation);
+    }
+
+    #[test]
+    fn an_isolated_member_is_live_and_not_ready() {
+        let found = |is_live, is_ready, faults| {
+            let mut etcd = Etcd::default();
+            etcd.overlapping_faults(faults, FaultEffect::ProbedInIsolation { member: MemberIndex(1), is_live, is_ready });
+            let attempt = |at| Event::Probe(ProbeAttempt { member: MemberIndex(0), at, probe: "keys".to_owned(), failure: None });
+            etcd.record(attempt);
+            anomalies_of(&etcd.finish(), "availability")
+        };
+        assert_eq!(found(true, false, 1), [""; 0]);
+        assert_eq!(found(true, true, 1), ["ready_without_quorum"]);
+        assert_eq!(found(false, false, 1), ["not_live_without_quorum"]);
+        assert_eq!(found(false, true, 2), [""; 0]);
+    }
+
+    #[test]
+    fn a_forged_token_that_is_accepted_once_is_a_matter_of_authorization() {
+        let mut etcd = Etcd::default();
+        let failure = ProbeFailure { request: FORGED_TOKEN.to_owned(), error: "its signature was altered".to_owned(), control: None };
+        let failure = Some(Box::new(failure));
+        etcd.record(|at| Event::Probe(ProbeAttempt { member: MemberIndex(0), at, probe: "forged tokens".to_owned(), failure }));
+        let record = etcd.finish();
+        assert_eq!(anomalies_of(&record, "authorization"), ["forged_token_accepted"]);
+        assert!(finding_of(&record, "availability").is_none());
     }
 
     #[test]

@@ -190,6 +190,7 @@ impl Explain for FaultAction {
                     DiskChange::Slow { delay } => format!("delaying each sync of {member}'s disk by {}", duration(*delay)),
                     DiskChange::SlowDatabase { delay } => format!("delaying each sync of {member}'s database by {}", duration(*delay)),
                     DiskChange::NearlyFull => format!("no space for a second copy of {member}'s database"),
+                    DiskChange::Corrupted => format!("altering a value in {member}'s database"),
                     DiskChange::Full => format!("no space left on the disk of {member}"),
                     DiskChange::Failing => format!("I/O errors on the disk of {member}"),
                     DiskChange::LostUnsynced => format!("dropped the unsynced writes of {member}"),
@@ -202,6 +203,7 @@ impl Explain for FaultAction {
                 let (verb, past, rest) = match change {
                     MembershipChange::Remove => ("remove", "removed", " from the cluster"),
                     MembershipChange::AddLearner => ("add", "added", " as a learner"),
+                    MembershipChange::AddVoter => ("add", "added", " as a voting member"),
                     MembershipChange::Promote => ("give", "gave", " a vote"),
                     MembershipChange::Lead => ("move the leadership to", "moved the leadership to", ""),
                     MembershipChange::Readdress => ("update", "updated", "'s address"),
@@ -339,6 +341,18 @@ impl Explain for FaultEffect {
             Self::HashCompared { member, other, revision, is_equal } => {
                 let hashes = if *is_equal { "the same hash" } else { "different hashes" };
                 format!("{} and {} have {hashes} at revision {revision}", member.name(), other.name())
+            }
+            Self::AddedAsVoter { member } => format!("{} counted towards the quorum before it had started", member.name()),
+            Self::AddedBeyondQuorum { member } => format!("another voter was added before {} had started", member.name()),
+            Self::ProbedInIsolation { member, is_live, is_ready } => {
+                let [live, ready] = [is_live, is_ready].map(|is_so| if *is_so { "" } else { "not " });
+                format!("while it was isolated, {} was {live}live and {ready}ready", member.name())
+            }
+            Self::CorruptionNoticed { member, after } => {
+                format!("the CORRUPT alarm was raised within {} of {}'s start", duration(*after), member.name())
+            }
+            Self::CorruptionUnnoticed { member, waited } => {
+                format!("{}'s hash differed from the leader's for {} without an alarm", member.name(), duration(*waited))
             }
             Self::PromotedUnstarted { member } => format!("{} was promoted before it had started", member.name()),
             Self::VoteWithoutPromotion { member } => format!("{} was listed with a vote that nobody had given it", member.name()),

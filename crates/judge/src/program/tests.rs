@@ -163,6 +163,7 @@ impl History {
             members: Vec::new(),
             refusing_disks: Vec::new(),
             is_pause: false,
+            corrupts: false,
             leader_sync_delay: None,
             ends_term: false,
             from,

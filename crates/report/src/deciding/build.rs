@@ -163,7 +163,7 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
     let coverage = statistics.reliance.conclude(&info, &mut judgement.findings, &statistics.timeline.faults);
     let mut result = RunResult { drivers, coverage, notes, walkthroughs: walkthroughs.finish(), ..describe(info) };
     result.restores = losses.iter().map(RestoreResult::new).collect();
-    result.coverage.coverage_points = coverage_points.into_reached();
+    result.coverage.coverage_points = coverage_points.into_reached(&judgement.findings);
     add_findings(&mut result, judgement.findings, sales.as_ref(), &mut statistics);
     if let Some(sales) = &sales {
         let reached = &mut result.coverage.coverage_points;

@@ -20,6 +20,7 @@ use ticketcd_history::request::{Range, Request, TxnOp};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::watch::{WatchBatch, WatchBody};
 use ticketcd_judge::core::verdict::{Finding, Verdict};
+use ticketcd_judge::etcd::compaction::AUTOMATIC_COMPACTIONS;
 use ticketcd_judge::etcd::leases::EXPIRIES_JUDGED;
 use ticketcd_judge::not_checked::{self, NotChecked};
 
@@ -279,7 +280,8 @@ impl Reliance {
             };
             // Only the check knows which deletions were expiries. It judges lateness between faults.
             let is_expiry = guarantee == Guarantee::LeaseExpiry && finding.count(&EXPIRIES_JUDGED) > Some(0);
-            if is_expiry || ever & guarantee.bit() != 0 {
+            let is_automatic = finding.count(&AUTOMATIC_COMPACTIONS) > Some(0);
+            if is_expiry || is_automatic || ever & guarantee.bit() != 0 {
                 let under = injected.iter().filter(|(_, relied_on)| relied_on & guarantee.bit() != 0);
                 exercised.insert(guarantee, under.map(|(kind, _)| kind.clone()).collect());
             }

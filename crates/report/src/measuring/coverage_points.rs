@@ -18,6 +18,8 @@ use ticketcd_history::run_file::{self, MEMBER_LOG_BYTES_MAX};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchRole};
 use ticketcd_history::{MemberIndex, Nanos, Revision};
+use ticketcd_judge::core::verdict::Finding;
+use ticketcd_judge::etcd::leases::CHECKPOINTS_HONOURED;
 
 /// `watchBatchMaxRevs` and `defragLimit` of etcd.
 const WATCH_BATCH_REVISIONS: Revision = 1_000;
@@ -82,6 +84,20 @@ pub enum CoveragePoint {
     RemovedWhileRunning,
     /// A client gave up waiting for a lock or an election.
     WaiterGaveUp,
+    /// The leader compacted by itself, to keep a period of time.
+    PeriodicCompaction,
+    /// The leader compacted by itself, to keep a number of revisions.
+    RevisionCompaction,
+    /// A member defragmented its database while it was starting.
+    DefragmentationAtStart,
+    /// The periodic corruption check raised the `CORRUPT` alarm for a corrupted member.
+    CorruptionAlarm,
+    /// A lease expired by its checkpoint, after the leader had changed.
+    LeaseCheckpoint,
+    /// A member was asked for `/livez` and `/readyz` while it was cut off from all others.
+    ProbedInIsolation,
+    /// A new member was added with a vote, and caught up.
+    VoterAdded,
     /// Several buyers wanted the last ticket of a type at once.
     LastTicketContested,
     /// An order took exactly the tickets that were left of a type.
@@ -119,7 +135,7 @@ pub enum CoveragePoint {
 }
 
 /// The messages with which members log that they have reached a coverage point.
-const LOGGED: [(&str, CoveragePoint); 8] = [
+const LOGGED: [(&str, CoveragePoint); 10] = [
     ("created a new WAL segment", CoveragePoint::WalCut),
     ("repaired WAL", CoveragePoint::WalRepaired),
     ("recovered v2 store from snapshot", CoveragePoint::RestartFromSnapshot),
@@ -127,6 +143,8 @@ const LOGGED: [(&str, CoveragePoint); 8] = [
     ("constructed a snapshot from WAL record", CoveragePoint::RestartFromSnapshot),
     ("applied snapshot", CoveragePoint::SnapshotInstalled),
     ("resume scheduled compaction", CoveragePoint::CompactionInterrupted),
+    ("completed auto periodic compaction", CoveragePoint::PeriodicCompaction),
+    ("completed auto revision compaction", CoveragePoint::RevisionCompaction),
     ("server error", CoveragePoint::RemovedWhileRunning),
 ];
 
@@ -159,6 +177,13 @@ impl CoveragePoint {
         Learner => "learner",
         RemovedWhileRunning => "member removed while running",
         WaiterGaveUp => "waiter gave up",
+        PeriodicCompaction => "periodic compaction",
+        RevisionCompaction => "compaction by revision",
+        DefragmentationAtStart => "defragmentation at start-up",
+        CorruptionAlarm => "corruption alarm",
+        LeaseCheckpoint => "lease checkpoint",
+        ProbedInIsolation => "readiness without a quorum",
+        VoterAdded => "voter added directly",
         LastTicketContested => "race for the last ticket",
         ExactlyWhatIsLeft => "order for exactly what is left",
         MoreThanIsLeft => "order for more than is left",
@@ -213,6 +238,8 @@ pub(crate) struct CoveragePoints {
     newest: Revision,
     records: usize,
     has_compacted: bool,
+    /// Whether the member that is being replaced is no learner.
+    is_adding_voter: bool,
 }
 
 #[derive(Default)]
@@ -253,7 +280,7 @@ impl CoveragePoints {
     }
 
     fn scan(&mut self, lines: impl Iterator<Item = Vec<u8>>) {
-        let mut is_defragmenting = false;
+        let (mut is_defragmenting, mut is_starting) = (false, false);
         for line in lines {
             let line = String::from_utf8_lossy(&line);
             let Some((message, _)) = line.split_once(r#""msg":""#).and_then(|(_, rest)| rest.split_once('"')) else { continue };
@@ -265,9 +292,15 @@ impl CoveragePoints {
                 Some((_, CoveragePoint::RestartFromSnapshot)) if line.contains(r#""snapshot-index":0,"#) => {}
                 Some((_, coverage_point)) => self.note(coverage_point, true),
                 None if message == "starting an etcd server" => {
-                    self.note(CoveragePoint::DefragmentationInterrupted, std::mem::take(&mut is_defragmenting))
+                    self.note(CoveragePoint::DefragmentationInterrupted, std::mem::take(&mut is_defragmenting));
+                    is_starting = true;
                 }
+                // This one follows when the database is open.
+                None if message == "starting etcd server" => is_starting = false,
                 None if message == "defragmenting" => is_defragmenting = true,
+                None if message == "finished defragmenting directory" && is_starting => {
+                    self.note(CoveragePoint::DefragmentationAtStart, std::mem::take(&mut is_defragmenting))
+                }
                 None => is_defragmenting &= !["finished defragmenting directory", "defragmented"].contains(&message),
             }
         }
@@ -289,11 +322,24 @@ impl CoveragePoints {
             }
             Event::WatchBatch(batch) => self.delivered(batch),
             Event::WatchClosed(closed) => drop(self.watches.remove(&closed.subscription)),
-            Event::Fault(FaultEvent { stage: FaultStage::Effect(FaultEffect::MemberReplaced { .. }), .. }) => {
-                self.note(CoveragePoint::Learner, true)
-            }
+            Event::Fault(FaultEvent { stage: FaultStage::Effect(effect), .. }) => self.caused(effect),
             _ => {}
         }
+    }
+
+    fn caused(&mut self, effect: &FaultEffect) {
+        let coverage_point = match effect {
+            FaultEffect::AddedAsVoter { .. } => {
+                self.is_adding_voter = true;
+                return;
+            }
+            FaultEffect::MemberReplaced { .. } if std::mem::take(&mut self.is_adding_voter) => CoveragePoint::VoterAdded,
+            FaultEffect::MemberReplaced { .. } => CoveragePoint::Learner,
+            FaultEffect::CorruptionNoticed { .. } => CoveragePoint::CorruptionAlarm,
+            FaultEffect::ProbedInIsolation { .. } => CoveragePoint::ProbedInIsolation,
+            _ => return,
+        };
+        self.note(coverage_point, true);
     }
 
     fn invoked(&mut self, invoke: &Invoke) {
@@ -415,7 +461,8 @@ impl CoveragePoints {
         self.led.0 == 0 && self.reached.contains(&CoveragePoint::SnapshotInstalled)
     }
 
-    pub(crate) fn into_reached(self) -> BTreeSet<CoveragePoint> {
+    pub(crate) fn into_reached(mut self, findings: &[Finding]) -> BTreeSet<CoveragePoint> {
+        self.note(CoveragePoint::LeaseCheckpoint, CHECKPOINTS_HONOURED.count_in(findings) > Some(0));
         self.reached
     }
 }
@@ -430,13 +477,21 @@ mod tests {
     fn logged(messages: &[&str]) -> Vec<CoveragePoint> {
         let mut coverage_points = CoveragePoints::default();
         coverage_points.scan(messages.iter().map(|message| format!(r#"{{"level":"info","msg":"{message}"}}"#).into_bytes()));
-        coverage_points.into_reached().into_iter().collect()
+        coverage_points.into_reached(&[]).into_iter().collect()
     }
 
     #[test]
     fn a_defragmentation_is_interrupted_only_if_the_member_starts_before_its_end() {
         assert_eq!(logged(&["defragmenting", "starting an etcd server"]), [CoveragePoint::DefragmentationInterrupted]);
         assert_eq!(logged(&["defragmenting", "finished defragmenting directory", "starting an etcd server"]), []);
+    }
+
+    #[test]
+    fn a_defragmentation_is_at_the_start_only_before_the_server_runs() {
+        let [start, running, begun, done] =
+            ["starting an etcd server", "starting etcd server", "defragmenting", "finished defragmenting directory"];
+        assert_eq!(logged(&[start, begun, done, running]), [CoveragePoint::DefragmentationAtStart]);
+        assert_eq!(logged(&[start, running, begun, done]), []);
     }
 
     #[test]
@@ -451,7 +506,7 @@ mod tests {
         let is_reached = |events: [Event; 3]| {
             let mut coverage_points = CoveragePoints::default();
             events.iter().for_each(|event| coverage_points.observe(event));
-            coverage_points.into_reached().contains(&CoveragePoint::VoterRestarted)
+            coverage_points.into_reached(&[]).contains(&CoveragePoint::VoterRestarted)
         };
         assert!(is_reached([request(0, 1, 3), start(), request(1, 0, 3)]));
         assert!(!is_reached([start(), request(0, 1, 3), request(1, 0, 3)]));

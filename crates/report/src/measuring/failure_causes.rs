@@ -185,6 +185,8 @@ impl FailedAttempt {
             FailureCause::Election => (is_hit && !fault.only_hits_clients()) || fault.can_stop_quorum,
             FailureCause::Down | FailureCause::Connection => is_hit && !keeps_connections,
             FailureCause::NoMember => !keeps_connections,
+            // Under the CORRUPT alarm, every member refuses writes.
+            FailureCause::Other if fault.actions.iter().any(FaultAction::corrupts) => true,
             // A member that stops, has no disk space or is a learner has errors of its own. The network causes none of these.
             FailureCause::Other => is_hit && !fault.has_only(|action| matches!(action, FaultAction::Links { .. })),
         }

@@ -50,8 +50,10 @@ impl Recovery {
 fn waits_for_members(action: &FaultAction) -> bool {
     match action {
         FaultAction::CrashPoint { .. } => true,
-        FaultAction::Membership { change, .. } => matches!(change, MembershipChange::AddLearner | MembershipChange::Promote),
+        FaultAction::Membership { change, .. } => {
+            matches!(change, MembershipChange::AddLearner | MembershipChange::AddVoter | MembershipChange::Promote)
+        }
         FaultAction::Recovery { step, .. } => *step != RecoveryStep::SaveSnapshot,
-        _ => false,
+        action => action.corrupts(),
     }
 }

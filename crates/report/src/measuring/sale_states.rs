@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rustc_hash::FxHashMap;
-use ticketcd_history::Nanos;
 use ticketcd_history::call::{CallId, CallOutcome, Return};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};
 use ticketcd_history::fault::{DiskChange, FaultAction, ProcessOperation};
 use ticketcd_history::maintenance::MaintenanceRequest;
+use ticketcd_history::metrics::MetricsSample;
 use ticketcd_history::protocol::{Message, MessageBody, ProtocolEvent, Step};
 use ticketcd_history::request::Request;
+use ticketcd_history::{MemberIndex, Nanos, Revision};
 
 use crate::measuring::coverage_points::CoveragePoint::{self, *};
 use crate::measuring::windows::SECOND;
@@ -30,6 +31,8 @@ pub(crate) struct SaleStates {
     /// The calls and the faults that prove a state if they succeed.
     calls: FxHashMap<CallId, CoveragePoint>,
     faults: BTreeMap<u32, Vec<CoveragePoint>>,
+    /// The compacted revision that each member has reported since the first sale. It shows the compactions that no client requested.
+    compacted: BTreeMap<MemberIndex, Revision>,
     /// The states that the cluster has been in since the first sale, and those that a later sale has followed.
     entered: BTreeSet<CoveragePoint>,
     survived: BTreeSet<CoveragePoint>,
@@ -56,6 +59,11 @@ impl SaleStates {
             },
             Event::Return(Return { id, outcome, .. }) => {
                 self.entered.extend(self.calls.remove(id).filter(|_| matches!(outcome, CallOutcome::Ok(_))));
+            }
+            Event::Metrics(MetricsSample { member, metrics: Some(metrics), .. }) => {
+                let known = self.compacted.entry(*member).or_insert(metrics.compact_revision);
+                self.entered.extend((metrics.compact_revision > *known).then_some(CompactionInSale));
+                *known = metrics.compact_revision.max(*known);
             }
             Event::Protocol(ProtocolEvent {
                 at,
@@ -91,5 +99,27 @@ impl SaleStates {
     /// A snapshot counts only if a member's log shows that one `was_installed`.
     pub(crate) fn into_reached(self, was_installed: bool) -> impl Iterator<Item = CoveragePoint> {
         self.survived.into_iter().filter(move |state| *state != SnapshotFromBusyLeader || was_installed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ticketcd_history::metrics::MemberMetrics;
+
+    use super::*;
+
+    #[test]
+    fn a_compaction_that_nobody_requested_counts_if_it_falls_between_two_sales() {
+        let reached = |revisions: [Revision; 2]| {
+            let mut states = SaleStates::new(1);
+            states.sold(1);
+            for compact_revision in revisions {
+                let metrics = Some(Box::new(MemberMetrics { compact_revision, ..MemberMetrics::default() }));
+                states.observe(&Event::Metrics(MetricsSample { member: MemberIndex(0), incarnation: 1, at: 2, metrics }), || false);
+            }
+            states.sold(3);
+            states.into_reached(false).collect::<Vec<_>>()
+        };
+        assert_eq!((reached([7, 7]), reached([7, 9])), (vec![], vec![CompactionInSale]));
     }
 }

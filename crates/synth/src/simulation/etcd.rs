@@ -10,6 +10,7 @@ use ticketcd_history::api_error::ApiError;
 use ticketcd_history::audit::AuditStage;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Ended, Event, MemberChange, MemberEvent};
+use ticketcd_history::fault::{FaultEffect, FaultEvent, FaultStage, FaultTarget, TargetRole};
 use ticketcd_history::request::{KeyValue, Put, Request, Response, ResponseBody};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, MemberIndex, Nanos, OrderKey, Revision};
@@ -149,6 +150,17 @@ impl Etcd {
 
     pub fn wait(&mut self, span: Nanos) {
         self.now += span;
+    }
+
+    /// Records this many faults that are in force together and never end, and an effect of the first one.
+    pub fn overlapping_faults(&mut self, faults: u32, effect: FaultEffect) {
+        let mut record = |fault, stage| self.record(|at| Event::Fault(FaultEvent { fault, at, stage }));
+        for fault in 0..faults {
+            let target = FaultTarget::Members(TargetRole::Any);
+            record(fault, FaultStage::Planned { kind: "partition".into(), target, due: 0, survivable: true });
+            record(fault, FaultStage::Injected { members: Vec::new(), actions: Vec::new(), leader: None });
+        }
+        record(0, FaultStage::Effect(effect));
     }
 
     /// Edits the last response.

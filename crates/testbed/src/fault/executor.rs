@@ -18,7 +18,7 @@ use super::ownership::FaultOwnership;
 use super::target::{self, Aim, Claim, ClusterState, MemberHealth, ResolvedTarget};
 use crate::net::LinkState;
 use crate::release::EtcdBinary;
-use crate::testbed::{Termination, Testbed, TestbedError};
+use crate::testbed::{Cluster, Termination, Testbed, TestbedError};
 
 /// How long a member may take to exit after SIGTERM. A leader without followers may hang.
 const TERMINATION_GRACE: Duration = Duration::from_secs(5);
@@ -42,6 +42,8 @@ pub struct FaultExecutor {
     pub(super) maintainer: Option<Maintainer>,
     /// The run's keys. A fault must write no others, because the checks take those for the user's data.
     pub(super) keys: Keyspace,
+    /// The settings of the members.
+    pub(super) cluster: Arc<Cluster>,
     ownership: Arc<Mutex<FaultOwnership>>,
     /// One operation on a process at a time, so that a start does not meet a kill half-way.
     member_locks: Arc<[tokio::sync::Mutex<()>]>,
@@ -64,6 +66,7 @@ impl FaultExecutor {
             instances: None,
             maintainer: None,
             keys: Keyspace::default(),
+            cluster: Arc::default(),
             ownership: Arc::default(),
             member_locks,
             recovering: Arc::default(),

@@ -49,6 +49,7 @@ const GENERATED: &[(&str, u8, GenerateFault)] = &[
             rejoin_after: generator.down_for(),
             readdress: generator.values.percent(30),
             remove_running: false,
+            as_voter: false,
         })
     }),
 ];
@@ -205,7 +206,7 @@ mod tests {
         let of_instances = ["pause_instance", "kill_instance", "cut_instance", "lose_responses", "break_watches"];
         names.retain(|name| !["disconnect", "replace", "cluster_version"].contains(name) && !of_instances.contains(name));
         names.retain(|name| !["compact", "defragment", "recover_nospace", "save_snapshot", "restore", "force_new_cluster"].contains(name));
-        names.retain(|name| *name != "crash_points");
+        names.retain(|name| !["crash_points", "corrupt"].contains(name));
         assert_eq!(Inject::generated(3), names);
         for name in names {
             assert_eq!(Inject::generate_among(&mut FaultGenerator::new(&mut stream(1, "fault", 0), 3), &[name]).name(), name);

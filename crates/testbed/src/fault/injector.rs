@@ -63,6 +63,8 @@ pub struct RunServices {
     pub maintainer: Option<Maintainer>,
     /// Where faults may write keys.
     pub keys: Keyspace,
+    /// The settings of the members, which decide what etcd promises during a fault.
+    pub cluster: crate::testbed::Cluster,
     /// Present if faults wait for the sale.
     pub gate: Option<Arc<SaleGate>>,
 }
@@ -200,6 +202,7 @@ impl Injector {
         executor.instances = services.instances;
         executor.maintainer = services.maintainer;
         executor.keys = services.keys;
+        executor.cluster = Arc::new(services.cluster);
         let sink = sink.clone();
         Arc::new(Self {
             executor,

@@ -10,7 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::problem::{Checked, Problem};
 use ticketcd_base::settings::units::{Span, Target};
-use ticketcd_client::etcd::probe::{Probe, Prober};
+use ticketcd_client::etcd::probe::{ABSENT_LEARNER, Probe, Prober};
 use ticketcd_client::etcd::{Client, ClientError, ListedMember};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::fault::{ActionFailure, ActionOutcome, FaultAction, FaultEffect, MembershipChange, ProcessOperation};
@@ -134,6 +134,16 @@ pub struct NewDisk {
     /// rejoin.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub remove_running: bool,
+    /// Add the new member with a vote, instead of adding a learner and promoting it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub as_voter: bool,
+}
+
+/// How a new member joins. By default it is a learner at first.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Joining {
+    readdress: bool,
+    as_voter: bool,
 }
 
 impl Fault for NewDisk {
@@ -159,7 +169,7 @@ impl Fault for NewDisk {
             let others = clients(&executor.testbed, &target.members).await;
             // The settings were checked: it is one.
             let member = target.members[0];
-            let readdress = self.readdress;
+            let joining = Joining { readdress: self.readdress, as_voter: self.as_voter };
             let mut injection = match executor.testbed.member(member) {
                 Ok(control) if self.remove_running => {
                     control.expect_end(true);
@@ -180,7 +190,7 @@ impl Fault for NewDisk {
                 }
                 executor.testbed.leaving.send_replace(None);
                 // What failed is among the actions.
-                let _ = join(&executor, member, readdress, &mut healing).await;
+                let _ = join(&executor, member, joining, &mut healing).await;
                 executor.release(member);
                 healing
             });
@@ -256,7 +266,7 @@ async fn remove(client: &Client, member: MemberIndex) -> Result<(), ClientError>
 pub(super) async fn join(
     executor: &FaultExecutor,
     member: MemberIndex,
-    readdress: bool,
+    Joining { readdress, as_voter }: Joining,
     healing: &mut Healing,
 ) -> Result<(), ActionFailure> {
     let Healing { actions, effects } = healing;
@@ -265,15 +275,17 @@ pub(super) async fn join(
     ask(others, |client| remove(client, member)).await.inspect_err(|failure| {
         actions.push(action::<()>(member, MembershipChange::Remove, &Err(failure.clone())));
     })?;
-    let added = ask(others, |client| add(client, peer_url.clone())).await;
-    actions.push(action(member, MembershipChange::AddLearner, &added));
+    let added = ask(others, |client| add(client, peer_url.clone(), as_voter)).await;
+    actions.push(action(member, if as_voter { MembershipChange::AddVoter } else { MembershipChange::AddLearner }, &added));
     let id = added?;
     if readdress {
         let updated = ask(others, |client| client.readdress(id, vec![peer_url.clone()], REQUEST_TIMEOUT));
         actions.push(action(member, MembershipChange::Readdress, &updated.await));
     }
     let listed = members_with(id, others, |client| client.member_list(REQUEST_TIMEOUT)).await?;
-    if listed.iter().any(|listed| listed.id == id && !listed.is_learner) {
+    if as_voter {
+        effects.push(FaultEffect::AddedAsVoter { member });
+    } else if listed.iter().any(|listed| listed.id == id && !listed.is_learner) {
         effects.push(FaultEffect::VoteWithoutPromotion { member });
     } else if let Some((_, client)) = others.first()
         && client.promote(id, REQUEST_TIMEOUT).await.is_ok()
@@ -283,18 +295,47 @@ pub(super) async fn join(
     }
     let is_running = |other| executor.testbed.member(other).is_ok_and(|control| control.is_running());
     let lagging = await_known_everywhere(id, others, is_running, |client| client.member_list(REQUEST_TIMEOUT)).await;
+    let surplus = if as_voter && lagging.is_empty() { add_beyond_quorum(executor, others).await } else { None };
+    effects.extend(surplus.iter().map(|_| FaultEffect::AddedBeyondQuorum { member }));
     // etcd exits if it can ask nobody.
     if lagging.len() < others.len() {
         executor.testbed.links().hide_from_new_member(lagging);
     }
-    let started = executor.rejoin(member, initial_cluster(listed, member)).await;
+    let mut members = initial_cluster(listed, member);
+    members.extend(surplus.map(|peer_url| ("absent".to_owned(), peer_url)));
+    let started = executor.rejoin(member, members).await;
     executor.testbed.links().learn(id, member);
     actions.push(FaultAction::Process(started));
-    // The learner first receives the database, and then loads it.
-    let promoted = ask_for(REFUSING_MAX + 2 * executor.testbed.loading_time(), others, |client| promote(client, id)).await;
+    // The new member first receives the database, and then loads it.
+    let patience = REFUSING_MAX + 2 * executor.testbed.loading_time();
+    let joined = if as_voter {
+        let started = ask_for(patience, others, |client| has_started(client, id)).await;
+        actions.extend(started.is_err().then(|| action(member, MembershipChange::AddVoter, &started)));
+        started
+    } else {
+        let promoted = ask_for(patience, others, |client| promote(client, id)).await;
+        actions.push(action(member, MembershipChange::Promote, &promoted));
+        promoted
+    };
     executor.testbed.links().hide_from_new_member(Vec::new());
-    actions.push(action(member, MembershipChange::Promote, &promoted));
-    promoted.map(|()| effects.push(FaultEffect::MemberReplaced { member, id }))
+    joined.map(|()| effects.push(FaultEffect::MemberReplaced { member, id }))
+}
+
+/// Asks for a fourth voter while only two of three have started, which etcd's strict check must refuse (`IsReadyToAddVotingMember`).
+/// Returns its peer URL if it was added.
+async fn add_beyond_quorum(executor: &FaultExecutor, others: &[(MemberIndex, Client)]) -> Option<String> {
+    let [(_, client), _] = others else { return None };
+    if executor.cluster.switch("--strict-reconfig-check") == Some(false) {
+        return None;
+    }
+    let peer_url = format!("{ABSENT_LEARNER}0");
+    client.add_voter(vec![peer_url.clone()], REQUEST_TIMEOUT).await.ok().map(|_| peer_url)
+}
+
+/// A member publishes its name once it has caught up.
+async fn has_started(client: &Client, id: u64) -> Result<(), String> {
+    let listed = client.member_list(REQUEST_TIMEOUT).await.map_err(|error| error.to_string())?;
+    listed.iter().find(|listed| listed.id == id && !listed.name.is_empty()).map(drop).ok_or_else(|| "it has not started".to_owned())
 }
 
 /// The names and peer URLs with which a `new` member starts. It is the one that has no name in the list yet.
@@ -312,8 +353,9 @@ pub async fn grow(testbed: &Testbed, mut prober: Prober, timeout: Duration) -> R
     let refused = |detail: String| ActionFailure::Refused { detail };
     testbed.await_first_healthy(timeout).await?;
     for (newest, member) in testbed.members().zip(testbed.members().skip(1)) {
-        // Until it has applied its own promotion, a member refuses to authenticate clients.
+        // Until it has applied its own promotion, a member refuses to authenticate clients, and to list the members.
         let client = ask(&[(newest, testbed.access(newest, Route::Harness)?)], |access| access.connect(1)).await?;
+        ask(&[(newest, client.clone())], |client| client.member_list(REQUEST_TIMEOUT)).await?;
         prober.clients.push(client.clone());
         let control = testbed.member(member)?;
         let peer_url = control.peer_url().ok_or(ActionFailure::NoSuchMember)?;
@@ -321,7 +363,7 @@ pub async fn grow(testbed: &Testbed, mut prober: Prober, timeout: Duration) -> R
             return Err(refused(format!("{} could not be added", member.name())));
         }
         let others: Vec<_> = testbed.members().zip(prober.clients.iter().cloned()).collect();
-        let id = ask(&[(newest, client)], |client| add(client, peer_url.clone())).await?;
+        let id = ask(&[(newest, client)], |client| add(client, peer_url.clone(), false)).await?;
         let listed = members_with(id, &others, |client| client.member_list(REQUEST_TIMEOUT)).await?;
         await_known_everywhere(id, &others, |_| true, |client| client.member_list(REQUEST_TIMEOUT)).await;
         testbed.links().learn(id, member);
@@ -378,12 +420,14 @@ async fn await_known_everywhere<'a, Member, Listed: Future<Output = Result<Vec<L
     lagging
 }
 
-/// Adds a learner at this address, unless there is one already: an earlier request may have had no response.
-async fn add(client: &Client, peer_url: String) -> Result<u64, ClientError> {
+/// Adds a member at this address, unless there is a new one already: an earlier request may have had no response.
+async fn add(client: &Client, peer_url: String, as_voter: bool) -> Result<u64, ClientError> {
     let listed = client.member_list(REQUEST_TIMEOUT).await?;
     // The removed member had this address, too, and may still be listed.
-    match listed.iter().find(|listed| listed.is_learner && listed.peer_urls.contains(&peer_url)) {
+    let is_new = |listed: &ListedMember| if as_voter { listed.name.is_empty() } else { listed.is_learner };
+    match listed.iter().find(|listed| is_new(listed) && listed.peer_urls.contains(&peer_url)) {
         Some(listed) => Ok(listed.id),
+        None if as_voter => client.add_voter(vec![peer_url], REQUEST_TIMEOUT).await,
         None => client.add_learner(vec![peer_url], REQUEST_TIMEOUT).await,
     }
 }

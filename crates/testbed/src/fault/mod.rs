@@ -26,6 +26,7 @@ mod table;
 mod target;
 
 // The faults themselves; the table names them.
+mod corruption;
 mod crash_points;
 mod disk;
 mod instance_faults;

@@ -1,17 +1,24 @@
 //! `partition`: peer links drop traffic.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::problem::{Checked, Problem};
 use ticketcd_base::settings::units::{Span, Target};
+use ticketcd_client::etcd::isolation::{Health, ask_until};
+use ticketcd_history::MemberIndex;
 use ticketcd_history::fault::{FaultEffect, LinkChange};
+use tokio_util::sync::CancellationToken;
 
 use super::link_faults::shape;
-use super::{Aim, Direction, Facts, Fault, FaultExecutor, Injected, Pair, Pending, ResolvedTarget, Scope};
+use super::{Aim, Direction, Facts, Fault, FaultExecutor, Injected, Injection, Pair, Pending, ResolvedTarget, Scope};
 use crate::net::{Flow, LinkState};
-use crate::testbed::Capability;
+use crate::testbed::{Access, Capability, Route};
+
+/// The default timeout of a probe in Kubernetes.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Drops traffic between members. Set exactly one of `isolate`, `split`, `between` and `one_way`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -63,12 +70,35 @@ impl Fault for Partition {
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
-        Box::pin(shape(executor, target, LinkState::of(Flow::Lost), LinkChange::Dropping))
+        Box::pin(async move {
+            let injection = shape(executor.clone(), target, LinkState::of(Flow::Lost), LinkChange::Dropping).await?;
+            Ok(match injection.members[..] {
+                [member] if self.isolate.is_some() && executor.cluster.check_availability => with_probes(injection, &executor, member),
+                _ => injection,
+            })
+        })
     }
 
     fn is_proved_by(&self, effect: &FaultEffect) -> bool {
         matches!(effect, FaultEffect::TrafficStopped { .. })
     }
+}
+
+/// Asks an isolated member for its health, and stops before the links are restored.
+fn with_probes(injection: Injection, executor: &FaultExecutor, member: MemberIndex) -> Injection {
+    let Ok(Access { endpoint, security }) = executor.testbed.access(member, Route::Harness) else { return injection };
+    let (over, patience) = (CancellationToken::new(), executor.stretched(PROBE_TIMEOUT));
+    let at_end = over.clone().drop_guard();
+    let asking = tokio::spawn(async move { ask_until(&over, &endpoint, &security, patience).await });
+    let restore_links = injection.heal;
+    let heal = Box::pin(async move {
+        drop(at_end);
+        let health = asking.await.ok().flatten();
+        let mut healing = restore_links.await;
+        healing.effects.extend(health.map(|Health { is_live, is_ready }| FaultEffect::ProbedInIsolation { member, is_live, is_ready }));
+        healing
+    });
+    Injection { heal, ..injection }
 }
 
 fn check_groups(scope: &Scope<'_>, groups: &[Vec<Target>]) -> Checked {

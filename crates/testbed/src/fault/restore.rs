@@ -15,7 +15,7 @@ use ticketcd_history::fault::{
 };
 use ticketcd_history::{MemberIndex, nanos, restore};
 
-use super::membership::join;
+use super::membership::{Joining, join};
 use super::process_faults::ended_by;
 use super::settings::{Scope, one_second};
 use super::{Aim, Facts, Fault, FaultExecutor, Healing, Inject, Injected, Injection, Pending, Plan, PlannedFault, ResolvedTarget};
@@ -228,7 +228,7 @@ async fn rebuild_from(
     healing.effects.push(FaultEffect::Restored(restore::Restore::to(kept)));
     healing.actions.push(FaultAction::Process(executor.clone().apply(survivor, ProcessOperation::Start).await));
     for member in lost {
-        join(executor, *member, false, healing).await?;
+        join(executor, *member, Joining::default(), healing).await?;
     }
     Ok(())
 }

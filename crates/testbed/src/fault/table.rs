@@ -87,6 +87,7 @@ faults! {
     "compact" => maintenance::Compact,
     "defragment" => maintenance::Defragment,
     "recover_nospace" => maintenance::RecoverNospace,
+    "corrupt" => corruption::Corrupt,
 }
 
 #[cfg(test)]

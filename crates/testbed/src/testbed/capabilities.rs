@@ -56,6 +56,8 @@ pub enum Capability {
     DestructiveSteps,
     /// Taking the whole cluster back to an earlier state.
     Restore,
+    /// Altering a member's database, in a cluster that is set up to notice it.
+    Corrupt,
 }
 
 /// A testbed lacks something that is needed.
@@ -76,6 +78,7 @@ impl Capabilities {
     }
     .with(Capability::Disconnect, false)
     .with(Capability::Restore, false)
+    .with(Capability::Corrupt, false)
     .with(Capability::StorageFaults, false);
 
     /// The same with a capability, or without it.
@@ -118,6 +121,9 @@ impl fmt::Display for Capability {
             Self::DestructiveSteps => "run a destructive step, which ticketcd does only on a cluster that it has started",
             Self::Restore => {
                 "restore the cluster, which needs the local backend without cluster.record_protocol, and cluster.jwt if cluster.auth is set"
+            }
+            Self::Corrupt => {
+                "corrupt a member, which needs the local backend, a --corrupt-check-time of at most 10s, and InitialCorruptCheck off"
             }
         })
     }

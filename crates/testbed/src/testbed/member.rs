@@ -199,6 +199,11 @@ impl Member {
         self.runner.peer_url()
     }
 
+    /// Its database file, where that is on this machine.
+    pub(crate) fn database(&self) -> Result<PathBuf, TestbedError> {
+        Ok(self.runner.database().ok_or(MissingCapability(Capability::Corrupt))?)
+    }
+
     /// Its disk, where faults can reach that.
     pub fn disk(&self) -> Result<Arc<Disk>, TestbedError> {
         self.runner.disk().ok_or(TestbedError::Impossible(MissingCapability(Capability::StorageFaults)))

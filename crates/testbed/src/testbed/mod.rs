@@ -43,7 +43,7 @@ pub use lifecycle::Lifecycle;
 pub use member::{Member, MemberControl, Termination};
 pub use prepare::{Prepared, StartOptions};
 pub use runner::Server;
-pub use settings::{Backend, Cluster, Domain, External, Kubernetes, Maintenance, PeerLink, PerMember, SecretKeys};
+pub use settings::{Backend, Cluster, Domain, External, JwtMethod, Kubernetes, Maintenance, PeerLink, PerMember, SecretKeys};
 
 use ticketcd_client::etcd::sampler::Sampler;
 use ticketcd_client::etcd::{Client, ClientError, Endpoint, Security};

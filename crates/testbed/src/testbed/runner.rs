@@ -97,6 +97,11 @@ pub(super) trait MemberRunner: Send + Sync {
         None
     }
 
+    /// Its database file, where that is on this machine.
+    fn database(&self) -> Option<PathBuf> {
+        None
+    }
+
     /// Access to its data for a disaster recovery.
     fn recovery(&self) -> Result<&dyn Recovery, TestbedError> {
         Err(MissingCapability(Capability::Restore).into())

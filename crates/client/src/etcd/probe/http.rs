@@ -48,6 +48,19 @@ impl Session<'_> {
         Ok(())
     }
 
+    pub(super) async fn health_pages(&mut self) -> Probed {
+        for (path, expected) in [
+            ("/livez", "ok"),
+            ("/readyz?verbose", "[+]linearizable_read ok"),
+            ("/readyz/data_corruption", "ok"),
+            // Kubernetes may exclude a check that this release lacks.
+            ("/readyz?exclude=data_corruption&exclude=unknown", "ok"),
+        ] {
+            self.fetch(path, None, expected).await?;
+        }
+        Ok(())
+    }
+
     async fn gateway_token(&self) -> Probed<String> {
         let Some((name, password)) = &self.client.security().user else { return Ok(String::new()) };
         let body = json!({ "name": name, "password": password }).to_string();

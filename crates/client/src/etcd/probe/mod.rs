@@ -3,6 +3,7 @@
 //! Requests that change keys or leases are recorded as calls too, because the other checks must know the author of every revision.
 
 mod compaction;
+mod forgery;
 mod http;
 mod invalid;
 mod requests;
@@ -22,6 +23,7 @@ use ticketcd_model::Keyspace;
 use tokio::time::sleep;
 
 pub use self::requests::{ABSENT_LEARNER, add_absent_learner, add_and_remove_learner, no_op_write, readdress_absent_learner};
+use super::isolation::has_health_pages;
 use super::{CallError, Client, ClientError, RecordingClient, ask_all, member_at};
 use crate::record::Sink;
 
@@ -63,12 +65,15 @@ pub enum Probe {
     Compaction(Revision),
     LargeValue,
     Http,
+    /// `/livez` and `/readyz`.
+    HealthPages,
     Keys,
     Leases,
     Locks,
     Watches,
     Users,
     InvalidRequests,
+    ForgedTokens,
     /// Disables authentication and enables it again.
     AuthSwitch,
     Membership,
@@ -80,23 +85,22 @@ pub enum Probe {
 
 impl Probe {
     /// The probes that leave a cluster as they found it, apart from a compaction at this revision. `Keys` deletes the large value.
-    fn all(compact_at: Revision) -> [Self; 12] {
-        use Probe::{
-            AuthSwitch, Compaction, Http, InvalidRequests, Keys, LargeValue, Leases, Locks, Maintenance, Membership, Users, Watches,
-        };
+    fn all(compact_at: Revision) -> [Self; 14] {
         [
-            Maintenance,
-            Compaction(compact_at),
-            LargeValue,
-            Http,
-            Keys,
-            Leases,
-            Locks,
-            Watches,
-            Users,
-            InvalidRequests,
-            AuthSwitch,
-            Membership,
+            Self::Maintenance,
+            Self::Compaction(compact_at),
+            Self::LargeValue,
+            Self::Http,
+            Self::HealthPages,
+            Self::Keys,
+            Self::Leases,
+            Self::Locks,
+            Self::Watches,
+            Self::Users,
+            Self::InvalidRequests,
+            Self::ForgedTokens,
+            Self::AuthSwitch,
+            Self::Membership,
         ]
     }
 
@@ -112,12 +116,14 @@ impl Probe {
             Self::Compaction(_) => "compaction",
             Self::LargeValue => "large value",
             Self::Http => "HTTP",
+            Self::HealthPages => "liveness and readiness",
             Self::Keys => "keys",
             Self::Leases => "leases",
             Self::Locks => "locks and elections",
             Self::Watches => "watches",
             Self::Users => "users and roles",
             Self::InvalidRequests => "invalid requests",
+            Self::ForgedTokens => "forged tokens",
             Self::AuthSwitch => "switching authentication",
             Self::Membership => "membership",
             Self::AddLearner(_) => "adding a learner",
@@ -131,12 +137,14 @@ impl Probe {
             Self::Compaction(revision) => session.compaction(*revision).await,
             Self::LargeValue => session.large_value().await,
             Self::Http => session.http().await,
+            Self::HealthPages => session.health_pages().await,
             Self::Keys => session.keys().await,
             Self::Leases => session.leases().await,
             Self::Locks => session.locks_and_elections().await,
             Self::Watches => session.watches().await,
             Self::Users => session.users_and_roles().await,
             Self::InvalidRequests => session.invalid_requests().await,
+            Self::ForgedTokens => session.forged_tokens().await,
             Self::AuthSwitch => session.switch_auth().await,
             Self::Membership => session.membership().await,
             Self::AddLearner(peer_url) => session.add_learner(peer_url).await,
@@ -170,7 +178,8 @@ impl Prober {
 
     fn applies(&self, probe: &Probe, versions: &[String]) -> bool {
         match probe {
-            Probe::AuthSwitch => self.has_auth(),
+            Probe::AuthSwitch | Probe::ForgedTokens => self.has_auth(),
+            Probe::HealthPages => versions.iter().all(|version| has_health_pages(version)),
             // etcd#13554 is fixed only from 3.6 on, so one of these requests would fail every run on an older release.
             Probe::InvalidRequests => {
                 !versions.iter().any(|version| matches!(ReleaseLine::of_version(version), Some(ReleaseLine { major: 3, minor: 4 | 5 })))
@@ -230,7 +239,7 @@ impl Prober {
             Probe::LargeValue | Probe::Http => self.limits.large_value_bytes() as u64,
             _ => 0,
         };
-        let has_password = matches!(probe, Probe::Users | Probe::Watches | Probe::AuthSwitch | Probe::Http);
+        let has_password = matches!(probe, Probe::Users | Probe::Watches | Probe::ForgedTokens | Probe::AuthSwitch | Probe::Http);
         let rounds = if has_password { 2_u64.saturating_pow(self.limits.bcrypt_cost) } else { 0 };
         Duration::from_secs(bytes / SLOW_BYTES_PER_SECOND + rounds / SLOW_BCRYPT_ROUNDS_PER_SECOND)
     }

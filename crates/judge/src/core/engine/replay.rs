@@ -206,6 +206,7 @@ impl ReplayState {
                     members: members.clone(),
                     refusing_disks: refusing_disks.collect(),
                     is_pause: kind == FaultKind::Pause,
+                    corrupts: actions.iter().any(FaultAction::corrupts),
                     leader_sync_delay: actions.iter().find_map(|action| match action {
                         FaultAction::Disk { change: DiskChange::Slow { delay }, .. } if hits_leader => Some(*delay),
                         _ => None,

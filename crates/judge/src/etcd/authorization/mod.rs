@@ -22,20 +22,21 @@ use rustc_hash::FxHashMap;
 use self::grants::{Grant, Keys, Right, Roles};
 use self::lease_keys::{LeaseKeys, Moment};
 use self::needs::{Need, Subject, needs};
-use self::tokens::{REVOKED_TOKEN_ACCEPTED, Tokens};
+use self::tokens::{FORGED_TOKEN_ACCEPTED, REVOKED_TOKEN_ACCEPTED, Tokens};
 use super::calls::Call;
 use super::switch::{Change, Period};
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::shared_cluster::SharedScope;
-use crate::core::verdict::Finding;
+use crate::core::verdict::{Anomaly, Finding};
 use crate::known_bugs::KnownBug;
 use ticketcd_history::auth::{ANONYMOUS, AuthRequest};
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::error_table::Cause;
 use ticketcd_history::event::Event;
 use ticketcd_history::names::CheckName;
+use ticketcd_history::probe::{FORGED_TOKEN, ProbeAttempt};
 use ticketcd_history::request::Request;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, MemberIndex, Nanos, seconds};
@@ -52,6 +53,7 @@ pub static CHECK: CheckInfo = CheckInfo {
         &RPC_UNCHECKED,
         &WRONGLY_DENIED,
         &REVOKED_TOKEN_ACCEPTED,
+        &FORGED_TOKEN_ACCEPTED,
     ],
     basis: Basis::Audits,
     view: None,
@@ -128,6 +130,12 @@ impl Check for Authorization {
                 }
             }
             Observation::Event(Event::TokensRenewed(renewal)) if self.changes > 0 => self.tokens.renewed(renewal),
+            Observation::Event(Event::Probe(ProbeAttempt { member, at, failure: Some(failure), .. }))
+                if failure.request == FORGED_TOKEN =>
+            {
+                let what = format!("At {:.3} s {} served a read for a token although {}.", seconds(*at), member.name(), failure.error);
+                self.anomalies.add(&FORGED_TOKEN_ACCEPTED, *at, Anomaly::of_member(*member, vec![what]));
+            }
             Observation::Revision(revision) if self.changes > 0 => self.lease_keys.observe_revision(revision),
             Observation::Revision(revision) => self.lease_keys.is_incomplete |= revision.events.iter().any(|event| event.kv.lease != 0),
             _ => {}
@@ -135,7 +143,7 @@ impl Check for Authorization {
     }
 
     fn applies(&self) -> bool {
-        !self.sessions.is_empty()
+        !self.sessions.is_empty() || !self.anomalies.is_empty()
     }
 
     fn alarm(&self) -> Option<String> {

@@ -15,6 +15,10 @@ use ticketcd_history::{MemberIndex, Nanos, seconds};
 pub(super) static REVOKED_TOKEN_ACCEPTED: AnomalyKind =
     AnomalyKind::new("revoked_token_accepted", "A token was accepted after its user had been deleted or given a new password.");
 
+pub(super) static FORGED_TOKEN_ACCEPTED: AnomalyKind =
+    AnomalyKind::new("forged_token_accepted", "A member accepted a token that it had not issued, such as a JWT with a wrong signature.")
+        .with_details("The probes of `cluster.check_availability` send such tokens.");
+
 #[derive(Default)]
 pub(super) struct Tokens {
     /// Each precedes the return of its call, and has the same time.

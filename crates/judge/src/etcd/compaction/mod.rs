@@ -5,18 +5,22 @@
 //!
 //! The other is that nothing more happened. An error "compacted", a cancelled watch and the compacted revision of an audited member each
 //! need a compaction that was requested by then, acknowledged or not. That is judged only where the record has every compaction.
+//! Members that compact by themselves are held to their retention instead: see `automatic`.
 
+mod automatic;
 pub(super) mod requested;
 #[cfg(test)]
 mod tests;
 
 use rustc_hash::FxHashMap;
 
+use self::automatic::{AUTO_COMPACTION_MISSING, Automatic, RETENTION_VIOLATED};
 use self::requested::Requested;
 use super::calls::{Call, is_ordered, negative_revision_in_txn, ranges, revisions_requested};
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
+use crate::core::evidence::Evidence;
 use crate::core::reached::Reached;
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
@@ -24,6 +28,7 @@ use ticketcd_history::api_error::ApiError;
 use ticketcd_history::audit::{AuditClosed, AuditStatus};
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
+use ticketcd_history::metrics::MetricsSample;
 use ticketcd_history::names::CheckName;
 use ticketcd_history::request::{Request, Response};
 use ticketcd_history::run_info::RunInfo;
@@ -32,14 +37,16 @@ use ticketcd_history::{MemberIndex, Nanos, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: CheckName::Compaction.as_str(),
-    promise: "A compaction discards the history before the requested revision, and nothing else.",
-    source: "etcd's API (`Compact`)",
-    kinds: &[&UNREQUESTED_COMPACTION, &COMPACTION_LOST],
+    promise: "A compaction discards the history before the requested revision, and nothing else. Automatic compactions happen, and keep their retention.",
+    source: "etcd's API (`Compact`), and its maintenance guide",
+    kinds: &[&UNREQUESTED_COMPACTION, &COMPACTION_LOST, &RETENTION_VIOLATED, &AUTO_COMPACTION_MISSING],
     basis: Basis::Audits,
     view: None,
     online: false,
     if_shared: SharedScope::Full("only the compactions of the run are judged"),
 };
+
+pub static AUTOMATIC_COMPACTIONS: Evidence = Evidence::new(&CHECK, "automatic_compactions");
 
 static UNREQUESTED_COMPACTION: AnomalyKind = AnomalyKind::new(
     "unrequested_compaction",
@@ -55,6 +62,7 @@ pub struct Compaction {
     is_shared: bool,
     records_every_compaction: bool,
     requested: Requested,
+    automatic: Option<Automatic>,
     /// Acknowledged compactions, each with the revision in the header of its response.
     acknowledged: Reached<Revision>,
     /// The member of each watch.
@@ -83,6 +91,11 @@ impl Check for Compaction {
             Observation::Event(Event::Invoke(Invoke { request: Request::Compact(compact), .. })) => {
                 self.requested.sent(compact.revision);
             }
+            Observation::Event(Event::Metrics(MetricsSample { member, at, metrics: Some(metrics), .. })) => {
+                self.note_automatic(*member, *at, metrics.compact_revision);
+            }
+            // The revisions begin anew.
+            Observation::Event(event @ Event::Fault(_)) if event.restore().is_some() => self.automatic = None,
             Observation::Event(Event::WatchOpened(opened)) => drop(self.watches.insert(opened.subscription, opened.member)),
             Observation::Event(Event::WatchClosed(closed)) => drop(self.watches.remove(&closed.subscription)),
             Observation::Event(Event::WatchBatch(WatchBatch {
@@ -103,25 +116,41 @@ impl Check for Compaction {
     }
 
     fn applies(&self) -> bool {
-        self.compactions + self.reports > 0
+        self.compactions + self.reports > 0 || self.automatic.as_ref().is_some_and(Automatic::applies)
     }
 
     fn alarm(&self) -> Option<String> {
         self.anomalies.alarm()
     }
 
-    fn finish(self: Box<Self>, _: &End<'_>) -> Finding {
-        self.anomalies.into_finding(&CHECK, evidence([("compactions", self.compactions), ("reports_judged", self.reports)]), None)
+    fn finish(mut self: Box<Self>, _: &End<'_>) -> Finding {
+        let mut counts = evidence([("compactions", self.compactions), ("reports_judged", self.reports)]);
+        if let Some(automatic) = &self.automatic {
+            counts.insert(AUTOMATIC_COMPACTIONS.name.to_owned(), automatic.judge(&mut self.anomalies));
+        }
+        self.anomalies.into_finding(&CHECK, counts, None)
     }
 }
 
 impl Compaction {
     pub fn new(info: &RunInfo) -> Self {
         let records_every_compaction = info.testbed.records_every_compaction && info.testbed.records_every_write();
-        Self { run_tag: info.run_tag.clone(), is_shared: info.is_shared(), records_every_compaction, ..Self::default() }
+        // A program may compact past the proxy that records it.
+        let automatic = info.testbed.auto_compaction.filter(|_| info.testbed.records_every_write() && info.sources().has_every_request);
+        let automatic = automatic.map(Automatic::new);
+        Self { run_tag: info.run_tag.clone(), is_shared: info.is_shared(), records_every_compaction, automatic, ..Self::default() }
+    }
+
+    fn note_automatic(&mut self, member: MemberIndex, at: Nanos, compacted: Revision) {
+        if let Some(automatic) = &mut self.automatic {
+            automatic.note_report(member, at, compacted, self.requested.contains(compacted));
+        }
     }
 
     fn responded(&mut self, invoke: &Invoke, done: Nanos, response: &Response) {
+        if let Some(automatic) = self.automatic.as_mut().filter(|_| response.wrote()) {
+            automatic.note_write(invoke.sent, done, response);
+        }
         let Request::Compact(compact) = invoke.request else {
             if self.acknowledged.newest() > 0
                 && let Some(oldest) = revisions_requested(&invoke.request, response).into_iter().min()
@@ -186,6 +215,7 @@ impl Compaction {
 
     /// A member stated its compacted revision; 0 or less is none.
     fn reported(&mut self, member: MemberIndex, at: Nanos, compacted: Revision, occasion: &str) {
+        self.note_automatic(member, at, compacted);
         if compacted <= 0 || !self.records_every_compaction {
             return;
         }
@@ -199,6 +229,7 @@ impl Compaction {
 
     fn audited(&mut self, member: MemberIndex, at: Nanos, status: &AuditStatus) {
         self.reported(member, at, status.compact_revision, "was audited");
+        self.automatic.iter_mut().for_each(|automatic| automatic.note_audit(at));
         // A member that has a later write has applied the compaction.
         let Some(last) = self.acknowledged.by(at).filter(|last| status.revision > last.source && status.compact_revision < last.revision)
         else {

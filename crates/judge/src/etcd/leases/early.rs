@@ -9,6 +9,7 @@
 //! change of leader, only what went through consensus is evidence. Other early ends are counted.
 
 use super::book::{Lease, Renewal, SECOND, Use, UseResult};
+use super::late::CHECKPOINT_INTERVAL;
 use super::{EARLY_EXPIRY, LOST_LEASE, REVOKED_AFTER_PAUSE, Review};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::verdict::Anomaly;
@@ -17,9 +18,6 @@ use ticketcd_history::{Nanos, seconds};
 
 /// How long a leader that has handed over may still respond to keep-alives: its lessor is demoted after its Raft node.
 const DEMOTED_WITHIN: Nanos = SECOND / 2;
-
-/// Lease checkpoints carry the remaining time over to a new leader, but only of leases that have more than this left.
-const CHECKPOINT_INTERVAL: Nanos = 300 * SECOND;
 
 /// etcd proposes 16 revocations at a time. If these are lost, the next ones wait for their timeout: 7 s by default.
 const QUEUED_FOR: Nanos = 7 * SECOND;

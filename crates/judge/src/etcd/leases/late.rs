@@ -3,7 +3,11 @@
 //! etcd may be late with that. Its leader looks every 500 ms, revokes at most 1,000 leases a second, each by a write, and renews every
 //! lease when it takes office, with an election timeout on top. So lateness counts only while one leader commits writes and no fault is in
 //! force, and only far beyond what the leases before it in the queue explain.
+//!
+//! With lease checkpoints, a leader that has had a lease for five minutes writes its remaining time to the log, and later leaders renew it
+//! only by that much.
 
+use itertools::Itertools as _;
 use serde::{Deserialize, Serialize};
 
 use super::book::{Lease, SECOND, Use, UseResult, ttl_nanos};
@@ -20,6 +24,10 @@ const PER_LEASE_MIN: Nanos = 2_000_000;
 const CONCURRENT_REVOCATIONS: Nanos = 8;
 /// Leases that were due longer before one are not in its queue any more, or are late themselves.
 const QUEUE_SPAN: Nanos = 30 * SECOND;
+/// Lease checkpoints carry the remaining time over to a new leader, but only of leases that have more than this left.
+pub(super) const CHECKPOINT_INTERVAL: Nanos = 300 * SECOND;
+/// The leader looks for due checkpoints every 500 ms, and then commits them like any write.
+const CHECKPOINT_WRITTEN_WITHIN: Nanos = 3 * SECOND;
 /// From here on a lease was left to expire, and had the chance to.
 pub(super) const OVERDUE: Nanos = SECOND;
 
@@ -32,6 +40,8 @@ pub(super) struct Abandoned {
     alive_at: Nanos,
     /// Whether a response showed that it had expired.
     was_found_expired: bool,
+    /// How much time a new leader gives it at most, if it must have had a checkpoint.
+    after_checkpoint: Option<Nanos>,
 }
 
 impl Review<'_> {
@@ -46,7 +56,23 @@ impl Review<'_> {
         }
         let mut denials = lease.uses.iter().filter(|used| matches!(used.result, UseResult::Denied | UseResult::DeniedByLeader));
         let was_found_expired = denials.any(|used| (due..revoke_sent).contains(&used.done));
-        Some(Abandoned { id, ttl, due, alive_at: self.alive_at(lease), was_found_expired })
+        let after_checkpoint = self.time_after_checkpoint(lease, ttl);
+        Some(Abandoned { id, ttl, due, alive_at: self.alive_at(lease), was_found_expired, after_checkpoint })
+    }
+
+    /// How much time a new leader gives a lease that must have had a checkpoint: it was never renewed, and the leader that granted it was
+    /// still committing writes when the checkpoint was due.
+    pub(super) fn time_after_checkpoint(&self, lease: &Lease, ttl: Nanos) -> Option<Nanos> {
+        let election_timeout = self.checkpoints?.election_timeout_nanos;
+        let grant = lease.uses.iter().filter(|used| used.may_renew()).exactly_one().ok()?;
+        let due = grant.done.checked_add(CHECKPOINT_INTERVAL)?;
+        let written = due.checked_add(CHECKPOINT_WRITTEN_WITHIN)?;
+        // etcd rounds the remaining time up to a second.
+        let remaining = ttl.checked_sub(CHECKPOINT_INTERVAL).filter(|remaining| *remaining > CHECKPOINT_WRITTEN_WITHIN)? + SECOND;
+        let is_certain = !self.conditions.may_elect_within(grant.sent, written)
+            && self.conditions.is_calm(due, written)
+            && self.conditions.commits_from(due, written).0 == written;
+        is_certain.then(|| remaining.saturating_add(election_timeout))
     }
 
     /// The last time at which a lease certainly existed.
@@ -76,7 +102,8 @@ impl Review<'_> {
             let later = &calm[calm.partition_point(|(_, until)| *until <= lease.due)..];
             for &(calm_from, calm_until) in later.iter().take_while(|(from, _)| *from < lease.alive_at) {
                 // The smallest TTL that etcd grants is above its election timeout.
-                let after_election = if calm_from > 0 { calm_from.saturating_add(2 * lease.ttl) } else { 0 };
+                let renewal = lease.after_checkpoint.unwrap_or(2 * lease.ttl);
+                let after_election = if calm_from > 0 { calm_from.saturating_add(renewal) } else { 0 };
                 let due = lease.due.max(after_election);
                 let (until, slowest) = self.conditions.commits_from(due, calm_until.min(lease.alive_at));
                 let late = until.saturating_sub(due);
@@ -105,8 +132,10 @@ impl Abandoned {
     fn describe(&self, due: Nanos, until: Nanos) -> Anomaly {
         let id = self.id;
         let [ttl, due_at, seen, late] = [self.ttl, due, until, until - due].map(seconds);
+        let because =
+            if self.after_checkpoint.is_some() { " A checkpoint should have carried its remaining time to any new leader." } else { "" };
         let explanation = vec![
-            format!("Lease {id:x} has a TTL of {ttl:.0} s, was not renewed, and had to expire at {due_at:.3} s."),
+            format!("Lease {id:x} has a TTL of {ttl:.0} s, was not renewed, and had to expire at {due_at:.3} s.{because}"),
             format!(
                 "At {seen:.3} s, {late:.1} s later, it still existed. During that time one leader committed writes, and no fault was in force."
             ),

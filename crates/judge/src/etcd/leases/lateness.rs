@@ -107,7 +107,10 @@ impl Review<'_> {
         if expired.is_none() && (late <= OVERDUE || lease.revoke_sent() < due) {
             return;
         }
-        let (is_extended, delays) = (self.conditions.has_election_within(last.done, lived_until), &mut self.lateness);
+        let is_extended = self.conditions.has_election_within(last.done, lived_until);
+        self.checkpoints_honoured +=
+            u64::from(is_extended && expired.is_some() && self.time_after_checkpoint(lease, ttl_nanos(ttl)).is_some());
+        let delays = &mut self.lateness;
         // After a keep-alive without a response, it is not known when the lease was due.
         match (expired.is_some(), last.result == UseResult::MaybeRenewed) {
             (true, true) => delays.untimed.add(late),

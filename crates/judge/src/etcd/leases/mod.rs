@@ -32,7 +32,7 @@ use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::event::{Event, MemberSample};
 use ticketcd_history::names::CheckName;
 use ticketcd_history::request::Request;
-use ticketcd_history::run_info::RunInfo;
+use ticketcd_history::run_info::{LeaseCheckpoints, RunInfo};
 use ticketcd_history::store::Feature;
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
@@ -49,6 +49,8 @@ pub static CHECK: CheckInfo = CheckInfo {
 
 pub static LEASES: Evidence = Evidence::new(&CHECK, "leases");
 pub static EXPIRIES_JUDGED: Evidence = Evidence::new(&CHECK, "expiries_judged");
+/// Leases that expired by their checkpoint under a later leader.
+pub static CHECKPOINTS_HONOURED: Evidence = Evidence::new(&CHECK, "checkpoints_honoured");
 
 const BY_ANOTHER_CLIENT: &str = "a revocation or a deletion by another client";
 
@@ -72,8 +74,8 @@ static LATE_EXPIRY: AnomalyKind = AnomalyKind::new(
 )
 .with_details(
     "The limit is the TTL plus 5 s, plus an allowance for the leases queued ahead of it: each lease that was due in the previous 30 s \
-     adds 2 ms, or an eighth of the slowest write if that is longer. After a fault or an election, the clock starts two TTLs later. \
-     Shorter delays are reported as lease lateness.",
+     adds 2 ms, or an eighth of the slowest write if that is longer. After a fault or an election, the clock starts two TTLs later, \
+     unless a lease checkpoint limits the renewal. Shorter delays are reported as lease lateness.",
 )
 .ambiguous_if_shared("a keep-alive, or the expiry of many leases, of another client")
 .needing_every_request();
@@ -134,6 +136,8 @@ struct Review<'run> {
     /// Whether leases were left to expire and were overdue, and not one expired.
     never_expired: bool,
     early_across_leader_change: u64,
+    checkpoints: Option<LeaseCheckpoints>,
+    checkpoints_honoured: u64,
     lateness: Delays,
     anomalies: Anomalies,
 }
@@ -201,6 +205,7 @@ impl Check for Leases {
             ("early_across_leader_change", review.early_across_leader_change),
         ]);
         counts.extend(review.lateness.evidence());
+        counts.extend(review.checkpoints.map(|_| (CHECKPOINTS_HONOURED.name.to_owned(), review.checkpoints_honoured)));
         let early = review.early_across_leader_change;
         let remark = format!("{} ended early, but the leader may have changed in between.", counted(early, "lease"));
         // A log that starts late lacks the attachments before it.
@@ -233,6 +238,8 @@ impl Leases {
             revocations: 0,
             never_expired: false,
             early_across_leader_change: 0,
+            checkpoints: end.info.testbed.lease_checkpoints,
+            checkpoints_honoured: 0,
             lateness: Delays::default(),
             anomalies: Anomalies::default(),
         };

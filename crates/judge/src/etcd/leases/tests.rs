@@ -10,6 +10,7 @@ use ticketcd_history::election::{ElectionRequest, LeaderKey};
 use ticketcd_history::event::Event;
 use ticketcd_history::fault::{DiskChange, FaultAction, FaultEvent, FaultStage, FaultTarget, Leadership, TargetRole};
 use ticketcd_history::request::{Delete, Put, Request, ResponseBody};
+use ticketcd_history::run_info::LeaseCheckpoints;
 use ticketcd_history::{Blob, MemberIndex};
 
 const SECOND: u64 = 1_000_000_000;
@@ -305,6 +306,27 @@ fn a_lease_that_never_expires_is_a_violation_unless_the_run_is_too_short_to_tell
     assert_eq!(after(2).verdict, Verdict::Pass);
     assert_eq!(after(6).verdict, Verdict::Unknown);
     assert_eq!(kinds(&after(9)), [("late_expiry", 1)]);
+}
+
+#[test]
+fn after_a_checkpoint_a_new_leader_gives_a_lease_only_its_remaining_time() {
+    let found = |elected_after, has_checkpoints: bool| {
+        let mut etcd = Etcd::default();
+        let ResponseBody::Lease { id: lease, .. } = etcd.call(1, Request::LeaseGrant { id: 0, ttl: 310 }).body else { panic!("no lease") };
+        etcd.call(1, Request::Put(Put { key: "a".into(), lease, ..Put::default() }));
+        keep_writing(&mut etcd, 335);
+        let mut record = etcd.finish();
+        for event in &mut record.events {
+            if let Event::Return(Return { done, outcome: CallOutcome::Ok(response), .. }) = event {
+                response.raft_term += u64::from(*done > elected_after * SECOND);
+            }
+        }
+        record.info.testbed.lease_checkpoints = has_checkpoints.then_some(LeaseCheckpoints { election_timeout_nanos: SECOND });
+        anomalies_of(&record, "leases")
+    };
+    assert_eq!(found(307, true), ["late_expiry"]);
+    assert_eq!(found(307, false), [""; 0]);
+    assert_eq!(found(299, true), [""; 0], "no leader had the lease for five minutes");
 }
 
 #[test]

@@ -9,6 +9,7 @@
 //! all members were up: it was started wrongly.
 //!
 //! A power cut may tear the snapshot file that a member is writing. etcd warns of its checksum and sets it aside; that is no corruption.
+//! While the fault `corrupt` is in force, etcd is right to report corruption.
 
 mod precursors;
 #[cfg(test)]
@@ -142,13 +143,15 @@ const MACHINE_TROUBLE: [&str; 10] = [
 const LOGGED_AGAIN: &str = "\"execute job failed\"";
 
 /// How long after a panic that may be.
-const LOGGED_AGAIN_WITHIN: Nanos = 1_000_000_000;
+const LOGGED_AGAIN_WITHIN: Nanos = SECOND;
+
+const SECOND: Nanos = 1_000_000_000;
 
 #[derive(Default)]
 pub struct Logs {
     /// When the first phase began: all members were then up.
     up: Option<Nanos>,
-    /// Alarms of corrupt data: which member showed it first, when, and the alarm.
+    /// Alarms of corrupt data: which member showed one, when, and the alarm.
     alarms: Vec<(MemberIndex, Nanos, String)>,
     /// When members first lost unsynced writes.
     torn: BTreeMap<MemberIndex, Nanos>,
@@ -181,8 +184,8 @@ impl Check for Logs {
             Observation::Event(Event::Sample(sample)) => {
                 let errors = sample.status.iter().flat_map(|status| &status.errors);
                 for alarm in errors.filter(|error| error.contains(CORRUPT_ALARM)) {
-                    // Every member shows it from then on.
-                    if self.alarms.iter().all(|(_, _, known)| known != alarm) {
+                    // Every member shows it from then on, so one sample a second is enough.
+                    if !self.alarms.last().is_some_and(|(_, at, known)| known == alarm && sample.at < at.saturating_add(SECOND)) {
                         self.alarms.push((sample.member, sample.at, alarm.clone()));
                     }
                 }
@@ -193,13 +196,20 @@ impl Check for Logs {
 
     fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
         let mut scan = Scan::all(end, self.up, self.torn, self.precursors);
-        for (member, at, alarm) in &self.alarms {
+        for (member, at, alarm) in self.alarms.iter().filter(|(_, at, _)| !is_corrupted(end.faults, *at)).unique_by(|(.., alarm)| alarm) {
             let explanation = vec![format!("The status of {} shows an alarm of corrupt data: {}", member.name(), shown(alarm))];
             scan.anomalies.add(&CORRUPTION, *at, Anomaly::of_member(*member, explanation));
         }
         let reasons = [scan.unread, scan.machine_trouble.into_values().collect(), scan.cut, scan.not_started].concat();
         scan.anomalies.into_finding(&CHECK, scan.counts, one_reason(&reasons))
     }
+}
+
+/// Whether a report of corruption at this time may be due to a fault. A status may arrive a moment after it was true, and a member that
+/// another fault keeps behind learns of the alarm, or of its end, only while it catches up.
+fn is_corrupted(faults: &[FaultWindow], at: Nanos) -> bool {
+    faults.iter().any(|fault| fault.corrupts && fault.from <= at)
+        && faults.iter().any(|fault| fault.is_in_force(at.saturating_sub(SECOND), at))
 }
 
 /// The members that failed because of their machine (a full disk, no memory), a sentence each, without those whose disk a fault of the run
@@ -309,7 +319,13 @@ impl<'run> Scan<'run> {
             let parsed: Line<'_> = serde_json::from_str(&text).unwrap_or_default();
             at = moment(self.began, parsed.ts).or(at);
             self.precursors.logged(member, at, &text);
-            let Some(kind) = classify_line(&parsed, &text).filter(|_| !self.is_torn_snapshot(member, at, &parsed, &text)) else {
+            let is_explained = |kind: &&AnomalyKind| {
+                self.is_torn_snapshot(member, at, &parsed, &text)
+                    || (**kind == CORRUPTION
+                        && matches!(parsed.level, "warn" | "error")
+                        && at.is_some_and(|at| is_corrupted(self.faults, at)))
+            };
+            let Some(kind) = classify_line(&parsed, &text).filter(|kind| !is_explained(kind)) else {
                 trace &= parsed.level.is_empty();
                 continue;
             };

@@ -10,7 +10,7 @@ use crate::core::verdict::{Finding, Verdict};
 use crate::testing::{Etcd, Shape, run_info};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberChange, MemberEvent, MemberSample, MemberStatus, Phase, PhaseBegan};
-use ticketcd_history::fault::{DiskChange, FaultAction, FaultEffect};
+use ticketcd_history::fault::{DiskChange, FaultAction, FaultEffect, FaultTarget, TargetRole};
 use ticketcd_history::member::{LOG_CUT, ProcessExit};
 use ticketcd_history::request::{Delete, Put, Request, Txn, TxnOp};
 
@@ -205,8 +205,9 @@ fn an_alarm_of_corrupt_data_is_reported_once() {
         member.log = Some("m.log".to_owned());
     }
     fs::write(directory.path().join("m.log"), HEALTHY).unwrap();
-    let judged = |alarm: &str| {
+    let judged_after = |faults: &[(u64, FaultStage)], alarm: &str| {
         let mut judge = Judge::new(&info, vec![Box::new(Logs::default())]);
+        faults.iter().cloned().for_each(|(at, stage)| judge.observe(&Event::Fault(FaultEvent { fault: 0, at, stage })));
         for (member, at) in [(0, 7_000_000_000), (1, 7_200_000_000), (1, 7_400_000_000)] {
             let errors = vec![alarm.to_owned()];
             let status = MemberStatus {
@@ -223,6 +224,25 @@ fn an_alarm_of_corrupt_data_is_reported_once() {
         }
         judge.finish(Some(directory.path())).findings.into_iter().find(|finding| finding.name == "logs").unwrap()
     };
+    let judged = |alarm| judged_after(&[], alarm);
+    let corrupted_until = |healed| {
+        let actions = vec![FaultAction::Disk { member: MemberIndex(1), change: DiskChange::Corrupted }];
+        let stages = [
+            (
+                0,
+                FaultStage::Planned {
+                    kind: "corrupt".into(),
+                    target: FaultTarget::Members(TargetRole::Follower),
+                    due: 0,
+                    survivable: true,
+                },
+            ),
+            (1, FaultStage::Injected { members: vec![MemberIndex(1)], actions, leader: None }),
+            (healed, FaultStage::Healed { actions: Vec::new(), recovered_after: 0 }),
+        ];
+        judged_after(&stages, "memberID:7 alarm:CORRUPT ").verdict
+    };
+    assert_eq!([7_500_000_000, 5_000_000_000].map(corrupted_until), [Verdict::Pass, Verdict::Violation]);
     let finding = judged("memberID:7 alarm:CORRUPT ");
     assert_eq!(verdict(&finding), (Verdict::Violation, vec![("corruption", 1)]), "{finding:#?}");
     assert_eq!(finding.anomalies[0].first.at_seconds, Some(7.0));

@@ -39,6 +39,7 @@ pub static CHECK: CheckInfo = CheckInfo {
         &NOT_RESTARTED,
         &VOTE_WITHOUT_PROMOTION,
         &PROMOTED_UNSTARTED,
+        &ADDED_BEYOND_QUORUM,
         &STALE_SNAPSHOT,
         &SURVIVOR_LOST_WRITES,
         &NOT_RECOVERED,
@@ -63,6 +64,9 @@ static VOTE_WITHOUT_PROMOTION: AnomalyKind =
     );
 static PROMOTED_UNSTARTED: AnomalyKind = AnomalyKind::new("promoted_unstarted", "A learner was promoted before it had started.")
     .with_details("etcd must reject the promotion until the learner has caught up.");
+static ADDED_BEYOND_QUORUM: AnomalyKind =
+    AnomalyKind::new("added_beyond_quorum", "A voting member was added although the started members could not make the larger quorum.")
+        .with_details("With `--strict-reconfig-check`, which is on by default, etcd must refuse that.");
 pub static NOT_RECOVERED: AnomalyKind =
     AnomalyKind::new("not_recovered", "The cluster made no progress within 60 s after a fault was healed.")
         .with_details("The verdict is unknown in this case, because etcd does not promise how quickly it recovers.")
@@ -81,7 +85,7 @@ pub struct Recovery {
     last_slow_sample: Nanos,
     /// Members that hung at their start: when they were started, and when they were given up.
     hung: BTreeMap<MemberIndex, (Nanos, Nanos)>,
-    /// Learners that had a vote too early.
+    /// New members that had a vote too early.
     voters: Vec<(&'static AnomalyKind, MemberIndex, Nanos)>,
     loss_limit: LossLimit,
     acknowledged_writes: u64,
@@ -179,6 +183,8 @@ impl Check for Recovery {
         for &(kind, member, at) in &self.voters {
             let what = if *kind == PROMOTED_UNSTARTED {
                 format!("At {:.3} s the cluster promoted the learner {}, which had not started yet.", seconds(at), member.name())
+            } else if *kind == ADDED_BEYOND_QUORUM {
+                format!("At {:.3} s the cluster had accepted a fourth voter before its third, {}, had started.", seconds(at), member.name())
             } else {
                 format!("At {:.3} s the cluster listed {} with a vote, and it was still a learner.", seconds(at), member.name())
             };
@@ -250,6 +256,7 @@ impl Recovery {
                 self.voters.push((&VOTE_WITHOUT_PROMOTION, *member, event.at))
             }
             FaultStage::Effect(FaultEffect::PromotedUnstarted { member }) => self.voters.push((&PROMOTED_UNSTARTED, *member, event.at)),
+            FaultStage::Effect(FaultEffect::AddedBeyondQuorum { member }) => self.voters.push((&ADDED_BEYOND_QUORUM, *member, event.at)),
             _ => {}
         }
     }

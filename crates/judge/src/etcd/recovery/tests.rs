@@ -58,6 +58,7 @@ fn a_vote_that_nobody_gave_is_reported() {
     for (effect, kind) in [
         (FaultEffect::VoteWithoutPromotion { member: M2 }, "vote_without_promotion"),
         (FaultEffect::PromotedUnstarted { member: M2 }, "promoted_unstarted"),
+        (FaultEffect::AddedBeyondQuorum { member: M2 }, "added_beyond_quorum"),
     ] {
         let mut record = killed_and_healed(true);
         let position = record.events.len() - 1;

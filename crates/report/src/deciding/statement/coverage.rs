@@ -194,6 +194,7 @@ fn fault_plural(kind: &FaultKind) -> String {
         FaultKind::ClusterVersion => "cluster version changes".to_owned(),
         FaultKind::Congestion => "congested links".to_owned(),
         FaultKind::HoldMessages => "held messages".to_owned(),
+        FaultKind::Corrupt => "corrupted databases".to_owned(),
         FaultKind::NewDisk => "disk replacements".to_owned(),
         FaultKind::PowerLoss => "power losses".to_owned(),
         FaultKind::MoveLeader => "leader transfers".to_owned(),

@@ -162,6 +162,10 @@ impl MemberRunner for LocalMember {
         self.disk.clone()
     }
 
+    fn database(&self) -> Option<PathBuf> {
+        Some(self.directory.join(DATA).join("member/snap/db"))
+    }
+
     fn recovery(&self) -> Result<&dyn Recovery, TestbedError> {
         Ok(self)
     }

@@ -30,6 +30,7 @@ use super::flags::Setting;
 use super::lifecycle::Lifecycle;
 use super::member::Member;
 use super::prepare::Source;
+use super::settings::JwtMethod;
 use super::{Access, Capabilities, Capability, Cluster, LOOPBACK, PerMember, Prepared, StartOptions, Testbed, TestbedError, start_proxy};
 use crate::net::{LinkTable, Side};
 use crate::protocol::Observer;
@@ -44,7 +45,8 @@ pub fn capabilities(cluster: &Cluster) -> Capabilities {
     // A simple token names a Raft index, and a restored member keeps requests waiting until it has reached that index again. The checks of
     // Raft follow one log, which a restore replaces.
     let can_restore = (!cluster.auth || cluster.jwt) && !cluster.record_protocol;
-    cluster.own_capabilities().with(Capability::StorageFaults, disk::is_possible()).with(Capability::Restore, can_restore)
+    let own = cluster.own_capabilities().with(Capability::StorageFaults, disk::is_possible());
+    own.with(Capability::Restore, can_restore).with(Capability::Corrupt, cluster.corruption_check_period().is_some())
 }
 
 /// The peer socket's name in the member's directory. etcd insists on something like a port behind the colon.
@@ -157,7 +159,8 @@ pub async fn start(options: LocalOptions, sink: Sink) -> Result<Testbed, Testbed
     let (mut security_flags, mut security) = certificates.map_err(TestbedError::io("create certificates"))?.unwrap_or_default();
     security.user = cluster.auth.then(|| new_user(snapshot.as_deref()));
     if cluster.jwt {
-        security_flags.push(jwt_flag(&data_directory).map_err(TestbedError::io("write the key for JWT tokens"))?);
+        let flag = jwt_flag(&data_directory, cluster.jwt_method.unwrap_or_default());
+        security_flags.push(flag.map_err(TestbedError::io("write the key for JWT tokens"))?);
     }
     let links = LinkTable::observed_by(cluster.record_protocol.then(|| Observer::new(sink.clone())));
     cluster.apply_latency(&links);
@@ -179,8 +182,7 @@ pub async fn start(options: LocalOptions, sink: Sink) -> Result<Testbed, Testbed
     let names: Vec<_> = indices.iter().map(|index| (index.name(), peer_url(index))).collect();
     // With this check, a member asks its peers for their hashes before it responds to theirs. Members that start together would each
     // wait for the others' timeouts.
-    let checks_at_start = |flag: &String| flag.contains("InitialCorruptCheck=true") || flag.contains("initial-corrupt-check");
-    let start_turn = cluster.flags.iter().any(checks_at_start).then(Arc::default);
+    let start_turn = (cluster.gate("InitialCorruptCheck") == Some(true)).then(Arc::default);
     let mut members = Vec::new();
     for (index, proxy) in indices.iter().zip(&client_proxies) {
         let (directory, log) = (directory(index), log_directory.join(format!("{}.log", index.name())));
@@ -253,10 +255,10 @@ fn secret() -> String {
 }
 
 /// Writes a key with which all members sign their tokens, and returns the flag for it.
-fn jwt_flag(directory: &Path) -> std::io::Result<String> {
-    fs::write(directory.join("jwt.key"), secret())?;
+fn jwt_flag(directory: &Path, method: JwtMethod) -> std::io::Result<String> {
+    fs::write(directory.join("jwt.key"), method.new_key().map_err(std::io::Error::other)?)?;
     // The path is relative to a member's directory, because etcd would split an absolute one at any `,` or `=`.
-    Ok("--auth-token=jwt,sign-method=HS256,priv-key=../jwt.key".to_owned())
+    Ok(format!("--auth-token=jwt,sign-method={},priv-key=../jwt.key", method.name()))
 }
 
 /// The name of a member's peer socket in the directory of every other member. A URL has no room for a path.

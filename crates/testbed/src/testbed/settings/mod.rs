@@ -2,9 +2,11 @@
 
 pub(super) mod external;
 pub(super) mod hooks;
+mod jwt;
 mod kubernetes;
 mod latency;
 pub(super) mod pod;
+mod upkeep;
 
 use std::path::PathBuf;
 
@@ -14,6 +16,7 @@ use ticketcd_client::etcd::probe::Limits;
 use ticketcd_history::quantity::counted;
 
 pub use external::{External, Maintenance};
+pub use jwt::JwtMethod;
 pub use kubernetes::{Domain, Kubernetes, SecretKeys};
 pub use latency::PeerLink;
 
@@ -156,12 +159,16 @@ pub struct Cluster {
     /// Make members issue JWT tokens instead of simple tokens. Requires `auth`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub jwt: bool,
+    /// How members sign JWT tokens. Requires `jwt`. The default is `"HS256"`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub jwt_method: Option<JwtMethod>,
     /// Start with one member, and add the others as learners and promote them before the load begins (`"local"` backend only). etcd waits
     /// for 5 s before it accepts the third member and each later one.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub grows: bool,
     /// After the load, send every kind of valid request through every member for the `availability` check (`"local"` backend only). The
-    /// requests include a compaction, a defragmentation, and changes to users and members.
+    /// requests include a compaction, a defragmentation, and changes to users and members. A member that a partition isolates is also asked
+    /// for `/livez` and `/readyz`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub check_availability: bool,
     /// Enable etcd's own assertions (`ETCD_VERIFY=all`), so that a member panics when one fails. They slow etcd down, so leave them off
@@ -205,6 +212,7 @@ impl Default for Cluster {
             tls: false,
             auth: false,
             jwt: false,
+            jwt_method: None,
             grows: false,
             check_availability: false,
             assertions: false,
@@ -290,13 +298,6 @@ impl Cluster {
             // etcd uses its default instead of a cost that bcrypt does not support.
             bcrypt_cost: self.flag("--bcrypt-cost").filter(|cost| (4..=31).contains(cost)).unwrap_or(10),
         }
-    }
-
-    /// Whether a flag makes the members compact without a request.
-    pub fn compacts_by_itself(&self) -> bool {
-        // A retention of zero, in any unit, turns it off whatever the mode is.
-        self.flag::<String>("--auto-compaction-retention")
-            .is_some_and(|retention| retention.contains(|digit: char| matches!(digit, '1'..='9')))
     }
 
     /// The election timeout that the members run with, because a flag overrides the setting.
@@ -436,6 +437,7 @@ impl Cluster {
             refuse(&of_new_members, "is not possible on a cluster that starts from a snapshot", "omit it")?;
         }
         refuse(&[("jwt", self.jwt && !self.auth)], "has no effect without authentication", "set cluster.auth = true")?;
+        refuse(&[("jwt_method", self.jwt_method.is_some() && !self.jwt)], "has no effect on simple tokens", "set cluster.jwt = true")?;
         if self.backend != Backend::Local {
             let of_processes =
                 [("tls", self.tls), ("auth", self.auth), ("snapshot", self.snapshot.is_some()), ("record_protocol", self.record_protocol)];
