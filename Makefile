@@ -10,7 +10,7 @@ TICKETCD = target/debug/ticketcd
 DIST_BINARY ?= target/dist/ticketcd
 EXAMPLES = reports/example
 
-.PHONY: help study seeded-bugs bench-compare demo install test test-quick test-cluster test-extended test-waiting test-load test-docker test-seeded test-docs test-ignored test-fuzz test-kubernetes test-all build-tests install-releases install-stores releases release-scenarios release-rehearsal fuzz hunt build etcd check check-macos format schemas anomalies snapshots figures samples example dist target/dist/ticketcd clean
+.PHONY: help study seeded-bugs etcd-coverage bench-compare demo install test test-quick test-cluster test-extended test-waiting test-load test-docker test-seeded test-docs test-ignored test-fuzz test-kubernetes test-all build-tests install-releases install-stores releases release-scenarios release-rehearsal fuzz hunt build etcd check check-macos format schemas anomalies snapshots figures samples example dist target/dist/ticketcd clean
 
 # Who runs these for the first time waits for the compiler: what only a second build would use is not written. `cargo build` writes it.
 demo test test-all: export CARGO_INCREMENTAL ?= 0
@@ -91,6 +91,10 @@ hunt: build
 # `verify` on etcd with each of the bugs of tests/seeded-etcd in turn; BUGS="no-fsync put-not-applied" for some of them. It needs Go.
 seeded-bugs: build
 	tools/seeded-bugs $(TICKETCD) target/seeded-bugs $(BUGS)
+
+# How much of etcd's source `verify` and `rehearse` execute. It needs Go and Python.
+etcd-coverage: build
+	tools/etcd-coverage $(TICKETCD) target/etcd-coverage
 
 # The newest known-good release for the tests, and a known-bad one whose bug the tests must detect.
 etcd: build
