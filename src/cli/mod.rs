@@ -281,6 +281,10 @@ impl Cli {
     }
 }
 
+/// As much as the main thread has. A suite carries out its runs on the runtime's threads, and without optimisation, the nested futures of
+/// a run need more than the 2 MiB that a thread gets by default.
+const STACK_SIZE: usize = 8 << 20;
+
 /// The runtime of all commands, with a thread for every second processor. The recorder has one of its own, and the members of a local
 /// cluster need the rest: with more threads, tasks wake each other across processors and take time from the members.
 ///
@@ -288,7 +292,8 @@ impl Cli {
 /// waited longest. Otherwise a few hundred clients would keep a busy thread to themselves, and the others would send nothing.
 pub fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    tokio::runtime::Builder::new_multi_thread().worker_threads(processors.div_ceil(2)).global_queue_interval(1).enable_all().build()
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    builder.worker_threads(processors.div_ceil(2)).thread_stack_size(STACK_SIZE).global_queue_interval(1).enable_all().build()
 }
 
 fn block_on(work: impl Future<Output = Result<Exit, Failure>>) -> Result<Exit, Failure> {
