@@ -291,10 +291,10 @@ pub struct TestbedInfo {
     pub peer_round_trip: Option<RoundTrips>,
     #[serde(default, skip_serializing_if = "crate::coding::is_default")]
     pub detours: Detours,
-    /// Set where the members were told to compact by themselves.
+    /// The settings of automatic compaction, if the members were started with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_compaction: Option<Retention>,
-    /// Set where the members were told to make lease checkpoints, and keep them on disk.
+    /// Present if the members were started with lease checkpoints that are saved to disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_checkpoints: Option<LeaseCheckpoints>,
 }

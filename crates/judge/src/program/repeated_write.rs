@@ -186,7 +186,7 @@ impl RepeatedWrites {
 }
 
 impl Attempts {
-    /// Whether a call with the same request is a further attempt. `keys` is the hash of its keys, and `writes` are those of its process.
+    /// Whether this call retries an identical request. `keys` is the hash of the call's keys, and `writes` lists its process's writes.
     fn is_retry(&self, call: ProgramCall, keys: u64, shape: Shape, writes: &[Write]) -> bool {
         let Some((first, last)) = self.without_response.first().zip(self.without_response.last()) else { return false };
         let repetition = Repetition { keys, shape, first_sent: first.call.sent_at, failed: last.done, sent: call.sent_at };

@@ -51,7 +51,7 @@ pub struct Amounts {
     pub needs_random_fault: bool,
     /// Whether the load was to be the same throughout, so that its rate can settle.
     pub is_constant: bool,
-    /// Whether the load was to send requests only when it liked, so that a time without any is no outage.
+    /// Whether the load may pause by design, as a class does between rounds. A period without requests is then not an outage.
     pub may_idle: bool,
     /// Whether a missed objective was to stop the load.
     pub may_abort: bool,
