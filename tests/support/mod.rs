@@ -19,7 +19,7 @@ use ticketcd_history::request::Put;
 use ticketcd_model::Cents;
 use ticketcd_model::records::EventRecord;
 use ticketcd_shop::dataset::{Catalogue, CatalogueEvent, CatalogueTicket};
-use ticketcd_testbed::release::{EtcdBinary, Etcdutl, ReleaseError};
+use ticketcd_testbed::release::{Candidate, EtcdBinary, Etcdutl, ReleaseError};
 use ticketcd_testbed::testbed::local::{self, LocalOptions};
 use ticketcd_testbed::testbed::{Cluster, StartOptions, Testbed, TestbedError};
 
@@ -80,7 +80,7 @@ impl Prerequisite {
             Self::Ps => succeeds("/bin/ps", &["-A"]),
             Self::Lsof => succeeds("lsof", &["-v"]),
             Self::Release(minor) => find_newest_of_line(minor).is_some(),
-            Self::Etcdutl(minor) => match find_newest_of_line(minor).map(|etcd| Etcdutl::of(&etcd)) {
+            Self::Etcdutl(minor) => match find_newest_of_line(minor).map(|path| Etcdutl::of(&EtcdBinary::at(&path).unwrap())) {
                 Some(Ok(_)) => true,
                 None => false,
                 // With Go it can be built: then a failure is a bug of the program.
@@ -148,18 +148,18 @@ pub fn chromium() -> PathBuf {
 /// Paths of etcd binaries that count as installed, separated by commas.
 const RELEASES: &str = "TICKETCD_TEST_RELEASES";
 
-fn find_newest_of_line(minor: u16) -> Option<EtcdBinary> {
-    let installed = ticketcd_testbed::release::installed().unwrap().into_iter().map(|installed| installed.path);
+fn find_newest_of_line(minor: u16) -> Option<PathBuf> {
+    let installed = ticketcd_testbed::release::installed().unwrap().into_iter().map(|installed| (installed.version, installed.path));
     let named = std::env::var(RELEASES).unwrap_or_default();
-    let named = named.split(',').filter(|path| path.contains('/')).map(PathBuf::from);
-    let binaries = named.chain(installed).map(|path| EtcdBinary::at(&path).unwrap());
-    binaries.filter(|etcd| etcd.version.minor == minor).max_by(|left, right| left.version.cmp(&right.version))
+    let named = named.split(',').filter(|path| path.contains('/')).map(|path| Candidate::at(Path::new(path)).unwrap());
+    let binaries = named.map(|named| (named.reported.version, named.path)).chain(installed);
+    binaries.filter(|(version, _)| version.minor == minor).max_by(|(left, _), (right, _)| left.cmp(right)).map(|(_, path)| path)
 }
 
 /// The newest installed etcd 3.`minor`, as a [`Prerequisite`].
 pub fn newest_of_line(minor: u16) -> EtcdBinary {
-    require(Prerequisite::Release(minor));
-    find_newest_of_line(minor).unwrap()
+    let path = find_newest_of_line(minor).unwrap_or_else(|| panic!("this test needs {}", Prerequisite::Release(minor).description()));
+    EtcdBinary::at(&path).unwrap()
 }
 
 /// Builds a package of the Go module in `tests/seeded-etcd`, or one of its tools, as the program `name`.
@@ -190,7 +190,7 @@ pub fn lock(name: &str) -> File {
 /// The newest installed etcd 3.`minor`. The test fails if the tool that restores its snapshots is missing.
 pub fn restoring(minor: u16) -> EtcdBinary {
     require(Prerequisite::Etcdutl(minor));
-    find_newest_of_line(minor).unwrap()
+    newest_of_line(minor)
 }
 
 /// Members that keep everything in `directory` and elect quickly.

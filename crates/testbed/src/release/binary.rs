@@ -46,6 +46,25 @@ impl EtcdBinary {
         }
     }
 
+    /// Runs the file at `path` to find its version, and hashes it.
+    ///
+    /// # Errors
+    /// When it is not there, does not run, or is no etcd.
+    pub fn at(path: &Path) -> Result<Self, ReleaseError> {
+        Candidate::at(path)?.choose()
+    }
+}
+
+/// An etcd binary that runs here, and has not been hashed yet. Hashing takes several times as long as asking for the version, so a search
+/// hashes only the binary that it chooses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Candidate {
+    /// The file, absolute.
+    pub path: PathBuf,
+    pub reported: Reported,
+}
+
+impl Candidate {
     /// Runs the file at `path` to find its version.
     ///
     /// # Errors
@@ -70,9 +89,17 @@ impl EtcdBinary {
             },
         )?;
         let reported = Reported::parse(&output).ok_or_else(|| not_etcd("its --version output is not etcd's".to_owned()))?;
-        let Reported { version, git_sha, go_version } = reported;
-        let sha256 = sha256(&path).map_err(|error| not_etcd(io_reason(&error)))?;
-        Ok(Self { known_bad: known_bad(&version), path, version, git_sha, go_version, sha256 })
+        Ok(Self { path, reported })
+    }
+
+    /// Hashes the file.
+    ///
+    /// # Errors
+    /// When it cannot be read.
+    pub fn choose(self) -> Result<EtcdBinary, ReleaseError> {
+        let Self { path, reported: Reported { version, git_sha, go_version } } = self;
+        let sha256 = sha256(&path).map_err(|error| ReleaseError::NotEtcd { path: path.clone(), reason: io_reason(&error) })?;
+        Ok(EtcdBinary { known_bad: known_bad(&version), path, version, git_sha, go_version, sha256 })
     }
 }
 

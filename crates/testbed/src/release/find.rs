@@ -9,7 +9,7 @@ use ticketcd_history::known_bugs::{KnownBug, bugs_of};
 
 use super::install::{Request, install_in};
 use super::versions::{is_good, may_be_default};
-use super::{Environment, EtcdBinary, ReleaseError, Version, cache};
+use super::{Candidate, Environment, EtcdBinary, ReleaseError, Reported, Version, cache, known_bad};
 
 /// Where an installed binary was found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -51,14 +51,14 @@ pub struct Bug {
 }
 
 impl Installed {
-    fn new(source: Origin, binary: EtcdBinary) -> Self {
-        let EtcdBinary { path, version, git_sha, go_version, known_bad, .. } = binary;
+    fn new(source: Origin, binary: Candidate) -> Self {
+        let Candidate { path, reported: Reported { version, git_sha, go_version } } = binary;
         let describe = |bug: &KnownBug| {
             let fixed_in = bug.next_fix(&version.to_string());
             Bug { issue: bug.name, title: bug.title, severity: bug.severity.as_str(), fixed_in }
         };
         let known_bugs = bugs_of(&version.to_string()).into_iter().map(describe).collect();
-        Self { version, git_sha, go_version, path, source, known_bad, known_bugs }
+        Self { known_bad: known_bad(&version), version, git_sha, go_version, path, source, known_bugs }
     }
 }
 
@@ -105,7 +105,7 @@ fn by_default(environment: &Environment) -> Result<EtcdBinary, ReleaseError> {
     }
     // One that is there and does not start is what the user meant: another one would hide what is wrong with it.
     let does_not_start = |error: &ReleaseError| matches!(error, ReleaseError::NotEtcd { .. });
-    if let Some(error) = candidates(environment).into_iter().find_map(|(_, path)| EtcdBinary::at(&path).err().filter(does_not_start)) {
+    if let Some(error) = places(environment).into_iter().find_map(|(_, path)| EtcdBinary::at(&path).err().filter(does_not_start)) {
         return Err(error);
     }
     announce(&format!("found no good etcd release on this machine; installing one into {} …", environment.cache.display()));
@@ -113,12 +113,12 @@ fn by_default(environment: &Environment) -> Result<EtcdBinary, ReleaseError> {
 }
 
 fn newest_present(environment: &Environment, is_wanted: impl Fn(&Version) -> bool) -> Option<EtcdBinary> {
-    let wanted = present(environment).into_iter().map(|(_, binary)| binary).filter(|binary| is_wanted(&binary.version));
-    wanted.max_by(|left, right| left.version.cmp(&right.version))
+    let wanted = present(environment).into_iter().map(|(_, binary)| binary).filter(|binary| is_wanted(&binary.reported.version));
+    wanted.sorted_by(|left, right| left.reported.version.cmp(&right.reported.version)).rev().find_map(|binary| binary.choose().ok())
 }
 
 /// The files that are looked for, whether they are there or not.
-fn candidates(environment: &Environment) -> Vec<(Origin, PathBuf)> {
+fn places(environment: &Environment) -> Vec<(Origin, PathBuf)> {
     let named = environment.etcd.iter().cloned().map(|path| (Origin::Environment, path));
     let on_path = environment.on_path("etcd").map(|path| (Origin::Path, path));
     let cached = cache::versions(environment).into_iter().map(|version| (Origin::Cache, cache::path_of(environment, &version)));
@@ -126,8 +126,8 @@ fn candidates(environment: &Environment) -> Vec<(Origin, PathBuf)> {
 }
 
 /// Every etcd that is there and runs, each file once.
-fn present(environment: &Environment) -> Vec<(Origin, EtcdBinary)> {
-    let found = candidates(environment).into_iter().filter_map(|(source, path)| Some((source, EtcdBinary::at(&path).ok()?)));
+fn present(environment: &Environment) -> Vec<(Origin, Candidate)> {
+    let found = places(environment).into_iter().filter_map(|(source, path)| Some((source, Candidate::at(&path).ok()?)));
     found.unique_by(|(_, binary)| binary.path.clone()).collect()
 }
 

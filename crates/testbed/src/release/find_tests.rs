@@ -79,7 +79,7 @@ fn each_file_is_found_once_and_broken_ones_are_passed_over() {
     let environment = environment(root.path());
     let found = present(&environment);
     assert_eq!(
-        found.iter().map(|(source, binary)| (*source, binary.version.to_string())).collect::<Vec<_>>(),
+        found.iter().map(|(source, binary)| (*source, binary.reported.version.to_string())).collect::<Vec<_>>(),
         [(Origin::Cache, "3.5.30".to_owned())]
     );
 }

@@ -30,7 +30,7 @@ mod process;
 mod proxy;
 mod wheel;
 
-pub use binary::{EtcdBinary, Reported};
+pub use binary::{Candidate, EtcdBinary, Reported};
 pub use builds::{BuildState, Source, VerifiedBuild, verify};
 pub use error::ReleaseError;
 pub use etcdutl::{Etcdutl, RestoredMember};
