@@ -178,6 +178,13 @@ impl Maintainer {
         matches!(self.send_to_leader(&Request::Put(put(key, value)), ALARM_TIMEOUT).await, Ok((_, CallOutcome::Ok(_))))
     }
 
+    /// Sends a request once through every member, and records the responses for the checks.
+    pub async fn try_everywhere(&self, request: &Request) {
+        for member in (0..).map(MemberIndex).take(self.clients.len()) {
+            self.send(member, request, STATUS_TIMEOUT, false).await;
+        }
+    }
+
     /// Waits for the collectors to record `revision`, and returns the highest revision up to it at which a compaction is safe.
     pub async fn await_collected(&self, revision: Revision) -> Revision {
         let (before, began) = (self.collected.of_each(), Instant::now());

@@ -1,10 +1,12 @@
-//! Alarms: a raised alarm is listed until it is disarmed, no put succeeds under it, and a corrupted member raises one.
+//! Alarms: a raised alarm is listed until it is disarmed, no put succeeds under it (and no other write under `CORRUPT`), and a corrupted member raises one.
 //!
 //! Source: etcd's guides to maintenance (space quota) and to data corruption. Alarms go through consensus. `NOSPACE` is judged where a
 //! client has raised it, and `CORRUPT` from when a client has seen it. The check `logs` reports a `CORRUPT` alarm that no fault explains.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
 
 use super::calls::Call;
 use super::switch::{Change, Period, Switch};
@@ -29,7 +31,7 @@ pub static CHECK: CheckInfo = CheckInfo {
     name: CheckName::Alarms.as_str(),
     promise: "An alarm stays listed until it is disarmed, no put succeeds while it is raised, and the periodic corruption check notices a corrupted member.",
     source: "etcd's guides to maintenance (space quota) and to data corruption",
-    kinds: &[&PUT_DESPITE_ALARM, &WRONG_ALARMS, &CORRUPTION_UNNOTICED],
+    kinds: &[&PUT_DESPITE_ALARM, &WRITE_DESPITE_CORRUPTION, &WRONG_ALARMS, &CORRUPTION_UNNOTICED],
     basis: Basis::Audits,
     view: None,
     online: false,
@@ -38,8 +40,9 @@ pub static CHECK: CheckInfo = CheckInfo {
 
 pub static ALARMS_ACKNOWLEDGED: Evidence = Evidence::new(&CHECK, "alarms_acknowledged");
 
-static PUT_DESPITE_ALARM: AnomalyKind =
-    AnomalyKind::new("put_despite_alarm", "A put succeeded while the NOSPACE or CORRUPT alarm was raised.");
+static PUT_DESPITE_ALARM: AnomalyKind = AnomalyKind::new("put_despite_alarm", "A put succeeded while the NOSPACE alarm was raised.");
+static WRITE_DESPITE_CORRUPTION: AnomalyKind =
+    AnomalyKind::new("write_despite_corruption", "A write or a lease grant succeeded while the CORRUPT alarm was raised.");
 static WRONG_ALARMS: AnomalyKind =
     AnomalyKind::new("wrong_alarms", "An alarm list omitted a raised alarm, or included one that had been disarmed.");
 static CORRUPTION_UNNOTICED: AnomalyKind = AnomalyKind::new(
@@ -47,6 +50,34 @@ static CORRUPTION_UNNOTICED: AnomalyKind = AnomalyKind::new(
     "A follower's hash differed from the leader's for ten periods of `--corrupt-check-time` and at least 10 s, and no alarm was raised.",
 )
 .with_details("The fault `corrupt` tests this.");
+
+/// What a successful call did that an alarm forbids. `NOSPACE` forbids only the first.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+enum Write {
+    Put,
+    Other,
+    LeaseGrant,
+}
+
+impl Write {
+    fn of(request: &Request, response: &Response) -> Option<Self> {
+        match request {
+            _ if has_put(request, response) => Some(Self::Put),
+            Request::LeaseGrant { .. } => Some(Self::LeaseGrant),
+            // Under `CORRUPT`, etcd refuses even a deletion that finds no key.
+            Request::Delete(_) => Some(Self::Other),
+            _ => response.wrote().then_some(Self::Other),
+        }
+    }
+
+    fn in_words(self) -> &'static str {
+        match self {
+            Self::Put => "put a key",
+            Self::Other => "was accepted as a write",
+            Self::LeaseGrant => "was granted a lease",
+        }
+    }
+}
 
 #[derive(Default)]
 pub struct Alarms {
@@ -57,9 +88,9 @@ pub struct Alarms {
     corrupt: Vec<Range<Nanos>>,
     /// Each corrupted member that raised no alarm, with its fault, the end of that, and how long it waited.
     unnoticed: Vec<(MemberIndex, u32, Nanos, Nanos)>,
-    /// The puts since the first request to raise an alarm, numbered, with when each was sent and done.
-    puts: SpillMap<(Call, Nanos, Nanos)>,
-    put_count: i64,
+    /// The writes since the first alarm, numbered, with when each was sent and done.
+    writes: SpillMap<(Call, Write, Nanos, Nanos)>,
+    write_count: i64,
     lists: Vec<(Call, Range<Nanos>, Vec<Alarm>)>,
     /// Requests to raise an alarm, whether or not they took effect, and `CORRUPT` alarms that were seen.
     raised: u64,
@@ -85,9 +116,11 @@ impl Check for Alarms {
         let Observation::Call(invoke, returned) = *observation else { return };
         match (&invoke.request, returned) {
             (Request::Maintenance(MaintenanceRequest::Alarm(request)), _) => self.alarm_call(request, invoke, returned),
-            (request, Some(Return { done, outcome: CallOutcome::Ok(response), .. })) if self.raised > 0 && has_put(request, response) => {
-                self.puts.insert(self.put_count, (Call::new(invoke), invoke.sent, *done));
-                self.put_count += 1;
+            (request, Some(Return { done, outcome: CallOutcome::Ok(response), .. })) if self.raised > 0 => {
+                if let Some(write) = Write::of(request, response) {
+                    self.writes.insert(self.write_count, (Call::new(invoke), write, invoke.sent, *done));
+                    self.write_count += 1;
+                }
             }
             (_, Some(returned)) if self.raised > 0 && returned.outcome.cause() == Some(Cause::NoSpace) => self.puts_rejected += 1,
             _ => {}
@@ -103,7 +136,7 @@ impl Check for Alarms {
         for (member_id, switch) in &self.switches {
             self.check_against_alarm_periods(*member_id, &switch.periods().collect::<Vec<_>>(), &mut anomalies);
         }
-        self.check_puts_under_corrupt(&mut anomalies);
+        self.check_writes_under_corrupt(&mut anomalies);
         let lists = self.lists.len() as u64;
         let mut lacking = (lists + self.puts_rejected == 0)
             .then(|| "An alarm was requested, but no list of alarms and no rejected put shows whether it took effect.".to_owned());
@@ -156,11 +189,12 @@ impl Alarms {
         }
     }
 
-    fn check_puts_under_corrupt(&self, anomalies: &mut Anomalies) {
+    fn check_writes_under_corrupt(&self, anomalies: &mut Anomalies) {
         for period in &self.corrupt {
-            for (_, (call, _, done)) in self.puts.iter().filter(|(_, (_, sent, done))| period.start < *sent && *done < period.end) {
+            for (_, (call, write, _, done)) in self.writes.iter().filter(|(_, (.., sent, done))| period.start < *sent && *done < period.end)
+            {
                 let contradiction = format!("The alarm CORRUPT had been listed at {:.3} s, and was not disarmed.", seconds(period.start));
-                anomalies.add(&PUT_DESPITE_ALARM, done, call.contradicted(&self.run_tag, done, "put a key", contradiction));
+                anomalies.add(&WRITE_DESPITE_CORRUPTION, done, call.contradicted(&self.run_tag, done, write.in_words(), contradiction));
             }
         }
     }
@@ -170,9 +204,9 @@ impl Alarms {
             let period = periods.iter().find(|period| period.holds_throughout(during))?;
             Some(format!("The alarm NOSPACE had been raised at {:.3} s, and was not disarmed.", seconds(period.must.start)))
         };
-        for (_, (call, sent, done)) in self.puts.iter() {
+        for (_, (call, write, sent, done)) in self.writes.iter().filter(|(_, (_, write, ..))| *write == Write::Put) {
             if let Some(contradiction) = raised_before(&(sent..done)) {
-                anomalies.add(&PUT_DESPITE_ALARM, done, call.contradicted(&self.run_tag, done, "put a key", contradiction));
+                anomalies.add(&PUT_DESPITE_ALARM, done, call.contradicted(&self.run_tag, done, write.in_words(), contradiction));
             }
         }
         for (call, during, listed) in &self.lists {
@@ -205,7 +239,7 @@ mod tests {
     use super::*;
     use crate::core::verdict::Verdict;
     use crate::testing::{Etcd, anomalies_of, finding_of};
-    use ticketcd_history::request::{Put, Txn};
+    use ticketcd_history::request::{Put, Txn, delete, get};
 
     const ALARM: Alarm = Alarm { member_id: 1, kind: AlarmKind::NoSpace };
 
@@ -248,18 +282,29 @@ mod tests {
     }
 
     #[test]
-    fn no_put_succeeds_from_the_listing_of_corrupt_until_it_is_disarmed() {
-        let found = |is_disarmed: bool| {
+    fn no_write_succeeds_from_the_listing_of_corrupt_until_it_is_disarmed() {
+        let found = |is_disarmed: bool, write: &Request| {
             let (mut etcd, alarm) = (Etcd::default(), Alarm { member_id: 2, kind: AlarmKind::Corrupt });
             call(&mut etcd, AlarmAction::List, &[alarm]);
             if is_disarmed {
                 let disarm = MaintenanceRequest::Alarm(AlarmRequest { action: AlarmAction::Disarm, alarm });
                 etcd.without_response(1, Request::Maintenance(disarm), false);
             }
-            etcd.call(2, Request::Put(Put { key: "a".into(), ..Put::default() }));
+            etcd.call(2, write.clone());
             anomalies_of(&etcd.finish(), "alarms")
         };
-        assert_eq!((found(false), found(true)), (vec!["put_despite_alarm".to_owned()], vec![]));
+        let put = Request::Put(Put { key: "a".into(), ..Put::default() });
+        for write in [put, Request::Delete(delete(get("a".into()))), Request::LeaseGrant { id: 7, ttl: 60 }] {
+            assert_eq!((found(false, &write), found(true, &write)), (vec!["write_despite_corruption".to_owned()], vec![]), "{write:?}");
+        }
+    }
+
+    #[test]
+    fn a_deletion_is_allowed_without_space() {
+        let mut etcd = Etcd::default();
+        call(&mut etcd, AlarmAction::Raise, &[ALARM]);
+        etcd.call(2, Request::Delete(delete(get("a".into()))));
+        assert_eq!(anomalies_of(&etcd.finish(), "alarms"), [""; 0]);
     }
 
     #[test]

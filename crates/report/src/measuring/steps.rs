@@ -23,11 +23,14 @@ pub struct StepResult {
 }
 
 impl StepResult {
-    /// The result of a fault with these actions and effects, if it is a maintenance step.
+    /// The result of a fault with these actions and effects, if it is a maintenance step, or a corruption that etcd is to notice.
     pub(crate) fn of(actions: &[FaultAction], effects: &[FaultEffect]) -> Option<Self> {
-        let (FaultAction::Maintenance(_) | FaultAction::Recovery { step: RecoveryStep::SaveSnapshot, .. }) = actions.first()? else {
+        let first = actions.first()?;
+        if !first.corrupts()
+            && !matches!(first, FaultAction::Maintenance(_) | FaultAction::Recovery { step: RecoveryStep::SaveSnapshot, .. })
+        {
             return None;
-        };
+        }
         let (mut total, mut parts): (Nanos, Vec<String>) = (0, Vec::new());
         let (mut defragmented, mut before, mut after, mut is_disarmed) = (Vec::new(), None, None, false);
         for effect in effects {
@@ -40,7 +43,7 @@ impl StepResult {
                     total = total.saturating_add(took);
                     parts.push(effect.in_words());
                 }
-                FaultEffect::NothingToCompact => parts.push(effect.in_words()),
+                FaultEffect::NothingToCompact | FaultEffect::CorruptionNoticed { .. } => parts.push(effect.in_words()),
                 FaultEffect::Defragmented { member, took, bytes_before, bytes_after } => {
                     total = total.saturating_add(took);
                     defragmented.push(member.name());
@@ -70,7 +73,7 @@ fn change(bytes_before: u64, bytes_after: u64) -> String {
 #[cfg(test)]
 mod tests {
     use ticketcd_history::MemberIndex;
-    use ticketcd_history::fault::MaintenanceStep;
+    use ticketcd_history::fault::{DiskChange, MaintenanceStep};
 
     use super::*;
     use crate::measuring::windows::SECOND;
@@ -96,5 +99,13 @@ mod tests {
                         disarmed the alarm; could not defragment: m3 does not respond";
         assert_eq!(step.summary, expected);
         assert_eq!(StepResult::of(&[], &effects), None);
+    }
+
+    #[test]
+    fn a_corruption_reports_its_alarm() {
+        let member = MemberIndex(1);
+        let (action, effect) =
+            (FaultAction::Disk { member, change: DiskChange::Corrupted }, FaultEffect::CorruptionNoticed { member, after: SECOND });
+        assert!(StepResult::of(&[action], &[effect]).unwrap().summary.starts_with("the CORRUPT alarm was raised within 1"));
     }
 }

@@ -5,7 +5,7 @@ use super::*;
 /// Kinds that no synthetic run shows, because it would take a race inside a member, a new member, a cluster that stands still, or a
 /// request that no shop sends. `tests/cluster/seeded_bugs.rs` shows the latter on a real etcd. The simulated cluster has neither Raft
 /// nor a WAL, users, elections or scripts: those kinds have their mutations in the tests of their checks.
-const WITHOUT_EXAMPLE: [(&str, &str); 77] = [
+const WITHOUT_EXAMPLE: [(&str, &str); 78] = [
     ("conservation", "abandoned_reservation"),
     ("ledger", "unreadable_value"),
     ("refusal", "stopped_selling"),
@@ -27,6 +27,7 @@ const WITHOUT_EXAMPLE: [(&str, &str); 77] = [
     ("authorization", "wrongly_denied"),
     ("authorization", "revoked_token_accepted"),
     ("alarms", "put_despite_alarm"),
+    ("alarms", "write_despite_corruption"),
     ("authorization", "forged_token_accepted"),
     ("alarms", "wrong_alarms"),
     ("alarms", "corruption_unnoticed"),

@@ -19,7 +19,7 @@ use ticketcd_history::event::{Event, Invalid};
 use ticketcd_history::fault::{DiskChange, FaultAction, FaultEffect, ProcessOperation};
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::maintenance::AlarmKind;
-use ticketcd_history::request::get;
+use ticketcd_history::request::{Request, Txn, TxnOp, delete, get, put};
 use ticketcd_history::{Blob, MemberIndex, nanos};
 use tokio::time::{Instant, sleep};
 
@@ -36,6 +36,9 @@ const MISSED_TIME_MIN: Duration = Duration::from_secs(10);
 
 /// How long the load's writes get to meet the alarm.
 const UNDER_ALARM: Duration = Duration::from_millis(500);
+
+/// Of the lease that is requested under the alarm, and must be refused.
+const LEASE_TTL_SECONDS: i64 = 60;
 
 /// A check that began before the repair can raise the alarm once more.
 const DISARMINGS_MAX: u32 = 10;
@@ -170,7 +173,7 @@ impl Rehearsal {
             match (self.maintainer.has_alarm(AlarmKind::Corrupt).await, differing) {
                 (Some(true), _) => {
                     let after = nanos(began.elapsed());
-                    sleep(self.executor.stretched(UNDER_ALARM)).await;
+                    tokio::join!(self.try_to_write(), sleep(self.executor.stretched(UNDER_ALARM)));
                     return Some(FaultEffect::CorruptionNoticed { member, after });
                 }
                 (Some(false), Some((_, since, MISSED_CHECKS_MIN..))) if since.elapsed() >= patience => {
@@ -189,6 +192,15 @@ impl Rehearsal {
             }
         }
         None
+    }
+
+    /// etcd refuses each kind of write in a place of its own (`applierV3Corrupt`), and the load may send only puts.
+    async fn try_to_write(&self) {
+        let key = self.executor.keys.meta("under-alarm");
+        let txn = Txn { success: vec![TxnOp::Put(put(key.clone(), Blob::default()))], ..Txn::default() };
+        for request in [Request::Txn(txn), Request::Delete(delete(get(key))), Request::LeaseGrant { id: 0, ttl: LEASE_TTL_SECONDS }] {
+            self.maintainer.try_everywhere(&request).await;
+        }
     }
 
     /// Compares the hashes as the leader does (`PeriodicCheck` in etcd's `etcdserver/corrupt.go`).
