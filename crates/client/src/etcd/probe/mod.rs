@@ -41,6 +41,8 @@ pub struct Limits {
     pub request_bytes: usize,
     pub txn_operations: usize,
     pub has_gateway: bool,
+    /// With the v2 API, etcd 3.5 serves neither `/livez` nor `/readyz` (`serveClients` in its `embed/etcd.go`).
+    pub has_v2_api: bool,
     /// How long a compaction sleeps after each batch.
     pub compaction_sleep: Duration,
     /// Hashing a password takes two to the power of this many rounds.
@@ -179,7 +181,7 @@ impl Prober {
     fn applies(&self, probe: &Probe, versions: &[String]) -> bool {
         match probe {
             Probe::AuthSwitch | Probe::ForgedTokens => self.has_auth(),
-            Probe::HealthPages => versions.iter().all(|version| has_health_pages(version)),
+            Probe::HealthPages => !self.limits.has_v2_api && versions.iter().all(|version| has_health_pages(version)),
             // etcd#13554 is fixed only from 3.6 on, so one of these requests would fail every run on an older release.
             Probe::InvalidRequests => {
                 !versions.iter().any(|version| matches!(ReleaseLine::of_version(version), Some(ReleaseLine { major: 3, minor: 4 | 5 })))

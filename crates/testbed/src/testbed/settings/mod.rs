@@ -294,6 +294,7 @@ impl Cluster {
             request_bytes: self.flag("--max-request-bytes").unwrap_or(REQUEST_BYTES_OF_ETCD),
             txn_operations: self.txn_operations_max() as usize,
             has_gateway: self.flag("--enable-grpc-gateway").unwrap_or(false),
+            has_v2_api: self.switch("--enable-v2") == Some(true),
             compaction_sleep: self.flag("--compaction-sleep-interval").unwrap_or(Span::milliseconds(10)).0,
             // etcd uses its default instead of a cost that bcrypt does not support.
             bcrypt_cost: self.flag("--bcrypt-cost").filter(|cost| (4..=31).contains(cost)).unwrap_or(10),
