@@ -41,7 +41,7 @@ pub(super) struct Variant {
 impl Variant {
     pub(super) fn described(&self) -> VariantResult {
         let load = &self.scenario.load;
-        let is_unsafe = load.is_to_sell() && !load.strategy.fails_by_design().is_empty();
+        let is_unsafe = load.is_to_sell() && !load.strategy.checks_it_may_fail().is_empty();
         let changed = load.strategy.changed_settings();
         let strategy_settings = changed.iter().map(|(key, value)| format!("{key}={value}")).collect();
         VariantResult { is_unsafe, strategy_settings, ..VariantResult::planned(self.name.clone(), self.settings.clone()) }

@@ -82,7 +82,7 @@ pub fn generate(hunt_seed: u64, index: u32) -> Result<GeneratedScenario, Scenari
         // The default cost would make checking passwords most of the load.
         scenario.cluster.flags.push("--bcrypt-cost=4".to_owned());
     }
-    scenario.known = scenario.load.strategy.fails_by_design().iter().map(|check| Known::forever(BY_DESIGN, check.as_str())).collect();
+    scenario.known = scenario.load.strategy.checks_it_may_fail().iter().map(|check| Known::forever(BY_DESIGN, check.as_str())).collect();
     // Parsed and validated like a file, because the file that is kept of it must be accepted too.
     let scenario = scenario::parse("the drawn scenario", &scenario.to_toml())?;
     Ok(GeneratedScenario { scenario, seed })

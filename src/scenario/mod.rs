@@ -157,7 +157,7 @@ pub fn terms(origin: &str, text: &str) -> Result<Terms, ScenarioError> {
         scenario_sha256: fingerprint(text),
         advice: recorded.advice(),
         is_to_sell: scenario.load.is_to_sell(),
-        may_oversell: scenario.name.starts_with(HUNT_PREFIX) && scenario.load.strategy.fails_by_design().contains(&CheckName::Oversell),
+        may_oversell: scenario.name.starts_with(HUNT_PREFIX) && scenario.load.strategy.checks_it_may_fail().contains(&CheckName::Oversell),
         program: ProgramTerms {
             must_exit: scenario.program.must_exit,
             fails_on_warnings: scenario.program.fail_on_warnings,

@@ -222,7 +222,7 @@ names! {
 impl StrategyName {
     /// The checks that the strategy may fail on a correct etcd, because it is unsafe. Empty for a safe strategy and for a user's code.
     /// `retries_blindly` is the setting `retry = "blind"`, which makes `optimistic` unsafe.
-    pub fn fails_by_design(&self, retries_blindly: bool) -> &'static [CheckName] {
+    pub fn checks_it_may_fail(&self, retries_blindly: bool) -> &'static [CheckName] {
         use CheckName::{Answers, Conservation, Ledger, Locks, Oversell, Refusal, Revenue};
         match self {
             Self::Naive => &[Oversell, Conservation, Revenue, Ledger, Refusal, Answers],

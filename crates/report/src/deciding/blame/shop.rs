@@ -44,7 +44,7 @@ pub(crate) fn root_causes<'run>(found: &[Cause<'run>], result: &RunResult) -> Ve
 pub(crate) fn is_seller_cleared(harms: &Harms<'_>, result: &RunResult) -> bool {
     // A result does not record the strategy's settings, but a duplicate order is what a blind retry leaves behind.
     let may_retry_blindly = harms.causes().any(|harm| harm.is(&DUPLICATE_ORDER));
-    let may_be_unsafe = result.sources().author != Author::Ticketcd || !result.strategy.fails_by_design(may_retry_blindly).is_empty();
+    let may_be_unsafe = result.sources().author != Author::Ticketcd || !result.strategy.checks_it_may_fail(may_retry_blindly).is_empty();
     !may_be_unsafe || harms.causes().all(|harm| harm.is(&DIVERGENT_ORDER))
 }
 

@@ -128,8 +128,13 @@ impl Strategy {
     }
 
     /// The checks that may report violations on a correct etcd, because the strategy is unsafe. None when it is safe.
-    pub fn fails_by_design(&self) -> &'static [CheckName] {
-        self.kind().fails_by_design(self.retry() == Retry::Blind)
+    pub fn checks_it_may_fail(&self) -> &'static [CheckName] {
+        self.kind().checks_it_may_fail(self.retry() == Retry::Blind)
+    }
+
+    #[deprecated(note = "use `checks_it_may_fail`")]
+    pub fn fails_by_design(&self) -> Vec<&'static str> {
+        self.checks_it_may_fail().iter().map(CheckName::as_str).collect()
     }
 
     /// Its settings by their keys in a scenario.
