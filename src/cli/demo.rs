@@ -38,16 +38,16 @@ struct Step {
     /// `{buyers}` stands for how many there are.
     title: &'static str,
     /// The check that reports a violation; none for a pass.
-    check: Option<&'static str>,
+    check: Option<CheckName>,
     explanation: &'static str,
 }
 
-const STEPS: [Step; 3] = [
+static STEPS: [Step; 3] = [
     Step {
         directory: "1-naive",
         scenario: "demo-naive",
         title: "1. An unsafe shop: {buyers} buyers want the same tickets. Each one reads the stock, checks it and writes it back.",
-        check: Some(CheckName::Oversell.as_str()),
+        check: Some(CheckName::Oversell),
         explanation: "This violation is expected: nothing stops another buyer from writing between the read and the write. The next run fixes that.",
     },
     Step {
@@ -103,9 +103,9 @@ async fn execute_step(step: &Step, args: &Args, directory: &Path, page: Option<P
     if result.interrupted {
         return Ok(None);
     }
-    let is_reported = |check: &str| result.checks.iter().any(|finding| finding.name == check && !finding.anomalies.is_empty());
+    let is_reported = |check: &CheckName| result.checks.iter().any(|finding| finding.check() == *check && !finding.anomalies.is_empty());
     let verdict = if step.check.is_some() { RunVerdict::Violation } else { RunVerdict::Pass };
-    let as_expected = result.verdict == verdict && step.check.is_none_or(is_reported);
+    let as_expected = result.verdict == verdict && step.check.as_ref().is_none_or(is_reported);
     let explanation = if as_expected { step.explanation } else { "This run did not end as expected." };
     print(&format!("\n{}\n\n", screen.wrapped("  ", explanation)))?;
     Ok(Some(as_expected))

@@ -7,7 +7,7 @@ use crate::core::verdict::{Anomaly, Finding};
 
 impl QuotesLogs for Finding {
     fn quotes(&self, text: &str) -> bool {
-        self.name == CheckName::Logs.as_str() && self.anomalies.iter().any(|group| group.first.quotes(text) || group.last.quotes(text))
+        self.check() == CheckName::Logs && self.anomalies.iter().any(|group| group.first.quotes(text) || group.last.quotes(text))
     }
 }
 

@@ -96,7 +96,8 @@ pub(super) enum Request {
     RemovedKeys,
 }
 
-/// A [`RunError`], as far as its exit code and its text go.
+/// A [`RunError`] of the coordinator, as far as its exit code and its text go. The user has not chosen the pod's directory, so a failure
+/// there is never a refusal.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Failed {
     Refused(String),

@@ -1,5 +1,6 @@
 //! The evidence of the checks in words. `result.json` has it by name.
 
+use ticketcd_history::names::CheckName;
 use ticketcd_judge::core::verdict::Finding;
 use ticketcd_judge::etcd::logs;
 use ticketcd_judge::shop::refusal;
@@ -7,80 +8,80 @@ use ticketcd_judge::shop::refusal;
 use crate::numbers::{counted, counted_of};
 
 /// The check, the name of a count, and what it counts, in the plural. A name that reads well by itself has no line.
-static PHRASES: &[(&str, &str, &str)] = &[
-    ("alarms", "alarms_acknowledged", "alarms raised"),
-    ("alarms", "alarms_raised", "requests to raise an alarm"),
-    ("alarms", "lists_judged", "lists of alarms checked"),
-    ("answers", "seats_confirmed_twice", "seats confirmed for two orders"),
-    ("authorization", "allowed", "requests allowed"),
-    ("authorization", "allowed_with_lease", "of them with a lease"),
-    ("authorization", "denied", "requests denied"),
-    ("authorship", "acknowledged", "acknowledged writes"),
-    ("authorship", "attempts_without_response", "writes without a known revision"),
-    ("authorship", "resolved_attempts", "revisions traced to unacknowledged writes"),
-    ("authorship", "leases_ended", "revisions caused by the end of a lease or a lock"),
-    ("branch", "succeeded", "transactions whose compares held"),
-    ("branch", "failed", "transactions whose compares failed"),
-    ("branch", "transactions_too_old", "transactions too old to check"),
-    ("collectors", "subscriptions", "watches on the members"),
-    ("collectors", "deliveries", "deliveries of a revision"),
-    ("collectors", "revisions", "distinct revisions"),
-    ("compaction", "reports_judged", "reports of a compacted revision checked"),
-    ("conservation", "judged", "changes of stock checked"),
-    ("conservation", "tickets_taken_without_confirmation", "tickets taken without a confirmation"),
-    ("divergence", "deliveries_compared", "deliveries compared between members"),
-    ("durability", "syncs", "syncs of a WAL"),
-    ("durability", "acknowledgements", "acknowledgements of entries"),
-    ("errors", "errors_judged", "errors checked"),
-    ("exclusion", "responses_judged", "responses checked"),
-    ("holds", "confirmed", "holds confirmed"),
-    ("holds", "given_up", "holds given up"),
-    ("holds", "released", "holds released"),
-    ("holds", "left_over", "holds left over"),
-    ("indexes", "contents", "states of the database checked"),
-    ("indexes", "entries", "index entries"),
-    ("leases", "early_across_leader_change", "leases that ended early across a change of leader"),
-    ("leases", "expiries_judged", "keys deleted by an expiry"),
-    ("leases", "responses_judged", "responses checked"),
-    ("leases", "revocations_judged", "revocations checked"),
-    ("ledger", "acknowledged", "acknowledged orders"),
-    ("ledger", "acknowledged_beyond_log", "acknowledged orders beyond the end of the log"),
-    ("ledger", "cancellations", "cancellations attempted"),
-    ("ledger", "log_revisions", "revisions"),
-    ("ledger", "other_elements", "purchases of other runs"),
-    ("ledger", "refused", "unsuccessful attempts to buy or cancel"),
-    ("ledger", "unknown", "attempts to buy or cancel without response"),
-    ("ledger", "unknown_absent", "of them not applied"),
-    ("ledger", "unknown_applied", "of them applied"),
-    ("ledger", "unknown_resolved", "of them resolved by order id"),
-    ("oversell", "seat_sales", "sales of a seat"),
-    ("oversell", "tickets", "ticket types"),
-    ("oversell", "transactions_for_last_five_seats", "transactions for the last five seats"),
-    ("raft", "copies_compared", "copies of entries compared"),
-    ("reads", "ranges", "range reads"),
-    ("reads", "ranges_too_old", "range reads too old to check"),
-    ("reads", "ranges_without_leases", "reads of keys only without their leases"),
-    ("real_time", "operations_judged", "operations checked"),
-    ("real_time", "operations_compared", "operations compared with an earlier one"),
-    ("recovery", "samples", "polls of member status"),
-    ("recovery", "samples_unanswered", "polls without response"),
-    ("refusal", "refused", "orders refused as sold out"),
-    ("refusal", refusal::LOST_LAST_TICKET.name, "orders beaten to the last ticket"),
-    ("refusal", refusal::TOO_FEW_LEFT.name, "orders for more than was left"),
-    ("refusal", refusal::NONE_LEFT.name, "orders for a sold-out type"),
-    ("refusal", refusal::ONE_TYPE_GONE.name, "orders that also had an available type"),
-    ("refusal", "judged", "refusals checked against the stock"),
-    ("refusal", "of_unknown_tickets", "refusals of unknown tickets"),
-    ("refusal", "beyond_log", "refusals beyond the end of the log"),
-    ("replicas", "members_healed", "members audited after the load"),
-    ("replicas", "members_restarted", "members audited after a restart"),
-    ("replicas", "key_values", "key-value pairs"),
-    ("revenue", "unknown_applied", "orders applied without response"),
-    ("sessions", "workers", "clients"),
-    ("watch", "resumed", "watches resumed"),
-    ("watch", "bookmarks", "progress notifications"),
-    ("watch", "compacted_starts", "watches from a compacted revision"),
-    ("watch", "revisions_too_old", "revisions too old to check"),
+static PHRASES: &[(CheckName, &str, &str)] = &[
+    (CheckName::Alarms, "alarms_acknowledged", "alarms raised"),
+    (CheckName::Alarms, "alarms_raised", "requests to raise an alarm"),
+    (CheckName::Alarms, "lists_judged", "lists of alarms checked"),
+    (CheckName::Answers, "seats_confirmed_twice", "seats confirmed for two orders"),
+    (CheckName::Authorization, "allowed", "requests allowed"),
+    (CheckName::Authorization, "allowed_with_lease", "of them with a lease"),
+    (CheckName::Authorization, "denied", "requests denied"),
+    (CheckName::Authorship, "acknowledged", "acknowledged writes"),
+    (CheckName::Authorship, "attempts_without_response", "writes without a known revision"),
+    (CheckName::Authorship, "resolved_attempts", "revisions traced to unacknowledged writes"),
+    (CheckName::Authorship, "leases_ended", "revisions caused by the end of a lease or a lock"),
+    (CheckName::Branch, "succeeded", "transactions whose compares held"),
+    (CheckName::Branch, "failed", "transactions whose compares failed"),
+    (CheckName::Branch, "transactions_too_old", "transactions too old to check"),
+    (CheckName::Collectors, "subscriptions", "watches on the members"),
+    (CheckName::Collectors, "deliveries", "deliveries of a revision"),
+    (CheckName::Collectors, "revisions", "distinct revisions"),
+    (CheckName::Compaction, "reports_judged", "reports of a compacted revision checked"),
+    (CheckName::Conservation, "judged", "changes of stock checked"),
+    (CheckName::Conservation, "tickets_taken_without_confirmation", "tickets taken without a confirmation"),
+    (CheckName::Divergence, "deliveries_compared", "deliveries compared between members"),
+    (CheckName::Durability, "syncs", "syncs of a WAL"),
+    (CheckName::Durability, "acknowledgements", "acknowledgements of entries"),
+    (CheckName::Errors, "errors_judged", "errors checked"),
+    (CheckName::Exclusion, "responses_judged", "responses checked"),
+    (CheckName::Holds, "confirmed", "holds confirmed"),
+    (CheckName::Holds, "given_up", "holds given up"),
+    (CheckName::Holds, "released", "holds released"),
+    (CheckName::Holds, "left_over", "holds left over"),
+    (CheckName::Indexes, "contents", "states of the database checked"),
+    (CheckName::Indexes, "entries", "index entries"),
+    (CheckName::Leases, "early_across_leader_change", "leases that ended early across a change of leader"),
+    (CheckName::Leases, "expiries_judged", "keys deleted by an expiry"),
+    (CheckName::Leases, "responses_judged", "responses checked"),
+    (CheckName::Leases, "revocations_judged", "revocations checked"),
+    (CheckName::Ledger, "acknowledged", "acknowledged orders"),
+    (CheckName::Ledger, "acknowledged_beyond_log", "acknowledged orders beyond the end of the log"),
+    (CheckName::Ledger, "cancellations", "cancellations attempted"),
+    (CheckName::Ledger, "log_revisions", "revisions"),
+    (CheckName::Ledger, "other_elements", "purchases of other runs"),
+    (CheckName::Ledger, "refused", "unsuccessful attempts to buy or cancel"),
+    (CheckName::Ledger, "unknown", "attempts to buy or cancel without response"),
+    (CheckName::Ledger, "unknown_absent", "of them not applied"),
+    (CheckName::Ledger, "unknown_applied", "of them applied"),
+    (CheckName::Ledger, "unknown_resolved", "of them resolved by order id"),
+    (CheckName::Oversell, "seat_sales", "sales of a seat"),
+    (CheckName::Oversell, "tickets", "ticket types"),
+    (CheckName::Oversell, "transactions_for_last_five_seats", "transactions for the last five seats"),
+    (CheckName::Raft, "copies_compared", "copies of entries compared"),
+    (CheckName::Reads, "ranges", "range reads"),
+    (CheckName::Reads, "ranges_too_old", "range reads too old to check"),
+    (CheckName::Reads, "ranges_without_leases", "reads of keys only without their leases"),
+    (CheckName::RealTime, "operations_judged", "operations checked"),
+    (CheckName::RealTime, "operations_compared", "operations compared with an earlier one"),
+    (CheckName::Recovery, "samples", "polls of member status"),
+    (CheckName::Recovery, "samples_unanswered", "polls without response"),
+    (CheckName::Refusal, "refused", "orders refused as sold out"),
+    (CheckName::Refusal, refusal::LOST_LAST_TICKET.name, "orders beaten to the last ticket"),
+    (CheckName::Refusal, refusal::TOO_FEW_LEFT.name, "orders for more than was left"),
+    (CheckName::Refusal, refusal::NONE_LEFT.name, "orders for a sold-out type"),
+    (CheckName::Refusal, refusal::ONE_TYPE_GONE.name, "orders that also had an available type"),
+    (CheckName::Refusal, "judged", "refusals checked against the stock"),
+    (CheckName::Refusal, "of_unknown_tickets", "refusals of unknown tickets"),
+    (CheckName::Refusal, "beyond_log", "refusals beyond the end of the log"),
+    (CheckName::Replicas, "members_healed", "members audited after the load"),
+    (CheckName::Replicas, "members_restarted", "members audited after a restart"),
+    (CheckName::Replicas, "key_values", "key-value pairs"),
+    (CheckName::Revenue, "unknown_applied", "orders applied without response"),
+    (CheckName::Sessions, "workers", "clients"),
+    (CheckName::Watch, "resumed", "watches resumed"),
+    (CheckName::Watch, "bookmarks", "progress notifications"),
+    (CheckName::Watch, "compacted_starts", "watches from a compacted revision"),
+    (CheckName::Watch, "revisions_too_old", "revisions too old to check"),
 ];
 
 /// The evidence of a check, each count with what it counts. Counts of 0 are left out: every check counts all that a run could have.
@@ -89,11 +90,11 @@ pub(crate) fn evidence(finding: &Finding) -> Vec<String> {
         return Vec::from_iter(log_lines(finding));
     }
     let counts = finding.evidence.iter().filter(|(_, number)| **number > 0);
-    counts.map(|(name, number)| counted_of(*number, &phrase(&finding.name, name))).collect()
+    counts.map(|(name, number)| counted_of(*number, &phrase(&finding.check(), name))).collect()
 }
 
-fn phrase(check: &str, name: &str) -> String {
-    let listed = PHRASES.iter().find(|(of, named, _)| (*of, *named) == (check, name));
+fn phrase(check: &CheckName, name: &str) -> String {
+    let listed = PHRASES.iter().find(|(of, named, _)| (of, *named) == (check, name));
     listed.map_or_else(|| name.replace('_', " "), |(.., phrase)| (*phrase).to_owned())
 }
 
@@ -125,7 +126,7 @@ mod tests {
     #[test]
     fn every_phrase_is_of_a_check() {
         for (check, ..) in PHRASES {
-            assert!(check_names().contains(check), "{check}");
+            assert!(check_names().contains(&check.as_str()), "{check}");
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use itertools::Itertools as _;
 use ticketcd_history::names::FaultKind;
+use ticketcd_judge::explain::is_links_of_members;
 
 use crate::deciding::result::RunResult;
 use crate::deciding::statement::coverage::fault_names;
@@ -163,7 +164,7 @@ pub(crate) fn fault_name(fault: &FaultResult) -> String {
         FaultKind::CutInstance => format!("cut {instances}"),
         kind => {
             let aim = fault.aim.as_ref().unwrap_or(&fault.target);
-            let to = if *kind == FaultKind::Latency && (aim.starts_with("peers of") || aim.starts_with("clients of")) { "to " } else { "" };
+            let to = if *kind == FaultKind::Latency && is_links_of_members(aim) { "to " } else { "" };
             format!("{} {to}{aim}", kind.in_words())
         }
     }

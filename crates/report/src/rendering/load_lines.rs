@@ -81,6 +81,9 @@ fn has_many_connections(result: &RunResult) -> bool {
     result.load.connections.is_some_and(|connections| connections.requested > result.members.len() as u64)
 }
 
+/// The label of the warning that other programs have slowed a run down.
+pub(crate) const DISTURBED: &str = "Disturbed";
+
 /// Why the load was as fast as it was. Unlike the overview, these lines are inferred.
 pub(crate) fn diagnoses(result: &RunResult) -> Vec<Line> {
     let has_stalls = result.has_faults() || !incidents::lines(result).is_empty();
@@ -90,7 +93,7 @@ pub(crate) fn diagnoses(result: &RunResult) -> Vec<Line> {
             "Unsettled",
             result.load.steady_state.and_then(SteadyState::obstacle).map(|why| format!("{why}; for a steady rate, run it for longer")),
         ),
-        ("Disturbed", disturbed(result)),
+        (DISTURBED, disturbed(result)),
         ("Caveat", result.load.stall_caveat().filter(|_| has_stalls).map(str::to_owned)),
     ];
     lines.into_iter().filter(|_| has_load(&result.load)).filter_map(|(label, line)| Some((label, vec![line?]))).collect()

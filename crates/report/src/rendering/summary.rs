@@ -127,7 +127,7 @@ pub fn story(result: &RunResult, screen: Screen) -> String {
     summary.figures(
         load_lines::overview(result, false).into_iter().filter(|(label, _)| ["Tickets", "Orders", "Throughput"].contains(label)).collect(),
     );
-    summary.blocks.extend(load_lines::disturbed(result).map(|sentence| Block::Labelled("Disturbed", sentence)));
+    summary.blocks.extend(load_lines::disturbed(result).map(|sentence| Block::Labelled(load_lines::DISTURBED, sentence)));
     summary.blocks.extend(stale_reads(&result.checks).map(|sentence| Block::Labelled("Reads", sentence)));
     let passed = result.checks.iter().filter(|finding| finding.verdict == Verdict::Pass).map(|finding| &finding.name).join(", ");
     summary.blocks.extend((!passed.is_empty()).then(|| Block::Labelled("Checks", format!("passed: {passed}"))));
@@ -322,7 +322,9 @@ impl<'run> Summary<'run> {
     fn overview(&mut self) {
         let mut lines = load_lines::overview(self.result, self.is_short);
         // Timings are never shown without the warning that they are unreliable.
-        lines.extend(load_lines::diagnoses(self.result).into_iter().filter(|(label, _)| self.shows_diagnoses || *label == "Disturbed"));
+        lines.extend(
+            load_lines::diagnoses(self.result).into_iter().filter(|(label, _)| self.shows_diagnoses || *label == load_lines::DISTURBED),
+        );
         self.blocks.extend((!lines.is_empty()).then_some(Block::Gap));
         self.figures(lines);
     }

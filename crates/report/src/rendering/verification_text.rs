@@ -120,7 +120,7 @@ impl Verification {
 
     /// What limits a verdict that is not a violation, a label and a phrase each.
     fn scope(&self, matrix: &MatrixResult) -> Vec<(&'static str, String)> {
-        let untested = self.coverage.lines().into_iter().filter(|(label, _)| *label == "Untested").map(|(_, line)| line).join(" ");
+        let untested = if self.coverage.is_stated() { self.coverage.untested_line(None) } else { String::new() };
         let missed = self.planned.difference(&self.coverage.coverage_points).count() as u64;
         let coverage_points = self.missed_coverage_points(matrix).map(|_| counted(missed, "planned situation"));
         let skipped = (!self.left_out.is_empty())

@@ -50,7 +50,7 @@ impl Coverage {
 
     /// The same for a load that may be a user's program.
     pub(crate) fn lines_for(&self, program: Option<&ProgramResult>) -> Vec<(&'static str, String)> {
-        if self.exercised.is_empty() && self.not_exercised.is_empty() {
+        if !self.is_stated() {
             return Vec::new();
         }
         // Expiries are not related to faults: see `Reliance::coverage`.
@@ -64,25 +64,31 @@ impl Coverage {
             }
         };
         let by_faults = related().map(|one| &one.faults).unique().sorted_by_key(|faults| std::cmp::Reverse(faults.len()));
+        let tested = by_faults.map(group).chain(expiry).join(" ");
+        let tested = if tested.is_empty() { "The load exercised nothing that a check could decide.".to_owned() } else { tested };
+        [("Tested", tested), ("Untested", self.untested_line(program))]
+            .into_iter()
+            .chain(self.sale_line().map(|line| ("Situations", line)))
+            .chain(self.crash_point_line(true).map(|line| ("Crashes", line)))
+            .collect()
+    }
+
+    /// Whether the result states its coverage.
+    pub(crate) fn is_stated(&self) -> bool {
+        !self.exercised.is_empty() || !self.not_exercised.is_empty()
+    }
+
+    /// The situations, guarantees and main faults that the verdict says nothing about.
+    pub(crate) fn untested_line(&self, program: Option<&ProgramResult>) -> String {
         let guarantees = list(self.not_exercised.iter().map(|guarantee| name_of_gap(*guarantee, program)), "or");
         let faults = list(self.faults_not_injected.iter().map(fault_plural), "or");
-        let untested = [
+        let sentences = [
             self.missed_line(),
             (!guarantees.is_empty()).then(|| format!("The verdict does not cover {guarantees}.")),
             (!faults.is_empty()).then(|| format!("No {faults} were tested.")),
         ];
-        let or = |text: String, instead: &str| if text.is_empty() { instead.to_owned() } else { text };
-        [
-            ("Tested", or(by_faults.map(group).chain(expiry).join(" "), "The load exercised nothing that a check could decide.")),
-            (
-                "Untested",
-                or(untested.into_iter().flatten().join(" "), "The verdict does not cover what no check looks at, such as performance."),
-            ),
-        ]
-        .into_iter()
-        .chain(self.sale_line().map(|line| ("Situations", line)))
-        .chain(self.crash_point_line(true).map(|line| ("Crashes", line)))
-        .collect()
+        let line = sentences.into_iter().flatten().join(" ");
+        if line.is_empty() { "The verdict does not cover what no check looks at, such as performance.".to_owned() } else { line }
     }
 
     fn sale_line(&self) -> Option<String> {

@@ -58,7 +58,7 @@ impl<'run> Page<'run> {
 
     /// What qualifies the headline figures. A disturbance comes first, because it may be the cause of the remarks about members.
     fn warnings(&self) -> Vec<(&'static str, String)> {
-        let disturbed = load_lines::disturbed(self.result).map(|sentence| ("Disturbed", sentence));
+        let disturbed = load_lines::disturbed(self.result).map(|sentence| (load_lines::DISTURBED, sentence));
         let unchecked = web_shop::unchecked(self.result).map(|sentence| ("Untested", sentence));
         unchecked
             .into_iter()
