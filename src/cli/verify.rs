@@ -34,7 +34,7 @@ use crate::tasks::blocking;
 /// The name of the suite in `matrix.json`, and of its directory.
 const NAME: &str = "verify";
 
-/// What one seed of the suite takes on two cores.
+/// The budget for which one more seed is planned. A pass takes longer, so the budget is used up, and the last runs are skipped.
 const ROUND: Duration = Duration::from_secs(300);
 
 /// The shortest budget that is accepted. It is enough for the first third of the suite.
@@ -76,8 +76,8 @@ pub(super) struct Args {
     backend: BackendFlags,
     /// Time limit, at least 2m30s [default: run the suite once]
     ///
-    /// The runs that find the most bugs come first, and runs that don't fit are skipped. Each extra five minutes repeats the suite with a
-    /// new seed, which covers more configurations and crash points.
+    /// The runs that find the most bugs come first, and runs that don't fit are skipped. Each extra five minutes adds a pass with a new
+    /// seed, as far as the time allows. That covers more configurations and crash points.
     #[arg(long, value_name = "TIME")]
     budget: Option<Span>,
     /// How many runs to make at the same time [default: the number of CPUs plus one, at most 8; 1 on Docker and Kubernetes]
