@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use ticketcd_report::numbers::count;
 use ticketcd_report::spread::Median;
 
 /// Reads `[FILE] [ROUNDS] [SECONDS]`: the document to update, and two numbers with these defaults.
@@ -17,7 +18,8 @@ pub(crate) fn spread(mut values: Vec<f64>, decimals: usize) -> String {
     values.sort_by(f64::total_cmp);
     let (lowest, highest) = (values[0], values[values.len() - 1]);
     let Median { median, .. } = Median::of(values).expect("a measurement");
-    format!("{median:.decimals$} ({lowest:.decimals$}–{highest:.decimals$})")
+    let shown = |value: f64| if decimals == 0 { count(value.round() as u64) } else { format!("{value:.decimals$}") };
+    format!("{} ({}–{})", shown(median), shown(lowest), shown(highest))
 }
 
 /// Puts tables between the document's markers for this benchmark. A document without these markers is left alone, because only some
