@@ -1,4 +1,4 @@
-//! Alarms: a raised alarm is listed until it is disarmed, no put succeeds under it (and no other write under `CORRUPT`), and a corrupted member raises one.
+//! Alarms: a raised alarm is listed until it is disarmed, it stops the writes that it forbids, and a corrupted member raises one.
 //!
 //! Source: etcd's guides to maintenance (space quota) and to data corruption. Alarms go through consensus. `NOSPACE` is judged where a
 //! client has raised it, and `CORRUPT` from when a client has seen it. The check `logs` reports a `CORRUPT` alarm that no fault explains.
