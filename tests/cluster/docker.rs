@@ -125,6 +125,7 @@ async fn a_run_under_faults_passes_and_leaves_nothing() {
 
 /// A container that starts gets the lowest free address. After the first two faults, m1 has a lower address than m2. Then m2 takes it while m1
 /// is disconnected, and m1 takes it back while m2 is shut down. The shop's watches would delay that shutdown, hence `kv`.
+/// The three steps are far apart, because a busy engine takes several seconds to start a container.
 const SWAPPED_ADDRESSES: &str = r#"
 name = "swapped"
 [cluster]
@@ -132,25 +133,25 @@ backend = "docker"
 [load]
 buyers = 10
 workload.kv = {}
-duration = "14s"
+duration = "40s"
 arrivals.closed = { think = "200ms" }
 [[fault]]
 at = "0s"
 inject.kill = { target = "m1", restart_after = "500ms" }
 [[fault]]
 at = "0s"
-inject.kill = { target = "m2", restart_after = "1500ms" }
+inject.kill = { target = "m2", restart_after = "3s" }
 [[fault]]
-at = "4s"
-inject.disconnect = { target = "m1", for = "4s" }
+at = "12s"
+inject.disconnect = { target = "m1", for = "6s" }
 [[fault]]
-at = "4s"
+at = "12s"
 inject.kill = { target = "m2", restart_after = "500ms" }
 [[fault]]
-at = "9s"
-inject.terminate = { target = "m2", restart_after = "4s" }
+at = "26s"
+inject.terminate = { target = "m2", restart_after = "6s" }
 [[fault]]
-at = "10s"
+at = "28s"
 inject.kill = { target = "m1", restart_after = "500ms" }
 "#;
 
@@ -166,6 +167,36 @@ async fn a_member_that_takes_over_an_address_does_not_get_the_requests_for_its_f
     let identities: BTreeSet<_> =
         samples.filter_map(|sample| sample["member"].as_u64().zip(sample["status"]["member_id"].as_u64())).collect();
     assert_eq!(identities.len(), 3, "each member must always report the same id: {identities:?}");
+}
+
+const RESTARTED_OFF_THE_NETWORK: &str = r#"
+name = "restarted"
+[cluster]
+backend = "docker"
+[load]
+buyers = 10
+workload.kv = {}
+duration = "20s"
+arrivals.closed = { think = "200ms" }
+[[fault]]
+at = "1s"
+inject.disconnect = { target = "m1", for = "10s" }
+[[fault]]
+at = "3s"
+inject.kill = { target = "m1", restart_after = "500ms" }
+"#;
+
+#[tokio::test]
+async fn a_member_that_restarts_while_it_is_disconnected_comes_back() {
+    let _docker = engine().await;
+    let directory = tempfile::tempdir().unwrap();
+    let at = |name: &str| directory.path().join(name).display().to_string();
+    fs::write(at("restarted.toml"), RESTARTED_OFF_THE_NETWORK).unwrap();
+    ticketcd(&["run", &at("restarted.toml"), "--seed", "1", "--out", &at("run")]).arg("--etcd").arg(etcd_binary()).run().expect_code(0);
+    let result = read_json(&directory.path().join("run/result.json"));
+    for check in ["recovery", "replicas"] {
+        assert_eq!(find_check(&result, check)["verdict"], "pass", "{check}");
+    }
 }
 
 #[tokio::test]

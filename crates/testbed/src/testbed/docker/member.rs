@@ -98,9 +98,10 @@ impl DockerMember {
     async fn started(&self, lifecycle: &Lifecycle) -> Result<(), EngineError> {
         let inspected = self.inspect().await?;
         let address = self.address(&inspected);
+        let is_connected = self.endpoint(&inspected).is_some();
         let pid = inspected.state.and_then(|state| state.pid).and_then(|pid| u32::try_from(pid).ok()).unwrap_or_default();
-        // One that ended at once has no address: its exit says so.
-        if address.is_none() && pid != 0 {
+        // One that ended at once has no address: its exit says so. One that is disconnected gets its address when it is reconnected.
+        if address.is_none() && pid != 0 && is_connected {
             return Err(EngineError(format!("the container of {} has no address in its network", lifecycle.index.name())));
         }
         lifecycle.started(pid).await;
