@@ -175,6 +175,16 @@ fn an_old_release_is_not_accused_of_being_unavailable() {
     assert_eq!(find_check(&result, "availability")["evidence"]["probes_succeeded"], 10);
 }
 
+/// With the v2 API, etcd 3.5 has neither `/livez` nor `/readyz`.
+#[test]
+fn a_release_with_the_v2_api_is_not_accused_of_being_unavailable() {
+    let directory = tempfile::tempdir().unwrap();
+    let etcd = format!("cluster.etcd={}", newest_of_line(5).path.display());
+    let settings = [&etcd, "cluster.flags=['--enable-v2']", "cluster.members=1", "cluster.check_availability=true", "load.duration=1s"];
+    let result = run(directory.path(), &settings).expect_code(0).json();
+    assert_eq!(find_check(&result, "availability")["evidence"]["probes_succeeded"], 10);
+}
+
 /// A member of 3.4 panics on an entry that it doesn't know.
 #[test]
 fn the_audit_sends_nothing_that_an_old_member_cannot_apply() {

@@ -10,7 +10,7 @@ use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};
 use ticketcd_history::fault::Assessment;
 use ticketcd_history::reader::HistoryReader;
-use ticketcd_history::request::Response;
+use ticketcd_history::request::{Request, Response};
 use ticketcd_history::{MemberIndex, Nanos};
 use ticketcd_testbed::fault::Inject;
 
@@ -50,6 +50,9 @@ const PROGRAM: &str = r#"
 /// What etcd logs first when it starts, and when it gets SIGTERM.
 const START: &str = "Running: ";
 const SHUTDOWN: &str = "received signal; shutting down";
+
+/// etcd's error under the alarm `CORRUPT`.
+const CORRUPT: &str = "corrupt cluster";
 
 /// Makes a test of each line, and one that no fault lacks a line.
 macro_rules! faults {
@@ -118,8 +121,8 @@ faults! {
         from_alarm.any(|write| write.response().is_some() && write.done > run.fault.until)
     };
     corrupt: "" with ["cluster.flags=['--corrupt-check-time=300ms']"] => |run| {
-        let mut from_alarm = run.writes.iter().skip_while(|write| !format!("{:?}", write.outcome).contains("corrupt cluster"));
-        from_alarm.any(|write| write.response().is_some())
+        let mut from_alarm = run.writes.iter().skip_while(|write| !format!("{:?}", write.outcome).contains(CORRUPT));
+        from_alarm.any(|write| write.response().is_some()) && run.other_writes_were_refused_as_corrupt()
     };
 }
 
@@ -208,6 +211,21 @@ impl Run {
 
     fn writes_take(&self, at_least: Nanos) -> bool {
         self.writes_in_fault().iter().all(|write| write.response().is_none() || write.done - write.sent >= at_least)
+    }
+
+    /// The load sends only puts, and etcd refuses each of these in a place of its own.
+    fn other_writes_were_refused_as_corrupt(&self) -> bool {
+        let (mut sent, mut refused) = (HashMap::new(), Vec::new());
+        for event in HistoryReader::open(&self.directory.path().join("run/history.zst")).unwrap() {
+            match event.unwrap() {
+                Event::Invoke(call) if call.member == MemberIndex(1) => drop(sent.insert(call.id, call.request)),
+                Event::Return(end) if format!("{:?}", end.outcome).contains(CORRUPT) => refused.extend(sent.remove(&end.id)),
+                _ => {}
+            }
+        }
+        refused.iter().any(|request| matches!(request, Request::Txn(_)))
+            && refused.iter().any(|request| matches!(request, Request::Delete(_)))
+            && refused.iter().any(|request| matches!(request, Request::LeaseGrant { .. }))
     }
 
     fn m2_is_new(&self) -> bool {
