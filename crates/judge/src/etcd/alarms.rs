@@ -29,7 +29,7 @@ use ticketcd_history::{MemberIndex, Nanos, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: CheckName::Alarms.as_str(),
-    promise: "An alarm stays listed until it is disarmed, no put succeeds while it is raised, and the periodic corruption check notices a corrupted member.",
+    promise: "An alarm stays listed until it is disarmed, no write that it forbids succeeds meanwhile, and the periodic corruption check notices a corrupted member.",
     source: "etcd's guides to maintenance (space quota) and to data corruption",
     kinds: &[&PUT_DESPITE_ALARM, &WRITE_DESPITE_CORRUPTION, &WRONG_ALARMS, &CORRUPTION_UNNOTICED],
     basis: Basis::Audits,
