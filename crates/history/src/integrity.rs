@@ -4,9 +4,9 @@ use std::fs::File;
 use std::io::{self, BufRead as _, BufReader};
 use std::path::Path;
 
+use ring::digest;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
 
 use crate::driver::DriverLoss;
 use crate::frame::{BoundFile, Closing};
@@ -114,15 +114,15 @@ impl BoundFile {
     }
 }
 
-/// SHA-256 of a file.
+/// SHA-256 of a file. Every run hashes its etcd binary, and on a processor without SHA instructions `ring` is much faster than `sha2`.
 pub fn sha256(file: File) -> io::Result<[u8; 32]> {
     let mut file = BufReader::with_capacity(1 << 18, file);
-    let mut hash = Sha256::new();
+    let mut hash = digest::Context::new(&digest::SHA256);
     while !file.fill_buf()?.is_empty() {
         hash.update(file.buffer());
         file.consume(file.buffer().len());
     }
-    Ok(hash.finalize().into())
+    hash.finish().as_ref().try_into().map_err(io::Error::other)
 }
 
 impl Tail {
