@@ -148,6 +148,8 @@ struct Run {
     directory: tempfile::TempDir,
     fault: Assessment,
     writes: Vec<Write>,
+    /// All requests that m2 refused under the alarm `CORRUPT`, including those of the probes.
+    refused_as_corrupt: Vec<Request>,
 }
 
 impl Run {
@@ -170,18 +172,24 @@ impl Run {
         let covered = &read_json(&directory.path().join("run/result.json"))["coverage"]["faults"];
         assert!(covered.as_array().unwrap().contains(&name.into()), "{covered}");
 
-        let (mut sent, mut writes, mut fault) = (HashMap::new(), Vec::new(), None);
+        let (mut sent, mut writes, mut refused_as_corrupt, mut fault) = (HashMap::new(), Vec::new(), Vec::new(), None);
         for event in HistoryReader::open(&directory.path().join("run/history.zst")).unwrap() {
             match event.unwrap() {
-                Event::Invoke(call) if call.member == MemberIndex(1) && call.purpose == Purpose::Put => {
-                    sent.insert(call.id, call.sent);
+                Event::Invoke(call) if call.member == MemberIndex(1) => drop(sent.insert(call.id, call)),
+                Event::Return(end) => {
+                    let Some(call) = sent.remove(&end.id) else { continue };
+                    if format!("{:?}", end.outcome).contains(CORRUPT) {
+                        refused_as_corrupt.push(call.request);
+                    }
+                    if call.purpose == Purpose::Put {
+                        writes.push(Write { sent: call.sent, done: end.done, outcome: end.outcome });
+                    }
                 }
-                Event::Return(end) => writes.extend(sent.remove(&end.id).map(|sent| Write { sent, done: end.done, outcome: end.outcome })),
                 Event::Fault(FaultEvent { fault: 0, stage: FaultStage::Assessed(assessment), .. }) => fault = Some(assessment),
                 _ => {}
             }
         }
-        Self { directory, fault: fault.unwrap(), writes }
+        Self { directory, fault: fault.unwrap(), writes, refused_as_corrupt }
     }
 
     fn read(&self, file: &str) -> String {
@@ -215,14 +223,7 @@ impl Run {
 
     /// The load sends only puts, and etcd refuses each of these in a place of its own.
     fn other_writes_were_refused_as_corrupt(&self) -> bool {
-        let (mut sent, mut refused) = (HashMap::new(), Vec::new());
-        for event in HistoryReader::open(&self.directory.path().join("run/history.zst")).unwrap() {
-            match event.unwrap() {
-                Event::Invoke(call) if call.member == MemberIndex(1) => drop(sent.insert(call.id, call.request)),
-                Event::Return(end) if format!("{:?}", end.outcome).contains(CORRUPT) => refused.extend(sent.remove(&end.id)),
-                _ => {}
-            }
-        }
+        let refused = &self.refused_as_corrupt;
         refused.iter().any(|request| matches!(request, Request::Txn(_)))
             && refused.iter().any(|request| matches!(request, Request::Delete(_)))
             && refused.iter().any(|request| matches!(request, Request::LeaseGrant { .. }))
