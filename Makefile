@@ -147,10 +147,11 @@ $(RELEASE_RUNS):
 release-rehearsal:
 	tools/must-pass $(RELEASES)/runs/rehearsal $(TICKETCD) rehearse --from 3.5 --to 3.7 --seed 1
 
+check: export RUSTC_WORKSPACE_WRAPPER = $(CURDIR)/tools/clippy
 check:
 	$(CARGO) fmt --all --check
-	$(CARGO) clippy --locked --workspace --lib --bins --examples --benches --test '*' --features parquet,ticketcd-fuzz/targets -- -D warnings
-	@# With the same features, and with --examples for those of the tests, this reuses the dependencies that Clippy has checked.
+	$(CARGO) check --locked --workspace --lib --bins --examples --benches --test '*' --features parquet,ticketcd-fuzz/targets
+	@# With the same features, and with --examples for those of the tests, this reuses the packages that Clippy has checked.
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps --lib --examples --features parquet,ticketcd-fuzz/targets
 
 # Whether the Rust code compiles for macOS, on any system; CI does not run it.
