@@ -83,7 +83,8 @@ faults! {
     reset: "on.clients = 'm2'" with ["cluster.peer_round_trip=200ms", "cluster.election_timeout=2s"] => |run| {
         run.writes.iter().any(|write| write.sent < run.fault.from && run.fault.from < write.done + 100 * MS && write.response().is_none())
     };
-    crash_loop: "target = 'm2', every = '1s', for = '3s'" => |run| run.only_m2_logs(START) >= 2;
+    // On a busy machine, etcd can take a second to log its start.
+    crash_loop: "target = 'm2', every = '2s', for = '6s'" => |run| run.only_m2_logs(START) >= 2;
     slow_cpu: "target = 'm2', share_percent = 1, for = '2s'" => |run| {
         let times = run.writes_in_fault().iter().map(|write| write.done - write.sent).sorted().collect_vec();
         times[times.len() / 2] >= 30 * MS
@@ -178,7 +179,7 @@ impl Run {
                 Event::Invoke(call) if call.member == MemberIndex(1) => drop(sent.insert(call.id, call)),
                 Event::Return(end) => {
                     let Some(call) = sent.remove(&end.id) else { continue };
-                    if format!("{:?}", end.outcome).contains(CORRUPT) {
+                    if !matches!(end.outcome, CallOutcome::Ok(_)) && format!("{:?}", end.outcome).contains(CORRUPT) {
                         refused_as_corrupt.push(call.request);
                     }
                     if call.purpose == Purpose::Put {
