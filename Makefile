@@ -147,6 +147,7 @@ $(RELEASE_RUNS):
 release-rehearsal:
 	tools/must-pass $(RELEASES)/runs/rehearsal $(TICKETCD) rehearse --from 3.5 --to 3.7 --seed 1
 
+# The wrapper makes `cargo check` run Clippy, and turns warnings into errors.
 check: export RUSTC_WORKSPACE_WRAPPER = $(CURDIR)/tools/clippy
 check:
 	$(CARGO) fmt --all --check
