@@ -83,7 +83,7 @@ faults! {
     reset: "on.clients = 'm2'" with ["cluster.peer_round_trip=200ms", "cluster.election_timeout=2s"] => |run| {
         run.writes.iter().any(|write| write.sent < run.fault.from && run.fault.from < write.done + 100 * MS && write.response().is_none())
     };
-    // On a busy machine, etcd can take a second to log its start.
+    // Each process must live long enough to log its start, even on a busy machine.
     crash_loop: "target = 'm2', every = '2s', for = '6s'" => |run| run.only_m2_logs(START) >= 2;
     slow_cpu: "target = 'm2', share_percent = 1, for = '2s'" => |run| {
         let times = run.writes_in_fault().iter().map(|write| write.done - write.sent).sorted().collect_vec();
