@@ -8,11 +8,12 @@ use itertools::Itertools as _;
 use serde_json::Value;
 use ticketcd::scenario::types::{Load, Strategy};
 use ticketcd_base::settings::streams::stream;
+use ticketcd_client::gate::{GatedFault, SaleGate};
 use ticketcd_client::record::Sink;
-use ticketcd_history::OrderKey;
-use ticketcd_history::annotation::OrderOutcome;
+use ticketcd_history::annotation::{OrderOutcome, Purpose};
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::Request;
+use ticketcd_history::request::{Request, Txn};
+use ticketcd_history::{Blob, OrderKey};
 use ticketcd_shop::shop::queries::{event_of, revenue_of};
 use ticketcd_shop::shop::{BuyerState, Cancel, Cancelling, Order, PurchaseResult, RetryPolicy, Shop, StrategyContext};
 use tokio::task::JoinSet;
@@ -135,6 +136,33 @@ async fn every_lost_request_and_response_is_settled_by_resending() {
     assert!(unsettled.len() <= 2, "{unsettled:?}");
     assert_eq!(receipts, settled.collect_vec());
     assert_eq!(fixture.bought().await, 120);
+}
+
+/// Two buyers with the same random pauses order from a member that does not respond. If both backed off, the one at the idle
+/// gate would give up first, because it has one timeout fewer to wait for.
+#[tokio::test]
+async fn a_buyer_does_not_back_off_while_claims_wait_for_a_fault() {
+    const SHORT: Duration = Duration::from_millis(200);
+    let (fixture, sink) = (open(&[("pink", 10)]).await, Sink::discarding());
+    assert!(is_sold(&fixture.buy(&sink, order(0, 1, "ann", &[("pink", 1)])).await));
+    fixture.etcd.pause().await;
+    let give_up = async |earlier_timeouts, gate: &Arc<SaleGate>| {
+        let mut caller = fixture.caller_with(&fixture.client, &sink, SHORT);
+        for _ in 0..earlier_timeouts {
+            assert!(caller.call(Purpose::Purchase, &[], Request::Txn(Txn::default())).await.is_timeout());
+        }
+        fixture.shop.buy(&mut caller, &mut memory().in_sale(3_000, Some(Arc::clone(gate))), &order(1, 1, "bob", &[("pink", 1)])).await
+    };
+    let fault = GatedFault { fault: 0, share: "50%".parse().unwrap(), follows: false, hold_max: Duration::from_secs(600) };
+    let [idle, gathering] = [(); 2].map(|()| Arc::new(SaleGate::new([fault], fault.hold_max, true)));
+    idle.open(10);
+    gathering.open(10);
+    let half_of_the_hall_and_one = (0..6).map(|seat| Blob::from(format!("seat {seat}"))).collect_vec();
+    tokio::select! {
+        _ = gathering.admit_claim(&half_of_the_hall_and_one) => panic!("this claim must wait for the fault"),
+        _ = give_up(6, &idle) => panic!("both buyers have backed off, or neither"),
+        bought = give_up(7, &gathering) => assert_eq!((bought.outcome, bought.attempts), (OrderOutcome::Unknown, 5)),
+    }
 }
 
 async fn cancel(fixture: &ShopFixture, shop: &Shop, order: Order) {

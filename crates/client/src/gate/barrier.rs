@@ -25,6 +25,11 @@ impl Barrier {
         self.lifted.is_cancelled()
     }
 
+    /// Waits until it is lifted, without counting as a purchase that is held.
+    pub(super) async fn lifted(&self) {
+        self.lifted.cancelled().await;
+    }
+
     /// Returns the longest time that a purchase has waited here.
     pub(super) fn lift(&self) -> Duration {
         let held = *self.held.get_or_init(|| self.since.get().map(Instant::elapsed).unwrap_or_default());

@@ -7,7 +7,9 @@
 //!
 //! A sale by seat is different: its transactions in flight can claim most of the hall long before they have sold it, and making them
 //! wait would leave the fault nothing to meet. There a fault is triggered by the sales themselves. Only the claims for the last few
-//! seats wait, so that the sale cannot end first. They trigger the fault while most claims are still in flight.
+//! seats wait, so that the sale cannot end first. They trigger the fault while most claims are still in flight. Buyers who
+//! are waiting to resend a claim that timed out come back for it, because those who were stuck behind earlier faults time out together,
+//! and can be half of the crowd.
 //!
 //! A fault may also wait for the recovery from the previous one. A sale that is faster than that recovery is held a little *before* the
 //! fault's point, so that it is running again when it triggers the fault.
@@ -67,6 +69,8 @@ struct Point {
     share: Share,
     /// Lifted when the fault waits for nothing but the sale.
     approach: Barrier,
+    /// Cancelled when the first claim waits for the fault.
+    gathering: CancellationToken,
     reached: CancellationToken,
     /// Lifted when the fault is in place.
     passage: Barrier,
@@ -111,7 +115,7 @@ impl SaleGate {
             if !follows {
                 approach.lift();
             }
-            Point { fault, share, approach, reached: CancellationToken::new(), passage }
+            Point { fault, share, approach, gathering: CancellationToken::new(), reached: CancellationToken::new(), passage }
         };
         let mut points: Vec<Point> = faults.into_iter().map(point).collect();
         points.sort_by_key(|point| point.share);
@@ -201,6 +205,7 @@ impl SaleGate {
                 (tally.waiting_claims, admitted.claim) = (tally.waiting_claims + 1, Some(Claim::Waiting));
                 self.trigger_by_claims(&tally);
             }
+            point.gathering.cancel();
             point.passage.wait_until_held_for(self.gathering_max).await;
             point.reached.cancel();
             point.passage.wait().await;
@@ -208,6 +213,18 @@ impl SaleGate {
             admitted.claim = Some(Claim::Sent);
         }
         admitted
+    }
+
+    /// Returns once claims are waiting for a fault that has not begun, which may never happen.
+    pub async fn gathering(&self) {
+        for point in self.pending_points() {
+            tokio::select! {
+                biased;
+                () = point.passage.lifted() => {}
+                () = point.gathering.cancelled() => return,
+            }
+        }
+        std::future::pending().await
     }
 
     /// Triggers the faults of a sale by seat whose time has come.

@@ -97,6 +97,20 @@ async fn a_fault_at_the_last_seats_waits_for_buyers_who_want_them_unless_there_a
 }
 
 #[tokio::test]
+async fn buyers_are_gathered_only_while_a_claim_waits_for_a_fault() {
+    let sale = opened([fault(0, "10%"), fault(1, "50%")], 6);
+    let (early, late) = (sale.point(0).unwrap(), sale.point(1).unwrap());
+    let mut since_the_start = Box::pin(sale.gathering());
+    assert!(is_done(claim(&sale, 1)).await && !is_done(&mut since_the_start).await);
+    drop(early);
+    assert!(is_done(claim(&sale, 2)).await && is_done(claim(&sale, 3)).await && !is_done(&mut since_the_start).await);
+    assert!(!is_done(claim(&sale, 4)).await);
+    assert!(is_done(since_the_start).await && is_done(sale.gathering()).await);
+    drop(late);
+    assert!(!is_done(sale.gathering()).await);
+}
+
+#[tokio::test]
 async fn a_sale_that_sells_seats_twice_does_not_pass_its_last_fault() {
     let sale = opened([fault(0, "90%")], 10);
     let (last, _in_flight) = (sale.point(0).unwrap(), claim(&sale, 1).await);

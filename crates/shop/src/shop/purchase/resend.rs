@@ -13,7 +13,7 @@ use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Range, Request, Response, ResponseBody, Txn};
 use ticketcd_history::{Blob, Revision};
 use ticketcd_model::records::{Purchase, parse_purchases};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::checkout::{Checkout, TxnOutcome};
 use super::stock::{Seen, raw};
@@ -37,7 +37,7 @@ pub(super) async fn resend(checkout: &mut Checkout<'_>, txn: &Txn) -> Option<Txn
             sleep(pause).await;
         }
         // The end of the load waits for this order, so a buyer who would have to back off then has only one more try.
-        let is_last = !back_off.is_zero() && checkout.cache.load_over.run_until_cancelled(sleep(back_off)).await.is_none();
+        let is_last = !back_off.is_zero() && checkout.cache.load_over.run_until_cancelled(stay_away(checkout, back_off)).await.is_none();
         if checkout.caller.sink().interrupted().is_cancelled() {
             break;
         }
@@ -49,6 +49,15 @@ pub(super) async fn resend(checkout: &mut Checkout<'_>, txn: &Txn) -> Option<Txn
         }
     }
     None
+}
+
+/// Backs off, unless the gate gathers the buyers for a fault. Only a buyer whose request has timed out comes back early, so it still sends
+/// no more than one copy per timeout.
+async fn stay_away(checkout: &Checkout<'_>, back_off: Duration) {
+    match checkout.cache.gate.as_ref().filter(|_| checkout.last_round_trip >= checkout.caller.timeout()) {
+        Some(gate) => drop(timeout(back_off, gate.gathering()).await),
+        None => sleep(back_off).await,
+    }
 }
 
 /// An order among its user's purchases.
