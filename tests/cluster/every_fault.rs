@@ -118,13 +118,17 @@ faults! {
     recover_nospace: "delay = '1s'" with [
         "cluster.flags=['--quota-backend-bytes=4194304']", "load.workload.kv.val_size=20000", "load.workload.kv.key_space_size=2"
     ] => |run| {
-        let mut from_alarm = run.writes.iter().skip_while(|write| !format!("{:?}", write.outcome).contains("database space exceeded"));
+        let mut from_alarm = run.writes.iter().skip_while(|write| !failed_with(&write.outcome, "database space exceeded"));
         from_alarm.any(|write| write.response().is_some() && write.done > run.fault.until)
     };
     corrupt: "" with ["cluster.flags=['--corrupt-check-time=300ms']"] => |run| {
-        let mut from_alarm = run.writes.iter().skip_while(|write| !format!("{:?}", write.outcome).contains(CORRUPT));
+        let mut from_alarm = run.writes.iter().skip_while(|write| !failed_with(&write.outcome, CORRUPT));
         from_alarm.any(|write| write.response().is_some()) && run.other_writes_were_refused_as_corrupt()
     };
+}
+
+fn failed_with(outcome: &CallOutcome, text: &str) -> bool {
+    matches!(outcome, CallOutcome::Refused { message, .. } | CallOutcome::Unknown { message, .. } if message.contains(text))
 }
 
 fn etcd_3_7() -> String {
@@ -179,7 +183,7 @@ impl Run {
                 Event::Invoke(call) if call.member == MemberIndex(1) => drop(sent.insert(call.id, call)),
                 Event::Return(end) => {
                     let Some(call) = sent.remove(&end.id) else { continue };
-                    if !matches!(end.outcome, CallOutcome::Ok(_)) && format!("{:?}", end.outcome).contains(CORRUPT) {
+                    if failed_with(&end.outcome, CORRUPT) {
                         refused_as_corrupt.push(call.request);
                     }
                     if call.purpose == Purpose::Put {
