@@ -147,13 +147,13 @@ $(RELEASE_RUNS):
 release-rehearsal:
 	tools/must-pass $(RELEASES)/runs/rehearsal $(TICKETCD) rehearse --from 3.5 --to 3.7 --seed 1
 
-# The wrapper makes `cargo check` run Clippy, and turns warnings into errors.
-check: export RUSTC_WORKSPACE_WRAPPER = $(CURDIR)/tools/clippy
+# The wrapper runs Clippy and rustdoc. With LINT_COMMAND=build they use the dependencies of the tests' build, which is faster the first time,
+# but then every package is linted again each time.
+LINT_COMMAND ?= check
+check: export RUSTC_WORKSPACE_WRAPPER = $(CURDIR)/tools/lint-crate
 check:
 	$(CARGO) fmt --all --check
-	$(CARGO) check --locked --workspace --lib --bins --examples --benches --test '*' --features parquet,ticketcd-fuzz/targets
-	@# With the same features, and with --examples for those of the tests, this reuses the packages that Clippy has checked.
-	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps --lib --examples --features parquet,ticketcd-fuzz/targets
+	$(CARGO) $(LINT_COMMAND) --locked --workspace --lib --bins --examples --benches --test '*' --features parquet,ticketcd-fuzz/targets
 
 # Whether the Rust code compiles for macOS, on any system; CI does not run it.
 # Nothing is linked or run, so `true` stands in for the C compiler.
