@@ -12,69 +12,69 @@
         <testcase name="divergence" classname="check" time="0.000"/>
         <testcase name="collectors" classname="check" time="0.000"/>
         <testcase name="oversell" classname="check" time="0.000">
-            <failure message="193 tickets were sold, but only 88 exist. More tickets were sold than exist (oversold, found 73 times)." type="violation">
-  oversell · oversold, 73 times, first at 1.277 s
-    At revision 64 (1.277 s), order rmycrcbw7-11-3 of user nadia.young12 bought 1 yellow ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’, bringing sales to 41 of 40.
-    Order rmycrcbw7-11-3 of user nadia.young12 (buyer 11, revision 64) bought 1 and wrote 19 left, computed from the 20 that were left before order rmycrcbw7-8-4 of user paolo.ulrich9 (buyer 8, revision 62), which bought 1. By then 18 were left, so it should have written 17: the later write erased the earlier one.
+            <failure message="184 tickets were sold, but only 88 exist. More tickets were sold than exist (oversold, found 68 times)." type="violation">
+  oversell · oversold, 68 times, first at 1.035 s
+    At revision 64 (1.035 s), order rmyg5ehf9-11-3 of user nadia.young12 bought 1 yellow ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’, bringing sales to 41 of 40.
+    Order rmyg5ehf9-11-3 of user nadia.young12 (buyer 11, revision 64) bought 1 and wrote 19 left, computed from the 20 that were left before order rmyg5ehf9-8-4 of user paolo.ulrich9 (buyer 8, revision 62), which bought 1. By then 17 were left, so it should have written 16: the later write erased the earlier one.
     Including this one, 21 sales of this ticket type had written a wrong stock by then.
     Worst case:
-    At revision 138 (2.680 s), order rmycrcbw7-12-4 of user paolo.ivanov13 bought 2 pink tickets of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’, bringing sales to 118 of 48.
-    Order rmycrcbw7-17-7 of user bruno.gallo38 (buyer 17, revision 135) and order rmycrcbw7-9-10 of user grace.silva10 (buyer 9, revision 136) both saw 5 left: the first bought 1, the second bought 2 and wrote 3 left. By then 4 were left, so it should have written 2: the later write erased the earlier one.
-    Including this one, 52 sales of this ticket type had written a wrong stock by then.
+    At revision 133 (2.157 s), order rmyg5ehf9-17-6 of user bruno.gallo38 bought 1 pink ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’, bringing sales to 106 of 48.
+    Order rmyg5ehf9-2-7 of user marco.esposito23 (buyer 2, revision 129) and order rmyg5ehf9-9-7 of user hedy.esposito30 (buyer 9, revision 132) both saw 2 left: the first bought 1, the second bought 1 and wrote 1 left. By then 1 was left, so it should have written 0: the later write erased the earlier one.
+    Including this one, 39 sales of this ticket type had written a wrong stock by then.
 </failure>
         </testcase>
         <testcase name="conservation" classname="check" time="0.000">
-            <failure message="An event&apos;s counter differs from the sum of its tickets (event_counter, found 46 times). A write based on an outdated stock count overwrote another write (lost_update, found 86 times)." type="violation">
-  conservation · event counter, 46 times, first at 0.700 s
-    At revision 6 (0.700 s), the counter of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ is 87, but its tickets have 86 left.
-    Order rmycrcbw7-1-1 of user alan.weber2 wrote that revision: it bought 1 yellow.
+            <failure message="The stock is wrong: one sale overwrote another 76 times. An event&apos;s counter differs from the sum of its tickets (event_counter, found 48 times). A write based on an outdated stock count overwrote another write (lost_update, found 76 times)." type="violation">
+  conservation · event counter, 48 times, first at 0.453 s
+    At revision 6 (0.453 s), the counter of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ is 87, but its tickets have 86 left.
+    Order rmyg5ehf9-1-1 of user alan.weber2 wrote that revision: it bought 1 yellow.
     After this write, the event&apos;s counter no longer matched the sum of its tickets. The table shows the counter of ‘The wandering station’.
 
          time  buyer  action  event counter
-      0.700 s  1      buys 1  87             should be 86
+      0.453 s  1      buys 1  87             should be 86
     Worst case:
-    At revision 105 (1.734 s), the counter of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ is 48, but its tickets have 22 left.
-    Order rmycrcbw7-13-4 of user anna.bianchi14 wrote that revision: it bought 1 yellow.
+    At revision 118 (1.661 s), the counter of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ is 38, but its tickets have 12 left.
+    Order rmyg5ehf9-10-7 of user paolo.allen31 wrote that revision: it bought 1 yellow.
     After this write, the event&apos;s counter no longer matched the sum of its tickets. The table shows the counter of ‘The wandering station’.
 
          time  buyer  action  event counter
-      1.734 s  13     buys 1  48             should be 22
+      1.661 s  10     buys 1  38             should be 12
 
-  conservation · lost update, 86 times, first at 0.707 s
-    At revision 7 (0.707 s), the pink ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ has 46 left and 3 sold: 49 instead of 48.
-    Order rmycrcbw7-2-1 of user frances.ulrich3 (buyer 2, revision 5) and order rmycrcbw7-5-1 of user sofia.jensen6 (buyer 5, revision 7) both saw 48 left: the first bought 1, the second bought 2 and wrote 46 left. By then 47 were left, so it should have written 45: the later write erased the earlier one.
+  conservation · lost update, 76 times, first at 0.458 s
+    At revision 7 (0.458 s), the pink ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ has 46 left and 3 sold: 49 instead of 48.
+    Order rmyg5ehf9-2-1 of user frances.ulrich3 (buyer 2, revision 5) and order rmyg5ehf9-5-1 of user sofia.jensen6 (buyer 5, revision 7) both saw 48 left: the first bought 1, the second bought 2 and wrote 46 left. By then 47 were left, so it should have written 45: the later write erased the earlier one.
     Two buyers read the same stock, and the later write overwrote the earlier one. The table shows the pink tickets of ‘The wandering station’.
 
          time  buyer  action             stock in etcd
-      0.670 s  2      reads 48           48
-      0.682 s  5      reads 48           48
-      0.698 s  2      buys 1, writes 47  47
-      0.707 s  5      buys 2, writes 46  46             should be 45
+      0.421 s  2      reads 48           48
+      0.433 s  5      reads 48           48
+      0.448 s  2      buys 1, writes 47  47
+      0.458 s  5      buys 2, writes 46  46             should be 45
     Worst case:
-    At revision 91 (1.604 s), the yellow ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ has 7 left and 63 sold: 70 instead of 40; before it, the sum was 67.
-    Order rmycrcbw7-4-8 of user ivan.ricci25 (buyer 4, revision 91) bought 1 and wrote 7 left, computed from the 8 that were left before order rmycrcbw7-8-8 of user grace.young29 (buyer 8, revision 88), which bought 2. By then 5 were left, so it should have written 4: the later write erased the earlier one.
-    Including this one, 28 sales of this ticket type had written a wrong stock by then.
+    At revision 99 (1.402 s), the yellow ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 ‘The wandering station’ has 6 left and 66 sold: 72 instead of 40; before it, the sum was 68.
+    Order rmyg5ehf9-10-5 of user paolo.allen31 (buyer 10, revision 99) bought 1 and wrote 6 left, computed from the 7 that were left before order rmyg5ehf9-11-4 of user nadia.young12 (buyer 11, revision 98), which bought 2. By then 3 were left, so it should have written 2: the later write erased the earlier one.
+    Including this one, 31 sales of this ticket type had written a wrong stock by then.
     The stock changed after a buyer had read it, and the buyer&apos;s write overwrote that change. The table shows the yellow tickets of ‘The wandering station’.
 
          time  buyer  action            stock in etcd
-      1.570 s  4      reads 8           8
-      1.579 s  8      buys 2, writes 5  5
-      1.604 s  4      buys 1, writes 7  7              should be 4
+      1.371 s  10     reads 7           7
+      1.395 s  11     buys 2, writes 3  3
+      1.402 s  10     buys 1, writes 6  6              should be 2
 </failure>
         </testcase>
         <testcase name="revenue" classname="check" time="0.000">
-            <failure message="Revenue is off by 5,512.50. The stock counters and the purchase records show different revenue (counters_differ_from_records, found once)." type="violation">
-  revenue · counters differ from records, once at 4.661 s
-    At revision 141 (4.661 s), the revenue of event:6553d0f4-fcc5-4643-b92d-98960898de40 is 5176.80 by the ticket counters and 10689.30 by the purchase records.
-    By the purchase records, it is 5512.50 higher than by the ticket counters.
+            <failure message="Revenue is off by 5,353.20. The stock counters and the purchase records show different revenue (counters_differ_from_records, found once)." type="violation">
+  revenue · counters differ from records, once at 4.407 s
+    At revision 136 (4.407 s), the revenue of event:6553d0f4-fcc5-4643-b92d-98960898de40 is 5176.80 by the ticket counters and 10530.00 by the purchase records.
+    By the purchase records, it is 5353.20 higher than by the ticket counters.
 </failure>
         </testcase>
         <testcase name="ledger" classname="check" time="0.000"/>
         <testcase name="refusal" classname="check" time="0.000"/>
         <testcase name="answers" classname="check" time="0.000">
-            <failure message="The buyers were promised more tickets than exist (confirmed_beyond_stock, found 73 times)." type="violation">
-  answers · confirmed beyond stock, 73 times, first at 1.279 s
-    At 1.279 s, order rmycrcbw7-11-3 for tickets (1 yellow) to event 6553d0f4-fcc5-4643-b92d-98960898de40 was confirmed, which brought the confirmed yellow tickets to 41 of 40.
+            <failure message="68 orders were confirmed beyond the stock. The buyers were promised more tickets than exist (confirmed_beyond_stock, found 68 times)." type="violation">
+  answers · confirmed beyond stock, 68 times, first at 1.035 s
+    At 1.035 s, order rmyg5ehf9-11-3 for 1 yellow ticket of event 6553d0f4-fcc5-4643-b92d-98960898de40 was confirmed, which brought the confirmed yellow tickets to 41 of 40.
 </failure>
         </testcase>
         <testcase name="indexes" classname="check" time="0.000"/>
