@@ -147,8 +147,8 @@ $(RELEASE_RUNS):
 release-rehearsal:
 	tools/must-pass $(RELEASES)/runs/rehearsal $(TICKETCD) rehearse --from 3.5 --to 3.7 --seed 1
 
-# The wrapper runs Clippy and rustdoc. With LINT_COMMAND=build they use the dependencies of the tests' build, which is faster the first time,
-# but then every package is linted again each time.
+# The wrapper runs Clippy and rustdoc. If the tests are already built, LINT_COMMAND=build saves checking their dependencies,
+# but each of our packages is then linted again every time.
 LINT_COMMAND ?= check
 check: export RUSTC_WORKSPACE_WRAPPER = $(CURDIR)/tools/lint-crate
 check:
