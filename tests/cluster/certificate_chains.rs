@@ -36,6 +36,9 @@ impl Server {
         all.extend(flags.iter().map(|&flag| flag.to_owned()));
         let (member, endpoint) = serve("https", &all).await;
         let port = endpoint.to_string().rsplit(':').next().unwrap().to_owned();
+        // etcd also reads the file when it begins to serve TLS, which may be after its other socket responds. It exits if it finds the
+        // file half replaced.
+        etcdctl(&format!("https://localhost:{port}"), &fixture("rsa/ca.pem")).unwrap();
         Self { _member: member, directory, port }
     }
 
