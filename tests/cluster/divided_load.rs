@@ -31,6 +31,10 @@ const LOAD: [&str; 7] = [
 
 const PAGE_BYTES_MAX: u64 = 1 << 20;
 
+/// A number of watches counts once it has lasted for this many pages. A watch can only be cancelled after etcd has sent its ID, so a
+/// member that has stalled has more of them for a moment.
+const PAGES_FOR_WATCHES: usize = 3;
+
 struct Seen {
     /// The highest value of each metric.
     peaks: BTreeMap<&'static str, f64>,
@@ -50,12 +54,17 @@ async fn seen_by_etcd(workload: &[&str], drivers: &[&str]) -> Seen {
 
     let mut seen = Seen { peaks: [DESCRIPTORS, KEYS, LEASES, PUTS, WATCHES].map(|name| (name, 0.0)).into(), lasted: Duration::ZERO };
     let (began, mut connected) = (Instant::now(), None);
+    let mut watches = Vec::new();
     while run.try_wait().unwrap().is_none() {
         assert!(began.elapsed() < Duration::from_secs(180), "the run does not end");
         let page = page::get(&endpoint, &Security::default(), "/metrics", PAGE_BYTES_MAX).await.unwrap_or_default();
         let puts_before = seen.peaks[PUTS];
         for (name, value) in page.lines().filter_map(|line| line.split_once(' ')) {
-            seen.peaks.get_mut(name).into_iter().for_each(|peak| *peak = peak.max(value.parse().unwrap()));
+            if name == WATCHES {
+                watches.push(value.parse::<i32>().unwrap());
+            } else if let Some(peak) = seen.peaks.get_mut(name) {
+                *peak = peak.max(value.parse().unwrap());
+            }
         }
         if seen.peaks[DESCRIPTORS] >= CONNECTIONS && seen.peaks[PUTS] > puts_before {
             seen.lasted = connected.get_or_insert_with(Instant::now).elapsed();
@@ -63,6 +72,8 @@ async fn seen_by_etcd(workload: &[&str], drivers: &[&str]) -> Seen {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     run.finish().expect_code(0);
+    let lasting = watches.windows(PAGES_FOR_WATCHES).filter_map(|pages| pages.iter().min()).max();
+    seen.peaks.insert(WATCHES, (*lasting.unwrap()).into());
     seen
 }
 
