@@ -5,7 +5,7 @@ mod protobuf;
 mod server;
 
 use std::process::Stdio;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ticketcd_base::printable::is_hidden;
 use tokio::task::JoinSet;
@@ -91,8 +91,20 @@ fn expected(wrong: Wrong, command: &[&str]) -> (i32, &'static str) {
     }
 }
 
+/// Returns when this process has stood still for most of a request's timeout. A host can pause a virtual machine for over a second.
+async fn stall() {
+    loop {
+        let began = Instant::now();
+        tokio::time::sleep(Duration::from_millis(10)).await;
+        if began.elapsed() > Duration::from_millis(300) {
+            return;
+        }
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_command_ends_in_time_whatever_the_response() {
+    let stall = tokio::spawn(stall());
     let cases = std::iter::once(Wrong::Nothing).chain(EVERY).flat_map(|wrong| COMMANDS.map(|command| (wrong, command)));
     let mut running = JoinSet::new();
     let mut unexpected = Vec::new();
@@ -113,7 +125,9 @@ async fn every_command_ends_in_time_whatever_the_response() {
     while let Some(ended) = running.join_next().await {
         unexpected.extend(ended.unwrap());
     }
-    assert!(unexpected.is_empty(), "{}", unexpected.join("\n"));
+    let is_timeout = |case: &String| case.contains("Timeout: no response within") || case.contains("ticketcd: the command did not end");
+    let blames_machine = stall.is_finished() && unexpected.iter().all(is_timeout);
+    assert!(unexpected.is_empty(), "{}{}", if blames_machine { "ENVIRONMENT " } else { "" }, unexpected.join("\n"));
 }
 
 /// One endpoint of each of two clusters: writes would go to both.
