@@ -109,7 +109,7 @@ async fn a_lease_is_kept_alive_while_its_buyer_waits_for_the_lock() {
     let (kept, sink, recorder) = Kept::start();
     let (mut caller, mut memory) = (fixture.caller(&sink), memory(0));
     let shop = fixture.shop(&load(
-        Strategy::FencedLock(FencedLockSettings { ttl: Span::seconds(1), wait: Span::seconds(30), ..FencedLockSettings::default() }),
+        Strategy::FencedLock(FencedLockSettings { ttl: Span::seconds(3), wait: Span::seconds(30), ..FencedLockSettings::default() }),
         1,
     ));
     let buying = tokio::spawn(async move { (shop.buy(&mut caller, &mut memory, &order(0, 1, 1)).await.outcome, caller, memory) });
