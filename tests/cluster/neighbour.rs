@@ -3,23 +3,27 @@
 
 use std::path::PathBuf;
 use std::process::Stdio;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use etcd_client::{AlarmAction, AlarmType, Client, EventType, GetOptions, PutOptions, WatchStream};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
-use ticketcd_client::etcd::Security;
 use ticketcd_client::etcd::maintainer::{DefragmentationSkipped, defragment_alone};
+use ticketcd_client::etcd::{Endpoint, Security};
 use ticketcd_client::record::{Guest, Sink};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_load::table::Workload;
+use tokio::io::{AsyncBufReadExt, BufReader, copy_bidirectional};
+use tokio::net::{UnixListener, UnixStream};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::member::Member;
-use crate::support::{Output, Running, Ticketcd, eventually, read_json, ticketcd, ticketcd_via};
+use crate::support::{Output, Running, Ticketcd, etcd_binary, eventually, read_json, ticketcd, ticketcd_via};
 
 const QUOTA: i64 = 16 << 20;
 /// etcd looks for expired leases twice a second, and the machine may be busy. An unlimited load of leases causes several times this.
@@ -43,7 +47,11 @@ struct Neighbourhood {
 
 impl Neighbourhood {
     async fn start() -> Self {
-        let member = Member::start(&[&format!("--quota-backend-bytes={QUOTA}")]).await;
+        Self::start_binary(etcd_binary()).await
+    }
+
+    async fn start_binary(etcd: PathBuf) -> Self {
+        let member = Member::start_binary(etcd, &[&format!("--quota-backend-bytes={QUOTA}")]).await;
         let mut client = ticketcd_client::etcd::client::open(&member.endpoint(), &Security::default()).await.unwrap();
         let session = client.lease_grant(3_600, None).await.unwrap().id();
         let over = CancellationToken::new();
@@ -98,6 +106,39 @@ impl Neighbourhood {
 
     async fn database_bytes(&self) -> i64 {
         self.client.clone().status().await.unwrap().db_size()
+    }
+
+    /// Writes until the database has 88% of the quota.
+    async fn fill(&mut self) {
+        for _ in 0..1_000 {
+            if self.database_bytes().await > QUOTA / 100 * 88 {
+                break;
+            }
+            self.client.put("/app/large", vec![0; 64 << 10], None).await.unwrap();
+            // The size includes a write only after the next commit, which `HashKV` forces.
+            self.client.hash_kv(0).await.unwrap();
+        }
+    }
+
+    /// Another address of the member, at which its metrics come once, after two seconds, and never again.
+    fn with_failing_metrics(&self) -> Endpoint {
+        let (path, member) = (self.member.directory().join("front:1"), self.member.directory().join("client:1"));
+        let (listener, was_asked) = (UnixListener::bind(&path).unwrap(), Arc::new(AtomicBool::new(false)));
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                let (mut stream, member, was_asked) = (BufReader::new(stream), member.clone(), Arc::clone(&was_asked));
+                tokio::spawn(async move {
+                    if stream.fill_buf().await?.starts_with(b"GET /metrics") {
+                        if was_asked.swap(true, Ordering::Relaxed) {
+                            return Ok(());
+                        }
+                        tokio::time::sleep(Duration::from_secs(2)).await;
+                    }
+                    copy_bidirectional(&mut stream, &mut UnixStream::connect(member).await?).await.map(drop)
+                });
+            }
+        });
+        Endpoint::Unix(path)
     }
 
     /// Ends the neighbour, and checks that it was not harmed. Returns the keys and the leases that are not the neighbour's.
@@ -313,14 +354,7 @@ async fn kept_keys_are_reported_and_stay_until_there_is_room_to_remove_them() {
     output.expect_code(0).expect_unwrapped("Left 2,001 keys in the cluster, as you asked.");
 
     // Removing all of them would take more than 2 MiB.
-    for _ in 0..1_000 {
-        if cluster.database_bytes().await > QUOTA / 100 * 88 {
-            break;
-        }
-        cluster.client.put("/app/large", vec![0; 64 << 10], None).await.unwrap();
-        // The size includes a write only after the next commit, which `HashKV` forces.
-        cluster.client.hash_kv(0).await.unwrap();
-    }
+    cluster.fill().await;
     cluster.follow_advice(&output).await.expect_code(6).expect_unwrapped("further deletions could raise the NOSPACE alarm");
     assert!((1..2_001).contains(&cluster.keys_of_runs().await));
     cluster.command(&["dataset", "load", "--prefix", "shop/"]).run_async().await.expect_code(64).expect_unwrapped("has room for only");
@@ -331,6 +365,20 @@ async fn kept_keys_are_reported_and_stay_until_there_is_room_to_remove_them() {
     eventually("the compaction frees space", async || cluster.client.clone().status().await.unwrap().raft_used_db_size() < QUOTA / 2).await;
     cluster.follow_advice(&output).await.expect_code(0);
     assert_eq!(cluster.remains().await, (0, 0));
+}
+
+/// Before etcd 3.6, only the metrics have the quota.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_clean_up_keeps_to_the_quota_when_the_metrics_are_slow_and_then_fail() {
+    let mut cluster = Neighbourhood::start_binary(ticketcd_testbed::release::resolve(Some("3.5.1")).unwrap().path).await;
+    for number in 0..2_000 {
+        cluster.client.put(format!("ticketcd/{number:01000}"), "", None).await.unwrap();
+    }
+    cluster.fill().await;
+    let clean = ticketcd(&["dataset", "clean", "--endpoints", &cluster.with_failing_metrics().to_string()]);
+    let output = cluster.at_home(clean).run_within(PATIENCE).await;
+    output.expect_code(6).expect_unwrapped("further deletions could raise the NOSPACE alarm");
+    assert!((1..2_000).contains(&cluster.remains().await.0));
 }
 
 #[tokio::test]

@@ -28,8 +28,11 @@ impl Guard {
         self.generator.lock().take();
 
         let settings = setup.prepared.external();
+        let named_quota = settings.and_then(|settings| settings.quota_bytes());
+        // What the members reported before the run still holds if they fail to report it now.
+        let quota = self.members.iter().filter_map(|member| member.quota_bytes).chain(named_quota).min();
         let target = target(clients, Sink::discarding(), CancellationToken::new());
-        let mut clean_up = CleanUp::new(&self.keys, &target, settings.and_then(|settings| settings.quota_bytes()));
+        let mut clean_up = CleanUp::new(&self.keys, &target, quota);
         let has_leases = self.load.leases != Leases::NONE && self.has_leases;
         let removes_keys = setup.prepared.removes_keys();
         let outcome = match (removes_keys, has_leases) {

@@ -153,7 +153,7 @@ impl Brake {
     async fn read_free_pages(&mut self) {
         let mut reusable = Vec::new();
         for client in &self.clients {
-            reusable.push(Usage::read(client, None).await.map_or(0, |usage| usage.room_below(0)));
+            reusable.push(Usage::read_size(client).await.map_or(0, |usage| usage.room_below(0)));
         }
         self.reusable_bytes = reusable.into_iter().min().unwrap_or(0);
     }

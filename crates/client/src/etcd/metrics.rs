@@ -69,7 +69,12 @@ async fn read_on(member: MemberIndex, source: Source, sink: Sink) {
 
 /// A member's current metrics; none when it does not respond in time.
 pub async fn read(endpoint: &Endpoint, security: &Security) -> Option<MemberMetrics> {
-    let page = timeout(TIMEOUT, page::get(endpoint, security, "/metrics", PAGE_BYTES_MAX)).await.ok()?.ok()?;
+    read_within(TIMEOUT, endpoint, security).await
+}
+
+/// Like [`read`], for a caller that can wait longer than for one sample.
+pub(super) async fn read_within(patience: Duration, endpoint: &Endpoint, security: &Security) -> Option<MemberMetrics> {
+    let page = timeout(patience, page::get(endpoint, security, "/metrics", PAGE_BYTES_MAX)).await.ok()?.ok()?;
     parse(&page)
 }
 

@@ -57,9 +57,25 @@ impl PublicStatus {
             return bytes;
         }
         let metrics = metrics::read(endpoint, security).await;
-        let bytes = metrics.map_or([0; 2], |metrics| [metrics.database_bytes, metrics.database_in_use_bytes]);
-        let bytes = bytes.map(|bytes| i64::try_from(bytes).unwrap_or_default());
-        *self.size.lock() = Some((Instant::now(), bytes));
+        let bytes = metrics.map(|metrics| [metrics.database_bytes, metrics.database_in_use_bytes]);
+        let bytes = bytes.map(|bytes| bytes.map(|bytes| i64::try_from(bytes).unwrap_or_default()));
+        let mut size = self.size.lock();
+        // A database that seemed empty after a failed request would give the load the whole quota.
+        let bytes = bytes.or(size.map(|(_, earlier)| earlier)).unwrap_or_default();
+        *size = Some((Instant::now(), bytes));
         bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_failed_request_keeps_the_last_size() {
+        let long_ago = Instant::now().checked_sub(SIZE_AGE_MAX * 2).unwrap();
+        let status = PublicStatus { size: Mutex::new(Some((long_ago, [900, 800]))), ..PublicStatus::default() };
+        let nowhere = Endpoint::Unix("/nonexistent/client:1".into());
+        assert_eq!(status.database_bytes(&nowhere, &Security::default()).await, [900, 800]);
     }
 }

@@ -30,6 +30,8 @@ const NOTICEABLE_BYTES: u64 = 64 << 10;
 /// How long [`Room`] relies on one reading of the sizes. Other clients write too.
 const READING_AGE_MAX: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a member that responds may take for its metrics. Without them a small quota would be taken for the default one.
+const METRICS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The size of a member's database at which it rejects writes, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,7 +73,8 @@ pub fn size_lag(status: &MemberStatus) -> Duration {
 
 /// The quota in a member's metrics. Before etcd 3.6, the status does not contain it.
 pub async fn from_metrics(client: &Client) -> Option<u64> {
-    metrics::read(client.endpoint(), client.security()).await.map(|metrics| metrics.quota_bytes).filter(|quota| *quota > 0)
+    let metrics = metrics::read_within(METRICS_TIMEOUT, client.endpoint(), client.security()).await?;
+    Some(metrics.quota_bytes).filter(|quota| *quota > 0)
 }
 
 /// A member has no room for further writes or deletions.
@@ -124,8 +127,11 @@ impl Room {
         if self.read_at.is_some() && self.left.is_some() {
             sleep(COMMIT_LAG).await;
         }
-        let named_quota = self.named_quota;
-        let readings = ask_all(&self.clients, |_, client| async move { Usage::read(&client, named_quota).await }).await;
+        let read = |member, client: Client| {
+            let (named, reported) = (self.named_quota, self.accounts.get(&member).and_then(|account| account.usage.reported_quota));
+            async move { Usage::read_knowing(&client, named, reported).await }
+        };
+        let readings = ask_all(&self.clients, read).await;
         let update = |(member, usage): (MemberIndex, Option<Usage>)| {
             let usage = usage?;
             let account = self.accounts.entry(member).or_insert_with(|| Account::new(usage));
@@ -187,12 +193,31 @@ pub struct Usage {
     /// The part of the database that a compaction has freed. etcd reuses it before the file grows.
     free_bytes: u64,
     pub quota: Option<Quota>,
+    reported_quota: Option<u64>,
     has_alarm: bool,
 }
 
 impl Usage {
     /// `None` if the member does not report its size.
     pub async fn read(client: &Client, named_quota: Option<u64>) -> Option<Self> {
+        Self::read_knowing(client, named_quota, None).await
+    }
+
+    /// A quota that the member has reported is not asked for again: if that failed, the default would take its place.
+    async fn read_knowing(client: &Client, named_quota: Option<u64>, mut reported_quota: Option<u64>) -> Option<Self> {
+        let size = Self::read_size(client).await?;
+        if reported_quota.is_none() {
+            reported_quota = match client.server(TIMEOUT).await.ok().and_then(|server| server.quota_bytes) {
+                Some(quota) => Some(quota),
+                None => from_metrics(client).await,
+            };
+        }
+        let quota = Quota::of(reported_quota.into_iter().chain(named_quota).min(), size.database_bytes);
+        Some(Self { quota, reported_quota, ..size })
+    }
+
+    /// Like [`Self::read`], but without the quota, which can take longer.
+    pub async fn read_size(client: &Client) -> Option<Self> {
         let (database_bytes, in_use_bytes, has_alarm) = match client.call(&Request::Maintenance(MaintenanceRequest::Status), TIMEOUT).await
         {
             CallOutcome::Ok(Response { body: ResponseBody::Maintenance(MaintenanceResponse::Status(status)), .. }) => {
@@ -200,17 +225,16 @@ impl Usage {
                 (status.database_bytes.unsigned_abs(), status.database_in_use_bytes.unsigned_abs(), has_alarm)
             }
             // Some releases show their status only to `root`.
-            _ => metrics::read(client.endpoint(), client.security())
-                .await
-                .map(|page| (page.database_bytes, page.database_in_use_bytes, false))?,
+            outcome => {
+                let page = match outcome {
+                    CallOutcome::Refused { .. } => metrics::read_within(METRICS_TIMEOUT, client.endpoint(), client.security()).await?,
+                    _ => metrics::read(client.endpoint(), client.security()).await?,
+                };
+                (page.database_bytes, page.database_in_use_bytes, false)
+            }
         };
-        let reported = match client.server(TIMEOUT).await.ok().and_then(|server| server.quota_bytes) {
-            Some(quota) => Some(quota),
-            None => from_metrics(client).await,
-        };
-        let quota = Quota::of(reported.into_iter().chain(named_quota).min(), database_bytes);
         let free_bytes = if in_use_bytes == 0 { 0 } else { database_bytes.saturating_sub(in_use_bytes) };
-        Some(Self { database_bytes, free_bytes, quota, has_alarm })
+        Some(Self { database_bytes, free_bytes, quota: None, reported_quota: None, has_alarm })
     }
 
     fn is_full(&self) -> bool {
@@ -233,7 +257,8 @@ mod tests {
 
     #[test]
     fn room_is_not_handed_out_again_before_the_size_includes_it() {
-        let usage = |database_bytes| Usage { database_bytes, free_bytes: 0, quota: Some(Quota(1_000)), has_alarm: false };
+        let usage =
+            |database_bytes| Usage { database_bytes, free_bytes: 0, quota: Some(Quota(1_000)), reported_quota: None, has_alarm: false };
         let mut account = Account::new(usage(500));
         let rooms = [(500, 150), (500, 150), (600, 300), (700, 300), (800, 450)].map(|(size, taken)| {
             account.update(usage(size), taken);
