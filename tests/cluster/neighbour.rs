@@ -12,6 +12,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 use ticketcd_client::etcd::maintainer::{DefragmentationSkipped, defragment_alone};
+use ticketcd_client::etcd::quota::Room;
 use ticketcd_client::etcd::{Endpoint, Security};
 use ticketcd_client::record::{Guest, Sink};
 use ticketcd_history::MemberIndex;
@@ -379,6 +380,17 @@ async fn a_clean_up_keeps_to_the_quota_when_the_metrics_are_slow_and_then_fail()
     let output = cluster.at_home(clean).run_within(PATIENCE).await;
     output.expect_code(6).expect_unwrapped("further deletions could raise the NOSPACE alarm");
     assert!((1..2_000).contains(&cluster.remains().await.0));
+}
+
+/// The member will apply the deletions when it is back, and the alarm of one member stops the writes of all.
+#[tokio::test]
+async fn a_member_that_is_down_keeps_limiting_the_clean_up() {
+    let (mut small, large) = (Member::start(&[&format!("--quota-backend-bytes={QUOTA}")]).await, Member::start(&[]).await);
+    let mut room = Room::new(&[small.client().await, large.client().await], None);
+    let mebibytes = [1 << 20; 10];
+    assert_eq!(room.take(&mebibytes).await, Ok(10));
+    small.kill();
+    assert_eq!(room.take(&mebibytes).await, Ok(5), "95% of 16 MiB are 15.2");
 }
 
 #[tokio::test]

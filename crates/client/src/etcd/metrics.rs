@@ -21,7 +21,7 @@ const PERIOD: Duration = Duration::from_secs(1);
 const PERIOD_MAX: Duration = Duration::from_secs(2);
 
 /// Timeout of a request. A paused member must not delay the next sample.
-const TIMEOUT: Duration = Duration::from_millis(900);
+pub(super) const TIMEOUT: Duration = Duration::from_millis(900);
 
 /// The page of a busy member has some 200 KiB.
 const PAGE_BYTES_MAX: u64 = 4 << 20;

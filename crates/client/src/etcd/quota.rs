@@ -131,21 +131,16 @@ impl Room {
             let (named, reported) = (self.named_quota, self.accounts.get(&member).and_then(|account| account.usage.reported_quota));
             async move { Usage::read_knowing(&client, named, reported).await }
         };
-        let readings = ask_all(&self.clients, read).await;
-        let update = |(member, usage): (MemberIndex, Option<Usage>)| {
-            let usage = usage?;
-            let account = self.accounts.entry(member).or_insert_with(|| Account::new(usage));
-            account.update(usage, self.taken);
-            Some(*account)
-        };
-        let readings: Vec<Account> = readings.into_iter().filter_map(update).collect();
+        let mut is_full = false;
+        for (member, usage) in ask_all(&self.clients, read).await {
+            let Some(usage) = usage else { continue };
+            self.accounts.entry(member).or_insert_with(|| Account::new(usage)).update(usage, self.taken);
+            is_full |= usage.is_full();
+        }
         self.read_at = Some(Instant::now());
         // Deleting keys is the first step of the recovery from a full database, and can do no further harm.
-        if readings.iter().any(|account| account.usage.is_full()) {
-            self.left = None;
-        } else if !readings.is_empty() {
-            self.left = readings.iter().filter_map(Account::room).min_by_key(|(left, _)| *left);
-        }
+        let rooms = self.accounts.values().filter_map(|account| account.room(self.taken));
+        self.left = rooms.min_by_key(|(left, _)| *left).filter(|_| !is_full);
     }
 }
 
@@ -180,9 +175,11 @@ impl Account {
         self.uncommitted >= NOTICEABLE_BYTES && self.committed_at.elapsed() <= COMMIT_INTERVAL_MAX
     }
 
-    fn room(&self) -> Option<(u64, NearQuota)> {
+    /// A member that has missed a reading still has to apply everything that was `taken` since its last one.
+    fn room(&self, taken: u64) -> Option<(u64, NearQuota)> {
         let (quota, database_bytes) = (self.usage.quota?, self.usage.database_bytes);
-        Some((self.usage.room_below(quota.hard_max()).saturating_sub(self.uncommitted), NearQuota { database_bytes, quota }))
+        let unseen = self.uncommitted + (taken - self.taken);
+        Some((self.usage.room_below(quota.hard_max()).saturating_sub(unseen), NearQuota { database_bytes, quota }))
     }
 }
 
@@ -226,10 +223,8 @@ impl Usage {
             }
             // Some releases show their status only to `root`.
             outcome => {
-                let page = match outcome {
-                    CallOutcome::Refused { .. } => metrics::read_within(METRICS_TIMEOUT, client.endpoint(), client.security()).await?,
-                    _ => metrics::read(client.endpoint(), client.security()).await?,
-                };
+                let patience = if matches!(outcome, CallOutcome::Refused { .. }) { METRICS_TIMEOUT } else { metrics::TIMEOUT };
+                let page = metrics::read_within(patience, client.endpoint(), client.security()).await?;
                 (page.database_bytes, page.database_in_use_bytes, false)
             }
         };
@@ -262,7 +257,7 @@ mod tests {
         let mut account = Account::new(usage(500));
         let rooms = [(500, 150), (500, 150), (600, 300), (700, 300), (800, 450)].map(|(size, taken)| {
             account.update(usage(size), taken);
-            account.room().unwrap().0
+            account.room(taken).unwrap().0
         });
         assert_eq!(rooms, [300, 300, 200, 250, 150]);
     }
