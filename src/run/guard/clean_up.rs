@@ -27,10 +27,8 @@ impl Guard {
         // The generator holds the record open, and keeps drivers alive.
         self.generator.lock().take();
 
-        let settings = setup.prepared.external();
-        let named_quota = settings.and_then(|settings| settings.quota_bytes());
-        // What the members reported before the run still holds if they fail to report it now.
-        let quota = self.members.iter().filter_map(|member| member.quota_bytes).chain(named_quota).min();
+        // The quotas from before the run, which include the user's, still hold if the members fail to report them now.
+        let quota = self.members.iter().filter_map(|member| member.quota_bytes).min();
         let target = target(clients, Sink::discarding(), CancellationToken::new());
         let mut clean_up = CleanUp::new(&self.keys, &target, quota);
         let has_leases = self.load.leases != Leases::NONE && self.has_leases;
@@ -55,7 +53,7 @@ impl Guard {
             );
         }
         // A pod's addresses and files are of no use to the user, whose own command prints what to do.
-        let settings = settings.filter(|_| setup.in_pod.is_none());
+        let settings = setup.prepared.external().filter(|_| setup.in_pod.is_none());
         Impact {
             held_back,
             lease_limit: self.lease_limit.get().copied(),
