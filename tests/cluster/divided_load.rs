@@ -80,9 +80,13 @@ async fn seen_by_etcd(workload: &[&str], drivers: &[&str]) -> Seen {
 /// The settings of each workload, and by how much its keys, leases, puts and watches may differ. Clients make other random choices in
 /// other processes, so only `kv` can be exact. The member's restart resets its count of puts, perhaps before the last ones were seen.
 /// Each process of `kubernetes` has its own lease for events. etcd opens a watch for each waiter of `coordination`, so its names must be
-/// so many that few clients wait even if a slow machine keeps all of them in flight.
+/// so many that few clients wait even if a slow machine keeps all of them in flight. `kv` has a client for each operation, because a put
+/// that is shed after a pause of the machine would be a missing key.
 const WORKLOADS: [(&[&str], [f64; 4]); 6] = [
-    (&["load.workload.kv={only='put',sequential_keys=true,key_space_size=300,watchers=12,leases=20}"], [0.0, 0.0, 30.0, 0.0]),
+    (
+        &["load.workload.kv={only='put',sequential_keys=true,key_space_size=300,watchers=12,leases=20}", "load.buyers=300"],
+        [0.0, 0.0, 30.0, 0.0],
+    ),
     (&["dataset={users=500,events=200}", "load.mix={purchase=70,board=30}", "load.boards.open_max=12"], [80.0, 0.0, 280.0, 6.0]),
     (&["load.workload.kubernetes={objects=100,watches_max=6}"], [40.0, 2.0, 80.0, 5.0]),
     (&["load.workload.api={}"], [100.0, 35.0, 150.0, 10.0]),
