@@ -59,6 +59,7 @@ async fn belongings(docker: &Docker, pid: u32) -> Vec<String> {
     found
 }
 
+/// The leader is disconnected for long enough that another is elected even if the machine pauses: etcd counts no ticks meanwhile.
 const SCENARIO: &str = r#"
 name = "contained"
 [cluster]
@@ -70,7 +71,7 @@ events = 4
 stock = { min = 300, max = 600 }
 [load]
 buyers = 20
-duration = "13s"
+duration = "15s"
 arrivals.closed = { think = "20ms" }
 [[fault]]
 at = "1s"
@@ -83,7 +84,7 @@ at = "7s"
 inject.pause = { target = "follower", for = "1s" }
 [[fault]]
 at = "9s"
-inject.disconnect = { target = "leader", for = "2s" }
+inject.disconnect = { target = "leader", for = "4s" }
 "#;
 
 #[tokio::test]
