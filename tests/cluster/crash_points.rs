@@ -19,6 +19,9 @@ pub const LIGHT_LOAD: [&str; 7] = [
     "load.workload={kv={put=1,range=1,key_space_size=3}}",
 ];
 
+/// A load of one second, which goes on if a pause of the machine has left it without the operations that the checks need.
+const BRIEF_LOAD: [&str; 2] = ["load.duration=1s", "load.operations_min=20"];
+
 fn command(directory: &Path, settings: &[&str]) -> Ticketcd {
     ticketcd(&["run", "kv", "--json", "--seed", "1", "--out", "run"]).set(&LIGHT_LOAD).set(settings).current_dir(directory)
 }
@@ -170,8 +173,8 @@ fn an_old_release_is_not_accused_of_being_unavailable() {
     let old = newest_of_line(4);
     let directory = tempfile::tempdir().unwrap();
     let etcd = format!("cluster.etcd={}", old.path.display());
-    let settings = [&etcd, "cluster.members=1", "cluster.check_availability=true", "load.duration=1s"];
-    let result = run(directory.path(), &settings).expect_code(0).json();
+    let settings = [&etcd, "cluster.members=1", "cluster.check_availability=true"];
+    let result = command(directory.path(), &settings).set(&BRIEF_LOAD).run().expect_code(0).json();
     assert_eq!(find_check(&result, "availability")["evidence"]["probes_succeeded"], 10);
 }
 
@@ -180,8 +183,8 @@ fn an_old_release_is_not_accused_of_being_unavailable() {
 fn a_release_with_the_v2_api_is_not_accused_of_being_unavailable() {
     let directory = tempfile::tempdir().unwrap();
     let etcd = format!("cluster.etcd={}", newest_of_line(5).path.display());
-    let settings = [&etcd, "cluster.flags=['--enable-v2']", "cluster.members=1", "cluster.check_availability=true", "load.duration=1s"];
-    let result = run(directory.path(), &settings).expect_code(0).json();
+    let settings = [&etcd, "cluster.flags=['--enable-v2']", "cluster.members=1", "cluster.check_availability=true"];
+    let result = command(directory.path(), &settings).set(&BRIEF_LOAD).run().expect_code(0).json();
     assert_eq!(find_check(&result, "availability")["evidence"]["probes_succeeded"], 10);
 }
 
@@ -191,7 +194,7 @@ fn the_audit_sends_nothing_that_an_old_member_cannot_apply() {
     let (old, new) = (newest_of_line(4), newest_of_line(5));
     let directory = tempfile::tempdir().unwrap();
     let etcd = format!("cluster.etcd=['{}','{1}','{1}']", old.path.display(), new.path.display());
-    let result = run(directory.path(), &[&etcd, "load.duration=1s"]).expect_code(0).json();
+    let result = command(directory.path(), &[&etcd]).set(&BRIEF_LOAD).run().expect_code(0).json();
     assert_eq!(find_check(&result, "replicas")["evidence"]["auth_comparisons"], 2 * 2);
 }
 
