@@ -25,18 +25,23 @@ const COMMANDS: [&[&str]; 7] = [
     &["dataset", "clean"],
 ];
 
-/// What the tests allow a command, and how long they wait for it at most: a child that hangs fails the test.
+/// What the tests allow a command that is expected to run out of time.
 const LIMIT: &str = "2s";
+/// What they allow any other command. A request gets a fifth of it, which must outlast a pause of the machine.
+const AMPLE_LIMIT: &str = "15s";
+/// How long they wait for a command at most: a child that hangs fails the test.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-async fn run(command: &[&str], endpoints: &str) -> Output {
-    ticketcd(command).args(&["--endpoints", endpoints, "--command-timeout", LIMIT]).stdin(Stdio::null()).run_within(PATIENCE).await
+async fn run(command: &[&str], endpoints: &str, limit: &str) -> Output {
+    ticketcd(command).args(&["--endpoints", endpoints, "--command-timeout", limit]).stdin(Stdio::null()).run_within(PATIENCE).await
 }
 
 /// Runs a command against an endpoint that responds in this way. Returns its exit code and its standard error, which is short and safe.
 async fn against(wrong: Wrong, command: &[&str]) -> (i32, String) {
     let endpoint = Endpoint::start(wrong).await;
-    let output = run(command, &endpoint.address.to_string()).await;
+    let runs_out_of_time = matches!(wrong, Wrong::Silence | Wrong::HalfAndSilence | Wrong::EndlessKeys)
+        || (wrong == Wrong::SilenceAboutWrites && command[0] == "buy");
+    let output = run(command, &endpoint.address.to_string(), if runs_out_of_time { LIMIT } else { AMPLE_LIMIT }).await;
     let text = output.stderr;
     assert!(!text.contains("panicked") && text.len() < 20_000, "{wrong:?} {command:?}: {text}");
     assert!(!text.chars().any(|letter| letter != '\n' && is_hidden(letter)), "{wrong:?} {command:?}: {text:?}");
@@ -135,7 +140,7 @@ async fn every_command_ends_in_time_whatever_the_response() {
 async fn endpoints_of_different_clusters_are_refused() {
     let (first, second) = (Endpoint::start(Wrong::Nothing).await, Endpoint::of_cluster(Wrong::Nothing, 8).await);
     for command in COMMANDS {
-        run(command, &format!("{},{}", first.address, second.address))
+        run(command, &format!("{},{}", first.address, second.address), AMPLE_LIMIT)
             .await
             .expect_code(64)
             .expect_stderr("are members of different clusters");
