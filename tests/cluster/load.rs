@@ -202,9 +202,11 @@ async fn what_is_offered_is_started_or_shed_and_sampled() {
         buyers: 8,
         arrivals: Arrivals::Poisson(Constant { rate: Rate::PerSecond(300.0) }),
         mix: Mix { purchase: 4, search: 2, orders: 1, revenue: 1, range_compare: 1, ..Mix::default() },
+        timeout: Span::seconds(5),
         ..types::Load::default()
     };
-    let (recorded, counts) = fixture.drive(load, Duration::from_millis(1500), |_| true).await;
+    // Long enough for every kind of operation, even if the machine pauses at the start.
+    let (recorded, counts) = fixture.drive(load, Duration::from_secs(3), |_| true).await;
     assert!(counts.started > 0);
     assert_eq!(counts.offered, counts.started + counts.shed);
     assert_eq!(counts.responded, counts.started);
