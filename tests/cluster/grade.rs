@@ -66,6 +66,8 @@ fn write(folder: &Path, files: &[Zipped<'_>]) {
 fn grade(directory: &Path, export: &str) -> Output {
     ticketcd(&["grade", export, "--seeds", "1", "--out", "out"])
         .set(&["load.duration=1s", "load.buyers=1", "load.strategy.command.timeout=30s"])
+        // A pause of the machine must not end the load before its first order.
+        .set(&["load.operations_min=1"])
         .set(&["cluster.members=1", "cluster.election_timeout=100ms", "cluster.heartbeat_interval=10ms", "dataset.users=5"])
         .current_dir(directory)
         .env("COLUMNS", "400")
