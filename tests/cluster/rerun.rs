@@ -11,11 +11,13 @@ use tempfile::TempDir;
 
 use crate::support::{Output, Ticketcd, etcd, read_json, ticketcd};
 
-const SHORT: [&str; 7] = [
+const SHORT: [&str; 8] = [
     "cluster.members=1",
     "cluster.election_timeout=100ms",
     "cluster.heartbeat_interval=10ms",
     "load.duration=1s",
+    // A pause of the machine can use up that second before a script has started and sold anything.
+    "load.operations_min=10",
     "load.warm_up=0s",
     "load.buyers=2",
     "fault=[]",
@@ -271,7 +273,8 @@ fn credentials_are_not_saved_and_must_be_supplied() {
 #[test]
 fn a_missing_or_crashing_script_is_reported_as_such() {
     let machine = Machine::new();
-    let sell = || machine.record("quickstart", &["--set", "load.strategy.command.run=['sh','buy.sh']"]);
+    // Only the few queries get a response, so the usual minimum would take seconds.
+    let sell = || machine.record("quickstart", &["--set", "load.strategy.command.run=['sh','buy.sh']", "--set", "load.operations_min=1"]);
     sell().expect_code(64).expect_unwrapped("the script buy.sh does not exist");
     machine.script("buy.sh", "exit 3");
     let output = sell();
