@@ -10,7 +10,7 @@ use ticketcd_testbed::snapshot::{Destination, Snapshot};
 
 use crate::crash_points::LIGHT_LOAD;
 use crate::support::{Prerequisite, etcd, find_check, newest_of_line, read_json, require, restoring, ticketcd};
-use origin::{Origin, Outcome, contents, gzip, zip};
+use origin::{ENOUGH_OPERATIONS, Origin, Outcome, contents, gzip, zip};
 
 /// Requires the tool that restores a snapshot for the default etcd.
 fn require_etcdutl() {
@@ -60,7 +60,7 @@ async fn a_small_snapshot_is_saved_for_a_rerun_unless_it_contains_a_private_key(
         ["cluster.members=1", "cluster.election_timeout=100ms", "cluster.heartbeat_interval=10ms", "load.duration=1s", "load.warm_up=0s"];
     for name in ["small", "secret"] {
         let run = ticketcd(&["run", "kv", "--clients", "2", "--out", name]).set(&settings).set(&[&format!("cluster.snapshot='{name}.db'")]);
-        let printed = run.current_dir(&directory).run().expect_code(0).unwrapped();
+        let printed = run.set(&[ENOUGH_OPERATIONS]).current_dir(&directory).run().expect_code(0).unwrapped();
         assert_eq!(printed.contains("the snapshot is saved with the run"), name == "small", "{printed}");
         fs::remove_file(at(&format!("{name}.db"))).unwrap();
     }

@@ -18,6 +18,9 @@ use crate::support::{eventually, find_check, local_options, ticketcd, unwrapped}
 pub const PATIENCE: Duration = Duration::from_secs(60);
 pub const M1: MemberIndex = MemberIndex(0);
 
+/// A pause of the machine can use up a load of one second before the checks have anything to judge.
+pub const ENOUGH_OPERATIONS: &str = "load.operations_min=50";
+
 pub struct Origin {
     pub testbed: Testbed,
     /// Of its first member.
@@ -109,7 +112,8 @@ impl Outcome {
     pub fn of_run(etcd: &EtcdBinary, snapshot: &Path, settings: &[&str]) -> Self {
         let snapshot = format!("cluster.snapshot={:?}", snapshot.to_str().unwrap());
         let small = ["cluster.members=1", "load.duration=1s", "load.warm_up=0s", "load.buyers=2", "load.workload.kv.key_space_size=100"];
-        let settings = small.into_iter().chain([snapshot.as_str()]).chain(settings.iter().copied()).flat_map(|setting| ["--set", setting]);
+        let settings = small.into_iter().chain([ENOUGH_OPERATIONS, snapshot.as_str()]).chain(settings.iter().copied());
+        let settings = settings.flat_map(|setting| ["--set", setting]);
         Self::of(&["run", "kv", "--etcd", etcd.path.to_str().unwrap()].into_iter().chain(settings).collect::<Vec<_>>())
     }
 
