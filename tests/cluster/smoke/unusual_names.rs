@@ -14,7 +14,9 @@ use crate::support::{etcd_binary, ticketcd, ticketcd_via};
 /// A decomposed accent, Thai with vowel marks, both quotes, a backslash before a letter that is an escape, and a space.
 const NAME: &str = "cafe\u{301} ตั๋วที่ \"a\" 'b' \\n";
 
-const SHORT: [&str; 6] = ["--set", "load.duration=1s", "--set", "load.warm_up=0s", "--set", "load.buyers=4"];
+/// A pause of the machine can outlast this load, which then goes on until it has done enough for a verdict.
+const SHORT: [&str; 8] =
+    ["--set", "load.duration=1s", "--set", "load.operations_min=20", "--set", "load.warm_up=0s", "--set", "load.buyers=4"];
 
 /// Runs the program, which must succeed, and returns its standard output.
 fn printed(directory: &Path, arguments: &[&str]) -> String {
