@@ -161,14 +161,16 @@ async fn a_host_that_acknowledges_nothing_is_left_after_the_keep_alive_timeout()
 
 #[test]
 fn a_paused_member_stays_in_use_until_the_keep_alive_fails_and_only_reads_are_sent_again() {
-    let pause = r#"fault=[{at="1s",inject.pause={target="follower",for="6s"}}]"#;
+    let pause = r#"fault=[{at="1s",inject.pause={target="follower",for="8s"}}]"#;
     let patient = Run::of(&[pause, "load.timeout=500ms"], 0);
-    let is_late = |run: &Run, invoke: &Invoke| (run.after_injection(4.5)..run.after_injection(5.5)).contains(&invoke.sent);
+    // Long enough to contain calls even if the whole machine stalls for a moment.
+    let is_late = |run: &Run, invoke: &Invoke| (run.after_injection(5.0)..run.after_injection(7.5)).contains(&invoke.sent);
     assert!(patient.calls_to_target().any(|(invoke, _)| is_late(&patient, invoke)), "{}", patient.summary);
     let target = &patient.result.faults[0].members[0];
     assert!(patient.summary.contains(&format!("× {target} did not respond in time (fault 1: pause)")), "{}", patient.summary);
 
-    let run = Run::of(&[pause, "load.timeout=30s", "load.buyers=60", r#"load.keep_alive={interval="1s",timeout="1s"}"#], 0);
+    // With a shorter interval, such a stall could cause a ping just before the fault, and pings are at least 5 s apart.
+    let run = Run::of(&[pause, "load.timeout=30s", "load.buyers=60", r#"load.keep_alive={interval="2s",timeout="1s"}"#], 0);
     assert!(!run.calls_to_target().any(|(invoke, _)| is_late(&run, invoke)), "{}", run.summary);
     assert!(run.calls.iter().any(|(invoke, returned)| is_late(&run, invoke) && is_ok(returned)), "{}", run.summary);
     // Every client has reached the paused member by the time that the keep-alive fails.
