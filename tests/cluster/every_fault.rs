@@ -75,26 +75,27 @@ macro_rules! faults {
 faults! {
     kill: "target = 'm2'" => |run| run.only_m2_logs(START) == 1 && run.only_m2_logs(SHUTDOWN) == 0;
     terminate: "target = 'm2'" => |run| run.only_m2_logs(START) == 1 && run.only_m2_logs(SHUTDOWN) == 1;
-    pause: "target = 'm2', for = '2s'" => Run::writes_stall;
+    pause: "target = 'm2', for = '3s'" => Run::writes_stall;
     restart: "target = 'm2'" => |run| run.only_m2_logs(START) == 1 && run.only_m2_logs(SHUTDOWN) == 1;
-    partition: "isolate = 'm2', for = '2s'" => Run::writes_stall;
-    latency: "on.peers = 'm2', delay = '150ms', for = '2s'" => |run| run.writes_take(300 * MS);
-    black_hole: "on.clients = 'm2', for = '2s'" => Run::writes_stall;
+    partition: "isolate = 'm2', for = '3s'" => Run::writes_stall;
+    latency: "on.peers = 'm2', delay = '150ms', for = '3s'" => |run| run.writes_take(300 * MS);
+    black_hole: "on.clients = 'm2', for = '3s'" => Run::writes_stall;
     reset: "on.clients = 'm2'" with ["cluster.peer_round_trip=200ms", "cluster.election_timeout=2s"] => |run| {
         run.writes.iter().any(|write| write.sent < run.fault.from && run.fault.from < write.done + 100 * MS && write.response().is_none())
     };
     // Each process must live long enough to log its start, even on a busy machine.
     crash_loop: "target = 'm2', every = '2s', for = '6s'" => |run| run.only_m2_logs(START) >= 2;
-    slow_cpu: "target = 'm2', share_percent = 1, for = '2s'" => |run| {
+    // The writes that are sent all at once after a stall of the machine must be too few to decide the median.
+    slow_cpu: "target = 'm2', share_percent = 1, for = '4s'" => |run| {
         let times = run.writes_in_fault().iter().map(|write| write.done - write.sent).sorted().collect_vec();
         times[times.len() / 2] >= 30 * MS
     };
-    disconnect: "target = 'm2', for = '2s'" with ["cluster.backend=docker"], if Docker => Run::writes_stall;
+    disconnect: "target = 'm2', for = '3s'" with ["cluster.backend=docker"], if Docker => Run::writes_stall;
     replace: "target = 'm2', etcd = 'COPY_OF_ETCD'" => |run| run.only_m2_logs("copy-of-etcd") > 0;
     cluster_version: "to = '3.6'" with [etcd_3_7().as_str()], if Release(7) => |run| run.logs("m2", "The server is ready to downgrade") > 0;
-    congestion: "on.clients = 'm2', kilobytes_per_second = 1, for = '2s'" => |run| run.writes_take(500 * MS);
-    hold_messages: "on.peers = 'm2', for = '2s'" => Run::writes_stall;
-    disk: "target = 'all', trouble.slow_sync = '200ms', for = '2s'", if Fuse => |run| run.writes_take(200 * MS);
+    congestion: "on.clients = 'm2', kilobytes_per_second = 1, for = '3s'" => |run| run.writes_take(500 * MS);
+    hold_messages: "on.peers = 'm2', for = '3s'" => Run::writes_stall;
+    disk: "target = 'all', trouble.slow_sync = '200ms', for = '3s'", if Fuse => |run| run.writes_take(200 * MS);
     power_loss: "target = 'm2'", if Fuse => |run| run.only_m2_logs(START) == 1 && run.only_m2_logs(SHUTDOWN) == 0;
     move_leader: "to = 'm2'" => |run| run.logs("m2", "received MsgTimeoutNow") > 0;
     new_disk: "target = 'm2'" => Run::m2_is_new;
@@ -210,7 +211,7 @@ impl Run {
         self.logs("m2", text).saturating_sub(self.logs("m3", text))
     }
 
-    /// The writes that were sent well inside the fault.
+    /// The writes that were sent well inside the fault. It must last 3 s, or a stall of the machine could leave none.
     fn writes_in_fault(&self) -> Vec<&Write> {
         let inside = self.fault.from + 100 * MS..self.fault.until - 600 * MS;
         let writes = self.writes.iter().filter(|write| inside.contains(&write.sent)).collect_vec();
