@@ -31,6 +31,8 @@ struct Run {
     summary: String,
     /// The calls of the load, in the order in which they ended.
     calls: Vec<(Invoke, Return)>,
+    /// When the machine was sampled. That happens every second, unless ticketcd itself is not running.
+    sampled: Vec<Nanos>,
 }
 
 impl Run {
@@ -44,7 +46,8 @@ impl Run {
         let output = command.set(&common).set(&[&buyers, "load.ends_with_faults=true", "load.duration=120s"]).set(settings).run();
         output.expect_code(exit_code);
         let result = serde_json::from_slice(&std::fs::read(RunDir::new(&out).result()).unwrap()).unwrap();
-        Self { result, summary: output.stdout, calls: calls(&out) }
+        let (calls, sampled) = calls_and_samples(&out);
+        Self { result, summary: output.stdout, calls, sampled }
     }
 
     /// The moment the given number of seconds after the first fault was injected.
@@ -62,17 +65,18 @@ impl Run {
     }
 }
 
-fn calls(directory: &Path) -> Vec<(Invoke, Return)> {
+fn calls_and_samples(directory: &Path) -> (Vec<(Invoke, Return)>, Vec<Nanos>) {
     let mut open = BTreeMap::new();
-    let mut calls = Vec::new();
+    let (mut calls, mut sampled) = (Vec::new(), Vec::new());
     for event in HistoryReader::open(&RunDir::new(directory).history()).unwrap() {
         match event.unwrap() {
             Event::Invoke(invoke) if matches!(invoke.purpose, Purpose::Put | Purpose::Range) => drop(open.insert(invoke.id, invoke)),
             Event::Return(returned) => calls.extend(open.remove(&returned.id).map(|invoke| (invoke, returned))),
+            Event::Host(sample) => sampled.push(sample.at),
             _ => {}
         }
     }
-    calls
+    (calls, sampled)
 }
 
 fn is_ok(returned: &Return) -> bool {
@@ -210,7 +214,12 @@ fn without_any_member_requests_wait_for_their_timeout_and_the_outage_misses_its_
     let acknowledged = run.calls.iter().filter(|(invoke, returned)| invoke.request.may_write() && is_ok(returned));
     let mut moments: Vec<Nanos> = acknowledged.map(|(_, returned)| returned.done).collect();
     moments.sort_unstable();
-    let in_history = moments.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap() as f64 / 1e9;
+    // A stall of the machine outside the fault is not charged to etcd, and so interrupts an outage.
+    let in_fault = run.after_injection(0.0)..run.after_injection(3.0);
+    let stalls = run.sampled.windows(2).filter(|pair| pair[1] - pair[0] >= 2_000_000_000 && !in_fault.contains(&pair[1]));
+    let mut bounds: Vec<Nanos> = stalls.flatten().chain(&moments).copied().collect();
+    bounds.sort_unstable();
+    let in_history = bounds.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap() as f64 / 1e9;
     let reported = run.result.faults[0].availability.as_ref().unwrap().write_outage.unwrap().seconds;
     assert!(reported > 3.0 && in_history - reported < 0.5, "{reported} of {in_history}");
     // A response to a request that was in flight at the kill proves nothing, so the outage may begin with the last response before it.
