@@ -10,11 +10,13 @@ use super::{Ended, Given, Run};
 use crate::support::eventually;
 
 const FAULTS: &str = r#"fault=[
-    {at="0s",inject.latency={on.clients="all",delay="400ms",jitter="0ms",for="9s"}},
+    {at="0s",inject.latency={on.clients="all",delay="700ms",jitter="0ms",for="9s"}},
     {at="10s",inject.reset={on.clients="all"}},
 ]"#;
 
 /// Less than a round trip under the first fault, and enough for etcd to apply a write before it learns that its client has given up.
+/// It equals the delay, so the client gives up as the write arrives. If it waited longer, a stall of the machine could let the response
+/// arrive together with the timeout.
 const IMPATIENCE: Duration = Duration::from_millis(700);
 
 #[derive(Clone, Copy, PartialEq)]
