@@ -81,12 +81,13 @@ fn an_instance_that_exits_is_started_again_only_with_restart() {
 
 #[test]
 fn a_kill_between_an_exit_and_the_restart_hides_no_later_crash() {
+    // After a stall of the machine, the restart may overtake the kill. The next process then crashes instead.
     let script = r#"if [ ! -e first ]; then
             touch first; curl -sf --noproxy '*' "$ETCDCTL_ENDPOINTS/v3/kv/put" -d '{"key":"YQ=="}' >/dev/null; exit 3
         fi
         [ -e second ] && exec sleep 600
-        touch second
         until grep -q healed run/faults.jsonl; do sleep 0.05; done
+        touch second
         exit 5"#;
     let kill = r#"fault=[{at="500ms",inject.kill_instance={target="i1",for="2s"}}]"#;
     let settings = [kill, "cluster.members=1", "program.restart=true", "program.recovery_time=5s"].map(|setting| ["--set", setting]);
