@@ -116,8 +116,8 @@ impl Neighbourhood {
                 break;
             }
             self.client.put("/app/large", vec![0; 64 << 10], None).await.unwrap();
-            // The size includes a write only after the next commit, which `HashKV` forces.
-            self.client.hash_kv(0).await.unwrap();
+            // The size includes a write only after the next commit, which `Hash` forces and `HashKV` does not.
+            self.client.hash().await.unwrap();
         }
     }
 
