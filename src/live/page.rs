@@ -33,8 +33,8 @@ use crate::scenario::Scenario;
 
 /// How often the picture is drawn anew.
 const INTERVAL: Duration = Duration::from_millis(250);
-/// A browser that has not asked for so long shows the page no more.
-const GONE_AFTER: Duration = Duration::from_secs(2);
+/// A browser that has been silent for this long has left the page. One that only stalls for a second or two must still get the report.
+const GONE_AFTER: Duration = Duration::from_secs(4);
 /// How long browsers get to fetch the report in the end.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How many wishes may wait: nobody clicks faster than faults are injected.
