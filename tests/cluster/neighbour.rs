@@ -18,6 +18,7 @@ use ticketcd_client::record::{Guest, Sink};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_load::table::Workload;
+use ticketcd_shop::dataset::DatasetError;
 use tokio::io::{AsyncBufReadExt, BufReader, copy_bidirectional};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::task::JoinHandle;
@@ -391,6 +392,19 @@ async fn a_member_that_is_down_keeps_limiting_the_clean_up() {
     assert_eq!(room.take(&mebibytes).await, Ok(10));
     small.kill();
     assert_eq!(room.take(&mebibytes).await, Ok(5), "95% of 16 MiB are 15.2");
+    let error = DatasetError::from(room.take(&mebibytes).await.unwrap_err()).to_string();
+    assert!(error.starts_with("a member stopped responding") && error.contains("Bring that member back"), "{error}");
+}
+
+#[tokio::test]
+async fn a_missed_reading_does_not_stop_the_clean_up_of_a_full_database() {
+    let mut member = Member::start(&["--quota-backend-bytes=1"]).await;
+    let mut room = Room::new(&[member.client().await], None);
+    assert_eq!(room.take(&[1 << 20]).await, Ok(1));
+    member.kill();
+    // The sizes are read again once a second.
+    tokio::time::sleep(Duration::from_millis(1_100)).await;
+    assert_eq!(room.take(&[1 << 20]).await, Ok(1));
 }
 
 #[tokio::test]

@@ -82,6 +82,8 @@ pub async fn from_metrics(client: &Client) -> Option<u64> {
 pub struct NearQuota {
     pub database_bytes: u64,
     pub quota: Quota,
+    /// The member has stopped responding, so the size is the last one that it reported.
+    pub is_silent: bool,
 }
 
 /// The room that is left in the fullest member of a cluster. It reads the members' sizes again while it is being used up.
@@ -131,14 +133,16 @@ impl Room {
             let (named, reported) = (self.named_quota, self.accounts.get(&member).and_then(|account| account.usage.reported_quota));
             async move { Usage::read_knowing(&client, named, reported).await }
         };
-        let mut is_full = false;
         for (member, usage) in ask_all(&self.clients, read).await {
-            let Some(usage) = usage else { continue };
-            self.accounts.entry(member).or_insert_with(|| Account::new(usage)).update(usage, self.taken);
-            is_full |= usage.is_full();
+            if let Some(usage) = usage {
+                self.accounts.entry(member).or_insert_with(|| Account::new(usage)).update(usage, self.taken);
+            } else if let Some(account) = self.accounts.get_mut(&member) {
+                account.is_silent = true;
+            }
         }
         self.read_at = Some(Instant::now());
         // Deleting keys is the first step of the recovery from a full database, and can do no further harm.
+        let is_full = self.accounts.values().any(|account| account.usage.is_full());
         let rooms = self.accounts.values().filter_map(|account| account.room(self.taken));
         self.left = rooms.min_by_key(|(left, _)| *left).filter(|_| !is_full);
     }
@@ -152,11 +156,12 @@ struct Account {
     taken: u64,
     uncommitted: u64,
     committed_at: Instant,
+    is_silent: bool,
 }
 
 impl Account {
     fn new(usage: Usage) -> Self {
-        Self { usage, taken: 0, uncommitted: 0, committed_at: Instant::now() }
+        Self { usage, taken: 0, uncommitted: 0, committed_at: Instant::now(), is_silent: false }
     }
 
     fn update(&mut self, usage: Usage, taken: u64) {
@@ -168,7 +173,7 @@ impl Account {
             self.uncommitted = self.uncommitted.saturating_sub(with_margin(growth)).min(recent);
             self.committed_at = Instant::now();
         }
-        (self.usage, self.taken) = (usage, taken);
+        (self.usage, self.taken, self.is_silent) = (usage, taken, false);
     }
 
     fn expects_commit(&self) -> bool {
@@ -177,9 +182,9 @@ impl Account {
 
     /// A member that has missed a reading still has to apply everything that was `taken` since its last one.
     fn room(&self, taken: u64) -> Option<(u64, NearQuota)> {
-        let (quota, database_bytes) = (self.usage.quota?, self.usage.database_bytes);
+        let member = NearQuota { database_bytes: self.usage.database_bytes, quota: self.usage.quota?, is_silent: self.is_silent };
         let unseen = self.uncommitted + (taken - self.taken);
-        Some((self.usage.room_below(quota.hard_max()).saturating_sub(unseen), NearQuota { database_bytes, quota }))
+        Some((self.usage.room_below(member.quota.hard_max()).saturating_sub(unseen), member))
     }
 }
 

@@ -91,12 +91,7 @@ pub enum DatasetError {
     )]
     NoSpace { what: &'static str },
     /// The clean-up stopped, because each deletion adds a tombstone to the database.
-    #[error(
-        "the database has {} of its quota of {}, and further deletions could raise the NOSPACE alarm, because each one adds a tombstone. \
-             Compact the history or raise --quota-backend-bytes; the same command resumes",
-        mebibytes(.0.database_bytes),
-        mebibytes(.0.quota.0)
-    )]
+    #[error("{}; the same command resumes", near_quota(.0))]
     NearQuota(NearQuota),
     /// What was read back is not what was written.
     #[error(
@@ -126,6 +121,16 @@ impl From<NearQuota> for DatasetError {
     fn from(near: NearQuota) -> Self {
         Self::NearQuota(near)
     }
+}
+
+fn near_quota(member: &NearQuota) -> String {
+    let size = format!("{} of its quota of {}", mebibytes(member.database_bytes), mebibytes(member.quota.0));
+    let (state, next_step) = if member.is_silent {
+        (format!("a member stopped responding when its database had {size}"), "Bring that member back or remove it from the cluster")
+    } else {
+        (format!("the database has {size}"), "Compact the history or raise --quota-backend-bytes")
+    };
+    format!("{state}, and further deletions could raise the NOSPACE alarm, because each one adds a tombstone. {next_step}")
 }
 
 fn mebibytes(bytes: u64) -> String {
