@@ -1,9 +1,11 @@
 //! Clients that fail over, and the availability that a run reports, on a real etcd.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::Path;
 use std::time::Duration;
 
+use itertools::Itertools as _;
 use ticketcd::scenario::types::KeepAlive;
 use ticketcd_base::platform;
 use ticketcd_base::settings::units::Span;
@@ -31,8 +33,8 @@ struct Run {
     summary: String,
     /// The calls of the load, in the order in which they ended.
     calls: Vec<(Invoke, Return)>,
-    /// When the machine was sampled. That happens every second, unless ticketcd itself is not running.
-    sampled: Vec<Nanos>,
+    /// The times in which a sample of the machine is missing, because ticketcd itself was not running.
+    stalls: Vec<Range<Nanos>>,
 }
 
 impl Run {
@@ -47,7 +49,8 @@ impl Run {
         output.expect_code(exit_code);
         let result = serde_json::from_slice(&std::fs::read(RunDir::new(&out).result()).unwrap()).unwrap();
         let (calls, sampled) = calls_and_samples(&out);
-        Self { result, summary: output.stdout, calls, sampled }
+        let stalls = sampled.into_iter().tuple_windows().filter(|(from, until)| until - from >= 2_000_000_000);
+        Self { result, summary: output.stdout, calls, stalls: stalls.map(|(from, until)| from..until).collect() }
     }
 
     /// The moment the given number of seconds after the first fault was injected.
@@ -214,12 +217,10 @@ fn without_any_member_requests_wait_for_their_timeout_and_the_outage_misses_its_
     let acknowledged = run.calls.iter().filter(|(invoke, returned)| invoke.request.may_write() && is_ok(returned));
     let mut moments: Vec<Nanos> = acknowledged.map(|(_, returned)| returned.done).collect();
     moments.sort_unstable();
-    // A stall of the machine outside the fault is not charged to etcd, and so interrupts an outage.
-    let in_fault = run.after_injection(0.0)..run.after_injection(3.0);
-    let stalls = run.sampled.windows(2).filter(|pair| pair[1] - pair[0] >= 2_000_000_000 && !in_fault.contains(&pair[1]));
-    let mut bounds: Vec<Nanos> = stalls.flatten().chain(&moments).copied().collect();
-    bounds.sort_unstable();
-    let in_history = bounds.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap() as f64 / 1e9;
+    let (began, ended) = moments.iter().copied().tuple_windows().max_by_key(|(began, ended)| ended - began).unwrap();
+    // A stall of the machine outside the fault is not charged to etcd.
+    let paused: Nanos = run.stalls.iter().map(|stall| stall.end.min(ended).saturating_sub(stall.start.max(began))).sum();
+    let in_history = (ended - began - paused) as f64 / 1e9;
     let reported = run.result.faults[0].availability.as_ref().unwrap().write_outage.unwrap().seconds;
     assert!(reported > 3.0 && in_history - reported < 0.5, "{reported} of {in_history}");
     // A response to a request that was in flight at the kill proves nothing, so the outage may begin with the last response before it.

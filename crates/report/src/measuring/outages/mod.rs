@@ -261,7 +261,7 @@ impl Outages {
             read_outage: self.outage(Access::Read, window, context),
             leader_outage: self.leaderless_times(window, timeline, disruptions).map(|gaps| {
                 let is_open = gaps.last().is_some_and(|last| cut(*last).ended >= timeline.last.max(load.until));
-                longest_outage(gaps.into_iter().map(cut).flat_map(|gap| gap.without(&context.own_pauses)), is_open, window, context)
+                longest_outage(gaps.into_iter().map(cut), is_open, window, context)
             }),
             failed_requests: self.failed_requests(window, context),
         }
@@ -288,7 +288,7 @@ impl Outages {
 
     /// The longest gap between the successful requests of one kind. None if the load sent no such request in the window.
     fn outage(&self, access: Access, window: &Window, context: &Context<'_>) -> Option<Outage> {
-        let Context { timeline, load, disruptions, longest_pauses, stranded, own_pauses, .. } = context;
+        let Context { timeline, load, disruptions, longest_pauses, stranded, .. } = context;
         let service = &self.services[access as usize];
         let (from, until) = if window.fault.is_some() { service.widen(window, load, disruptions) } else { (window.from, window.until) };
         let until = until.min(load.until);
@@ -298,8 +298,7 @@ impl Outages {
         // A purchase script may be slow to start. A program's idle time is handled below.
         let from = self.first_sent.filter(|_| !self.may_idle).map_or(from, |first| from.max(first.min(until)));
         let waited = |gap| if self.may_idle { service.waited(gap, longest_pauses[access as usize], load, timeline) } else { gap };
-        let of_etcd = |gap: Gap| gap.without(stranded).flat_map(|part| part.without(own_pauses));
-        let gaps = || service.gaps(from, until, disruptions).map(waited).flat_map(of_etcd);
+        let gaps = || service.gaps(from, until, disruptions).map(waited).flat_map(|gap| gap.without(stranded));
         if until < load.until {
             return Some(longest_outage(gaps(), false, window, context));
         }
@@ -318,8 +317,8 @@ impl Outages {
 
     /// The gap in which the load ended, as far as it is known to have lasted, and whether it is an outage whose end was not seen.
     fn follow_last_gap(&self, service: &Service, last: Gap, context: &Context<'_>) -> (Gap, bool) {
-        let Context { timeline, load, disruptions, .. } = context;
-        let until = load.until;
+        let Context { timeline, load, disruptions, own_pauses, .. } = context;
+        let (until, length) = (load.until, last.length_without(own_pauses));
         let end = &Window { from: until.saturating_sub(1).max(load.from), until, ..Window::default() };
         // A normal pause between two requests doesn't count as an outage, even if the last request then hangs at one member. If the
         // cluster has no leader, even a short gap counts.
@@ -329,7 +328,7 @@ impl Outages {
             let stops_all = fault.can_stop_quorum || fault.members.len() == timeline.leadership.members();
             stops_all && !fault.only_slows() && fault.from.is_some_and(|from| last.began <= from.saturating_add(TICK))
         });
-        let has_begun = lacks_leader || follows_fault || last.length() >= self.unusual_gap(load);
+        let has_begun = lacks_leader || follows_fault || length >= self.unusual_gap(load);
         // The last requests of the load show how an outage went on, whoever caused it.
         if let Some(served) = service.served_after(until, disruptions).filter(|_| has_begun) {
             return (Gap { ended: served, ..last }, false);
@@ -337,7 +336,7 @@ impl Outages {
         // Clients whose reads fail never get to their writes.
         let is_unserved = has_begun && self.services.iter().any(Service::ends_unserved);
         let is_under_fault =
-            last.length() >= UNFINISHED_MIN && timeline.active(until, until).any(|(_, fault)| fault.can_stop_quorum && !fault.only_slows());
+            length >= UNFINISHED_MIN && timeline.active(until, until).any(|(_, fault)| fault.can_stop_quorum && !fault.only_slows());
         (last, lacks_leader || is_unserved || is_under_fault)
     }
 
@@ -364,21 +363,22 @@ impl Outages {
     }
 }
 
-/// The longest of the gaps in a window. If the last gap `is_open`, its end was not seen.
+/// The longest of the gaps in a window, without ticketcd's own pauses. If the last gap `is_open`, its end was not seen.
 fn longest_outage(
     gaps: impl Iterator<Item = Gap>,
     is_open: bool,
     window: &Window,
-    Context { timeline, charge, .. }: &Context<'_>,
+    Context { timeline, charge, own_pauses, .. }: &Context<'_>,
 ) -> Outage {
+    let length = |gap: &Gap| gap.length_without(own_pauses);
     let (mut longest, mut is_lower_bound) = (Gap { began: window.from, ended: window.from }, false);
     for gap in gaps {
         let charged = window.fault.filter(|_| *charge == Charge::Share).map_or(Some(gap), |fault| share_of_fault(gap, fault, timeline));
-        longest = charged.filter(|charged| charged.length() >= longest.length()).unwrap_or(longest);
+        longest = charged.filter(|charged| length(charged) >= length(&longest)).unwrap_or(longest);
         // Another fault may have taken the last gap over.
         is_lower_bound = is_open && charged.is_some_and(|charged| charged.ended == gap.ended);
     }
-    Outage { start_seconds: timeline.seconds(longest.began), seconds: longest.length() as f64 / 1e9, is_lower_bound }
+    Outage { start_seconds: timeline.seconds(longest.began), seconds: length(&longest) as f64 / 1e9, is_lower_bound }
 }
 
 /// The part of a gap that a fault is charged with, where faults overlap. A fault that cannot stop the quorum leaves the gap to one

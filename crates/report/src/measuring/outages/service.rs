@@ -23,6 +23,11 @@ impl Gap {
         self.ended.saturating_sub(self.began)
     }
 
+    /// `others` must be ascending.
+    pub(super) fn length_without(&self, others: &[Self]) -> Nanos {
+        self.without(others).map(|part| part.length()).sum()
+    }
+
     /// The parts of this gap outside `others`, which must be ascending. A gap that they cover leaves an empty part.
     pub(super) fn without(self, others: &[Self]) -> impl Iterator<Item = Self> {
         let first = others.partition_point(|other| other.ended <= self.began);

@@ -491,3 +491,14 @@ fn a_pause_of_ticketcd_is_not_an_outage_unless_a_fault_was_in_force() {
     };
     assert_eq!([outage(6_000, false), outage(0, false), outage(6_000, true)], [Some(20), Some(6_020), Some(6_020)]);
 }
+
+#[test]
+fn an_outage_counts_on_both_sides_of_a_pause_of_ticketcd() {
+    let mut load = Load::default();
+    load.serve(put, 10, 1_000);
+    load.serve(put, 9_000, 10_000);
+    for (at, late_ms) in [(3_500, 0), (6_000, 1_500)] {
+        load.events.push((at, Event::Host(HostSample { at: at * MILLISECOND, own_late_us: late_ms * 1_000, ..HostSample::default() })));
+    }
+    assert_eq!(figures(&load.statistics(), "steady").0, Some(6_500));
+}
