@@ -60,9 +60,7 @@ fn the_naive_shop_oversells(shop: &[&str]) {
 }
 
 fn the_guarded_shop_passes(shop: &[&str]) {
-    // A stall of the machine delays the end of the last fault, and the liveness warnings need 4 s of load after it.
-    let arguments = ["exec-shop", "--fail-on-warnings", "--set", "load.duration=18s"];
-    let ended = Run::start(&arguments, &[shop, &["guarded"]].concat()).wait();
+    let ended = Run::start(&["exec-shop", "--fail-on-warnings"], &[shop, &["guarded"]].concat()).wait();
     assert_eq!(ended.code, Some(0));
     for check in ["oversell", "conservation", "revenue"] {
         assert_eq!(ended.check(check).verdict, Verdict::Pass, "{check}");
