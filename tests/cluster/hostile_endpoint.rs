@@ -36,12 +36,18 @@ async fn run(command: &[&str], endpoints: &str, limit: &str) -> Output {
     ticketcd(command).args(&["--endpoints", endpoints, "--command-timeout", limit]).stdin(Stdio::null()).run_within(PATIENCE).await
 }
 
+fn runs_out_of_time(wrong: Wrong, command: &[&str]) -> bool {
+    match (wrong, command) {
+        (Wrong::EndlessKeys, ["dataset", "load", ..]) => false,
+        (Wrong::Silence | Wrong::HalfAndSilence | Wrong::EndlessKeys, _) | (Wrong::SilenceAboutWrites, ["buy", ..]) => true,
+        _ => false,
+    }
+}
+
 /// Runs a command against an endpoint that responds in this way. Returns its exit code and its standard error, which is short and safe.
 async fn against(wrong: Wrong, command: &[&str]) -> (i32, String) {
     let endpoint = Endpoint::start(wrong).await;
-    let runs_out_of_time = matches!(wrong, Wrong::Silence | Wrong::HalfAndSilence | Wrong::EndlessKeys)
-        || (wrong == Wrong::SilenceAboutWrites && command[0] == "buy");
-    let output = run(command, &endpoint.address.to_string(), if runs_out_of_time { LIMIT } else { AMPLE_LIMIT }).await;
+    let output = run(command, &endpoint.address.to_string(), if runs_out_of_time(wrong, command) { LIMIT } else { AMPLE_LIMIT }).await;
     let text = output.stderr;
     assert!(!text.contains("panicked") && text.len() < 20_000, "{wrong:?} {command:?}: {text}");
     assert!(!text.chars().any(|letter| letter != '\n' && is_hidden(letter)), "{wrong:?} {command:?}: {text:?}");
@@ -124,14 +130,16 @@ async fn every_command_ends_in_time_whatever_the_response() {
             // One request runs out of time, or the whole command, by which comes first.
             let is_late = matches!(wrong, Wrong::Silence | Wrong::HalfAndSilence) && text.contains("the command did not end within 2s");
             let is_expected = exit == code && (text.contains(words) || is_late);
-            (!is_expected).then(|| format!("{wrong:?} {command:?}: {exit} instead of {code} and \"{words}\": {text}"))
+            // A stall can make a request miss the short limit. It cannot explain a command that hangs.
+            let may_be_stall = runs_out_of_time(wrong, command) && text.contains("Timeout: no response within");
+            (!is_expected).then(|| (format!("{wrong:?} {command:?}: {exit} instead of {code} and \"{words}\": {text}"), may_be_stall))
         });
     }
     while let Some(ended) = running.join_next().await {
         unexpected.extend(ended.unwrap());
     }
-    let is_timeout = |case: &String| case.contains("Timeout: no response within") || case.contains("ticketcd: the command did not end");
-    let blames_machine = stall.is_finished() && unexpected.iter().all(is_timeout);
+    let (unexpected, may_be_stalls): (Vec<String>, Vec<bool>) = unexpected.into_iter().unzip();
+    let blames_machine = stall.is_finished() && !may_be_stalls.contains(&false);
     assert!(unexpected.is_empty(), "{}{}", if blames_machine { "ENVIRONMENT " } else { "" }, unexpected.join("\n"));
 }
 
