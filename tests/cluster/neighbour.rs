@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use etcd_client::{AlarmAction, AlarmType, Client, EventType, GetOptions, PutOptions, WatchStream};
+use etcd_client::{AlarmAction, AlarmType, Client, EventType, GetOptions, PutOptions, Txn, TxnOp, WatchStream};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
@@ -116,7 +116,9 @@ impl Neighbourhood {
             if self.database_bytes().await > QUOTA / 100 * 88 {
                 break;
             }
-            self.client.put("/app/large", vec![0; 64 << 10], None).await.unwrap();
+            // Values larger than a page would leave gaps in the file, where a clean-up could find room for all its tombstones.
+            let puts: Vec<TxnOp> = (0..64).map(|number| TxnOp::put(format!("/app/filler/{number}"), vec![0; 1_000], None)).collect();
+            self.client.txn(Txn::new().and_then(puts)).await.unwrap();
             // The size includes a write only after the next commit, which `Hash` forces and `HashKV` does not.
             self.client.hash().await.unwrap();
         }
@@ -362,7 +364,7 @@ async fn kept_keys_are_reported_and_stay_until_there_is_room_to_remove_them() {
     cluster.command(&["dataset", "load", "--prefix", "shop/"]).run_async().await.expect_code(64).expect_unwrapped("has room for only");
     cluster.command(&["run", "kv"]).run_async().await.expect_code(64).expect_unwrapped("a run stays below 90% of the quota");
 
-    let revision = cluster.client.put("/app/large", "", None).await.unwrap().header().unwrap().revision();
+    let revision = cluster.client.get("/app/counter", None).await.unwrap().header().unwrap().revision();
     cluster.client.compact(revision, Some(etcd_client::CompactionOptions::new().with_physical())).await.unwrap();
     eventually("the compaction frees space", async || cluster.client.clone().status().await.unwrap().raft_used_db_size() < QUOTA / 2).await;
     cluster.follow_advice(&output).await.expect_code(0);
