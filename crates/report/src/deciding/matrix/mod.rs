@@ -412,7 +412,7 @@ pub(crate) fn leader_share(RunResult { member_figures: members, .. }: &RunResult
     let led_seconds: f64 = members.iter().map(|member| member.led_seconds).sum();
     let operations: f64 = members.iter().map(|member| member.outcomes.ended() as f64).sum();
     let at_leader: f64 = members.iter().map(|member| member.outcomes.ended() as f64 * member.led_seconds).sum();
-    (members.len() > 1 && led_seconds * operations > 0.0).then(|| at_leader / led_seconds / operations)
+    (members.len() > 1 && led_seconds * operations > 0.0).then(|| at_leader / (led_seconds * operations))
 }
 
 /// How many anomalies of these kinds were found.
