@@ -5,7 +5,7 @@ mod protobuf;
 mod server;
 
 use std::process::Stdio;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use ticketcd_base::printable::is_hidden;
 use tokio::task::JoinSet;
@@ -25,10 +25,10 @@ const COMMANDS: [&[&str]; 7] = [
     &["dataset", "clean"],
 ];
 
-/// What the tests allow a command that is expected to run out of time.
+/// What the tests allow a command that gets no complete response.
 const LIMIT: &str = "2s";
 /// What they allow any other command. A request gets a fifth of it, which must outlast a pause of the machine.
-const AMPLE_LIMIT: &str = "15s";
+const AMPLE_LIMIT: &str = "10s";
 /// How long they wait for a command at most: a child that hangs fails the test.
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -36,18 +36,11 @@ async fn run(command: &[&str], endpoints: &str, limit: &str) -> Output {
     ticketcd(command).args(&["--endpoints", endpoints, "--command-timeout", limit]).stdin(Stdio::null()).run_within(PATIENCE).await
 }
 
-fn runs_out_of_time(wrong: Wrong, command: &[&str]) -> bool {
-    match (wrong, command) {
-        (Wrong::EndlessKeys, ["dataset", "load", ..]) => false,
-        (Wrong::Silence | Wrong::HalfAndSilence | Wrong::EndlessKeys, _) | (Wrong::SilenceAboutWrites, ["buy", ..]) => true,
-        _ => false,
-    }
-}
-
 /// Runs a command against an endpoint that responds in this way. Returns its exit code and its standard error, which is short and safe.
 async fn against(wrong: Wrong, command: &[&str]) -> (i32, String) {
     let endpoint = Endpoint::start(wrong).await;
-    let output = run(command, &endpoint.address.to_string(), if runs_out_of_time(wrong, command) { LIMIT } else { AMPLE_LIMIT }).await;
+    let limit = if matches!(wrong, Wrong::Silence | Wrong::HalfAndSilence) { LIMIT } else { AMPLE_LIMIT };
+    let output = run(command, &endpoint.address.to_string(), limit).await;
     let text = output.stderr;
     assert!(!text.contains("panicked") && text.len() < 20_000, "{wrong:?} {command:?}: {text}");
     assert!(!text.chars().any(|letter| letter != '\n' && is_hidden(letter)), "{wrong:?} {command:?}: {text:?}");
@@ -77,7 +70,7 @@ fn expected(wrong: Wrong, command: &[&str]) -> (i32, &'static str) {
         (Wrong::SamePage, ["dataset", "clean"]) => (6, "it still has a key whose deletion was acknowledged"),
         (Wrong::SamePage | Wrong::EndlessKeys, ["dataset", "load", ..]) => (6, "it announces more keys and contains none"),
         (Wrong::SamePage, _) => (6, "it has a key outside the requested range"),
-        (Wrong::EndlessKeys, _) => (6, "the command did not end within 2s"),
+        (Wrong::EndlessKeys, _) => (6, "the command did not end within 10s"),
         (Wrong::EmptyPages, _) => (6, "it announces more keys and contains none"),
         (Wrong::OtherKeys, _) => (6, "it has a key outside the requested range"),
         (Wrong::OtherResponse, ["query" | "buy", ..]) => (6, "failed to decode"),
@@ -102,20 +95,8 @@ fn expected(wrong: Wrong, command: &[&str]) -> (i32, &'static str) {
     }
 }
 
-/// Returns when this process has stood still for most of a request's timeout. A host can pause a virtual machine for over a second.
-async fn stall() {
-    loop {
-        let began = Instant::now();
-        tokio::time::sleep(Duration::from_millis(10)).await;
-        if began.elapsed() > Duration::from_millis(300) {
-            return;
-        }
-    }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_command_ends_in_time_whatever_the_response() {
-    let stall = tokio::spawn(stall());
     let cases = std::iter::once(Wrong::Nothing).chain(EVERY).flat_map(|wrong| COMMANDS.map(|command| (wrong, command)));
     let mut running = JoinSet::new();
     let mut unexpected = Vec::new();
@@ -130,17 +111,13 @@ async fn every_command_ends_in_time_whatever_the_response() {
             // One request runs out of time, or the whole command, by which comes first.
             let is_late = matches!(wrong, Wrong::Silence | Wrong::HalfAndSilence) && text.contains("the command did not end within 2s");
             let is_expected = exit == code && (text.contains(words) || is_late);
-            // A stall can make a request miss the short limit. It cannot explain a command that hangs.
-            let may_be_stall = runs_out_of_time(wrong, command) && text.contains("Timeout: no response within");
-            (!is_expected).then(|| (format!("{wrong:?} {command:?}: {exit} instead of {code} and \"{words}\": {text}"), may_be_stall))
+            (!is_expected).then(|| format!("{wrong:?} {command:?}: {exit} instead of {code} and \"{words}\": {text}"))
         });
     }
     while let Some(ended) = running.join_next().await {
         unexpected.extend(ended.unwrap());
     }
-    let (unexpected, may_be_stalls): (Vec<String>, Vec<bool>) = unexpected.into_iter().unzip();
-    let blames_machine = stall.is_finished() && !may_be_stalls.contains(&false);
-    assert!(unexpected.is_empty(), "{}{}", if blames_machine { "ENVIRONMENT " } else { "" }, unexpected.join("\n"));
+    assert!(unexpected.is_empty(), "{}", unexpected.join("\n"));
 }
 
 /// One endpoint of each of two clusters: writes would go to both.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use h2::server::SendResponse;
@@ -150,6 +151,10 @@ async fn response(
     let frame = Bytes::from([&[0][..], &length.to_be_bytes(), &message].concat());
     let header = || Response::builder().header("content-type", "application/grpc").body(()).unwrap();
     let cut = frame.slice(..frame.len() / 2);
+    if wrong == Wrong::EndlessKeys {
+        // A command reads these until its time is up, which must not take the CPUs from other tests.
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
     match wrong {
         Wrong::Silence => std::future::pending().await,
         Wrong::SilenceAboutWrites if method == "Txn" && writes(asked) => std::future::pending().await,
