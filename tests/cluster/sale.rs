@@ -277,7 +277,8 @@ fn a_sale_that_is_over_before_its_only_fault_is_unknown() {
 #[test]
 fn a_sale_in_which_most_orders_lose_their_race_says_so() {
     let out = tempfile::tempdir().unwrap();
-    let output = run("concert --members 1 --buyers 200 --duration 3s --no-faults --strategy optimistic", out.path());
+    // The orders must end in conflicts, however busy the machine is, and not in timeouts.
+    let output = run("concert --members 1 --buyers 200 --duration 3s --no-faults --strategy optimistic --set load.timeout=30s", out.path());
     output.expect_unwrapped("Bottleneck conflicts: ").expect_unwrapped(" gave up");
 }
 
