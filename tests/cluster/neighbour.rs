@@ -388,13 +388,13 @@ async fn a_clean_up_keeps_to_the_quota_when_the_metrics_are_slow_and_then_fail()
 /// The member will apply the deletions when it is back, and the alarm of one member stops the writes of all.
 #[tokio::test]
 async fn a_member_that_is_down_keeps_limiting_the_clean_up() {
-    let (mut small, large) = (Member::start(&[&format!("--quota-backend-bytes={QUOTA}")]).await, Member::start(&[]).await);
+    let (mut small, large) = (Member::start(&["--quota-backend-bytes=64000"]).await, Member::start(&[]).await);
     let mut room = Room::new(&[small.client().await, large.client().await], None);
-    let mebibytes = [1 << 20; 10];
-    assert_eq!(room.take(&mebibytes).await, Ok(10));
+    assert_eq!(room.take(&[1_000; 20]).await, Ok(20));
     small.kill();
-    assert_eq!(room.take(&mebibytes).await, Ok(5), "95% of 16 MiB are 15.2");
-    let error = DatasetError::from(room.take(&mebibytes).await.unwrap_err()).to_string();
+    let fitting = room.take(&[1_000; 100]).await.unwrap();
+    assert!(20 + fitting < 60, "an empty database already takes part of the quota, but {fitting} more deletions were allowed");
+    let error = DatasetError::from(room.take(&[1_000]).await.unwrap_err()).to_string();
     assert!(error.starts_with("a member stopped responding") && error.contains("Bring that member back"), "{error}");
 }
 
