@@ -685,8 +685,11 @@ impl Statistics {
     /// Operations in flight at the middle moment: of the seconds' ends, as many had fewer as had more. A fault that holds
     /// everything up for a while hardly moves it.
     pub fn in_flight_median(&self) -> Option<u32> {
+        // Clients that are idle after the load are not thinking. The sample of its last second comes a moment after its end.
+        let until = self.timeline.load()?.until.saturating_add(SECOND / 10);
         // The last sample is from when everything has come to rest.
-        let in_flight: Ranked = self.load.iter().dropping_back(1).map(|sample| sample.in_flight.into()).collect();
+        let samples = self.load.iter().dropping_back(1).filter(|sample| sample.at <= until);
+        let in_flight: Ranked = samples.map(|sample| sample.in_flight.into()).collect();
         in_flight.median()?.try_into().ok()
     }
 
@@ -700,6 +703,8 @@ impl Statistics {
 
 #[cfg(test)]
 mod tests {
+    use ticketcd_history::event::PhaseBegan;
+
     use super::*;
 
     /// Operations that began these numbers of microseconds after they were due.
@@ -718,6 +723,18 @@ mod tests {
     fn the_cause_is_that_of_the_99th_percentile() {
         let cause = |waited| StartLateness::of(&begun(0..1_000), waited).unwrap().cause;
         assert_eq!([cause(0), cause(9), cause(10)], [LatenessCause::OwnClient, LatenessCause::OwnClient, LatenessCause::BuyersBusy]);
+    }
+
+    #[test]
+    fn the_typical_number_in_flight_leaves_out_the_wait_for_the_last_operations() {
+        let mut statistics = Statistics::default();
+        for (phase, at) in [(Phase::Measurement, 0), (Phase::LoadOver, 2 * SECOND)] {
+            statistics.observe(&Event::Phase(PhaseBegan { phase, at }));
+        }
+        for (second, in_flight) in (1..).zip([200, 200, 40, 20, 10, 0]) {
+            statistics.observe(&Event::Load(LoadSample { at: second * SECOND + 1_000, in_flight, ..LoadSample::default() }));
+        }
+        assert_eq!(statistics.in_flight_median(), Some(200));
     }
 
     #[test]
