@@ -7,7 +7,7 @@ use itertools::Itertools as _;
 use crate::measuring::bottleneck::{CpuShares, Limit, LimitKind, Slowdown};
 use crate::measuring::disk_latency::bound;
 use crate::measuring::member_remarks::{Outlier, Remark};
-use crate::numbers::{count, counted, list, mebibytes, milliseconds, percent, precise_percent, size, time_left};
+use crate::numbers::{count, counted, counted_were, list, mebibytes, milliseconds, percent, precise_percent, size, time_left};
 
 impl fmt::Display for Limit<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -91,7 +91,8 @@ fn host_cpu(shares: CpuShares) -> String {
     let members = if shares.members > 0.0 { format!("members {}, ", percent(shares.members)) } else { String::new() };
     let rest = if shares.lacks_a_member { "unmeasured members and other programs" } else { "other programs" };
     let [busy, own, others] = [shares.busy, shares.own, shares.others].map(percent);
-    format!("{whose}: {busy} of {:.0} CPUs were busy ({members}ticketcd {own}, {rest} {others})", shares.processors)
+    let cpus_were = counted_were(shares.processors as u64, "CPU");
+    format!("{whose}: {busy} of {cpus_were} busy ({members}ticketcd {own}, {rest} {others})")
 }
 
 /// The end of a sentence: `so that the writes in flight could not fill the database`.
