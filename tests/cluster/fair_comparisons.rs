@@ -24,11 +24,11 @@ const SLOW_LOCK: &str = "cluster.members = 1\n[load]\nclients = 4\nwarm_up = \"0
 #[test]
 fn a_single_run_keeps_its_duration_and_says_that_it_was_too_short() {
     let directory = tempfile::tempdir().unwrap();
-    // Three response times are 6 s. The load stays below that even if a stall of the machine delays its end.
-    let scenario = SLOW_LOCK.replace("clients = 4", "clients = 1").replace("\"1s\"", "\"3s\"").replace("300ms", "2s");
+    // Even with a stall of the machine, the first operation ends within the load, and the load within three response times.
+    let scenario = SLOW_LOCK.replace("clients = 4", "clients = 1").replace("\"1s\"", "\"4500ms\"").replace("300ms", "2500ms");
     run(directory.path(), &scenario, &[]).expect_code(0).expect_unwrapped("Unsettled the load lasted less than three response times");
     let result: Value = read_json(&directory.path().join("out/result.json"));
-    assert!(result["load"]["seconds"].as_f64().unwrap() < 6.0, "{}", result["load"]);
+    assert!(result["load"]["seconds"].as_f64().unwrap() < 7.5, "{}", result["load"]);
 }
 
 #[test]
