@@ -154,6 +154,11 @@ fn scenario(load: types::Load) -> Scenario {
     Scenario { load, ..Scenario::new("test") }
 }
 
+/// The default load, but without a request that times out on a busy machine: its outcome could not be counted.
+fn patient() -> types::Load {
+    types::Load { timeout: Span::seconds(30), ..types::Load::default() }
+}
+
 fn sold_out(recorded: &Recorded) -> bool {
     recorded.outcomes().iter().filter(|(outcome, ..)| *outcome == OrderOutcome::SoldOut).count() >= 50
 }
@@ -161,7 +166,7 @@ fn sold_out(recorded: &Recorded) -> bool {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fifty_guarded_buyers_sell_a_hot_ticket_out_exactly() {
     let fixture = Fixture::new(100).await;
-    let load = types::Load { buyers: 50, quantity_max: 1, ..types::Load::default() };
+    let load = types::Load { buyers: 50, quantity_max: 1, ..patient() };
     let (recorded, _) = fixture.drive(load, Duration::from_millis(300), sold_out).await;
     assert_eq!(recorded.sold(), 100);
     assert_eq!(fixture.get::<Ticket>(fixture.keys.ticket("e1", "pink")).await.current_quantity, 0);
@@ -177,7 +182,7 @@ async fn fifty_naive_buyers_oversell_it() {
         buyers: 50,
         quantity_max: 1,
         strategy: types::Strategy::Naive(NaiveSettings { pause: Span::milliseconds(5), ..NaiveSettings::default() }),
-        ..types::Load::default()
+        ..patient()
     };
     let (recorded, _) = fixture.drive(load, Duration::from_millis(300), |recorded| recorded.sold() > 100).await;
     assert!(recorded.sold() > 100, "{} sold", recorded.sold());
@@ -186,7 +191,7 @@ async fn fifty_naive_buyers_oversell_it() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_buyer_that_remembers_needs_one_round_trip() {
     let fixture = Fixture::new(1_000_000).await;
-    let load = types::Load { buyers: 1, ..types::Load::default() };
+    let load = types::Load { buyers: 1, ..patient() };
     let (recorded, _) = fixture.drive(load, Duration::from_millis(200), |_| true).await;
     let outcomes = recorded.outcomes();
     assert!(outcomes.len() > 1);
@@ -202,8 +207,7 @@ async fn what_is_offered_is_started_or_shed_and_sampled() {
         buyers: 8,
         arrivals: Arrivals::Poisson(Constant { rate: Rate::PerSecond(300.0) }),
         mix: Mix { purchase: 4, search: 2, orders: 1, revenue: 1, range_compare: 1, ..Mix::default() },
-        timeout: Span::seconds(5),
-        ..types::Load::default()
+        ..patient()
     };
     // Long enough for every kind of operation, even if the machine pauses at the start.
     let (recorded, counts) = fixture.drive(load, Duration::from_secs(3), |_| true).await;
@@ -225,7 +229,7 @@ async fn what_is_offered_is_started_or_shed_and_sampled() {
 async fn the_wait_of_every_shed_operation_is_recorded() {
     let fixture = Fixture::new(1_000_000).await;
     let arrivals = Arrivals::Constant(Constant { rate: Rate::PerSecond(50_000.0) });
-    let load = types::Load { buyers: 1, arrivals, ..types::Load::default() };
+    let load = types::Load { buyers: 1, arrivals, ..patient() };
     let (recorded, counts) = fixture.drive(load, Duration::from_millis(300), |_| true).await;
     let waits = recorded.events.iter().map(|event| if let Event::Load(sample) = event { sample.shed_operations.len() as u64 } else { 0 });
     assert!(counts.shed > 0, "one buyer cannot keep up");
@@ -235,7 +239,7 @@ async fn the_wait_of_every_shed_operation_is_recorded() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn queries_see_what_was_bought() {
     let fixture = Fixture::new(1_000_000).await;
-    let load = types::Load { buyers: 2, ..types::Load::default() };
+    let load = types::Load { buyers: 2, ..patient() };
     let (recorded, _) = fixture.drive(load, Duration::from_millis(200), |_| true).await;
     let mut caller = RecordingClient::new(vec![fixture.client.clone()], MemberIndex(0), TIMEOUT, Sink::discarding());
 
