@@ -140,7 +140,7 @@ fn every_probe_succeeds_on_a_grown_cluster_with_every_setting() {
     let directory = tempfile::tempdir().unwrap();
     let flags = r#"cluster.flags=["--enable-grpc-gateway=true","--max-request-bytes=5000000","--max-txn-ops=1000000","--bcrypt-cost=4"]"#;
     let switches = ["tls", "auth", "jwt", "grows", "check_availability", "record_protocol"].map(|key| format!("cluster.{key}=true"));
-    let settings: Vec<&str> = switches.iter().map(String::as_str).chain([etcd.as_str(), flags, "load.duration=1s"]).collect();
+    let settings: Vec<&str> = switches.iter().map(String::as_str).chain([etcd.as_str(), flags]).chain(BRIEF_LOAD).collect();
     // etcd splits the flag for its tokens at these characters.
     let scratch = directory.path().join("a=b,c");
     fs::create_dir(&scratch).unwrap();

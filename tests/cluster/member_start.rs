@@ -38,7 +38,7 @@ fn members_get_etcds_assertions_but_no_proxy_and_no_flag_from_the_environment() 
     let url = format!("http://{}", proxy.local_addr().unwrap());
     let etcd = wrapper(directory.path(), r#"echo "inherited: [$ETCD_VERIFY] [$ETCD_NAME]" >&2"#);
     let out = directory.path().join("run");
-    ticketcd(&["run", "kv", "--set", "load.duration=1s", "--set", "load.buyers=2", "--etcd"])
+    ticketcd(&["run", "kv", "--set", "load.duration=1s", "--set", "load.operations_min=20", "--set", "load.buyers=2", "--etcd"])
         .arg(etcd)
         .arg("--out")
         .arg(&out)

@@ -353,7 +353,7 @@ async fn kept_keys_are_reported_and_stay_until_there_is_room_to_remove_them() {
     let mut cluster = Neighbourhood::start().await;
     let run =
         cluster.run(&["load.workload.kv={put=0,range=1,key_size=1000,key_space_size=2000}", "load.duration='500ms'", "load.buyers=2"]);
-    let output = run.arg("--keep-data").run_within(PATIENCE).await;
+    let output = run.set(&["load.operations_min=20"]).arg("--keep-data").run_within(PATIENCE).await;
     assert_eq!(cluster.result()["impact"]["keys_left"], cluster.keys_of_runs().await);
     output.expect_code(0).expect_unwrapped("Left 2,001 keys in the cluster, as you asked.");
 

@@ -84,7 +84,8 @@ async fn a_large_snapshot_is_not_saved_and_a_rerun_recognises_it_by_its_hash() {
     let database = origin.stop().await.join("member/snap/db");
     let directory = tempfile::tempdir().unwrap();
     let at = |name: &str| directory.path().join(name);
-    let settings = ["cluster.members=1", "load.duration=1s", "load.warm_up=0s", &format!("cluster.snapshot={snapshot:?}")];
+    let settings =
+        ["cluster.members=1", "load.duration=1s", ENOUGH_OPERATIONS, "load.warm_up=0s", &format!("cluster.snapshot={snapshot:?}")];
     ticketcd(&["run", "kv", "--clients", "2", "--out", "run"]).set(&settings).current_dir(&directory).run().expect_code(0);
     assert!(!at("run/inputs").exists() && read_json(&at("run/inputs.json"))["files"][0]["sha256"].is_string());
 

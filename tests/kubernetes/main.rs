@@ -161,7 +161,7 @@ fn pods_have_the_users_settings_and_outlast_a_failed_pull() {
         default_ids = false,
         image_pull_policy = "IfNotPresent",
     }"#;
-    let settings = [pod, "cluster.members=1", "fault=[]", "load.buyers=2", "load.warm_up=0s", "load.duration=1s"];
+    let settings = [pod, "cluster.members=1", "fault=[]", "load.buyers=2", "load.warm_up=0s", "load.duration=1s", "load.operations_min=20"];
     // Without a tag Kubernetes would pull it for every pod.
     let run = namespace.start("run", "run kv --backend kubernetes --image localhost/late", &settings);
     let listed = || namespace.kubectl("get pods --selector=example.com/client=etcd -o=json");
