@@ -40,7 +40,8 @@ impl Guard {
         };
         let obstacle = match outcome {
             Ok(()) => (!removes_keys).then_some(Obstacle::Kept),
-            Err(DatasetError::NearQuota(_)) => Some(Obstacle::NearQuota),
+            // A compaction would not help a silent member. The error says what does.
+            Err(DatasetError::NearQuota(member)) if !member.is_silent => Some(Obstacle::NearQuota),
             Err(error) => Some(Obstacle::Failed { error: error.to_string() }),
         };
 

@@ -141,8 +141,11 @@ impl Room {
             }
         }
         self.read_at = Some(Instant::now());
+        if self.accounts.values().all(|account| account.is_silent) {
+            return;
+        }
         // Deleting keys is the first step of the recovery from a full database, and can do no further harm.
-        let is_full = self.accounts.values().any(|account| account.usage.is_full());
+        let is_full = self.accounts.values().any(|account| !account.is_silent && account.usage.is_full());
         let rooms = self.accounts.values().filter_map(|account| account.room(self.taken));
         self.left = rooms.min_by_key(|(left, _)| *left).filter(|_| !is_full);
     }
