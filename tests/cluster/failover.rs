@@ -219,7 +219,8 @@ fn without_any_member_requests_wait_for_their_timeout_and_the_outage_misses_its_
     moments.sort_unstable();
     let (began, ended) = moments.iter().copied().tuple_windows().max_by_key(|(began, ended)| ended - began).unwrap();
     // A stall of the machine outside the fault is not charged to etcd.
-    let paused: Nanos = run.stalls.iter().map(|stall| stall.end.min(ended).saturating_sub(stall.start.max(began))).sum();
+    let stalls = run.stalls.iter().filter(|stall| stall.end > run.after_injection(3.0));
+    let paused: Nanos = stalls.map(|stall| stall.end.min(ended).saturating_sub(stall.start.max(began))).sum();
     let in_history = (ended - began - paused) as f64 / 1e9;
     let reported = run.result.faults[0].availability.as_ref().unwrap().write_outage.unwrap().seconds;
     assert!(reported > 3.0 && in_history - reported < 0.5, "{reported} of {in_history}");

@@ -29,7 +29,7 @@ pub struct AvailabilityResult {
 pub struct Outage {
     /// When it began, seconds since the counted load began (`load.began_seconds`).
     pub start_seconds: f64,
-    /// How long it lasted, seconds.
+    /// How long it lasted in seconds, without ticketcd's own pauses.
     pub seconds: f64,
     /// Whether the load ended in the middle of an outage, so that the longest one may have been longer than this.
     #[serde(default)]

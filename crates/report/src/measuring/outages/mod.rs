@@ -225,10 +225,13 @@ impl Outages {
 
     /// Why the fault table may show less than this outage.
     pub(crate) fn caveat(&self, outage: &Outage, timeline: &Timeline) -> Option<&'static str> {
-        let overlap = |time: Gap| {
-            timeline.seconds(time.ended).min(outage.start_seconds + outage.seconds) - timeline.seconds(time.began).max(outage.start_seconds)
-        };
-        let is_mostly_stranded = self.stranded.times().any(|time| overlap(time) > outage.seconds / 2.0);
+        let since_start = |time: Gap| (timeline.seconds(time.began).max(outage.start_seconds), timeline.seconds(time.ended));
+        // Its length leaves out ticketcd's own pauses.
+        let pauses = self.own_pauses.between_faults(timeline).into_iter().map(since_start);
+        let lengthen = |end: f64, (began, ended): (f64, f64)| if began < end { end + (ended - began).max(0.0) } else { end };
+        let end = pauses.fold(outage.start_seconds + outage.seconds, lengthen);
+        let overlap = |(began, ended): (f64, f64)| ended.min(end) - began;
+        let is_mostly_stranded = self.stranded.times().map(since_start).any(|time| overlap(time) > outage.seconds / 2.0);
         is_mostly_stranded.then_some("all clients were waiting at members that were cut off from the majority")
     }
 
