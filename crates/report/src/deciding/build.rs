@@ -430,7 +430,7 @@ fn script_start_up(result: &RunResult, statistics: &Statistics) -> Option<f64> {
 fn pressure(result: &RunResult, statistics: &Statistics, terms: Option<&Terms>, members_on_this_host: bool) -> Pressure {
     let load = &result.load;
     let in_flight = statistics.in_flight_median();
-    // Without a median nothing was in flight, and no share is computed.
+    // A load of less than a second has no median, and no share is computed.
     let buyers_waited = f64::from(in_flight.unwrap_or(0)) * load.seconds;
     let window = statistics.timeline.load().unwrap_or_default();
     // Clients that spent most of the load waiting for an outage to end show no limit of the cluster.
