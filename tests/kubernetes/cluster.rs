@@ -8,6 +8,9 @@ use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use ticketcd_history::event::{Event, Phase, PhaseBegan};
+use ticketcd_history::reader::HistoryReader;
+use ticketcd_history::run_dir::RunDir;
 
 use crate::program::{Running, ticketcd, ticketcd_binary, unwrapped};
 
@@ -138,7 +141,7 @@ impl Namespace {
             .current_dir(&self.directory);
         let [output, errors] = ["json", "log"].map(|extension| self.path(out).with_extension(extension));
         let child = command.stdout(File::create(&output).unwrap()).stderr(File::create(&errors).unwrap()).spawn();
-        Run { child, output, errors }
+        Run { child, directory: self.path(out), output, errors }
     }
 
     /// The same on members that the run starts.
@@ -173,6 +176,7 @@ impl Drop for Namespace {
 
 pub struct Run {
     pub child: Running,
+    directory: PathBuf,
     output: PathBuf,
     errors: PathBuf,
 }
@@ -190,11 +194,13 @@ impl Run {
         unwrapped(&fs::read_to_string(&self.errors).unwrap())
     }
 
-    /// Waits until the load is running, and a progress line has shown sales: the record has reached this machine by then.
+    /// Waits until the record of the load's first two seconds has reached this machine. A progress line can be ahead of it.
     pub fn await_load(mut self) -> Self {
         eventually("the load runs", || {
             assert!(self.child.try_wait().unwrap().is_none(), "{}", self.printed());
-            self.printed().matches("measuring").count() >= 2
+            let events = HistoryReader::open(&RunDir::new(&self.directory).history()).into_iter().flatten().map_while(Result::ok);
+            let measured = events.skip_while(|event| !matches!(event, Event::Phase(PhaseBegan { phase: Phase::Measurement, .. })));
+            measured.filter(|event| matches!(event, Event::Load(_))).count() >= 2 && self.printed().contains("measuring")
         });
         self
     }
