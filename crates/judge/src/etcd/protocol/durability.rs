@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use super::driver_responses::DriverResponses;
 use super::quorum::Quorum;
 use super::snapshots::{SNAPSHOT_BEFORE_COMMIT, Snapshots, WAL_RELEASED_EARLY};
 use super::synced_writes::SyncedWrites;
@@ -55,6 +56,7 @@ pub struct Durability {
     first_indexes: BTreeMap<u64, u64>,
     /// Of the members whose WAL is recorded.
     wals: BTreeMap<MemberIndex, Wal>,
+    driver_responses: DriverResponses,
     syncs: u64,
     votes: u64,
     acknowledgements: u64,
@@ -124,7 +126,10 @@ impl Check for Durability {
             _ if self.hole.is_some() => {}
             Observation::Event(event) => self.event(event),
             Observation::Call(invoke, Some(Return { done, outcome: CallOutcome::Ok(_), .. })) if self.applies() => {
-                self.responded(invoke, *done)
+                let is_held = self.driver_responses.hold(invoke, *done);
+                if !is_held {
+                    self.responded(invoke, *done);
+                }
             }
             _ => {}
         }
@@ -172,6 +177,7 @@ impl Durability {
             quorum: Quorum::new(info),
             first_indexes: BTreeMap::new(),
             wals: BTreeMap::new(),
+            driver_responses: DriverResponses::default(),
             syncs: 0,
             votes: 0,
             acknowledgements: 0,
@@ -182,6 +188,9 @@ impl Durability {
     }
 
     fn event(&mut self, event: &Event) {
+        while let Some((invoke, done)) = self.driver_responses.take_before(event) {
+            self.responded(&invoke, done);
+        }
         self.quorum.observe(event);
         let Event::Protocol(event) = event else { return };
         self.trace.remember(event);

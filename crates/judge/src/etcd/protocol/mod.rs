@@ -3,6 +3,7 @@
 //! Most rules say that an effect has its cause earlier in the history. A link proxy may read a message long after it was sent, so the rules
 //! ask whether the cause has *ever* occurred: a delay can hide a violation, and cannot create one.
 
+mod driver_responses;
 pub mod durability;
 mod election;
 mod quorum;

@@ -1,5 +1,6 @@
 //! Raft: the messages between members follow the rules on which its safety rests.
 
+use super::driver_responses::DriverResponses;
 use super::election::{DOUBLE_VOTE, Elections, TWO_LEADERS, UNELECTED_LEADER, VOTE_FOR_STALE_LOG};
 use super::quorum::{Peer, Quorum};
 use super::read_index::{READ_BEFORE_COMMIT, ReadIndex, UNCONFIRMED_READ};
@@ -44,6 +45,7 @@ pub struct Raft {
     elections: Elections,
     replication: Replication,
     read_index: ReadIndex,
+    driver_responses: DriverResponses,
     expects_messages: bool,
     messages: u64,
     /// Why nothing is checked any more, in a sentence.
@@ -68,7 +70,10 @@ impl Check for Raft {
                 invoke @ Invoke { request: Request::Range(range), .. },
                 Some(Return { done, outcome: CallOutcome::Ok(_), .. }),
             ) if self.messages > 0 && !range.serializable && self.quorum.followers().is_some() => {
-                self.read_index.check(invoke, *done, &self.run_tag, &mut self.trace);
+                let is_held = self.driver_responses.hold(invoke, *done);
+                if !is_held {
+                    self.read_index.check(invoke, *done, &self.run_tag, &mut self.trace);
+                }
             }
             _ => {}
         }
@@ -105,6 +110,7 @@ impl Raft {
             elections: Elections::default(),
             replication: Replication::default(),
             read_index: ReadIndex::default(),
+            driver_responses: DriverResponses::default(),
             expects_messages: expects_messages(info),
             messages: 0,
             hole: None,
@@ -113,6 +119,11 @@ impl Raft {
     }
 
     fn event(&mut self, event: &Event) {
+        while let Some((invoke, done)) = self.driver_responses.take_before(event) {
+            if self.quorum.followers().is_some() {
+                self.read_index.check(&invoke, done, &self.run_tag, &mut self.trace);
+            }
+        }
         if self.quorum.observe(event) {
             self.replication.recount(&self.quorum);
             self.read_index.recount(&self.quorum);

@@ -8,6 +8,7 @@ use crate::testing::{Etcd, Record};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::{CallId, Invoke, Return};
+use ticketcd_history::driver::DriverIndex;
 use ticketcd_history::event::Event;
 use ticketcd_history::protocol::{Command, Entry, LogPosition, Message, MessageBody, ProtocolEvent, Step, WalRecord};
 use ticketcd_history::request::{Put, Range, Request};
@@ -160,6 +161,15 @@ impl Script {
         self
     }
 
+    /// A call of a driver, whose response may have come as late as this many steps after its place in the history.
+    fn driver_call(&mut self, request: Request, steps: u64) -> &mut Self {
+        self.call(request, |script| script);
+        let [.., Event::Invoke(invoke), Event::Return(returned)] = &mut self.record.events[..] else { unreachable!() };
+        invoke.id.worker = DriverIndex { position: 0 }.first_id();
+        (returned.id, returned.done) = (invoke.id, returned.done + steps * 1_000_000);
+        self
+    }
+
     fn findings(&self) -> Vec<Finding> {
         let info = &self.record.info;
         let checks: Vec<Box<dyn Check>> = vec![Box::new(Raft::new(info)), Box::new(Durability::new(info))];
@@ -309,6 +319,16 @@ fn an_early_acknowledgement_is_shown_after_the_steps_of_its_entries() {
 #[test]
 fn a_write_needs_the_syncs_of_a_quorum() {
     assert_eq!(Script::new().call(put(), |script| script.sync(M1, WalRecord::Entry(entry(2, 3)))).kinds(), ["response_before_sync"]);
+}
+
+#[test]
+fn a_drivers_response_may_stand_before_its_cause_until_its_latest_time() {
+    let write = |steps| Script::new().driver_call(put(), steps).replicate(M1, M2, at(2, 2), entry(2, 3)).heartbeat(1).kinds();
+    assert!(write(4).is_empty());
+    assert_eq!(write(3), ["response_before_sync"]);
+    let read = |steps| Script::new().driver_call(read(), steps).heartbeat(1).echo(1).heartbeat(2).kinds();
+    assert!(read(2).is_empty());
+    assert_eq!(read(1), ["unconfirmed_read"]);
 }
 
 #[test]
