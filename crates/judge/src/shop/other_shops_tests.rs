@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 use ticketcd_history::annotation::{NO_REVISION, OrderOutcome, Purpose};
+use ticketcd_history::driver::DriverInfo;
 use ticketcd_history::event::{Event, Phase, PhaseBegan};
 use ticketcd_history::program::ProgramInfo;
 use ticketcd_history::{Blob, Nanos};
@@ -97,6 +98,40 @@ fn a_confirmation_without_a_response_is_judged_by_what_was_stored() {
     assert_eq!(confirmed(RequestOutcome::UnknownApplied, 1), NONE);
     assert_eq!(confirmed(RequestOutcome::UnknownNotApplied, 1), ["lost_order"]);
     assert_eq!(confirmed(RequestOutcome::UnknownNotApplied, 2), ["lost_order", "confirmed_beyond_stock"]);
+}
+
+#[test]
+fn on_several_clocks_a_cancellation_excuses_a_confirmation_just_before_it() {
+    let cancelled_after = |wait, drivers, tickets| {
+        let mut shop = shop();
+        let first = shop.buy(0, "ann", "e1", &[("pink", 2)], RequestOutcome::Responded);
+        shop.buy(0, "bob", "e1", &[("pink", 6)], RequestOutcome::UnknownNotApplied);
+        shop.buy(1, "cid", "e1", &[("pink", tickets)], RequestOutcome::UnknownNotApplied);
+        shop.wait(wait);
+        shop.cancel(first, RequestOutcome::Responded);
+        let mut record = answering(shop, &OrderOutcome::Sold { revision: NO_REVISION });
+        record.info.drivers = DriverInfo::sharing(2, drivers);
+        anomalies_of(&record, "answers")
+    };
+    assert_eq!(cancelled_after(SECOND / 2, 2, 4), NONE);
+    assert_eq!(cancelled_after(SECOND / 2, 2, 5), ["confirmed_beyond_stock"], "it frees too few tickets");
+    assert_eq!(cancelled_after(2 * SECOND, 2, 4), ["confirmed_beyond_stock"], "no clock is that far off");
+    assert_eq!(cancelled_after(0, 0, 4), ["confirmed_beyond_stock"], "there is only one clock");
+}
+
+#[test]
+fn a_drivers_last_confirmations_prove_nothing_if_the_record_is_cut_short() {
+    let cut_after = |wait| {
+        let mut shop = shop();
+        (0..2).for_each(|buyer| _ = shop.buy(buyer, "ann", "e1", &[("pink", 6)], RequestOutcome::UnknownNotApplied));
+        shop.wait(wait);
+        shop.buy(0, "bob", "e2", &[("pink", 1)], RequestOutcome::Responded);
+        let mut record = answering(shop, &OrderOutcome::Sold { revision: NO_REVISION });
+        record.info.drivers = DriverInfo::sharing(2, 2);
+        record.events.pop();
+        finding_of(&record, "answers").unwrap().verdict
+    };
+    assert_eq!([cut_after(0), cut_after(2 * SECOND)], [Verdict::Unknown, Verdict::Violation]);
 }
 
 #[test]

@@ -46,6 +46,8 @@ pub(super) struct TicketType {
     pub(super) initial: Option<i64>,
     /// Less those that may have been cancelled.
     pub(super) confirmed: i64,
+    /// In cancellations, whatever their outcome.
+    pub(super) cancelled: i64,
     /// In orders that are open or accepted, or whose outcome is unknown.
     pub(super) uncertain: i64,
     /// The most that all orders so far can have held at any time, and the part of it that refused orders hold no more.
@@ -79,6 +81,7 @@ pub(super) enum Outcome {
     Unknown,
 }
 
+#[derive(Clone)]
 pub(super) struct Order {
     pub(super) key: OrderKey,
     pub(super) user: Blob,
@@ -94,6 +97,7 @@ pub(super) struct Order {
     pub(super) seats: Vec<(usize, u32)>,
 }
 
+#[derive(Clone)]
 pub(super) struct Line {
     /// Its position in [`SaleTally::types`].
     pub(super) kind: usize,
@@ -161,6 +165,7 @@ impl SaleTally {
             Event::CancelPlaced(placed) => placed.items.iter().for_each(|(kind, negated)| {
                 let kind = self.position_or_new(&placed.event, kind);
                 add(&mut self.types[kind].confirmed, *negated);
+                add(&mut self.types[kind].cancelled, negated.saturating_neg());
             }),
             Event::OrderClosed(closed) => return self.close(closed),
             Event::WebShop(event) => self.observe_web_shop(event),

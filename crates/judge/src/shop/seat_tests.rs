@@ -2,6 +2,7 @@
 
 use itertools::Itertools as _;
 use ticketcd_history::OrderKey;
+use ticketcd_history::driver::DriverInfo;
 use ticketcd_history::event::Event;
 use ticketcd_history::run_info::StockLayout;
 use ticketcd_history::watch::{WatchBatch, WatchBody};
@@ -11,7 +12,7 @@ use crate::checks::{is_of_shop, standard_checks};
 use crate::core::engine::Judge;
 use crate::core::verdict::{Finding, HallSales, Place, Verdict};
 use crate::testing::RequestOutcome::{self, Responded, UnknownApplied};
-use crate::testing::{Record, Shape, Simulation};
+use crate::testing::{Record, Shape, Simulation, finding_of};
 
 fn hall(seats: i64) -> Simulation {
     let shape = Shape { events: 1, kinds: vec!["pink".to_owned()], stock: seats, layout: StockLayout::Seated, ..Shape::default() };
@@ -112,6 +113,19 @@ fn a_cancellation_after_the_second_confirmation_excuses_nothing() {
     shop.cancel(OrderKey { buyer: 1, sequence: 1 }, Responded);
     let findings = judge(&close(shop));
     assert!(kinds(&findings).contains(&"seat_sold_twice") && kinds(&findings).contains(&"seat_confirmed_twice"));
+}
+
+#[test]
+fn a_record_that_is_cut_short_may_lack_another_drivers_cancellation() {
+    let cut_with = |drivers| {
+        let mut shop = hall(10);
+        collide(&mut shop, 7, false, Responded);
+        let mut record = shop.finish();
+        record.info.drivers = DriverInfo::sharing(3, drivers);
+        record.events.pop();
+        finding_of(&record, "answers").unwrap().verdict
+    };
+    assert_eq!([cut_with(0), cut_with(3)], [Verdict::Violation, Verdict::Unknown]);
 }
 
 #[test]

@@ -2,16 +2,20 @@
 
 mod limit;
 mod seats;
+mod stock;
 
+use ticketcd_history::annotation::{CancelPlaced, OrderPlaced};
 use ticketcd_history::event::Event;
+use ticketcd_history::merging::clock::{ROUND_TRIP_MAX, uncertainty_max};
 use ticketcd_history::names::CheckName;
 use ticketcd_history::run_info::RunInfo;
-use ticketcd_history::seconds;
 use ticketcd_history::web_shop::{Offer, WebShopEvent};
+use ticketcd_history::{Nanos, nanos, seconds};
 use ticketcd_model::{Cents, Total};
 
 use self::limit::Limit;
 use self::seats::ConfirmedSeats;
+use self::stock::ConfirmedStock;
 use super::anomaly;
 use super::replay::{self, ShopChange};
 use super::sale::{Line, Order, Outcome, SaleTally, own_offer};
@@ -56,6 +60,7 @@ pub struct Answers {
     reads_keys: bool,
     /// Only on one clock is it certain which orders were sent before a response.
     has_one_clock: bool,
+    stock: ConfirmedStock,
     seats: ConfirmedSeats,
     limit: Option<Limit>,
     /// The responses that were judged.
@@ -72,6 +77,7 @@ impl Answers {
             sale,
             reads_keys: info.sources().api.is_none(),
             has_one_clock: info.drivers.is_empty(),
+            stock: ConfirmedStock::default(),
             seats: ConfirmedSeats::default(),
             confirmations: 0,
             refusals: 0,
@@ -88,7 +94,8 @@ impl Answers {
         if order.outcome == Outcome::Sold {
             self.confirmations += 1;
             self.seats.confirm(&self.sale, order);
-            self.report(&CONFIRMED_BEYOND_STOCK, order, self.beyond_stock(order));
+            self.stock.confirm(&self.sale, order);
+            self.report_beyond_stock(self.settled_by(self.sale.now));
             self.report(&WRONG_AMOUNT, order, self.wrong_amount(order));
         } else if order.outcome == Outcome::SoldOut && self.has_one_clock {
             self.refusals += 1;
@@ -96,14 +103,18 @@ impl Answers {
         }
     }
 
-    fn beyond_stock(&self, order: &Order) -> Option<String> {
-        let kind = order.lines.iter().map(|line| &self.sale.types[line.kind]).find(|kind| kind.unsold() < 0)?;
-        Some(format!(
-            "was confirmed, which brought the confirmed {}tickets to {} of {}",
-            kind.adjective(),
-            kind.confirmed,
-            kind.offer.total
-        ))
+    /// When the history has reached `now`, it has every cancellation that can have preceded a confirmation up to the returned time.
+    ///
+    /// A driver's events are merged at their earliest time, so a sale can stand before the cancellation that freed its tickets.
+    fn settled_by(&self, now: Nanos) -> Nanos {
+        // An order keeps the offset that its driver's clock had when it was placed. The factor allows for the drift since then.
+        if self.has_one_clock { Nanos::MAX } else { now.saturating_sub(2 * nanos(uncertainty_max(ROUND_TRIP_MAX))) }
+    }
+
+    fn report_beyond_stock(&mut self, until: Nanos) {
+        while let Some((order, what)) = self.stock.take_unexcused(&self.sale, until) {
+            self.report(&CONFIRMED_BEYOND_STOCK, &order, Some(what));
+        }
     }
 
     fn wrong_amount(&self, order: &Order) -> Option<String> {
@@ -141,6 +152,11 @@ impl Check for Answers {
     }
 
     fn observe(&mut self, observation: &Observation<'_>) {
+        if let Observation::Event(Event::OrderPlaced(OrderPlaced { sent, .. }) | Event::CancelPlaced(CancelPlaced { sent, .. })) =
+            observation
+        {
+            self.report_beyond_stock(self.settled_by(*sent));
+        }
         match observation {
             Observation::Event(event) => match (self.sale.observe(event), event) {
                 (Some(order), _) => self.judge(&order),
@@ -170,7 +186,11 @@ impl Check for Answers {
         self.anomalies.alarm()
     }
 
-    fn finish(mut self: Box<Self>, _: &End<'_>) -> Finding {
+    fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
+        let until = if end.complete { Nanos::MAX } else { self.settled_by(self.sale.now) };
+        self.report_beyond_stock(until);
+        let is_unsettled = self.seats.drop_suspects_after(until) || self.stock.take_unexcused(&self.sale, Nanos::MAX).is_some();
+        let unsettled = is_unsettled.then(|| "The record may lack the cancellations that made room for its last confirmations.".to_owned());
         let shared = self.seats.report_shared(&self.sale, self.has_one_clock, &mut self.anomalies);
         self.limit.iter().for_each(|limit| limit.report_listed(&self.sale, &mut self.anomalies));
         let mut counts = evidence([("confirmations", self.confirmations), ("refusals", self.refusals)]);
@@ -180,6 +200,6 @@ impl Check for Answers {
             (&ORDERS_BEYOND_LIMIT, self.limit.as_ref().map_or(0, Limit::orders_beyond)),
         ];
         counts.extend(optional.into_iter().filter(|(_, count)| *count > 0).map(|(evidence, count)| (evidence.name.to_owned(), count)));
-        self.anomalies.into_finding(&CHECK, counts, self.seats.doubt())
+        self.anomalies.into_finding(&CHECK, counts, self.seats.doubt().or(unsettled))
     }
 }

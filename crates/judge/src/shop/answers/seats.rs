@@ -58,6 +58,11 @@ impl ConfirmedSeats {
         }
     }
 
+    /// Forgets the seats that were confirmed a second time after `until`, and returns whether there were any.
+    pub(super) fn drop_suspects_after(&mut self, until: Nanos) -> bool {
+        self.suspects.extract_if(.., |(_, first, second)| first.at.max(second.at) > until).count() > 0
+    }
+
     /// Call this at the end, when every cancellation is known. On several clocks, a cancellation of either order may have come in between.
     /// Returns the number of different seats that it has reported.
     pub(super) fn report_shared(&self, sale: &SaleTally, has_one_clock: bool, anomalies: &mut Anomalies) -> u64 {
