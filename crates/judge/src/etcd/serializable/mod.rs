@@ -8,7 +8,7 @@
 //!
 //! Any response of a member raises the revision that it is known to have reached; only serializable ranges, and transactions
 //! that contain nothing else, are judged by it, from when they were sent. A restart resets it, also for requests in flight
-//! during it: etcd serves such reads before it has caught up with what it had applied.
+//! during it, because etcd's API promises nothing about such reads across a restart.
 //!
 //! How many of them were stale is no finding, but worth knowing: they missed a write that some member had shown before they were sent.
 

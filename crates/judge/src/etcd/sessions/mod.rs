@@ -72,8 +72,15 @@ pub struct Sessions {
 struct Session {
     read: Option<Seen>,
     written: Option<Seen>,
-    /// The newest of each member that responded to it.
-    members: Vec<(u64, Seen)>,
+    members: Vec<AtMember>,
+}
+
+/// The newest that a worker has seen at one member.
+struct AtMember {
+    member: u64,
+    /// This identifies the member's process. The time of the response cannot, because a driver's clock error adds to it.
+    since: Nanos,
+    newest: Seen,
 }
 
 /// The newest revision of a call of the session, with its sequence number.
@@ -157,18 +164,19 @@ impl Sessions {
             if newest.is_none_or(|newest| response.revision > newest.revision) {
                 *newest = Some(seen);
             }
-        } else if let (Some(read), Some((responder, since))) = (read, responder) {
-            let there = session.members.iter().find(|(member, last)| *member == responder && last.at > since);
-            let last = before(&there.map(|(_, last)| *last));
+        } else if let (Some(read), Some(responder)) = (read, responder) {
+            let there = session.members.iter().find(|there| (there.member, there.since) == responder);
+            let last = before(&there.map(|there| there.newest));
             self.compared += u64::from(last.is_some());
             require(&SERIALIZABLE_READ_WENT_BACK, last, read, 0);
         }
-        if let Some((responder, since)) = responder {
-            match session.members.iter_mut().find(|(member, _)| *member == responder) {
+        if let Some((member, since)) = responder {
+            let here = AtMember { member, since, newest: seen };
+            match session.members.iter_mut().find(|there| there.member == member) {
                 // The state of a previous process does not bind this one.
-                Some((_, last)) if last.at > since && last.revision > seen.revision => {}
-                Some((_, last)) => *last = seen,
-                None => session.members.push((responder, seen)),
+                Some(there) if there.since == since && there.newest.revision > seen.revision => {}
+                Some(there) => *there = here,
+                None => session.members.push(here),
             }
         }
     }

@@ -3,6 +3,7 @@ use crate::core::engine::Judge;
 use crate::core::verdict::{Finding, Verdict};
 use crate::testing::{Etcd, Record, RequestOutcome, Shape, Simulation};
 use ticketcd_history::call::Invoke;
+use ticketcd_history::driver::DriverInfo;
 use ticketcd_history::event::{Event, MemberChange, MemberEvent};
 use ticketcd_history::request::{Put, Range, Request, Txn, TxnOp};
 use ticketcd_history::{MemberIndex, Revision};
@@ -113,6 +114,28 @@ fn serializable_reads_are_monotonic_at_one_member_while_its_process_lives() {
     back.call_at(1, serializable(), 3);
     back.call_at(1, serializable(), 2);
     assert_eq!(kinds(&judge(&back.finish())), (Verdict::Violation, vec![("serializable_read_went_back", 1)]));
+}
+
+#[test]
+fn a_drivers_response_from_before_a_restart_does_not_bind_the_new_process() {
+    let with_second_read = |revision| {
+        let mut etcd = busy();
+        // The clock's error moves this response past the restart.
+        etcd.call(1, serializable());
+        restarted(&mut etcd, 1);
+        etcd.call_at(1, serializable(), 3);
+        etcd.call_at(1, serializable(), revision);
+        let mut record = etcd.finish();
+        record.info.drivers = DriverInfo::sharing(2, 1);
+        for event in &mut record.events {
+            if let Event::Return(returned) = event {
+                returned.done += 200_000_000;
+            }
+        }
+        judge(&record)
+    };
+    assert_eq!(kinds(&with_second_read(3)), (Verdict::Pass, vec![]));
+    assert_eq!(kinds(&with_second_read(2)), (Verdict::Violation, vec![("serializable_read_went_back", 1)]));
 }
 
 #[test]
