@@ -51,7 +51,8 @@ impl Conditions {
         }
     }
 
-    pub(super) fn note_term(&mut self, member: MemberIndex, term: u64, at: Nanos) {
+    /// A response with this term was received between `earliest` and `at`.
+    pub(super) fn note_term(&mut self, member: MemberIndex, term: u64, earliest: Nanos, at: Nanos) {
         if term > self.newest_term {
             if self.newest_term > 0 {
                 self.elections.push((self.term_last_seen, at));
@@ -59,7 +60,7 @@ impl Conditions {
             self.newest_term = term;
         }
         if term == self.newest_term {
-            self.term_last_seen = self.term_last_seen.max(at);
+            self.term_last_seen = self.term_last_seen.max(earliest);
             self.entered_term.entry((self.elections.len(), member)).or_insert(at);
         }
     }

@@ -29,6 +29,7 @@ use crate::core::verdict::{Anomaly, Finding};
 use crate::explain::quantity::counted;
 use ticketcd_history::audit::AuditClosed;
 use ticketcd_history::call::{CallOutcome, Return};
+use ticketcd_history::driver::DriverIndex;
 use ticketcd_history::event::{Event, MemberSample};
 use ticketcd_history::names::CheckName;
 use ticketcd_history::request::Request;
@@ -152,7 +153,9 @@ impl Check for Leases {
             Observation::Call(invoke, returned) => {
                 self.book.call(invoke, *returned);
                 if let Some(Return { done, outcome: CallOutcome::Ok(response), .. }) = returned {
-                    self.conditions.note_term(invoke.member, response.raft_term, *done);
+                    // A driver's `done` is the latest possible time, and the term may have ended before it.
+                    let earliest = if DriverIndex::of_worker(invoke.id.worker).is_some() { invoke.sent } else { *done };
+                    self.conditions.note_term(invoke.member, response.raft_term, earliest, *done);
                     if matches!(invoke.request, Request::LeaseKeepAlive { .. }) {
                         self.conditions.note_keep_alive(invoke.member, response.raft_term, invoke.sent, *done);
                     }
@@ -163,7 +166,7 @@ impl Check for Leases {
             }
             Observation::Revision(revision) => self.book.revision(revision),
             Observation::Event(Event::Sample(MemberSample { member, status: Some(status), at, .. })) => {
-                self.conditions.note_term(*member, status.raft_term, *at);
+                self.conditions.note_term(*member, status.raft_term, *at, *at);
             }
             Observation::Event(event @ Event::Fault(fault)) if event.restore().is_some() => self.conditions.restart_terms(fault.at),
             // Where the content is read at a revision, the member is not at rest and its leases are not requested.

@@ -6,6 +6,7 @@ use crate::core::verdict::{Finding, Verdict};
 use crate::testing::{Etcd, Record, RequestOutcome, Shape, Simulation, anomalies_of};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::{CallOutcome, Return};
+use ticketcd_history::driver::DriverIndex;
 use ticketcd_history::election::{ElectionRequest, LeaderKey};
 use ticketcd_history::event::Event;
 use ticketcd_history::fault::{DiskChange, FaultAction, FaultEvent, FaultStage, FaultTarget, Leadership, TargetRole};
@@ -89,6 +90,34 @@ fn a_lease_that_expires_early_is_rejected_unless_the_leader_may_have_changed() {
             assert!(anomaly.explanation[1].contains("too early, without a change of leader"), "{anomaly:?}");
         }
     }
+}
+
+#[test]
+fn the_latest_time_of_a_drivers_response_does_not_prolong_a_term() {
+    let with_new_leader = |has_new_leader| {
+        let mut shop = Simulation::new(&Shape::default());
+        let lease = locked(&mut shop);
+        shop.wait(8 * SECOND);
+        shop.lock(2, "e2", 60);
+        if has_new_leader {
+            shop.change_leader();
+        }
+        shop.expire_at_once(lease);
+        shop.sample();
+        let (mut record, driver) = (shop.finish(), DriverIndex { position: 0 }.first_id());
+        for event in &mut record.events {
+            match event {
+                Event::Invoke(invoke) if invoke.id.worker == 2 => invoke.id.worker = driver,
+                Event::Return(returned) if returned.id.worker == 2 => {
+                    (returned.id.worker, returned.done) = (driver, returned.done + SECOND / 2)
+                }
+                _ => {}
+            }
+        }
+        anomalies_of(&record, "leases")
+    };
+    assert_eq!(with_new_leader(true), [""; 0]);
+    assert_eq!(with_new_leader(false), ["early_expiry"]);
 }
 
 #[test]
