@@ -64,7 +64,7 @@ pub fn names(kinds: &[RunsOn]) -> Result<Vec<&'static str>, ScenarioError> {
 }
 
 /// Gives the members etcd's assertions and the user's flags. Where that is possible, it also records the protocol and checks availability.
-/// An existing cluster has its own flags, and gets no faults.
+/// An existing cluster has its own flags, and gets no faults. A run gets only as many drivers as it can use.
 pub fn adapt_cluster(scenario: &mut Scenario, flags: &[String]) {
     if scenario.cluster.exists() {
         scenario.cluster.flags.clear();
@@ -78,6 +78,9 @@ pub fn adapt_cluster(scenario: &mut Scenario, flags: &[String]) {
     // heartbeats.
     let restores = scenario.faults.iter().any(|fault| fault.inject.restores());
     scenario.cluster.record_protocol = is_local && !restores && !scenario.verify.in_background;
+    // Drivers cannot follow a restore, and the wait for their clocks would change the timing that a canary's bug needs.
+    let drivers = scenario.load.drivers.filter(|_| !restores && scenario.canary.is_none());
+    scenario.load.drivers = drivers.map(|drivers| drivers.min(scenario.load.buyers.try_into().unwrap_or(u8::MAX)));
     if is_local && is_varied(scenario) {
         scenario.cluster.check_availability = true;
         scenario.cluster.flags.insert(0, CHEAP_PASSWORDS.to_owned());
@@ -205,8 +208,8 @@ mod tests {
     use ticketcd_testbed::testbed::{Capability, local};
 
     use super::*;
-    use crate::scenario::load;
     use crate::scenario::validate::validate;
+    use crate::scenario::{Override, load, load_adjusted};
 
     fn loaded(kinds: &[RunsOn]) -> Vec<Scenario> {
         names(kinds).unwrap().into_iter().map(|name| load(name, &[]).unwrap()).collect()
@@ -244,6 +247,16 @@ mod tests {
         let anywhere = loaded(&[RunsOn::Any]);
         assert_eq!(anywhere.iter().map(short_name).join(" "), "sale api api-faults power-loss restart locks crashes votes wal-cut");
         assert_eq!(names(&[RunsOn::CompatibleStore]).unwrap(), ["verify-kubernetes"]);
+    }
+
+    #[test]
+    fn each_run_gets_as_many_drivers_as_it_can_use() {
+        let drivers = |name| {
+            let scenario = load_adjusted(name, &[Override::new("load.drivers", 4)], |scenario| adapt_cluster(scenario, &[]));
+            scenario.unwrap().load.drivers
+        };
+        assert_eq!(["verify-sale", "verify-wal-cut", "verify-recovery", "canary-17780"].map(drivers), [Some(4), Some(2), None, None]);
+        names(&[RunsOn::Any, RunsOn::Local]).unwrap().into_iter().for_each(|name| _ = drivers(name));
     }
 
     #[test]

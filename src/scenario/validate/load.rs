@@ -5,6 +5,7 @@ use ticketcd_base::settings::problem::{check_member, span, span_or_none, within_
 use ticketcd_base::settings::types::{Arrivals, Cancellations, Dataset, Housekeeping, Pinning, Queries, Watchers};
 use ticketcd_base::settings::units::Rate;
 use ticketcd_history::driver::DRIVERS_MAX;
+use ticketcd_history::quantity::counted;
 use ticketcd_load::settings::Load;
 use ticketcd_load::table::Workload;
 use ticketcd_load::workload::{SizeScope, check_weights};
@@ -69,7 +70,8 @@ fn placement(load: &Load, backend: Backend) -> Checked {
     if let Some(drivers) = load.drivers {
         between("load.drivers", drivers.into(), 1, DRIVERS_MAX.into())?;
         if u32::from(drivers) > load.buyers {
-            let problem = Problem::new("load.drivers", format!("{drivers} drivers cannot share only {} clients", load.buyers));
+            let problem =
+                Problem::new("load.drivers", format!("{drivers} drivers cannot share only {}", counted(load.buyers.into(), "client")));
             return Err(problem.help("use fewer drivers, or raise load.buyers"));
         }
     }
