@@ -111,12 +111,13 @@ fn on_several_clocks_a_cancellation_excuses_a_confirmation_just_before_it() {
         shop.cancel(first, RequestOutcome::Responded);
         let mut record = answering(shop, &OrderOutcome::Sold { revision: NO_REVISION });
         record.info.drivers = DriverInfo::sharing(2, drivers);
-        anomalies_of(&record, "answers")
+        (anomalies_of(&record, "answers"), finding_of(&record, "answers").unwrap().evidence.get("excused_by_cancellations").copied())
     };
-    assert_eq!(cancelled_after(SECOND / 2, 2, 4), NONE);
-    assert_eq!(cancelled_after(SECOND / 2, 2, 5), ["confirmed_beyond_stock"], "it frees too few tickets");
-    assert_eq!(cancelled_after(2 * SECOND, 2, 4), ["confirmed_beyond_stock"], "no clock is that far off");
-    assert_eq!(cancelled_after(0, 0, 4), ["confirmed_beyond_stock"], "there is only one clock");
+    let accused = (vec!["confirmed_beyond_stock".to_owned()], None);
+    assert_eq!(cancelled_after(SECOND / 2, 2, 4), (vec![], Some(1)));
+    assert_eq!(cancelled_after(SECOND / 2, 2, 5), accused, "it frees too few tickets");
+    assert_eq!(cancelled_after(2 * SECOND, 2, 4), accused, "no clock is that far off");
+    assert_eq!(cancelled_after(0, 0, 4), accused, "there is only one clock");
 }
 
 #[test]
@@ -125,7 +126,7 @@ fn a_drivers_last_confirmations_prove_nothing_if_the_record_is_cut_short() {
         let mut shop = shop();
         (0..2).for_each(|buyer| _ = shop.buy(buyer, "ann", "e1", &[("pink", 6)], RequestOutcome::UnknownNotApplied));
         shop.wait(wait);
-        shop.buy(0, "bob", "e2", &[("pink", 1)], RequestOutcome::Responded);
+        shop.sample();
         let mut record = answering(shop, &OrderOutcome::Sold { revision: NO_REVISION });
         record.info.drivers = DriverInfo::sharing(2, 2);
         record.events.pop();

@@ -4,8 +4,8 @@ mod limit;
 mod seats;
 mod stock;
 
-use ticketcd_history::annotation::{CancelPlaced, OrderPlaced};
-use ticketcd_history::event::Event;
+use ticketcd_history::annotation::CancelPlaced;
+use ticketcd_history::event::{Event, MemberSample};
 use ticketcd_history::merging::clock::{ROUND_TRIP_MAX, uncertainty_max};
 use ticketcd_history::names::CheckName;
 use ticketcd_history::run_info::RunInfo;
@@ -51,6 +51,8 @@ pub static LIMIT_EXCEEDED: AnomalyKind = AnomalyKind::new("limit_exceeded", "A u
 pub static SEATS_CONFIRMED: Evidence = Evidence::new(&CHECK, "seats_confirmed");
 /// The different seats that two buyers had a confirmation for.
 pub static SEATS_CONFIRMED_TWICE: Evidence = Evidence::new(&CHECK, "seats_confirmed_twice");
+/// The confirmations beyond the stock that a cancellation may have preceded, within the error of the drivers' clocks.
+static EXCUSED_BY_CANCELLATIONS: Evidence = Evidence::new(&CHECK, "excused_by_cancellations");
 /// The orders that asked for more than their user could still get. Without any, the limit was not tested.
 pub static ORDERS_BEYOND_LIMIT: Evidence = Evidence::new(&CHECK, "orders_beyond_limit");
 
@@ -60,6 +62,8 @@ pub struct Answers {
     reads_keys: bool,
     /// Only on one clock is it certain which orders were sent before a response.
     has_one_clock: bool,
+    /// The history has every event before this time.
+    reached: Nanos,
     stock: ConfirmedStock,
     seats: ConfirmedSeats,
     limit: Option<Limit>,
@@ -77,6 +81,7 @@ impl Answers {
             sale,
             reads_keys: info.sources().api.is_none(),
             has_one_clock: info.drivers.is_empty(),
+            reached: 0,
             stock: ConfirmedStock::default(),
             seats: ConfirmedSeats::default(),
             confirmations: 0,
@@ -95,7 +100,7 @@ impl Answers {
             self.confirmations += 1;
             self.seats.confirm(&self.sale, order);
             self.stock.confirm(&self.sale, order);
-            self.report_beyond_stock(self.settled_by(self.sale.now));
+            self.report_beyond_stock(self.settled_until());
             self.report(&WRONG_AMOUNT, order, self.wrong_amount(order));
         } else if order.outcome == Outcome::SoldOut && self.has_one_clock {
             self.refusals += 1;
@@ -103,10 +108,11 @@ impl Answers {
         }
     }
 
-    /// When the history has reached `now`, it has every cancellation that can have preceded a confirmation up to the returned time.
+    /// The history so far has every cancellation that can have preceded a confirmation up to this time.
     ///
     /// A driver's events are merged at their earliest time, so a sale can stand before the cancellation that freed its tickets.
-    fn settled_by(&self, now: Nanos) -> Nanos {
+    fn settled_until(&self) -> Nanos {
+        let now = self.reached.max(self.sale.now);
         // An order keeps the offset that its driver's clock had when it was placed. The factor allows for the drift since then.
         if self.has_one_clock { Nanos::MAX } else { now.saturating_sub(2 * nanos(uncertainty_max(ROUND_TRIP_MAX))) }
     }
@@ -152,10 +158,10 @@ impl Check for Answers {
     }
 
     fn observe(&mut self, observation: &Observation<'_>) {
-        if let Observation::Event(Event::OrderPlaced(OrderPlaced { sent, .. }) | Event::CancelPlaced(CancelPlaced { sent, .. })) =
-            observation
+        if let Observation::Event(Event::Sample(MemberSample { at, .. }) | Event::CancelPlaced(CancelPlaced { sent: at, .. })) = observation
         {
-            self.report_beyond_stock(self.settled_by(*sent));
+            self.reached = self.reached.max(*at);
+            self.report_beyond_stock(self.settled_until());
         }
         match observation {
             Observation::Event(event) => match (self.sale.observe(event), event) {
@@ -187,16 +193,18 @@ impl Check for Answers {
     }
 
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
-        let until = if end.complete { Nanos::MAX } else { self.settled_by(self.sale.now) };
+        let until = if end.complete { Nanos::MAX } else { self.settled_until() };
         self.report_beyond_stock(until);
         let is_unsettled = self.seats.drop_suspects_after(until) || self.stock.take_unexcused(&self.sale, Nanos::MAX).is_some();
-        let unsettled = is_unsettled.then(|| "The record may lack the cancellations that made room for its last confirmations.".to_owned());
         let shared = self.seats.report_shared(&self.sale, self.has_one_clock, &mut self.anomalies);
         self.limit.iter().for_each(|limit| limit.report_listed(&self.sale, &mut self.anomalies));
+        let unsettled = (is_unsettled && self.anomalies.is_empty())
+            .then(|| "The record ends too soon to tell whether cancellations had freed the tickets of its last confirmations.".to_owned());
         let mut counts = evidence([("confirmations", self.confirmations), ("refusals", self.refusals)]);
         let optional = [
             (&SEATS_CONFIRMED, self.seats.confirmed),
             (&SEATS_CONFIRMED_TWICE, shared),
+            (&EXCUSED_BY_CANCELLATIONS, self.stock.excused),
             (&ORDERS_BEYOND_LIMIT, self.limit.as_ref().map_or(0, Limit::orders_beyond)),
         ];
         counts.extend(optional.into_iter().filter(|(_, count)| *count > 0).map(|(evidence, count)| (evidence.name.to_owned(), count)));
