@@ -1,6 +1,7 @@
 //! The suite of `ticketcd verify`: ordinary scenarios, adapted to the etcd and the testbed that they run on.
 
 use itertools::Itertools as _;
+use ticketcd_history::driver::DRIVERS_MAX;
 use ticketcd_history::run_info::EtcdInfo;
 use ticketcd_judge::known_bugs::{DIVERGES_ON_OLD_READS, KnownBug, serious_bugs};
 use ticketcd_load::table::Workload;
@@ -78,9 +79,12 @@ pub fn adapt_cluster(scenario: &mut Scenario, flags: &[String]) {
     // heartbeats.
     let restores = scenario.faults.iter().any(|fault| fault.inject.restores());
     scenario.cluster.record_protocol = is_local && !restores && !scenario.verify.in_background;
-    // Drivers cannot follow a restore, and the wait for their clocks would change the timing that a canary's bug needs.
-    let drivers = scenario.load.drivers.filter(|_| !restores && scenario.canary.is_none());
-    scenario.load.drivers = drivers.map(|drivers| drivers.min(scenario.load.buyers.try_into().unwrap_or(u8::MAX)));
+    // A number beyond the limit stays, so that it is refused.
+    if let Some(drivers @ ..=DRIVERS_MAX) = scenario.load.drivers {
+        // Drivers cannot follow a restore, and the wait for their clocks would change the timing that a canary's bug needs.
+        let can_use_drivers = !restores && scenario.canary.is_none();
+        scenario.load.drivers = can_use_drivers.then(|| drivers.min(scenario.load.buyers.try_into().unwrap_or(u8::MAX)));
+    }
     if is_local && is_varied(scenario) {
         scenario.cluster.check_availability = true;
         scenario.cluster.flags.insert(0, CHEAP_PASSWORDS.to_owned());
@@ -251,12 +255,11 @@ mod tests {
 
     #[test]
     fn each_run_gets_as_many_drivers_as_it_can_use() {
-        let drivers = |name| {
-            let scenario = load_adjusted(name, &[Override::new("load.drivers", 4)], |scenario| adapt_cluster(scenario, &[]));
-            scenario.unwrap().load.drivers
-        };
+        let with = |name, count: u8| load_adjusted(name, &[Override::new("load.drivers", count)], |scenario| adapt_cluster(scenario, &[]));
+        let drivers = |name| with(name, 4).unwrap().load.drivers;
         assert_eq!(["verify-sale", "verify-wal-cut", "verify-recovery", "canary-17780"].map(drivers), [Some(4), Some(2), None, None]);
         names(&[RunsOn::Any, RunsOn::Local]).unwrap().into_iter().for_each(|name| _ = drivers(name));
+        assert!(with("verify-wal-cut", DRIVERS_MAX + 1).is_err());
     }
 
     #[test]
