@@ -98,6 +98,10 @@ impl Review<'_> {
         let audited = self.audits.first().map_or(Nanos::MAX, |audit| audit.at);
         let deleted = self.book.deleted_with(lease).map(|(_, at)| at).min();
         let expired = deleted.filter(|at| *at < lease.revoke_sent().min(audited));
+        // A lease that ended before it was due would count as punctual.
+        if expired.is_some_and(|at| lease.renewal_by(at).is_some_and(|renewal| at < renewal.owed_until)) {
+            return;
+        }
         let lived_until = expired.unwrap_or_else(|| self.alive_at(lease).min(audited));
         let renewals = || lease.uses.iter().filter(|used| used.may_renew() && expired.is_none_or(|expired| used.sent < expired));
         let acknowledged = renewals().filter(|used| used.result != UseResult::MaybeRenewed).map(|used| used.done).max();

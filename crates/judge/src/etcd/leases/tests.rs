@@ -80,6 +80,7 @@ fn a_lease_that_expires_early_is_rejected_unless_the_leader_may_have_changed() {
         shop.expire_at_once(lease);
         shop.sample();
         let finding = judge(&shop.finish()).unwrap();
+        assert_eq!(LeaseExpiry::extract(&mut [finding.clone()]), None, "it did not expire on time");
         if has_new_leader {
             assert_eq!((kinds(&finding), finding.evidence["early_across_leader_change"]), (vec![], 1), "{finding:#?}");
         } else {
