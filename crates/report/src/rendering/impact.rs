@@ -71,7 +71,9 @@ fn database(impact: &Impact) -> Vec<Block> {
     if after <= impact.database_bytes_before {
         return vec![line(format!("It has {}, and is no larger than before the run.", mebibytes(after)))];
     }
-    let grew = format!("It grew from {} to {} during the run.", mebibytes(impact.database_bytes_before), mebibytes(after));
+    let [before, growth, after] = [impact.database_bytes_before, after - impact.database_bytes_before, after].map(mebibytes);
+    let change = if before == after { format!("by {growth}") } else { format!("from {before}") };
+    let grew = format!("It grew {change} to {after} during the run.");
     let Some(etcdctl) = &impact.etcdctl else {
         return vec![line(format!("{grew} The space comes back when the cluster is compacted and defragmented."))];
     };

@@ -180,8 +180,10 @@ fn tickets(result: &RunResult) -> Option<String> {
     let net = if result.load.cancelled > 0 && tickets.sold < result.load.sold { ", net of cancellations" } else { "" };
     let reserved = NONE_LEFT.count_in(&result.checks).filter(|_| result.strategy == StrategyName::Hold);
     let reserved = reserved.map(|_| "reservations caused temporary sell-outs".to_owned());
+    let is_on_sale_again = tickets.types == 1 && result.load.cancelled > 0 && tickets.sold < tickets.stock;
+    let ending = sold_out(tickets).map(|ending| if is_on_sale_again { format!("temporarily {ending}") } else { ending });
     // After an oversell, "sold out" could be false, because the shop may have kept selling.
-    let ending = sold_out(tickets).or(reserved).filter(|_| oversold(result).is_none());
+    let ending = ending.or(reserved).filter(|_| oversold(result).is_none());
     let race = BUYERS_FOR_LAST_SEATS.count_in(&result.checks).filter(|buyers| *buyers > 5);
     let race = race.map(|buyers| format!("{} raced for the last five seats", counted(buyers, "buyer")));
     // "5,000 of 5,000" says that they are sold out, and both remarks would not fit on the line.
@@ -461,6 +463,20 @@ mod tests {
         assert_eq!(tickets(&held).unwrap(), "83 of 210 sold, net of cancellations; reservations caused temporary sell-outs");
         let benchmark = LoadResult { achieved: 90, failed_operations: Some(2), shed: 10, ..LoadResult::default() };
         assert_eq!(outcomes(&benchmark)[0].1, ["100 = 88 succeeded + 2 failed + 10 shed (never sent, because every client was busy)"]);
+    }
+
+    #[test]
+    fn a_sale_whose_tickets_have_come_back_was_only_temporarily_sold_out() {
+        let line = |sold| {
+            let sale = Some(TicketsResult { stock: 10, sold, types: 1, types_sold_out: 1, types_sold_out_in_faults: 0 });
+            tickets(&RunResult {
+                tickets: sale,
+                load: LoadResult { sold: 20, cancelled: 14, ..LoadResult::default() },
+                ..RunResult::default()
+            })
+        };
+        assert_eq!(line(6).unwrap(), "6 of 10 sold, net of cancellations; temporarily sold out");
+        assert_eq!(line(10).unwrap(), "10 of 10 sold, net of cancellations; sold out");
     }
 
     #[test]
