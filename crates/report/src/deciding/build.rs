@@ -274,7 +274,7 @@ fn add_measurements(result: &mut RunResult, statistics: &Statistics, sources: So
     result.load = statistics.load();
     result.load.in_flight_peak = timeline.load().map(|load| statistics.in_flight.peak(&load));
     result.load.connections = statistics.connections.result();
-    result.load.interruptions = timeline.load().map(|load| statistics.resources.drivers.interruptions(&load, timeline)).unwrap_or_default();
+    result.load.interruptions = timeline.load().map(|load| statistics.resources.drivers.interruptions(&load)).unwrap_or_default();
     result.faults = faults(statistics);
     result.availability = statistics.outages.of_load(timeline);
     let order = if sources.has_orders { Order::OfMetrics } else { Order::ByFrequency };

@@ -58,21 +58,23 @@ pub(crate) fn judge_for(
     objectives.iter().map(|objective| judge(objective, is_mostly_missing && !is_aborted)).collect()
 }
 
-/// Watch latency is timed across the clocks of two processes, so the error of a driver's clock can explain a narrow miss.
+/// Watch latency and outages are timed across the clocks of two processes, so the error of a driver's clock can explain a narrow miss.
+/// It can also shorten an outage, which lies between the latest times of two responses.
 fn unless_within_clock_error(result: ObjectiveResult, objective: &Objective, statistics: &Statistics) -> ObjectiveResult {
-    let (
-        Ok(Metric::Latency { operation: Timed::Delivery(_), .. } | Metric::SlowestMember { operation: Timed::Delivery(_), .. }),
-        Some(value),
-    ) = (objective.metric.parse(), result.measured.filter(|_| result.outcome == ObjectiveOutcome::Missed))
-    else {
-        return result;
-    };
+    use ObjectiveOutcome::{Met, Missed};
     let widening = statistics.resources.drivers.widening_ms();
-    let at_best = Ok(Figure::exact((value - widening).max(0.0), result.unit));
-    if widening == 0.0 || judge_one(objective, &at_best, false, None).outcome == ObjectiveOutcome::Missed {
+    let (Ok(metric), Some(value)) = (objective.metric.parse(), result.measured.filter(|_| widening > 0.0)) else { return result };
+    let (corrected, effect) = match (metric, result.outcome) {
+        (Metric::Latency { operation: Timed::Delivery(_), .. } | Metric::SlowestMember { operation: Timed::Delivery(_), .. }, Missed)
+        | (Metric::Outage(_), Missed) => ((value - widening).max(0.0), "added"),
+        (Metric::Outage(_), Met) => (value + widening, "hidden"),
+        _ => return result,
+    };
+    let would_miss = judge_one(objective, &Ok(Figure::exact(corrected, result.unit)), false, None).outcome == Missed;
+    if would_miss == (result.outcome == Missed) {
         return result;
     }
-    let sentence = format!("{}, but the error of the drivers' clocks may have added {}", result.sentence, milliseconds(widening));
+    let sentence = format!("{}, but the error of the drivers' clocks may have {effect} {}", result.sentence, milliseconds(widening));
     ObjectiveResult { outcome: ObjectiveOutcome::Unknown, sentence, ..result }
 }
 
@@ -81,7 +83,7 @@ fn unless_interrupted(result: ObjectiveResult, statistics: &Statistics) -> Objec
     let Statistics { timeline, resources, .. } = statistics;
     let window = timeline.windows().into_iter().find(|window| window.name == result.phase);
     let Some((window, metric)) = window.zip(result.metric.parse::<Metric>().ok()) else { return result };
-    let interruptions = resources.drivers.interruptions(&window, timeline);
+    let interruptions = resources.drivers.interruptions(&window);
     let Some(longest) = interruptions.first() else { return result };
     let share_min = match (result.outcome, metric) {
         (ObjectiveOutcome::Unknown, _) => return result,
@@ -167,7 +169,7 @@ fn compare(figure: &Figure, limit: f64, must_be_below: bool) -> ObjectiveOutcome
 mod tests {
     use ticketcd_history::OrderKey;
     use ticketcd_history::annotation::{OrderClosed, OrderOutcome, OrderPlaced};
-    use ticketcd_history::driver::{DriverIndex, Paused};
+    use ticketcd_history::driver::{DriverIndex, DriverSample, Paused};
     use ticketcd_history::event::{Ended, Event, FaultEvent, FaultStage, Phase, PhaseBegan};
 
     use super::*;
@@ -280,6 +282,30 @@ mod tests {
             assert_eq!(judged.outcome, expected, "{frozen_ms} ms: {judged:?}");
             assert_eq!(judged.sentence.contains("driver d2 was frozen"), expected == Unknown, "{judged:?}");
         }
+    }
+
+    #[test]
+    fn an_outage_within_the_clock_error_of_its_bound_is_neither_met_nor_missed() {
+        use ObjectiveOutcome::{Met, Missed, Unknown};
+        let objective: Objective = toml::from_str("metric = 'outage.write.max'\nbelow = '1s'").unwrap();
+        let outcomes = |error| {
+            let (mut statistics, driver) = (statistics(), DriverIndex { position: 0 });
+            statistics.observe(&Event::DriverSample(DriverSample {
+                driver,
+                at: 0,
+                offset: 0,
+                error,
+                cpu_us: 0,
+                late_us: 0,
+                is_local: true,
+            }));
+            [700.0, 900.0, 1_100.0, 1_300.0].map(|ms| {
+                let judged = judge_one(&objective, &Ok(Figure::exact(ms, Unit::Milliseconds)), false, None);
+                unless_within_clock_error(judged, &objective, &statistics).outcome
+            })
+        };
+        assert_eq!(outcomes(0), [Met, Met, Missed, Missed]);
+        assert_eq!(outcomes(SECOND / 20), [Met, Unknown, Unknown, Missed]);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use ticketcd_history::run_info::PodInfo;
 use ticketcd_history::{Nanos, seconds};
 
 use crate::measuring::spool::Spool;
-use crate::measuring::windows::{Timeline, Window};
+use crate::measuring::windows::Window;
 
 /// A process that ran a part of the load.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -39,7 +39,7 @@ pub struct DriverResult {
 pub struct Interruption {
     /// `d1`, … or `coordinator`.
     pub process: String,
-    /// When it was lost, or else when it was first frozen, in seconds since the run began.
+    /// When it last reported before it was lost, or else when it was first frozen, in seconds since the run began.
     pub start_seconds: f64,
     /// How long the process was frozen or gone during the measurement window, in all.
     pub seconds: f64,
@@ -76,14 +76,14 @@ impl Drivers {
     }
 
     /// The processes that were frozen or gone in a window, the longest first.
-    pub(crate) fn interruptions(&self, window: &Window, timeline: &Timeline) -> Vec<Interruption> {
+    pub(crate) fn interruptions(&self, window: &Window) -> Vec<Interruption> {
         let losses = self.last_reports().map(|(driver, from)| Paused { from, until: Nanos::MAX, driver: Some(driver) });
         let overlapping = self.pauses.iter().copied().chain(losses).filter(|time| time.from < window.until && time.until > window.from);
         let interruption = |(driver, times): (Option<DriverIndex>, Vec<Paused>)| {
             let loss = times.iter().find(|time| time.until == Nanos::MAX);
             Interruption {
                 process: driver.map_or_else(|| PodInfo::COORDINATOR.to_owned(), DriverIndex::name),
-                start_seconds: timeline.seconds(loss.unwrap_or(&times[0]).from),
+                start_seconds: seconds(loss.unwrap_or(&times[0]).from),
                 seconds: seconds(times.iter().map(|time| time.until.min(window.until) - time.from.max(window.from)).sum()),
                 is_lost: loss.is_some(),
             }

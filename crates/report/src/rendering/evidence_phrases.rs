@@ -12,6 +12,7 @@ static PHRASES: &[(CheckName, &str, &str)] = &[
     (CheckName::Alarms, "alarms_acknowledged", "alarms raised"),
     (CheckName::Alarms, "alarms_raised", "requests to raise an alarm"),
     (CheckName::Alarms, "lists_judged", "lists of alarms checked"),
+    (CheckName::Answers, "excused_by_cancellations", "confirmations excused by a later cancellation"),
     (CheckName::Answers, "seats_confirmed_twice", "seats confirmed for two orders"),
     (CheckName::Authorization, "allowed", "requests allowed"),
     (CheckName::Authorization, "allowed_with_lease", "of them with a lease"),

@@ -62,7 +62,7 @@ pub(crate) fn overview(result: &RunResult, is_short: bool) -> Vec<Line> {
         lines.push(("Concurrency", Vec::from_iter(concurrency(load).filter(|_| !is_short || is_limited))));
         lines.push(("Connections", Vec::from_iter(placement::connections(result).filter(|_| has_many_connections(result) && !is_short))));
         lines.push(("Interrupted", Vec::from_iter(placement::interruptions(result))));
-        lines.push(("Clocks", Vec::from_iter(placement::clocks(&result.drivers, result.watchers.is_some()))));
+        lines.push(("Clocks", Vec::from_iter(placement::clocks(result))));
         lines.extend(incidents::lines(result).into_iter().map(|(label, sentence)| (label, vec![sentence])));
     } else if result.sources().has_orders {
         lines.push(("Load", vec![stopped_before_load(&result.checks)]));

@@ -1,6 +1,7 @@
 //! Where the load and the members ran, where that is more than one process on one machine: drivers and pods.
 
 use itertools::Itertools as _;
+use ticketcd_base::settings::metric::Timed;
 use ticketcd_history::run_info::{Detours, PodInfo};
 
 use crate::deciding::result::RunResult;
@@ -35,15 +36,22 @@ fn driver(driver: &DriverResult) -> String {
     format!("{}: {}{cpu}{lost}", driver.name, counted(driver.buyers.into(), "buyer"))
 }
 
-/// How far the drivers' clocks limit what the checks can detect.
-pub(crate) fn clocks(drivers: &[DriverResult], has_watchers: bool) -> Option<String> {
+/// How far the drivers' clocks limit what the checks can detect, and which figures they distort.
+pub(crate) fn clocks(result: &RunResult) -> Option<String> {
+    let drivers = &result.drivers;
     let offset = drivers.iter().filter_map(|driver| driver.clock_offset_ms).map(f64::abs).reduce(f64::max)?;
     let error = drivers.iter().filter_map(|driver| driver.clock_error_ms).reduce(f64::max)?;
     // Each of two calls is widened by up to the whole interval.
     let [offset, error, unseen] = [offset, error, 4.0 * error].map(milliseconds);
-    let watches = if has_watchers { ", and watch latencies may be too high by as much" } else { "" };
+    let has_watch_latency = result.latency.iter().any(|line| matches!(line.operation, Timed::Delivery(_)));
+    let figures = match (has_watch_latency, result.faults.is_empty()) {
+        (true, true) => ", and watch latencies may be too high by as much",
+        (true, false) => ", and watch latencies and outages may be off by as much",
+        (false, false) => ", and outages may be off by as much",
+        (false, true) => "",
+    };
     Some(format!(
-        "drivers were off by up to {offset}, measured to ±{error}; a read that is stale by less than {unseen} may go undetected{watches}"
+        "drivers were off by up to {offset}, measured to ±{error}; a read that is stale by less than {unseen} may go undetected{figures}"
     ))
 }
 

@@ -230,7 +230,7 @@ impl Consequences<'_> {
         }
         if !finding.anomalies.iter().any(|group| stands(group) && group.cause.as_ref().is_none_or(Cause::is_violation)) {
             finding.verdict = Verdict::Unknown;
-            finding.reason = Some(format!("It needs every request, and the last ones of driver {driver} are missing."));
+            finding.reason = Some(format!("The last requests of driver {driver} are missing from the record."));
         }
     }
 

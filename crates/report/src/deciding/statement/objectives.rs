@@ -47,7 +47,7 @@ pub(crate) fn interrupted(interruption: &Interruption, node: Option<&String>) ->
     let who = if process == PodInfo::COORDINATOR { "the coordinator".to_owned() } else { format!("driver {process}") };
     let place = node.map(|node| format!(" on {node}")).unwrap_or_default();
     match is_lost {
-        true => format!("{who}{place} was lost at {}", seconds(*start_seconds)),
+        true => format!("{who}{place} was lost after its report at {}", seconds(*start_seconds)),
         false => format!("{who}{place} was frozen for {}", milliseconds(length * 1e3)),
     }
 }
