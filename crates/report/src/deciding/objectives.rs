@@ -50,8 +50,9 @@ pub(crate) fn judge_for(
             None => is_mostly_missing.then_some(Void::LoadMissing),
         };
         let breach = statistics.breach.as_ref().filter(|breach| breach.objective == *objective);
-        let judged = with_breach(judge_one(objective, &measured, statistics.was_slowed(), untested), breach);
-        unless_interrupted(unless_within_clock_error(judged, objective, statistics), statistics)
+        let judged = unless_within_clock_error(judge_one(objective, &measured, statistics.was_slowed(), untested), objective, statistics);
+        // A stop cuts an outage short just past its bound, so the breach always looks like a narrow miss.
+        unless_interrupted(with_breach(judged, breach), statistics)
     };
     // A load that a missed objective has stopped is as long as the user wanted it to be.
     let is_aborted = objectives.iter().any(|objective| objective.abort && judge(objective, false).outcome == ObjectiveOutcome::Missed);
@@ -167,12 +168,15 @@ fn compare(figure: &Figure, limit: f64, must_be_below: bool) -> ObjectiveOutcome
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_history::OrderKey;
-    use ticketcd_history::annotation::{OrderClosed, OrderOutcome, OrderPlaced};
+    use ticketcd_history::annotation::{OrderClosed, OrderOutcome, OrderPlaced, Purpose};
+    use ticketcd_history::call::{CallId, Invoke};
     use ticketcd_history::driver::{DriverIndex, DriverSample, Paused};
     use ticketcd_history::event::{Ended, Event, FaultEvent, FaultStage, Phase, PhaseBegan};
+    use ticketcd_history::request::{Request, put};
+    use ticketcd_history::{MemberIndex, OrderKey};
 
     use super::*;
+    use crate::measuring::emergency_stop::EmergencyStop;
     use crate::measuring::latency;
 
     const SECOND: u64 = 1_000_000_000;
@@ -284,21 +288,35 @@ mod tests {
         }
     }
 
+    fn with_clock_error(error: u64) -> Statistics {
+        let (mut statistics, driver) = (statistics(), DriverIndex { position: 0 });
+        statistics.observe(&Event::DriverSample(DriverSample { driver, at: 0, offset: 0, error, cpu_us: 0, late_us: 0, is_local: true }));
+        statistics
+    }
+
+    #[test]
+    fn an_outage_that_stopped_the_load_is_missed_whatever_the_clock_error() {
+        let objectives: [Objective; 1] = [toml::from_str("metric = 'outage.write.max'\nbelow = '1s'\nabort = true").unwrap()];
+        let unanswered = |worker, sent| {
+            let (id, request) = (CallId { worker, sequence: 1 }, Request::Put(put("key".into(), "value".into())));
+            Event::Invoke(Invoke { id, member: MemberIndex(0), sent, purpose: Purpose::Put, orders: Vec::new(), request })
+        };
+        let mut stop = EmergencyStop::new(&objectives).unwrap();
+        for event in [Event::Phase(PhaseBegan { at: 0, phase: Phase::WarmUp }), unanswered(1, 0), unanswered(2, SECOND + SECOND / 100)] {
+            stop.observe(&event);
+        }
+        let mut statistics = with_clock_error(SECOND / 20);
+        statistics.breach = stop.into_breach();
+        let [judged] = &judge(&objectives, &statistics, &[])[..] else { panic!() };
+        assert_eq!((judged.outcome, judged.measured), (ObjectiveOutcome::Missed, Some(1_010.0)), "{}", judged.sentence);
+    }
+
     #[test]
     fn an_outage_within_the_clock_error_of_its_bound_is_neither_met_nor_missed() {
         use ObjectiveOutcome::{Met, Missed, Unknown};
         let objective: Objective = toml::from_str("metric = 'outage.write.max'\nbelow = '1s'").unwrap();
         let outcomes = |error| {
-            let (mut statistics, driver) = (statistics(), DriverIndex { position: 0 });
-            statistics.observe(&Event::DriverSample(DriverSample {
-                driver,
-                at: 0,
-                offset: 0,
-                error,
-                cpu_us: 0,
-                late_us: 0,
-                is_local: true,
-            }));
+            let statistics = with_clock_error(error);
             [700.0, 900.0, 1_100.0, 1_300.0].map(|ms| {
                 let judged = judge_one(&objective, &Ok(Figure::exact(ms, Unit::Milliseconds)), false, None);
                 unless_within_clock_error(judged, &objective, &statistics).outcome
