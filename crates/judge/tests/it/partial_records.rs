@@ -3,6 +3,7 @@
 mod without_versions;
 
 use itertools::Itertools;
+use ticketcd_history::driver::{DriverIndex, DriverLoss, DriverLost};
 use ticketcd_history::event::Event;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchOpened, WatchRole};
@@ -189,5 +190,23 @@ fn what_was_under_the_prefix_before_makes_the_verdict_unknown() {
             assert!(finding.verdict == Verdict::Unknown || (name == "collectors" && keys_before.is_some()), "{finding:#?}");
         }
         assert_eq!(finding(&judgement, "real_time").verdict, Verdict::Pass, "revisions need no history");
+    }
+}
+
+/// A request that a lost driver did not report looks exactly like one of another client.
+#[test]
+fn a_lost_driver_is_named_beside_the_other_clients() {
+    for (strategy, mutation) in [(Strategy::Hold, Mutation::EarlyExpiry), (Strategy::FencedLock, Mutation::LostLease)] {
+        let (info, mut events) = record_of(strategy, Some(mutation));
+        let cause = |events: &[Event]| {
+            let judgement = judge(&info, events);
+            assert_eq!(judgement.verdict, Verdict::Unknown, "{mutation}");
+            finding(&judgement, mutation.check()).anomalies[0].consequence_of.clone().unwrap()
+        };
+        let of_others = cause(&events);
+        assert!(of_others.contains("another client"), "{of_others}");
+        let lost = DriverLost { driver: DriverIndex { position: 0 }, at: 0, cause: DriverLoss::Disconnected };
+        events.insert(events.len() - 1, Event::DriverLost(lost));
+        assert_eq!(cause(&events), format!("the loss of driver d1, or of {of_others}"));
     }
 }

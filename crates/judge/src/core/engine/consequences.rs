@@ -45,8 +45,14 @@ impl Consequences<'_> {
         for finding in findings {
             let Some(info) = self.check_of(finding) else { continue };
             for group in &mut finding.anomalies {
-                if let Some(SharedMeaning::Ambiguous { cause }) = kind_of(info, group).map(|kind| kind.if_shared) {
-                    blame_group(group, &Cause::OtherClient { action: cause.to_owned() });
+                if let Some(kind) = kind_of(info, group)
+                    && let SharedMeaning::Ambiguous { cause } = kind.if_shared
+                {
+                    let action = match self.lost_driver().filter(|_| kind.needs_every_request) {
+                        Some(driver) => format!("the loss of driver {driver}, or of {cause}"),
+                        None => cause.to_owned(),
+                    };
+                    blame_group(group, &Cause::OtherClient { action });
                 }
             }
             if let (Basis::OwnKeys, Some((revision, keys))) = (info.basis, &first_foreign_write) {
