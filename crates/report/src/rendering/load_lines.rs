@@ -15,7 +15,7 @@ use ticketcd_judge::shop::oversell::{BUYERS_FOR_LAST_SEATS, SEATS_SOLD_TWICE};
 use ticketcd_judge::shop::refusal::NONE_LEFT;
 use ticketcd_judge::shop::web::TICKETS_UNCONFIRMED;
 
-use crate::deciding::result::{RunResult, RunVerdict, TicketsResult, receipts_cents, revenue_by_source};
+use crate::deciding::result::{RunResult, RunVerdict, receipts_cents, revenue_by_source};
 use crate::deciding::statement::notes::Note;
 use crate::deciding::statement::{most_often, web_shop};
 use crate::measuring::bottleneck::disturbance;
@@ -180,10 +180,8 @@ fn tickets(result: &RunResult) -> Option<String> {
     let net = if result.load.cancelled > 0 && tickets.sold < result.load.sold { ", net of cancellations" } else { "" };
     let reserved = NONE_LEFT.count_in(&result.checks).filter(|_| result.strategy == StrategyName::Hold);
     let reserved = reserved.map(|_| "reservations caused temporary sell-outs".to_owned());
-    let is_on_sale_again = tickets.types == 1 && result.load.cancelled > 0 && tickets.sold < tickets.stock;
-    let ending = sold_out(tickets).map(|ending| if is_on_sale_again { format!("temporarily {ending}") } else { ending });
     // After an oversell, "sold out" could be false, because the shop may have kept selling.
-    let ending = ending.or(reserved).filter(|_| oversold(result).is_none());
+    let ending = sold_out(result).or(reserved).filter(|_| oversold(result).is_none());
     let race = BUYERS_FOR_LAST_SEATS.count_in(&result.checks).filter(|buyers| *buyers > 5);
     let race = race.map(|buyers| format!("{} raced for the last five seats", counted(buyers, "buyer")));
     // "5,000 of 5,000" says that they are sold out, and both remarks would not fit on the line.
@@ -194,9 +192,16 @@ fn tickets(result: &RunResult) -> Option<String> {
 }
 
 /// `412 of 9,000 ticket types sold out, 131 during faults`; none if no type sold out.
-pub(crate) fn sold_out(tickets: &TicketsResult) -> Option<String> {
+pub(crate) fn sold_out(result: &RunResult) -> Option<String> {
+    let tickets = result.tickets.as_ref()?;
     if (tickets.types, tickets.types_sold_out) == (1, 1) {
-        return Some(if tickets.types_sold_out_in_faults > 0 { "sold out during a fault" } else { "sold out" }.to_owned());
+        let may_be_on_sale_again = result.load.cancelled + result.load.warm_up.cancelled > 0 && tickets.sold < tickets.stock;
+        let words = match () {
+            () if tickets.types_sold_out_in_faults > 0 => "sold out during a fault",
+            () if may_be_on_sale_again => "sold out at one point",
+            () => "sold out",
+        };
+        return Some(words.to_owned());
     }
     let in_faults = match tickets.types_sold_out_in_faults {
         0 => String::new(),
@@ -430,6 +435,7 @@ mod tests {
     use ticketcd_judge::core::verdict::{RevenueRow, Verdict};
 
     use super::*;
+    use crate::deciding::result::TicketsResult;
     use crate::measuring::in_flight::InFlight;
     use crate::testing::finding;
 
@@ -466,7 +472,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sale_whose_tickets_have_come_back_was_only_temporarily_sold_out() {
+    fn a_sale_whose_tickets_have_come_back_was_sold_out_only_at_one_point() {
         let line = |sold| {
             let sale = Some(TicketsResult { stock: 10, sold, types: 1, types_sold_out: 1, types_sold_out_in_faults: 0 });
             tickets(&RunResult {
@@ -475,7 +481,7 @@ mod tests {
                 ..RunResult::default()
             })
         };
-        assert_eq!(line(6).unwrap(), "6 of 10 sold, net of cancellations; temporarily sold out");
+        assert_eq!(line(6).unwrap(), "6 of 10 sold, net of cancellations; sold out at one point");
         assert_eq!(line(10).unwrap(), "10 of 10 sold, net of cancellations; sold out");
     }
 

@@ -73,7 +73,7 @@ fn tickets(result: &RunResult) -> Option<Tile> {
         return Some(Tile { class: BAD.class, ..Tile::new("Tickets sold", count(tickets.sold), remark) });
     }
     if !is_violated(result, &CheckName::Oversell) {
-        let remark = [format!("of {}", count(tickets.stock))].into_iter().chain(sold_out(tickets)).join("; ");
+        let remark = [format!("of {}", count(tickets.stock))].into_iter().chain(sold_out(result)).join("; ");
         return Some(Tile::new("Tickets sold", count(tickets.sold), remark));
     }
     // The unsold tickets of other types would hide an oversell in the totals, so the tile leads with the excess.
