@@ -44,14 +44,10 @@ pub(crate) fn clocks(result: &RunResult) -> Option<String> {
     // Each of two calls is widened by up to the whole interval.
     let [offset, error, unseen] = [offset, error, 4.0 * error].map(milliseconds);
     let has_watch_latency = result.latency.iter().any(|line| matches!(line.operation, Timed::Delivery(_)));
-    let figures = match (has_watch_latency, result.faults.is_empty()) {
-        (true, true) => ", and watch latencies may be too high by as much",
-        (true, false) => ", and watch latencies and outages may be off by as much",
-        (false, false) => ", and outages may be off by as much",
-        (false, true) => "",
-    };
+    let figures = if has_watch_latency { "watch latencies and outages" } else { "outages" };
     Some(format!(
-        "drivers were off by up to {offset}, measured to ±{error}; a read that is stale by less than {unseen} may go undetected{figures}"
+        "drivers were off by up to {offset}, measured to ±{error}; a read that is stale by less than {unseen} may go undetected, \
+         and {figures} may be off by as much"
     ))
 }
 
