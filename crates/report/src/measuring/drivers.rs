@@ -140,3 +140,29 @@ fn slope(mut samples: impl DoubleEndedIterator<Item = DriverSample>, nanos: fn(&
     let last = samples.next_back().filter(|last| last.at > first.at)?;
     Some((nanos(&last) - nanos(&first)) / (last.at - first.at) as f64)
 }
+
+#[cfg(test)]
+mod tests {
+    use ticketcd_history::driver::DriverLost;
+    use ticketcd_history::event::{Ended, Phase, PhaseBegan};
+
+    use super::*;
+    use crate::measuring::statistics::Statistics;
+    use crate::measuring::windows::SECOND;
+
+    #[test]
+    fn a_loss_is_dated_by_the_last_report_and_from_the_start_of_the_run() {
+        let (mut statistics, driver) = (Statistics::default(), DriverIndex { position: 0 });
+        for event in [
+            Event::Phase(PhaseBegan { at: 2 * SECOND, phase: Phase::Measurement }),
+            Event::DriverSample(DriverSample { driver, at: 5 * SECOND, offset: 0, error: 0, cpu_us: 0, late_us: 0, is_local: true }),
+            Event::DriverLost(DriverLost { driver, at: 6 * SECOND, cause: DriverLoss::Silent }),
+            Event::Phase(PhaseBegan { at: 9 * SECOND, phase: Phase::Drain }),
+            Event::Ended(Ended { at: 10 * SECOND, interrupted: false, stopped: None }),
+        ] {
+            statistics.observe(&event);
+        }
+        let interruptions = statistics.resources.drivers.interruptions(&statistics.timeline.load().unwrap());
+        assert_eq!(interruptions, [Interruption { process: "d1".to_owned(), start_seconds: 5.0, seconds: 4.0, is_lost: true }]);
+    }
+}

@@ -111,4 +111,14 @@ mod tests {
         let down = Impact { keys_left: None, obstacle: Some(Obstacle::Failed { error: "timeout".to_owned() }), ..unlisted };
         assert!(text(&down).ends_with("may be left, because the clean-up failed (timeout). Remove them with: ticketcd dataset clean"));
     }
+
+    #[test]
+    fn a_growth_that_rounding_would_hide_is_given_by_itself() {
+        let grown_by = |bytes: u64| {
+            let impact = Impact { database_bytes_before: 24 << 20, database_bytes_after: Some((24 << 20) + bytes), ..Impact::default() };
+            document::terminal(database(&impact), Screen::none(), 13).split_whitespace().join(" ")
+        };
+        assert!(grown_by(6 << 20).contains("It grew from 24 MiB to 30 MiB during the run."), "{}", grown_by(6 << 20));
+        assert!(grown_by(48 << 10).contains("It grew by 48 KiB to 24 MiB during the run."), "{}", grown_by(48 << 10));
+    }
 }

@@ -124,4 +124,23 @@ mod tests {
         assert!(crowded[2].contains("Raft traffic took a detour"), "{crowded:?}");
         assert!(on_nodes(&[], None).is_empty());
     }
+
+    #[test]
+    fn the_clock_error_qualifies_outages_even_without_faults() {
+        let driver = DriverResult {
+            name: "d1".to_owned(),
+            first_buyer: 0,
+            buyers: 1,
+            clock_offset_ms: Some(-30.0),
+            clock_drift_ppm: None,
+            clock_error_ms: Some(50.0),
+            cpu_percent: None,
+            lost: None,
+        };
+        assert_eq!(
+            clocks(&RunResult { drivers: vec![driver], ..RunResult::default() }).unwrap(),
+            "drivers were off by up to 30 ms, measured to ±50 ms; a read that is stale by less than 200 ms may go undetected, \
+             and outages may be off by as much"
+        );
+    }
 }

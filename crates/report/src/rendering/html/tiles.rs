@@ -159,3 +159,17 @@ fn watch_latency(result: &RunResult) -> Option<Tile> {
     let source = if result.watchers.is_none() { format!("; acknowledged writes, on {OWN_WATCHES}") } else { String::new() };
     Some(Tile::new("p99 watch latency", p99, format!("p50 {p50}{source}")).showing(metric))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::deciding::result::TicketsResult;
+
+    #[test]
+    fn tickets_that_came_back_in_the_warm_up_qualify_a_sell_out() {
+        let sale = TicketsResult { stock: 10, sold: 6, types: 1, types_sold_out: 1, types_sold_out_in_faults: 0 };
+        let mut result = RunResult { tickets: Some(sale), ..RunResult::default() };
+        result.load.warm_up.cancelled = 4;
+        assert_eq!(tickets(&result).unwrap().remark, "of 10; sold out at one point");
+    }
+}
