@@ -6,6 +6,8 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use tempfile::TempDir;
 use ticketcd_client::etcd::{Client, Endpoint, Security};
 use ticketcd_client::record::{Reader, Recorder, Sink};
@@ -86,18 +88,17 @@ impl Member {
 
     /// SIGSTOP, and waits until every thread of it is stopped: until then it may still respond.
     pub async fn pause(&self) {
-        self.signal("STOP");
+        self.signal(Signal::SIGSTOP);
         assert!(eventually(async || self.is_paused()).await, "etcd does not stop");
     }
 
     /// SIGCONT.
     pub fn resume(&self) {
-        self.signal("CONT");
+        self.signal(Signal::SIGCONT);
     }
 
-    /// Sends it a signal by name: `STOP`, `CONT`.
-    fn signal(&self, name: &str) {
-        assert!(Command::new("kill").args(["-s", name, &self.pid().to_string()]).status().unwrap().success());
+    fn signal(&self, signal: Signal) {
+        kill(Pid::from_raw(self.pid().cast_signed()), signal).unwrap();
     }
 
     fn pid(&self) -> u32 {
