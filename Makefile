@@ -147,13 +147,12 @@ $(RELEASE_RUNS):
 release-rehearsal:
 	tools/must-pass $(RELEASES)/runs/rehearsal $(TICKETCD) rehearse --from 3.5 --to 3.7 --seed 1
 
-# The wrapper runs Clippy and rustdoc. If the tests are already built, LINT_COMMAND=build saves checking their dependencies,
-# but each of our packages is then linted again every time.
-LINT_COMMAND ?= check
-check: export RUSTC_WORKSPACE_WRAPPER = $(CURDIR)/tools/lint-crate
+# --all-targets would leave out the tests that have `test = false`, so the targets are listed. --benches includes the unit tests.
+LINT_FLAGS = --locked --workspace --features parquet,ticketcd-fuzz/targets
 check:
 	$(CARGO) fmt --all --check
-	$(CARGO) $(LINT_COMMAND) --locked --workspace --lib --bins --examples --benches --test '*' --features parquet,ticketcd-fuzz/targets
+	$(CARGO) clippy $(LINT_FLAGS) --lib --bins --examples --benches --test '*' -- -D warnings
+	RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(LINT_FLAGS) --no-deps --lib --examples
 
 # Whether the Rust code compiles for macOS, on any system; CI does not run it.
 # Nothing is linked or run, so `true` stands in for the C compiler.
