@@ -10,7 +10,7 @@ TICKETCD = target/debug/ticketcd
 DIST_BINARY ?= target/dist/ticketcd
 EXAMPLES = reports/example
 
-.PHONY: help study seeded-bugs etcd-coverage bench-compare demo install test test-quick test-cluster test-extended test-waiting test-load test-docker test-seeded test-docs test-ignored test-fuzz test-kubernetes test-all build-tests install-releases install-stores releases release-scenarios release-rehearsal fuzz hunt build etcd check check-macos format schemas anomalies snapshots figures samples example dist target/dist/ticketcd clean
+.PHONY: help study seeded-bugs etcd-coverage bench-compare demo install test test-quick test-cluster test-extended test-waiting test-load test-docker test-seeded test-docs test-ignored test-fuzz test-kubernetes test-verify test-all build-tests install-releases install-stores releases release-scenarios release-rehearsal fuzz hunt build etcd check check-macos format schemas anomalies snapshots figures samples example dist target/dist/ticketcd clean
 
 # Who runs these for the first time waits for the compiler: what only a second build would use is not written. `cargo build` writes it.
 demo test test-all: export CARGO_INCREMENTAL ?= 0
@@ -67,7 +67,7 @@ test-kubernetes: build
 # Every stage, one after the other. The tests that mix releases find them through TICKETCD_TEST_RELEASES.
 test-all:
 	$(MAKE) test
-	$(MAKE) --old-file=build releases
+	$(MAKE) --old-file=build test-verify releases
 	$(MAKE) test-ignored test-fuzz test-cluster test-extended test-waiting test-load test-docker test-seeded test-kubernetes
 
 # This builds the program too.
@@ -107,19 +107,21 @@ FUZZ_SECONDS ?= 60
 fuzz:
 	FUZZ_SECONDS=$(FUZZ_SECONDS) fuzz/run.sh $(FUZZ_TARGETS)
 
-# The whole of `verify` on the newest release of etcd, one scenario on each older line, and an upgrade through all of them. These releases
-# have a cache of their own: what other runs take by default stays as it is.
+# The releases of etcd that `test-verify`, `releases` and the tests on clusters use. They have a cache of their own, so that they don't change
+# which etcd other runs take by default.
 RELEASES = target/releases
 OLDER_LINES = 3.5 3.6
 NEWEST_LINE = 3.7
 RELEASE_LINES = $(OLDER_LINES) $(NEWEST_LINE)
 # SCENARIO@LINE. The newest line gets the scenarios that the suite lacks.
-RELEASE_RUNS = $(addprefix api@,$(OLDER_LINES)) kubernetes@$(NEWEST_LINE) holds@$(NEWEST_LINE)
+OLDER_RUNS = $(addprefix api@,$(OLDER_LINES))
+NEWEST_RUNS = kubernetes@$(NEWEST_LINE) holds@$(NEWEST_LINE)
+RELEASE_RUNS = $(OLDER_RUNS) $(NEWEST_RUNS)
 # What `verify` switches on for its runs: etcd's assertions, and the checks of Raft, the WAL and availability.
 AS_IN_VERIFY = --set cluster.assertions=true --set cluster.record_protocol=true --set cluster.check_availability=true
 # No release of etcd has fixed this one, and the scenario kubernetes meets it now and then. When the waiver expires, look whether one has.
 WAIVED = known=[{issue="etcd/prev-kv-at-creation",check="watch",until="2027-06-30"}]
-releases install-releases install-stores release-scenarios release-rehearsal: export TICKETCD_CACHE = $(CURDIR)/$(RELEASES)
+test-verify releases install-releases install-stores release-scenarios release-rehearsal: export TICKETCD_CACHE = $(CURDIR)/$(RELEASES)
 install-releases: build
 	for line in $(RELEASE_LINES); do $(TICKETCD) etcd install $$line || exit; done
 
@@ -128,6 +130,13 @@ install-stores: install-releases
 	$(TICKETCD) etcd install 3.4.23
 	tools/kine target/tmp
 
+# `verify` with its shortest budget on the newest release, and the scenarios that the suite lacks.
+test-verify: install-releases
+	rm -rf $(RELEASES)/runs
+	tools/must-pass $(RELEASES)/runs/verify $(TICKETCD) verify --etcd $(NEWEST_LINE) --seed 1 --budget 150s
+	$(MAKE) --jobs 2 --output-sync $(NEWEST_RUNS)
+
+# The whole of `verify` on the newest release, one scenario on each older line, and an upgrade through all of them.
 releases: install-releases
 	rm -rf $(RELEASES)/runs
 	tools/must-pass $(RELEASES)/runs/verify $(TICKETCD) verify --etcd $(NEWEST_LINE) --seed 1 $(VERIFY_FLAGS)
@@ -136,10 +145,10 @@ releases: install-releases
 	grep -q '"snapshot_with_members"' $(RELEASES)/runs/verify/missed-membership/result.json
 	$(MAKE) --jobs 3 --output-sync release-rehearsal release-scenarios
 
-release-scenarios: $(RELEASE_RUNS)
+release-scenarios: $(OLDER_RUNS)
 
 .PHONY: $(RELEASE_RUNS)
-$(filter api@%,$(RELEASE_RUNS)): RUN_FLAGS = $(AS_IN_VERIFY)
+$(OLDER_RUNS): RUN_FLAGS = $(AS_IN_VERIFY)
 $(RELEASE_RUNS):
 	tools/must-pass $(RELEASES)/runs/$@ $(TICKETCD) run $(subst @, --etcd ,$@) --seed 1 --set '$(WAIVED)' $(RUN_FLAGS)
 
