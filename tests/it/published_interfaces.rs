@@ -156,6 +156,7 @@ fn every_example_of_the_documentation_is_a_valid_scenario() {
     let page = [
         "guides/writing-scenarios.md",
         "reference/load.md",
+        "reference/workloads.md",
         "reference/faults.md",
         "reference/strategies.md",
         "guides/your-cluster.md",
