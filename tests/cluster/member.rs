@@ -36,10 +36,16 @@ impl Member {
 
     /// The same with another etcd than the default one.
     pub async fn start_binary(binary: PathBuf, flags: &[&str]) -> Self {
+        let member = Self::launch(binary, flags.iter().map(|&flag| flag.to_owned()).collect());
+        member.await_leader().await;
+        member
+    }
+
+    /// Starts one without waiting for it, because a member of a larger cluster responds only when enough of the others run.
+    pub fn launch(binary: PathBuf, flags: Vec<String>) -> Self {
         let directory = tempfile::Builder::new().prefix("ticketcd-it-").tempdir().unwrap();
-        let flags = flags.iter().map(|&flag| flag.to_owned()).collect();
         let mut member = Self { binary, directory, process: None, flags };
-        member.restart().await;
+        member.spawn();
         member
     }
 
@@ -58,6 +64,12 @@ impl Member {
 
     /// Starts it on the data it left, and waits until it responds.
     pub async fn restart(&mut self) {
+        self.spawn();
+        self.await_leader().await;
+    }
+
+    /// Starts it on the data it left, without waiting for it.
+    pub fn spawn(&mut self) {
         let binary = self.binary.clone();
         let log = std::fs::File::options().create(true).append(true).open(self.directory.path().join("log")).unwrap();
         let mut command = Command::new(&binary);
@@ -73,9 +85,23 @@ impl Member {
             .stderr(log)
             .process_group(0);
         self.process = Some(command.spawn().unwrap_or_else(|error| panic!("{}: {error}", binary.display())));
+    }
+
+    async fn await_leader(&self) {
         let client = self.client().await;
         let responses = eventually(async || client.status(Duration::from_secs(1)).await.is_ok_and(|status| status.leader_id != 0)).await;
         assert!(responses, "etcd did not start: {}", std::fs::read_to_string(self.directory.path().join("log")).unwrap_or_default());
+    }
+
+    pub fn has_exited(&mut self) -> bool {
+        self.process.as_mut().is_none_or(|process| process.try_wait().unwrap().is_some())
+    }
+
+    /// The last lines of its log, for a failure message.
+    pub fn end_of_log(&self) -> String {
+        let log = std::fs::read_to_string(self.directory.path().join("log")).unwrap_or_default();
+        let lines: Vec<&str> = log.lines().collect();
+        lines[lines.len().saturating_sub(20)..].join("\n")
     }
 
     /// SIGKILL, and waits until it is gone.
