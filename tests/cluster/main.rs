@@ -35,6 +35,7 @@ mod fault_disks;
 mod fault_members;
 mod fixtures;
 mod grade;
+mod guest;
 mod headroom;
 mod heal;
 mod hostile_endpoint;
