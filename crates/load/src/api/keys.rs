@@ -1,6 +1,7 @@
 //! The keys of the workload, in three groups: large values, keys that are attached to leases, and the keys that all clients share.
 
 use ticketcd_base::settings::generator::Generator;
+use ticketcd_client::etcd::audit::successor;
 use ticketcd_history::Blob;
 use ticketcd_history::request::{Range, get, scan};
 use ticketcd_model::Keyspace;
@@ -107,9 +108,9 @@ impl Keys {
     }
 
     /// The range of `count` shared keys from index `first`. It ends exactly at the next shared key, which tests that the end is exclusive.
-    /// If there is no next key, the range is open-ended, or stops at the end of the workload's keys in a cluster that others use too.
+    /// If there is no next key, the range is open-ended, or stops right after the last shared key in a cluster that others use too.
     fn shared_range(&self, first: usize, count: usize) -> Range {
-        let past_last_key = || if self.owns_key_space { OPEN_END.into() } else { self.whole_range().range_end };
+        let past_last_key = || if self.owns_key_space { OPEN_END.into() } else { successor(&self.shared[self.shared.len() - 1]) };
         let range_end = self.shared.get(first + count).cloned().unwrap_or_else(past_last_key);
         Range { key: self.shared[first].clone(), range_end, ..Range::default() }
     }
