@@ -35,6 +35,9 @@ pub struct Impact {
     pub etcdctl: Option<String>,
     /// The member whose defragmentation got no response, and may still be running.
     pub unfinished_defragmentation: Option<String>,
+    /// The keys under the run's prefix that the clean-up left alone, because nothing shows that the run wrote them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub foreign_keys: Option<ForeignKeys>,
 }
 
 recorded!(Impact {
@@ -50,7 +53,8 @@ recorded!(Impact {
     database_bytes_after,
     revision,
     etcdctl,
-    unfinished_defragmentation
+    unfinished_defragmentation;
+    foreign_keys
 });
 
 impl Impact {
@@ -59,6 +63,21 @@ impl Impact {
         (self.keys_left, self.leases_left) == (Some(0), Some(0))
     }
 }
+
+/// Keys under a prefix that may belong to another application.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ForeignKeys {
+    /// How many there are.
+    pub count: u64,
+    /// The first few of them. Long keys are shortened, and unprintable characters are escaped.
+    pub examples: Vec<String>,
+    /// How many of ticketcd's leases were left to expire, because revoking them would have deleted another client's key.
+    pub leases: u64,
+    /// The `etcdctl` command that deletes every key under the prefix, whoever wrote it.
+    pub delete_command: Option<String>,
+}
+
+recorded!(ForeignKeys { count, examples, leases, delete_command });
 
 /// How many operations were held back, for each reason.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

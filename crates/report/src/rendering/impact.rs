@@ -1,6 +1,7 @@
 //! What a run did to an existing cluster: how it was slowed down, what it removed, and what is left.
 
-use ticketcd_history::impact::{Impact, Obstacle};
+use ticketcd_base::printable;
+use ticketcd_history::impact::{ForeignKeys, Impact, Obstacle};
 use ticketcd_history::quantity::keys_and_leases;
 
 use crate::measuring::bottleneck::Slowdown;
@@ -27,12 +28,45 @@ fn slowed(impact: &Impact) -> Option<String> {
 
 /// What the clean-up removed and what it left, with the command that removes the rest.
 pub(crate) fn remains(impact: &Impact) -> Vec<Block> {
+    let mut blocks = own_remains(impact);
+    blocks.extend(impact.foreign_keys.iter().flat_map(foreign_keys));
+    blocks
+}
+
+/// The keys that a clean-up left alone, and how to delete them all the same.
+pub(crate) fn foreign_keys(foreign: &ForeignKeys) -> Vec<Block> {
+    let mut sentences = Vec::new();
+    if foreign.leases > 0 {
+        let leases = counted(foreign.leases, "lease");
+        sentences.push(format!("Left {leases} to expire, because a revocation would also have deleted a key of another client."));
+    }
+    let mut command = None;
+    if foreign.count > 0 {
+        let keys = counted(foreign.count, "key");
+        let examples: Vec<_> = foreign.examples.iter().map(|key| printable::text(key)).collect();
+        let more = if foreign.count > examples.len() as u64 { ", …" } else { "." };
+        sentences.push(format!("Left {keys} under the prefix that ticketcd did not recognise as its own: {}{more}", examples.join(", ")));
+        sentences.push("Such keys may belong to another application.".to_owned());
+        command = foreign.delete_command.as_ref().map(|command| Block::Command(printable::text(command).into_owned()));
+    }
+    if command.is_some() {
+        sentences.push("If you are sure that nobody needs them, this command deletes every key that begins with the prefix:".to_owned());
+    }
+    [Block::Labelled("Not ours", sentences.join(" "))].into_iter().chain(command).collect()
+}
+
+fn own_remains(impact: &Impact) -> Vec<Block> {
     let removed = match keys_and_leases(impact.keys_removed, impact.leases_revoked) {
         Some(removed) => format!("Removed {removed}."),
         None => "Nothing was removed.".to_owned(),
     };
     if impact.is_clean() {
         return vec![Block::Labelled("Clean-up", format!("{removed} No key or lease of this run is left."))];
+    }
+    // The clean-up command would spare these leases too, so it is of no use.
+    let spared_leases = impact.foreign_keys.as_ref().map_or(0, |foreign| foreign.leases);
+    if impact.keys_left == Some(0) && impact.leases_left.is_some_and(|left| left <= spared_leases) {
+        return vec![Block::Labelled("Clean-up", format!("{removed} No key of this run is left."))];
     }
     let cause = match &impact.obstacle {
         None => String::new(),

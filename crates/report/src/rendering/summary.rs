@@ -5,7 +5,7 @@ use std::path::Path;
 use itertools::Itertools as _;
 use ticketcd_base::printable;
 use ticketcd_base::terminal::{Screen, TITLE};
-use ticketcd_history::impact::Impact;
+use ticketcd_history::impact::{ForeignKeys, Impact};
 use ticketcd_history::sources::Author;
 use ticketcd_judge::core::verdict::{Anomaly, Verdict};
 use ticketcd_judge::known_bugs::KnownBug;
@@ -95,6 +95,11 @@ pub(crate) fn impact_as_html(result: &RunResult) -> String {
 /// What a run has left on an existing cluster, and the command that removes it.
 pub fn remains(impact: &Impact, screen: Screen) -> String {
     document::terminal(impact::remains(impact), screen, LABEL_COLUMNS)
+}
+
+/// The keys that a clean-up left alone because they may belong to another application, and the command that deletes them.
+pub fn foreign_keys(foreign: &ForeignKeys, screen: Screen) -> String {
+    document::terminal(impact::foreign_keys(foreign), screen, LABEL_COLUMNS)
 }
 
 /// The few lines for one of several runs: the verdict, its causes, the overview and the faults.
