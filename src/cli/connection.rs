@@ -18,7 +18,7 @@ use ticketcd_model::Keyspace;
 use ticketcd_shop::dataset::unfinished;
 use ticketcd_shop::shop::queries::names::{has_shop, names_of, nearest_name};
 use ticketcd_shop::shop::queries::{Named, QueryError};
-use ticketcd_testbed::testbed::external::{leftovers, password};
+use ticketcd_testbed::testbed::external::{External, leftovers, password};
 use tokio::time::{Instant, timeout_at};
 
 use super::{Failure, note_wrapped};
@@ -105,6 +105,20 @@ impl Connection {
     /// The shop's keys. An empty prefix is only ever an explicit one: the shop has the keys of the original TickETCD project then.
     pub(super) fn keyspace(&self) -> Keyspace {
         Keyspace::new(self.prefix.as_str())
+    }
+
+    /// `etcdctl` with the flags that reach this cluster. The password is left out, so `etcdctl` asks for it.
+    pub(super) fn etcdctl(&self) -> String {
+        let cluster = External {
+            endpoints: self.endpoints.clone(),
+            cacert: self.tls.cacert.clone(),
+            cert: self.tls.cert.clone(),
+            key: self.tls.key.clone(),
+            insecure_skip_tls_verify: self.tls.skip_tls_verify == Some(true),
+            user: self.user.as_deref().map(|user| user.split_once(':').map_or(user, |(name, _)| name).to_owned()),
+            ..External::default()
+        };
+        cluster.etcdctl()
     }
 
     /// A client of each responding member; at least one.

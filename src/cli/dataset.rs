@@ -15,9 +15,11 @@ use ticketcd_base::terminal::note;
 use ticketcd_client::etcd::quota::{Usage, tombstone_bytes};
 use ticketcd_client::etcd::remains::{count_keys, count_leases};
 use ticketcd_client::record::Sink;
+use ticketcd_history::impact::ForeignKeys;
 use ticketcd_load::workload::OVERHEAD_BYTES;
 use ticketcd_model::Keyspace;
 use ticketcd_report::numbers::{count, size};
+use ticketcd_report::summary;
 use ticketcd_shop::dataset::{self, CleanUp, Dataset, DatasetError, Entry, LoadOptions, Loaded, Progress, Removed, Target, Verified};
 use tokio_util::sync::CancellationToken;
 
@@ -34,12 +36,12 @@ const COMMAND_TIMEOUT: Span = Span::seconds(3_600);
 pub(super) enum Command {
     /// Write the shop's data, or resume an interrupted load
     ///
-    /// Other data under the prefix is never overwritten, unless you pass --force.
+    /// If the prefix has other keys, nothing is written unless you pass --force. Keys that ticketcd did not write are never overwritten.
     Load {
         #[command(flatten)]
         shop: Shop,
-        /// Remove everything under the prefix first. With an empty prefix, nothing is removed and the shop is written next to the existing
-        /// keys
+        /// First remove the keys that ticketcd wrote under the prefix, and write the shop next to all others. With an empty prefix, nothing
+        /// is removed
         #[arg(long)]
         force: bool,
         #[command(flatten)]
@@ -52,7 +54,9 @@ pub(super) enum Command {
         #[command(flatten)]
         access: Access,
     },
-    /// Remove every key under the prefix, and the leases that a run with this prefix has left
+    /// Remove the keys and leases that ticketcd has left under the prefix
+    ///
+    /// All other keys stay, and the first few are listed. A prefix that ends in a slash also covers the runs one level below it.
     ///
     /// Each deletion adds a tombstone to the database, so the command stops early rather than take the database above 95% of its quota.
     Clean {
@@ -154,7 +158,11 @@ pub(super) async fn execute(command: Command) -> Result<Exit, Failure> {
     let ended = access.connection.deadline(COMMAND_TIMEOUT).bound(run_command(&command, &access.connection, stop)).await;
     let show = |sentence: &str, json: &Value| print_as(access.is_json(), json, |_, screen| screen.message(sentence) + "\n");
     match ended? {
-        Ok((sentence, json)) => show(&sentence, &json),
+        Ok(Done { sentence, json, foreign: None }) => show(&sentence, &json),
+        Ok(Done { sentence, mut json, foreign: Some(foreign) }) => {
+            json["foreign_keys"] = json!(foreign);
+            print_as(access.is_json(), &json, |_, screen| screen.message(&sentence) + "\n" + &summary::foreign_keys(&foreign, screen))
+        }
         Err(mismatch @ DatasetError::Mismatch { .. }) => {
             let mismatch = mismatch.to_string();
             let json = json!({ "matches": false, "mismatch": mismatch });
@@ -170,9 +178,14 @@ pub(super) async fn execute(command: Command) -> Result<Exit, Failure> {
 }
 
 /// What was done, in a sentence and as JSON.
-type Done = Result<(String, Value), DatasetError>;
+struct Done {
+    sentence: String,
+    json: Value,
+    /// What was left under the prefix, because ticketcd did not write it.
+    foreign: Option<ForeignKeys>,
+}
 
-async fn run_command(command: &Command, connection: &Connection, stop: CancellationToken) -> Result<Done, Failure> {
+async fn run_command(command: &Command, connection: &Connection, stop: CancellationToken) -> Result<Result<Done, DatasetError>, Failure> {
     let keys = connection.keyspace();
     let prefix = keys.prefix();
     let connect = || target(connection, stop);
@@ -182,7 +195,7 @@ async fn run_command(command: &Command, connection: &Connection, stop: Cancellat
             let (dataset, target) = (shop.generate(&keys)?, connect().await?);
             check_room(&dataset, &target, *force).await?;
             let loaded = dataset::load(&dataset, &target, options, reporter("Writing")).await;
-            loaded.map(|Loaded { written, skipped }| {
+            loaded.map(|Loaded { written, skipped, mut foreign }| {
                 let (users, events, seed) = (shop.users, dataset.catalogue.events.len() as u64, shop.seed);
                 let there = if skipped == 0 { String::new() } else { format!(", {} already existed", count(skipped as u64)) };
                 let content = match dataset.spec.listing() {
@@ -194,7 +207,10 @@ async fn run_command(command: &Command, connection: &Connection, stop: Cancellat
                 let json = json!({
                     "prefix": prefix, "written": written, "already_existed": skipped, "users": users, "events": events, "seed": seed,
                 });
-                (sentence, json)
+                if let Some(foreign) = foreign.as_mut().filter(|foreign| foreign.count > 0) {
+                    foreign.delete_command = Some(dataset::delete_command(&connection.etcdctl(), &keys));
+                }
+                Done { sentence, json, foreign }
             })
         }
         Command::Verify { shop, .. } => {
@@ -203,7 +219,8 @@ async fn run_command(command: &Command, connection: &Connection, stop: Cancellat
                 let (seed, catalogue) = (shop.seed, if shop.catalogue.is_some() { "the catalogue and " } else { "" });
                 let sentence =
                     format!("All {} keys under {prefix} match {catalogue}seed {seed}, at revision {revision}.", count(keys as u64));
-                (sentence, json!({ "prefix": prefix, "matches": true, "keys": keys, "seed": seed, "revision": revision }))
+                let json = json!({ "prefix": prefix, "matches": true, "keys": keys, "seed": seed, "revision": revision });
+                Done { sentence, json, foreign: None }
             })
         }
         Command::Clean { quota, .. } => {
@@ -218,7 +235,8 @@ async fn run_command(command: &Command, connection: &Connection, stop: Cancellat
             if outcome.is_ok() && count_leases(&target.clients, prefix, target.timeout).await.is_none() {
                 note("ticketcd: the cluster did not list its leases for this user, so a lease without a key may remain until it expires");
             }
-            outcome.map(|()| (sentence, json!({ "prefix": prefix, "removed": removed.keys, "revoked": removed.leases })))
+            let json = json!({ "prefix": prefix, "removed": removed.keys, "revoked": removed.leases });
+            outcome.map(|()| Done { sentence, json, foreign: clean_up.foreign_keys(Some(&connection.etcdctl())) })
         }
     })
 }

@@ -67,7 +67,6 @@ fn expected(wrong: Wrong, command: &[&str]) -> (i32, &'static str) {
         }
         (Wrong::Nothing, _) | (Wrong::SilenceAboutWrites, ["query", ..]) => (0, ""),
         (Wrong::SilenceAboutWrites, _) => (2, ""),
-        (Wrong::SamePage, ["dataset", "clean"]) => (6, "it still has a key whose deletion was acknowledged"),
         (Wrong::SamePage | Wrong::EndlessKeys, ["dataset", "load", ..]) => (6, "it announces more keys and contains none"),
         (Wrong::SamePage, _) => (6, "it has a key outside the requested range"),
         (Wrong::EndlessKeys, _) => (6, "the command did not end within 10s"),

@@ -375,8 +375,9 @@ async fn kept_keys_are_reported_and_stay_until_there_is_room_to_remove_them() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_clean_up_keeps_to_the_quota_when_the_metrics_are_slow_and_then_fail() {
     let mut cluster = Neighbourhood::start_binary(ticketcd_testbed::release::resolve(Some("3.5.1")).unwrap().path).await;
+    // These keys and values are those of the `kv` workload.
     for number in 0..2_000 {
-        cluster.client.put(format!("ticketcd/{number:01000}"), "", None).await.unwrap();
+        cluster.client.put(format!("ticketcd/{number:01000}"), "AAAAA___", None).await.unwrap();
     }
     cluster.fill().await;
     let clean = ticketcd(&["dataset", "clean", "--endpoints", &cluster.with_failing_metrics().to_string()]);

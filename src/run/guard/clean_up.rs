@@ -10,7 +10,7 @@ use ticketcd_history::MemberIndex;
 use ticketcd_history::event::MemberStatus;
 use ticketcd_history::impact::{Impact, Obstacle};
 use ticketcd_load::workload::Leases;
-use ticketcd_shop::dataset::{CleanUp, DatasetError};
+use ticketcd_shop::dataset::{CleanUp, DatasetError, Survey};
 use tokio_util::sync::CancellationToken;
 
 use super::Guard;
@@ -30,7 +30,7 @@ impl Guard {
         // The quotas from before the run, which include the user's, still hold if the members fail to report them now.
         let quota = self.members.iter().filter_map(|member| member.quota_bytes).min();
         let target = target(clients, Sink::discarding(), CancellationToken::new());
-        let mut clean_up = CleanUp::new(&self.keys, &target, quota);
+        let mut clean_up = CleanUp::new(&self.keys, &target, quota).of_one_run();
         let has_leases = self.load.leases != Leases::NONE && self.has_leases;
         let removes_keys = setup.prepared.removes_keys();
         let outcome = match (removes_keys, has_leases) {
@@ -46,6 +46,8 @@ impl Guard {
         };
 
         let clients = &target.clients;
+        // A clean-up succeeds only after it has gone through all keys without finding one of the run.
+        let keys_left = if obstacle.is_none() { Some(0) } else { self.count_own_keys(clients).await };
         let statuses = settled_statuses(clients).await;
         let database_bytes_after = statuses.iter().map(|status| status.database_bytes.unsigned_abs()).max().filter(|bytes| *bytes > 0);
         if self.quotas().any(|(_, quota)| database_bytes_after >= Some(quota.0)) {
@@ -55,21 +57,32 @@ impl Guard {
         }
         // A pod's addresses and files are of no use to the user, whose own command prints what to do.
         let settings = setup.prepared.external().filter(|_| setup.in_pod.is_none());
+        let etcdctl = if setup.info.etcd.compatible.is_none() { settings.map(|settings| settings.etcdctl()) } else { None };
+        let foreign_keys = clean_up.foreign_keys(etcdctl.as_deref());
         Impact {
             held_back,
             lease_limit: self.lease_limit.get().copied(),
             keys_removed: clean_up.removed.keys as u64,
             leases_revoked: clean_up.removed.leases as u64,
-            keys_left: count_keys(clients, &self.keys, TIMEOUT).await,
+            keys_left,
             leases_left: if has_leases { count_leases(clients, self.keys.prefix(), TIMEOUT).await } else { Some(0) },
             obstacle,
             clean_command: settings.and_then(|settings| settings.clean_command(self.keys.prefix())),
             database_bytes_before: self.members.iter().map(|member| member.database_bytes).max().unwrap_or(0),
             database_bytes_after,
             revision: statuses.iter().map(|status| status.revision).max().unwrap_or(0),
-            etcdctl: settings.filter(|_| setup.info.etcd.compatible.is_none()).map(|settings| settings.etcdctl()),
+            etcdctl,
             unfinished_defragmentation: sink.guest().and_then(Guest::unfinished_defragmentation).map(MemberIndex::name),
+            foreign_keys,
         }
+    }
+
+    async fn count_own_keys(&self, clients: &[Client]) -> Option<u64> {
+        let mut survey = Survey::default();
+        if count_keys(clients, &self.keys, TIMEOUT).await? > 0 {
+            survey.count(clients, &self.keys, TIMEOUT).await.ok()?;
+        }
+        Some(survey.own_keys)
     }
 }
 

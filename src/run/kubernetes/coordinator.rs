@@ -9,11 +9,12 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use ticketcd_base::terminal::announce;
+use ticketcd_base::terminal::{Screen, announce, note};
 use ticketcd_client::record::Sink;
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::run_info::PodInfo;
 use ticketcd_model::Keyspace;
+use ticketcd_report::summary;
 use ticketcd_shop::dataset;
 use ticketcd_testbed::net::control::Token;
 use ticketcd_testbed::testbed::Prepared;
@@ -229,7 +230,7 @@ async fn execute(
     record(run, prepared, Some(in_pod), Some(interrupted)).await?.conducted
 }
 
-/// Removes the keys and leases of the prefix that the settings name.
+/// Removes ticketcd's keys and leases under the prefix that the settings name.
 async fn clean(prepared: &Prepared, interrupted: CancellationToken) -> Result<(), RunError> {
     let keys = Keyspace::new(prepared.prefix(""));
     let clients = prepared.existing_clients().await?;
@@ -237,5 +238,9 @@ async fn clean(prepared: &Prepared, interrupted: CancellationToken) -> Result<()
     let mut clean_up = dataset::CleanUp::new(&keys, &target, prepared.external().and_then(|settings| settings.quota_bytes()));
     clean_up.remove_all(|_| {}).await.map_err(|error| RunError::NotCarriedOut(error.to_string()))?;
     announce(&format!("Removed {} under {}.", clean_up.removed, keys.prefix()));
+    // The pod's addresses and files are of no use to the user, so the command has no flags.
+    if let Some(foreign) = clean_up.foreign_keys(Some("etcdctl")) {
+        note(summary::foreign_keys(&foreign, Screen::of_stderr()).trim_end());
+    }
     Ok(())
 }

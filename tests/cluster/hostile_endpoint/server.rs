@@ -283,6 +283,8 @@ fn shop() -> BTreeMap<Vec<u8>, Vec<u8>> {
         r#"{"name":"Rock","description":"Night","location":"Bonn","type":"concert","date":"01-06-2026 20:00","current_quantity":6}"#;
     [
         ("event:e1", event),
+        // The only key that a clean-up recognises as ticketcd's.
+        ("meta:guard:1", "r1-1-1"),
         ("purchase:ann:e1", r#"[{"date":"01-05-2026 10:00","tickets":[{"type":"pink","quantity":2,"price":49.90}]}]"#),
         ("search:location:Bonn", r#"["e1"]"#),
         ("search:text:rock", r#"["e1"]"#),

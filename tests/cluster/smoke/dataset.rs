@@ -215,7 +215,9 @@ async fn a_clean_up_makes_etcd_count_each_key_only_a_few_times() {
     let (sink, mut events) = Sink::of_driver(DriverIndex { position: 0 }, Sink::discarding().clock());
     let target = Target { sink, ..target(&member).await };
     for batch in 0..KEYS / 2_000 {
-        let put = |number| TxnOp::Put(Put { key: format!("p/{batch:02}/{number}").into(), ..Put::default() });
+        // These keys and values are those of the `kv` workload.
+        let put =
+            |number: usize| TxnOp::Put(Put { key: format!("p/{batch:02}{number:04}").into(), value: "AAAAA___".into(), ..Put::default() });
         let txn = Request::Txn(Txn { success: (0..2_000).map(put).collect(), ..Txn::default() });
         assert!(matches!(target.clients[0].call(&txn, TIMEOUT).await, CallOutcome::Ok(_)));
     }

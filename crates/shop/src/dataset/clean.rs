@@ -1,28 +1,40 @@
-//! Removing the keys under a prefix and the leases that ticketcd granted for them, and nothing else.
+//! Removing the keys that ticketcd wrote under a prefix and the leases that it granted for them, and nothing else.
+//!
+//! The tests in `tests/cluster/foreign_keys.rs` check that every other key stays, and that none of ours does.
 
 use std::fmt;
-use std::ops::RangeInclusive;
 
+use ticketcd_base::printable::{self, shell};
 use ticketcd_client::etcd::InvalidResponse;
-use ticketcd_client::etcd::audit::{Cursor, successor};
+use ticketcd_client::etcd::audit::Cursor;
 use ticketcd_client::etcd::quota::{Room, tombstone_bytes};
+use ticketcd_history::impact::ForeignKeys;
 use ticketcd_history::quantity::keys_and_leases;
-use ticketcd_history::request::{Delete, KeyValue, Range, Request, Response, ResponseBody, Txn, TxnOp};
+use ticketcd_history::request::{KeyValue, Range};
 use ticketcd_history::{Blob, Revision};
 use ticketcd_model::Keyspace;
 
+use super::delete::{Deleter, Deletion, REMOVE};
+use super::ownership::{Owner, Ownership, Scope};
 use super::revoke::Revoker;
-use super::{DatasetError, Progress, READ, Seeder, Target};
+use super::{DatasetError, Progress, Seeder, Target};
 
-const REMOVE: &str = "remove a page of keys";
+/// How many foreign keys are listed.
+const EXAMPLES_MAX: usize = 5;
 
-/// Removes every key that begins with the prefix, and the leases of the prefix. Returns how many keys there were.
+/// Removes ticketcd's keys and leases under the prefix. Returns how many keys it removed.
 ///
 /// # Errors
 /// As for [`CleanUp::remove_all`].
 pub async fn clean(keys: &Keyspace, target: &Target, progress: impl FnMut(Progress)) -> Result<usize, DatasetError> {
     let mut clean_up = CleanUp::new(keys, target, None);
     clean_up.remove_all(progress).await.map(|()| clean_up.removed.keys)
+}
+
+/// The shell command that deletes every key under a prefix, whoever wrote it.
+pub fn delete_command(etcdctl: &str, keys: &Keyspace) -> String {
+    let end_of_options = if keys.prefix().starts_with('-') { "-- " } else { "" };
+    format!("{etcdctl} del --prefix {end_of_options}{}", shell::word(keys.prefix()))
 }
 
 /// What a clean-up has removed so far.
@@ -39,18 +51,45 @@ impl fmt::Display for Removed {
     }
 }
 
-/// The removal of what is under a prefix. It stops before its tombstones take a member's database too close to the quota.
+/// The removal of our keys under a prefix. It stops before its tombstones take a member's database too close to the quota.
 pub struct CleanUp<'a> {
-    keys: &'a Keyspace,
+    scope: Scope<'a>,
     target: &'a Target,
     room: Room,
+    deleter: Deleter,
+    foreign: ForeignKeys,
     pub removed: Removed,
 }
 
 impl<'a> CleanUp<'a> {
-    /// `quota` is the members' quota in bytes, if the user gave one.
+    /// A prefix that ends in a slash also covers the runs one level below it. `quota` is the members' quota in bytes, if the user gave one.
     pub fn new(keys: &'a Keyspace, target: &'a Target, quota: Option<u64>) -> Self {
-        Self { keys, target, room: Room::new(&target.clients, quota), removed: Removed::default() }
+        Self {
+            scope: Scope::with_folders(keys),
+            target,
+            room: Room::new(&target.clients, quota),
+            deleter: Deleter::new(),
+            foreign: ForeignKeys::default(),
+            removed: Removed::default(),
+        }
+    }
+
+    /// Leaves the runs one level below the prefix alone, as the clean-up at the end of a run must.
+    #[must_use]
+    pub fn of_one_run(self) -> Self {
+        Self { scope: Scope::exactly(self.scope.keys), ..self }
+    }
+
+    /// What was left to other clients, if anything. `etcdctl` is that command with the flags that reach the cluster.
+    pub fn foreign_keys(&self, etcdctl: Option<&str>) -> Option<ForeignKeys> {
+        if self.foreign == ForeignKeys::default() {
+            return None;
+        }
+        let mut foreign = self.foreign.clone();
+        if foreign.count > 0 {
+            foreign.delete_command = etcdctl.map(|etcdctl| delete_command(etcdctl, self.scope.keys));
+        }
+        Some(foreign)
     }
 
     /// Revokes the leases of the prefix, which removes the keys that are attached to them. All other keys stay.
@@ -61,12 +100,12 @@ impl<'a> CleanUp<'a> {
         self.run(false, progress).await
     }
 
-    /// Revokes the leases of the prefix, and removes its keys page by page.
+    /// Revokes the leases of the prefix, and removes our keys page by page.
     ///
     /// # Errors
     /// When the prefix is empty, and as for [`revoke_leases`](Self::revoke_leases).
     pub async fn remove_all(&mut self, progress: impl FnMut(Progress)) -> Result<(), DatasetError> {
-        if self.keys.prefix().is_empty() {
+        if self.scope.keys.prefix().is_empty() {
             return Err(DatasetError::NoPrefix);
         }
         self.run(true, progress).await
@@ -79,89 +118,101 @@ impl<'a> CleanUp<'a> {
         outcome
     }
 
-    /// Goes through the prefix until it is empty. A further pass finds the keys that were skipped, or were written behind the cursor.
+    /// Goes through the prefix until a whole pass finds nothing of ours, because keys may be written behind the cursor.
     async fn walk(&mut self, seeder: &mut Seeder, removes_keys: bool, progress: &mut impl FnMut(Progress)) -> Result<(), DatasetError> {
-        let everything = Range { keys_only: true, ..self.keys.everything() };
-        let (mut revoker, mut total) = (None, 0);
+        let everything = Range { keys_only: true, ..self.scope.keys.everything() };
+        let mut ownership = Ownership::new(self.scope);
+        let mut revoker = None;
+        let mut total = 0;
+        // A marker outlasts the first pass, so that an interrupted clean-up still finds its evidence. Tested by
+        // `an_interrupted_clean_up_can_be_finished`.
+        let mut removes_markers = false;
         loop {
             let mut cursor = Cursor::of_small(everything.clone());
-            // The first keys that this pass deleted, and the revision at which they were read.
-            let mut first_deleted: Option<(RangeInclusive<Blob>, Revision)> = None;
+            let mut foreign = ForeignKeys::default();
+            let mut has_own_keys = false;
+            // The first key that this pass deleted, and the revision at which it was read.
+            let mut first_deleted: Option<(Blob, Revision)> = None;
             while let Some(page) = cursor.request() {
-                let is_whole_prefix = page.key == everything.key;
                 let (read_at, found) = seeder.range(page).await?;
-                if let Some((keys, revision)) = &first_deleted
-                    && found.kvs.iter().any(|kv| keys.contains(&kv.key) && kv.mod_revision <= *revision)
+                if let Some((key, revision)) = &first_deleted
+                    && found.kvs.iter().any(|kv| kv.key == *key && kv.mod_revision <= *revision)
                 {
                     return Err(DatasetError::Malformed { what: REMOVE, invalid: InvalidResponse::NotDeleted });
                 }
-                total = self.removed.keys.saturating_add(count(READ, found.count)?).max(total);
+                total = self.removed.keys.saturating_add(usize::try_from(found.count).unwrap_or(0)).max(total);
                 let revoker = match &mut revoker {
                     Some(revoker) => revoker,
-                    None => revoker.insert(Revoker::new(self.keys, self.target).await),
+                    None => revoker.insert(Revoker::new(self.scope, self.target).await),
                 };
                 // Leases go first, because a key may be the only trace of its lease.
                 let leases = revoker.leases_of(seeder, &found.kvs).await?;
-                revoker.revoke(&leases, &mut self.room, &mut self.removed, |done| progress(Progress { done, total })).await?;
+                let report = |done| progress(Progress { done, total });
+                self.foreign.leases += revoker.revoke(&leases, &mut self.room, &mut self.removed, report).await?;
                 if self.target.stop.is_cancelled() {
                     return Err(DatasetError::Interrupted { done: self.removed.keys, total });
                 }
-                if (is_whole_prefix && found.kvs.is_empty()) || !(removes_keys || revoker.needs_keys()) {
-                    return Ok(());
-                }
-                // After a revocation, some keys of this page may be gone. The next pass finds the others.
-                if removes_keys
-                    && leases.is_empty()
-                    && let Some((first, last)) = found.kvs.first().zip(found.kvs.last())
-                {
-                    self.delete(seeder, &found.kvs).await?;
+                if removes_keys {
+                    let owners = ownership.owners(seeder, &found.kvs).await?;
+                    // A script's keys go before the stamps that show them to be ours.
+                    let of_scripts = ownership.written_by_scripts(seeder, &found.kvs).await?;
+                    let mut deletions: Vec<_> = of_scripts.iter().map(|kv| Deletion { kv, follows_previous: false }).collect();
+                    deletions.extend(own_keys(&found.kvs, &owners, removes_markers));
+                    has_own_keys |= !deletions.is_empty() || owners.contains(&Owner::Marker);
+                    self.delete(seeder, &deletions).await?;
                     progress(Progress { done: self.removed.keys, total });
-                    if first_deleted.is_none() {
+                    if first_deleted.is_none()
+                        && let Some(first) = deletions.get(of_scripts.len())
+                    {
                         // Read this page again, because a store that only pretends to delete would keep us here for ever.
-                        first_deleted = Some((first.key.clone()..=last.key.clone(), read_at));
+                        first_deleted = Some((first.kv.key.clone(), read_at));
                         continue;
                     }
+                    note_foreign_keys(&mut foreign, &found.kvs, &owners);
+                } else if !revoker.needs_keys() {
+                    return Ok(());
                 }
                 cursor.advance(&found);
             }
-            if !removes_keys {
+            if !has_own_keys {
+                self.foreign = ForeignKeys { leases: self.foreign.leases, ..foreign };
                 return Ok(());
             }
+            removes_markers = true;
+            ownership.refresh();
         }
     }
 
-    /// Deletes one page of keys, so that no single request holds the cluster up.
-    async fn delete(&mut self, seeder: &mut Seeder, mut page: &[KeyValue]) -> Result<(), DatasetError> {
+    /// Deletes the keys of one page, so that no single request holds the cluster up.
+    async fn delete(&mut self, seeder: &mut Seeder, mut page: &[Deletion<'_>]) -> Result<(), DatasetError> {
         while !page.is_empty() {
-            let costs: Vec<u64> = page.iter().map(|kv| tombstone_bytes(kv.key.len())).collect();
+            let costs: Vec<u64> = page.iter().map(|deletion| tombstone_bytes(deletion.kv.key.len())).collect();
             let (fitting, rest) = page.split_at(self.room.take(&costs).await?);
-            let (first, last) = (&fitting[0], &fitting[fitting.len() - 1]);
-            let delete = Delete { key: first.key.clone(), range_end: successor(&last.key), ..Delete::default() };
-            let deleted = match seeder.request(REMOVE, &Request::Delete(delete)).await {
-                Ok(Response { body: ResponseBody::Delete { deleted, .. }, .. }) => count(REMOVE, deleted)?,
-                Ok(_) => return Err(DatasetError::Malformed { what: REMOVE, invalid: InvalidResponse::Kind }),
-                Err(DatasetError::Unsupported { .. }) => delete_each(seeder, fitting).await?,
-                Err(error) => return Err(error),
-            };
-            self.removed.keys = self.removed.keys.saturating_add(deleted);
+            self.deleter.delete(seeder, fitting, &mut self.removed.keys).await?;
             page = rest;
         }
         Ok(())
     }
 }
 
-fn count(what: &'static str, keys: i64) -> Result<usize, DatasetError> {
-    usize::try_from(keys).map_err(|_| DatasetError::Malformed { what, invalid: InvalidResponse::Count })
+fn own_keys<'page>(page: &'page [KeyValue], owners: &[Owner], includes_markers: bool) -> Vec<Deletion<'page>> {
+    let mut deletions = Vec::new();
+    let mut follows_previous = false;
+    for (kv, owner) in page.iter().zip(owners) {
+        let is_deleted = *owner == Owner::Ticketcd || (*owner == Owner::Marker && includes_markers);
+        if is_deleted {
+            deletions.push(Deletion { kv, follows_previous });
+        }
+        follows_previous = is_deleted;
+    }
+    deletions
 }
 
-/// Deletes keys as a Kubernetes API server does, for a store without `DeleteRange`. Returns how many it deleted: a key that was written
-/// meanwhile stays for the next pass.
-async fn delete_each(seeder: &mut Seeder, found: &[KeyValue]) -> Result<usize, DatasetError> {
-    let mut deleted = 0;
-    for KeyValue { key, mod_revision, .. } in found {
-        let delete = TxnOp::Delete(Delete { key: key.clone(), ..Delete::default() });
-        let response = seeder.request(REMOVE, &Request::Txn(Txn::change(key, *mod_revision, delete))).await?;
-        deleted += usize::from(response.wrote());
+fn note_foreign_keys(foreign: &mut ForeignKeys, page: &[KeyValue], owners: &[Owner]) {
+    for (kv, _) in page.iter().zip(owners).filter(|(_, owner)| **owner == Owner::Foreign) {
+        foreign.count += 1;
+        if foreign.examples.len() < EXAMPLES_MAX {
+            foreign.examples.push(printable::cell(&kv.key.to_text()));
+        }
     }
-    Ok(deleted)
 }

@@ -166,6 +166,16 @@ fn entry(key: Blob, value: &impl serde::Serialize) -> Result<Entry, DatasetError
     Ok(Entry { key, value })
 }
 
+/// The name of a dataset's user. A clean-up recognises users by it, so it must never change for a seed.
+pub(super) fn user_name_of(seed: u64, index: u32) -> String {
+    user(seed, index).0
+}
+
+/// The id of a dataset's event. A clean-up recognises events by it, so it must never change for a seed.
+pub(super) fn event_id_of(seed: u64, index: u32) -> String {
+    event_id(&mut stream(seed, "dataset/event", index))
+}
+
 fn user(seed: u64, index: u32) -> (String, User) {
     let mut random = stream(seed, "dataset/user", index);
     let (first, last) = (pick(&mut random, &FIRST_NAMES), pick(&mut random, &LAST_NAMES));
@@ -205,7 +215,7 @@ fn listed_event(seed: u64, index: u32, event: &ListedEvent) -> (CatalogueEvent, 
     let [location, kind] = [location, kind].map(|text| text.unwrap_or_else(|| UNSPECIFIED.to_owned()));
     let current_quantity = kinds.iter().map(|ticket| ticket.total).sum();
     let record = EventRecord { name, description: String::new(), location, kind, date: date.unwrap_or_default(), current_quantity };
-    (CatalogueEvent { id: event_id(&mut stream(seed, "dataset/event", index)), listed_name: Some(event.name.clone()), kinds }, record)
+    (CatalogueEvent { id: event_id_of(seed, index), listed_name: Some(event.name.clone()), kinds }, record)
 }
 
 fn generated_event(seed: u64, index: u32, spec: &types::Dataset, cents: Option<&RangeInclusive<i64>>) -> (CatalogueEvent, EventRecord) {

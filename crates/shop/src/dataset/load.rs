@@ -3,12 +3,13 @@
 use std::ops::Range;
 
 use ticketcd_client::etcd::{InvalidResponse, fit};
+use ticketcd_history::impact::ForeignKeys;
 use ticketcd_history::request::{self, Request, ResponseBody, ResponseOp, Txn, TxnOp, TxnResponse};
 use ticketcd_history::{Blob, Revision};
 use tokio::task::JoinSet;
 
 use super::marker::{self, Marker};
-use super::{Dataset, DatasetError, Entry, Progress, Seeder, Target, clean};
+use super::{CleanUp, Dataset, DatasetError, Entry, Progress, Seeder, Target};
 use crate::shop::{created, get, put};
 
 /// Keys in a transaction: etcd's own limit (`--max-txn-ops`, 128) without the marker.
@@ -25,8 +26,7 @@ const WRITE: &str = "write a batch";
 pub struct LoadOptions {
     /// Batches in flight at a time.
     pub workers: usize,
-    /// Remove everything under the prefix first. Without a prefix that would be the whole cluster: then nothing is removed, and the
-    /// dataset is written beside what is there.
+    /// Remove ticketcd's keys under the prefix first, and write the dataset beside all others. Without a prefix, nothing is removed.
     pub force: bool,
 }
 
@@ -36,12 +36,14 @@ impl Default for LoadOptions {
     }
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Loaded {
     /// Keys written now.
     pub written: usize,
     /// Keys that were there already, with the value they should have.
     pub skipped: usize,
+    /// What a forced load left under the prefix, because ticketcd did not write it.
+    pub foreign: Option<ForeignKeys>,
 }
 
 /// Writes a dataset under its prefix. No key that is there is overwritten: every batch compares that its keys are absent. When the prefix
@@ -58,32 +60,40 @@ pub async fn load(
 ) -> Result<Loaded, DatasetError> {
     let mut seeder = Seeder::new(target, 0);
     let loaded = async {
-        prepare(&mut seeder, dataset, target, options.force).await?;
+        let foreign = prepare(&mut seeder, dataset, target, options.force).await?;
         // Removing the dataset removes the marker, and no batch is written without it.
         let (_, created) = Marker::read(&mut seeder, &dataset.keys).await?.ok_or(DatasetError::Removed)?;
         let loaded = write_all(dataset, target, created, options.workers.max(1), progress).await?;
         let is_marked = Marker::of(dataset, true).put(&mut seeder, &dataset.keys, created).await?;
-        if is_marked { Ok(loaded) } else { Err(DatasetError::Removed) }
+        if is_marked { Ok(Loaded { foreign, ..loaded }) } else { Err(DatasetError::Removed) }
     };
-    let loaded = loaded.await;
+    // A key that outlasted the clean-up is not ours. Tested by `a_forced_load_overwrites_no_foreign_key`.
+    let loaded = loaded.await.map_err(|error| match error {
+        DatasetError::Changed { key } if options.force => DatasetError::InTheWay { key },
+        other => other,
+    });
     seeder.close().await;
     loaded
 }
 
-/// Checks that the prefix is empty or holds this dataset, and writes the marker.
-async fn prepare(seeder: &mut Seeder, dataset: &Dataset, target: &Target, force: bool) -> Result<(), DatasetError> {
+/// Checks that the prefix is empty or holds this dataset, and writes the marker. Returns the keys that `force` did not remove.
+async fn prepare(seeder: &mut Seeder, dataset: &Dataset, target: &Target, force: bool) -> Result<Option<ForeignKeys>, DatasetError> {
     let everything = request::Range { count_only: true, ..dataset.keys.everything() };
     let (_, found) = seeder.range(everything.clone()).await?;
+    let mut foreign = None;
     if force && found.count > 0 && !dataset.keys.prefix().is_empty() {
-        clean(&dataset.keys, target, |_| ()).await?;
+        let mut clean_up = CleanUp::new(&dataset.keys, target, None);
+        clean_up.remove_all(|_| ()).await?;
+        foreign = clean_up.foreign_keys(None);
     }
     if force || found.count == 0 {
         // When two load at the same time, the marker of the first stays.
         Marker::of(dataset, false).put(seeder, &dataset.keys, 0).await?;
     }
     let what = match Marker::read(seeder, &dataset.keys).await? {
-        Some((there, _)) if there == Marker::of(dataset, there.complete) => return Ok(()),
+        Some((there, _)) if there == Marker::of(dataset, there.complete) => return Ok(foreign),
         Some((there, _)) => there.describe(),
+        None if force => return Err(DatasetError::InTheWay { key: marker::key(&dataset.keys).to_text() }),
         None => "not written by this program".to_owned(),
     };
     let (_, found) = seeder.range(everything).await?;
@@ -150,7 +160,7 @@ async fn write_batch(seeder: &mut Seeder, marker: &(Blob, Revision), batch: &[En
         let ResponseBody::Txn { succeeded, responses } = response.body else { return Err(malformed(InvalidResponse::Kind)) };
         fit::txn(&txn, response.revision, succeeded, &responses).map_err(malformed)?;
         if succeeded {
-            return Ok(Loaded { written: pending.len(), skipped: batch.len() - pending.len() });
+            return Ok(Loaded { written: pending.len(), skipped: batch.len() - pending.len(), foreign: None });
         }
         let found = responses.last().map(|result| &result.body);
         let is_there = |found: &request::RangeResponse| found.kvs.first().is_some_and(|kv| kv.create_revision == marker.1);
@@ -159,7 +169,7 @@ async fn write_batch(seeder: &mut Seeder, marker: &(Blob, Revision), batch: &[En
         }
         pending = absent(&pending, &responses)?;
         if pending.is_empty() {
-            return Ok(Loaded { written: 0, skipped: batch.len() });
+            return Ok(Loaded { written: 0, skipped: batch.len(), foreign: None });
         }
     }
     let message = format!("another client keeps writing there ({ROUNDS} times)");

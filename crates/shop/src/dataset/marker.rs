@@ -19,9 +19,9 @@ const FORMAT: u32 = 1;
 #[derive(PartialEq, Serialize, Deserialize)]
 pub struct Marker {
     format: u32,
-    seed: u64,
-    users: u32,
-    events: u32,
+    pub seed: u64,
+    pub users: u32,
+    pub events: u32,
     ticket_types: u8,
     stock_min: u32,
     stock_max: u32,

@@ -1,18 +1,23 @@
 //! The shop's data: generating, writing, verifying and removing it.
 
 mod clean;
+mod delete;
 mod generate;
+mod grammar;
 pub mod listing;
 mod load;
 mod marker;
+mod ownership;
 mod revoke;
+mod survey;
 mod verify;
 mod vocabulary;
 
-pub use clean::{CleanUp, Removed, clean};
+pub use clean::{CleanUp, Removed, clean, delete_command};
 pub use generate::{Catalogue, CatalogueEvent, CatalogueTicket, Dataset, Entry};
 pub use load::{LoadOptions, Loaded, load};
 pub use marker::unfinished;
+pub use survey::{Survey, has_revocable_lease};
 pub use ticketcd_client::etcd::seeding::Target;
 pub use verify::{Verified, verify};
 
@@ -47,23 +52,30 @@ pub enum DatasetError {
     Unsuitable(String),
     #[error(
         "the prefix {prefix:?} has keys already ({keys} in total; {what}); nothing was changed. \
-             Choose another prefix, remove them with `ticketcd dataset clean`, or replace them with --force"
+             Choose another prefix, or pass --force, which replaces the keys that ticketcd wrote and leaves all others"
     )]
     NotEmpty { prefix: String, keys: i64, what: String },
     #[error(
         "the key {} has another value than the dataset gives it, and was left as it is; \
-             the shop has been used, or written by another client. Replace it with --force",
+             the shop has been used, or written by another client. If ticketcd wrote the key, --force replaces it",
         printable::cell(key)
     )]
     Changed { key: String },
+    /// Even a forced load overwrites no key that may belong to another application.
+    #[error(
+        "the dataset needs the key {}, which exists and may belong to another application. It was left as it is, so the dataset is \
+             incomplete. Choose another prefix, or delete the key with `etcdctl del` if you are sure that nobody needs it",
+        printable::cell(key)
+    )]
+    InTheWay { key: String },
     /// The marker that this load had written or found is gone.
     #[error(
         "the dataset was removed while it was written, by `ticketcd dataset clean` or another client; nothing was written after that. \
              Load it again"
     )]
     Removed,
-    /// Removing needs a prefix: without one it would remove everything the cluster has.
-    #[error("a prefix is needed: without one, every key of the cluster would be removed")]
+    /// Removing needs a prefix, because an empty one is more likely an unset variable than a choice.
+    #[error("a prefix is needed: without one, the clean-up would go through every key of the cluster")]
     NoPrefix,
     /// No member executed a request, though it was tried again.
     #[error("no member could {what}: {message}")]

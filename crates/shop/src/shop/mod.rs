@@ -21,6 +21,9 @@ use ticketcd_history::{Nanos, OrderId, OrderKey};
 use ticketcd_model::Keyspace;
 use tokio_util::sync::CancellationToken;
 
+/// After the prefix, this begins the name of each key that shows that a purchase script wrote another key.
+pub(crate) const SCRIPT_STAMPS: &str = "meta:written-by-script:";
+
 /// A shop: where its keys are, and how tickets are bought in it.
 #[derive(Clone, Debug)]
 pub struct Shop {

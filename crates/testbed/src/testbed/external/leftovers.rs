@@ -15,6 +15,9 @@ use ticketcd_client::etcd::{Client, Endpoint};
 use ticketcd_history::Blob;
 use ticketcd_history::quantity::{counted, keys_and_leases};
 use ticketcd_history::request::{Range, ResponseBody, prefix_end};
+use ticketcd_model::Keyspace;
+use ticketcd_shop::dataset::{Survey, has_revocable_lease};
+use tokio::time::timeout;
 
 use super::{DEFAULT_PREFIX, External, heal};
 use crate::release;
@@ -114,7 +117,7 @@ pub async fn of_this_user(client: &Client, except: &str) -> Vec<Leftover> {
         let broken = broken(&run);
         let keys = if run.removes_keys { count(client, &run.prefix).await } else { Some(0) };
         // A user who may not list leases cannot remove those without a key either.
-        let leases = count_leases(std::slice::from_ref(client), &run.prefix, TIMEOUT).await.unwrap_or(0);
+        let leases = count_own_leases(client, &run.prefix).await.unwrap_or(0);
         if broken.is_empty() && keys == Some(0) && leases == 0 {
             let _ = fs::remove_file(path);
         }
@@ -158,8 +161,33 @@ fn prefix_of_run(key: &str) -> Option<String> {
     is_tag.then(|| format!("{DEFAULT_PREFIX}{tag}/"))
 }
 
-/// How many keys there are below a prefix; `None` where that cannot be read.
+/// How many leases a prefix has, or 0 if the clean-up would spare them all.
+async fn count_own_leases(client: &Client, prefix: &str) -> Option<u64> {
+    let clients = std::slice::from_ref(client);
+    let leases = count_leases(clients, prefix, TIMEOUT).await?;
+    if leases > 0 && timeout(TIMEOUT, has_revocable_lease(clients, &Keyspace::new(prefix), TIMEOUT)).await == Ok(Ok(false)) {
+        return Some(0);
+    }
+    Some(leases)
+}
+
+/// How many keys a run has below its prefix; `None` where that cannot be read. Another client's key does not count, or the run would be
+/// left over for ever. Tested by `a_killed_run_is_forgotten_although_a_foreign_key_stays`.
 async fn count(client: &Client, prefix: &str) -> Option<u64> {
+    let all = count_all(client, prefix).await?;
+    if all == 0 {
+        return Some(0);
+    }
+    let mut survey = Survey::default();
+    match timeout(TIMEOUT, survey.count(std::slice::from_ref(client), &Keyspace::new(prefix), TIMEOUT)).await {
+        Ok(Ok(())) => Some(survey.own_keys),
+        // There was no time to look at every key, and those that were seen are not the run's.
+        _ if survey.own_keys == 0 && survey.all_keys > 0 => None,
+        _ => Some(all.saturating_sub(survey.all_keys) + survey.own_keys),
+    }
+}
+
+async fn count_all(client: &Client, prefix: &str) -> Option<u64> {
     let (key, range_end) = (Blob::from(prefix), prefix_end(prefix.as_bytes()));
     // Any member may respond: what a run broke may have been the leader.
     let range = Range { key, range_end, count_only: true, serializable: true, ..Range::default() };

@@ -16,6 +16,7 @@ mod error;
 mod log;
 mod protocol;
 mod script;
+mod stamps;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -253,7 +254,9 @@ impl Command {
         if let Some(key) = written(&txn).find(|key| shop.keys.parse(key.as_bytes()).is_none_or(is_foreign)) {
             return Err(ScriptError::ForeignKey { key: key.to_text() });
         }
-        let outcome = checkout.transact(txn.clone()).await;
+        let is_guest = checkout.caller.sink().guest().is_some();
+        let mut outcome = checkout.transact(if is_guest { stamps::with_stamps(&txn, &shop.keys, order) } else { txn.clone() }).await;
+        stamps::hide_stamps(&mut outcome, &txn);
         let offered = paid(shop, order, &txn.success);
         sent.offered = offered.unwrap_or(sent.offered);
         match outcome {
