@@ -34,6 +34,7 @@ mod fault;
 mod fault_disks;
 mod fault_members;
 mod fixtures;
+mod foreign_keys;
 mod grade;
 mod guest;
 mod headroom;
