@@ -144,7 +144,9 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let configurator = if is_local { Some(configurator(&etcd).await?) } else { None };
     let (runs, configurations) = plan(&scenarios, args.seed.unwrap_or_else(new_seed), rounds, configurator);
     // Members that differ would keep the end of a run waiting until they agree.
-    let flags = RunFlags { out: args.out, fail_fast: true, has_only_cheap_checks: true, ..RunFlags::default() };
+    let mut flags = RunFlags { out: args.out, fail_fast: true, has_only_cheap_checks: true, ..RunFlags::default() };
+    // The suite does only what is safe, and whether an existing cluster can spare a member for a defragmentation shows just before a run.
+    flags.skip_unavailable_faults = scenarios.iter().any(|scenario| scenario.cluster.exists());
     let judged = Judged { json: args.json, verbose: args.verbose, ..Judged::default() };
     let policy = policy(args.jobs.or_else(|| is_local.then(default_jobs)), args.budget);
     run_plan(runs, rounds, Verification { configurations, ..Verification::new(&open_bugs, notes) }, policy, &flags, &judged).await

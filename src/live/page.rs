@@ -13,13 +13,14 @@ use ticketcd_base::settings::problem::Problem;
 use ticketcd_client::record::Reader;
 use ticketcd_history::event::Event;
 use ticketcd_history::fault::NoTarget;
+use ticketcd_history::quorum::QuorumRisk;
 use ticketcd_judge::explain::Explain;
 use ticketcd_load::table::Workload;
 use ticketcd_report::summary::verdict_word;
 use ticketcd_report::{RunResult, headline, with_escaped_text};
 use ticketcd_shop::dataset::Catalogue;
 use ticketcd_testbed::fault::settings::check_fault;
-use ticketcd_testbed::fault::{Inject, Intervention, Plan};
+use ticketcd_testbed::fault::{Inject, Intervention, Plan, Rejection};
 use ticketcd_testbed::testbed::{Capabilities, Capability, MissingCapability};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -105,6 +106,8 @@ pub(super) enum InterventionError {
     Unavailable(#[from] MissingCapability),
     #[error("{}", .0.in_words())]
     NoTarget(NoTarget),
+    #[error(transparent)]
+    QuorumAtRisk(QuorumRisk),
     #[error("the members were started on ordinary disks, because the scenario has no disk fault of its own")]
     NoDisks,
     #[error("the load has not begun")]
@@ -271,7 +274,10 @@ impl Page {
         let lasts = inject.lasts();
         let (response, responded) = oneshot::channel();
         controls.send(Intervention::Inject { inject, response })?;
-        let number = responded.await.map_err(|_| InterventionError::LoadOver)?.map_err(InterventionError::NoTarget)?;
+        let number = responded.await.map_err(|_| InterventionError::LoadOver)?.map_err(|rejection| match rejection {
+            Rejection::NoTarget(reason) => InterventionError::NoTarget(reason),
+            Rejection::QuorumAtRisk(risk) => InterventionError::QuorumAtRisk(risk),
+        })?;
         self.state.lock().lasts.insert(number, lasts);
         Ok(())
     }

@@ -50,7 +50,7 @@ pub async fn dry_run(options: RunOptions) -> Result<DryRun, RunError> {
     } else {
         let prepared = prepare(&mut run, None).await?;
         note_left_out(&run.skip_unavailable(&prepared.capabilities()));
-        inspect(&run, &prepared).await?.map(DryRunDetails::Preflight)
+        inspect(&mut run, &prepared).await?.map(DryRunDetails::Preflight)
     };
     let RunOptions { scenario, kind, seed, .. } = run.options;
     Ok(DryRun { scenario: scenario.scaled(), kind, plan: run.plan, seed, details })

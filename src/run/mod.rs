@@ -26,6 +26,7 @@ mod open_files;
 mod phases;
 mod planned;
 mod preflight;
+mod quorum;
 mod readers;
 pub mod rehearsal;
 mod sale;
@@ -131,12 +132,13 @@ pub async fn preflight(options: RunOptions) -> Result<Option<Preflight>, RunErro
     let mut run = PlannedRun::new(options);
     let prepared = prepare(&mut run, None).await?;
     run.skip_unavailable(&prepared.capabilities());
-    inspect(&run, &prepared).await
+    inspect(&mut run, &prepared).await
 }
 
 /// Checks that a prepared cluster allows the run, and looks at it if it already exists.
-async fn inspect(run: &PlannedRun, prepared: &Prepared) -> Result<Option<Preflight>, RunError> {
+async fn inspect(run: &mut PlannedRun, prepared: &Prepared) -> Result<Option<Preflight>, RunError> {
     run.check_capabilities(&prepared.capabilities())?;
+    note_left_out(&quorum::admit(run, prepared).await?);
     let Some(guard) = Guard::admit(run, prepared, &Keyspace::new(prepared.prefix(&new_run_tag())))? else { return Ok(None) };
     Preflight::inspect(run, prepared, &guard).await.map(Some)
 }
@@ -230,6 +232,7 @@ async fn record(
     let run_tag = new_run_tag();
     let keys = Keyspace::new(prepared.prefix(&run_tag));
     run.check_capabilities(&prepared.capabilities())?;
+    note_left_out(&quorum::admit(&mut run, &prepared).await?);
     check_releases(&run, &prepared).await?;
     let (plan, cluster) = (run.plan.clone(), run.options.scenario.cluster.clone());
     blocking(move || fault::prepare_restores(&plan, &cluster)).await?.map_err(|error| RunError::Restore(error.into()))?;

@@ -69,6 +69,29 @@ impl Scenario {
         left_out
     }
 
+    /// Leaves out one scheduled fault, and the objectives about it.
+    pub fn leave_out_scheduled(&mut self, position: usize, why: &str) {
+        let mut positions = 0..;
+        self.skip_faults(|_| (positions.next() == Some(position)).then(|| why.to_owned()));
+        self.load.ends_with_faults &= !self.faults.is_empty();
+    }
+
+    /// Leaves out one fault of the random pool, and the random faults altogether if it was the last.
+    pub fn leave_out_of_pool(&mut self, position: usize, why: &str) {
+        let Some(random) = &mut self.random_faults else { return };
+        let inject = random.pool.remove(position);
+        self.skipped.add(RequestKind::Fault, &inject.name().replace('_', " "), why);
+        if random.pool.is_empty() {
+            self.skip_random_faults(why);
+        }
+    }
+
+    /// Leaves out the defragmentation during the load.
+    pub fn leave_out_defragmentation(&mut self, why: &str) {
+        self.load.housekeeping.defragment_every = Span::default();
+        self.skipped.add(RequestKind::Load, "periodic defragmentation", why);
+    }
+
     /// Removes all faults, and the objectives about them. Returns how many objectives were removed.
     pub fn remove_faults(&mut self) -> usize {
         let objectives = self.objectives.len();

@@ -30,7 +30,7 @@ impl SkippedParts {
 impl Scenario {
     /// Removes each scheduled fault that `reason` gives a reason for, together with its objectives. The other objectives follow their
     /// faults, whose numbers change. Returns the removed faults with their reasons.
-    pub(super) fn skip_faults(&mut self, reason: impl Fn(&ScheduledFault) -> Option<String>) -> Vec<(ScheduledFault, String)> {
+    pub(super) fn skip_faults(&mut self, reason: impl FnMut(&ScheduledFault) -> Option<String>) -> Vec<(ScheduledFault, String)> {
         let reasons = self.faults.iter().map(reason).collect_vec();
         if reasons.iter().all(Option::is_none) {
             return Vec::new();

@@ -14,8 +14,8 @@ use ticketcd_history::fault::{FaultEffect, Miss, NoTarget, NotInjected};
 use ticketcd_history::member::ProcessExit;
 use ticketcd_history::request::{Put, Request};
 use ticketcd_testbed::fault::{
-    BlackHole, CrashLoop, Ends, Inject, Injector, Intervention, Kill, Latency, LinkSet, Partition, Pause, Plan, PlannedFault, Reset,
-    Restart, SlowCpu, Terminate,
+    BlackHole, CrashLoop, Ends, Inject, Injector, Intervention, Kill, Latency, LinkSet, Partition, Pause, Plan, PlannedFault, Rejection,
+    Reset, Restart, SlowCpu, Terminate,
 };
 use ticketcd_testbed::net::{Link, LinkState};
 use ticketcd_testbed::testbed::local::{self, LocalOptions};
@@ -230,7 +230,7 @@ async fn what_somebody_breaks_is_a_fault_of_the_run_until_it_is_healed() {
     let somebody = async {
         assert_eq!(kill().await, Ok(7));
         eventually("the member is down", async || bench.pid(M2).is_none()).await;
-        assert_eq!(kill().await, Err(NoTarget::Down(M2)), "it is answered, and no fault of the run");
+        assert_eq!(kill().await, Err(Rejection::NoTarget(NoTarget::Down(M2))), "it is answered, and no fault of the run");
         asked.send(Intervention::Heal).await.unwrap();
         eventually("it is healed", async || bench.record.is_healed(7)).await;
         assert_eq!(kill().await, Ok(8));

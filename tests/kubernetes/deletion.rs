@@ -74,7 +74,7 @@ fn a_quorum_is_deleted_only_where_it_comes_back() {
     // These do not overlap in the plan, but no pod is replaced that fast.
     let hasty = r#"{at="1s",inject.kill={target="m2",restart_after="10ms"}},{at="1.1s",inject.kill={target="m3",restart_after="10ms"}}"#;
     let ended = run(&namespace, "hasty", "etcd", hasty);
-    ended.assert(4, ordered);
+    ended.assert(4, "would cost the quorum");
     let faults = ended.result["faults"].as_array().unwrap();
     assert_eq!(faults.iter().filter(|fault| fault["recovered_after_seconds"].is_number()).count(), 1, "{faults:#?}");
     assert_eq!(replaced(&namespace, &before), 1);

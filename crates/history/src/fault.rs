@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::coding::recorded;
 use crate::names::FaultKind;
 use crate::program::Instance;
+use crate::quorum::QuorumRisk;
 use crate::{MemberIndex, Nanos, Revision};
 
 /// Something happened to a fault. Every fault of the plan has its `Planned` before the load begins; only a random fault of a load that
@@ -655,11 +656,13 @@ pub enum NotInjected {
     NoAlarm { database_bytes: u64 },
     /// The load ended before the sale reached the ticket that the fault waited for.
     SaleTooSlow { sold: u64, needed: u64 },
+    /// It could have cost an existing cluster its quorum, and its target does not ask for that.
+    QuorumAtRisk(QuorumRisk),
 }
 
 recorded!(enum NotInjected {
     0 => Interrupted, 1 => NoTarget { reason, waited }, 2 => Failed { actions }, 3 => PreviousFailed, 4 => LoadOver,
-    5 => NotTriggered { occurred, needed }, 6 => NoAlarm { database_bytes }, 7 => SaleTooSlow { sold, needed },
+    5 => NotTriggered { occurred, needed }, 6 => NoAlarm { database_bytes }, 7 => SaleTooSlow { sold, needed }, 8 => QuorumAtRisk(value),
 });
 
 /// Why a target names no members, or no links.

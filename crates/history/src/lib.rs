@@ -49,6 +49,7 @@ pub mod probe;
 pub mod program;
 pub mod protocol;
 pub mod quantity;
+pub mod quorum;
 pub mod read_ahead;
 pub mod read_progress;
 pub mod reader;

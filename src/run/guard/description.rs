@@ -121,6 +121,9 @@ impl Guard {
         let blocked = self.steps.iter().filter_map(|(name, footprint)| {
             let members = match footprint.blocked {
                 Blocked::None => return None,
+                Blocked::OneAtATime(_) if self.members.len() <= 2 && self.members.iter().all(|member| member.gateway.is_none()) => {
+                    "one member at a time, which stops a cluster of one or two".to_owned()
+                }
                 Blocked::OneAtATime(target) if target.may_be_several() => "one member at a time".to_owned(),
                 Blocked::OneAtATime(target) | Blocked::AtOnce(target) => in_words(target),
             };

@@ -28,6 +28,7 @@ use super::connection::{self, Remote};
 use super::endpoint::{Endpoint, Security};
 use super::errors::{self, Cause};
 use super::fit::{self, InvalidResponse};
+use super::quorum::QuorumGuard;
 use super::{lock_queue, services};
 
 /// A client of one member. Cloning shares its connections. Connecting is lazy: the first call fails when the member is down.
@@ -38,6 +39,8 @@ pub struct Client {
     remote: Arc<Remote>,
     /// Connections, at least one.
     channels: Arc<[Channel]>,
+    /// Set on an existing cluster, where a defragmentation has to ask before it blocks the member.
+    pub(super) quorum: Option<Arc<QuorumGuard>>,
 }
 
 /// How many connections to one member a process opens at a time, unless they have to log in.
@@ -105,7 +108,7 @@ impl Client {
         for _ in 0..connections.max(1) {
             channels.push(Channel::open(&remote).await?);
         }
-        Ok(Self { remote, channels: channels.into() })
+        Ok(Self { remote, channels: channels.into(), quorum: None })
     }
 
     /// A client of the same member with this many connections (at least one). It sends nothing yet.
@@ -120,7 +123,13 @@ impl Client {
         for _ in 0..connections {
             channels.push(Channel::open_lazily(&self.remote).await?);
         }
-        Ok(Self { remote: Arc::clone(&self.remote), channels: channels.into() })
+        Ok(Self { channels: channels.into(), ..self.clone() })
+    }
+
+    /// The same client, whose member is defragmented only if this guard allows it.
+    #[must_use]
+    pub fn guarded_by(self, quorum: Option<Arc<QuorumGuard>>) -> Self {
+        Self { quorum, ..self }
     }
 
     /// Opens all connections of these clients now, instead of each for its first call. Each member gets at most `logins` logins at a
@@ -173,7 +182,7 @@ impl Client {
     /// When a certificate cannot be read, or the endpoint is malformed.
     pub async fn connect_lazily(endpoint: &Endpoint, security: &Security) -> Result<Self, ClientError> {
         let remote = Remote::new(endpoint, security);
-        Ok(Self { channels: [Channel::open_lazily(&remote).await?].into(), remote })
+        Ok(Self { channels: [Channel::open_lazily(&remote).await?].into(), remote, quorum: None })
     }
 
     fn password(&self) -> &str {

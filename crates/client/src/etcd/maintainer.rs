@@ -6,12 +6,15 @@
 use std::fmt;
 use std::time::Duration;
 
+use ticketcd_base::settings::footprint::Blocked;
+use ticketcd_base::settings::units::Target;
 use ticketcd_history::annotation::{Purpose, QueryClosed};
 use ticketcd_history::api_error::ApiError;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
 use ticketcd_history::fault::{FaultAction, FaultEffect, MaintenanceStep};
 use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceRequest, MaintenanceResponse};
+use ticketcd_history::quorum::QuorumRisk;
 use ticketcd_history::request::{Compact, Range, Request, Response, ResponseBody, put};
 use ticketcd_history::{Blob, MemberIndex, Revision};
 use tokio::time::{Instant, sleep};
@@ -116,14 +119,19 @@ impl Maintainer {
     }
 
     /// Defragments these members one after the other, and the leader last.
-    pub async fn defragment(&self, mut members: Vec<MemberIndex>) -> StepOutcome {
+    pub async fn defragment(&self, members: Vec<MemberIndex>) -> StepOutcome {
+        self.defragment_target(Target::Any, members).await
+    }
+
+    /// The same for the members that a user's `target` has selected. The target decides whether an existing cluster may stop meanwhile.
+    pub async fn defragment_target(&self, target: Target, mut members: Vec<MemberIndex>) -> StepOutcome {
         if members.len() > 1 {
             let leader = self.leader().await.map(|leader| leader.member);
             members.sort_by_key(|member| Some(*member) == leader);
         }
         let mut outcome = StepOutcome::default();
         for member in members {
-            outcome.add(MaintenanceStep::Defragment, self.defragment_member(member).await);
+            outcome.add(MaintenanceStep::Defragment, self.defragment_member(target, member).await);
         }
         outcome
     }
@@ -227,9 +235,9 @@ impl Maintainer {
         Ok(FaultEffect::HistoryCompacted { revision, took, bytes_before: leader.in_use_bytes, bytes_after })
     }
 
-    async fn defragment_member(&self, member: MemberIndex) -> Result<FaultEffect, StepError> {
+    async fn defragment_member(&self, target: Target, member: MemberIndex) -> Result<FaultEffect, StepError> {
         let bytes_before = self.state(member).await?.file_bytes;
-        let (outcome, took) = defragment_alone(&self.clients, &self.sink, member, async {
+        let (outcome, took) = defragment_alone_for(target, &self.clients, &self.sink, member, async {
             let began = self.sink.now();
             let outcome = self.send(member, &Request::Maintenance(MaintenanceRequest::Defragment), work_timeout(bytes_before), true).await;
             (outcome, self.sink.now() - began)
@@ -318,12 +326,14 @@ impl Maintainer {
 }
 
 /// Why a member of an existing cluster was not defragmented.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DefragmentationSkipped {
     #[error("it was skipped, because the defragmentation of {} got no response and may still be running", .0.name())]
     Unfinished(MemberIndex),
     #[error("it was skipped, because {} does not serve reads and no second member may be blocked", .0.name())]
     Blocked(MemberIndex),
+    #[error("it was skipped, because {0}")]
+    QuorumAtRisk(#[from] QuorumRisk),
 }
 
 /// Runs `defragment`, which sends the request to `member` and returns the outcome with anything else that its caller needs.
@@ -332,8 +342,18 @@ pub enum DefragmentationSkipped {
 /// quorum. etcd goes on defragmenting after its client has given up, so no defragmentation follows one whose outcome is unknown.
 ///
 /// # Errors
-/// When another member is blocked, or may be.
+/// When another member is blocked or may be, or when the cluster needs this member for its quorum.
 pub async fn defragment_alone<T>(
+    clients: &[Client],
+    sink: &Sink,
+    member: MemberIndex,
+    defragment: impl Future<Output = (CallOutcome, T)>,
+) -> Result<(CallOutcome, T), DefragmentationSkipped> {
+    defragment_alone_for(Target::Any, clients, sink, member, defragment).await
+}
+
+async fn defragment_alone_for<T>(
+    target: Target,
     clients: &[Client],
     sink: &Sink,
     member: MemberIndex,
@@ -352,6 +372,12 @@ pub async fn defragment_alone<T>(
     if let Some((blocked, _)) = reads.await.into_iter().find(|(_, responds)| !responds) {
         return Err(DefragmentationSkipped::Blocked(blocked));
     }
+    // The cluster may have voters that the run does not use, and a fault may be about to block another member. Tested by
+    // `quorum::a_voter_that_fails_during_the_run_keeps_members_from_being_blocked` in `tests/cluster`.
+    let _reservation = match clients.get(member.index()).and_then(|client| client.quorum.as_ref()) {
+        Some(quorum) => Some(quorum.reserve(Blocked::OneAtATime(target), &[member]).await?),
+        None => None,
+    };
     let (outcome, rest) = defragment.await;
     if matches!(outcome, CallOutcome::Unknown { .. }) {
         guest.unfinished_defragmentation.get_or_init(|| member);

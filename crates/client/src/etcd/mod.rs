@@ -24,6 +24,7 @@ pub mod overload;
 pub mod page;
 pub mod probe;
 mod public_status;
+pub mod quorum;
 pub mod quota;
 mod raft_state;
 mod readiness;

@@ -1,6 +1,9 @@
 //! A member's Raft state, from its page `/debug/vars`. Unlike a `Status` response, it has the leader and the term of one moment.
 
+use std::collections::BTreeMap;
+
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 
 use super::endpoint::{Endpoint, Security};
 use super::page;
@@ -28,6 +31,20 @@ struct RaftVariable {
     lead: String,
     term: u64,
     applied: u64,
+    /// By member id, in hexadecimal. Only the leader has entries.
+    #[serde(default)]
+    progress: BTreeMap<String, IgnoredAny>,
+}
+
+/// The ids of all members, including learners. Empty unless this member is the leader and serves the page at its client address.
+pub(super) async fn member_ids(endpoint: &Endpoint, security: &Security) -> Vec<u64> {
+    let page = page::get(endpoint, security, "/debug/vars", PAGE_BYTES_MAX).await.ok();
+    page.and_then(|page| parse_member_ids(&page)).unwrap_or_default()
+}
+
+fn parse_member_ids(page: &str) -> Option<Vec<u64>> {
+    let Variables { raft } = serde_json::from_str(page).ok()?;
+    raft.progress.keys().map(|id| u64::from_str_radix(id, 16).ok()).collect()
 }
 
 impl RaftState {
@@ -51,5 +68,11 @@ mod tests {
         let page = r#"{"cmdline": ["etcd"], "raft.status": {"id":"b5179d13d0285315","term":2,"vote":"b5179d13d0285315","commit":4,
             "lead":"b5179d13d0285315","raftState":"StateLeader","applied":4,"progress":{},"leadtransferee":"0"}}"#;
         assert_eq!(RaftState::parse(page), Some(RaftState { leader_id: 0xb517_9d13_d028_5315, term: 2, applied_index: 4 }));
+    }
+
+    #[test]
+    fn the_page_of_the_leader_has_the_ids_of_all_members() {
+        let page = r#"{"raft.status": {"term":2,"lead":"a","applied":4,"progress":{"a":{"match":4},"1f":{"match":0}}}}"#;
+        assert_eq!(parse_member_ids(page), Some(vec![0x1f, 0xa]));
     }
 }

@@ -388,6 +388,7 @@ impl Explain for NotInjected {
             Self::Failed { actions } => list(actions, "; "),
             Self::PreviousFailed => "the cluster did not recover from the fault before it".to_owned(),
             Self::LoadOver => "the load ended before the fault was due".to_owned(),
+            Self::QuorumAtRisk(risk) => risk.to_string(),
         }
     }
 }

@@ -190,6 +190,8 @@ pub struct FaultHistory {
     pub is_after_sale: bool,
     /// Whether the sale never reached the share that it waited for.
     pub missed_sale: bool,
+    /// Whether it was not injected because it could have cost an existing cluster its quorum.
+    pub risked_quorum: bool,
     /// `None` until it is healed, and in older histories.
     pub assessment: Option<Assessment>,
 }
@@ -487,6 +489,7 @@ impl FaultHistory {
                 self.not_injected = !self.not_reached;
                 self.is_after_load = *reason == NotInjected::LoadOver;
                 self.missed_sale = matches!(reason, NotInjected::SaleTooSlow { .. });
+                self.risked_quorum = matches!(reason, NotInjected::QuorumAtRisk(_));
                 described.trouble = Some(reason.in_words().to_string());
             }
             FaultStage::Injected { members, actions, leader } => {

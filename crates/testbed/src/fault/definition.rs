@@ -3,7 +3,7 @@
 use std::pin::Pin;
 use std::time::Duration;
 
-use ticketcd_base::settings::footprint::Footprint;
+use ticketcd_base::settings::footprint::{Blocked, Footprint};
 use ticketcd_base::settings::problem::Checked;
 use ticketcd_client::etcd::sampler::View;
 use ticketcd_history::fault::{FaultAction, FaultEffect, MaintenanceStep, NotInjected, NotRecovered};
@@ -34,6 +34,11 @@ pub trait Fault: Send + Sync {
     /// How long it is active before it is healed. Zero for a fault that needs no healing.
     fn lasts(&self) -> Duration {
         self.facts().lasts
+    }
+
+    /// The members of an existing cluster that it keeps from responding.
+    fn blocked(&self) -> Blocked {
+        self.facts().footprint.map_or(Blocked::None, |footprint| footprint.blocked)
     }
 
     /// Whether it can be injected on a testbed.

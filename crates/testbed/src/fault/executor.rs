@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use ticketcd_base::settings::footprint::Blocked;
 use ticketcd_client::etcd::maintainer::Maintainer;
 use ticketcd_client::etcd::sampler::View;
 use ticketcd_history::fault::{ActionFailure, ActionOutcome, NoTarget, ProcessAction, ProcessOperation};
@@ -32,6 +33,8 @@ pub struct FaultExecutor {
     pub(super) fault: u32,
     /// Whether the scenario accepts that the fault has no effect.
     pub(super) may_miss: bool,
+    /// What the fault blocks on an existing cluster.
+    pub(super) blocked: Blocked,
     /// The seed of the run.
     pub(super) seed: u64,
     pub(super) testbed: Arc<Testbed>,
@@ -60,6 +63,7 @@ impl FaultExecutor {
         Self {
             fault: 0,
             may_miss: false,
+            blocked: Blocked::None,
             seed: 0,
             testbed: Arc::clone(testbed),
             links,

@@ -6,11 +6,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ticketcd_client::etcd::maintainer::Maintainer;
+use ticketcd_client::etcd::quorum::Reservation;
 use ticketcd_client::etcd::sampler::{NotInTime, View, await_view};
 use ticketcd_client::gate::{SaleGate, SalePoint};
 use ticketcd_client::record::Sink;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, Invalid};
-use ticketcd_history::fault::{Assessment, FaultEffect, Miss, NoTarget, NotInjected, NotRecovered};
+use ticketcd_history::fault::{Assessment, FaultEffect, Miss, NotInjected, NotRecovered};
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::{MemberIndex, Nanos, nanos};
 use ticketcd_model::Keyspace;
@@ -19,6 +20,7 @@ use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
+use super::admission::Rejection;
 use super::effects::Effects;
 use super::executor::FaultExecutor;
 use super::plan::{Plan, PlannedFault};
@@ -75,8 +77,8 @@ pub enum Intervention {
     /// Break something now. It is healed when the load ends, at the latest.
     Inject {
         inject: Inject,
-        /// Gets its number in the record, or why there is nothing to break.
-        response: oneshot::Sender<Result<u32, NoTarget>>,
+        /// Gets its number in the record, or why it is not injected.
+        response: oneshot::Sender<Result<u32, Rejection>>,
     },
     /// Heal whatever is broken.
     Heal,
@@ -126,6 +128,8 @@ struct Ready<'injector> {
     sale_point: Option<SalePoint<'injector>>,
     /// Kept until it is healed.
     turn: Option<MutexGuard<'injector, ()>>,
+    /// Its members on an existing cluster, which count as blocked until it is healed.
+    reservation: Option<Reservation>,
     /// When the state that it responds to arose. The fault counts from then.
     arose: Option<Nanos>,
     /// What to inject, unless this is the fault's first injection.
@@ -135,7 +139,7 @@ struct Ready<'injector> {
 
 impl Ready<'_> {
     fn new(target: ResolvedTarget) -> Self {
-        Self { target, fired: None, sale_point: None, turn: None, arose: None, repetition: None, miss: Miss::Forbidden }
+        Self { target, fired: None, sale_point: None, turn: None, reservation: None, arose: None, repetition: None, miss: Miss::Forbidden }
     }
 }
 
@@ -286,13 +290,13 @@ impl Injector {
                 self.heal.send_replace(());
                 continue;
             };
-            // A fault without a target is reported to the caller, and does not count as a fault of the run.
+            // A fault that is rejected is reported to the caller, and does not count as a fault of the run.
             let added = self.add(&inject, first, self.sink.now()).await;
             // Who asked may have gone.
-            let _ = response.send(added.as_ref().map(|(fault, _)| *fault).map_err(|reason| *reason));
-            let Ok((fault, target)) = added else { continue };
+            let _ = response.send(added.as_ref().map(|(fault, _)| *fault).map_err(Rejection::clone));
+            let Ok((fault, ready)) = added else { continue };
             let injector = Arc::clone(self);
-            faults.spawn(async move { injector.inject(fault, &inject, Ready::new(target), &injector.ends.load_over).await });
+            faults.spawn(async move { injector.inject(fault, &inject, ready, &injector.ends.load_over).await });
         }
         await_all(&mut faults, &self.sink).await;
     }
@@ -301,25 +305,35 @@ impl Injector {
     async fn repeat(&self, inject: &Inject, mut previous: Recovered, first: u32) -> bool {
         while let Some(repetition) = previous.next.filter(|next| next.is_wanted() && !self.ends.load_over.is_cancelled()) {
             let Some(Ok(arose)) = self.ends.cancel.run_until_cancelled(self.await_state(inject)).await else { break };
-            let Ok((fault, target)) = self.add(inject, first, arose.unwrap_or_else(|| self.sink.now())).await else { break };
-            let ready = Ready { arose, repetition: Some(repetition), miss: Miss::Allowed, ..Ready::new(target) };
+            let Ok((fault, ready)) = self.add(inject, first, arose.unwrap_or_else(|| self.sink.now())).await else { break };
+            let ready = Ready { arose, repetition: Some(repetition), miss: Miss::Allowed, ..ready };
             let Some(recovered) = self.inject(fault, inject, ready, &self.ends.load_over).await else { return false };
             previous = recovered;
         }
         true
     }
 
-    /// Adds a fault to the plan under the next free number from `first` on, if it has a target now. Returns the number and the target.
-    async fn add(&self, inject: &Inject, first: u32, due: Nanos) -> Result<(u32, ResolvedTarget), NoTarget> {
+    /// Adds a fault to the plan under the next free number from `first` on, if it can be injected now. Returns the number too.
+    async fn add(&self, inject: &Inject, first: u32, due: Nanos) -> Result<(u32, Ready<'static>), Rejection> {
         let (fault, target) = {
             let mut added = self.added.lock();
             let fault = first + *added;
-            let target = self.executor.of_fault(fault).resolve(inject.aim(), &self.view.borrow(), None)?;
+            let target = self.executor.of_fault(fault).resolve(inject.aim(), &self.view.borrow(), None).map_err(Rejection::NoTarget)?;
             *added += 1;
             (fault, target)
         };
+        let executor = self.executor.of_fault(fault);
+        let reservation = executor.admit(inject.blocked(), &target.members).await.map_err(|risk| {
+            executor.release_all();
+            // The next fault gets its number, unless a later one has been added meanwhile.
+            let mut added = self.added.lock();
+            if first + *added == fault + 1 {
+                *added -= 1;
+            }
+            Rejection::QuorumAtRisk(risk)
+        })?;
         self.record_planned(fault, inject, Duration::from_nanos(due.saturating_sub(self.measurement_began))).await;
-        Ok((fault, target))
+        Ok((fault, Ready { reservation, ..Ready::new(target) }))
     }
 
     /// Waits for the state that a fault responds to, if it has one, and returns when the state arose.
@@ -449,10 +463,8 @@ impl Injector {
             let patience = self.sink.stretched(TARGET_WAIT) + self.executor.testbed.loading_time();
             let turn = if planned.is_exclusive { timeout(patience, self.turn.lock()).await.ok() } else { None };
             let cause = fired.as_ref().map(|fired| fired.member);
-            let resolve = |view: &View| self.executor.of_fault(fault).resolve(planned.inject.aim(), view, cause);
-            let late = |late: NotInTime<_>| NotInjected::NoTarget { reason: late.missing, waited: nanos(late.after) };
-            let target = await_view(&mut self.view.clone(), patience, resolve).await.map_err(late)?;
-            Ok(Ready { fired, turn, arose, miss: planned.miss, ..Ready::new(target) })
+            let ready = self.await_target(fault, &planned.inject, cause, patience).await?;
+            Ok(Ready { fired, turn, arose, miss: planned.miss, ..ready })
         };
         let resolved = tokio::select! {
             // In this order nothing is injected after an interruption, and no claim is forgotten.
@@ -469,6 +481,8 @@ impl Injector {
                 self.inject(fault, &planned.inject, Ready { sale_point, ..ready }, &over).await
             }
             Err(reason) => {
+                // It may have been stopped while it was looking at the cluster, with its target already claimed.
+                self.executor.of_fault(fault).release_all();
                 self.record_effects(fault, Vec::from_iter(sale_point.and_then(SalePoint::abandon))).await;
                 self.record(fault, self.sink.now(), FaultStage::NotInjected(reason)).await;
                 None
@@ -476,11 +490,38 @@ impl Injector {
         }
     }
 
-    /// The same from its injection on. `over` heals it before its time, like an interruption and somebody who heals everything.
+    /// Waits until a fault has a target that the cluster can spare. `cause` is the member that triggered the fault.
+    async fn await_target(
+        &self,
+        fault: u32,
+        inject: &Inject,
+        cause: Option<MemberIndex>,
+        target_wait: Duration,
+    ) -> Result<Ready<'static>, NotInjected> {
+        let executor = self.executor.of_fault(fault);
+        let patience = executor.patience();
+        loop {
+            let resolve = |view: &View| executor.resolve(inject.aim(), view, cause);
+            let late = |late: NotInTime<_>| NotInjected::NoTarget { reason: late.missing, waited: nanos(late.after) };
+            let target = await_view(&mut self.view.clone(), target_wait, resolve).await.map_err(late)?;
+            let risk = match executor.admit(inject.blocked(), &target.members).await {
+                Ok(reservation) => return Ok(Ready { reservation, ..Ready::new(target) }),
+                Err(risk) => risk,
+            };
+            // Another member may have the role by the next look.
+            executor.release_all();
+            if !patience.await_next_look(&self.ends.load_over).await {
+                return Err(NotInjected::QuorumAtRisk(risk));
+            }
+        }
+    }
+
+    /// One fault from its injection on. `over` heals it before its time, like an interruption and somebody who heals everything.
     async fn inject(&self, fault: u32, inject: &Inject, ready: Ready<'_>, over: &CancellationToken) -> Option<Recovered> {
-        let Ready { target, fired, sale_point, turn, arose, repetition, miss } = ready;
+        let Ready { target, fired, sale_point, turn, reservation, arose, repetition, miss } = ready;
         let mut executor = self.executor.of_fault(fault);
         executor.may_miss = miss == Miss::Allowed;
+        executor.blocked = inject.blocked();
         let mut heal = self.heal.subscribe();
         let before = self.view.borrow().clone();
         self.in_force.send_modify(|count| *count += 1);
@@ -535,6 +576,7 @@ impl Injector {
         let was_alone = began_alone && others.has_changed().is_ok_and(|has_changed| !has_changed);
         drop(in_force);
         drop(turn);
+        drop(reservation);
         let is_complete = healing.is_complete();
         // Another fault may be meant to interrupt a step. Without one, the run did not measure what it was asked to.
         if let Some(detail) = healing.undone_work().filter(|_| was_alone) {

@@ -80,7 +80,10 @@ impl Fault for Defragment {
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
         let members = target.members.clone();
-        step(executor, target.members, MaintenanceStep::Defragment, |maintainer| async move { maintainer.defragment(members).await })
+        let named = self.target;
+        step(executor, target.members, MaintenanceStep::Defragment, move |maintainer| async move {
+            maintainer.defragment_target(named, members).await
+        })
     }
 
     fn is_proved_by(&self, effect: &FaultEffect) -> bool {

@@ -11,6 +11,7 @@
 //! operations that they are made of, those of [`FaultExecutor`], keep count: a member is resumed when the last pause ends, a
 //! link opens when the last demand on it is withdrawn. The recipe for another one is in `docs/architecture.md`.
 
+mod admission;
 mod definition;
 mod effects;
 mod executor;
@@ -39,6 +40,7 @@ mod process_faults;
 mod restore;
 mod upgrade;
 
+pub use admission::Rejection;
 pub use crash_points::DiskOperation;
 pub use definition::{Facts, Fault, Healing, Injected, Injection, Pending, Repetition, StateTrigger};
 pub use disk::DiskTrouble;

@@ -372,7 +372,7 @@ async fn crash(executor: FaultExecutor, members: Vec<MemberIndex>, every: Durati
     loop {
         // One that cannot be started is reported when the fault is healed.
         executor.all(&members, ProcessOperation::Start).await;
-        if stop.run_until_cancelled(sleep(every)).await.is_none() {
+        if stop.run_until_cancelled(sleep(every)).await.is_none() || !executor.may_block_again(&members, &stop).await {
             let effects = crashes.into_iter().map(|(member, times)| FaultEffect::ProcessEnded { member, times }).collect();
             return Healing { effects, ..undo(executor, members, ProcessOperation::Start).await };
         }
@@ -411,7 +411,7 @@ async fn pause(executor: FaultExecutor, members: Vec<MemberIndex>, paused: Durat
                 *total += length;
             }
             let resumed = executor.all(&members, ProcessOperation::Resume).await;
-            if is_over || stop.run_until_cancelled(sleep(running)).await.is_none() {
+            if is_over || stop.run_until_cancelled(sleep(running)).await.is_none() || !executor.may_block_again(&members, &stop).await {
                 members.iter().for_each(|member| executor.release(*member));
                 let effects = shown.into_iter().map(|(member, (times, total))| FaultEffect::Paused { member, times, total }).collect();
                 return Healing { actions: resumed.into_iter().map(FaultAction::Process).collect(), effects };

@@ -26,6 +26,7 @@ mod settings;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -45,6 +46,7 @@ pub use prepare::{Prepared, StartOptions};
 pub use runner::Server;
 pub use settings::{Backend, Cluster, Domain, External, JwtMethod, Kubernetes, Maintenance, PeerLink, PerMember, SecretKeys};
 
+use ticketcd_client::etcd::quorum::QuorumGuard;
 use ticketcd_client::etcd::sampler::Sampler;
 use ticketcd_client::etcd::{Client, ClientError, Endpoint, Security};
 use ticketcd_client::record::Sink;
@@ -72,6 +74,8 @@ pub struct Testbed {
     pub(crate) leaving: watch::Sender<Option<MemberIndex>>,
     /// The newest snapshot that was saved of the cluster.
     pub(crate) backup: tokio::sync::Mutex<Option<recovery::Backup>>,
+    /// Set on an existing cluster. Whatever blocks a member has to ask it first.
+    pub(crate) quorum: Option<Arc<QuorumGuard>>,
     /// They hold their ports, whether their members run or not.
     _proxies: Vec<Proxy>,
     /// Remove what members leave behind. So they are dropped last.
@@ -119,6 +123,7 @@ impl Testbed {
             database_bytes: AtomicU64::new(0),
             leaving: watch::Sender::new(None),
             backup: tokio::sync::Mutex::default(),
+            quorum: None,
             _proxies: Vec::new(),
             cleaners: Mutex::default(),
         }
@@ -180,7 +185,7 @@ impl Testbed {
     pub async fn clients(&self, route: Route, channels: u16) -> Result<Vec<Client>, ClientError> {
         let mut clients = Vec::new();
         for access in self.members().filter_map(|member| self.access(member, route).ok()) {
-            clients.push(access.connect(channels).await?);
+            clients.push(access.connect(channels).await?.guarded_by(self.quorum.clone()));
         }
         Ok(clients)
     }

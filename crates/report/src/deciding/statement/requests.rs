@@ -119,6 +119,9 @@ pub(super) fn write_reason(subject: &Subject<'_>, gap: &Gap<'_>, out: &mut fmt::
         (Subject::Fault(_, fault), _) if fault.missed_sale => {
             write!(out, "{name}, was not injected: {gap}. Use a longer --duration or fewer tickets.")
         }
+        (Subject::Fault(_, fault), _) if fault.risked_quorum => {
+            write!(out, "{name}, was not injected: {gap}. Check that every member is healthy, and that no faults overlap.")
+        }
         (Subject::Fault(_, fault), _) if fault.not_reached => {
             write!(out, "{name}, and the faults after it were not injected: {gap}. Try a longer load.duration.")
         }

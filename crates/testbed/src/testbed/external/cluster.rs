@@ -6,6 +6,7 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::sync::Arc;
 
+use ticketcd_client::etcd::quorum::{QuorumGuard, UsedMember};
 use ticketcd_client::etcd::{Client, ClientError, Security, variables};
 use ticketcd_history::io_reason;
 use ticketcd_history::run_info::EtcdInfo;
@@ -72,6 +73,19 @@ impl ExternalCluster {
         self.members.iter().map(|member| member.endpoint.to_string()).collect()
     }
 
+    /// A guard with connections of its own. A store without Raft, whose servers have no ids, has no quorum to guard.
+    pub(super) async fn quorum_guard(&self) -> Result<Option<Arc<QuorumGuard>>, ClientError> {
+        if self.members.iter().all(|member| member.id == 0) {
+            return Ok(None);
+        }
+        let mut used = Vec::new();
+        for member in &self.members {
+            let client = Client::connect_lazily(&member.endpoint, &self.security).await?;
+            used.push(UsedMember { client, id: member.gateway.is_none().then_some(member.id) });
+        }
+        Ok(Some(QuorumGuard::new(used)))
+    }
+
     /// A client of its first member.
     async fn client(&self) -> Result<Client, ClientError> {
         // Without an endpoint that responds there is no such cluster.
@@ -93,6 +107,12 @@ impl Prepared {
     /// What is worth knowing about the addresses of a cluster that exists already.
     pub fn notices(&self) -> &[Notice] {
         self.existing().map_or(&[], |cluster| &cluster.notices)
+    }
+
+    /// What guards the quorum of a cluster that exists already. The started testbed has a guard of its own.
+    pub async fn quorum_guard(&self) -> Result<Option<Arc<QuorumGuard>>, TestbedError> {
+        let Some(cluster) = self.existing() else { return Ok(None) };
+        Ok(cluster.quorum_guard().await?)
     }
 
     /// Whether each endpoint that was named is one voting member, and the cluster lists no other.

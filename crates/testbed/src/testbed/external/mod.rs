@@ -91,6 +91,7 @@ impl Source for ExternalCluster {
             let advertised_url = found.endpoint.to_string();
             members.push(Arc::new(Member { lifecycle, runner, load, harness, advertised_url, log: None, starting: Default::default() }));
         }
-        Ok(Testbed { _proxies: proxies, ..Testbed::new(members, links, prepared.capabilities) })
+        let quorum = self.quorum_guard().await?;
+        Ok(Testbed { quorum, _proxies: proxies, ..Testbed::new(members, links, prepared.capabilities) })
     }
 }

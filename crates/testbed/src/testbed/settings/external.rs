@@ -69,7 +69,7 @@ pub struct External {
 pub enum Maintenance {
     /// Compact the history, which removes old revisions for every client.
     Compact,
-    /// Defragment the members one at a time. A member does not respond while it is being defragmented.
+    /// Defragment the members one at a time. A member does not respond while it is being defragmented, so the others must have a quorum.
     Defragment,
     /// Delete a member's pod for the `kill`, `terminate` and `restart` faults. Requires `cluster.kubernetes.selector`.
     #[serde(rename = "delete-pod")]

@@ -15,6 +15,8 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(600);
 
 /// Commands that inject and heal faults on an external cluster. Each runs with `sh -c` on this machine. In a command, `{member}` is
 /// replaced by the member's name in etcd, `{index}` by its position among the endpoints (`m1`, `m2`, …) and `{endpoint}` by its client URL.
+/// A fault that would cost the cluster its quorum is refused, unless its target is `"majority"`, `"all"` or a list of more than half of the
+/// voting members.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Hooks {
