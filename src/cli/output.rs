@@ -4,6 +4,8 @@ use std::fs::OpenOptions;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
+use nix::libc;
+use nix::sys::stat::fstat;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use ticketcd_base::printable;
@@ -16,13 +18,20 @@ use ticketcd_report::{PAGE, RunResult, markdown, summary, with_escaped_text};
 use super::{Exit, Failure, cannot, offered};
 use crate::run::directory;
 
-/// Prints a result. A closed pipe (`| head`) is no failure.
+/// Prints a result. A closed pipe (`| head`) is no failure, and neither is a closed terminal.
 pub(super) fn print(text: &str) -> Result<Exit, Failure> {
     let mut output = std::io::stdout().lock();
     match output.write_all(text.as_bytes()).and_then(|()| output.flush()) {
-        Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(cannot(Failure::NotCarriedOut, "write to standard output")(error)),
+        Err(error) if !is_reader_gone(&error) => Err(cannot(Failure::NotCarriedOut, "write to standard output")(error)),
         _ => Ok(Exit::PASS),
     }
+}
+
+/// Whether a write to standard output failed only because nobody reads it any more.
+fn is_reader_gone(error: &io::Error) -> bool {
+    // A closed terminal no longer says that it is one, but it is still a device. For a file, EIO means that the result is lost.
+    let is_device = || fstat(io::stdout()).is_ok_and(|file| file.st_mode & libc::S_IFMT == libc::S_IFCHR);
+    error.kind() == ErrorKind::BrokenPipe || (error.raw_os_error() == Some(libc::EIO) && is_device())
 }
 
 pub(super) fn print_json(value: &impl Serialize) -> Result<Exit, Failure> {

@@ -65,7 +65,7 @@ pub struct RunResult {
     pub reasons: Vec<String>,
     /// The process exit code of the run, `--expect` not considered: that of the verdict, or 130 if it was interrupted.
     pub exit_code: u8,
-    /// Whether the run was interrupted by Ctrl-C.
+    /// Whether the run was interrupted by Ctrl-C, SIGTERM or SIGHUP.
     pub interrupted: bool,
     /// Whether the load ended before its duration or total, whatever stopped it. `requested` has the reason.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -6,6 +6,7 @@ use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, Stdio};
 
 use itertools::Itertools as _;
+use nix::sys::signal::{SigHandler, Signal, signal};
 use serde_json::{Value, json};
 use ticketcd_base::printable;
 use ticketcd_history::io_reason;
@@ -173,6 +174,11 @@ fn run(mut command: Command, what: &str, input: Option<&Value>) -> Result<Vec<u8
     };
     // Without input it has ours: a credential plugin may ask the user.
     command.stdin(input.map_or_else(|| Ok(Stdio::inherit()), as_file).map_err(|error| failed(io_reason(&error)))?);
+    // To ask, it must stay in our process group, where the SIGHUP of a closed terminal would end it in the middle of the clean-up.
+    // SAFETY: the child only sets a signal to be ignored, which is async-signal-safe and installs no handler.
+    unsafe {
+        command.pre_exec(|| signal(Signal::SIGHUP, SigHandler::SigIgn).map(drop).map_err(Into::into));
+    }
     let output = match command.output() {
         Err(error) if error.kind() == ErrorKind::NotFound => return Err(KubernetesError::NoKubectl),
         output => output.map_err(|error| failed(io_reason(&error)))?,
