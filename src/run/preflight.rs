@@ -4,9 +4,11 @@ use itertools::Itertools;
 use ticketcd_base::printable;
 use ticketcd_base::terminal::{Screen, Table};
 use ticketcd_client::etcd::quota::NO_QUOTA;
+use ticketcd_history::left_out::LeftOutReason;
 use ticketcd_history::nanos;
 use ticketcd_history::run_info::Gateway;
 use ticketcd_judge::explain;
+use ticketcd_report::left_out_sentences;
 use ticketcd_report::numbers::duration;
 use ticketcd_testbed::testbed::Prepared;
 use ticketcd_testbed::testbed::external::{FoundMember, Notice};
@@ -41,6 +43,10 @@ impl Preflight {
         // A long run has thousands of them.
         let faults = if run.plan.late > 0 { faults.into_iter().unique().collect() } else { faults };
         let mut lines: Vec<(&str, String)> = prepared.notices().iter().map(|notice| ("address", sentence(notice))).collect();
+        // The notices explain the other members that are left out.
+        let unexplained =
+            prepared.left_out().iter().filter(|member| matches!(member.reason, LeftOutReason::NotNamed | LeftOutReason::TooMany));
+        lines.extend(left_out_sentences(&unexplained.cloned().collect_vec()).into_iter().map(|sentence| ("address", sentence)));
         lines.extend(explain::store(&prepared.etcd()).into_iter().map(|sentence| ("store", sentence)));
         lines.extend(guard.describe(rate, load.warm_up.0 + load.duration_at(rate), prepared.removes_keys()));
         lines.push(("faults", if faults.is_empty() { "none".to_owned() } else { faults.join(", ") }));

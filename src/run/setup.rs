@@ -202,6 +202,7 @@ impl Setup {
             tool_profile: Some(Profile::CURRENT),
             etcd: prepared.etcd(),
             members: Vec::new(),
+            left_out_members: prepared.left_out().to_vec(),
             testbed: TestbedInfo {
                 owns_key_space: capabilities.owns_key_space,
                 collects_from_first_revision: capabilities.collects_from_first_revision,

@@ -37,6 +37,7 @@ pub mod invalid;
 mod key_range;
 pub mod known_bugs;
 pub mod leadership;
+pub mod left_out;
 pub mod maintenance;
 pub mod member;
 pub mod member_log;

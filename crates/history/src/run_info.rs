@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Nanos;
 use crate::driver::DriverInfo;
+use crate::left_out::LeftOutMember;
 use crate::names::StrategyName;
 use crate::program::ProgramInfo;
 use crate::sources::{Author, Sources};
@@ -55,6 +56,9 @@ pub struct RunInfo {
     pub etcd: EtcdInfo,
     /// The members, in the order of their indices.
     pub members: Vec<MemberInfo>,
+    /// The other members of an existing cluster. Earlier versions did not record them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left_out_members: Vec<LeftOutMember>,
     /// What the record can show, because of where the run took place.
     pub testbed: TestbedInfo,
     pub host: HostInfo,

@@ -15,6 +15,7 @@ mod rendering;
 #[cfg(test)]
 mod testing;
 
+pub use deciding::statement::left_out::sentences as left_out_sentences;
 pub use deciding::{capacity, decide, expectation, flaws, objectives, program, result, spread, terms, verification, waivers};
 pub use measuring::{
     availability, bottleneck, configurations, coverage, coverage_points, disk_latency, distribution, emergency_stop, environment_failures,

@@ -388,6 +388,7 @@ pub fn describe(info: RunInfo) -> RunResult {
         tool_profile: info.tool_profile,
         etcd_version: explain::version(&info.etcd),
         members: members.collect(),
+        left_out_members: info.left_out_members,
         peer_round_trip: info.testbed.peer_round_trip,
         etcd: info.etcd,
         host: info.host,

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use ticketcd_base::printable;
 use ticketcd_base::settings::period::Period;
 use ticketcd_history::impact::Impact;
+use ticketcd_history::left_out::LeftOutMember;
 use ticketcd_history::names::StrategyName;
 use ticketcd_history::run_info::{EtcdInfo, HostInfo, PodInfo, Profile, RequestKind, StockLayout};
 use ticketcd_history::sources::Sources;
@@ -99,6 +100,9 @@ pub struct RunResult {
     pub etcd: EtcdInfo,
     /// The members.
     pub members: Vec<MemberResult>,
+    /// The other members of an existing cluster, which the run did not use directly. The verdict does not cover their data.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left_out_members: Vec<LeftOutMember>,
     /// What the scenario's times were multiplied by, if they were.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_scale: Option<f64>,

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_history::left_out::LeftOutMember;
 use ticketcd_judge::core::cause::Standing;
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, LogLine};
 use ticketcd_judge::explain;
@@ -46,6 +47,9 @@ pub struct Verification {
     /// The runs that were skipped because the budget left no time for them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,
+    /// The members of an existing cluster that at least one run did not use directly.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left_out_members: Vec<LeftOutMember>,
     /// The runs that were given a second try.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub repeated: Vec<RepeatedRun>,
@@ -180,6 +184,11 @@ impl Verification {
         }
         let of_store: Vec<String> = explain::store(&result.etcd).into_iter().filter(|note| !self.notes.contains(note)).collect();
         self.notes.splice(0..0, of_store);
+        for member in &result.left_out_members {
+            if self.left_out_members.iter().all(|known| known.id != member.id) {
+                self.left_out_members.push(member.clone());
+            }
+        }
         self.coverage = self.coverage.union(&result.coverage);
         self.mark_seen_bugs(result);
     }

@@ -9,6 +9,7 @@ use ticketcd_judge::known_bugs::KnownBug;
 
 use crate::deciding::result::RunVerdict;
 use crate::deciding::statement::coverage::fault_names;
+use crate::deciding::statement::left_out;
 use crate::deciding::verification::{FailedRun, MatchedBug, OpenBug, Verification};
 use crate::numbers::{count, counted, counted_were};
 use crate::rendering::document::{self, Block, Format, labelled};
@@ -31,6 +32,7 @@ impl Verification {
     /// Why the verdict is what it is, with every detail: for the page and the step summary.
     fn sentences(&self, matrix: &MatrixResult) -> Vec<String> {
         let mut sentences = vec![self.headline(matrix)];
+        sentences.extend(left_out::sentences(&self.left_out_members));
         for failed in &self.failures {
             let crash = failed
                 .crash
@@ -226,7 +228,9 @@ pub fn render(matrix: &MatrixResult, verification: &Verification, directory: &Pa
     if is_verbose {
         blocks.extend([Block::Table(runs(matrix), 2), Block::Gap]);
     }
-    blocks.extend([Block::Line { lead: format!("{word}  "), text: verification.headline(matrix) }, Block::Gap]);
+    blocks.push(Block::Line { lead: format!("{word}  "), text: verification.headline(matrix) });
+    blocks.extend(left_out::sentences(&verification.left_out_members).into_iter().map(Block::Paragraph));
+    blocks.push(Block::Gap);
     // A run that was interrupted lacks evidence for that reason alone.
     let deciding = verification.deciding_run().filter(|failed| failed.verdict == RunVerdict::Violation || !matrix.interrupted);
     blocks.extend(deciding.map(explain));

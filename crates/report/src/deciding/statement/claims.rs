@@ -64,6 +64,10 @@ impl Claim {
             Self::NoLostWrite => format!("no acknowledged write was lost{exception}"),
             Self::Reads if result.coverage.has(Guarantee::SerializableReads) => "no linearizable read was stale".to_owned(),
             Self::Reads => "reads were linearizable".to_owned(),
+            Self::SameData if !result.left_out_members.is_empty() => {
+                let what = if result.coverage.key_prefix.is_some() { "values for this run's keys" } else { "data" };
+                format!("the {} members that were compared hold the same {what}", result.members.len())
+            }
             Self::SameData if result.coverage.key_prefix.is_some() => {
                 format!("the {} members hold the same values for this run's keys", result.members.len())
             }

@@ -6,6 +6,7 @@ pub(crate) mod claims;
 pub(crate) mod coverage;
 mod diagnoses;
 mod drift;
+pub(crate) mod left_out;
 pub(crate) mod notes;
 pub(crate) mod objectives;
 pub(crate) mod requests;

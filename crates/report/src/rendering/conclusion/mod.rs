@@ -18,7 +18,7 @@ use crate::deciding::blame::{Blame, fails_the_run};
 use crate::deciding::decide::inconclusive;
 use crate::deciding::objectives::ObjectiveOutcome;
 use crate::deciding::result::{RunResult, RunVerdict};
-use crate::deciding::statement::{Statement, claims};
+use crate::deciding::statement::{Statement, claims, left_out};
 use crate::deciding::waivers::WaiverState;
 use crate::numbers::{seconds, times};
 use crate::rendering::program;
@@ -30,7 +30,7 @@ pub struct Conclusion<'run> {
     pub headline: String,
     /// Whose fault a violation is, or why the checks cannot tell.
     pub blame: Option<String>,
-    /// The scope of a pass, the reasons for another verdict, an interruption and the waivers, in sentences.
+    /// The scope of a pass, the reasons for another verdict, an interruption, the members that were left out and the waivers, in sentences.
     pub details: Vec<String>,
     /// The causes of a violation. What follows from them is not explained again.
     pub causes: Vec<Cause<'run>>,
@@ -57,6 +57,8 @@ pub fn conclusion(result: &RunResult) -> Conclusion<'_> {
         RunVerdict::Invalid => invalid(result),
     };
     conclusion.details.splice(0..0, interruption(result));
+    // Tested by `quorum::every_member_that_was_left_out_is_named_under_the_verdict` in `tests/cluster`.
+    conclusion.details.extend(left_out::sentences(&result.left_out_members));
     let kind = |fault: u32| {
         result.faults.iter().zip(1..).find(|(_, number)| *number == fault).map_or("recovery", |(fault, _)| fault.kind.as_str())
     };

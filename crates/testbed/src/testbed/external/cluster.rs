@@ -9,6 +9,7 @@ use std::sync::Arc;
 use ticketcd_client::etcd::quorum::{QuorumGuard, UsedMember};
 use ticketcd_client::etcd::{Client, ClientError, Security, variables};
 use ticketcd_history::io_reason;
+use ticketcd_history::left_out::LeftOutMember;
 use ticketcd_history::run_info::EtcdInfo;
 use ticketcd_history::store::CompatibleStore;
 use ticketcd_model::Keyspace;
@@ -27,6 +28,7 @@ pub(super) struct ExternalCluster {
     id: u64,
     pub(super) members: Vec<FoundMember>,
     notices: Vec<Notice>,
+    left_out: Vec<LeftOutMember>,
     compatible: Option<CompatibleStore>,
     pub(super) security: Security,
 }
@@ -66,7 +68,7 @@ impl ExternalCluster {
         }
         let id = discovered.used.first().map_or(0, |used| used.client.cluster_id());
         let compatible = store::identify(&discovered.used, &security.readable).await;
-        Ok(Self { id, members, notices: discovered.notices, compatible, security })
+        Ok(Self { id, members, notices: discovered.notices, left_out: discovered.left_out, compatible, security })
     }
 
     fn endpoints(&self) -> Vec<String> {
@@ -102,6 +104,11 @@ impl Prepared {
     /// The members that exist already; none where the run starts them.
     pub fn found(&self) -> &[FoundMember] {
         self.existing().map_or(&[], |cluster| &cluster.members)
+    }
+
+    /// The other members of a cluster that exists already, which the run does not use directly.
+    pub fn left_out(&self) -> &[LeftOutMember] {
+        self.existing().map_or(&[], |cluster| &cluster.left_out)
     }
 
     /// What is worth knowing about the addresses of a cluster that exists already.

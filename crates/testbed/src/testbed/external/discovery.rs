@@ -12,8 +12,10 @@ use itertools::Itertools;
 use ticketcd_base::printable;
 use ticketcd_base::settings::limits;
 use ticketcd_client::etcd::errors::Cause;
+use ticketcd_client::etcd::quorum::members_known_to;
 use ticketcd_client::etcd::{Client, ClientError, Endpoint, ListedMember, Security, uses_requested_watch_id};
 use ticketcd_history::event::MemberStatus;
+use ticketcd_history::left_out::{LeftOutMember, LeftOutReason};
 use ticketcd_history::run_info::Gateway;
 use tokio::task::JoinSet;
 
@@ -42,6 +44,8 @@ pub(super) struct Found {
     pub(super) used: Vec<Used>,
     /// What the user of the run should know.
     pub(super) notices: Vec<Notice>,
+    /// The members that are not used directly.
+    pub(super) left_out: Vec<LeftOutMember>,
 }
 
 /// An address that a run uses.
@@ -128,14 +132,43 @@ pub(super) async fn discover(endpoints: &[Endpoint], security: &Security, key: &
         }
         found.notices.extend(silent);
         found.used.extend(others);
-        found.used.truncate(usize::from(*limits::MEMBERS.end()));
-        return Ok(found);
+    } else {
+        for (gateway, _) in gateways {
+            found.notices.extend(gateway.gateway.map(|kind| Notice::Gateway(gateway.client.endpoint().clone(), kind)));
+            found.used.push(gateway);
+        }
     }
-    for (gateway, _) in gateways {
-        found.notices.extend(gateway.gateway.map(|kind| Notice::Gateway(gateway.client.endpoint().clone(), kind)));
-        found.used.push(gateway);
-    }
+    let surplus = found.used.split_off(found.used.len().min(usize::from(*limits::MEMBERS.end())));
+    found.left_out = left_out(listed, &found.used, &surplus).await;
     Ok(found)
+}
+
+/// Every member of the cluster that is not `used` directly. Those in `surplus` respond, but are too many.
+///
+/// Tested by `quorum::every_member_that_was_left_out_is_named_under_the_verdict` in `tests/cluster`.
+async fn left_out(mut listed: Vec<ListedMember>, used: &[Used], surplus: &[Used]) -> Vec<LeftOutMember> {
+    let is_list_hidden = listed.is_empty();
+    if is_list_hidden
+        && let Some(leader) = used.iter().find(|used| used.status.leader_id == used.status.member_id && !used.status.lacks_raft())
+    {
+        listed = members_known_to(&leader.client).await;
+    }
+    let has = |members: &[Used], id: u64| members.iter().any(|used| used.gateway.is_none() && used.status.member_id == id);
+    let describe = |member: ListedMember| {
+        let reason = if member.is_learner {
+            LeftOutReason::Learner
+        } else if has(surplus, member.id) {
+            LeftOutReason::TooMany
+        } else if used.iter().any(|used| used.gateway.is_some()) {
+            LeftOutReason::BehindGateway
+        } else if is_list_hidden {
+            LeftOutReason::NotNamed
+        } else {
+            LeftOutReason::Unreachable
+        };
+        LeftOutMember { name: member.name, id: format!("{:x}", member.id), client_urls: member.client_urls, reason }
+    };
+    listed.into_iter().filter(|member| !has(used, member.id)).map(describe).collect()
 }
 
 /// Asks an endpoint for its status.

@@ -314,7 +314,8 @@ impl Cluster {
     /// What is allowed but probably not intended about the number of members and the election timeout.
     pub fn advice(&self) -> Option<String> {
         let members = self.members;
-        let even = members.is_multiple_of(2).then(|| {
+        // On an existing cluster, the number only says how many members the run uses.
+        let even = (members.is_multiple_of(2) && !self.exists()).then(|| {
             format!("{members} members tolerate no more failures than {}; set cluster.members to an odd number.", members.saturating_sub(1))
         });
         even.into_iter().chain(self.latency_advice()).reduce(|first, second| format!("{first} {second}"))
