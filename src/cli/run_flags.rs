@@ -216,7 +216,8 @@ pub(super) struct RunFlags {
     /// 'outage.write.max>3s' and 'purchase.response.p99>2s'. You can repeat this flag
     #[arg(long, value_name = "CONDITION")]
     pub abort_if: Vec<String>,
-    /// Skip faults and maintenance that the cluster does not allow, or that would cost an existing cluster its quorum. Without this flag, such a run is rejected
+    /// Skip faults and maintenance that the cluster does not allow, or that would cost an existing cluster its quorum. Without this flag,
+    /// such a run is rejected
     #[arg(long)]
     pub skip_unavailable_faults: bool,
     /// Stop the load as soon as a violation is found

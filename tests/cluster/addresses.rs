@@ -200,6 +200,8 @@ async fn members_that_are_reached_through_a_balancer_only_are_judged_by_what_one
     assert_eq!(balancer.reached.lock().unwrap().len(), 3);
     let result = cluster.result("behind");
     assert!(!has(&result, "replicas") && result["notes"].to_string().contains("Several members responded at one address"), "{result:#}");
+    let reasons: Vec<_> = result["left_out_members"].as_array().unwrap().iter().map(|member| &member["reason"]).collect();
+    assert_eq!(reasons, ["behind_gateway"; 3]);
     assert_eq!(result["resources"]["members"], serde_json::json!([]), "each reading of the metrics may come from another member");
     assert!(passed(&result, "watch")["events"].as_u64() > Some(0));
     assert!(passed(&result, "serializable")["reads_judged"].as_u64() > Some(0));

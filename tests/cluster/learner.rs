@@ -102,6 +102,11 @@ async fn a_learner_among_the_endpoints_is_named_and_nothing_is_written() {
         }
         assert_eq!(client.get("key", None).await.unwrap().header().unwrap().revision(), before);
         assert!(!directory.path().join("refused").exists());
+        if !auth {
+            let run = ticketcd(&["run", "kv", "--duration", "1s", "--clients", "2", "--endpoints", &voter]).current_dir(directory.path());
+            let named = format!("The member \"learner\" ({}) was left out and not checked, because it is a learner.", learner.url);
+            run.set(&["load.warm_up='0s'"]).run_async().await.expect_code(0).expect_unwrapped(&named);
+        }
         testbed.stop().await;
     }
 }

@@ -373,7 +373,7 @@ async fn defragment_alone_for<T>(
         return Err(DefragmentationSkipped::Blocked(blocked));
     }
     // The cluster may have voters that the run does not use, and a fault may be about to block another member. Tested by
-    // `quorum::a_voter_that_fails_during_the_run_keeps_members_from_being_blocked` in `tests/cluster`.
+    // `quorum::no_member_is_blocked_once_a_voter_goes_missing_during_the_run` in `tests/cluster`.
     let _reservation = match clients.get(member.index()).and_then(|client| client.quorum.as_ref()) {
         Some(quorum) => Some(quorum.reserve(Blocked::OneAtATime(target), &[member]).await?),
         None => None,

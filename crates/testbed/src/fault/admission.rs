@@ -44,7 +44,7 @@ impl FaultExecutor {
 
     /// Asks whether a fault may block these members now. Keep the reservation until the fault is healed.
     ///
-    /// Tested by `quorum::a_voter_that_fails_during_the_run_keeps_members_from_being_blocked` in `tests/cluster`.
+    /// Tested by `quorum::no_member_is_blocked_once_a_voter_goes_missing_during_the_run` in `tests/cluster`.
     ///
     /// # Errors
     /// When blocking them could cost an existing cluster its quorum.
@@ -61,7 +61,7 @@ impl FaultExecutor {
     /// Whether a fault that blocks its members over and over may do so once more. If it may not, this returns false only when `stop` is
     /// cancelled, so that the members run for the rest of the fault.
     ///
-    /// Tested by `quorum::a_crash_loop_stops_when_another_voter_fails` in `tests/cluster`.
+    /// Tested by `quorum::no_member_is_blocked_once_a_voter_goes_missing_during_the_run` in `tests/cluster`.
     pub(super) async fn may_block_again(&self, members: &[MemberIndex], stop: &CancellationToken) -> bool {
         let patience = self.patience();
         loop {

@@ -88,7 +88,7 @@ impl QuorumGuard {
 
     /// Looks at the cluster, and reserves these members if `step` may block them now.
     ///
-    /// Tested by `quorum::of_two_faults_at_the_same_instant_only_one_is_injected` in `tests/cluster`.
+    /// Tested by `quorum::faults_that_meet_take_turns` in `tests/cluster`.
     ///
     /// # Errors
     /// When blocking them could cost the quorum.

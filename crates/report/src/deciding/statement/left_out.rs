@@ -57,7 +57,8 @@ mod tests {
         assert_eq!(
             sentences(&members),
             [
-                "The members \"e3\" (http://e3:2379) and 1f were left out and not checked, because they were down or unreachable at the start.",
+                "The members \"e3\" (http://e3:2379) and 1f were left out and not checked, because they were down or unreachable \
+                 at the start.",
                 "The member \"\\u{1b}[2J\" was left out and not checked, because it is a learner.",
             ]
         );
