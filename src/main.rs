@@ -1,4 +1,4 @@
-//! Parse, dispatch, exit code.
+//! The entry point: parses the command line, runs the command and returns its exit code.
 
 use std::borrow::Cow;
 use std::process::ExitCode;
@@ -25,12 +25,12 @@ const OPEN_FILES_ON_MACOS: rlim_t = 10_240;
 fn main() -> ExitCode {
     let cli = match Cli::of_arguments() {
         Ok(cli) => cli,
-        // The help or the version.
+        // clap returns the help and the version as errors.
         Err(error) if !error.use_stderr() => error.exit(),
         Err(error) => {
             let message = error.render();
             let plain = message.to_string();
-            // It quotes what was given. With something in it that a terminal obeys, it is shown without colours.
+            // The message quotes the arguments. If they contain control characters, it is escaped and printed without colours.
             let message = match printable::lines(&plain) {
                 Cow::Borrowed(_) if is_coloured(&std::io::stderr()) => message.ansi().to_string(),
                 shown => shown.into_owned(),
@@ -52,7 +52,7 @@ fn main() -> ExitCode {
 }
 
 /// Raises the soft limit, which is often 1,024 or less: a connection through a link proxy takes three descriptors. A run that reaches the
-/// limit nevertheless is invalid and names it.
+/// limit anyway is invalid, and reports the limit as the reason.
 fn raise_open_files_limit() {
     let Ok((soft, hard)) = getrlimit(Resource::RLIMIT_NOFILE) else { return };
     let raise_to = |wanted| setrlimit(Resource::RLIMIT_NOFILE, hard.min(wanted).max(soft), hard);
@@ -61,15 +61,15 @@ fn raise_open_files_limit() {
     }
 }
 
-/// Logs warnings and errors unless `RUST_LOG` sets another level, for all (`debug`) or by module (`ticketcd::run=debug`). In colour only
-/// on a terminal, and not with `NO_COLOR`.
+/// Logs warnings and errors, unless `RUST_LOG` sets another level for all modules (`debug`) or for some (`ticketcd::run=debug`). The log
+/// is coloured only on a terminal, and only without `NO_COLOR`.
 fn log_to_standard_error() {
-    let chosen =
-        std::env::var("RUST_LOG").ok().filter(|levels| !levels.trim().is_empty()).and_then(|levels| levels.parse::<Targets>().ok());
+    let setting = std::env::var("RUST_LOG").ok().filter(|levels| !levels.trim().is_empty());
+    let chosen = setting.and_then(|levels| levels.parse::<Targets>().ok());
     let lines = tracing_subscriber::fmt::layer()
         .with_writer(std::io::stderr)
         .with_ansi(is_coloured(&std::io::stderr()))
-        // It would report on standard error that standard error is closed, and panic.
+        // Otherwise the logger would report a closed standard error on standard error, and panic.
         .log_internal_errors(false)
         .without_time()
         .with_target(false);

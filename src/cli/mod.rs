@@ -1,4 +1,4 @@
-//! The command line: one file per command; `manuals` has the three that describe the program.
+//! The command line. Each command has its own file, except that `schema`, `completions` and `man` share `manuals`.
 
 mod buy;
 mod canary;
@@ -197,14 +197,14 @@ enum Command {
     Pod(pod::Command),
 }
 
-/// Reads variables as [`variables::read`] does, and not as they are.
+/// Makes the flags take their environment variables from [`variables::read`], instead of using the raw values.
 fn with_tidy_variables(command: clap::Command) -> clap::Command {
     let command = command.mut_args(|argument| {
         let Some(name) = argument.get_env().and_then(OsStr::to_str).filter(|name| std::env::var_os(name).is_some()) else {
             return argument;
         };
         match variables::read(name) {
-            // It may have a password: the help must not show it.
+            // The value may contain a password, so the help must not show it.
             Some(value) => argument.env(None).hide_default_value(true).default_value(value),
             None => argument.env(None),
         }
@@ -213,10 +213,10 @@ fn with_tidy_variables(command: clap::Command) -> clap::Command {
 }
 
 impl Cli {
-    /// The command line of this process, its help laid out for the terminal.
+    /// Parses the command line of this process. The help is laid out for the terminal.
     ///
     /// # Errors
-    /// What is wrong with it; or the help or the version, which are to be printed instead.
+    /// When the command line is invalid, or when it asks for the help or the version. The error contains the text to print.
     pub fn of_arguments() -> Result<Self, clap::Error> {
         let arguments: Vec<OsString> = std::env::args_os().collect();
         let typed = arguments.get(1..).unwrap_or_default();
@@ -234,11 +234,11 @@ impl Cli {
     /// Runs the command.
     ///
     /// # Errors
-    /// When the command failed; the failure has an exit code.
+    /// When the command fails. The failure determines the exit code.
     pub fn execute(self) -> Result<Exit, Failure> {
         // Installed binaries and manuals may serve every user of a machine.
         if !matches!(self.command, Command::Etcd(_) | Command::Schema(_) | Command::Completions(_) | Command::Man(_)) {
-            // Run directories, members' data and their sockets are for their owner alone, and so is what a supervised etcd writes.
+            // Only the owner may access run directories, the members' data and sockets, and anything else that a supervised etcd writes.
             umask(Mode::S_IRWXG | Mode::S_IRWXO);
         }
         set_cloexec();
@@ -281,8 +281,8 @@ impl Cli {
     }
 }
 
-/// As much as the main thread has. A suite carries out its runs on the runtime's threads, and without optimisation, the nested futures of
-/// a run need more than the 2 MiB that a thread gets by default.
+/// The same stack size as the main thread has. A suite performs its runs on the runtime's threads, and in an unoptimised build the nested
+/// futures of a run need more than the default of 2 MiB.
 const STACK_SIZE: usize = 8 << 20;
 
 /// The runtime of all commands, with a thread for every second processor. The recorder has one of its own, and the members of a local
@@ -293,7 +293,10 @@ const STACK_SIZE: usize = 8 << 20;
 pub fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     let mut builder = tokio::runtime::Builder::new_multi_thread();
-    builder.worker_threads(processors.div_ceil(2)).thread_stack_size(STACK_SIZE).global_queue_interval(1).enable_all().build()
+    builder.worker_threads(processors.div_ceil(2));
+    builder.thread_stack_size(STACK_SIZE);
+    builder.global_queue_interval(1);
+    builder.enable_all().build()
 }
 
 fn block_on(work: impl Future<Output = Result<Exit, Failure>>) -> Result<Exit, Failure> {
@@ -302,23 +305,23 @@ fn block_on(work: impl Future<Output = Result<Exit, Failure>>) -> Result<Exit, F
     runtime().map_err(cannot(Failure::Internal, "start the runtime"))?.block_on(work)
 }
 
-/// A token that Ctrl-C cancels, as long as the command runs. `what_happens_now` is printed then.
+/// Returns a token that Ctrl-C cancels while the command runs. Ctrl-C also prints `what_happens_now`.
 fn interruptible(what_happens_now: &'static str) -> Result<CancellationToken, Failure> {
     let interrupted = CancellationToken::new();
     interrupt::watch(interrupted.clone(), what_happens_now).map_err(cannot(Failure::Internal, "watch for Ctrl-C"))?;
     Ok(interrupted)
 }
 
-/// Standard input, output and error: what is started is given its own, or these on purpose.
+/// The highest of the three standard descriptors. A child process either gets its own, or inherits ours on purpose.
 const STANDARD: RawFd = 2;
 
-/// Closes every descriptor but the standard ones when another program is started. What this program opens itself is closed anyway; this
-/// is about what a shell or a CI system left open. A system without `/dev/fd` keeps them.
+/// Marks all descriptors except the standard ones as close-on-exec, so that child processes don't inherit what a shell or a CI system left
+/// open. Our own descriptors already have that flag. On a system without `/dev/fd`, this does nothing.
 fn set_cloexec() {
     let Ok(open) = fs::read_dir("/dev/fd") else { return };
     let numbers: Vec<RawFd> = open.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
     for number in numbers.into_iter().filter(|number| *number > STANDARD) {
-        // SAFETY: it is borrowed for this call alone, which fails when it has been closed since, as that of the listing has.
+        // SAFETY: the descriptor is borrowed only for this call. If it was closed meanwhile, like the listing's own, the call just fails.
         let descriptor = unsafe { BorrowedFd::borrow_raw(number) };
         let _ = fcntl(descriptor, FcntlArg::F_SETFD(FdFlag::FD_CLOEXEC));
     }

@@ -1,4 +1,4 @@
-//! Results on standard output and in files, and the exit code of those that have a verdict.
+//! Writes results to standard output and to files, and turns a verdict into an exit code.
 
 use std::fs::OpenOptions;
 use std::io::{self, ErrorKind, Write};
@@ -18,7 +18,7 @@ use ticketcd_report::{PAGE, RunResult, markdown, summary, with_escaped_text};
 use super::{Exit, Failure, cannot, offered};
 use crate::run::directory;
 
-/// Prints a result. A closed pipe (`| head`) is no failure, and neither is a closed terminal.
+/// Prints a result. A closed pipe, as with `| head`, is not a failure, and neither is a closed terminal.
 pub(super) fn print(text: &str) -> Result<Exit, Failure> {
     let mut output = std::io::stdout().lock();
     match output.write_all(text.as_bytes()).and_then(|()| output.flush()) {
@@ -43,7 +43,7 @@ pub(super) fn print_as<T: Serialize>(is_json: bool, result: &T, render: impl FnO
     if is_json { print_json(result) } else { print(&render(result, Screen::of_stdout())) }
 }
 
-/// Prints a message on standard error, laid out for it.
+/// Prints a message on standard error, wrapped to the terminal's width.
 pub(super) fn note_wrapped(message: &str) {
     note(Screen::of_stderr().message(message));
 }
@@ -53,12 +53,12 @@ pub(super) fn to_json(value: &impl Serialize) -> Result<String, Failure> {
     Ok(format!("{}\n", printable::json(&serde_json::to_string_pretty(value)?)))
 }
 
-/// The same facts, made safe to print: others wrote them.
+/// Returns a copy of `facts` that is safe to print. Their text comes from other programs, and may contain control characters.
 pub(super) fn shown<Facts: Serialize + DeserializeOwned>(facts: &Facts) -> Result<Facts, Failure> {
     printable::facts(facts).ok_or_else(|| Failure::Internal("a result cannot be shown".to_owned()))
 }
 
-/// The directory for what a command writes: the one that is given, or a new one with a name.
+/// Creates a command's output directory: `out` if it is given, or else a new directory that is named after `name`.
 pub(super) fn create_directory(out: Option<&Path>, name: &str) -> Result<PathBuf, Failure> {
     directory::create_for(out, name).map_err(Failure::usage)
 }
@@ -68,7 +68,7 @@ pub(super) fn cannot_write(path: &Path) -> impl Fn(io::Error) -> Failure {
     cannot(Failure::NotCarriedOut, format!("write {}", path.display()))
 }
 
-/// The variable with which a CI system names the file of a step's summary.
+/// The environment variable that holds the path of a CI step's summary file.
 const STEP_SUMMARY: &str = "GITHUB_STEP_SUMMARY";
 
 /// Flags of every command that ends with a verdict.
@@ -86,7 +86,7 @@ pub(super) struct Judged {
     pub verbose: bool,
 }
 
-/// Shows a result and turns it into an exit code.
+/// Prints a result, and returns its exit code. With `--expect`, the code tells whether the verdict was the expected one.
 pub(super) fn conclude(result: &RunResult, directory: &Path, judged: &Judged) -> Result<Exit, Failure> {
     let surprise = judged.expect.as_ref().and_then(|expected| unmet(expected, result.verdict, &result.checks));
     let shown = with_escaped_text(result);
@@ -98,15 +98,19 @@ pub(super) fn conclude(result: &RunResult, directory: &Path, judged: &Judged) ->
         note(last_lines);
     } else {
         let verbosity = if judged.verbose { Verbosity::Verbose } else { Verbosity::Normal };
-        let (summary, report) = (summary::render_with(&shown, verbosity, screen), summary::report_line(&directory.join(PAGE), screen));
+        let summary = summary::render_with(&shown, verbosity, screen);
+        let report = summary::report_line(&directory.join(PAGE), screen);
         print(&format!("{summary}{report}\n{last_lines}\n"))?;
     }
     append_step_summary(&markdown(&shown));
-    Ok(match (Exit(result.exit_code), &judged.expect) {
-        (exit @ Exit::INTERRUPTED, _) | (exit, None) => exit,
-        (_, Some(_)) if surprise.is_none() => Exit::PASS,
-        _ => Exit::UNEXPECTED,
-    })
+    let exit = Exit(result.exit_code);
+    if exit == Exit::INTERRUPTED || judged.expect.is_none() {
+        Ok(exit)
+    } else if surprise.is_none() {
+        Ok(Exit::PASS)
+    } else {
+        Ok(Exit::UNEXPECTED)
+    }
 }
 
 /// Appends a result to the step summary of a CI system, where there is one. A summary that cannot be written changes no verdict.

@@ -48,10 +48,12 @@ pub(super) async fn dry_run(name: &str, flags: &RunFlags, judged: &Judged) -> Re
     super::dry_run::execute(variants, &described, flags.runs.unwrap_or(1), judged.json).await
 }
 
-/// Runs a scenario and shows how it ended.
+/// Runs a scenario once, or as a matrix if the flags ask for several runs, and prints the result.
 pub(super) async fn run_and_conclude(name: &str, flags: &RunFlags, live: LiveFlags, judged: &Judged) -> Result<Exit, Failure> {
     let seed = flags.seed.unwrap_or_else(new_seed);
-    if !flags.vary.is_empty() || flags.strategy.len() > 1 || flags.etcd.len() > 1 || flags.runs.is_some_and(|runs| runs > 1) {
+    let has_variants = !flags.vary.is_empty() || flags.strategy.len() > 1 || flags.etcd.len() > 1;
+    let has_repetitions = flags.runs.is_some_and(|runs| runs > 1);
+    if has_variants || has_repetitions {
         if live.live.is_some() {
             return Err(Failure::usage(
                 "--live can only show a single run; remove --runs and --vary, and pass only one strategy and one etcd",
@@ -59,14 +61,19 @@ pub(super) async fn run_and_conclude(name: &str, flags: &RunFlags, live: LiveFla
         }
         return matrix::run(name, flags, seed, judged).await;
     }
-    let [strategy, etcd] = [&flags.strategy, &flags.etcd].map(|values| values.first().map(String::as_str));
+    let strategy = flags.strategy.first().map(String::as_str);
+    let etcd = flags.etcd.first().map(String::as_str);
     let mut scenario = flags.load(name, strategy, etcd, &Variation::default())?;
-    flags.fit(&mut scenario)?.iter().for_each(|line| note_wrapped(line));
-    scenario.advice().iter().for_each(|sentence| note_wrapped(&format!("note: {sentence}")));
+    for line in flags.fit(&mut scenario)? {
+        note_wrapped(&line);
+    }
+    for sentence in scenario.advice() {
+        note_wrapped(&format!("note: {sentence}"));
+    }
     run_once(flags.options(scenario, seed), live, judged).await
 }
 
-/// Makes a single run, and shows how it ended.
+/// Performs a single run and prints its result.
 pub(super) async fn run_once(options: RunOptions, live: LiveFlags, judged: &Judged) -> Result<Exit, Failure> {
     let is_indexed = options.directory.is_none();
     let run = async |page| {

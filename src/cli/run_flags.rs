@@ -272,7 +272,8 @@ impl RunFlags {
     }
 
     pub(super) fn options(&self, scenario: Scenario, seed: u64) -> RunOptions {
-        let (skip_unavailable_faults, fail_fast) = (self.skip_unavailable_faults, self.fail_fast);
+        let skip_unavailable_faults = self.skip_unavailable_faults;
+        let fail_fast = self.fail_fast;
         RunOptions {
             skip_unavailable_faults,
             fail_fast,

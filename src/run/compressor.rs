@@ -8,12 +8,12 @@ use ticketcd_history::writer::{FrameFile, FrameSink};
 
 use super::host::ThreadTime;
 
-/// Frames that may wait before the recorder has to. A frame usually has 64 KiB, but one large event can make it 64 MiB.
+/// How many frames may queue up before the recorder blocks. A frame usually has 64 KiB, but one large event can make it 64 MiB.
 const WAITING_FRAMES_MAX: usize = 2;
 
 pub(super) struct Compressor {
     frames: SyncSender<(Vec<u8>, u32)>,
-    /// None once its error has been returned.
+    /// `None` once the thread's error has been returned.
     thread: Option<JoinHandle<io::Result<FrameFile>>>,
 }
 
@@ -32,13 +32,20 @@ impl Compressor {
 }
 
 fn join(thread: Option<JoinHandle<io::Result<FrameFile>>>) -> io::Result<FrameFile> {
-    thread.and_then(|thread| thread.join().ok()).unwrap_or_else(|| Err(io::Error::other("the compressor has stopped")))
+    match thread.map(JoinHandle::join) {
+        Some(Ok(result)) => result,
+        Some(Err(_)) | None => Err(io::Error::other("the compressor has stopped")),
+    }
 }
 
 impl FrameSink for Compressor {
-    /// An error is that of an earlier frame.
+    /// Queues a frame. Frames are written in the background, so an error always belongs to an earlier frame.
     fn write(&mut self, content: &mut Vec<u8>, records: u32) -> io::Result<()> {
-        self.frames.send((std::mem::take(content), records)).or_else(|_| join(self.thread.take()).map(drop))
+        if self.frames.send((std::mem::take(content), records)).is_err() {
+            // The thread has ended, so return its error.
+            join(self.thread.take())?;
+        }
+        Ok(())
     }
 
     fn finish(self) -> io::Result<()> {

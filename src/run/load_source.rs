@@ -1,4 +1,4 @@
-//! What the phase driver needs of whatever makes the load of a run.
+//! The interface through which a run's phases control its load, whether that comes from a workload or from a user's program.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,25 +20,25 @@ pub(super) trait LoadSource: Send {
         false
     }
 
-    /// When the steady phase began. The duration of the load and the times of faults count from then.
+    /// When the measurement window began. The load's duration and the times of faults count from then.
     fn measurement_began(&self) -> Nanos;
 
-    /// What the faults of instances act on, if it has any.
+    /// The instances that faults such as `lose_responses` act on, if this source has any.
     fn instances(&self) -> Option<Arc<dyn Instances>> {
         None
     }
 
-    /// What counts its operations, if anything does.
+    /// The generator that counts this source's operations, if there is one.
     fn generator(&self) -> Option<Arc<dyn LoadGenerator>> {
         None
     }
 
-    /// How long a load that ends with its faults goes on after the recovery from the last: long enough for figures of the time after it.
+    /// If the load ends with its faults, how long it continues after the last recovery, so that the time after the faults can be measured.
     fn calm_after_faults(&self) -> Duration {
         Duration::from_secs(2)
     }
 
-    /// Makes load until `over`, or until the source ends by itself. Returns when no operation is in flight.
+    /// Generates load until `over` is cancelled, or until the source ends by itself. Returns when no operation is in flight.
     async fn generate(&mut self, over: &CancellationToken);
 
     /// Cleans up once every fault is healed. Returns the shop, if its stock is to be restored before the audit.

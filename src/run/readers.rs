@@ -1,4 +1,4 @@
-//! What reads the events of a run while it happens: the files of the record, the progress, and whatever may end the load.
+//! The readers that receive a run's events while it happens: the history files, the progress display, and everything that can stop the load.
 
 use std::io;
 
@@ -26,22 +26,31 @@ use super::stall::StallStop;
 use super::{RunOptions, exec};
 use crate::live::{LiveSale, Page, Progress};
 
-/// The readers of a run, which may `stop` its load.
+/// Creates the readers of a run. Some of them cancel `stop` to end the load.
 pub(super) fn readers(setup: &Setup, progress: Progress, stop: &CancellationToken) -> io::Result<Vec<Box<dyn Reader>>> {
     let run = RunDir::new(&setup.directory);
     let compressor = Compressor::start(FrameFile::create(&run.history())?, setup.threads.compressor.clone())?;
     let files = Files { history: HistoryWriter::new(compressor), faults: FaultLines::create(&run.faults())?, run };
     let mut readers = vec![boxed(files), boxed(progress), boxed(Headroom::new(setup, stop.clone())), boxed(setup.threads.recorder.clone())];
-    readers.extend((!setup.plan.recovers_nospace()).then(|| boxed(NoSpaceStop::new(stop.clone()))));
+    if !setup.plan.recovers_nospace() {
+        readers.push(boxed(NoSpaceStop::new(stop.clone())));
+    }
     readers.extend(Abort::new(&setup.options.scenario.objectives, stop.clone()).map(boxed));
     readers.extend(setup.steady_state.clone().map(boxed));
     // A web shop's sales are counted from its answers.
-    let counted = setup.gate.clone().filter(|_| setup.info.web_shop().is_none());
-    readers.extend(counted.map(|gate| boxed(TicketCounter::new(&setup.info, gate))));
+    if let Some(gate) = &setup.gate
+        && setup.info.web_shop().is_none()
+    {
+        readers.push(boxed(TicketCounter::new(&setup.info, gate.clone())));
+    }
     readers.extend(StallStop::new(setup, stop.clone()).map(boxed));
-    let is_shop = setup.info.workload == WorkloadKind::Shop;
-    readers.extend(setup.options.page.as_ref().map(|page| boxed(page.begin(&setup.options.scenario, &setup.plan, is_shop))));
-    readers.extend(setup.options.classroom.as_ref().map(|classroom| classroom.reader(&setup.info)));
+    if let Some(page) = &setup.options.page {
+        let is_shop = setup.info.workload == WorkloadKind::Shop;
+        readers.push(boxed(page.begin(&setup.options.scenario, &setup.plan, is_shop)));
+    }
+    if let Some(classroom) = &setup.options.classroom {
+        readers.push(classroom.reader(&setup.info));
+    }
     readers.extend(OnlineJudge::new(setup, stop).map(boxed));
     if matches!(setup.load, LoadOrigin::Program(_)) {
         return Ok(vec![boxed(Recordable::new(readers, exec::recorded_values(&setup.options.scenario, &setup.keys)))]);
@@ -71,24 +80,24 @@ impl Reader for Files {
         self.history.flush_if_due()
     }
 
-    /// The members have stopped, so that their logs do not change any more.
+    /// The members have stopped by now, so their logs no longer change and can be bound to the history.
     fn finish(self: Box<Self>) -> io::Result<()> {
         self.history.finish(self.run.bound_files()?)
     }
 }
 
-/// Runs checks while the load runs: an oversell shows within a second of happening. Shows the first violation on the page of the
-/// run, and may stop the load. The final verdict is made from the whole record all the same.
+/// Runs checks during the load, so that an oversell is reported within a second. It shows the first violation on the live page, and may
+/// stop the load. The final verdict still comes from the whole history.
 struct OnlineJudge {
-    /// Until `run.json` lists the members, which some checks have to know.
+    /// Collects the events until `run.json` lists the members, which some checks need to know.
     pending: Option<PendingJudge>,
-    /// Gone once the cluster was restored, or it has found something and no chart needs it.
+    /// Dropped when the cluster is restored, or after a violation unless the live chart still needs it.
     judge: Option<Judge>,
     has_found_violation: bool,
     sale: Option<LiveSale>,
     /// Ends the load, when the run is to end with its first violation.
     stop: Option<CancellationToken>,
-    /// Whether to report the violation on standard error: a run that looks for a known one does not.
+    /// Whether to report the violation on standard error. A run that looks for a known violation does not.
     is_news: bool,
     page: Option<Page>,
 }
@@ -96,7 +105,7 @@ struct OnlineJudge {
 struct PendingJudge {
     run: RunDir,
     make_checks: fn(&RunInfo) -> Vec<Box<dyn Check>>,
-    /// The names of those that are to run.
+    /// The names of the checks to run.
     wanted: Vec<&'static str>,
     /// The events of the cluster's start, which include its first election.
     events: Vec<Event>,
@@ -107,16 +116,18 @@ impl PendingJudge {
         let info = self.run.read_info().map_err(io::Error::other)?;
         let checks = (self.make_checks)(&info).into_iter().filter(|check| self.wanted.contains(&check.info().name)).collect();
         let mut judge = Judge::new(&info, checks);
-        self.events.iter().for_each(|event| judge.observe(event));
+        for event in &self.events {
+            judge.observe(event);
+        }
         Ok(judge)
     }
 }
 
 impl OnlineJudge {
-    /// Runs the checks if anybody wants to know. What is known and waived is no finding.
+    /// Creates the judge if the run stops at its first violation or has a live page. Checks with a waiver in force are left out.
     fn new(setup: &Setup, stop: &CancellationToken) -> Option<Self> {
         let Setup { options: RunOptions { scenario, fail_fast, checks_thoroughly, only_online_checks, page, .. }, info, .. } = setup;
-        let stop = fail_fast.then(|| stop.clone());
+        let stop = if *fail_fast { Some(stop.clone()) } else { None };
         if stop.is_none() && page.is_none() {
             return None;
         }
@@ -130,7 +141,10 @@ impl OnlineJudge {
         };
         let shows_waived_bug = scenario.canary.as_ref().is_some_and(|canary| scenario.known.iter().any(|known| known.issue == canary.bug));
         let is_news = only_online_checks.is_none() && !shows_waived_bug;
-        let sale = page.clone().filter(|_| info.workload == WorkloadKind::Shop).map(|page| LiveSale::new(page, info));
+        let sale = match page {
+            Some(page) if info.workload == WorkloadKind::Shop => Some(LiveSale::new(page.clone(), info)),
+            _ => None,
+        };
         Some(Self { pending: Some(pending), judge: None, has_found_violation: false, sale, stop, is_news, page: page.clone() })
     }
 }
@@ -138,15 +152,23 @@ impl OnlineJudge {
 impl Reader for OnlineJudge {
     fn observe(&mut self, event: &Event) -> io::Result<()> {
         // `run.json` is complete before the collectors open their watches, and before any phase.
-        if let Some(pending) = self.pending.take_if(|_| matches!(event, Event::WatchOpened(_) | Event::Phase(_))) {
+        if matches!(event, Event::WatchOpened(_) | Event::Phase(_))
+            && let Some(pending) = self.pending.take()
+        {
             self.judge = Some(pending.start()?);
         }
-        self.pending.iter_mut().for_each(|pending| pending.events.push(event.clone()));
-        // What follows a restore can be checked only when it is known what the restore lost.
-        self.judge.take_if(|_| event.restore().is_some());
+        if let Some(pending) = &mut self.pending {
+            pending.events.push(event.clone());
+        }
+        // The events after a restore can only be checked once we know what the restore lost.
+        if self.judge.is_some() && event.restore().is_some() {
+            self.judge = None;
+        }
         let Some(judge) = &mut self.judge else { return Ok(()) };
         judge.observe(event);
-        self.sale.iter_mut().for_each(|sale| sale.observe(event));
+        if let Some(sale) = &mut self.sale {
+            sale.observe(event);
+        }
         if self.has_found_violation {
             return Ok(());
         }
@@ -161,17 +183,25 @@ impl Reader for OnlineJudge {
             stop.cancel();
         }
         self.has_found_violation = true;
-        self.judge.take_if(|_| self.sale.is_none());
+        if self.sale.is_none() {
+            self.judge = None;
+        }
         Ok(())
     }
 
     fn idle(&mut self) -> io::Result<()> {
-        self.sale.iter_mut().filter(|sale| sale.is_due()).for_each(|sale| sale.draw(self.judge.as_ref()));
+        if let Some(sale) = &mut self.sale
+            && sale.is_due()
+        {
+            sale.draw(self.judge.as_ref());
+        }
         Ok(())
     }
 
     fn finish(mut self: Box<Self>) -> io::Result<()> {
-        self.sale.iter_mut().for_each(|sale| sale.draw(self.judge.as_ref()));
+        if let Some(sale) = &mut self.sale {
+            sale.draw(self.judge.as_ref());
+        }
         Ok(())
     }
 }

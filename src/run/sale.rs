@@ -1,7 +1,8 @@
-//! What ties a run to its sale: setting up the gate, counting the tickets as they are stored, and losing the buyers' responses.
+//! Connects a run to its sale: sets up the sale gate, counts the tickets as they are stored, and lets faults drop the buyers' responses.
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use ticketcd_base::settings::units::{Share, Span};
 use ticketcd_client::gate::{GatedFault, SaleGate};
@@ -30,8 +31,12 @@ pub(super) fn gate(scenario: &Scenario, plan: &Plan, time_factor: f64) -> Option
     let gated = |(fault, share): (u32, Share)| {
         let planned = &plan.faults[fault as usize];
         // The plan's times leave out the waits for the sale, so they count from the previous fault if that has one too.
-        let previous = planned.follows.map(|follows| &plan.faults[follows.fault]).filter(|previous| previous.when.is_some());
-        let for_previous = planned.due.saturating_sub(previous.map(|previous| previous.due).unwrap_or_default());
+        let previous = planned.follows.map(|follows| &plan.faults[follows.fault]);
+        let counts_from = match previous {
+            Some(previous) if previous.when.is_some() => previous.due,
+            _ => Duration::ZERO,
+        };
+        let for_previous = planned.due.saturating_sub(counts_from);
         let share = if cannot_hold { share.min(LATEST_WITH_DRIVERS) } else { share };
         GatedFault { fault, share, follows: planned.follows.is_some(), hold_max: HOLD_MAX.0.mul_f64(time_factor) + for_previous }
     };
@@ -71,7 +76,7 @@ impl Reader for TicketCounter {
     }
 }
 
-/// The buyers of this process, in the place of a program's instances. Only `lose_responses` has an effect on them.
+/// The buyers of this process as the target of a fault, instead of a program's instances. Only `lose_responses` affects them.
 #[derive(Debug)]
 pub(super) struct Buyers(pub(super) Sink);
 
@@ -85,11 +90,14 @@ impl Instances for Buyers {
             let before = sink.losses().begin(random);
             let heal = async move {
                 let Lost { reads, writes, responses } = sink.losses().end(before);
-                let effects = [
-                    (responses > 0).then_some(FaultEffect::ResponsesLost { responses }),
-                    (reads + writes > 0).then_some(FaultEffect::RequestsLost { reads, writes }),
-                ];
-                Healing { actions: vec![FaultAction::LoseResponses { is_on: false }], effects: effects.into_iter().flatten().collect() }
+                let mut effects = Vec::new();
+                if responses > 0 {
+                    effects.push(FaultEffect::ResponsesLost { responses });
+                }
+                if reads + writes > 0 {
+                    effects.push(FaultEffect::RequestsLost { reads, writes });
+                }
+                Healing { actions: vec![FaultAction::LoseResponses { is_on: false }], effects }
             };
             Injection::new(Vec::new(), vec![FaultAction::LoseResponses { is_on: true }], Vec::new(), Box::pin(heal))
         })

@@ -144,7 +144,7 @@ pub fn terms(origin: &str, text: &str) -> Result<Terms, ScenarioError> {
     Ok(Terms {
         amounts: Amounts {
             total: load.total,
-            duration: (!load.is_open_ended()).then_some(load.duration.0),
+            duration: if load.is_open_ended() { None } else { Some(load.duration.0) },
             ends_sold_out: load.ends_sold_out,
             warm_up: load.warm_up.0,
             time_scale: recorded.stretch(),

@@ -1,4 +1,4 @@
-//! From text to the types, and from a mistake to an error with its place.
+//! Parses a scenario's text, and reports each mistake with its position in that text.
 
 use std::ops::Range;
 
@@ -13,25 +13,29 @@ const SCHEDULE_FAULT: &str = "give it a time such as at = \"3s\", or a share of 
 const QUOTE_TEXT: &str = "put text, times and percentages in quotation marks, such as \"10s\"";
 
 impl Source {
-    /// The scenario in the text, when its types are right.
+    /// Parses the text into a scenario. This checks the syntax and the types, but not the values.
     pub(super) fn scenario(&self) -> Result<Scenario, ScenarioError> {
         let document = DeTable::parse(&self.text).map_err(|error| {
+            let message = format!("invalid TOML: {}", error.message());
             let span = error.span().unwrap_or_default();
-            let (span, help) = typed(&self.text, &span).map_or((span, None), |(place, help)| (place, Some(help.to_owned())));
-            let help = help.or_else(|| error.message().contains("must be quoted").then(|| QUOTE_TEXT.to_owned()));
-            self.point(format!("invalid TOML: {}", error.message()), help, &span)
+            if let Some((character, help)) = find_mistyped_character(&self.text, &span) {
+                return self.point(message, Some(help.to_owned()), &character);
+            }
+            let help = if error.message().contains("must be quoted") { Some(QUOTE_TEXT.to_owned()) } else { None };
+            self.point(message, help, &span)
         })?;
         let scenario = deserialize(document.get_ref())
             .map_err(|mistake| self.point(mistake.message(), mistake.help(), &mistake.span_in(&self.text)))?;
         // The types cannot say that one of two keys is required.
-        let mut faults = document.get_ref().get("fault").and_then(|faults| faults.get_ref().as_array()).into_iter().flatten();
+        let fault_tables = document.get_ref().get("fault").and_then(|faults| faults.get_ref().as_array());
+        let mut faults = fault_tables.into_iter().flatten();
         match faults.find(|fault| ["at", "when"].iter().all(|key| fault.get_ref().get(*key).is_none())) {
             Some(fault) => Err(self.point("this fault is missing the key `at`".to_owned(), Some(SCHEDULE_FAULT.to_owned()), &fault.span())),
             None => Ok(scenario),
         }
     }
 
-    /// Adds its place to a problem with the values of a scenario.
+    /// Turns a problem with a scenario's values into an error that points to the value in the text.
     pub(super) fn locate(&self, problem: Problem) -> ScenarioError {
         let span = span_of(&self.text, problem.path.split('.'), None);
         self.point(describe_problem(&problem), problem.help, &span)
@@ -42,15 +46,18 @@ impl Source {
     }
 }
 
-/// The place of the value that a path leads to, or of its key `key`. What is not written has its default: then it is the place of the nearest
-/// thing around it, or the beginning of the document. Entries of lists are numbered from 0.
+/// The position of the value at `path`, or of that value's key `key`. If the text leaves the value out, this is the position of the nearest
+/// enclosing value, or the beginning of the document. List entries are numbered from 0.
 pub(super) fn span_of<'path>(text: &str, path: impl Iterator<Item = &'path str>, key: Option<&str>) -> Range<usize> {
     let (document, _) = DeTable::parse_recoverable(text);
     let document = Spanned::new(0..0, DeValue::Table(document.into_inner()));
     let mut here = &document;
     for step in path {
-        let next = here.get_ref().get(step).or_else(|| here.get_ref().get(step.parse::<usize>().ok()?));
-        let next = next.or_else(|| here.get_ref().get("clients").filter(|_| step == "buyers"));
+        let mut next = here.get_ref().get(step).or_else(|| here.get_ref().get(step.parse::<usize>().ok()?));
+        // `clients` is an alias of `buyers`.
+        if next.is_none() && step == "buyers" {
+            next = here.get_ref().get("clients");
+        }
         let Some(next) = next else { return here.span() };
         here = next;
     }
@@ -58,8 +65,9 @@ pub(super) fn span_of<'path>(text: &str, path: impl Iterator<Item = &'path str>,
     entry.map_or(here.span(), |(key, _)| key.span())
 }
 
-/// What editors and keyboards make of plain characters in the line where a document stops being TOML: its place, and what to do about it.
-fn typed(text: &str, span: &Range<usize>) -> Option<(Range<usize>, &'static str)> {
+/// Searches the line with a syntax error for a curly quotation mark, a comma in a number or an unusual space, which editors and keyboards
+/// often produce. Returns the character's position, and advice on how to correct it.
+fn find_mistyped_character(text: &str, span: &Range<usize>) -> Option<(Range<usize>, &'static str)> {
     let from = text.get(..span.start)?.rfind('\n').map_or(0, |newline| newline + 1);
     let line = text.get(from..)?.lines().next()?;
     line.char_indices().find_map(|(at, letter)| {

@@ -96,20 +96,20 @@ fn unknown_name(name: &str) -> ScenarioError {
     ScenarioError::new(format!("there is no scenario `{name}`")).help(Some(help))
 }
 
-/// What may have been meant by the path of a file that does not exist.
+/// Suggests a built-in scenario or a similar file for a path that does not exist.
 fn missing_file_help(path: &str) -> Option<String> {
     let name = Path::new(path).file_stem()?.to_str().filter(|stem| Source::is_built_in(stem));
     name.map(str::to_owned).or_else(|| similar_scenario_file(path)).map(|near| format!("did you mean `{near}`?"))
 }
 
-/// Whether this is the directory of a run, by the scenario it keeps.
+/// Whether `path` is a run directory, judging by whether it contains a run's scenario file.
 fn is_run(path: &str) -> bool {
     Path::new(path).join(RUN_SCENARIO).is_file()
 }
 
 fn read(path: &str) -> Result<String, ScenarioError> {
     let failed = |reason: String| ScenarioError::new(format!("cannot read the scenario {path}: {reason}"));
-    // A pipe is fine (`/dev/stdin`); a directory would only fail later and with less to say.
+    // A pipe such as `/dev/stdin` is fine. A directory would fail later anyway, with a less helpful error.
     if Path::new(path).is_dir() {
         let help = is_run(path).then(|| {
             let path = path.trim_end_matches('/');
@@ -119,13 +119,17 @@ fn read(path: &str) -> Result<String, ScenarioError> {
     }
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
-    read.map_err(|error| failed(io_reason(&error)).help(missing_file_help(path).filter(|_| !Path::new(path).exists())))?;
+    if let Err(error) = read {
+        let help = if Path::new(path).exists() { None } else { missing_file_help(path) };
+        return Err(failed(io_reason(&error)).help(help));
+    }
     if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(failed("it is larger than 1 MiB, the limit for a scenario".to_owned()));
     }
-    let text = String::from_utf8(text::decode(&bytes).map_err(|error| failed(error.to_string()))?).map_err(|error| {
+    let decoded = text::decode(&bytes).map_err(|error| failed(error.to_string()))?;
+    let text = String::from_utf8(decoded).map_err(|error| {
         let valid = error.utf8_error().valid_up_to();
-        // As the old code pages of Windows have it, so that the place can be recognised.
+        // Show each byte as a Latin-1 character, much like the old Windows code pages, so that the user can recognise the line.
         let text: String = error.as_bytes().iter().map(|byte| char::from(*byte)).collect();
         let at = error.as_bytes()[..valid].iter().map(|byte| char::from(*byte).len_utf8()).sum::<usize>();
         ScenarioError::new("this byte is not UTF-8 text").help(Some("save the file as UTF-8".to_owned())).at(path, &text, &(at..at + 1))
