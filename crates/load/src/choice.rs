@@ -9,7 +9,7 @@ use ticketcd_history::annotation::Purpose;
 
 /// Samples an index into a list of this length, uniformly. Returns `None` if the list is empty.
 pub fn random_index(length: usize, rng: &mut ChaCha8Rng) -> Option<usize> {
-    (length > 0).then(|| rng.random_range(0..length))
+    if length == 0 { None } else { Some(rng.random_range(0..length)) }
 }
 
 /// The kinds of operation in a workload, each with its relative weight. The list must not be empty.

@@ -119,8 +119,9 @@ impl Load {
         let from = self.sink.now();
         let Counts { offered, shed, started, responded, held_back, .. } =
             self.run(self.interval(&arrivals, settling_stream + 1, length), cancel).await;
-        // The cluster has not shown that it keeps up with a rate of which a part was held back.
-        let (offered, shed) = (offered + held_back.total(), shed + held_back.total());
+        // Operations that were held back count as shed, because the cluster has not shown that it can keep up with them.
+        let offered = offered + held_back.total();
+        let shed = shed + held_back.total();
         if cancel.is_cancelled() {
             return false;
         }

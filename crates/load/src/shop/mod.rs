@@ -120,7 +120,9 @@ impl ActiveWorkload for ShopWorkload {
     }
 
     fn open<'a>(&'a self, opening: Opening<'a>) -> Pending<'a, Result<(), SeedError>> {
-        self.crowds.iter().for_each(|crowds| crowds.divide(opening.position, opening.processes));
+        if let Some(crowds) = &self.crowds {
+            crowds.divide(opening.position, opening.processes);
+        }
         Box::pin(std::future::ready(Ok(())))
     }
 
@@ -164,7 +166,8 @@ impl Buyer {
     /// Samples an operation from the mix, runs it and records it. Returns whether it got a response.
     async fn run_random_operation(&mut self, due: Nanos) -> bool {
         let shared = Arc::clone(&self.shared);
-        let (keys, orders) = (&shared.shop.keys, &shared.order_generator);
+        let keys = &shared.shop.keys;
+        let orders = &shared.order_generator;
         let purpose = shared.mix.sample(&mut self.rng);
         let is_query = matches!(purpose, Purpose::Search | Purpose::Orders | Purpose::Revenue);
         self.client.set_read_mode(if is_query { shared.query_reads } else { shared.purchase_reads });
@@ -210,9 +213,8 @@ impl Buyer {
 
     /// The next order of the current crowd, or else an ordinary order. `None` if there is nothing to buy.
     fn next_order(&mut self, shared: &ShopWorkload, due: Nanos) -> Option<Order> {
-        if let Some(CrowdOrder { user, event, items }) =
-            shared.crowds.as_ref().and_then(|crowds| crowds.next_order(shared.catalogue(), due))
-        {
+        let crowd_order = shared.crowds.as_ref().and_then(|crowds| crowds.next_order(shared.catalogue(), due));
+        if let Some(CrowdOrder { user, event, items }) = crowd_order {
             return Some(Order { key: self.next_order_key(), user, event, items, due });
         }
         let (event, items) = shared.order_generator.generate_order(&mut self.rng)?;

@@ -77,7 +77,10 @@ impl OrderGenerator {
         }
         let with_quantity = |ticket_type: &String| (ticket_type.clone(), i64::from(rng.random_range(1..=self.quantity_max)));
         let items: Vec<_> = ticket_types.into_iter().take(count).map(with_quantity).collect();
-        (!items.is_empty()).then_some((event.id.as_str(), items))
+        if items.is_empty() {
+            return None;
+        }
+        Some((event.id.as_str(), items))
     }
 
     /// Samples one of the catalogue's event types. Returns `None` if there are no events.

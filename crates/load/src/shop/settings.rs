@@ -76,7 +76,8 @@ impl ShopSettings<'_> {
     /// The space that the keys of seats add to a sale of this many tickets.
     fn with_seats(&self, space: Space, tickets: f64) -> Space {
         let per_order = self.seats_per_order();
-        let (per_operation, at_most) = (self.order_share() * per_order as f64, if per_order > 0 { tickets } else { 0.0 });
+        let per_operation = self.order_share() * per_order as f64;
+        let at_most = if per_order > 0 { tickets } else { 0.0 };
         let add = |amount: Amount, each: f64| Amount {
             per_operation: amount.per_operation + per_operation * each,
             added_max: amount.added_max + at_most * each,
@@ -141,7 +142,7 @@ impl WorkloadSettings for ShopSettings<'_> {
 
     /// The settings of the buyers' watches, if the mix includes any.
     fn watches(&self) -> Option<Watchers> {
-        (self.mix.watcher > 0).then(|| self.watchers.clone())
+        if self.mix.watcher > 0 { Some(self.watchers.clone()) } else { None }
     }
 
     /// The `quoted` strategy reads the price at an old revision, inside the transaction that makes the purchase.
@@ -187,7 +188,8 @@ impl WorkloadSettings for ShopSettings<'_> {
         let (events, all_types, tickets) = size_of_sale(plan);
         let scarce = dataset.scarce();
         let keys = users + 2.0 * events + all_types + f64::from(scarce.events) * (2.0 + f64::from(scarce.ticket_types));
-        let (orders, purchase_bytes) = (self.order_share(), PURCHASE_BYTES as f64);
+        let orders = self.order_share();
+        let purchase_bytes = PURCHASE_BYTES as f64;
         let space = Space {
             bytes: Amount::growing(keys * ENTRY_BYTES, orders * purchase_bytes).adding_at_most(tickets * purchase_bytes),
             operation_bytes_max: PURCHASE_BYTES,
@@ -232,7 +234,8 @@ impl WorkloadSettings for ShopSettings<'_> {
 /// The numbers of events, ticket types and tickets, without generating the dataset.
 fn size_of_sale(plan: &WorkloadPlan<'_>) -> (f64, f64, f64) {
     let dataset = plan.dataset;
-    let [events, types] = [dataset.events, dataset.ticket_types.into()].map(f64::from);
+    let events = f64::from(dataset.events);
+    let types = f64::from(dataset.ticket_types);
     match dataset.listing() {
         Some(listing) => (listing.events.len() as f64, listing.ticket_types().count() as f64, listing.ticket_count() as f64),
         None => (events, events * types, events * types * f64::midpoint(dataset.stock.min.into(), dataset.stock.max.into())),

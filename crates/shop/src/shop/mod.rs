@@ -24,11 +24,11 @@ use tokio_util::sync::CancellationToken;
 /// After the prefix, this begins the name of each key that shows that a purchase script wrote another key.
 pub(crate) const SCRIPT_STAMPS: &str = "meta:written-by-script:";
 
-/// A shop: where its keys are, and how tickets are bought in it.
+/// A shop: its key space and its purchase strategy.
 #[derive(Clone, Debug)]
 pub struct Shop {
     pub keys: Keyspace,
-    /// Begins every order id of this run: letters and digits.
+    /// The prefix of every order id in this run. It consists of letters and digits.
     pub run_tag: Box<str>,
     /// The date that purchases are entered under, `DD-MM-YYYY HH:MM`.
     pub date: Box<str>,
@@ -56,7 +56,7 @@ impl Shop {
     /// Moves the stock of `events` to where the strategy sells it from: see [`ActiveStrategy::prepare`].
     ///
     /// # Errors
-    /// What failed. The load cannot start then.
+    /// When the stock cannot be moved. The load cannot start then.
     pub async fn prepare(&self, caller: &mut RecordingClient, events: &[String]) -> Result<(), StrategyError> {
         self.strategy.prepare(self, caller, events).await
     }
@@ -74,7 +74,7 @@ impl Shop {
     /// Restores the stock of `events` to the tickets after the load: see [`ActiveStrategy::restore`].
     ///
     /// # Errors
-    /// What failed. Sold tickets stay sold.
+    /// When the stock cannot be restored. Sold tickets stay sold.
     pub async fn restore(&self, caller: &mut RecordingClient, events: &[String]) -> Result<(), StrategyError> {
         self.strategy.restore(self, caller, events).await
     }
@@ -88,13 +88,13 @@ impl Shop {
 /// An order: tickets of one event for one user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Order {
-    /// Which order of the run it is.
+    /// Identifies the order within the run.
     pub key: OrderKey,
     pub user: String,
     pub event: String,
     /// Ticket type and quantity, each type once.
     pub items: Vec<(String, i64)>,
-    /// When it was meant to start.
+    /// When the order was scheduled to start.
     pub due: Nanos,
 }
 
@@ -111,12 +111,12 @@ impl Order {
         }
     }
 
-    /// How many tickets it asks for.
+    /// The total number of tickets in the order.
     pub fn tickets(&self) -> u64 {
         self.items.iter().map(|(_, quantity)| quantity.unsigned_abs()).sum()
     }
 
-    /// What is wrong with the order itself, independently of the stock.
+    /// Why the order is invalid whatever the stock is, or `None` if it is valid.
     pub fn fault(&self) -> Option<&'static str> {
         if self.items.is_empty() {
             Some("it asks for nothing")

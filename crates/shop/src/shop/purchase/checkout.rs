@@ -1,4 +1,4 @@
-//! An order at the checkout: what its buyer remembers of the stock, the requests that most strategies send, and when they try again.
+//! The parts of a purchase that most strategies share: the buyer's cached stock, the requests, and the retry policy.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -24,9 +24,9 @@ use crate::shop::{Order, Shop};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PurchaseResult {
     pub outcome: OrderOutcome,
-    /// What was paid: zero unless sold.
+    /// The amount paid, which is zero unless the order was sold.
     pub paid: Cents,
-    /// Writing transactions sent for it.
+    /// How many write transactions were sent for the order.
     pub attempts: u32,
     /// The seats that were sold, each with its ticket type.
     pub seats: Vec<(Blob, u32)>,
@@ -61,30 +61,30 @@ pub struct Checkout<'a> {
     pub order: &'a Order,
     /// The only seat that the order may get. Without one, the strategy chooses the seats.
     pub(in crate::shop) chosen_seat: Option<u32>,
-    /// Writing transactions sent for the order.
+    /// How many write transactions have been sent for the order.
     pub attempts: u32,
     /// The seats for the receipt, once they are sold.
     pub seats: Vec<(Blob, u32)>,
-    /// The keys of the seats that its next transactions claim.
+    /// The keys of the seats that the order's next transactions claim.
     pub(super) claimed: Vec<Blob>,
-    /// Whether the stock is read with the parts that it may be split into.
+    /// Whether a read of the stock includes its shards.
     pub reads_parts: bool,
-    /// Whether the remembered stock was read for this order, as it was at that moment.
+    /// Whether the cached stock comes from an up-to-date read during this order.
     is_current: bool,
-    /// Whether the next read must show the stock as it is then.
+    /// Whether the next read must be linearizable.
     reads_latest: bool,
-    /// How long its last transaction took.
+    /// How long the order's last transaction took.
     pub(super) last_round_trip: Duration,
-    /// The round trips of its last two transactions; zero for one that was no conflict.
+    /// The round-trip times of the order's last two transactions. A transaction that did not conflict counts as zero.
     conflicts_took: [Duration; 2],
 }
 
 /// The response to a conditional transaction.
 #[derive(Debug, PartialEq, Eq)]
 pub enum TxnOutcome {
-    /// It was applied, by this revision.
+    /// The transaction was applied at this revision.
     Applied(Revision),
-    /// A compare failed and nothing was written: the responses of the failure branch.
+    /// A compare failed, so nothing was written. This holds the responses of the failure branch.
     Conflict(Vec<TxnResponse>),
 }
 
@@ -111,7 +111,8 @@ impl<'a> Checkout<'a> {
 
     /// Reads the stock: one round trip.
     pub async fn read(&mut self) -> Result<Stock, OrderOutcome> {
-        let (keys, Order { event, user, .. }) = (&self.shop.keys, self.order);
+        let keys = &self.shop.keys;
+        let Order { event, user, .. } = self.order;
         let reads = if self.reads_parts { reads_with_parts(keys, event, user) } else { reads(keys, event, &[user]) };
         let responses = fetch(self.caller, Purpose::Purchase, reads, self.reads_latest).await?;
         self.is_current = self.reads_latest;
@@ -125,21 +126,26 @@ impl<'a> Checkout<'a> {
         Ok(())
     }
 
-    /// The sale of an order, written at `revision`. Remembers the stock `after` it.
+    /// Returns the receipt for an order that was written at `revision`, and caches `after`, the stock after the sale.
     pub fn sold(&mut self, revision: Revision, after: Stock, paid: Cents) -> Receipt {
         self.cache.put(&self.order.event, after.sold_at(revision));
         Receipt { revision, paid }
     }
 
-    /// Works out the next attempt from the stock as the buyer remembers it, or else as it is read, and pauses after a conflict. A compare
-    /// detects a stale stock, but a refusal has no compare: unless the stock is current, the order is decided again on another read.
+    /// Computes the next attempt from the cached stock, or from a new read if nothing is cached, and backs off after a conflict.
+    ///
+    /// A write's compares detect a stale stock, but nothing protects a refusal. So if `work_out` refuses the order and the stock may be
+    /// stale, the stock is read again and the order is decided again.
     ///
     /// # Errors
-    /// The refusal, once it is final; a conflict when no attempt is left.
+    /// The refusal, if it is based on the current stock, or a conflict if no attempt is left.
     pub async fn next_attempt<T>(&mut self, retries: RetryPolicy, mut work_out: impl FnMut(&mut Stock) -> Decision<T>) -> Decision<T> {
         let has_paused = self.may_try(retries.attempts_max) && self.wait_out_overload(retries).await;
         while self.may_try(retries.attempts_max) {
-            let mut stock = if let Some(stock) = self.cache.take(&self.order.event) { stock } else { self.read().await? };
+            let mut stock = match self.cache.take(&self.order.event) {
+                Some(stock) => stock,
+                None => self.read().await?,
+            };
             match work_out(&mut stock) {
                 Ok(write) => {
                     if !has_paused {
@@ -167,7 +173,7 @@ impl<'a> Checkout<'a> {
         self.next_attempt(retries, work_out).await
     }
 
-    /// Pauses if the last conflicts show an overload, and returns whether it did. The stock is forgotten then: it will have changed.
+    /// Pauses if the last conflicts show an overload, and returns whether it did. The cached stock is dropped, since it will be stale.
     async fn wait_out_overload(&mut self, retries: RetryPolicy) -> bool {
         let Some(limit) = retries.overload_pause(self.conflicts_took) else { return false };
         self.cache.take(&self.order.event);
@@ -179,7 +185,7 @@ impl<'a> Checkout<'a> {
     /// Sends a transaction that buys something for the order.
     ///
     /// # Errors
-    /// How the order ends: refused by etcd, or unknown without a response that fits the request.
+    /// The order's outcome: rejected if etcd refused the transaction, or unknown if no valid response arrived.
     pub async fn send(&mut self, txn: Txn) -> Result<TxnOutcome, OrderOutcome> {
         if self.caller.sink().restore_count() != self.cache.restore_count {
             let reason = "the cluster was restored after the stock was read".to_owned();
@@ -202,7 +208,9 @@ impl<'a> Checkout<'a> {
         let began = Instant::now();
         let outcome = self.caller.call(Purpose::Purchase, &[self.order.key], Request::Txn(txn)).await;
         self.last_round_trip = began.elapsed();
-        admitted.into_iter().for_each(|admitted| admitted.end(&outcome));
+        if let Some(admitted) = admitted {
+            admitted.end(&outcome);
+        }
         outcome
     }
 }
@@ -212,7 +220,7 @@ pub(super) fn contested_key(txn: &Txn) -> Option<Blob> {
     txn.compares.first().map(|compare| compare.key.clone())
 }
 
-/// Sends a transaction for an order, past the sale gate.
+/// Sends a transaction for an order without waiting for the sale gate.
 ///
 /// # Errors
 /// As for [`Checkout::send`].
@@ -229,10 +237,10 @@ fn txn_outcome(outcome: CallOutcome) -> Result<TxnOutcome, OrderOutcome> {
     }
 }
 
-/// Events in the cache; the least recently used is evicted. Older stock has mostly changed, and a failed transaction costs etcd more than
-/// the read that it was to save.
+/// How many events a buyer caches. The least recently used one is evicted. Older stock has usually changed, and a failed transaction costs
+/// etcd more than the read that the cache would save.
 const EVENTS_MAX: usize = 4;
-/// The same for stock that is split into parts: few others write the part of a buyer.
+/// How many events a buyer caches if their stock is sharded. Such stock stays valid for longer, because few buyers write the same shard.
 const SPLIT_EVENTS_MAX: usize = 64;
 
 /// Limits the back-off. A few buyers cannot overload etcd, and buyers who all stayed away would miss the end of an outage. With this limit,
@@ -277,31 +285,34 @@ impl BuyerState {
         }
     }
 
-    /// The same for one of this many buyers, whose purchases go through `gate`.
+    /// Makes this buyer one of `buyers` in a sale, and sends its purchases through `gate`.
     pub fn in_sale(self, buyers: u32, gate: Option<Arc<SaleGate>>) -> Self {
         Self { buyers, gate, ..self }
     }
 
     /// How long to pause before the next request, because the last ones timed out or etcd had too many. Zero if they did not.
     pub fn overload_pause(&mut self, caller: &RecordingClient) -> Duration {
-        let limit = caller.overload().pause_max(caller.timeout()).min(caller.sink().stretched(PAUSE_PER_BUYER * self.buyers));
+        let overload_limit = caller.overload().pause_max(caller.timeout());
+        let crowd_limit = caller.sink().stretched(PAUSE_PER_BUYER * self.buyers);
+        let limit = overload_limit.min(crowd_limit);
         if limit.is_zero() { limit } else { limit.mul_f64(self.random.random()) }
     }
 
-    /// The same for a sale in which buyers are known to cancel orders, or not to.
+    /// Tells the buyer whether any order in the sale can be cancelled.
     pub fn with_cancellations(self, has_cancellations: bool) -> Self {
         Self { seats_may_return: has_cancellations, ..self }
     }
 
     /// Forgets all stock after a restore. The cluster may use the lost revisions again, so a compare of one could succeed by coincidence.
     fn forget_if_restored(&mut self, restore_count: u32) {
-        if std::mem::replace(&mut self.restore_count, restore_count) != restore_count {
+        if self.restore_count != restore_count {
+            self.restore_count = restore_count;
             self.stocks.clear();
         }
     }
 
-    /// The same with a separate random stream for what the buyer does about a reservation, so that the plan of a seed does not
-    /// depend on the number of conflicts.
+    /// Gives the buyer a separate random stream for its decisions about reservations, so that those decisions depend only on the seed and
+    /// not on the number of conflicts.
     pub fn with_intentions(self, intentions: ChaCha8Rng) -> Self {
         Self { intentions, ..self }
     }
@@ -320,8 +331,8 @@ impl BuyerState {
         self.stocks.push_front((event.to_owned(), stock));
     }
 
-    /// Forgets the stock of an event after a cancellation, which writes the tickets and the event. Of tickets that are split into parts it
-    /// writes one part: what is known of the others is still worth a try.
+    /// Forgets an event's stock after a cancellation, which changes the tickets and the event. Sharded stock stays cached, because the
+    /// cancellation changes only one shard and the others may still be current.
     pub fn forget_cancelled(&mut self, event: &str) {
         self.stocks.retain(|(name, stock)| name != event || !stock.parts.is_empty());
     }
@@ -336,7 +347,7 @@ impl BuyerState {
 
 /// The longest pause, as a multiple of the first.
 const BACK_OFF_FACTOR_MAX: u32 = 100;
-/// The longest pause under overload, in round trips, and at most.
+/// Under overload, a pause lasts up to this many round trips, but never longer than `OVERLOAD_PAUSE_MAX`.
 const OVERLOAD_ROUND_TRIPS: u32 = 4;
 const OVERLOAD_PAUSE_MAX: Duration = Duration::from_secs(10);
 
@@ -368,12 +379,17 @@ impl RetryPolicy {
         (self.back_off * doubled).mul_f64(jitter)
     }
 
-    /// The longest pause after two conflicts with these round trips, if both took longer than any ordinary pause does. Such pauses then
-    /// separate no buyers, and the retries keep the cluster overloaded. One slow round trip may be an election.
+    /// The limit for the pause after two conflicts with these round-trip times, or `None` if the cluster is not overloaded.
+    ///
+    /// It is overloaded if both round trips took longer than the longest ordinary back-off. That back-off is then too short to spread the
+    /// buyers out, and their retries sustain the overload. A single slow round trip is not enough, because an election can cause it.
     fn overload_pause(&self, [first, second]: [Duration; 2]) -> Option<Duration> {
         let round_trip = first.min(second);
         let is_overloaded = !self.back_off.is_zero() && round_trip > self.back_off * BACK_OFF_FACTOR_MAX;
-        is_overloaded.then(|| (round_trip * OVERLOAD_ROUND_TRIPS).min(OVERLOAD_PAUSE_MAX))
+        if !is_overloaded {
+            return None;
+        }
+        Some((round_trip * OVERLOAD_ROUND_TRIPS).min(OVERLOAD_PAUSE_MAX))
     }
 }
 

@@ -92,16 +92,21 @@ impl ActiveStrategy for OptimisticSettings {
             // Set once a response was lost and the order is retried blindly: from then on it may have been written.
             let mut is_blind = false;
             let retries = RetryPolicy::new(self.attempts, self.back_off);
-            let (shop, order) = (checkout.shop, checkout.order);
+            let shop = checkout.shop;
+            let order = checkout.order;
             let buying = async {
                 loop {
                     let write = checkout.next_attempt(retries, |stock| decide(shop, stock, order, None)).await?;
-                    if let Some(Span(pause)) = self.pause.filter(|pause| !pause.0.is_zero()) {
+                    if let Some(Span(pause)) = self.pause
+                        && !pause.is_zero()
+                    {
                         tokio::time::sleep(pause).await;
                     }
-                    let copy = (self.retry == Retry::SameCompare).then(|| write.txn.clone());
+                    let copy = if self.retry == Retry::SameCompare { Some(write.txn.clone()) } else { None };
                     let mut responded = checkout.send(write.txn).await;
-                    if let Some(copy) = copy.filter(|_| responded == Err(OrderOutcome::Unknown)) {
+                    if let Some(copy) = copy
+                        && responded == Err(OrderOutcome::Unknown)
+                    {
                         responded = settle(checkout, &copy).await.ok_or(OrderOutcome::Unknown);
                     }
                     match responded {
@@ -117,15 +122,18 @@ impl ActiveStrategy for OptimisticSettings {
     }
 }
 
-/// Finds out what became of a purchase whose response was lost (`retry = "same-guard"`); `None` when it stays unknown.
+/// Finds out what happened to a purchase whose response was lost (`retry = "same-guard"`). Returns `None` if the outcome stays unknown.
 ///
-/// If the compares of a copy fail and the order is not among the purchases, no copy was applied. None can be any more, for a revision
-/// that has moved on never comes back, so it is an ordinary conflict.
+/// If the resent transaction's compares fail and the order is not among the user's purchases, then no copy was applied. No copy can be
+/// applied later either, because a key never returns to an earlier revision. The outcome is therefore an ordinary conflict.
 async fn settle(checkout: &mut Checkout<'_>, txn: &Txn) -> Option<TxnOutcome> {
     let responses = match resend(checkout, txn).await? {
         TxnOutcome::Conflict(responses) => responses,
         applied => return Some(applied),
     };
     let purchases = Stock::parse(&checkout.shop.keys, &responses).ok()?.purchases;
-    Some(find_entry(checkout, &purchases).await.ok()?.map_or(TxnOutcome::Conflict(responses), |entry| TxnOutcome::Applied(entry.revision)))
+    match find_entry(checkout, &purchases).await.ok()? {
+        Some(entry) => Some(TxnOutcome::Applied(entry.revision)),
+        None => Some(TxnOutcome::Conflict(responses)),
+    }
 }

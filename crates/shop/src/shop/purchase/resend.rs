@@ -3,8 +3,8 @@
 //! **Idea.** Send the *identical* transaction again. It compares the revision of the user's purchases and writes them, so of all the
 //! copies at most one can ever be applied.
 //!
-//! **What the response means.** If it succeeded, this copy was the one. If its compares failed and the order's id is among the purchases
-//! that the failure branch read, an earlier copy was. A refusal says nothing about the copies before it.
+//! **What the response means.** If the transaction succeeds, this copy was applied. If its compares fail and the order's id is among the
+//! purchases that the failure branch read, an earlier copy was applied. A refusal says nothing about the earlier copies.
 
 use std::time::Duration;
 
@@ -19,12 +19,12 @@ use super::checkout::{Checkout, TxnOutcome};
 use super::stock::{Seen, raw};
 use crate::shop::get;
 
-/// Copies that are sent after the first.
+/// How often a transaction is resent at most.
 const COPIES_MAX: u32 = 4;
-/// The least time between a transaction and its first copy; before each later copy it is as much longer. A member that is down fails
-/// requests at once, whereas a buyer whose request has timed out has waited long enough.
+/// The minimum time between a transaction and its first copy. Each later copy waits this much longer than the previous one. The round trip
+/// counts towards the pause: a member that is down fails requests at once, but a buyer whose request timed out has waited long enough.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Later writes of the purchases that are looked behind for the one that wrote the order.
+/// How many versions of the user's purchases are searched at most for the write that added the order.
 const LOOKS_MAX: usize = 64;
 
 /// Sends copies of a transaction until etcd responds to one, and backs off if etcd is overloaded. `None` if it doesn't respond.
@@ -37,7 +37,11 @@ pub(super) async fn resend(checkout: &mut Checkout<'_>, txn: &Txn) -> Option<Txn
             sleep(pause).await;
         }
         // The end of the load waits for this order, so a buyer who would have to back off then has only one more try.
-        let is_last = !back_off.is_zero() && checkout.cache.load_over.run_until_cancelled(stay_away(checkout, back_off)).await.is_none();
+        let mut is_last = false;
+        if !back_off.is_zero() {
+            let finished = checkout.cache.load_over.run_until_cancelled(stay_away(checkout, back_off)).await;
+            is_last = finished.is_none();
+        }
         if checkout.caller.sink().interrupted().is_cancelled() {
             break;
         }
@@ -54,9 +58,12 @@ pub(super) async fn resend(checkout: &mut Checkout<'_>, txn: &Txn) -> Option<Txn
 /// Backs off, unless the gate gathers the buyers for a fault. Only a buyer whose request has timed out comes back early, so it still sends
 /// no more than one copy per timeout.
 async fn stay_away(checkout: &Checkout<'_>, back_off: Duration) {
-    match checkout.cache.gate.as_ref().filter(|_| checkout.last_round_trip >= checkout.caller.timeout()) {
-        Some(gate) => drop(timeout(back_off, gate.gathering()).await),
-        None => sleep(back_off).await,
+    if let Some(gate) = &checkout.cache.gate
+        && checkout.last_round_trip >= checkout.caller.timeout()
+    {
+        let _ = timeout(back_off, gate.gathering()).await;
+    } else {
+        sleep(back_off).await;
     }
 }
 
@@ -73,12 +80,15 @@ pub(super) struct Entry {
 /// # Errors
 /// `Unknown`, if the purchases or their earlier revisions cannot be read.
 pub(super) async fn find_entry(checkout: &mut Checkout<'_>, purchases: &Seen<Blob>) -> Result<Option<Entry>, OrderOutcome> {
-    let (shop, order) = (checkout.shop, checkout.order);
+    let shop = checkout.shop;
+    let order = checkout.order;
     let id = shop.order_id(order.key);
-    let (mut seen, mut found, mut lost_reads) = (purchases.clone(), None, 0);
+    let mut seen = purchases.clone();
+    let mut found = None;
+    let mut lost_reads = 0;
     for _ in 0..LOOKS_MAX {
-        let mut entries = if seen.value.is_empty() { Ok(Vec::new()) } else { parse_purchases(seen.value.as_bytes()) }
-            .map_err(|_| OrderOutcome::Unknown)?;
+        let parsed = if seen.value.is_empty() { Ok(Vec::new()) } else { parse_purchases(seen.value.as_bytes()) };
+        let mut entries = parsed.map_err(|_| OrderOutcome::Unknown)?;
         let Some(position) = entries.iter().position(|entry| entry.id.as_ref() == Some(&id)) else { return Ok(found) };
         let is_last = position + 1 == entries.len();
         found = Some(Entry { purchase: entries.swap_remove(position), revision: seen.mod_revision });

@@ -16,20 +16,20 @@ use crate::shop::{get, scan};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Seen<T> {
     pub value: T,
-    /// Revision of the key's last write: what a compare compares.
+    /// The revision of the key's last write, which a purchase's transaction compares.
     pub mod_revision: Revision,
 }
 
 /// The stock of an event as of one revision, and what one user has bought of it.
 #[derive(Clone, Debug, Default)]
 pub struct Stock {
-    /// The event; none when there is no such event.
+    /// The event's record, or `None` if the event does not exist.
     pub event: Option<Seen<EventRecord>>,
     /// Its tickets by type.
     pub tickets: BTreeMap<String, Seen<Ticket>>,
     /// The value of the user's purchase key for this event, byte for byte; empty with revision 0 when there is none.
     pub purchases: Seen<Blob>,
-    /// The user whose purchases these are; none when there are none.
+    /// The user that `purchases` belongs to, or `None` if there are no purchases.
     pub user: Option<String>,
     /// The parts that the stock of the tickets is split into, if they were read.
     pub parts: Vec<Part>,
@@ -70,19 +70,19 @@ pub fn reads(keys: &Keyspace, event: &str, users: &[&str]) -> Vec<TxnOp> {
     stock.into_iter().chain(purchases).map(TxnOp::Range).collect()
 }
 
-/// The same for one user, and the parts that the stock may be split into.
+/// The [`reads`] for one user, followed by a read of the event's shards.
 pub fn reads_with_parts(keys: &Keyspace, event: &str, user: &str) -> Vec<TxnOp> {
     let mut reads = reads(keys, event, &[user]);
     reads.push(TxnOp::Range(scan(keys.shards_of(event))));
     reads
 }
 
-/// Makes some reads at one revision, in one round trip: the `latest` one, or one that the caller's read mode allows. A compare
-/// detects a stale stock. A refusal has no compare and must not be based on it when the caller's
-/// [reads may be stale](RecordingClient::reads_may_be_stale).
+/// Performs several reads at one revision, in one round trip. With `latest`, they are linearizable. Otherwise they use the caller's read
+/// mode. A stale stock is safe for a write, whose compares detect it, but not for a refusal. So set `latest` before you refuse an order if
+/// the caller's [reads may be stale](RecordingClient::reads_may_be_stale).
 ///
 /// # Errors
-/// Why nothing could be read. Nothing was written, so even a read without a response is a plain refusal.
+/// When the reads fail. They write nothing, so the order can be rejected even if no response arrived.
 pub async fn fetch(caller: &mut RecordingClient, purpose: Purpose, reads: Vec<TxnOp>, latest: bool) -> Result<Vec<TxnResponse>, ReadError> {
     let request = Request::Txn(Txn { success: reads, ..Txn::default() });
     let outcome = if latest { caller.call(purpose, &[], request).await } else { caller.read(purpose, request).await };
@@ -93,7 +93,7 @@ pub async fn fetch(caller: &mut RecordingClient, purpose: Purpose, reads: Vec<Tx
 }
 
 impl Stock {
-    /// Takes the responses to [`reads`] for one user apart, with or without the parts.
+    /// Parses the responses to [`reads`] for one user, or those to [`reads_with_parts`].
     ///
     /// # Errors
     /// When a value is not what the shop keeps under its key.
@@ -106,7 +106,11 @@ impl Stock {
             Some(ShopKey::Purchase { user, .. }) => Some(user.to_owned()),
             _ => None,
         });
-        for kv in parts.first().map(found).transpose()?.unwrap_or_default() {
+        let shards = match parts.first() {
+            Some(response) => found(response)?,
+            None => &[],
+        };
+        for kv in shards {
             if let Some(ShopKey::Shard { kind, number, .. }) = keys.parse(kv.key.as_bytes()) {
                 let left = record::<Shard>(kv)?.value.current_quantity;
                 stock.parts.push(Part { kind: kind.to_owned(), number, left, mod_revision: kv.mod_revision });
@@ -120,7 +124,8 @@ impl Stock {
     /// # Errors
     /// As for [`parse`](Self::parse).
     pub fn of_event(keys: &Keyspace, event: &TxnResponse, tickets: &TxnResponse) -> Result<Self, ReadError> {
-        let mut stock = Self { event: found(event)?.first().map(record).transpose()?, ..Self::default() };
+        let event = found(event)?.first().map(record).transpose()?;
+        let mut stock = Self { event, ..Self::default() };
         for kv in found(tickets)? {
             if let Some(ShopKey::Ticket { kind, .. }) = keys.parse(kv.key.as_bytes()) {
                 stock.tickets.entry(kind.to_owned()).or_insert(record(kv)?);
@@ -129,7 +134,7 @@ impl Stock {
         Ok(stock)
     }
 
-    /// A revision at which all of it was true: that of the newest write in it.
+    /// The revision of the newest write in this stock. All its values were current at that revision.
     pub fn revision(&self) -> Revision {
         let tickets = self.tickets.values().map(|ticket| ticket.mod_revision);
         let event = self.event.as_ref().map(|event| event.mod_revision);
@@ -142,7 +147,7 @@ impl Stock {
     }
 }
 
-/// What a range of a transaction found.
+/// The keys and values that a range in a transaction returned.
 pub fn found(response: &TxnResponse) -> Result<&[KeyValue], ReadError> {
     match &response.body {
         ResponseOp::Range(range) => Ok(&range.kvs),
@@ -158,12 +163,12 @@ pub fn counted(response: &TxnResponse) -> Result<i64, ReadError> {
     }
 }
 
-/// A value as it was found, byte for byte; empty with revision 0 when there is none.
+/// The first value in `kvs`, unparsed. If there is none, the result is empty and has revision 0.
 pub fn raw(kvs: &[KeyValue]) -> Seen<Blob> {
     kvs.first().map_or_else(Seen::default, |kv| Seen { value: kv.value.clone(), mod_revision: kv.mod_revision })
 }
 
-/// A value as a record, with its revision.
+/// Parses a value as one of the shop's records, and pairs it with its revision.
 pub fn record<T: serde::de::DeserializeOwned>(kv: &KeyValue) -> Result<Seen<T>, ReadError> {
     let value = records::parse(kv.value.as_bytes()).map_err(|source| ReadError::Json { key: kv.key.to_text(), source })?;
     Ok(Seen { value, mod_revision: kv.mod_revision })

@@ -1,4 +1,4 @@
-//! What a purchase strategy is: its settings, as a scenario contains them, and the strategy in a run.
+//! The two traits of a purchase strategy: one for its settings in a scenario, and one for the running strategy.
 
 use std::fmt;
 use std::pin::Pin;
@@ -33,7 +33,7 @@ pub type MovingStock<'a> = Pending<'a, Result<(), StrategyError>>;
 
 /// The settings of a strategy, as a scenario contains them.
 pub trait StrategySettings: fmt::Debug + Send + Sync {
-    /// Whether the settings make sense.
+    /// Validates the settings.
     fn check(&self, scope: &StrategyScope<'_>) -> Checked;
 
     /// The leases that the strategy leaves to expire or keeps alive, where an operation is one order.
@@ -59,10 +59,10 @@ pub trait StrategySettings: fmt::Debug + Send + Sync {
         false
     }
 
-    /// The strategy in a run, ready to buy.
+    /// Starts the strategy for a run.
     fn start(&self, context: &StrategyContext<'_>) -> Arc<dyn ActiveStrategy>;
 
-    /// Random settings, which pass `check`. None for a strategy with a setting that has no default.
+    /// Generates random settings that pass `check`. Returns `None` if the strategy has a setting without a default.
     fn generate(_generator: &mut StrategyGenerator<'_>) -> Option<Self>
     where
         Self: Sized,
@@ -84,16 +84,16 @@ pub enum Retry {
     Blind,
 }
 
-/// What a strategy is started for.
+/// What a strategy needs to know about the run when it starts.
 #[derive(Clone, Copy, Debug)]
 pub struct StrategyContext<'a> {
     pub buyers: u32,
-    /// In a run, what supervises the processes of the strategy; none outside of one.
+    /// Supervises the strategy's child processes. `None` outside a run.
     pub supervision: Option<Supervision<'a>>,
 }
 
 impl StrategyContext<'_> {
-    /// Outside of a run.
+    /// The context for a strategy that is used outside a run.
     pub fn of(buyers: u32) -> Self {
         Self { buyers, supervision: None }
     }
@@ -113,7 +113,7 @@ pub trait ActiveStrategy: fmt::Debug + Send + Sync {
     /// load; its calls are recorded as `Purpose::Settle`.
     ///
     /// # Errors
-    /// What failed. The load cannot start then.
+    /// When the stock cannot be moved. The load cannot start then.
     fn prepare<'a>(&'a self, _: &'a Shop, _: &'a mut RecordingClient, _events: &'a [String]) -> MovingStock<'a> {
         // The stock stays where the dataset keeps it.
         Box::pin(std::future::ready(Ok(())))
@@ -137,7 +137,7 @@ pub trait ActiveStrategy: fmt::Debug + Send + Sync {
     /// `Purpose::Release` for reservations.
     ///
     /// # Errors
-    /// What failed. Sold tickets stay sold.
+    /// When the stock cannot be restored. Sold tickets stay sold.
     fn restore<'a>(&'a self, _: &'a Shop, _: &'a mut RecordingClient, _events: &'a [String]) -> MovingStock<'a> {
         Box::pin(std::future::ready(Ok(())))
     }
@@ -152,9 +152,9 @@ pub type StrategyError = Box<dyn std::error::Error + Send + Sync>;
 pub struct StrategyScope<'a> {
     /// The dotted path of the settings: `load.strategy.hold`.
     pub path: &'a str,
-    /// Ticket types in one order, at most.
+    /// The maximum number of ticket types in one order.
     pub types_max: u32,
-    /// Tickets of one type in one order, at most.
+    /// The maximum number of tickets of one type in one order.
     pub quantity_max: u32,
     /// Operations that etcd accepts in one transaction.
     pub txn_operations_max: u32,
@@ -166,21 +166,21 @@ impl StrategyScope<'_> {
         format!("{}.{key}", self.path)
     }
 
-    /// `attempts` and `back_off`: transactions for one order, and the pauses between them.
+    /// Validates `attempts`, the number of transactions for one order, and `back_off`, the pause between them.
     ///
     /// # Errors
-    /// When there are none or too many, or when a pause is too long.
+    /// When the number of attempts is zero or too high, or when the pause is too long.
     pub fn retries(&self, attempts: u32, back_off: Span) -> Checked {
         between(&self.at("attempts"), attempts, 1, limits::ATTEMPTS_MAX)?;
         self.pause("back_off", back_off)
     }
 
-    /// A pause, which may be zero.
+    /// Validates a pause, which may be zero.
     pub fn pause(&self, key: &str, pause: Span) -> Checked {
         span_or_none(&self.at(key), pause, limits::TIMEOUT_MAX)
     }
 
-    /// A time that something takes at most.
+    /// Validates a timeout.
     ///
     /// # Errors
     /// When it is zero or too long.
@@ -188,7 +188,7 @@ impl StrategyScope<'_> {
         span(&self.at(key), timeout, limits::TIMEOUT_MAX)
     }
 
-    /// `ttl`: the time to live of a lease. etcd counts whole seconds.
+    /// Validates `ttl`, the time to live of a lease. etcd counts it in whole seconds.
     ///
     /// # Errors
     /// When it is not a number of seconds that etcd accepts.

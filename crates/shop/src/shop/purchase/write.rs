@@ -1,4 +1,4 @@
-//! What an order changes in the stock, and the transaction that writes it. Pure, and exact.
+//! Computes how an order changes the stock, and builds the transaction that writes those changes. Nothing here sends a request.
 
 use ticketcd_history::annotation::{OrderOutcome, RejectionCause};
 use ticketcd_history::request::{Put, Txn, TxnOp};
@@ -10,7 +10,7 @@ use super::refusal::rejected;
 use super::stock::{Part, Seen, Stock, reads};
 use crate::shop::{Order, Shop, json, put, unchanged};
 
-/// A write, and the revision of the key's last one, which its value was computed from: 0 for a key that did not exist.
+/// A put, and the `mod_revision` of the value that it was computed from. The revision is 0 if the key did not exist.
 pub type Change = (Put, Revision);
 
 /// A computed purchase, before it is sent.
@@ -18,14 +18,14 @@ pub type Change = (Put, Revision);
 pub struct Write {
     pub txn: Txn,
     pub paid: Cents,
-    /// The stock after it, without the revisions of what changed.
+    /// The stock after the purchase. The changed keys have revision 0 until the write's revision is known.
     pub after: Stock,
 }
 
 /// Computes the purchase of an order from the stock, at the prices of `quote` if there is one. The stock moves into the result.
 ///
 /// # Errors
-/// The outcome of an order that is refused. It is true for this stock; whether it is true *now* is for the caller to know.
+/// The outcome of an order that this stock cannot fulfil. The caller must make sure that the stock is current before it relies on that.
 pub fn decide(shop: &Shop, stock: &mut Stock, order: &Order, quote: Option<&Stock>) -> Result<Write, OrderOutcome> {
     let (lines, paid) = stock.take(order, quote)?;
     let mut after = std::mem::take(stock);
@@ -64,7 +64,7 @@ impl Stock {
         Ok((lines, paid))
     }
 
-    /// The count of the event of an order. An order that is invalid, or whose event does not exist, is rejected.
+    /// How many tickets the order's event has left. Rejects the order if it is invalid, or if its event does not exist.
     pub fn left_of_event(&self, order: &Order) -> Result<i64, OrderOutcome> {
         match (order.fault(), &self.event) {
             (Some(fault), _) => Err(rejected(RejectionCause::InvalidOrder, fault)),
@@ -73,28 +73,34 @@ impl Stock {
         }
     }
 
-    /// What [`take`](Self::take) has changed: the tickets of the order, and the event.
+    /// The writes for the records that [`take`](Self::take) has changed: the order's tickets and the event.
     pub fn changes(&mut self, keys: &Keyspace, order: &Order) -> Vec<Change> {
         let mut changes = Vec::with_capacity(order.items.len() + 2);
         for (kind, _) in &order.items {
-            changes.extend(self.tickets.get_mut(kind).map(|ticket| change(keys.ticket(&order.event, kind), ticket)));
+            if let Some(ticket) = self.tickets.get_mut(kind) {
+                changes.push(change(keys.ticket(&order.event, kind), ticket));
+            }
         }
-        changes.extend(self.event.as_mut().map(|event| change(keys.event(&order.event), event)));
+        if let Some(event) = &mut self.event {
+            changes.push(change(keys.event(&order.event), event));
+        }
         changes
     }
 
-    /// Enters a purchase of these lines among those of the user.
+    /// Appends a purchase of these lines to the user's purchases, and returns the write for that key.
     ///
     /// # Errors
-    /// The outcome of the order when the purchase key holds no array.
+    /// A rejection, if the user's purchase key does not contain a JSON array.
     pub fn enter(&mut self, shop: &Shop, order: &Order, lines: Vec<PurchasedTicket>) -> Result<Change, OrderOutcome> {
         let element = Purchase { id: Some(shop.order_id(order.key)), date: shop.date.to_string(), tickets: lines, cancels: None };
         if self.user.as_ref() != Some(&order.user) {
-            // It is assumed that there are none: the compare finds out.
-            (self.user, self.purchases) = (Some(order.user.clone()), Seen::default());
+            // Assume that this user has no purchases yet. If that is wrong, the compare fails.
+            self.user = Some(order.user.clone());
+            self.purchases = Seen::default();
         }
         self.purchases.value = append(self.purchases.value.as_bytes(), json(&element).as_bytes())?;
-        Ok((put(shop.keys.purchase(&order.user, &order.event), self.purchases.value.clone()), self.purchases.mod_revision))
+        let key = shop.keys.purchase(&order.user, &order.event);
+        Ok((put(key, self.purchases.value.clone()), self.purchases.mod_revision))
     }
 
     /// Notes the revision at which every [`change`] of the event, its tickets and their parts was written.
@@ -102,7 +108,12 @@ impl Stock {
         let event = self.event.as_mut().map(|event| &mut event.mod_revision);
         let tickets = self.tickets.values_mut().map(|ticket| &mut ticket.mod_revision);
         let parts = self.parts.iter_mut().map(|part| &mut part.mod_revision);
-        event.into_iter().chain(tickets).chain(parts).filter(|seen| **seen == 0).for_each(|seen| *seen = revision);
+        for mod_revision in event.into_iter().chain(tickets).chain(parts) {
+            // `change` has set the revision of each changed key to 0.
+            if *mod_revision == 0 {
+                *mod_revision = revision;
+            }
+        }
     }
 
     /// The stock after a purchase was written at `revision`.
@@ -124,14 +135,14 @@ pub fn no_ticket() -> OrderOutcome {
     rejected(RejectionCause::NotFound, "no such ticket type")
 }
 
-/// What these lines cost together, if that is an amount of money.
+/// The total price of these lines. Rejects the order if the total overflows.
 pub fn price_of(lines: &[PurchasedTicket]) -> Result<Cents, OrderOutcome> {
     let price: i128 = lines.iter().map(|line| line.price.unwrap_or(Cents(0)).times(line.quantity)).sum();
     i64::try_from(price).map(Cents).map_err(|_| rejected(RejectionCause::Overflow, "the price is too large"))
 }
 
-/// The write of a record that was changed. The revision that it will have is known only afterwards: until then it is 0, which never
-/// holds for a key that exists.
+/// Returns the write for a changed record. The record's new revision is not known until the write is applied, so it is set to 0 for now.
+/// A compare with 0 always fails for a key that exists.
 pub fn change<T: serde::Serialize>(key: Blob, seen: &mut Seen<T>) -> Change {
     (put(key, json(&seen.value)), std::mem::take(&mut seen.mod_revision))
 }
@@ -141,11 +152,12 @@ pub fn transaction(shop: &Shop, order: &Order, changes: Vec<Change>) -> Txn {
     put_if_unchanged(changes, reads(&shop.keys, &order.event, &[&order.user]))
 }
 
-/// The transaction that makes all changes if the last write of *every* key is still the one that its new value was computed from. A
-/// quantity would not be enough to compare: it may have changed and changed back.
+/// Builds a transaction that applies all changes only if *every* key still has the revision that its new value was computed from.
+/// Comparing quantities would not be enough, because a quantity may have changed and then changed back.
 pub fn put_if_unchanged(changes: Vec<Change>, failure: Vec<TxnOp>) -> Txn {
     let compares = changes.iter().map(|(put, revision)| unchanged(put.key.clone(), *revision)).collect();
-    Txn { compares, success: changes.into_iter().map(|(put, _)| TxnOp::Put(put)).collect(), failure }
+    let success = changes.into_iter().map(|(put, _)| TxnOp::Put(put)).collect();
+    Txn { compares, success, failure }
 }
 
 /// A JSON array with more elements: `elements` is one, or several with commas between them. What is there stays as it is,
