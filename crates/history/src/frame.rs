@@ -119,6 +119,6 @@ impl FrameHeader {
         let plausible = (1..=FRAME_BYTES_MAX).contains(&(compressed_bytes as usize))
             && (1..=bytes_max).contains(&(bytes as usize))
             && records <= RECORDS_MAX;
-        plausible.then_some(header)
+        if plausible { Some(header) } else { None }
     }
 }

@@ -1,4 +1,4 @@
-//! Reads `history.zst`, as far as it is whole.
+//! Reads `history.zst` up to its end, or up to the first frame that is incomplete or damaged.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read};
@@ -30,10 +30,10 @@ pub enum HistoryError {
     /// The file cannot be read.
     #[error("{}: {}", path.display(), io_reason(error))]
     Io { path: PathBuf, error: io::Error },
-    /// The file is none that is read.
+    /// The file is not safe to read, for example because it is a symbolic link.
     #[error("{0}")]
     File(RunFileError),
-    /// It is some other file.
+    /// The file does not begin like a history.
     #[error("{}: this is no history of ticketcd", path.display())]
     NotAHistory { path: PathBuf },
     /// A newer version of the tool wrote it.
@@ -42,7 +42,7 @@ pub enum HistoryError {
     /// An older version of the tool wrote it.
     #[error("{}: format version {found} is older than {OLDEST_FORMAT_VERSION}, the oldest that this version of ticketcd reads: use the version of ticketcd that wrote it", path.display())]
     TooOld { path: PathBuf, found: u32 },
-    /// A whole frame holds what is no event: its writer is to blame. The first event has the number 1.
+    /// An intact frame contains an invalid event, so the writer had a bug. Events are numbered from 1.
     #[error("{}: event {number} is malformed", path.display())]
     Malformed { path: PathBuf, number: u64 },
 }
@@ -56,14 +56,14 @@ impl From<RunFileError> for HistoryError {
     }
 }
 
-/// The events of a history file, in the order they were recorded. One frame at a time is decoded; keys and values are parts
-/// of it, so that it stays in memory for as long as any of its events does.
+/// The events of a history file, in the order they were recorded. Frames are decoded one at a time. Keys and values point into their
+/// frame, so a frame stays in memory for as long as any of its events does.
 pub struct HistoryReader {
     path: PathBuf,
     version: u32,
     file: BufReader<File>,
     decompressor: Decompressor<'static>,
-    /// Bytes that are left in the file behind what was read.
+    /// How many bytes of the file have not been read yet.
     left: u64,
     progress: Option<Arc<ReadProgress>>,
     /// The last frame as it is in the file.
@@ -77,15 +77,15 @@ pub struct HistoryReader {
     frames: u32,
     chain: Chain,
     tail: Tail,
-    /// What the last frame had in full: its memory is used again.
+    /// The last frame's dictionary, which is kept so that its memory can be reused.
     dictionary: dictionary::Read,
-    /// What comes behind the events that were decoded last.
+    /// The error to return after the events that were decoded last.
     malformed: Option<HistoryError>,
     ended: bool,
 }
 
 struct Frame {
-    /// It begins here, and may be longer than the frame.
+    /// The frame starts at the beginning of this buffer, which may be longer than the frame.
     buffer: Arc<Vec<u8>>,
     bytes: usize,
     records: u32,
@@ -95,14 +95,14 @@ impl HistoryReader {
     /// Opens a history file.
     ///
     /// # Errors
-    /// When it cannot be read, is no history, or was written by a newer version.
+    /// When the file cannot be read, is not a history, or has an unsupported format version.
     pub fn open(path: &Path) -> Result<Self, HistoryError> {
         let io_error = |error| HistoryError::Io { path: path.to_owned(), error };
         let (file, length) = run_file::open_path(path, u64::MAX)?;
         let mut file = BufReader::with_capacity(1 << 16, file);
         let mut header = Vec::with_capacity(FILE_HEADER_BYTES);
         file.by_ref().take(FILE_HEADER_BYTES as u64).read_to_end(&mut header).map_err(io_error)?;
-        // A writer that dies at once leaves a part of the header: the record of nothing.
+        // A writer that crashes immediately leaves an incomplete header, which counts as an empty history.
         let cut_off = header.len() < FILE_HEADER_BYTES;
         let shared = header.len().min(MAGIC.len());
         if header.get(..shared) != MAGIC.get(..shared) {
@@ -149,14 +149,17 @@ impl HistoryReader {
         self.frame_bytes as u64
     }
 
-    /// Reads the events of the next frame that has any, in the place of those given. `false` at the end.
+    /// Replaces the content of `events` with the events of the next frame. Returns `false` at the end of the history.
     ///
     /// # Errors
-    /// When the file cannot be read, or an event in a whole frame is malformed: the events before it come first, and nothing
-    /// after it.
+    /// When the file cannot be read, or an intact frame contains a malformed event. The events before that one are returned first, and
+    /// nothing after it is read.
     pub fn next_batch(&mut self, events: &mut Vec<Event>) -> Result<bool, HistoryError> {
         events.clear();
-        if !std::mem::replace(&mut self.ended, true) && self.left > 0 {
+        let had_ended = self.ended;
+        // Only `decode` resets this, once it has decoded a whole frame.
+        self.ended = true;
+        if !had_ended && self.left > 0 {
             match self.read_frame() {
                 Ok(Ok(frame)) if frame.records == 0 => self.tail = self.close(&frame),
                 Ok(Ok(frame)) => self.decode(&frame, events),
@@ -165,10 +168,16 @@ impl HistoryReader {
                 Err(error) => return Err(HistoryError::Io { path: self.path.clone(), error }),
             }
         }
-        if events.is_empty() { self.malformed.take().map_or(Ok(false), Err) } else { Ok(true) }
+        if !events.is_empty() {
+            return Ok(true);
+        }
+        match self.malformed.take() {
+            Some(error) => Err(error),
+            None => Ok(false),
+        }
     }
 
-    /// Adds the events of a frame. One that is malformed ends the history.
+    /// Appends the events of a frame to `events`. A malformed event ends the history.
     fn decode(&mut self, frame: &Frame, events: &mut Vec<Event>) {
         events.reserve(frame.records as usize);
         let mut input = Input::new(&frame.buffer, frame.bytes, &mut self.dictionary);
@@ -176,13 +185,13 @@ impl HistoryReader {
         self.events += events.len() as u64;
         self.frame_bytes = frame.bytes;
         self.ended = events.len() < frame.records as usize;
-        self.malformed = self.ended.then(|| HistoryError::Malformed { path: self.path.clone(), number: self.events + 1 });
+        self.malformed = if self.ended { Some(HistoryError::Malformed { path: self.path.clone(), number: self.events + 1 }) } else { None };
         if frame.bytes <= SPARE_BYTES_MAX {
             self.buffers.remember(&frame.buffer);
         }
     }
 
-    /// How a file ends that has this closing frame.
+    /// Verifies the closing frame, and returns how the file ends.
     fn close(&mut self, frame: &Frame) -> Tail {
         match Closing::decode(&mut Input::new(&frame.buffer, frame.bytes, &mut self.dictionary)) {
             None => Tail::CutOff { bytes: self.left },
@@ -192,7 +201,7 @@ impl HistoryReader {
         }
     }
 
-    /// Reads the next frame, or why the one that is there is not the next one. Where there is no whole frame, the file ends unexpectedly.
+    /// Reads the next frame. Returns a `ChainBreak` if the frame is intact but out of sequence, and `UnexpectedEof` if it is not intact.
     fn read_frame(&mut self) -> io::Result<Result<Frame, ChainBreak>> {
         let cut_off = || io::Error::from(io::ErrorKind::UnexpectedEof);
         let mut encoded = [0; FRAME_HEADER_BYTES];
@@ -208,7 +217,7 @@ impl HistoryReader {
         self.file.read_exact(&mut self.encoded[FRAME_HEADER_BYTES..])?;
         let bytes = header.bytes as usize;
         let (content, chain) = whole_content(self.version, &header, &self.encoded).ok_or_else(cut_off)?;
-        // It is whole. Is it the next one?
+        // The frame is intact, so check that it follows the previous one.
         if header.number != self.frames {
             return Ok(Err(ChainBreak::Number { found: header.number }));
         }
@@ -216,7 +225,7 @@ impl HistoryReader {
             return Ok(Err(ChainBreak::Hash));
         }
         let spare = self.buffers.take().filter(|spare| spare.len() >= bytes);
-        // A little more, so that the next frame, of about the same size, fits too.
+        // Allocate a little extra, so that the buffer can be reused for the next frame of about the same size.
         let mut buffer = spare.unwrap_or_else(|| Arc::new(vec![0; bytes + bytes / 16 + 1]));
         let target = Arc::get_mut(&mut buffer).and_then(|buffer| buffer.get_mut(..bytes));
         target.and_then(|target| decompress(&mut self.decompressor, content, target)).ok_or_else(cut_off)?;
@@ -255,38 +264,45 @@ impl Frame {
         let end = self.record_end(input.position)?;
         input.position += RECORD_HEADER_BYTES;
         let event = Event::decode(input)?;
-        // A record that says it is longer than it is ends elsewhere than at its end.
-        (input.position == end).then_some(event)
+        // The event must end exactly where the record's header says.
+        if input.position == end { Some(event) } else { None }
     }
 
-    /// Where the record ends that begins at a position, by its header.
+    /// The end of the record that begins at `position`, according to its header.
     fn record_end(&self, position: usize) -> Option<usize> {
         let length = u32::from_le_bytes(*self.buffer.get(position..self.bytes)?.first_chunk()?);
         (position + RECORD_HEADER_BYTES).checked_add(length as usize)
     }
 
-    /// Whether it consists of as many records as its header counts, and of nothing else.
+    /// Whether the frame contains exactly as many records as its header says, and nothing else.
     fn is_filled_exactly(&self) -> bool {
         (0..self.records).try_fold(0, |position, _| self.record_end(position)) == Some(self.bytes)
     }
 }
 
-/// What a frame has behind its header, and the hash that the next frame carries, when it is as it was written. A damaged header makes
-/// nobody allocate memory.
+/// Verifies that a frame is intact, and returns its compressed content and the hash that the next frame must carry. This comes before
+/// decompression, so that a damaged header cannot cause a large allocation.
 fn whole_content<'frame>(version: u32, header: &FrameHeader, encoded: &'frame [u8]) -> Option<(&'frame [u8], Chain)> {
     if version < STREAM_VERSION {
         let compressed = encoded.get(FRAME_HEADER_BYTES..)?;
         let size = zstd::zstd_safe::get_frame_content_size(compressed).ok().flatten();
-        return (size == Some(header.bytes.into())).then(|| (compressed, older_chain(header, compressed)));
+        if size != Some(header.bytes.into()) {
+            return None;
+        }
+        return Some((compressed, older_chain(header, compressed)));
     }
     let (hashed, checksum) = encoded.split_last_chunk::<CHECKSUM_BYTES>()?;
     let hash = frame_hash(hashed);
-    hash.starts_with(checksum).then_some((hashed.get(FRAME_HEADER_BYTES..)?, hash))
+    if !hash.starts_with(checksum) {
+        return None;
+    }
+    Some((hashed.get(FRAME_HEADER_BYTES..)?, hash))
 }
 
-/// Fills the target exactly with what all of the content stands for.
+/// Decompresses all of `content` into `target`. Returns `None` unless the result fills `target` exactly.
 fn decompress(decompressor: &mut Decompressor<'_>, content: &[u8], target: &mut [u8]) -> Option<()> {
-    let (mut input, mut output) = (InBuffer::around(content), OutBuffer::around(target));
+    let mut input = InBuffer::around(content);
+    let mut output = OutBuffer::around(target);
     while input.pos() < content.len() || output.pos() < output.capacity() {
         let before = (input.pos(), output.pos());
         decompressor.run(&mut input, &mut output).ok()?;

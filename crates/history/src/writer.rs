@@ -19,11 +19,11 @@ use crate::run_info::FORMAT_VERSION;
 /// A frame is ended when it has this many bytes. More would only keep more events in memory while they are checked.
 const FRAME_BYTES: usize = 64 << 10;
 
-/// A frame is ended when its first event has waited this long. With the time until the next [`HistoryWriter::flush_if_due`], no more
-/// than 250 ms are lost by a crash of the harness.
+/// A frame is ended when its first event has waited this long. Together with the time until the next [`HistoryWriter::flush_if_due`],
+/// this means that a crash of ticketcd loses at most 250 ms of events.
 const FRAME_AGE: Duration = Duration::from_millis(200);
 
-/// Speed matters more than the last few percent.
+/// Speed matters more than the last few percent of compression.
 const COMPRESSION_LEVEL: i32 = 1;
 
 /// The size of the compressor's hash table, as a power of two. The default of 14 does not stay in the CPU's cache beside a load.
@@ -38,12 +38,13 @@ pub trait FrameSink {
     fn finish(self) -> io::Result<()>;
 }
 
-/// Compresses and chains frames. Each goes to the file in one piece, past any buffer of ours.
+/// Compresses frames and links them in a hash chain. Each frame is written to the file in one piece, without buffering.
 pub struct FrameFile {
     file: File,
     compressor: Encoder<'static, Vec<u8>>,
-    /// Frames written, and the hash of everything written.
+    /// The number of frames written so far.
     frames: u32,
+    /// The hash of everything written so far.
     chain: Chain,
 }
 
@@ -127,21 +128,25 @@ impl<Frames: FrameSink> HistoryWriter<Frames> {
         let bytes = self.frame.bytes.len() - start - RECORD_HEADER_BYTES;
         let bytes_max = if is_alone { FRAME_BYTES_MAX } else { SHARED_FRAME_BYTES_MAX };
         if self.frame.bytes.len() > bytes_max {
-            // The frame ends without it, for what comes next may not refer to it. It may fit into a frame of its own.
+            // End the frame without this event, and make sure that later events cannot refer to it. It may fit into a frame of its own.
             self.frame.bytes.truncate(start);
             self.flush()?;
             self.frame.written.clear();
-            let too_large = || io::Error::new(io::ErrorKind::InvalidData, format!("an event of {bytes} bytes is too large to be recorded"));
-            return if is_alone { Err(too_large()) } else { self.append(event) };
+            if is_alone {
+                let message = format!("an event of {bytes} bytes is too large to be recorded");
+                return Err(io::Error::new(io::ErrorKind::InvalidData, message));
+            }
+            return self.append(event);
         }
         // A frame is far smaller than 4 GiB.
         self.frame.bytes[start..start + RECORD_HEADER_BYTES].copy_from_slice(&(bytes as u32).to_le_bytes());
         self.records += 1;
         self.began.get_or_insert_with(Instant::now);
-        if self.frame.bytes.len() >= FRAME_BYTES || self.records == RECORDS_MAX { self.flush() } else { Ok(()) }
+        let is_full = self.frame.bytes.len() >= FRAME_BYTES || self.records == RECORDS_MAX;
+        if is_full { self.flush() } else { Ok(()) }
     }
 
-    /// Ends the frame when its first event has waited for 200 ms. Call it every 50 ms: it costs a look at the clock.
+    /// Ends the frame if its first event has waited for 200 ms. Call it at least every 50 ms. It usually only reads the clock.
     pub fn flush_if_due(&mut self) -> io::Result<()> {
         if self.began.is_some_and(|began| began.elapsed() >= FRAME_AGE) { self.flush() } else { Ok(()) }
     }
@@ -165,8 +170,8 @@ impl<Frames: FrameSink> HistoryWriter<Frames> {
         Ok(())
     }
 
-    /// Ends the last frame, adds the closing one, and has the file on disk. `files` are those that belong to the history and
-    /// do not change any more.
+    /// Ends the last frame, writes the closing frame and syncs the file to disk. `files` are the run's other files that belong to the
+    /// history. They must not change afterwards.
     pub fn finish(mut self, files: Vec<BoundFile>) -> io::Result<()> {
         self.flush()?;
         Closing { events: self.events, files }.encode(&mut self.frame);

@@ -143,7 +143,8 @@ fn compare_to_pb(compare: &Compare) -> pb::Compare {
         CompareTarget::Value(value) => (Target::Value, TargetUnion::Value(to_vec(value))),
         CompareTarget::Lease(lease) => (Target::Lease, TargetUnion::Lease(*lease)),
     };
-    let (key, range_end) = (to_vec(&compare.key), to_vec(&compare.range_end));
+    let key = to_vec(&compare.key);
+    let range_end = to_vec(&compare.range_end);
     pb::Compare { result: result.into(), target: target.into(), key, range_end, target_union: Some(operand) }
 }
 
@@ -220,7 +221,7 @@ fn range_from_pb(range: pb::RangeRequest) -> Option<Range> {
         keys_only: range.keys_only,
         count_only: range.count_only,
         sort: Sort { order, target },
-        filter: (filter != RevisionFilter::default()).then(|| Box::new(filter)),
+        filter: if filter == RevisionFilter::default() { None } else { Some(Box::new(filter)) },
         stream: false,
     })
 }

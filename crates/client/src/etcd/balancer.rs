@@ -26,7 +26,7 @@ use super::client_error::ClientError;
 use super::connection::Remote;
 use super::readiness::Readiness;
 
-/// gRPC's pause after a connection attempt has failed: it grows from the first to the longest, and varies by the jitter.
+/// gRPC's backoff after a failed connection attempt. It grows by the factor up to the maximum, and varies randomly by the jitter.
 const RECONNECT_PAUSE_FIRST: Duration = Duration::from_secs(1);
 const RECONNECT_PAUSE_MAX: Duration = Duration::from_secs(120);
 const RECONNECT_PAUSE_FACTOR: f64 = 1.6;
@@ -34,7 +34,7 @@ const RECONNECT_JITTER: f64 = 0.2;
 /// How long gRPC waits for a connection to become ready.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// How often one request is sent, at most.
+/// The maximum number of times that one request is sent.
 const ATTEMPTS_MAX: usize = 100;
 /// The pause each time that a request has failed on as many members as a quorum has.
 const RETRY_PAUSE: Duration = Duration::from_millis(25);
@@ -50,7 +50,7 @@ pub struct Balancer {
     _connecting: Vec<AbortOnDropHandle<()>>,
 }
 
-/// One connection to one member, made again whenever it ends.
+/// A connection to one member, which is reopened whenever it ends.
 struct Subchannel {
     member: MemberIndex,
     readiness: Arc<Readiness>,
@@ -58,7 +58,7 @@ struct Subchannel {
     client: OnceLock<Client>,
     /// Why the last connection attempt failed.
     failure: Mutex<Option<ClientError>>,
-    /// Limits the attempts to its member until there is a client, because all want to log in at once.
+    /// Limits the concurrent attempts to connect to this member before there is a client, because all connections log in at once.
     first_attempts: Arc<Semaphore>,
     /// Cancelled when its first attempt has ended.
     attempted: CancellationToken,
@@ -76,9 +76,16 @@ impl Balancer {
             let readiness = Arc::new(Readiness::new(Arc::clone(&changed)));
             let remote = Remote::observed(client.endpoint(), client.security(), keep_alive, Arc::clone(&readiness));
             let member = super::member_at(position);
-            let (first_attempts, (client, failure, attempted)) = (Arc::clone(&limits[position]), Default::default());
-            let subchannel = Arc::new(Subchannel { member, readiness, client, failure, first_attempts, attempted });
-            connecting.push(AbortOnDropHandle::new(tokio::spawn(Arc::clone(&subchannel).stay_connected(remote, Arc::clone(&changed)))));
+            let subchannel = Arc::new(Subchannel {
+                member,
+                readiness,
+                client: OnceLock::new(),
+                failure: Mutex::new(None),
+                first_attempts: Arc::clone(&limits[position]),
+                attempted: CancellationToken::new(),
+            });
+            let task = tokio::spawn(Arc::clone(&subchannel).stay_connected(remote, Arc::clone(&changed)));
+            connecting.push(AbortOnDropHandle::new(task));
             subchannels.push(subchannel);
         }
         Arc::new(Self { subchannels, members: clients.len(), turn: AtomicUsize::new(0), changed, _connecting: connecting })
@@ -87,7 +94,9 @@ impl Balancer {
     /// Waits until every connection has been opened, or has failed to open once. From now on, each member gets up to `logins` logins at a
     /// time instead of one.
     pub async fn connect_all(&self, logins: usize) {
-        self.subchannels.iter().take(self.members).for_each(|first| first.first_attempts.add_permits(logins.saturating_sub(1)));
+        for first in self.subchannels.iter().take(self.members) {
+            first.first_attempts.add_permits(logins.saturating_sub(1));
+        }
         for subchannel in &self.subchannels {
             subchannel.attempted.cancelled().await;
         }
@@ -103,7 +112,7 @@ impl Balancer {
         ready.filter_map(|subchannel| Some((subchannel.member, subchannel.client.get()?)))
     }
 
-    /// `preferred`, unless only other members are ready.
+    /// Returns `preferred` if it is ready or if no member is, and otherwise another member that is ready.
     pub(super) fn ready_member(&self, preferred: MemberIndex) -> MemberIndex {
         self.ready().map(|(member, _)| member).min_by_key(|member| *member != preferred).unwrap_or(preferred)
     }
@@ -111,7 +120,7 @@ impl Balancer {
     fn next(&self, avoided: Option<MemberIndex>) -> Option<(MemberIndex, &Client)> {
         let candidates = || self.ready().filter(|(member, _)| Some(*member) != avoided);
         let turn = self.turn.fetch_add(1, Ordering::Relaxed).checked_rem(candidates().count())?;
-        // One may have ended since they were counted.
+        // A connection may have ended since they were counted, so `nth` could find nothing.
         candidates().take(turn + 1).last()
     }
 
@@ -137,11 +146,14 @@ impl Balancer {
         CallOutcome::Refused { code: CallOutcome::NO_MEMBER.to_owned(), message }
     }
 
-    /// How long to wait before a request is sent again, given the attempts so far and the last outcome. `None` if it is not.
+    /// How long to wait before a request is resent, given the attempts so far and the last outcome. `None` if it must not be resent.
     pub(super) fn retry_after(&self, attempts: usize, request: &Request, outcome: &CallOutcome) -> Option<Duration> {
+        if attempts >= ATTEMPTS_MAX || !is_retried(request, outcome) {
+            return None;
+        }
         let quorum = self.members / 2 + 1;
         let pause = if attempts.is_multiple_of(quorum) { RETRY_PAUSE } else { Duration::ZERO };
-        (attempts < ATTEMPTS_MAX && is_retried(request, outcome)).then_some(pause)
+        Some(pause)
     }
 }
 
@@ -154,7 +166,7 @@ fn is_retried(request: &Request, outcome: &CallOutcome) -> bool {
     (is_definite && needs_another_member) || (is_repeatable(request) && code.is_transient())
 }
 
-/// Go does not look into a transaction: one that only reads is not repeated either.
+/// Whether a request is safe to repeat. Like the Go client, this does not inspect transactions, so it repeats none, even if it only reads.
 fn is_repeatable(request: &Request) -> bool {
     match request {
         Request::Range(range) => !range.stream,
@@ -207,7 +219,7 @@ impl Subchannel {
 
     fn failure(&self) -> Option<String> {
         match self.failure.lock().as_ref()? {
-            // Without the next step, which is for those who named the endpoint.
+            // Leave out the advice, which is meant for users who passed the endpoint themselves.
             ClientError::NotConnected { failure, .. } => Some(failure.to_string()),
             other => Some(other.to_string()),
         }

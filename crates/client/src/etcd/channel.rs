@@ -15,11 +15,11 @@ use super::client_error::ClientError;
 use super::connection::{self, AUTHENTICATE_TIMEOUT, Remote};
 use super::errors::{self, Cause};
 
-/// How often a request is sent whose token is rejected: users or roles may change again meanwhile.
+/// How often a request is sent at most while its token is rejected. Users or roles may change again between two attempts.
 const ATTEMPTS_MAX: u32 = 10;
 
-/// The future of a rare request. That of an `async fn` would be part of the future of every request, and be compiled again, with all of
-/// `etcd-client` that it calls, by each package that sends any.
+/// The boxed future of a rare request. Without the box, it would enlarge the future of every request, and each package that sends requests
+/// would compile it again, together with the parts of `etcd-client` that it calls.
 pub(super) type Boxed<'call, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'call>>;
 
 pub(super) struct Channel {
@@ -28,9 +28,9 @@ pub(super) struct Channel {
     pub(super) transport: Arc<Transport>,
     /// For all other requests, over the same transport.
     pub(super) etcd: etcd_client::Client,
-    /// Counts its tokens.
+    /// How often the token has been renewed.
     generation: AtomicU64,
-    /// All requests in flight are rejected together, and checking a password is expensive for a member: only one of them authenticates.
+    /// Ensures that only one request renews the token. All requests in flight are rejected together, and a password check is expensive.
     renewing: Mutex<()>,
     /// Whether [`Self::connect`] has succeeded.
     pub(super) is_connected: AtomicBool,
@@ -38,7 +38,7 @@ pub(super) struct Channel {
 
 /// How a call ended.
 pub(super) struct Sent<T> {
-    /// Of its last attempt, or the error of authenticating again.
+    /// The result of the last attempt, or the error from renewing the token.
     pub(super) result: Result<T, Error>,
     /// Whether the member rejected an earlier attempt for its token.
     pub(super) was_rejected: bool,
@@ -48,7 +48,8 @@ impl Channel {
     /// Connecting is lazy, unless there is a user to authenticate.
     pub(super) async fn open(remote: &Arc<Remote>) -> Result<Self, ClientError> {
         let channel = Self::open_lazily(remote).await?;
-        channel.log_in(AUTHENTICATE_TIMEOUT).await.map(|()| channel)
+        channel.log_in(AUTHENTICATE_TIMEOUT).await?;
+        Ok(channel)
     }
 
     /// Connects and logs in ahead of the first call. Returns whether the member was reached.
@@ -69,13 +70,19 @@ impl Channel {
         }
     }
 
-    /// The same without a token, so that the member need not be there: the first request that is rejected for that gets one.
+    /// Opens a channel without logging in, so the member does not have to be running. The first request that needs a token fetches one.
     pub(super) async fn open_lazily(remote: &Arc<Remote>) -> Result<Self, ClientError> {
         let transport = connection::transport(remote)?;
         let etcd = etcd_client::Client::from_channel(Arc::clone(&transport).channel(), None).await;
         let etcd = etcd.map_err(|error| ClientError::from_etcd(&remote.endpoint, &error))?;
-        let (generation, renewing, is_connected) = Default::default();
-        Ok(Self { remote: Arc::clone(remote), transport, etcd, generation, renewing, is_connected })
+        Ok(Self {
+            remote: Arc::clone(remote),
+            transport,
+            etcd,
+            generation: AtomicU64::new(0),
+            renewing: Mutex::new(()),
+            is_connected: AtomicBool::new(false),
+        })
     }
 
     /// Gets a token for its user, if it has one.
@@ -92,7 +99,7 @@ impl Channel {
         Ok(response.take_header())
     }
 
-    /// Makes a call, and again with a new token while the member rejects that.
+    /// Makes a call, and repeats it with a new token whenever the member rejects the token.
     pub(super) async fn send<'call, T, F>(&'call self, call: impl Fn(&'call Self) -> F) -> Sent<T>
     where
         F: Future<Output = Result<T, Error>>,
@@ -112,7 +119,7 @@ impl Channel {
         }
     }
 
-    /// Replaces a token, unless another request has done that.
+    /// Renews the token of the generation `rejected`, unless another request has already renewed it.
     fn renew(&self, rejected: u64) -> Boxed<'_, ()> {
         Box::pin(async move {
             let _alone = self.renewing.lock().await;

@@ -1,4 +1,4 @@
-//! The client of one member. It does not fail over, and retries only with a new token: what it returns is that member's response.
+//! A client for one member. It never fails over and retries only to renew its token, so every response comes from that member.
 
 use std::panic::resume_unwind;
 use std::sync::Arc;
@@ -37,7 +37,7 @@ use super::{lock_queue, services};
 #[derive(Clone)]
 pub struct Client {
     remote: Arc<Remote>,
-    /// Connections, at least one.
+    /// The connections. There is always at least one.
     channels: Arc<[Channel]>,
     /// Set on an existing cluster, where a defragmentation has to ask before it blocks the member.
     pub(super) quorum: Option<Arc<QuorumGuard>>,
@@ -59,15 +59,15 @@ pub struct KeyspaceHash {
     pub revision: Revision,
 }
 
-/// What a member's etcd is.
+/// A member's etcd version, role and quota.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServerInfo {
     /// Its version, such as `3.5.30`.
     pub version: String,
     /// Whether it is a learner, which does not vote.
     pub is_learner: bool,
-    /// The size of its database at which it refuses writes, bytes, and `u64::MAX` without a quota; `None` before 3.6, which does not
-    /// report it.
+    /// The database size in bytes at which the member refuses writes, or `u64::MAX` if it has no quota. `None` before etcd 3.6, which does
+    /// not report it.
     pub quota_bytes: Option<u64>,
 }
 
@@ -85,7 +85,7 @@ pub struct ListedMember {
     pub is_learner: bool,
 }
 
-/// A connection as `etcd-client` has it, for requests that [`Client`] does not send.
+/// Opens an `etcd-client` connection, for requests that [`Client`] does not send.
 ///
 /// # Errors
 /// As for [`Client::connect`].
@@ -94,8 +94,8 @@ pub async fn open(endpoint: &Endpoint, security: &Security) -> Result<etcd_clien
 }
 
 impl Client {
-    /// A client of the member at `endpoint`, whose calls take turns on `connections` connections (at least one). With a
-    /// user it authenticates at once, so that the member must be there.
+    /// Creates a client for the member at `endpoint`. Its calls take turns on `connections` connections (at least one). With a user, it
+    /// authenticates immediately, so the member must be running.
     ///
     /// # Errors
     /// When a certificate cannot be read, the endpoint is malformed, or the user is refused.
@@ -172,11 +172,11 @@ impl Client {
 
     /// A client of the same member as another user, who has the same password, or as [`ANONYMOUS`]. It sends nothing yet.
     pub(super) async fn as_user(&self, user: &str) -> Result<Self, ClientError> {
-        let user = (user != ANONYMOUS).then(|| (user.to_owned(), self.password().to_owned()));
+        let user = if user == ANONYMOUS { None } else { Some((user.to_owned(), self.password().to_owned())) };
         Self::connect_lazily(self.endpoint(), &Security { user, ..self.security().clone() }).await
     }
 
-    /// A client that authenticates only when a request needs that, so that the member need not be there yet.
+    /// Creates a client that authenticates only when a request needs it, so the member does not have to be running yet.
     ///
     /// # Errors
     /// When a certificate cannot be read, or the endpoint is malformed.
@@ -202,10 +202,10 @@ impl Client {
         self.remote.is_lost.store(true, Ordering::Relaxed);
     }
 
-    /// How many tokens the member no longer accepted, so that they were renewed, since this was asked last.
+    /// How many tokens have been renewed since the last call, because the member no longer accepted them.
     pub(super) fn take_renewed_tokens(&self) -> u32 {
         let renewed = &self.remote.tokens;
-        // Nearly always there is none, and a read is cheaper.
+        // The count is nearly always 0, and a load is cheaper than a swap.
         if renewed.load(Ordering::Relaxed) == 0 { 0 } else { renewed.swap(0, Ordering::Relaxed) }
     }
 
@@ -222,12 +222,12 @@ impl Client {
         &self.channels[turn % self.channels.len()]
     }
 
-    /// Sends a request and returns the outcome. Errors are classified by the one table of errors.
+    /// Sends a request and returns its outcome. The error table decides whether an error is a refusal or leaves the outcome unknown.
     pub async fn call(&self, request: &Request, timeout: Duration) -> CallOutcome {
         self.call_until(request, Instant::now() + timeout).await.unwrap_or_else(|| errors::timed_out(timeout))
     }
 
-    /// The same, or `None` if there is no response by the deadline.
+    /// Like [`Self::call`], but returns `None` if there is no response by the deadline.
     pub(super) async fn call_until(&self, request: &Request, deadline: Instant) -> Option<CallOutcome> {
         timeout_at(deadline, self.send_authorised(request)).await.ok()
     }
@@ -294,7 +294,7 @@ impl Client {
         Ok(outcome_of(received))
     }
 
-    /// Reads a range without a record of it, as the harness does for itself. A store without serializable reads gets a linearizable one.
+    /// Reads a range for ticketcd's own use, without recording it. If the store lacks serializable reads, a linearizable read is used.
     pub async fn range(&self, range: &Range, timeout: Duration) -> Result<Response, ClientError> {
         let reply = match self.ask_range(range, timeout).await {
             Err(ClientError::Call { code, message, .. }) if range.serializable && errors::is_unsupported(&code, &message) => {
@@ -306,13 +306,13 @@ impl Client {
         self.checked(reply).map_err(|error| self.malformed(error))
     }
 
-    /// The same with a response that fits the range: the revision in its header, and its keys.
+    /// Like [`Self::range`], but also verifies that the response matches the request. Returns the header's revision and the keys.
     pub(super) async fn fitting_range(&self, range: &Range, timeout: Duration) -> Result<(Revision, RangeResponse), ClientError> {
         let Response { revision, body, .. } = self.range(range, timeout).await?;
         Ok((revision, fit::range_response(range, revision, body).map_err(|invalid| self.invalid(invalid))?))
     }
 
-    /// The member's status. Where the user has no right to it, it is what the member shows to everybody.
+    /// The member's status. If the user lacks permission for it, this falls back to the status that the member shows to everyone.
     pub async fn status(&self, timeout: Duration) -> Result<MemberStatus, ClientError> {
         let public = &self.remote.public_status;
         if public.is_needed.load(Ordering::Relaxed)
@@ -335,9 +335,9 @@ impl Client {
     }
 
     async fn public_status(&self, timeout: Duration) -> Option<MemberStatus> {
-        // The key need not exist: its header is what counts.
+        // Only the response's header matters, so the key need not exist.
         let readable = self.security().readable.as_str();
-        // etcd refuses an empty key; this is the first one that there can be.
+        // etcd refuses an empty key, so use the lowest possible key instead.
         let key = if readable.is_empty() { "\0" } else { readable }.into();
         let range = Range { key, serializable: true, count_only: true, ..Range::default() };
         let status = self.remote.public_status.read(self.endpoint(), self.security(), self.range(&range, timeout));
@@ -366,10 +366,10 @@ impl Client {
         })
     }
 
-    /// What the member's etcd is.
+    /// Asks the member for its etcd version, role and quota.
     pub async fn server(&self, timeout: Duration) -> Result<ServerInfo, ClientError> {
         let response = match self.ask(timeout, |etcd| async { etcd.maintenance_client().status().await }).await {
-            // A learner lets no user in, so that who was let in is at none.
+            // A learner authenticates no users, so a member that has authenticated us is not a learner.
             Err(error) if error.cause() == Some(Cause::NotPermitted) => {
                 let versions = cluster_version::read(self.endpoint(), self.security(), timeout).await;
                 let server = versions.map(|versions| ServerInfo { version: versions.server, is_learner: false, quota_bytes: None });
@@ -377,16 +377,16 @@ impl Client {
             }
             response => response?,
         };
-        // etcd disables the quota for a negative one.
+        // A negative value means that the quota is disabled.
         let quota = u64::try_from(response.db_size_quota()).unwrap_or(u64::MAX);
-        let quota_bytes = (quota > 0).then_some(quota);
+        let quota_bytes = if quota > 0 { Some(quota) } else { None };
         Ok(ServerInfo { version: response.version().to_owned(), is_learner: response.is_learner(), quota_bytes })
     }
 
-    /// Has the cluster prepare for members of an older release line: checks that it can, and begins.
+    /// Validates and then enables a downgrade of the cluster to an older release line.
     ///
     /// # Errors
-    /// Also when etcd refuses, because it is no line below, or because another downgrade is not over.
+    /// Also when etcd refuses because `to` is not the previous release line, or because another downgrade is in progress.
     pub async fn downgrade(&self, to: ReleaseLine, timeout: Duration) -> Result<(), ClientError> {
         let downgrade = async |etcd: &etcd_client::Client| {
             let mut maintenance = etcd.maintenance_client();
@@ -435,7 +435,8 @@ impl Client {
     pub async fn save_snapshot(&self, path: &std::path::Path, timeout: Duration) -> Result<u64, ClientError> {
         self.ask(timeout, |etcd| async {
             let mut stream = etcd.maintenance_client().snapshot().await?;
-            let (mut file, mut bytes) = (tokio::fs::File::create(path).await?, 0);
+            let mut file = tokio::fs::File::create(path).await?;
+            let mut bytes = 0;
             while let Some(part) = stream.message().await? {
                 file.write_all(part.blob()).await?;
                 bytes += part.blob().len() as u64;
@@ -494,7 +495,7 @@ impl Client {
         let enable = async |etcd: &etcd_client::Client| {
             let mut auth = etcd.auth_client();
             auth.user_add(user, password, None).await?;
-            // The role of this name is there from the beginning.
+            // The role `root` is built in.
             auth.user_grant_role(user, "root").await?;
             auth.auth_enable().await
         };
@@ -516,12 +517,13 @@ impl Client {
         Ok(Response { member_id: header.member_id(), revision: header.revision(), raft_term: header.raft_term(), body })
     }
 
-    /// The first response tells which cluster it is. A response of another one is no response to what was asked.
+    /// Verifies a response's header. The first response sets the cluster id, and a later response from another cluster is rejected.
     fn header<'response>(&self, header: Option<&'response ResponseHeader>) -> Result<&'response ResponseHeader, Malformed> {
         let header = header.ok_or(Malformed::NO_HEADER)?;
         let id = header.cluster_id();
         // All workers share the id, so writing it for each response would move it between the cores' caches.
-        match self.remote.cluster.try_update(Ordering::Relaxed, Ordering::Relaxed, |known| (known == 0).then_some(id)) {
+        let set_if_unknown = |known| if known == 0 { Some(id) } else { None };
+        match self.remote.cluster.try_update(Ordering::Relaxed, Ordering::Relaxed, set_if_unknown) {
             Err(known) if id != 0 && id != known => Err(Malformed::OTHER_CLUSTER),
             _ => Ok(header),
         }

@@ -29,17 +29,17 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 const SILENCE_MAX: Duration = Duration::from_secs(4);
 /// Longest time for a watch to be set up.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
-/// The pause before a member is asked again: it doubles up to the second value while the member does not respond.
+/// The pause before a watch is reopened. It doubles up to `BACK_OFF_MAX` while the member does not respond.
 const BACK_OFF_MIN: Duration = Duration::from_millis(50);
 const BACK_OFF_MAX: Duration = Duration::from_millis(500);
-/// How often somebody who waits for a revision looks at the progress.
+/// How often the collectors' progress is polled while waiting for a revision.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The keys that every collector watches, from the same revision on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CollectedRange {
     watched: WatchRange,
-    /// How many keys it had before, where that was counted.
+    /// How many keys the range had before the first watched revision, if they were counted.
     pub keys_before: Option<u64>,
     /// Whether events come with their previous values, which show a gap where keys have no versions.
     pub previous: bool,
@@ -74,7 +74,7 @@ impl CollectedRange {
         Err(failure)
     }
 
-    /// Its watch as it is recorded.
+    /// The event that records the opening of a watch on this range.
     fn opened(&self, subscription: u32, member: MemberIndex, at: Nanos) -> WatchOpened {
         let Self { watched: WatchRange { key, range_end, start_revision }, keys_before, previous } = self.clone();
         let options = WatchOptions { previous, ..WatchOptions::default() };
@@ -93,7 +93,7 @@ pub(super) fn range_of(prefix: &str) -> Range {
 /// The revision of the last event that each member's collector has delivered, and of the last compaction. Cloning shares it.
 #[derive(Clone, Debug)]
 pub struct CollectorProgress {
-    /// In the order of their members. They change with every write, and are rarely waited for, so nobody is woken.
+    /// One revision for each member, in member order. They change with every write and are rarely awaited, so waiters poll them.
     collectors: Arc<[AtomicI64]>,
     compacted: Arc<AtomicI64>,
 }
@@ -103,7 +103,7 @@ impl CollectorProgress {
         Self { collectors: (0..members).map(|_| AtomicI64::new(0)).collect(), compacted: Arc::default() }
     }
 
-    /// In a process without collectors, takes over what [`Self::of_each`] and [`Self::compacted`] returned where they are.
+    /// In a process without collectors, copies what [`Self::of_each`] and [`Self::compacted`] returned in the process that has them.
     pub fn mirror(&self, of_each: &[Revision], compacted: Revision) {
         for (collector, revision) in self.collectors.iter().zip(of_each) {
             collector.store(*revision, Ordering::Release);
@@ -125,7 +125,7 @@ impl CollectorProgress {
         self.collectors.iter().map(|progress| progress.load(Ordering::Acquire)).collect()
     }
 
-    /// The newest revision that one of them knows; 0 before the first.
+    /// The newest revision that any collector has delivered, or 0 before the first.
     pub fn newest(&self) -> Revision {
         self.of_each().into_iter().max().unwrap_or(0)
     }
@@ -148,8 +148,15 @@ impl Collectors {
         let all = CollectorProgress::new(clients.len());
         let mut tasks = Vec::new();
         for (member, client) in (0..).map(MemberIndex).zip(clients.iter().cloned()) {
-            let (remaining, all, largest_bytes) = (collected.clone(), all.clone(), Arc::clone(&largest_bytes));
-            let worker = Worker { member, client, sink: sink.clone(), remaining, responds_to_progress: false, all, largest_bytes };
+            let worker = Worker {
+                member,
+                client,
+                sink: sink.clone(),
+                remaining: collected.clone(),
+                responds_to_progress: false,
+                all: all.clone(),
+                largest_bytes: Arc::clone(&largest_bytes),
+            };
             tasks.push(tokio::spawn(worker.collect(sink.restores(), stop.clone())));
         }
         Self { progress: all, tasks, stop: stop.drop_guard(), largest_bytes }
@@ -204,7 +211,7 @@ struct Worker {
     member: MemberIndex,
     client: Client,
     sink: Sink,
-    /// It starts after the last event so far.
+    /// What is left to collect. It starts after the last event that was delivered.
     remaining: CollectedRange,
     /// Whether a bookmark ever arrived: etcd's `grpc-proxy` sends none, so that its silence means nothing. A dead connection is
     /// then noticed by its keep-alive.
@@ -264,7 +271,7 @@ impl Worker {
         self.progress().store(delivered, Ordering::Release);
     }
 
-    /// Reads one subscription until it ends; the error is why. A message resets the pause before the next one.
+    /// Reads one subscription until it ends, and returns the reason as the error. Each message resets `back_off`.
     async fn read_subscription(&mut self, subscription: u32, back_off: &mut Duration) -> Result<Infallible, WatchEnd> {
         let CollectedRange { watched, previous, .. } = &self.remaining;
         let opened = tokio::time::timeout(self.sink.stretched(OPEN_TIMEOUT), Watch::open_with(&self.client, watched, *previous)).await;
@@ -272,9 +279,10 @@ impl Worker {
         let mut ticks = tokio::time::interval_at(Instant::now() + PROGRESS_INTERVAL, PROGRESS_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let silence_max = nanos(self.sink.stretched(SILENCE_MAX));
-        // The ticks look for silence, because a timer of its own would have to be postponed for every message.
+        // Silence is detected on the ticks, because a separate timer would have to be reset for every message.
         let mut heard = self.sink.now();
-        let (start_revision, mut starts_in_future) = (watched.start_revision, false);
+        let start_revision = watched.start_revision;
+        let mut starts_in_future = false;
         loop {
             let (revision, body) = tokio::select! {
                 message = watch.message() => message?,

@@ -1,4 +1,4 @@
-//! The readers' end of the record.
+//! The recorder: a thread that takes events from the queue and passes each one to every reader.
 
 use std::sync::mpsc::{Receiver, SyncSender, TryRecvError, sync_channel};
 use std::task::{Context, Poll, Waker};
@@ -13,24 +13,24 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Clock, QUEUE_LENGTH, QUEUE_RESERVE, Sink};
 
-/// Batches of all drivers that may wait for the recorder before their polls have to.
+/// How many batches from drivers may queue up for the recorder before polling the drivers blocks.
 const DELIVERIES_MAX: usize = 256;
 /// The index of this process's queue in a merge. The drivers' queues come after it.
 const OWN_QUEUE: usize = 0;
-/// Events handed out between two looks at the clock.
+/// How many events are passed to the readers before the recorder checks the time again.
 const BATCH_LENGTH: usize = 1024;
 /// Pause when the queue is empty. Producers never wake the recorder: under load that would be a system call for nearly every event.
-/// Each round begins with cold CPU caches, so few long ones cost less than many short ones. In this time a small part of the queue fills.
+/// Each round begins with cold CPU caches, so a few long rounds cost less than many short ones. The queue fills only slightly in this time.
 const EMPTY_PAUSE: Duration = Duration::from_millis(20);
-/// How often readers get their moment to flush. The history ends a frame that is 200 ms old, so that it has every event after 250 ms.
+/// How often the readers can flush. The history writer ends a frame after 200 ms, so every event is in the file within 250 ms.
 const IDLE_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Something that reads every event: the history's writer, statistics, a view, a check. An error means that an event cannot be kept:
-/// the run cannot go on.
+/// A consumer of all events, such as the history writer, the live view or a check. An error means that an event cannot be recorded, which
+/// ends the run.
 pub trait Reader: Send {
     fn observe(&mut self, event: &Event) -> std::io::Result<()>;
 
-    /// Called about every 20 ms, whether events come or not: a moment to flush.
+    /// Called about every 20 ms, even if there are no events, so that the reader can flush.
     fn idle(&mut self) -> std::io::Result<()> {
         Ok(())
     }
@@ -41,7 +41,7 @@ pub trait Reader: Send {
     }
 }
 
-/// The record could not be kept.
+/// Why recording failed.
 #[derive(Debug, thiserror::Error)]
 pub enum RecorderError {
     /// A reader failed: most likely the disk is full.
@@ -62,7 +62,8 @@ impl Recorder {
     /// Starts the thread. It ends when every clone of the sink is gone, or when a reader fails; producers never wait for
     /// a recorder that has ended.
     pub fn start(readers: Vec<Box<dyn Reader>>) -> std::io::Result<(Sink, Self)> {
-        Self::with_drivers(readers, 0).map(|(sink, _, recorder)| (sink, recorder))
+        let (sink, _no_queues, recorder) = Self::with_drivers(readers, 0)?;
+        Ok((sink, recorder))
     }
 
     /// Starts the recorder for a run with drivers, and merges the drivers' events with the sink's events. Each driver has a queue, and
@@ -77,7 +78,7 @@ impl Recorder {
             _ => Source::Merged(Merged { own, clock: sink.clock(), deliveries, merge: Merge::new(1 + drivers) }),
         };
         let ended = CancellationToken::new();
-        // A compare, so that a reader that panics ends the run too.
+        // A drop guard cancels the token even if a reader panics, so that the run ends then too.
         let at_end = ended.clone().drop_guard();
         let thread = std::thread::Builder::new().name("recorder".to_owned()).spawn(move || {
             let _at_end = at_end;
@@ -86,7 +87,7 @@ impl Recorder {
         Ok((sink, queues, Self { thread, ended }))
     }
 
-    /// Cancelled when the recorder has ended, which before the sinks are gone means that it failed.
+    /// A token that is cancelled when the recorder ends. If that happens while a sink still exists, the recorder has failed.
     pub fn ended(&self) -> CancellationToken {
         self.ended.clone()
     }
@@ -97,7 +98,8 @@ impl Recorder {
     }
 }
 
-/// The way of one driver's events into the record. Nothing is recorded beyond the time up to which it is complete. Dropping it ends it.
+/// The queue through which one driver's events reach the recorder. The recorder writes nothing beyond the time up to which this queue is
+/// complete. Dropping the queue marks it as complete for good.
 #[derive(Debug)]
 pub struct DriverQueue {
     index: usize,
@@ -114,7 +116,7 @@ struct Delivery {
 impl DriverQueue {
     /// Adds the next events, as for [`Merge::add`]. Blocks while the recorder is behind.
     pub fn add(&self, events: Vec<Placed>, complete_until: Nanos) {
-        // The recorder has failed, which ends the run.
+        // Sending fails only if the recorder has failed, which ends the run anyway.
         let _ = self.deliver.send(Delivery { queue: self.index, events, complete_until });
     }
 }
@@ -142,7 +144,11 @@ impl Source {
     /// Adds the next events to an empty batch, if there are any. Returns whether more can come.
     fn fill(&mut self, batch: &mut Vec<Event>) -> bool {
         match self {
-            Self::Own(own) => own.poll_recv_many(&mut Context::from_waker(Waker::noop()), batch, BATCH_LENGTH) != Poll::Ready(0),
+            Self::Own(own) => {
+                let received = own.poll_recv_many(&mut Context::from_waker(Waker::noop()), batch, BATCH_LENGTH);
+                // An open queue that is empty returns `Pending`, so zero events mean that it is closed.
+                received != Poll::Ready(0)
+            }
             Self::Merged(merged) => merged.fill(batch),
         }
     }
@@ -166,7 +172,7 @@ impl Merged {
 
     /// Passes what has arrived to the merge. Returns whether more can arrive.
     fn receive(&mut self) -> bool {
-        // In this order: all that was recorded by then is among the queued events.
+        // Read the clock before the queue's length, so that every event up to that time is among the queued events.
         let is_closed = self.own.is_closed();
         let complete_until = if is_closed { Nanos::MAX } else { self.clock.now() };
         let queued = self.own.len();
@@ -187,17 +193,21 @@ fn show(event: &Event, readers: &mut [Box<dyn Reader>]) -> std::io::Result<()> {
     readers.iter_mut().try_for_each(|reader| reader.observe(event))
 }
 
+/// The recorder's main loop. Passes every event to every reader, until the source is closed or a reader fails.
 fn hand_out(mut source: Source, mut readers: Vec<Box<dyn Reader>>) -> Result<(), RecorderError> {
     let mut batch = Vec::with_capacity(BATCH_LENGTH);
     let mut idle_due = Instant::now() + IDLE_INTERVAL;
     loop {
-        // Looked at between batches too: under load the queue may never be empty.
+        // Check this after every batch, because under load the queue may never be empty.
         if Instant::now() >= idle_due {
             readers.iter_mut().try_for_each(|reader| reader.idle())?;
             idle_due = Instant::now() + IDLE_INTERVAL;
         }
         if !source.fill(&mut batch) {
-            return Ok(readers.into_iter().try_for_each(Reader::finish)?);
+            for reader in readers {
+                reader.finish()?;
+            }
+            return Ok(());
         }
         if batch.is_empty() {
             std::thread::sleep(EMPTY_PAUSE);
