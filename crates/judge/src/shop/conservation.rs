@@ -49,7 +49,7 @@ pub static ABANDONED_RESERVATION: AnomalyKind =
     AnomalyKind::new("abandoned_reservation", "Reserved tickets were neither sold nor returned to the stock.")
         .with_details("Confirm or release every reservation within `reserves_for`, even if a request fails.");
 
-/// The check of one run, until the first gap of the log: a sale may be in it.
+/// The check of one run. It stops at the first gap in the log, because the gap may hide a sale.
 pub type Conservation = StockCheck<Balanced>;
 
 pub struct Balanced;
@@ -64,8 +64,11 @@ impl StockRule for Balanced {
     }
 
     fn counts(book: &StockBook) -> Vec<(&'static str, u64)> {
-        let reserved = book.reservations.as_ref().map(|reservations| (TICKETS_STILL_RESERVED.name, reservations.tickets()));
-        [("events", book.events.len() as u64), ("judged", book.weighed)].into_iter().chain(reserved).collect()
+        let mut counts = vec![("events", book.events.len() as u64), ("judged", book.weighed)];
+        if let Some(reservations) = &book.reservations {
+            counts.push((TICKETS_STILL_RESERVED.name, reservations.tickets()));
+        }
+        counts
     }
 
     fn final_anomalies(book: &StockBook, keys: &Keyspace) -> Vec<(&'static AnomalyKind, Nanos, Anomaly)> {
@@ -77,23 +80,29 @@ impl StockRule for Balanced {
         if book.reservations.as_ref().is_some_and(Reservations::may_hide_leak) {
             return Some("Tickets were still reserved at the end, and the run cannot tell whether they were abandoned. Let the shop end its reservations before it stops.".to_owned());
         }
-        let sold = |event: &&EventStock| event.tickets.iter().any(|ticket| ticket.sold_on_record != 0);
-        let unsettled = book.events.iter().filter(sold).filter(|event| !event.settled).count();
-        (unsettled > 0).then(|| {
-            format!("For {unsettled} events with sales, the event's counter and its tickets never agreed, so they were not checked.")
-        })
+        let has_sales = |event: &EventStock| event.tickets.iter().any(|ticket| ticket.sold_on_record != 0);
+        let unsettled = book.events.iter().filter(|event| has_sales(event) && !event.settled).count();
+        if unsettled == 0 {
+            return None;
+        }
+        Some(format!("For {unsettled} events with sales, the event's counter and its tickets never agreed, so they were not checked."))
     }
 }
 
+/// Reports a ticket whose balance became wrong in this revision, or changed while it was wrong. The balance is the number of tickets that
+/// are accounted for minus the total, so it is positive for a surplus and negative if tickets are missing.
 fn judge_ticket(case: &Case<'_>, ticket: &TicketStock) -> Option<(&'static AnomalyKind, Anomaly)> {
     let Balance { before, now } = ticket.balance.newly_wrong()?;
     // Missing tickets may be reserved until the end, but nothing explains a surplus.
     if case.reserves && now <= before.max(0) {
         return None;
     }
-    let (total, unsold, accounted) = (ticket.total?, unsold(ticket, ticket.available()?), ticket.accounted()?);
+    let total = ticket.total?;
+    let unsold = unsold(ticket, ticket.available()?);
+    let accounted = ticket.accounted()?;
     let was = if before == 0 { String::new() } else { format!("; before it, the sum was {}", total.saturating_add(before)) };
-    let (name, sold) = (case.name_of(ticket), ticket.sold());
+    let name = case.name_of(ticket);
+    let sold = ticket.sold();
     // While there is still a surplus, a comparison with the total would not show that tickets went missing.
     let is_surplus_shrinking = 0 < now && now < before;
     let what = if is_surplus_shrinking {
@@ -118,18 +127,18 @@ fn judge_ticket(case: &Case<'_>, ticket: &TicketStock) -> Option<(&'static Anoma
         1 => ("1 ticket is".to_owned(), "was"),
         some => (format!("{some} tickets are"), "were"),
     };
-    anomaly.table = Some(conflict.map_or_else(
-        || {
+    anomaly.table = Some(match conflict {
+        Some(conflict) => conflict_table(conflict),
+        None => {
             let caption = if now < before {
                 "Tickets left the stock in a write that neither sold nor reserved them."
             } else {
                 "Tickets appeared that did not exist before."
             };
-            let right = ticket.available().unwrap_or(0).saturating_sub(now.saturating_sub(before));
-            change_table(ticket, case.revision.at, caption, correction(right))
-        },
-        conflict_table,
-    ));
+            let correct_stock = ticket.available().unwrap_or(0).saturating_sub(now.saturating_sub(before));
+            change_table(ticket, case.revision.at, caption, correction(correct_stock))
+        }
+    });
     let has_overwritten = conflict.is_some_and(|conflict| conflict.erased.is_some());
     if now < before && !(is_surplus_shrinking && has_overwritten) {
         anomaly.explanation.push(format!("{changed} neither left, held nor sold{}.", if before > 0 { " any more" } else { "" }));
@@ -143,7 +152,7 @@ fn judge_ticket(case: &Case<'_>, ticket: &TicketStock) -> Option<(&'static Anoma
     }
 }
 
-/// The tickets that are not sold, by where they are.
+/// Describes how many tickets are unsold, and where they are.
 fn unsold(ticket: &TicketStock, available: i64) -> String {
     let place = if ticket.is_sharded() { format!(" ({} of them in shards)", ticket.in_shards()) } else { String::new() };
     match ticket.held {
@@ -154,7 +163,9 @@ fn unsold(ticket: &TicketStock, available: i64) -> String {
 
 fn judge_event(case: &Case<'_>) -> Option<(&'static AnomalyKind, Anomaly)> {
     case.event.balance.newly_wrong()?;
-    let (name, current, left) = (case.event.name_in_words(), case.event.current?, case.event.owed()?);
+    let name = case.event.name_in_words();
+    let current = case.event.current?;
+    let left = case.event.owed()?;
     let mut explanation = vec![case.sentence(&format!("the counter of {name} is {current}, but its tickets have {left} left"))];
     explanation.extend(case.changed_tickets().flat_map(sales_in_words));
     let orders = case.changed_tickets().flat_map(TicketStock::last_sales).map(|sale| sale.order.to_text()).dedup().collect();
@@ -163,10 +174,11 @@ fn judge_event(case: &Case<'_>) -> Option<(&'static AnomalyKind, Anomaly)> {
     Some((&EVENT_COUNTER, Anomaly { severity: left.abs_diff(current), table, ..anomaly }))
 }
 
-/// The effect of each order of the last revision on a ticket, a sentence each.
+/// One sentence for each order in the last revision, which describes its effect on the ticket.
 fn sales_in_words(ticket: &TicketStock) -> impl Iterator<Item = String> {
     ticket.last_sales().map(|sale| {
-        let ((verb, quantity), kind) = (sale.effect(), ticket.kind.to_text());
+        let (verb, quantity) = sale.effect();
+        let kind = ticket.kind.to_text();
         format!("Order {} of user {} wrote that revision: it {verb} {quantity} {kind}.", sale.order.to_text(), sale.user.to_text())
     })
 }

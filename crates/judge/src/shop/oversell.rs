@@ -78,16 +78,18 @@ impl StockRule for NotOversold {
         let mut counts = [vec![("tickets", sales.types), ("tickets_sold", sales.sold)], count_oversold(tickets)].concat();
         if let Some(seats) = &book.seats {
             counts.extend([(SEAT_SALES.name, seats.sales), (SEATS_SOLD_TWICE.name, seats.sold_twice())]);
-            let race = seats.race_for_last_five().filter(|_| sales.sold == sales.stock && seats.sold_twice() == 0);
-            counts.extend(
-                race.iter().flat_map(|race| [(RACE_FOR_LAST_SEATS.name, race.transactions), (BUYERS_FOR_LAST_SEATS.name, race.buyers)]),
-            );
+            let sold_out_correctly = sales.sold == sales.stock && seats.sold_twice() == 0;
+            if sold_out_correctly && let Some(race) = seats.race_for_last_five() {
+                counts.push((RACE_FOR_LAST_SEATS.name, race.transactions));
+                counts.push((BUYERS_FOR_LAST_SEATS.name, race.buyers));
+            }
         }
         counts
     }
 
     fn lacking(book: &StockBook) -> Option<String> {
-        book.seats.as_ref().filter(|seats| seats.sales == 0).map(|_| "No purchase lists its seats.".to_owned())
+        let seats = book.seats.as_ref()?;
+        if seats.sales == 0 { Some("No purchase lists its seats.".to_owned()) } else { None }
     }
 
     fn sales(book: &StockBook) -> Option<TicketSales> {
@@ -115,10 +117,16 @@ fn count_sales(book: &StockBook) -> TicketSales {
 /// How many ticket types are oversold at the end, how many tickets they have, and how many more than that were sold. Empty if none is.
 /// The sums over all types would hide an oversold type behind the unsold tickets of the others.
 pub(super) fn count_oversold(totals_and_sales: impl Iterator<Item = (i64, i64)>) -> Vec<(&'static str, u64)> {
-    let oversold = totals_and_sales.filter(|(total, sold)| sold > total);
-    let (types, stock, excess) = oversold.fold((0, 0_u64, 0_u64), |(types, stock, excess), (total, sold)| {
-        (types + 1, stock.saturating_add(total.max(0).unsigned_abs()), excess.saturating_add(sold.abs_diff(total)))
-    });
+    let mut types = 0;
+    let mut stock = 0_u64;
+    let mut excess = 0_u64;
+    for (total, sold) in totals_and_sales {
+        if sold > total {
+            types += 1;
+            stock = stock.saturating_add(total.max(0).unsigned_abs());
+            excess = excess.saturating_add(sold.abs_diff(total));
+        }
+    }
     if types == 0 {
         Vec::new()
     } else {
@@ -126,12 +134,14 @@ pub(super) fn count_oversold(totals_and_sales: impl Iterator<Item = (i64, i64)>)
     }
 }
 
-/// Violations that the revision caused or made worse: a wrong stock stays wrong, and a later sale from it is not another
-/// violation. After a gap in the log only the ticket's own record counts: purchases may have been removed in the gap.
+/// Returns the violations that this revision caused or made worse. A wrong stock stays wrong, so a later sale from it is not reported
+/// again. After a gap in the log, only the ticket's own record is judged, because purchases may have been removed during the gap.
 fn judge_ticket(case: &Case<'_>, ticket: &TicketStock) -> Vec<(&'static AnomalyKind, Anomaly)> {
     let Some(total) = ticket.total else { return Vec::new() };
     let mut found = Vec::new();
-    let (sold, held, conflict) = (ticket.sold(), ticket.held, ticket.conflict.as_ref());
+    let sold = ticket.sold();
+    let held = ticket.held;
+    let conflict = ticket.conflict.as_ref();
     let reserved = sold.saturating_add(held);
     if ticket.was_just_oversold() && !case.revision.after_hole {
         let what = format!("bringing sales to {sold} of {total}");
@@ -141,15 +151,26 @@ fn judge_ticket(case: &Case<'_>, ticket: &TicketStock) -> Vec<(&'static AnomalyK
         found.push((&OVER_RESERVED, describe(case, ticket, reserved.saturating_sub(total), &what, conflict)));
     }
     for key in ticket.written() {
-        let Some(current) = key.current.filter(|current| *current < key.before.unwrap_or(0).min(0)) else { continue };
+        let Some(current) = key.current else { continue };
+        // A stock that was negative already is reported again only if it has fallen further.
+        let lowest_allowed = key.before.unwrap_or(0).min(0);
+        if current >= lowest_allowed {
+            continue;
+        }
         let place = key.number.map_or_else(String::new, |number| format!(" in shard {number}"));
         let mut anomaly = describe(case, ticket, current, &format!("leaving {current}{place}"), conflict);
-        anomaly.keys.extend(key.number.map(|number| case.keys.shard(case.event.id.to_text(), ticket.kind.to_text(), number).to_text()));
+        if let Some(number) = key.number {
+            let shard = case.keys.shard(case.event.id.to_text(), ticket.kind.to_text(), number);
+            anomaly.keys.push(shard.to_text());
+        }
         found.push((&NEGATIVE_STOCK, anomaly));
     }
     // The gap may have moved stock between the ticket and its shards, or sold seats.
     let is_sum_known = !(case.revision.after_hole && (ticket.is_sharded() || ticket.has_hall));
-    if let Some(available) = ticket.available().filter(|available| is_sum_known && *available > total.max(ticket.available_before())) {
+    if let Some(available) = ticket.available()
+        && is_sum_known
+        && available > total.max(ticket.available_before())
+    {
         let what = format!("leaving {available} of {total}");
         found.push((&STOCK_ABOVE_TOTAL, describe(case, ticket, available.saturating_sub(total), &what, None)));
     }
@@ -161,7 +182,8 @@ fn judge_ticket(case: &Case<'_>, ticket: &TicketStock) -> Vec<(&'static AnomalyK
 }
 
 fn describe(case: &Case<'_>, ticket: &TicketStock, wrong_by: i64, what: &str, conflict: Option<&Conflict>) -> Anomaly {
-    let (kind, event) = (ticket.kind.to_text(), case.event.name_in_words());
+    let kind = ticket.kind.to_text();
+    let event = case.event.name_in_words();
     let mut sales = ticket.last_sales().map(|sale| {
         let (verb, quantity) = sale.effect();
         let noun = if quantity == 1 { "ticket" } else { "tickets" };
@@ -170,8 +192,11 @@ fn describe(case: &Case<'_>, ticket: &TicketStock, wrong_by: i64, what: &str, co
     let sales = sales.join(", ");
     let cause = if sales.is_empty() { format!("{} was changed without a sale", case.name_of(ticket)) } else { sales };
     let anomaly = case.anomaly(ticket, wrong_by.saturating_abs().unsigned_abs(), &format!("{cause}, {what}"), conflict);
-    // A conflict is the cause, and `conservation` has its table.
+    if conflict.is_some() {
+        // The conflict is the cause, and `conservation` already shows a table of it.
+        return Anomaly { table: None, ..anomaly };
+    }
     let caption = format!("This write broke the rules for the {kind} tickets, {what}.");
-    let table = conflict.is_none().then(|| change_table(ticket, case.revision.at, &caption, String::new()));
-    Anomaly { table, ..anomaly }
+    let table = change_table(ticket, case.revision.at, &caption, String::new());
+    Anomaly { table: Some(table), ..anomaly }
 }

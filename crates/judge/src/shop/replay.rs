@@ -26,7 +26,7 @@ pub enum ShopChange {
     Hold { event: Blob, order: Blob, before: Option<Arc<HoldRecord>>, after: Option<Arc<HoldRecord>> },
     /// The key that carries the lease of a reservation.
     HoldAlive { event: Blob, order: Blob, alive: bool },
-    /// A part of a ticket's stock, by the tickets in it.
+    /// A shard of a ticket's stock. `before` and `after` are the numbers of tickets in it.
     Shard { event: Blob, kind: Blob, number: u32, before: Option<i64>, after: Option<i64> },
     /// The key of a seat in a hall. `owner` is the order that it names, and `None` once it is deleted.
     Seat {
@@ -47,7 +47,7 @@ pub enum ShopChange {
     Other,
 }
 
-/// What the value of an event says that is judged or reported.
+/// The fields of an event's record that are checked or reported.
 #[derive(Debug, PartialEq)]
 pub struct EventState {
     pub name: Blob,
@@ -121,36 +121,40 @@ impl ShopReplay {
         let key = &change.kv.key;
         // The change is dropped with its event.
         let part = |text: &str| key.share_part(text.as_bytes());
-        let value = (!change.deleted).then_some(&change.kv.value);
+        let value = if change.deleted { None } else { Some(&change.kv.value) };
         let bytes = value.map(Blob::as_bytes);
         Ok(match self.keys.parse(key.as_bytes()) {
             Some(ShopKey::Ticket { event, kind }) => {
                 let after = bytes.map(parse::<Ticket>).transpose()?;
-                ShopChange::Ticket { event: part(event), kind: part(kind), before: replace(&mut self.tickets, key, after.clone()), after }
+                let before = replace(&mut self.tickets, key, after.clone());
+                ShopChange::Ticket { event: part(event), kind: part(kind), before, after }
             }
             Some(ShopKey::Event(event)) => ShopChange::Event { event: part(event), after: value.map(event_state).transpose()? },
             Some(ShopKey::Purchase { user, event }) => {
                 let (added, removed) = difference(self.purchases.get(key).map(Blob::as_bytes), bytes)?;
-                if let Some(replaced) = replace(&mut self.purchases, key, value.map(|value| self.values.keep(value))) {
+                let kept = value.map(|value| self.values.keep(value));
+                if let Some(replaced) = replace(&mut self.purchases, key, kept) {
                     self.values.release(&replaced);
                 }
                 ShopChange::Purchases { user: part(user), event: part(event), added, removed }
             }
             Some(ShopKey::Hold { event, order }) => {
                 let after = bytes.map(parse::<HoldRecord>).transpose()?.map(Arc::new);
-                ShopChange::Hold { event: part(event), order: part(order), before: replace(&mut self.holds, key, after.clone()), after }
+                let before = replace(&mut self.holds, key, after.clone());
+                ShopChange::Hold { event: part(event), order: part(order), before, after }
             }
             Some(ShopKey::HoldAlive { event, order }) => {
                 ShopChange::HoldAlive { event: part(event), order: part(order), alive: !change.deleted }
             }
             Some(ShopKey::Shard { event, kind, number }) => {
                 let after = bytes.map(parse::<Shard>).transpose()?.map(|shard| shard.current_quantity);
-                ShopChange::Shard { event: part(event), kind: part(kind), number, before: replace(&mut self.shards, key, after), after }
+                let before = replace(&mut self.shards, key, after);
+                ShopChange::Shard { event: part(event), kind: part(kind), number, before, after }
             }
             Some(ShopKey::Hall { event, kind }) => {
                 let hall = self.halls.entry((event.into(), kind.into())).or_default();
                 let before = hall.unwrap_or(0);
-                *hall = (!change.deleted).then_some(before);
+                *hall = if change.deleted { None } else { Some(before) };
                 ShopChange::Hall { event: part(event), kind: part(kind), taken: hall.unwrap_or(0) - before }
             }
             Some(ShopKey::Seat { event, kind, number }) => {
@@ -197,7 +201,8 @@ fn difference(before: Option<&[u8]>, after: Option<&[u8]>) -> Result<(Vec<Purcha
         return Ok((added, Vec::new()));
     }
     let entries = |value: Option<&[u8]>| value.map_or(Ok(Vec::new()), parse_purchases);
-    let (mut removed, mut added) = (entries(before)?, entries(after)?);
+    let mut removed = entries(before)?;
+    let mut added = entries(after)?;
     let shared = removed.iter().zip(&added).take_while(|(old, new)| old == new).count();
     removed.drain(..shared);
     added.drain(..shared);

@@ -1,4 +1,4 @@
-//! What each member has at the end, purchase by purchase.
+//! Records which purchases each member has in the final audits.
 //!
 //! Nearly always every member has the same value in every audit, so it is parsed once. Further members that have it are noted for the
 //! value, and added to its orders at the end.
@@ -35,8 +35,9 @@ struct ReadValue {
     key: Blob,
     value: Blob,
     orders: Box<[OrderKey]>,
-    /// The members that have it; and those already added to its orders.
+    /// The members that have this value.
     had: ReplicaSet,
+    /// The members in `had` that have already been added to the value's orders.
     added: ReplicaSet,
 }
 
@@ -78,12 +79,14 @@ impl Ledger {
                 self.unreadable_values += u64::from(!event.contains(':'));
                 continue;
             };
-            let (reported, audit) = (self.reported, Some((page.stage, page.member)));
+            let reported_before = self.reported;
+            let audit = Some((page.stage, page.member));
             for purchase in &purchases {
                 let Some(key) = self.ids.of(user.as_bytes(), event.as_bytes(), purchase) else { continue };
                 self.found(page, &Occurrence { key, user: user.as_bytes(), event: event.as_bytes(), purchase, audit });
             }
-            if self.reported == reported {
+            // Only a value without violations is cached.
+            if self.reported == reported_before {
                 let orders = purchases.iter().filter_map(|purchase| self.ids.of(user.as_bytes(), event.as_bytes(), purchase)).collect();
                 let mut had = ReplicaSet::default();
                 had.add(page.stage, member_bit(page.member));
@@ -111,13 +114,15 @@ impl Ledger {
             for stage in ReplicaSet::STAGES {
                 let Some(order) = self.orders.get_mut(key) else { continue };
                 let again = order.replicas.add(stage, read.had.members_at(stage) & !read.added.members_at(stage));
-                members_in(again).for_each(|member| self.found_in_second_key(*key, stage, member, read));
+                for member in members_in(again) {
+                    self.found_in_second_key(*key, stage, member, read);
+                }
             }
         }
         read.added = read.had;
     }
 
-    /// A member has an order under two keys.
+    /// Reports that a member has the same order under two keys.
     fn found_in_second_key(&mut self, key: OrderKey, stage: AuditStage, member: MemberIndex, read: &ReadValue) {
         let Some(ShopKey::Purchase { user, event }) = self.keys.parse(read.key.as_bytes()) else { return };
         let purchases = parse_purchases(read.value.as_bytes()).unwrap_or_default();

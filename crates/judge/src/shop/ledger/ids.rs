@@ -43,7 +43,9 @@ impl OrderIds {
         let next = u32::try_from(self.by_number.len()).ok()?;
         let scoped = ProgramId { user_and_event: [user.into(), event.into()], id: id.into(), is_cancellation };
         let sequence = *self.numbers.entry(scoped).or_insert(next);
-        self.by_number.extend((sequence == next).then(|| id.into()));
+        if sequence == next {
+            self.by_number.push(id.into());
+        }
         Some(OrderKey { buyer: 0, sequence })
     }
 

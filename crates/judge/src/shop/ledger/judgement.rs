@@ -20,9 +20,9 @@ use ticketcd_history::{OrderId, OrderKey, Revision, seconds};
 /// The members whose content is evidence, in one audit.
 struct Witnesses {
     stage: AuditStage,
-    /// Completely read, and not behind any other.
+    /// The members that were read completely and were not behind any other member.
     present: MemberSet,
-    /// An order up to this revision that they lack is absent. Partitioned members may lack later ones.
+    /// If these members lack an order up to this revision, it is absent. A partitioned member may lack later orders.
     until: Revision,
     /// The other members that were read completely, each with the revision that it had reached.
     behind: Vec<(MemberSet, Revision)>,
@@ -64,9 +64,9 @@ pub(super) fn build_finding(mut ledger: Ledger, end: &End<'_>) -> Finding {
             order.log_revision != 0 && order.copies == 0 && (was_removed || order.is_withdrawn || !ledger.log_has_diverged);
         ledger.add(key, order, of_outcome);
         // A loss is reported once: from the log if possible, else from the first audit that lacks it.
-        let is_audited =
-            !lost_in_log && !dropped_in_log && (order.acknowledgement != Acknowledgement::Unplaced || ledger.ids.are_of_program);
-        let in_audit = witnesses.iter().filter(|_| is_audited).find_map(|witnesses| violation_at(order, witnesses));
+        let is_expected = order.acknowledgement != Acknowledgement::Unplaced || ledger.ids.are_of_program;
+        let needs_audit = is_expected && !lost_in_log && !dropped_in_log;
+        let in_audit = if needs_audit { witnesses.iter().find_map(|witnesses| violation_at(order, witnesses)) } else { None };
         let lost_in_audit = in_audit.as_ref().is_some_and(|violation| *violation.kind == LOST_ORDER);
         ledger.add(key, order, in_audit);
         if lost_in_log || lost_in_audit || was_removed {
@@ -93,9 +93,15 @@ pub(super) fn build_finding(mut ledger: Ledger, end: &End<'_>) -> Finding {
         ("members_audited", audits.clone().max().unwrap_or(0)),
         ("audits", audits.sum()),
     ]);
-    evidence.extend(ledger.ids.are_of_program.then(|| (STORED_ORDERS.name.to_owned(), counts.of_program)));
-    let lost = [(&UNACKNOWLEDGED_LOST, counts.unacknowledged_lost), (&CANCELLATIONS_LOST, counts.cancellations_lost)];
-    evidence.extend(lost.into_iter().filter(|(_, orders)| *orders > 0).map(|(lost, orders)| (lost.name.to_owned(), orders)));
+    if ledger.ids.are_of_program {
+        evidence.insert(STORED_ORDERS.name.to_owned(), counts.of_program);
+    }
+    if counts.unacknowledged_lost > 0 {
+        evidence.insert(UNACKNOWLEDGED_LOST.name.to_owned(), counts.unacknowledged_lost);
+    }
+    if counts.cancellations_lost > 0 {
+        evidence.insert(CANCELLATIONS_LOST.name.to_owned(), counts.cancellations_lost);
+    }
     ledger.anomalies.into_finding(&CHECK, evidence, one_reason(&reasons))
 }
 
@@ -103,12 +109,15 @@ impl Ledger {
     fn witnesses(&self, stage: AuditStage, end: &End<'_>) -> Option<Witnesses> {
         let present = self.audits.up_to_date(stage);
         let all = self.audits.complete(stage).count_ones() as usize == end.info.members.len();
-        // All members were read, and a majority of them acknowledged a write at the end: no order is still to come.
+        // If all members were read and a majority acknowledged the final barrier write, no order can still be applied.
         let until = if all && self.barrier_held { Revision::MAX } else { self.audits.revision_of(stage, present) };
         let behind = members_in(self.audits.complete(stage) & !present).map(member_bit);
         let behind = behind.map(|member| (member, self.audits.revision_of(stage, member))).collect();
         // An order may be in a value that cannot be parsed, so it is not known to be absent.
-        (present != 0 && self.unreadable_values == 0).then_some(Witnesses { stage, present, until, behind })
+        if present == 0 || self.unreadable_values > 0 {
+            return None;
+        }
+        Some(Witnesses { stage, present, until, behind })
     }
 
     fn count(&self, counts: &mut Counts, key: OrderKey, order: &Order, witnesses: &[Witnesses], end: &End<'_>) {
@@ -130,7 +139,7 @@ impl Ledger {
         }
     }
 
-    /// The log is evidence up to here.
+    /// The last revision up to which the log can be used as evidence.
     fn judged_until(&self, end: &End<'_>) -> Revision {
         self.log_until.min(end.log.unbroken_until)
     }
@@ -149,7 +158,9 @@ impl Ledger {
 
     /// Compares the outcome that the buyer received with where the order was found.
     fn violation_of_outcome(&self, key: OrderKey, order: &Order, end: &End<'_>) -> Option<Violation> {
-        let (acknowledged, written, at) = (order.acknowledged_revision, order.log_revision, seconds(order.at));
+        let acknowledged = order.acknowledged_revision;
+        let written = order.log_revision;
+        let at = seconds(order.at);
         let members = order.replicas.in_any_audit();
         match order.acknowledgement {
             Acknowledgement::Unplaced if self.ids.are_of_program => None,
@@ -169,18 +180,23 @@ impl Ledger {
                 let explanation = format!("{}, but its entry of revision {written} was removed again", order.in_words());
                 Some(Violation { kind: &LOST_ORDER, revision: written, explanation, members: 0 })
             }
-            Acknowledgement::Sold if acknowledged == NO_REVISION => (!order.is_present() && self.has_whole_log(end)).then(|| {
+            Acknowledgement::Sold if acknowledged == NO_REVISION => {
+                if order.is_present() || !self.has_whole_log(end) {
+                    return None;
+                }
                 let explanation = format!("{}, but no revision wrote its id", order.in_words());
-                Violation { kind: &LOST_ORDER, revision: NO_REVISION, explanation, members: 0 }
-            }),
+                Some(Violation { kind: &LOST_ORDER, revision: NO_REVISION, explanation, members: 0 })
+            }
             // The log may have taken this revision from a member with another history.
             Acknowledgement::Sold if members != 0 && end.log.diverged_from.is_some_and(|from| from <= acknowledged) => None,
             Acknowledgement::Sold if written != acknowledged && acknowledged <= self.judged_until(end) => {
-                let (kind, revision, instead) = match written {
-                    0 => (&LOST_ORDER, acknowledged, "that revision did not write it".to_owned()),
-                    _ => (&ALTERED_ORDER, written, format!("written at revision {written}")),
-                };
-                Some(Violation { kind, revision, explanation: format!("{}, but {instead}", order.in_words()), members: 0 })
+                if written == 0 {
+                    let explanation = format!("{}, but that revision did not write it", order.in_words());
+                    Some(Violation { kind: &LOST_ORDER, revision: acknowledged, explanation, members: 0 })
+                } else {
+                    let explanation = format!("{}, but written at revision {written}", order.in_words());
+                    Some(Violation { kind: &ALTERED_ORDER, revision: written, explanation, members: 0 })
+                }
             }
             _ => None,
         }
@@ -188,15 +204,20 @@ impl Ledger {
 
     /// Adds a violation, unless the order already has one of its kind.
     fn add(&mut self, key: OrderKey, order: &Order, violation: Option<Violation>) {
-        let Some(violation) = violation.filter(|violation| !self.locations.contains_key(&(key, violation.kind))) else { return };
+        let Some(violation) = violation else { return };
+        if self.locations.contains_key(&(key, violation.kind)) {
+            return;
+        }
         let id = self.ids.id(key);
         // For an order that no buyer placed, the log shows the user and the event.
         let is_known = order.content != 0 || order.log_revision != 0;
-        let (user, event) = (self.users.name(order.user), self.events.name(order.event));
+        let user = self.users.name(order.user);
+        let event = self.events.name(order.event);
         let who = if is_known { format!(" of user {user} for event {event}") } else { String::new() };
         let sentence = format!("Order {id}{who}: {}.", violation.explanation);
-        let purchases = is_known.then(|| self.keys.purchase(&user, &event));
-        let anomaly = anomaly((violation.revision != 0).then_some(violation.revision), purchases.as_slice(), vec![id], vec![sentence]);
+        let purchases = if is_known { Some(self.keys.purchase(&user, &event)) } else { None };
+        let revision = if violation.revision == 0 { None } else { Some(violation.revision) };
+        let anomaly = anomaly(revision, purchases.as_slice(), vec![id], vec![sentence]);
         let members = member_names(violation.members);
         let buyer = self.ids.actor(key);
         let table = match violation.kind {
@@ -210,14 +231,15 @@ impl Ledger {
         self.anomalies.add(violation.kind, order.at, Anomaly { members, table, ..anomaly });
     }
 
-    /// Adds the members on which an anomaly was found: to its explanation too, if there is more than one place.
+    /// Adds to each anomaly the members on which it was found. If it was found in several places, the explanation lists them too.
     fn describe_locations(&mut self) {
         for (kind, anomaly) in self.anomalies.shown_mut() {
             let order = anomaly.orders.first().and_then(|order| order.parse::<OrderId>().ok());
             let Some(Location { in_log, replicas }) = order.and_then(|id| self.locations.get(&(id.key, kind))) else { continue };
             anomaly.members = member_names(replicas.in_any_audit());
             let audits = ReplicaSet::STAGES.into_iter().filter(|stage| replicas.members_at(*stage) != 0);
-            if u32::from(*in_log) + audits.clone().map(|stage| replicas.members_at(stage).count_ones()).sum::<u32>() > 1 {
+            let places_in_audits: u32 = audits.clone().map(|stage| replicas.members_at(stage).count_ones()).sum();
+            if u32::from(*in_log) + places_in_audits > 1 {
                 let mut shown =
                     audits.map(|stage| format!("on {} {}", member_names(replicas.members_at(stage)).join(", "), stage_name(stage)));
                 anomaly.explanation.push(format!("It was found {}.", shown.join(", and ")));
@@ -242,23 +264,32 @@ impl Ledger {
             reasons.push("No member was read.".to_owned());
         }
         let Counts { acknowledged_beyond_log: beyond_log, acknowledged_beyond_audit: beyond_audit, unrecorded, .. } = *counts;
-        let (has_gap, last) = (self.log_has_hole || end.log.missing > 0, self.judged_until(end));
-        let mut when = |so: bool, reason: String| reasons.extend(so.then_some(reason));
-        when(has_gap, format!("The log of revisions has a gap after revision {}.", self.log_until));
-        when(self.log_is_unreadable, format!("Orders were followed only up to revision {last}, because of an unreadable value."));
-        when(
-            !has_gap && !self.log_is_unreadable && beyond_log > 0,
-            format!("{beyond_log} acknowledged orders are beyond the last delivered revision {last}."),
-        );
-        when(beyond_audit > 0, format!("{beyond_audit} acknowledged orders are later than what the audited members had applied."));
-        when(unrecorded > 0, format!("The record is incomplete: it lacks {unrecorded} orders that are in the data."));
-        when(self.unreadable_values > 0, format!("{} purchase values could not be parsed.", self.unreadable_values));
+        let has_gap = self.log_has_hole || end.log.missing > 0;
+        let last = self.judged_until(end);
+        if has_gap {
+            reasons.push(format!("The log of revisions has a gap after revision {}.", self.log_until));
+        }
+        if self.log_is_unreadable {
+            reasons.push(format!("Orders were followed only up to revision {last}, because of an unreadable value."));
+        }
+        if !has_gap && !self.log_is_unreadable && beyond_log > 0 {
+            reasons.push(format!("{beyond_log} acknowledged orders are beyond the last delivered revision {last}."));
+        }
+        if beyond_audit > 0 {
+            reasons.push(format!("{beyond_audit} acknowledged orders are later than what the audited members had applied."));
+        }
+        if unrecorded > 0 {
+            reasons.push(format!("The record is incomplete: it lacks {unrecorded} orders that are in the data."));
+        }
+        if self.unreadable_values > 0 {
+            reasons.push(format!("{} purchase values could not be parsed.", self.unreadable_values));
+        }
         reasons
     }
 }
 
 impl Order {
-    /// What is known of its outcome.
+    /// Describes what is known about the order's outcome.
     fn in_words(&self) -> String {
         match self.acknowledgement {
             Acknowledgement::Sold if self.acknowledged_revision == NO_REVISION => format!("it was confirmed at {:.3} s", seconds(self.at)),
@@ -286,14 +317,16 @@ fn violation_at(order: &Order, &Witnesses { stage, present, until, ref behind }:
     let lacking = members & !having;
     let when = stage_name(stage);
     if having != 0 && lacking != 0 {
-        let (have, lack) = (member_names(having).join(", "), member_names(lacking).join(", "));
+        let have = member_names(having).join(", ");
+        let lack = member_names(lacking).join(", ");
         let explanation = format!("{}; {when} it is present on {have} and absent on {lack}", order.in_words());
         return Some(Violation { kind: &DIVERGENT_ORDER, revision, explanation, members: lacking });
     }
     let happened = order.acknowledgement == Acknowledgement::Sold || order.log_revision != 0;
     let is_due = if revision == NO_REVISION { until == Revision::MAX } else { revision <= until };
-    (happened && having == 0 && is_due).then(|| {
+    if happened && having == 0 && is_due {
         let explanation = format!("{}; {when} it is absent on {}", order.in_words(), member_names(lacking).join(", "));
-        Violation { kind: &LOST_ORDER, revision, explanation, members: lacking }
-    })
+        return Some(Violation { kind: &LOST_ORDER, revision, explanation, members: lacking });
+    }
+    None
 }

@@ -137,7 +137,7 @@ pub struct Ledger {
     cancellations: FxHashMap<OrderKey, OrderKey>,
     /// The first cancellation in the data of each order.
     first_cancellations: FxHashMap<OrderKey, OrderKey>,
-    /// The lines behind the first fingerprints, in words. Buyers choose from few baskets.
+    /// A description of the tickets for each of the first `BASKETS_MAX` fingerprints. Most runs have few distinct baskets.
     baskets: FxHashMap<u64, String>,
     /// `None` unless the run sells by seat.
     seats: Option<SeatRecords>,
@@ -146,7 +146,7 @@ pub struct Ledger {
     users: Names,
     events: Names,
     audits: Audits,
-    /// The purchases that were read last of each key.
+    /// The purchases that an audit last read from each key.
     values_read: ValueCache,
     demand: Demand,
     anomalies: Anomalies,
@@ -163,7 +163,7 @@ pub struct Ledger {
     log_has_hole: bool,
     log_has_diverged: bool,
     log_is_unreadable: bool,
-    /// Entries without an id of this run: of earlier runs or of the original TickETCD.
+    /// The number of entries without an id from this run. Earlier runs or the original TickETCD wrote them.
     other_elements: u64,
     unreadable_values: u64,
 }
@@ -180,7 +180,7 @@ struct Occurrence<'run> {
     user: &'run [u8],
     event: &'run [u8],
     purchase: &'run Purchase,
-    /// The audit and the member; none for the log.
+    /// The audit and the member in which the entry was found, or `None` if it was found in the log.
     audit: Option<(AuditStage, MemberIndex)>,
 }
 
@@ -248,7 +248,8 @@ impl Ledger {
     }
 
     fn placed(&mut self, key: OrderKey, user: &Blob, event: &Blob, items: &[(Blob, i64)], sent: Nanos) {
-        let (user, event) = (self.users.number(user.as_bytes()), self.events.number(event.as_bytes()));
+        let user = self.users.number(user.as_bytes());
+        let event = self.events.number(event.as_bytes());
         let last = self.last_placed.entry(key.buyer).or_default();
         *last = key.sequence.max(*last);
         self.now = self.now.max(sent);
@@ -256,7 +257,9 @@ impl Ledger {
         if order.acknowledgement == Acknowledgement::Unplaced {
             order.acknowledgement = Acknowledgement::Unknown;
         }
-        (order.at, order.user, order.event) = (sent, user, event);
+        order.at = sent;
+        order.user = user;
+        order.event = event;
         order.content = content(items.iter().map(|(kind, quantity)| (kind.as_bytes(), *quantity)));
         if self.baskets.len() < BASKETS_MAX {
             let in_words = || items.iter().map(|(kind, quantity)| format!("{quantity} {}", kind.to_text())).join(" + ");
@@ -268,7 +271,10 @@ impl Ledger {
         let order = self.orders.entry(closed.order);
         order.at = closed.done;
         match closed.outcome {
-            OrderOutcome::Sold { revision } => (order.acknowledgement, order.acknowledged_revision) = (Acknowledgement::Sold, revision),
+            OrderOutcome::Sold { revision } => {
+                order.acknowledgement = Acknowledgement::Sold;
+                order.acknowledged_revision = revision;
+            }
             OrderOutcome::SoldOut | OrderOutcome::Rejected { .. } | OrderOutcome::Conflict => {
                 order.acknowledgement = Acknowledgement::Refused
             }
@@ -284,7 +290,9 @@ impl Ledger {
         if self.log_has_hole || self.log_is_unreadable {
             return;
         }
-        (self.log_until, self.log_revisions, self.now) = (revision.revision, self.log_revisions + 1, self.now.max(revision.at));
+        self.log_until = revision.revision;
+        self.log_revisions += 1;
+        self.now = self.now.max(revision.at);
         for change in replay::changes(revision) {
             let ShopChange::Purchases { user, event, added, removed } = change else { continue };
             let occurrence = |key, purchase| Occurrence { key, user: user.as_bytes(), event: event.as_bytes(), purchase, audit: None };
@@ -307,9 +315,10 @@ impl Ledger {
     fn report_unreadable(&mut self, revision: &SequencedRevision<'_>) {
         for (change, WatchEvent { kv, .. }) in replay::changes(revision).iter().zip(revision.events) {
             let ShopChange::Malformed { is_purchase, error, .. } = change else { continue };
-            // An entry in such a value is neither present nor absent.
+            // We cannot tell which entries an unreadable value contains.
             self.log_is_unreadable |= is_purchase;
-            let (key, at) = (kv.key.to_text(), seconds(revision.at));
+            let key = kv.key.to_text();
+            let at = seconds(revision.at);
             let what = format!("Revision {} ({at:.3} s) wrote a value to {key} that cannot be read: {}.", revision.revision, end_of(error));
             let explanation = vec![what, format!("The value is {}", end_of(&kv.value.to_text()))];
             let anomaly = anomaly(Some(revision.revision), std::slice::from_ref(&kv.key), Vec::new(), explanation);
@@ -326,7 +335,8 @@ impl Ledger {
             order.log_revision = revision;
             if order.acknowledgement == Acknowledgement::Unplaced {
                 order.at = at;
-                (order.user, order.event) = (self.users.number(occurrence.user), self.events.number(occurrence.event));
+                order.user = self.users.number(occurrence.user);
+                order.event = self.events.number(occurrence.event);
             }
         }
         let first = order.log_revision;
@@ -340,7 +350,8 @@ impl Ledger {
     }
 
     fn removed(&mut self, removal: &SequencedRevision<'_>, occurrence: &Occurrence<'_>, added: &[Purchase]) {
-        let (revision, at) = (removal.revision, removal.at);
+        let revision = removal.revision;
+        let at = removal.at;
         let order = self.orders.entry(occurrence.key);
         // One of two duplicates may be removed.
         order.copies = order.copies.saturating_sub(1);
@@ -392,7 +403,8 @@ impl Ledger {
         self.reported += 1;
         if !self.locations.contains_key(&(occurrence.key, kind)) {
             let order = self.ids.id(occurrence.key);
-            let (user, event) = (String::from_utf8_lossy(occurrence.user), String::from_utf8_lossy(occurrence.event));
+            let user = String::from_utf8_lossy(occurrence.user);
+            let event = String::from_utf8_lossy(occurrence.event);
             let sentence = format!("Order {order} of user {user} for event {event}: {explanation}.");
             let anomaly = anomaly(revision, &[self.keys.purchase(user, event)], vec![order], vec![sentence]);
             self.anomalies.add(kind, self.now, Anomaly { table, ..anomaly });
@@ -400,12 +412,14 @@ impl Ledger {
         let location = self.locations.entry((occurrence.key, kind)).or_default();
         match occurrence.audit {
             None => location.in_log = true,
-            Some((stage, member)) => drop(location.replicas.add(stage, member_bit(member))),
+            Some((stage, member)) => {
+                location.replicas.add(stage, member_bit(member));
+            }
         }
     }
 
-    /// Whether the entry of an order names the order that its buyer cancelled, or none if it is not a cancellation, and
-    /// returns what that one bought.
+    /// Whether an entry cancels what its buyer asked to cancel. A cancellation must refer to the requested order and return exactly that
+    /// order's tickets. Any other entry must cancel nothing.
     fn cancels_what_it_should(&self, key: OrderKey, cancelled: Option<OrderKey>, purchase: &Purchase) -> bool {
         let Some(requested) = self.cancellations.get(&key) else { return purchase.cancels.is_none() };
         let bought = self.orders.get(requested).map_or(0, |order| order.content);
@@ -419,14 +433,15 @@ impl Ledger {
         *kept
     }
 
-    /// If an entry is a cancellation, no other may have cancelled the same order, and in the log that order must exist before it.
+    /// Checks a cancellation: no other entry may have cancelled the same order, and in the log the order must exist before it is cancelled.
     fn follow_cancel(&mut self, revision: Revision, occurrence: &Occurrence<'_>) {
         let cancelled = self.ids.cancelled_by(occurrence.user, occurrence.event, occurrence.purchase);
         let may_be_partial = self.ids.are_of_program && (occurrence.audit.is_some() || self.count_kept(cancelled, occurrence) >= 0);
         let Some(cancelled) = cancelled else { return };
         let first = *self.first_cancellations.entry(cancelled).or_insert(occurrence.key);
         if first != occurrence.key && !may_be_partial {
-            let (cancelled, first) = (self.ids.id(cancelled), self.ids.id(first));
+            let cancelled = self.ids.id(cancelled);
+            let first = self.ids.id(first);
             let explanation = format!("at revision {revision} it cancels order {cancelled}, which {first} had already cancelled");
             self.report(&CANCELLED_TWICE, occurrence, Some(revision), explanation);
         }
@@ -445,7 +460,7 @@ fn restocks(revision: &SequencedRevision<'_>, entry: &Occurrence<'_>) -> bool {
     })
 }
 
-/// A long text is quoted by its end, because new purchases are appended.
+/// Shortens a long text to its end, because that is where new purchases are appended.
 fn end_of(text: &str) -> String {
     const LETTERS_MAX: usize = 300;
     text.char_indices().nth_back(LETTERS_MAX).map_or_else(|| text.to_owned(), |(start, _)| format!("…{}", &text[start..]))

@@ -51,7 +51,7 @@ impl Book {
         self.prices.iter().find(|(of, _)| of.as_bytes() == kind).map(|(_, price)| *price)
     }
 
-    /// Tickets that are neither in their record nor sold.
+    /// Books tickets that have left their ticket's record without being sold, such as those in shards or reservations.
     pub(super) fn put_aside(&mut self, kind: &[u8], quantity: i64, price: Option<Cents>) {
         self.left = self.left.saturating_add(quantity);
         self.counters -= price.or_else(|| self.price(kind)).map_or(0, |price| price.times(quantity));
@@ -65,7 +65,7 @@ impl Book {
         }
     }
 
-    /// Notes the stock as that of this second. An event of which nothing is ever sold needs no memory for it.
+    /// Records the current stock for this second. Nothing is stored for an event until its first sale, to save memory.
     pub(super) fn record_stock(&mut self, second: u64) {
         if self.sold == 0 && self.seconds.is_empty() {
             return;
@@ -82,7 +82,7 @@ impl Book {
         }
     }
 
-    /// Whether counters and records agree; of tickets that were sold before the record began there may be no purchases.
+    /// Whether the counters and the records agree. Tickets that were sold before the history began need not have purchase records.
     pub(super) fn counters_agree(&self) -> bool {
         self.by_counters() == self.records || self.counters - self.earned_before == self.records - self.other
     }

@@ -53,7 +53,7 @@ pub static RECEIPTS_DIFFER_FROM_RECORDS: AnomalyKind =
     AnomalyKind::new("receipts_differ_from_records", "The buyers' receipts and the purchase records show different revenue.")
         .with_details("Charge what the purchase record says, and leave the records of earlier orders as they are.");
 
-/// Events whose stock is kept over time: those that sold most.
+/// For this many of the best-selling events, the finding includes the stock over time.
 const HOT_EVENTS: usize = 4;
 
 const SECOND: Nanos = 1_000_000_000;
@@ -83,21 +83,21 @@ pub struct Revenue {
     unpriced_lines: u64,
     repriced_tickets: u64,
     now: Nanos,
-    /// When the steady phase began.
+    /// When the measurement window began.
     measured: Option<Nanos>,
 }
 
 /// What an order cost its buyer, and what its entries in the data are worth, in cents.
 struct Account {
     event: Blob,
-    /// Whether its buyer has neither a receipt nor a refusal.
+    /// Whether the buyer has received neither a receipt nor a refusal.
     is_uncertain: bool,
-    /// By its receipt, if there is one.
+    /// The amount on the receipt, if there is one.
     paid: Option<i128>,
     recorded: i128,
     /// The revision that wrote its entry.
     revision: Revision,
-    /// Whether it was settled, and then an entry was removed.
+    /// Whether one of the order's entries was removed after the order had been settled.
     has_gone: bool,
 }
 
@@ -106,7 +106,7 @@ impl Account {
         Self { event: event.clone(), is_uncertain: false, paid: None, recorded: 0, revision: 0, has_gone }
     }
 
-    /// What does not match, in words.
+    /// Describes how the receipt and the entries differ.
     fn mismatch(&self) -> String {
         match (self.paid, self.recorded) {
             (None, recorded) if self.has_gone => format!("lost an entry of {} at revision {}", Total(-recorded), self.revision),
@@ -153,21 +153,23 @@ impl Check for Revenue {
         }
         let mut reasons = self.reasons(end);
         let mut anomalies = Anomalies::default();
-        let judged = end.log.missing == 0;
-        let whole = judged && end.complete && self.last_acknowledged <= self.last_revision && self.unpriced_lines == 0;
-        let counted = judged && self.unpriced_lines == 0 && self.repriced_tickets == 0;
+        let has_whole_log = end.log.missing == 0;
+        let has_all_prices = self.unpriced_lines == 0;
+        let can_compare_receipts = has_whole_log && has_all_prices && end.complete && self.last_acknowledged <= self.last_revision;
+        let can_compare_counters = has_whole_log && has_all_prices && self.repriced_tickets == 0;
         let mut unexplained = 0;
         let mut events: Vec<(&Blob, &Book)> = self.books.iter().collect();
         events.sort_unstable_by_key(|(event, _)| *event);
         for (event, book) in events.iter().filter(|(_, book)| !book.is_unreadable) {
             let receipts = book.receipts + book.unknown + book.other;
-            if counted && !book.counters_agree() && book.earned_before != 0 {
+            let counters_differ = can_compare_counters && !book.counters_agree();
+            if counters_differ && book.earned_before != 0 {
                 unexplained += 1;
-            } else if counted && !book.counters_agree() {
+            } else if counters_differ {
                 let mismatch = self.mismatch(event, "the ticket counters", book.by_counters(), book.records, book.wrong_price.as_ref());
                 anomalies.add(&COUNTERS_DIFFER_FROM_RECORDS, self.now, mismatch);
             }
-            if whole && receipts != book.records {
+            if can_compare_receipts && receipts != book.records {
                 let mismatch =
                     self.mismatch(event, "the receipts and resolved orders", receipts, book.records, book.wrong_receipt.as_ref());
                 anomalies.add(&RECEIPTS_DIFFER_FROM_RECORDS, self.now, mismatch);
@@ -208,7 +210,9 @@ impl Revenue {
         self.now = self.now.max(closed.done);
         let Some(account) = self.accounts.get_mut(&closed.order).filter(|account| account.is_uncertain) else { return };
         account.is_uncertain = matches!(closed.outcome, OrderOutcome::Unknown | OrderOutcome::Sold { .. }) && closed.receipt().is_none();
-        if let (OrderOutcome::Sold { revision }, false) = (&closed.outcome, account.is_uncertain) {
+        if let OrderOutcome::Sold { revision } = &closed.outcome
+            && !account.is_uncertain
+        {
             self.receipts += 1;
             self.refunds += u64::from(closed.paid_cents < 0);
             self.last_acknowledged = self.last_acknowledged.max(*revision);
@@ -219,7 +223,7 @@ impl Revenue {
         self.settle(closed.order);
     }
 
-    /// An order is done with when its receipt and its entry agree.
+    /// Forgets an order once its outcome is known and its receipt agrees with its entries.
     fn settle(&mut self, order: OrderKey) {
         if self.accounts.get(&order).is_some_and(|account| !account.is_uncertain && account.paid.unwrap_or(0) == account.recorded) {
             self.accounts.remove(&order);
@@ -228,7 +232,8 @@ impl Revenue {
 
     fn revision(&mut self, revision: &SequencedRevision<'_>) {
         self.revisions += 1;
-        (self.last_revision, self.now) = (revision.revision, self.now.max(revision.at));
+        self.last_revision = revision.revision;
+        self.now = self.now.max(revision.at);
         let second = self.measured.map_or(0, |measured| revision.at.saturating_sub(measured) / SECOND);
         for change in replay::changes(revision) {
             match change {
@@ -243,8 +248,11 @@ impl Revenue {
                     }
                 }
                 ShopChange::Ticket { event, kind, before, after } => {
-                    self.repriced_tickets +=
-                        u64::from(matches!((before, after), (Some(before), Some(after)) if before.price != after.price));
+                    if let (Some(before), Some(after)) = (before, after)
+                        && before.price != after.price
+                    {
+                        self.repriced_tickets += 1;
+                    }
                     let book = self.book(event);
                     book.write_ticket(kind, before.as_ref(), after.as_ref());
                     book.record_stock(second);
@@ -271,8 +279,12 @@ impl Revenue {
                 }
                 ShopChange::Purchases { event, added, removed, .. } => {
                     self.has_purchases = true;
-                    added.iter().for_each(|purchase| self.record(event, purchase, 1));
-                    removed.iter().for_each(|purchase| self.record(event, purchase, -1));
+                    for purchase in added {
+                        self.record(event, purchase, 1);
+                    }
+                    for purchase in removed {
+                        self.record(event, purchase, -1);
+                    }
                     self.book(event).record_stock(second);
                 }
                 ShopChange::Malformed { event, .. } => self.book(event).is_unreadable = true,
@@ -283,16 +295,22 @@ impl Revenue {
 
     fn book(&mut self, event: &Blob) -> &mut Book {
         let book = self.books.entry(event.clone()).or_default();
-        book.at_list_prices = book.at_list_prices.or(self.reserves.then_some(0));
+        if self.reserves && book.at_list_prices.is_none() {
+            book.at_list_prices = Some(0);
+        }
         book
     }
 
+    /// Books a purchase entry. `sign` is 1 if the entry was added to the data, and -1 if it was removed.
     fn record(&mut self, event: &Blob, purchase: &Purchase, sign: i128) {
         let cents: i128 = purchase.tickets.iter().filter_map(|line| Some(sign * line.price?.times(line.quantity))).sum();
         self.unpriced_lines += purchase.tickets.iter().filter(|line| line.price.is_none()).count() as u64;
         let book = self.books.entry(event.clone()).or_default();
         if sign > 0 {
-            purchase.tickets.iter().for_each(|line| book.compare_price(purchase.id.as_deref().unwrap_or("without an id"), line));
+            let order = purchase.id.as_deref().unwrap_or("without an id");
+            for line in &purchase.tickets {
+                book.compare_price(order, line);
+            }
         }
         book.records += cents;
         if let Some(before) = book.at_list_prices {
@@ -314,8 +332,8 @@ impl Revenue {
         }
     }
 
-    /// Names the first order of each event whose receipt and entries differ: those that have both come first, then those that only have a
-    /// receipt.
+    /// For each event, remembers the first order whose receipt and entries differ. Orders with both a receipt and an entry come first, and
+    /// then orders that only have a receipt.
     fn name_first_mismatches(&mut self) {
         let mut wrong: Vec<(&OrderKey, &Account)> = self.accounts.iter().filter(|(_, account)| !account.is_uncertain).collect();
         wrong.sort_unstable_by_key(|(key, account)| (account.paid.is_none(), account.recorded == 0, account.revision, **key));
@@ -325,35 +343,57 @@ impl Revenue {
         }
     }
 
+    /// The reasons why the revenue could not be checked completely.
     fn reasons(&self, end: &End<'_>) -> Vec<String> {
+        let has_order_ids = end.info.sources().has_order_ids;
         let mut reasons = Vec::new();
-        let mut when = |so: bool, reason: &str| reasons.extend(so.then(|| reason.to_owned()));
-        when(self.revisions == 0, "No revision was delivered.");
-        when(self.books.values().any(|book| book.is_unreadable), "The revenue of events with unreadable values was not checked.");
-        // The buyers of a user's program are not recorded: it has counters and records, but no receipts.
-        when(self.receipts == 0 && self.unpriced_lines == 0 && end.info.sources().has_order_ids, "No order was acknowledged.");
-        when(!self.has_purchases && !end.info.sources().has_order_ids, "No purchase was seen.");
-        when(end.log.missing > 0, "The log of revisions has a gap.");
-        when(!end.complete, "The record is incomplete, so receipts cannot be compared with records.");
-        when(self.last_acknowledged > self.last_revision, "The log ends before the last receipt.");
-        when(self.unpriced_lines > 0, "Some purchases have no price.");
-        when(self.repriced_tickets > 0, "Ticket prices were changed, so the counters do not show what was paid.");
-        reasons
+        if self.revisions == 0 {
+            reasons.push("No revision was delivered.");
+        }
+        if self.books.values().any(|book| book.is_unreadable) {
+            reasons.push("The revenue of events with unreadable values was not checked.");
+        }
+        // The buyers of a user's program are not recorded, so such a run has counters and records, but no receipts.
+        if self.receipts == 0 && self.unpriced_lines == 0 && has_order_ids {
+            reasons.push("No order was acknowledged.");
+        }
+        if !self.has_purchases && !has_order_ids {
+            reasons.push("No purchase was seen.");
+        }
+        if end.log.missing > 0 {
+            reasons.push("The log of revisions has a gap.");
+        }
+        if !end.complete {
+            reasons.push("The record is incomplete, so receipts cannot be compared with records.");
+        }
+        if self.last_acknowledged > self.last_revision {
+            reasons.push("The log ends before the last receipt.");
+        }
+        if self.unpriced_lines > 0 {
+            reasons.push("Some purchases have no price.");
+        }
+        if self.repriced_tickets > 0 {
+            reasons.push("Ticket prices were changed, so the counters do not show what was paid.");
+        }
+        reasons.into_iter().map(str::to_owned).collect()
     }
 
-    /// The revenue of an event by some source differs from that by its purchase records.
+    /// Builds the anomaly for an event whose revenue according to `source` differs from its revenue according to the purchase records.
     fn mismatch(&self, event: &Blob, source: &str, cents: i128, records: i128, first: Option<&(String, String)>) -> Anomaly {
         const RECORDS: &str = "the purchase records";
         let key = self.keys.event(event.to_text());
-        let (more, less, difference) =
-            if cents > records { (source, RECORDS, cents - records) } else { (RECORDS, source, records - cents) };
+        let (more, less) = if cents > records { (source, RECORDS) } else { (RECORDS, source) };
+        let difference = cents.max(records) - cents.min(records);
         let sums = format!("{} by {source} and {} by {RECORDS}", Total(cents), Total(records));
         let mut explanation = vec![
             format!("At revision {} ({:.3} s), the revenue of {} is {sums}.", self.last_revision, seconds(self.now), key.to_text()),
             format!("By {more}, it is {} higher than by {less}.", Total(difference)),
         ];
-        explanation.extend(first.map(|(order, what)| format!("The first order that does not match is {order}: it {what}.")));
-        let orders = first.iter().map(|(order, _)| order.clone()).collect();
+        let mut orders = Vec::new();
+        if let Some((order, what)) = first {
+            explanation.push(format!("The first order that does not match is {order}: it {what}."));
+            orders.push(order.clone());
+        }
         let severity = u64::try_from(difference).unwrap_or(u64::MAX);
         Anomaly { severity, ..anomaly(Some(self.last_revision), &[key], orders, explanation) }
     }

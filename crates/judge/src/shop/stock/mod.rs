@@ -1,5 +1,5 @@
-//! The stock of every ticket by the log of revisions, in every layout: in the ticket's own record, in shards, in holds, in a hall; and
-//! the sales that were computed from an outdated stock.
+//! Follows the stock of every ticket through the revision log, wherever the strategy keeps it: in the ticket's own record, in shards, in
+//! holds or in a hall. It also finds the sales that were computed from an outdated stock.
 //!
 //! All of these keys count in every layout, so a stock that a strategy keeps in the wrong key is still counted once.
 
@@ -70,7 +70,7 @@ pub trait StockRule: Send {
     }
 }
 
-/// An event as a revision left it.
+/// What a rule judges: the state of one event after a revision.
 pub struct Case<'run> {
     pub(super) keys: &'run Keyspace,
     pub(super) event: &'run EventStock,
@@ -95,7 +95,9 @@ impl Case<'_> {
     /// An anomaly of a changed ticket, with the conflict that explains it.
     pub(super) fn anomaly(&self, ticket: &TicketStock, severity: u64, what: &str, conflict: Option<&Conflict>) -> Anomaly {
         let mut explanation = vec![self.sentence(what)];
-        explanation.extend(conflict.map(Conflict::in_words));
+        if let Some(conflict) = conflict {
+            explanation.push(conflict.in_words());
+        }
         if conflict.is_some() && ticket.conflicts > 1 {
             explanation
                 .push(format!("Including this one, {} sales of this ticket type had written a wrong stock by then.", ticket.conflicts));
@@ -118,11 +120,12 @@ pub struct StockCheck<Rule> {
 
 impl<Rule: StockRule> StockCheck<Rule> {
     pub fn new(info: &RunInfo) -> Self {
+        let follows_seats = Rule::KEEPS_SALES && info.layout == StockLayout::Seated;
         let book = StockBook {
             run_tag: info.run_tag.as_str().into(),
             sightings: Sightings::new(Keyspace::new(info.prefix.as_str())),
             has_foreign_ids: !info.sources().has_order_ids,
-            seats: (Rule::KEEPS_SALES && info.layout == StockLayout::Seated).then(|| SeatBook::new(info)),
+            seats: if follows_seats { Some(SeatBook::new(info)) } else { None },
             reservations: info.reservation_nanos.map(Reservations::new),
             ..StockBook::default()
         };
@@ -156,7 +159,9 @@ impl<Rule: StockRule> StockCheck<Rule> {
         let tickets = self.book.touched.iter().flat_map(|touched| &self.book.events[*touched].tickets);
         let conflicts = tickets.filter(|ticket| ticket.revision == revision.revision).filter_map(TicketStock::last_conflict);
         let expired = conflicts.filter_map(|conflict| self.locks.conflict(conflict)).collect_vec();
-        expired.iter().for_each(|lock| self.show(lock));
+        for lock in &expired {
+            self.show(lock);
+        }
     }
 }
 
@@ -189,7 +194,8 @@ impl<Rule: StockRule> Check for StockCheck<Rule> {
                     if Rule::KEEPS_SALES {
                         self.book.curves.record(*touched, &self.book.events[*touched], revision);
                     }
-                    let (event, reserves) = (&self.book.events[*touched], self.book.reservations.is_some());
+                    let event = &self.book.events[*touched];
+                    let reserves = self.book.reservations.is_some();
                     if event.is_unreadable {
                         continue;
                     }
@@ -207,7 +213,9 @@ impl<Rule: StockRule> Check for StockCheck<Rule> {
                     seats.call(invoke, returned);
                 }
                 if Rule::SHOWS_CONFLICTS && observation.kind() == ObservationKind::Call {
-                    self.locks.call(invoke, returned).iter().for_each(|lock| self.show(lock));
+                    for lock in self.locks.call(invoke, returned) {
+                        self.show(&lock);
+                    }
                 }
             }
             _ => {}
@@ -233,9 +241,13 @@ impl<Rule: StockRule> Check for StockCheck<Rule> {
         }
         let book = &self.book;
         if gaps(end, book.malformed).is_empty() && end.audited > 0 {
-            Rule::final_anomalies(book, &self.keys).into_iter().for_each(|(kind, at, anomaly)| self.anomalies.add(kind, at, anomaly));
+            for (kind, at, anomaly) in Rule::final_anomalies(book, &self.keys) {
+                self.anomalies.add(kind, at, anomaly);
+            }
         }
-        self.anomalies.shown_mut().for_each(|(_, anomaly)| book.name_tickets_in_table(&self.keys, anomaly));
+        for (_, anomaly) in self.anomalies.shown_mut() {
+            book.name_tickets_in_table(&self.keys, anomaly);
+        }
         let mut counts = evidence([
             ("revisions", book.revisions),
             (super::oversell::SALES.name, book.sales),
@@ -279,7 +291,7 @@ pub struct StockBook {
 pub struct EventStock {
     pub(super) id: Blob,
     pub(super) name: String,
-    /// What tells events of one name apart.
+    /// The location and the date, which distinguish events with the same name.
     location_and_date: [String; 2],
     /// The counter in the event's own record.
     pub(super) current: Option<i64>,
@@ -336,14 +348,22 @@ impl StockBook {
                 self.cancellations += cancellations as u64;
                 self.sales += (added.len() - cancellations) as u64;
                 self.touch(event);
-                removed.iter().for_each(|purchase| self.count_purchase(revision, event, user, purchase, -1));
-                added.iter().for_each(|purchase| self.count_purchase(revision, event, user, purchase, 1));
+                for purchase in removed {
+                    self.count_purchase(revision, event, user, purchase, -1);
+                }
+                for purchase in added {
+                    self.count_purchase(revision, event, user, purchase, 1);
+                }
             }
             ShopChange::Hold { event, order, before, after } => {
                 self.holds += u64::from(before.is_none() && after.is_some());
                 self.touch(event);
-                before.iter().for_each(|record| self.count_hold(revision, event, order, record, -1));
-                after.iter().for_each(|record| self.count_hold(revision, event, order, record, 1));
+                if let Some(record) = before {
+                    self.count_hold(revision, event, order, record, -1);
+                }
+                if let Some(record) = after {
+                    self.count_hold(revision, event, order, record, 1);
+                }
             }
             ShopChange::Malformed { event, .. } => {
                 self.malformed += 1;
@@ -368,7 +388,7 @@ impl StockBook {
         }
     }
 
-    /// The event, about to be changed.
+    /// Returns an event's stock, creating it if necessary, and marks it as changed by the current revision.
     fn touch(&mut self, id: &Blob) -> &mut EventStock {
         let index = self.by_id.get(id).copied().unwrap_or(self.events.len());
         if index == self.events.len() {
@@ -381,7 +401,7 @@ impl StockBook {
         &mut self.events[index]
     }
 
-    /// The ticket of a type, about to be changed by a revision.
+    /// Returns the stock of a ticket type, creating it if necessary, and marks it as changed by `revision`.
     fn ticket(&mut self, event: &Blob, kind: &[u8], revision: Revision) -> &mut TicketStock {
         let ticket = find_or_add(&mut self.touch(event).tickets, |ticket| ticket.kind.as_bytes() == kind, || TicketStock::new(kind));
         ticket.begin(revision);
@@ -406,7 +426,8 @@ impl StockBook {
     }
 
     fn count_hold(&mut self, revision: Revision, event: &Blob, order: &Blob, record: &HoldRecord, sign: i64) {
-        let (order, user) = (order.to_text(), Blob::from(record.user.as_str()));
+        let order = order.to_text();
+        let user = Blob::from(record.user.as_str());
         for line in &record.tickets {
             self.ticket(event, line.kind.as_bytes(), revision).record_sale(Some(&order), &user, 0, line.quantity.saturating_mul(sign));
         }
@@ -420,11 +441,17 @@ impl EventStock {
         self.settled |= !self.tickets.is_empty() && self.current.is_some() && owed == self.current;
         for ticket in self.tickets.iter_mut().filter(|ticket| ticket.revision == revision) {
             ticket.close(at);
-            if let (true, Some(total), Some(accounted)) = (self.settled, ticket.total, ticket.accounted()) {
+            if self.settled
+                && let Some(total) = ticket.total
+                && let Some(accounted) = ticket.accounted()
+            {
                 ticket.balance.weigh(accounted.saturating_sub(total));
             }
         }
-        if let (true, Some(owed), Some(current)) = (self.settled, owed, self.current) {
+        if self.settled
+            && let Some(owed) = owed
+            && let Some(current) = self.current
+        {
             // A shop that reserves may lower the counter with the reservation or with the sale.
             let reserved = || self.tickets.iter().map(|ticket| ticket.balance.now.min(0)).fold(0, i64::saturating_sub);
             let excess = current.saturating_sub(owed);
@@ -433,8 +460,8 @@ impl EventStock {
         }
     }
 
-    /// The correct counter of the event. None while part of its stock is in shards: its record is then not maintained, and
-    /// restored when the shards are merged.
+    /// The value that the event's counter should have. It is `None` while part of the stock is in shards, because the counter is not
+    /// maintained until the shards are merged again.
     pub(super) fn owed(&self) -> Option<i64> {
         let is_sharded = self.tickets.iter().any(TicketStock::is_sharded);
         if is_sharded { None } else { self.tickets.iter().map(|ticket| ticket.own.current).sum() }

@@ -10,9 +10,9 @@ use crate::shop::find_or_add;
 use ticketcd_history::{Blob, Nanos, Revision};
 use ticketcd_model::records::Ticket;
 
-/// Sales that are kept per ticket, to find the two that conflict.
+/// How many recent sales are kept for each ticket, to find the two that conflict.
 const RECENT_SALES: usize = 64;
-/// The same once a ticket has had a conflict. A buyer's read can be as many sales old as there are buyers.
+/// How many are kept once a ticket has had a conflict. A buyer's read can be out of date by as many sales as there are buyers.
 const RECENT_SALES_IN_CONFLICT: usize = 16_384;
 
 #[derive(Default)]
@@ -22,7 +22,7 @@ pub(in crate::shop) struct TicketStock {
     pub(in crate::shop) total: Option<i64>,
     /// The total in the current record.
     pub(in crate::shop) total_on_record: i64,
-    /// Whether the last revision changed that.
+    /// Whether the last revision changed `total_on_record`.
     pub(in crate::shop) total_changed: bool,
     pub(in crate::shop) own: StockKey,
     /// Its shards, in the order in which they were first seen. One that was removed stays, empty.
@@ -34,7 +34,7 @@ pub(in crate::shop) struct TicketStock {
     seats_in_revision: i64,
     /// What is reserved and not bought yet.
     pub(in crate::shop) held: i64,
-    /// By the purchases in the data.
+    /// How many tickets are sold according to the purchase records.
     pub(in crate::shop) sold_on_record: i64,
     /// Tickets sold before the record began: neither left when the ticket was first seen, nor in a purchase.
     sold_before: Option<i64>,
@@ -68,7 +68,7 @@ impl Balance {
 
     /// The balance, if the last revision caused or changed an imbalance.
     pub(in crate::shop) fn newly_wrong(self) -> Option<Self> {
-        (self.now != 0 && self.now != self.before).then_some(self)
+        if self.now != 0 && self.now != self.before { Some(self) } else { None }
     }
 }
 
@@ -89,7 +89,9 @@ pub(in crate::shop) struct StockKey {
 impl StockKey {
     fn write(&mut self, revision: Revision, current: Option<i64>) {
         if self.written != revision {
-            (self.replaced, self.written, self.before) = (self.written, revision, self.current);
+            self.replaced = self.written;
+            self.written = revision;
+            self.before = self.current;
         }
         self.current = current;
     }
@@ -104,7 +106,10 @@ impl TicketStock {
     pub(super) fn begin(&mut self, revision: Revision) {
         if self.revision != revision {
             self.revision = revision;
-            (self.sold_in_revision, self.held_in_revision, self.others_in_revision, self.total_changed) = (0, 0, 0, false);
+            self.sold_in_revision = 0;
+            self.held_in_revision = 0;
+            self.others_in_revision = 0;
+            self.total_changed = false;
             self.seats_in_revision = 0;
         }
     }
@@ -144,14 +149,15 @@ impl TicketStock {
         self.held_in_revision = self.held_in_revision.saturating_add(held);
         let mut in_revision = self.sales.iter_mut().rev().take_while(|sale| sale.revision == self.revision);
         if let Some(sale) = order.and_then(|order| in_revision.find(|sale| sale.order.as_bytes() == order.as_bytes())) {
-            (sale.bought, sale.held) = (sale.bought.saturating_add(bought), sale.held.saturating_add(held));
+            sale.bought = sale.bought.saturating_add(bought);
+            sale.held = sale.held.saturating_add(held);
             return;
         }
         let order = order.unwrap_or("without an id").into();
         self.sales.push_back(StockChange { revision: self.revision, order, user: user.clone(), bought, held, ..StockChange::default() });
     }
 
-    /// After all changes of a revision, which was delivered `at`.
+    /// Call this after all changes of a revision. `at` is when the revision was delivered.
     pub(super) fn close(&mut self, at: Nanos) {
         self.account_for_what_was_before();
         if self.sold_in_revision > 0 && self.total.is_some_and(|total| self.sold() >= total) {
@@ -167,8 +173,12 @@ impl TicketStock {
         let Ok(&StockKey { number, before, replaced, current: Some(left), .. }) = self.written().exactly_one() else { return };
         let mut sales = self.sales.iter_mut().rev().take_while(|sale| sale.revision == self.revision).filter(|sale| sale.taken() != 0);
         let Some(sale) = sales.next() else { return };
-        (sale.at, sale.shard, sale.before, sale.left) = (at, number, before, left);
-        (sale.replaced, sale.sender) = (replaced, sender);
+        sale.at = at;
+        sale.shard = number;
+        sale.before = before;
+        sale.left = left;
+        sale.replaced = replaced;
+        sale.sender = sender;
         let Some(really) = before else { return };
         // Orders in one transaction cannot conflict with each other.
         if sales.next().is_none() && sale.computed_from() != really {
@@ -179,7 +189,9 @@ impl TicketStock {
             let erased = self.sales.iter().filter(fits).rfind(|sale| by.read_at.is_none() && read_at(&by, sale.replaced).is_some());
             let erased = erased.map(|erased| StockChange { read_at: read_at(erased, erased.replaced), ..erased.clone() });
             // In a program, the read of the current stock may be another thread's, so it is not shown.
-            by.read_at = by.read_at.filter(|_| sender.is_none()).or_else(|| read_at(&by, erased.as_ref()?.replaced));
+            if sender.is_some() || by.read_at.is_none() {
+                by.read_at = erased.as_ref().and_then(|erased| read_at(&by, erased.replaced));
+            }
             let since = erased.as_ref().map_or(by.revision, |erased| erased.revision);
             let later = self.sales.iter().rev().take_while(|sale| since < sale.revision);
             let sales_between = later.filter(|sale| sale.revision < by.revision && sale.shard == by.shard).count();
@@ -226,7 +238,7 @@ impl TicketStock {
         self.own.current.map(|current| current.saturating_add(self.in_shards()).saturating_sub(self.seats_taken))
     }
 
-    /// How many are sold, by the purchases and before the first of them.
+    /// How many tickets are sold: those in the purchase records, plus those that were sold before the history began.
     pub(in crate::shop) fn sold(&self) -> i64 {
         self.sold_on_record.saturating_add(self.sold_before.unwrap_or(0))
     }
@@ -242,7 +254,7 @@ impl TicketStock {
         self.keys().filter_map(before).fold(self.seats_in_revision - self.seats_taken, i64::saturating_add)
     }
 
-    /// What is left, held and sold.
+    /// The sum of the tickets that are left, held and sold.
     pub(in crate::shop) fn accounted(&self) -> Option<i64> {
         Some(self.available()?.saturating_add(self.held).saturating_add(self.sold()))
     }
