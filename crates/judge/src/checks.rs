@@ -17,7 +17,7 @@ type MakeCheck = fn(&RunInfo) -> Box<dyn Check>;
 const DELIVERY_CHECKS: [MakeCheck; 2] =
     [|_| Box::new(etcd::divergence::Divergence::default()), |_| Box::new(etcd::collectors::Collectors::default())];
 
-/// What a rule of the shop can rest on.
+/// A source of evidence that a check of the shop can need.
 #[derive(Clone, Copy)]
 enum Source {
     /// The buyers' orders and the shop's answers.
@@ -40,7 +40,7 @@ impl Source {
     }
 }
 
-/// A check of the shop. It judges every run that has what it needs.
+/// A check of the shop. It is used for every run that has all the sources in `needs`.
 struct ShopCheck {
     needs: &'static [Source],
     make: MakeCheck,
@@ -87,12 +87,13 @@ const ETCD_CHECKS: [MakeCheck; 21] = [
 /// All checks for a recorded run, root causes first.
 pub fn standard_checks(info: &RunInfo) -> Vec<Box<dyn Check>> {
     let available = SHOP_CHECKS.iter().filter(|check| check.needs.iter().all(|source| source.is_available(info)));
-    let mut of_the_shop = available.map(|check| (check.make)(info)).collect();
+    let mut shop_checks = available.map(|check| (check.make)(info)).collect();
     if let Some(api) = info.sources().api {
-        of_the_shop = shop::web::with_buyers(info, api, of_the_shop);
+        shop_checks = shop::web::with_buyers(info, api, shop_checks);
     }
-    let make = |make: &MakeCheck| make(info);
-    DELIVERY_CHECKS.iter().map(make).chain(of_the_shop).chain(ETCD_CHECKS.iter().map(make)).collect()
+    let delivery_checks = DELIVERY_CHECKS.iter().map(|make| make(info));
+    let etcd_checks = ETCD_CHECKS.iter().map(|make| make(info));
+    delivery_checks.chain(shop_checks).chain(etcd_checks).collect()
 }
 
 /// The checks that are cheap enough to run during the load.

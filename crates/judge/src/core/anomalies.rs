@@ -30,8 +30,10 @@ impl Anomalies {
     pub fn add(&mut self, kind: &'static AnomalyKind, at: Nanos, mut anomaly: Anomaly) {
         anomaly.at_seconds.get_or_insert(ticketcd_history::seconds(at));
         let Some((_, AnomalyGroup { count, first, worst, last, .. })) = self.groups.iter_mut().find(|(known, _)| *known == kind) else {
-            let (first, worst) = (anomaly.clone(), anomaly.clone());
-            let (name, last) = (kind.name.to_owned(), anomaly);
+            let first = anomaly.clone();
+            let worst = anomaly.clone();
+            let last = anomaly;
+            let name = kind.name.to_owned();
             self.groups.push((kind, AnomalyGroup { kind: name, count: 1, first, worst, last, ..AnomalyGroup::default() }));
             return;
         };
@@ -84,7 +86,9 @@ impl Anomalies {
     pub(crate) fn into_warnings(mut self, faults: &[FaultWindow]) -> Vec<AnomalyGroup> {
         #[cfg(test)]
         self.groups.iter().for_each(|(kind, _)| reported::note(reported::WARNING, kind.name));
-        self.shown_mut().for_each(|(_, anomaly)| add_faults_in_force(anomaly, faults));
+        for (_, anomaly) in self.shown_mut() {
+            add_faults_in_force(anomaly, faults);
+        }
         self.groups.into_iter().map(|(_, group)| group).sorted_by(|one, other| by_time(&one.first, &other.first)).collect()
     }
 
@@ -112,7 +116,9 @@ impl Anomalies {
 
 /// Lists the faults that were in force at the time of an anomaly, unless its check has already listed some.
 pub(crate) fn add_faults_in_force(anomaly: &mut Anomaly, faults: &[FaultWindow]) {
-    if let (Some(at), true) = (anomaly.at_seconds, anomaly.faults.is_empty()) {
+    if let Some(at) = anomaly.at_seconds
+        && anomaly.faults.is_empty()
+    {
         // Rounding restores the exact nanosecond, so that an anomaly at the moment of an injection counts as during the fault.
         let at = (at * 1e9).round() as Nanos;
         anomaly.faults = faults.iter().filter(|fault| fault.is_in_force(at, at)).map(|fault| fault.name.clone()).collect();

@@ -237,7 +237,7 @@ impl End<'_> {
         // Other clients of a shared cluster may keep writing, so there the audit bounds only the responses that came before it.
         let has_no_later_write = if self.info.is_shared() { self.audited_last } else { self.info.testbed.records_every_write() };
         let is_certain = is_whole && has_no_later_write && self.faults.iter().all(|fault| fault.survivable);
-        is_certain.then(|| self.log.unbroken_until.max(self.audited))
+        if is_certain { Some(self.log.unbroken_until.max(self.audited)) } else { None }
     }
 }
 

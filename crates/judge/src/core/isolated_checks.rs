@@ -57,8 +57,8 @@ impl IsolatedChecks {
     pub(crate) fn finish(self, end: &End<'_>) -> Vec<Finding> {
         let finish = |check: Box<dyn Check>| {
             let info = check.info();
-            catch_unwind(AssertUnwindSafe(|| check.applies().then(|| check.finish(end))))
-                .unwrap_or_else(|panic| Some(finding_for_panic(info, panic)))
+            let finish_if_applicable = || if check.applies() { Some(check.finish(end)) } else { None };
+            catch_unwind(AssertUnwindSafe(finish_if_applicable)).unwrap_or_else(|panic| Some(finding_for_panic(info, panic)))
         };
         self.checks.into_iter().filter_map(|check| check.map_or_else(|failed| Some(*failed), finish)).collect()
     }

@@ -6,7 +6,7 @@ use ticketcd_history::{Nanos, Revision};
 
 use super::replay;
 pub use super::replay::{EventState, ShopChange};
-use crate::core::engine::LogReader;
+use crate::core::engine::{LogReader, ViewedRevision};
 
 /// Pass it the events of one timeline in order, then call [`ShopChanges::finish`].
 pub struct ShopChanges(LogReader);
@@ -29,7 +29,7 @@ impl ShopChanges {
     }
 
     fn take(&mut self) -> impl Iterator<Item = (Revision, Nanos, ShopChange)> {
-        self.0.take_revisions().flat_map(|(revision, at, view)| {
+        self.0.take_revisions().flat_map(|ViewedRevision { revision, at, view }| {
             let changes = view.downcast::<Vec<ShopChange>>().map(|changes| *changes).unwrap_or_default();
             changes.into_iter().map(move |change| (revision, at, change))
         })

@@ -51,7 +51,9 @@ impl CheckGroup {
         for Implied { event_index, fact } in implied {
             match (fact, events.as_slice().get(*event_index)) {
                 (Fact::Event, Some(event)) => {
-                    if let Some(restore) = event.restore().filter(|_| self.replays) {
+                    if self.replays
+                        && let Some(restore) = event.restore()
+                    {
                         self.versions.bump(restore);
                     }
                     self.checks.observe(&Observation::Event(event));
@@ -74,10 +76,11 @@ impl CheckGroup {
         let Some(invoke) = request.invoke(events.as_slice()) else { return };
         let returned = if let Some(Event::Return(returned)) = events.as_slice().get(index) { Some(returned) } else { None };
         self.checks.observe(&Observation::Call(invoke, returned));
-        let Some(replayed) = returned.filter(|_| self.replays).and_then(|returned| replayable_call(invoke, returned, &self.versions))
-        else {
+        if !self.replays {
             return;
-        };
+        }
+        let Some(returned) = returned else { return };
+        let Some(replayed) = replayable_call(invoke, returned, &self.versions) else { return };
         if replayed.response.revision <= self.versions.newest() {
             self.checks.observe(&Observation::Replayed(&replayed));
         } else if self.versions.is_broken() {

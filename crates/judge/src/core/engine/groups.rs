@@ -19,7 +19,7 @@ use ticketcd_history::event::Event;
 use ticketcd_history::read_ahead::{BYTES_AHEAD_MAX, encoded_bytes_max};
 use ticketcd_history::spares::Spares;
 
-/// The size of the key space is looked at after this many batches. All groups have to catch up for that.
+/// How many batches pass between two checks of the key space's size. Each check waits for all groups to catch up.
 const BATCHES_PER_LOOK: usize = threshold(128);
 
 /// A batch of events with the facts that they imply.
@@ -60,8 +60,12 @@ impl Groups {
         let (replaying, others): (Vec<_>, Vec<_>) =
             checks.into_iter().partition(|check| check.replays() || !observes_calls(check.as_ref()));
         let mut groups: Vec<Vec<Box<dyn Check>>> = (0..count).map(|_| Vec::new()).collect();
-        replaying.into_iter().zip((0..half).cycle()).for_each(|(check, group_index)| groups[group_index].push(check));
-        others.into_iter().zip((count - half..count).cycle()).for_each(|(check, group_index)| groups[group_index].push(check));
+        for (check, group_index) in replaying.into_iter().zip((0..half).cycle()) {
+            groups[group_index].push(check);
+        }
+        for (check, group_index) in others.into_iter().zip((count - half..count).cycle()) {
+            groups[group_index].push(check);
+        }
         // The calling thread occupies one processor.
         let threads = (processors - 1).min(count);
         Self {

@@ -7,6 +7,14 @@ use super::batch::{Events, Fact, Implied};
 use super::replay::ReplayState;
 use crate::core::check::{View, Viewed};
 
+/// A revision of the log, as the reader's view has interpreted it.
+pub(crate) struct ViewedRevision {
+    pub(crate) revision: Revision,
+    /// When the revision was first seen.
+    pub(crate) at: Nanos,
+    pub(crate) view: Viewed,
+}
+
 pub(crate) struct LogReader {
     replay: ReplayState,
     implied: Vec<Implied>,
@@ -26,10 +34,10 @@ impl LogReader {
         self.replay.finish(&mut self.implied);
     }
 
-    /// The revisions since the last call, each with the time at which it was first seen.
-    pub(crate) fn take_revisions(&mut self) -> impl Iterator<Item = (Revision, Nanos, Viewed)> {
+    /// The revisions since the last call.
+    pub(crate) fn take_revisions(&mut self) -> impl Iterator<Item = ViewedRevision> {
         self.implied.drain(..).filter_map(|implied| match implied.fact {
-            Fact::Revision(entry) => Some((entry.revision, entry.at, entry.view?)),
+            Fact::Revision(entry) => Some(ViewedRevision { revision: entry.revision, at: entry.at, view: entry.view? }),
             _ => None,
         })
     }

@@ -17,7 +17,7 @@ use self::batch::{Events, Implied};
 use self::check_group::CheckGroup;
 use self::consequences::Consequences;
 use self::groups::Groups;
-pub(crate) use self::log_reader::LogReader;
+pub(crate) use self::log_reader::{LogReader, ViewedRevision};
 use self::replay::ReplayState;
 use crate::core::check::{Check, CheckInfo, End, FaultWindow};
 use crate::core::key_space::Versions;
@@ -57,7 +57,7 @@ pub struct Judgement {
     pub revisions: u64,
     /// Revisions that no collector delivered.
     pub missing_revisions: u64,
-    /// The last revision before which none is missing; 0 if there is none.
+    /// The revision up to which the log has no gap, or 0 if there is no such revision.
     pub last_revision: Revision,
     /// Whether the record has its last event.
     pub complete: bool,
@@ -108,11 +108,10 @@ impl Judge {
     /// The first violation so far, as `check: explanation`. A run polls this during the load. It is `None` while calls are missing from the
     /// history, because those could explain an anomaly.
     pub fn violation(&self) -> Option<String> {
-        let has_all_calls = || self.replay.call_ids.flaw().is_none() && self.replay.lost_drivers.is_empty();
-        match &self.dispatch {
-            Dispatch::Inline(group, _) => group.checks.alarm().filter(|_| has_all_calls()),
-            Dispatch::Parallel(_) => None,
-        }
+        let Dispatch::Inline(group, _) = &self.dispatch else { return None };
+        let alarm = group.checks.alarm()?;
+        let has_all_calls = self.replay.call_ids.flaw().is_none() && self.replay.lost_drivers.is_empty();
+        if has_all_calls { Some(alarm) } else { None }
     }
 
     /// What has been sold so far, if one of the checks counts it. A parallel judge reports nothing.

@@ -48,6 +48,13 @@ struct Queue<C: Consumer> {
     backlog: VecDeque<(Arc<C::Item>, u64)>,
 }
 
+/// A consumer that a thread has taken out of its queue, and the item that it must process next.
+struct Job<C: Consumer> {
+    queue_index: usize,
+    consumer: C,
+    item: Arc<C::Item>,
+}
+
 type Locked<'pool, C> = MutexGuard<'pool, State<C>>;
 
 impl<C: Consumer> Pool<C> {
@@ -67,7 +74,9 @@ impl<C: Consumer> Pool<C> {
     /// Queues an item whose size is `bytes` for every consumer. Returns once no consumer is too far behind.
     pub(super) fn broadcast(&mut self, item: C::Item, bytes: u64) {
         let item = Arc::new(item);
-        self.shared.state.lock().queues.iter_mut().for_each(|queue| queue.backlog.push_back((Arc::clone(&item), bytes)));
+        for queue in &mut self.shared.state.lock().queues {
+            queue.backlog.push_back((Arc::clone(&item), bytes));
+        }
         drop(self.help_while(|queue| queue.backlog.len() > ITEMS_BEHIND_MAX || queue.bytes() > self.bytes_behind_max));
     }
 
@@ -112,7 +121,7 @@ impl<C: Consumer> Shared<C> {
     fn run_consumers_while(&self, signal: &Condvar, condition: impl Fn(&State<C>) -> bool) -> Locked<'_, C> {
         let mut state = self.state.lock();
         while condition(&state) {
-            let Some((index, mut consumer, item)) = state.take_most_behind() else {
+            let Some(Job { queue_index, mut consumer, item }) = state.take_most_behind() else {
                 signal.wait(&mut state);
                 continue;
             };
@@ -122,7 +131,7 @@ impl<C: Consumer> Shared<C> {
             let outcome = catch_unwind(AssertUnwindSafe(|| consumer.consume(&item)));
             state = self.state.lock();
             match outcome {
-                Ok(()) => state.queues[index].return_consumer(consumer),
+                Ok(()) => state.queues[queue_index].return_consumer(consumer),
                 Err(panic) => state.panic = Some(panic),
             }
             self.progress.notify_one();
@@ -140,12 +149,12 @@ impl<C: Consumer> Shared<C> {
 }
 
 impl<C: Consumer> State<C> {
-    /// Takes the runnable consumer with the longest backlog out of its queue. Returns the queue's index, the consumer and its next item.
-    fn take_most_behind(&mut self) -> Option<(usize, C, Arc<C::Item>)> {
+    /// Takes the runnable consumer with the longest backlog out of its queue.
+    fn take_most_behind(&mut self) -> Option<Job<C>> {
         let ready = self.queues.iter_mut().enumerate().filter(|(_, queue)| queue.can_run());
-        let (index, queue) = ready.max_by_key(|(_, queue)| queue.backlog.len())?;
+        let (queue_index, queue) = ready.max_by_key(|(_, queue)| queue.backlog.len())?;
         let (item, _) = queue.backlog.front()?;
-        Some((index, queue.consumer.take()?, Arc::clone(item)))
+        Some(Job { queue_index, consumer: queue.consumer.take()?, item: Arc::clone(item) })
     }
 }
 

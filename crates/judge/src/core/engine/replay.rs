@@ -144,13 +144,17 @@ impl ReplayState {
     /// calls that never ended, in the order in which they were sent.
     pub(super) fn finish(&mut self, implied: &mut Vec<Implied>) {
         let mut imply = |fact| implied.push(Implied { event_index: 0, fact });
-        self.log.take_pending_disagreements().into_iter().map(Box::new).map(Fact::Disagreement).for_each(&mut imply);
+        for disagreement in self.log.take_pending_disagreements() {
+            imply(Fact::Disagreement(Box::new(disagreement)));
+        }
         self.release_held_revisions(true, &mut imply);
         // Every revision that the run is known to have reached should have been delivered.
         self.log.end_at(self.acknowledged, self.audited);
         let mut never_ended: Vec<CallRequest> = self.open_calls.drain().map(|(_, request)| request).collect();
         never_ended.sort_unstable_by_key(|request| request.invoke(&[]).map(|invoke| (invoke.sent, invoke.id)));
-        never_ended.into_iter().map(Fact::Call).for_each(imply);
+        for request in never_ended {
+            imply(Fact::Call(request));
+        }
     }
 
     /// Adds each revision in a collector's message to the log, and passes the resulting facts to `imply`. Other watches are ignored.
@@ -158,7 +162,8 @@ impl ReplayState {
         let WatchBody::Events(events) = &batch.body else { return self.log.observe_status_message(batch) };
         let mut end = 0;
         for events in events.chunk_by(|one, next| one.kv.mod_revision == next.kv.mod_revision) {
-            let (begin, revision) = (end, events[0].kv.mod_revision);
+            let begin = end;
+            let revision = events[0].kv.mod_revision;
             end += events.len();
             let Some(offer) = self.log.add_delivery(batch.subscription, batch.at, revision, events) else { return };
             let Offer { is_next, irregularity, disagreement } = offer;
@@ -182,7 +187,8 @@ impl ReplayState {
     fn release_held_revisions(&mut self, record_ends: bool, imply: &mut impl FnMut(Fact)) {
         while let Some((revision, held)) = self.log.release_next_held(record_ends) {
             let view = self.view.as_mut().map(|view| view.read(&held.events));
-            let (events, after_hole) = (EntryEvents::Held(held.events), self.log.has_hole());
+            let events = EntryEvents::Held(held.events);
+            let after_hole = self.log.has_hole();
             imply(Fact::Revision(Box::new(LogEntry { revision, at: held.at, events, view, after_hole })));
         }
     }
@@ -191,7 +197,9 @@ impl ReplayState {
     fn observe_fault(&mut self, event: &FaultEvent) {
         let FaultEvent { fault, at, .. } = *event;
         match &event.stage {
-            FaultStage::Planned { kind, survivable, .. } => drop(self.planned.insert(fault, (kind.clone(), *survivable))),
+            FaultStage::Planned { kind, survivable, .. } => {
+                self.planned.insert(fault, (kind.clone(), *survivable));
+            }
             FaultStage::Injected { actions, members, leader } => {
                 // If the plan is missing from the history, assume that the fault is survivable, so that it excuses nothing.
                 let (kind, survivable) = self.planned.get(&fault).cloned().unwrap_or_else(|| ("fault".into(), true));
@@ -200,6 +208,7 @@ impl ReplayState {
                     _ => None,
                 });
                 let hits_leader = leader.is_some_and(|leader| members.contains(&leader.member));
+                let kills_leader = hits_leader && [FaultKind::Kill, FaultKind::PowerLoss].contains(&kind);
                 self.faults.push(FaultWindow {
                     fault,
                     name: fault_name(kind.as_str(), members, actions, *leader),
@@ -211,7 +220,7 @@ impl ReplayState {
                         FaultAction::Disk { change: DiskChange::Slow { delay }, .. } if hits_leader => Some(*delay),
                         _ => None,
                     }),
-                    ends_term: kind == FaultKind::MoveLeader || [FaultKind::Kill, FaultKind::PowerLoss].contains(&kind) && hits_leader,
+                    ends_term: kind == FaultKind::MoveLeader || kills_leader,
                     from: at,
                     until: None,
                     survivable,

@@ -46,7 +46,8 @@ fn stopped_survivor(actions: &[FaultAction]) -> Option<MemberIndex> {
         return None;
     };
     let is_done = stop.result == ActionResult::Succeeded(ActionOutcome::Done);
-    (stop.member == *member && stop.operation == ProcessOperation::Terminate && is_done).then_some(*member)
+    let was_stopped_cleanly = stop.member == *member && stop.operation == ProcessOperation::Terminate && is_done;
+    if was_stopped_cleanly { Some(*member) } else { None }
 }
 
 /// Judges a whole run directory, with or without restores. Pass it the history once, then call [`RunJudge::finish`].
@@ -102,7 +103,8 @@ impl<'run> RunJudge<'run> {
         flaws: Vec<RecordFlaw>,
         read: impl Fn(&mut dyn FnMut(&[Event])) -> Result<(), E>,
     ) -> Result<Judgement, E> {
-        let (mut judge, mut earlier) = (self.first, Vec::new());
+        let mut judge = self.first;
+        let mut earlier = Vec::new();
         for count in 1..=self.restores.len() {
             earlier.extend(judge.finish_timeline(None, flaws.clone(), Some(self.restores[count - 1])).findings);
             judge = Judge::in_parallel(self.info, (self.make_checks)(self.info));
@@ -112,7 +114,8 @@ impl<'run> RunJudge<'run> {
         let mut judgement = judge.finish_flawed(directory, flaws.clone());
         if judgement.findings.iter().flat_map(|finding| &finding.anomalies).any(is_excused_by_lost_driver) {
             // No request is missing before the loss, so that part is judged by itself, like a truncated record.
-            let (mut judge, mut is_whole) = (Judge::in_parallel(self.info, (self.make_checks)(self.info)), true);
+            let mut judge = Judge::in_parallel(self.info, (self.make_checks)(self.info));
+            let mut is_whole = true;
             read(&mut |events| {
                 let before = events.iter().take_while(|event| {
                     is_whole &= !matches!(event, Event::DriverLost(_));
@@ -120,7 +123,9 @@ impl<'run> RunJudge<'run> {
                 });
                 judge.observe_batch(&Arc::new(before.cloned().collect()));
             })?;
-            judge.finish_flawed(None, flaws).findings.into_iter().for_each(|before| keep_proofs(&mut judgement.findings, before));
+            for before in judge.finish_flawed(None, flaws).findings {
+                keep_proofs(&mut judgement.findings, before);
+            }
         }
         for finding in earlier {
             add_earlier_finding(&mut judgement.findings, finding);
@@ -142,14 +147,17 @@ fn is_excused_by_lost_driver(group: &AnomalyGroup) -> bool {
     matches!(group.cause, Some(Cause::LostDriver { .. }))
 }
 
-/// Puts the violations that a check had found before a driver was lost in the place of the doubtful anomalies of their kinds.
+/// Replaces anomalies that a lost driver could explain with violations of the same kind that the check found before the loss.
 fn keep_proofs(findings: &mut [Finding], before: Finding) {
-    let is_same = |finding: &&mut Finding| finding.name == before.name && before.verdict == Verdict::Violation;
-    let Some(finding) = findings.iter_mut().find(is_same) else { return };
+    if before.verdict != Verdict::Violation {
+        return;
+    }
+    let Some(finding) = findings.iter_mut().find(|finding| finding.name == before.name) else { return };
     for proof in before.anomalies.into_iter().filter(|group| group.cause.as_ref().is_none_or(Cause::is_violation)) {
         if let Some(doubtful) = finding.anomalies.iter_mut().find(|group| group.kind == proof.kind && is_excused_by_lost_driver(group)) {
             *doubtful = proof;
-            (finding.verdict, finding.reason) = (Verdict::Violation, None);
+            finding.verdict = Verdict::Violation;
+            finding.reason = None;
         }
     }
 }
@@ -160,13 +168,19 @@ fn keep_proofs(findings: &mut [Finding], before: Finding) {
 fn add_earlier_finding(findings: &mut Vec<Finding>, earlier: Finding) {
     let is_conclusive = earlier.verdict != Verdict::Unknown || earlier.has_internal_error();
     let Some(finding) = findings.iter_mut().find(|finding| finding.name == earlier.name) else {
-        return findings.extend(is_conclusive.then_some(earlier));
+        if is_conclusive {
+            findings.push(earlier);
+        }
+        return;
     };
     if is_conclusive && earlier.verdict > finding.verdict {
-        (finding.verdict, finding.reason) = (earlier.verdict, earlier.reason);
+        finding.verdict = earlier.verdict;
+        finding.reason = earlier.reason;
     }
-    for (name, count) in earlier.evidence.into_iter().filter(|_| is_conclusive) {
-        finding.evidence.entry(name).and_modify(|known| *known = count.max(*known)).or_insert(count);
+    if is_conclusive {
+        for (name, count) in earlier.evidence {
+            finding.evidence.entry(name).and_modify(|known| *known = count.max(*known)).or_insert(count);
+        }
     }
     for group in earlier.anomalies {
         match finding.anomalies.iter_mut().find(|known| known.kind == group.kind && known.cause == group.cause) {

@@ -88,7 +88,10 @@ pub struct LogSummary {
 impl LogSummary {
     /// If revisions are missing, a sentence that says from where on the log was not checked.
     pub fn gap(&self) -> Option<String> {
-        (self.missing > 0).then(|| format!("Revisions are missing after {}: later ones were not checked.", self.unbroken_until))
+        if self.missing == 0 {
+            return None;
+        }
+        Some(format!("Revisions are missing after {}: later ones were not checked.", self.unbroken_until))
     }
 }
 
@@ -233,13 +236,14 @@ impl RevisionLog {
         if self.collectors.is_empty() {
             began_empty = opened.keys_before == Some(0) && opened.start_revision > 0;
             self.summary.keys_before = opened.keys_before;
-            self.prefix_log = (!whole_key_space).then(|| Box::new(PrefixLog::new(began_empty)));
+            self.prefix_log = if whole_key_space { None } else { Some(Box::new(PrefixLog::new(began_empty))) };
             if self.prefix_log.is_some() && opened.keys_before.is_none() {
                 // Without a count of the keys under the prefix, their earlier state is unknown.
                 self.mark_missing(opened.start_revision);
             }
         }
-        let (member, start) = (opened.member, opened.start_revision);
+        let member = opened.member;
+        let start = opened.start_revision;
         let collector = Collector { member, start, lowest: start, last: None, whole_key_space, disagreement: None };
         self.collectors.insert(opened.subscription, collector);
         self.summary.subscriptions += 1;
@@ -315,7 +319,8 @@ impl RevisionLog {
         // Then merge it into the log. A revision without a slot is before the start of the log, or implausibly far ahead of it.
         let head = *self.head.get_or_insert(revision.saturating_sub(1));
         let is_connected = covered_from <= head.saturating_add(1);
-        let (mut is_next, mut disagreement) = (false, None);
+        let mut is_next = false;
+        let mut disagreement = None;
         if let Some(slot) = self.slot_of(revision) {
             let Delivered { hash: first_hash, by: deliverers } = self.delivered.get(slot).unwrap_or_default();
             let delivered = Delivered { hash, by: deliverers | deliverer_bit(member) };
@@ -374,7 +379,9 @@ impl RevisionLog {
     /// confirm them.
     pub fn take_pending_disagreements(&mut self) -> Vec<Disagreement> {
         let last: Vec<Disagreement> = self.collectors.values_mut().filter_map(|collector| collector.disagreement.take()).collect();
-        last.iter().for_each(|last| keep_lowest(&mut self.summary.diverged_from, last.revision));
+        for disagreement in &last {
+            keep_lowest(&mut self.summary.diverged_from, disagreement.revision);
+        }
         last
     }
 
@@ -479,7 +486,10 @@ impl RevisionLog {
         self.collectors.iter().find_map(|(&subscription, &Collector { member, start, last, .. })| {
             let revision = last.map(|last| last.revision).filter(|last| *last > skipped)?;
             let had_to_deliver = start.max(compacted(&member).saturating_add(1)) <= skipped && subscription != deliverer;
-            had_to_deliver.then_some(Irregularity { kind: IrregularityKind::Skipped, member, subscription, revision, against: skipped, at })
+            if !had_to_deliver {
+                return None;
+            }
+            Some(Irregularity { kind: IrregularityKind::Skipped, member, subscription, revision, against: skipped, at })
         })
     }
 
@@ -495,7 +505,8 @@ impl RevisionLog {
         }
         let next = self.last_slot.map_or(self.first_slot, |last| last.saturating_add(1));
         let slot = self.bumps.unbumped(revision);
-        (self.first_slot..=next.saturating_add(FARTHEST_AHEAD)).contains(&slot).then_some(slot)
+        let tracked = self.first_slot..=next.saturating_add(FARTHEST_AHEAD);
+        if tracked.contains(&slot) { Some(slot) } else { None }
     }
 
     /// Handles the rest of a split revision that another member has also delivered. The first part looked like a disagreement, which is
