@@ -64,7 +64,7 @@ impl ShopSettings<'_> {
 
     /// How many orders of average size buy all tickets.
     fn orders_for_stock(&self, plan: &WorkloadPlan<'_>) -> f64 {
-        let (.., tickets) = size_of_sale(plan);
+        let SaleSize { tickets, .. } = size_of_sale(plan);
         tickets / (f64::midpoint(1.0, self.types_max.into()) * f64::midpoint(1.0, self.quantity_max.into()))
     }
 
@@ -185,7 +185,7 @@ impl WorkloadSettings for ShopSettings<'_> {
     fn estimated_space(&self, plan: &WorkloadPlan<'_>) -> Space {
         let dataset = plan.dataset;
         let users = f64::from(dataset.users);
-        let (events, all_types, tickets) = size_of_sale(plan);
+        let SaleSize { events, all_types, tickets } = size_of_sale(plan);
         let scarce = dataset.scarce();
         let keys = users + 2.0 * events + all_types + f64::from(scarce.events) * (2.0 + f64::from(scarce.ticket_types));
         let orders = self.order_share();
@@ -231,15 +231,27 @@ impl WorkloadSettings for ShopSettings<'_> {
     }
 }
 
-/// The numbers of events, ticket types and tickets, without generating the dataset.
-fn size_of_sale(plan: &WorkloadPlan<'_>) -> (f64, f64, f64) {
+struct SaleSize {
+    events: f64,
+    /// The ticket types of all events together.
+    all_types: f64,
+    tickets: f64,
+}
+
+/// Estimates the size of the sale without generating the dataset.
+fn size_of_sale(plan: &WorkloadPlan<'_>) -> SaleSize {
     let dataset = plan.dataset;
-    let events = f64::from(dataset.events);
-    let types = f64::from(dataset.ticket_types);
-    match dataset.listing() {
-        Some(listing) => (listing.events.len() as f64, listing.ticket_types().count() as f64, listing.ticket_count() as f64),
-        None => (events, events * types, events * types * f64::midpoint(dataset.stock.min.into(), dataset.stock.max.into())),
+    if let Some(listing) = dataset.listing() {
+        return SaleSize {
+            events: listing.events.len() as f64,
+            all_types: listing.ticket_types().count() as f64,
+            tickets: listing.ticket_count() as f64,
+        };
     }
+    let events = f64::from(dataset.events);
+    let all_types = events * f64::from(dataset.ticket_types);
+    let mean_stock = f64::midpoint(dataset.stock.min.into(), dataset.stock.max.into());
+    SaleSize { events, all_types, tickets: all_types * mean_stock }
 }
 
 /// Generates the run's dataset, writes it, and reads it back to verify it. Returns the catalogue of what is for sale.
