@@ -149,9 +149,9 @@ impl ExternalFlags {
             ("server_name", self.tls.server_name.as_deref().map(Value::from)),
             ("user", self.user_name()?.map(Value::from)),
             ("insecure_skip_tls_verify", self.tls.skip_tls_verify.filter(|is_set| *is_set).map(Value::from)),
-            ("allow", (!self.allow.is_empty()).then(|| self.allow.clone().into())),
+            ("allow", if self.allow.is_empty() { None } else { Some(self.allow.clone().into()) }),
             ("quota", self.quota.as_deref().map(Value::from)),
-            ("keep_data", self.keep_data.then_some(true.into())),
+            ("keep_data", if self.keep_data { Some(true.into()) } else { None }),
         ];
         overrides.extend(settings.into_iter().filter_map(|(name, value)| Some(Override::new(format!("cluster.external.{name}"), value?))));
         Ok(overrides)
@@ -310,10 +310,10 @@ impl RunFlags {
     }
 }
 
-/// Has the token without which a page that is not for this machine alone shows nothing.
+/// The environment variable with the token that protects a page that other machines can reach.
 const TOKEN: &str = "TICKETCD_LIVE_TOKEN";
 
-/// Shortest token: one that nobody guesses during a run.
+/// The minimum length of a token, so that nobody can guess it during a run.
 const TOKEN_LENGTH_MIN: usize = 8;
 const TEACHER_TOKEN_LENGTH: usize = 24;
 
@@ -330,12 +330,12 @@ impl LiveFlags {
     /// Runs `work`, with a page if one is wanted. Browsers that show the page then get the report in the run directory that `work` returns.
     ///
     /// # Errors
-    /// When the page cannot be shown; or as the work itself.
+    /// When the page cannot be served, or when `work` fails.
     pub(super) async fn show<T>(self, work: impl AsyncFnOnce(Option<Page>) -> Result<(T, PathBuf), Failure>) -> Result<T, Failure> {
         self.show_to(None, work).await
     }
 
-    /// The same, with a link for the students if there is a classroom.
+    /// Like [`Self::show`], but also prints a link for the students if there is a classroom.
     pub(super) async fn show_to<T>(
         self,
         classroom: Option<Classroom>,
@@ -363,7 +363,7 @@ impl LiveFlags {
     }
 }
 
-/// An address to listen on. A port alone is one of the loopback interface.
+/// Parses an address to listen on. A port without a host means the loopback interface.
 pub(super) fn listen_address(text: &str) -> Result<SocketAddr, &'static str> {
     match text.strip_prefix("localhost:").unwrap_or(text).parse() {
         Ok(port) => Ok(SocketAddr::new(Ipv4Addr::LOCALHOST.into(), port)),

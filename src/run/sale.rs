@@ -26,6 +26,9 @@ const HOLD_MAX: Span = Span::seconds(10);
 
 /// The gate of a scenario whose times are scaled by `time_factor`. `None` if nothing waits for the sale.
 pub(super) fn gate(scenario: &Scenario, plan: &Plan, time_factor: f64) -> Option<Arc<SaleGate>> {
+    if !scenario.follows_sale() {
+        return None;
+    }
     let load = &scenario.load;
     let cannot_hold = load.drivers.is_some_and(|drivers| drivers > 0) && load.strategy.layout() == StockLayout::Seated;
     let gated = |(fault, share): (u32, Share)| {
@@ -40,7 +43,7 @@ pub(super) fn gate(scenario: &Scenario, plan: &Plan, time_factor: f64) -> Option
         let share = if cannot_hold { share.min(LATEST_WITH_DRIVERS) } else { share };
         GatedFault { fault, share, follows: planned.follows.is_some(), hold_max: HOLD_MAX.0.mul_f64(time_factor) + for_previous }
     };
-    scenario.follows_sale().then(|| Arc::new(SaleGate::new(plan.sale_points().map(gated), load.timeout.0, load.ends_sold_out)))
+    Some(Arc::new(SaleGate::new(plan.sale_points().map(gated), load.timeout.0, load.ends_sold_out)))
 }
 
 /// Reports each change of the purchase records to the sale gate.

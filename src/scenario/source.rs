@@ -75,7 +75,7 @@ pub fn similar_file(path: &Path) -> Option<PathBuf> {
 
 fn similar_scenario_file(path: &str) -> Option<String> {
     let similar = similar_file(&Path::new(path).with_extension("toml"))?;
-    similar.extension().is_some_and(|extension| extension == "toml").then(|| similar.display().to_string())
+    if similar.extension()? == "toml" { Some(similar.display().to_string()) } else { None }
 }
 
 fn unknown_name(name: &str) -> ScenarioError {
@@ -111,11 +111,14 @@ fn read(path: &str) -> Result<String, ScenarioError> {
     let failed = |reason: String| ScenarioError::new(format!("cannot read the scenario {path}: {reason}"));
     // A pipe such as `/dev/stdin` is fine. A directory would fail later anyway, with a less helpful error.
     if Path::new(path).is_dir() {
-        let help = is_run(path).then(|| {
-            let path = path.trim_end_matches('/');
-            format!("this is a run directory: repeat the run with `ticketcd rerun {path}`, or pass its scenario, {path}/{RUN_SCENARIO}")
-        });
-        return Err(failed("it is a directory".to_owned()).help(help));
+        let error = failed("it is a directory".to_owned());
+        if !is_run(path) {
+            return Err(error);
+        }
+        let path = path.trim_end_matches('/');
+        let help =
+            format!("this is a run directory: repeat the run with `ticketcd rerun {path}`, or pass its scenario, {path}/{RUN_SCENARIO}");
+        return Err(error.help(Some(help)));
     }
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));

@@ -6,14 +6,15 @@
 //! record  = bytes: u32  an event in CBOR
 //! closing = a frame without records, whose content is a `Closing` in CBOR
 //! ```
-//! All numbers are little-endian; the checksum counts as compressed bytes. All frames are one zstd stream, flushed at the end of each: a
-//! frame alone would repeat what earlier ones have said. However the writer ends, every whole frame can be read. Frames are numbered from
-//! 0, and each carries the BLAKE3 hash of the frame before it, and so of everything before it: a frame that was removed, doubled, swapped
-//! or replaced is noticed. The checksum is how the frame's own hash begins. The closing frame has the totals and the hashes of the files
-//! that belong to the history; a history without one was not finished.
+//! All numbers are little-endian, and the checksum counts towards the compressed bytes. All frames form one zstd stream, so that a frame
+//! can refer to the data of earlier ones. The stream is flushed after each frame, so every complete frame is readable even after a crash.
 //!
-//! Up to format version 4 each frame is a zstd frame of its own, whose checksum it has, and is nothing but that behind its header; and
-//! it carries the SHA-256 of the hash of the frame before it, and of that frame.
+//! Frames are numbered from 0. Each carries the BLAKE3 hash of the previous frame, which in turn covers everything before it, so a reader
+//! notices a frame that was removed, duplicated, swapped or replaced. A frame's checksum is the beginning of its own hash. The closing
+//! frame contains the totals and the hashes of the files that belong to the history. A history without it was not finished.
+//!
+//! Up to format version 4, a frame's header is followed only by a separate zstd frame, which has zstd's own checksum. Its chain is the
+//! SHA-256 of the previous frame's chain and the previous frame itself.
 
 use sha2::{Digest, Sha256};
 
@@ -31,7 +32,7 @@ const CHAIN_BYTES: usize = 32;
 
 pub(crate) const RECORD_HEADER_BYTES: usize = 4;
 
-/// Bytes behind the compressed bytes of a frame: its hash begins with them.
+/// The length of the checksum that follows a frame's compressed bytes. The checksum is the beginning of the frame's hash.
 pub(crate) const CHECKSUM_BYTES: usize = 4;
 
 /// Repetitions are found over 2 MiB, as a power of two. Over more, a history is hardly smaller.

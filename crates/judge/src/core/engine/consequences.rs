@@ -48,9 +48,9 @@ impl Consequences<'_> {
                 if let Some(kind) = kind_of(info, group)
                     && let SharedMeaning::Ambiguous { cause } = kind.if_shared
                 {
-                    let action = match self.lost_driver().filter(|_| kind.needs_every_request) {
-                        Some(driver) => format!("the loss of driver {driver}, or of {cause}"),
-                        None => cause.to_owned(),
+                    let action = match self.lost_driver() {
+                        Some(driver) if kind.needs_every_request => format!("the loss of driver {driver}, or of {cause}"),
+                        _ => cause.to_owned(),
                     };
                     blame_group(group, &Cause::OtherClient { action });
                 }

@@ -237,7 +237,7 @@ impl Ledger {
             ids: OrderIds::new(info),
             may_withdraw: info.sources().author != Author::Ticketcd,
             keys: Keyspace::new(info.prefix.as_str()),
-            seats: (info.layout == StockLayout::Seated).then(SeatRecords::default),
+            seats: if info.layout == StockLayout::Seated { Some(SeatRecords::default()) } else { None },
             ..Self::default()
         }
     }
