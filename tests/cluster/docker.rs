@@ -309,7 +309,7 @@ fn an_image_is_for_containers_and_excludes_a_binary() {
         (["--set", "cluster.image=etcd:v3.5.30", "--seed", "1"], "is for containers only"),
         (["--set", "cluster.memory_mib=512", "--seed", "1"], "is for containers only"),
         (["--set", "fault=[{at=\"1s\",inject.disconnect={target=\"any\",for=\"1s\"}}]", "--seed", "1"], "cannot take a member off"),
-        (["--image", "etcd:v3.5.30", "--etcd", "latest"], "both name an etcd"),
+        (["--image", "etcd:v3.5.30", "--etcd", "latest"], "both specify which etcd to run"),
         (["--image", "", "--seed", "1"], "is empty"),
     ] {
         let output = ticketcd(&["run", "quickstart"]).stdin(Stdio::null()).args(&flags).run();

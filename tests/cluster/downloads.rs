@@ -155,7 +155,10 @@ async fn a_mirror_is_trusted_when_this_machine_trusts_its_ca() {
         assert!(!etcd.with_file_name("README.md").exists());
     }
     let untrusted = company.install("127.0.0.1", &[]).await.unwrap_err();
-    assert!(untrusted.contains("not signed by a CA that this machine trusts: name the CA's file in SSL_CERT_FILE"), "{untrusted}");
+    assert!(
+        untrusted.contains("not signed by a CA that this machine trusts: set SSL_CERT_FILE to the CA's certificate file"),
+        "{untrusted}"
+    );
     let mistyped = company.install("127.0.0.1", &[("SSL_CERT_FILE", &company.at("mistyped.pem"))]).await.unwrap_err();
     assert!(mistyped.contains("mistyped.pem"), "{mistyped}");
 }

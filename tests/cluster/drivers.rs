@@ -206,8 +206,8 @@ fn what_cannot_run_in_drivers_or_pods_is_rejected_before_anything_starts() {
     let cases = [
         ("quickstart --drivers 0".to_owned(), "load.drivers"),
         ("quickstart --drivers 3 --set load.buyers=2".to_owned(), "3 drivers cannot share only 2 clients"),
-        ("quickstart --backend kubernetes --image etcd:1".to_owned(), "no image of ticketcd is named"),
-        ("quickstart --backend kubernetes --ticketcd-image ticketcd:1".to_owned(), "no image of etcd is named"),
+        ("quickstart --backend kubernetes --image etcd:1".to_owned(), "no ticketcd image is specified"),
+        ("quickstart --backend kubernetes --ticketcd-image ticketcd:1".to_owned(), "no etcd image is specified"),
         ("quickstart --namespace shop".to_owned(), "add --backend kubernetes"),
         (format!("quickstart {PODS} --etcd 3.7"), "pods run an image"),
         (format!("quickstart {PODS} --live=0"), "this one runs on Kubernetes"),

@@ -41,7 +41,7 @@ fn a_way_that_etcd_does_not_support_is_refused_before_anything_starts() {
     let (old, new) = (old.path.display().to_string(), new.path.display().to_string());
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("run");
-    for (from, to, reason) in [(&new, &old, "is newer than"), (&new, &new, "name two releases")] {
+    for (from, to, reason) in [(&new, &old, "is newer than"), (&new, &new, "pass two different releases")] {
         ticketcd(&["rehearse", "--from", from, "--to", to, "--out", &out.display().to_string()])
             .run()
             .expect_code(64)

@@ -141,13 +141,13 @@ async fn what_cannot_be_restored_is_rejected_with_its_cause() {
         (without_pages, "it is damaged: a "),
         (zip(&[("monday", &whole), ("tuesday", &whole)]), "more than one database (monday and tuesday)"),
         (b"\xfd7zXZ\0".to_vec(), "compressed with xz"),
-        (b"no snapshot".to_vec(), "holds no database of etcd"),
+        (b"no snapshot".to_vec(), "contains no etcd database"),
     ] {
         fs::write(origin.path("bad"), bytes).unwrap();
         Outcome::of_run(&etcd(), &origin.path("bad"), &[]).assert_rejected(reason);
     }
     Outcome::of_run(&etcd(), &origin.path("missing"), &[]).assert_rejected("No such file");
-    Outcome::of_run(&etcd(), &origin.path("m1/data/member/wal"), &[]).assert_rejected("holds no database of etcd");
+    Outcome::of_run(&etcd(), &origin.path("m1/data/member/wal"), &[]).assert_rejected("contains no etcd database");
     Outcome::of_run(&etcd(), &snapshot, &[r#"cluster.flags=["--quota-backend-bytes=1000000"]"#]).assert_rejected("raise --quota-backend");
 }
 
@@ -239,7 +239,7 @@ async fn a_snapshot_must_be_of_the_first_release_line_or_the_one_before() {
     origin.put_keys(3, b"mine").await;
     let snapshot = origin.save().await;
     origin.stop().await;
-    Outcome::of_run(&new, &snapshot, &[]).assert_rejected("written by etcd 3.5, and etcd skips no release line");
+    Outcome::of_run(&new, &snapshot, &[]).assert_rejected("written by etcd 3.5, and etcd cannot skip a release line");
     let run = Outcome::of_rehearsal(&middle, &new, &snapshot, 1);
     assert_eq!(run.passed()["keys"], 3);
     assert!(run.printed.contains("upgrade from 3.5 is not part of this run"), "{}", run.printed);

@@ -234,7 +234,7 @@ fn what_cannot_work_is_rejected_before_anything_starts() {
     for (flags, part) in [
         (&["--budget", "1m"][..], "too short"),
         (&["--etcd-flag=--no-such-flag"], "no-such-flag"),
-        (&["--etcd-flag=--data-dir=x"], "is set by the harness"),
+        (&["--etcd-flag=--data-dir=x"], "is set by ticketcd"),
         (&["--etcd", "3.7", "--endpoints", "127.0.0.1:1"], "cannot be used with"),
     ] {
         run_in_ci(directory.path(), &[&["verify"], flags].concat()).expect_code(64).expect_stderr(part);

@@ -138,11 +138,11 @@ fn what_keeps_the_pods_from_running_is_named() {
         namespace.start("run", &format!("run kv --backend kubernetes --image {image}"), &[&one, settings].concat()).end()
     };
     run("localhost/absent:test", &["cluster.kubernetes.pull_timeout=1s"]).assert(6, "the image localhost/absent:test cannot be pulled");
-    run("localhost/pause:test", &[]).assert(6, "the image localhost/pause:test has no etcd on its PATH");
+    run("localhost/pause:test", &[]).assert(6, "the image localhost/pause:test has no working etcd on its PATH");
     let too_much = ["cluster.kubernetes.member_cpu=\"4000\"", "cluster.kubernetes.schedule_timeout=2s"];
     run(ETCD_IMAGE, &too_much).assert(6, "Insufficient cpu");
     run(ETCD_IMAGE, &["cluster.kubernetes.pod.security_context.runAsUsr=1"]).assert(6, "runAsUsr");
-    run(ETCD_IMAGE, &[r#"cluster.kubernetes.pod.labels={"ticketcd/run"="x"}"#]).assert(64, "by which the run finds its pods");
+    run(ETCD_IMAGE, &[r#"cluster.kubernetes.pod.labels={"ticketcd/run"="x"}"#]).assert(64, "which ticketcd uses to find the run's pods");
     namespace.await_nothing_left();
     namespace.kubectl("delete rolebinding ticketcd");
     run(ETCD_IMAGE, &[]).assert(6, "you lack permissions in the namespace obstacles: create jobs, delete jobs, create pods");

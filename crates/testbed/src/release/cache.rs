@@ -69,7 +69,7 @@ pub(super) fn asked_today(environment: &Environment) -> bool {
 /// Notes that sources were asked for the newest release. If it cannot be noted, they are asked again.
 pub(super) fn asked_now(environment: &Environment) {
     if let Err(error) = std::fs::write(environment.cache.join("etcd").join(ASKED), "") {
-        tracing::debug!("cannot note when the newest etcd was looked for: {error}");
+        tracing::debug!("cannot record the time of the last check for a newer etcd: {error}");
     }
 }
 

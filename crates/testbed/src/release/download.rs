@@ -447,7 +447,7 @@ mod tests {
             assert!(is_on_this_machine(&url.parse().unwrap()), "{url}");
         }
         for url in ["http://example.com", "http://127.0.0.1.example.com", "http://localhost@example.com", "http://127.1:1", "ftp://x"] {
-            assert!(Server::at(url).is_err_and(|error| error.to_string().contains("without encryption")), "{url}");
+            assert!(Server::at(url).is_err_and(|error| error.to_string().contains("would not be encrypted")), "{url}");
         }
     }
 }

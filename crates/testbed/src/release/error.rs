@@ -20,7 +20,7 @@ use super::zip::ZipError;
 pub enum ReleaseError {
     #[error("{0:?} is neither an etcd release, such as 3.5.30 or 3.6, nor a branch or commit of etcd, nor the path of a binary")]
     Malformed(String),
-    #[error("there is no good release of etcd {0} that this program knows: name a release, such as {0}.0")]
+    #[error("ticketcd knows no good release of etcd {0}: specify a release, such as {0}.0")]
     Unsupported(ReleaseLine),
     #[error("no etcd at {path}: {reason}")]
     NoFile { path: PathBuf, reason: String },
@@ -70,17 +70,17 @@ impl ReleaseError {
 pub(super) enum FetchError {
     #[error("it is not a URL: correct TICKETCD_ETCD_BASE_URL")]
     NotUrl,
-    #[error("it would be asked without encryption: use https://, or a server on this machine")]
+    #[error("the download would not be encrypted: use https://, or a server on this machine")]
     Unencrypted,
     #[error("{variable} is not the URL of an HTTP proxy: set HTTPS_PROXY to one, such as http://proxy:3128")]
     UnusableProxy { variable: &'static str },
     /// `unread_roots` is why a file of CAs was not read.
     #[error(
-        "its certificate is not signed by a CA that this machine trusts: name the CA's file in SSL_CERT_FILE{}",
+        "its certificate is not signed by a CA that this machine trusts: set SSL_CERT_FILE to the CA's certificate file{}",
         unread_roots.as_ref().map(|reason| format!(" ({reason})")).unwrap_or_default()
     )]
     UntrustedCertificate { unread_roots: Option<String> },
-    #[error("its certificate was rejected ({0}): it needs one for its name that a trusted CA has signed")]
+    #[error("its certificate was rejected ({0}): the server needs a certificate for its host name from a trusted CA")]
     RejectedCertificate(CertificateError),
     #[error("it does not have this version")]
     NoVersion,
@@ -101,11 +101,11 @@ pub(super) enum FetchError {
     /// With the versions that each suite has instead.
     #[error("{}", .0.join("; "))]
     NotInDebian(Vec<String>),
-    #[error("go is not on the PATH; with it, etcd 3.5 and later are built here")]
+    #[error("go is not on the PATH; install Go to build etcd 3.5 and later from source")]
     NoGo,
     #[error("Go can build etcd 3.5.0 and later only")]
     TooOldForGo,
-    #[error("{0:?} is no commit of etcd with a version")]
+    #[error("{0:?} is not an etcd commit with a known version")]
     NoCommit(String),
     /// With the end of Go's output.
     #[error("{0}")]

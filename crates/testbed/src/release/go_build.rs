@@ -103,7 +103,7 @@ impl Go {
         let server = format!("{SERVER}@v{version}");
         // A small question first: a place that does not have the version, or does not respond, is noticed at once.
         self.ask(&["list", "-m", &server])?;
-        note(format_args!("no ready binary of etcd {version}: building it with Go, which takes some minutes …"));
+        note(format_args!("no prebuilt binary of etcd {version}: building it with Go, which takes some minutes …"));
         self.download(&[server])?;
         if version.pre_release.is_some() {
             self.download_siblings(&format!("v{version}"))?;

@@ -19,8 +19,8 @@ fn line(minor: u16) -> ReleaseLine {
 /// of etcd's upgrade guides and changelogs.
 fn leave_from(minor: u16) -> (u16, &'static str) {
     match minor {
-        5 => (32, "etcd's guide for 3.6 demands it"),
-        6 => (11, "etcd's guide for 3.7 demands it"),
+        5 => (32, "etcd's upgrade guide for 3.6 requires it"),
+        6 => (11, "etcd's upgrade guide for 3.7 requires it"),
         _ => (0, ""),
     }
 }
@@ -39,21 +39,27 @@ pub struct UpgradePath {
 pub enum UpgradePathError {
     #[error("{0}")]
     Release(Box<ReleaseError>),
-    #[error("the way from {from} to {to} leads through etcd {line}, because etcd skips no release line, and none is available: {error}")]
+    #[error(
+        "the upgrade from {from} to {to} needs etcd {line}, because etcd cannot skip a release line, but no such release is \
+         available: {error}"
+    )]
     NoneOfLine { from: Version, to: Version, line: ReleaseLine, error: Box<ReleaseError> },
-    #[error("both --from and --to are etcd {0}: name two releases")]
+    #[error("both --from and --to are etcd {0}: pass two different releases")]
     Same(Version),
     #[error(
-        "{from} is newer than {to}: etcd takes an older release only after an upgrade was prepared to be undone. To rehearse the way back, \
-         name the older release first: --from {to} --to {from} --back"
+        "{from} is newer than {to}: a downgrade can only be rehearsed as the rollback of an upgrade. To rehearse that, \
+         pass the older release first: --from {to} --to {from} --back"
     )]
     Older { from: Version, to: Version },
     /// It is of another major version, or of a line that is too old or too new.
-    #[error("there is no known way to or from etcd {0}: a way begins with 3.4 or later, and ends with 3.{NEXT_MINOR} or earlier")]
+    #[error(
+        "there is no known upgrade path to or from etcd {0}: an upgrade must begin with 3.4 or later, and end with \
+         3.{NEXT_MINOR} or earlier"
+    )]
     Unsupported(Version),
     #[error(
-        "the way back from {newer} to {older} cannot be rehearsed: --back uses etcd's downgrade API, which works from {DOWNGRADES_FROM} on, \
-         and not the procedure with --next-cluster-version-compatible of 3.4.32 and later; omit --back, or begin with 3.5"
+        "the downgrade from {newer} to {older} cannot be rehearsed: --back uses etcd's downgrade API, which works from {DOWNGRADES_FROM} \
+         on, and not the procedure with --next-cluster-version-compatible of 3.4.32 and later; omit --back, or begin with 3.5"
     )]
     NoWayBack { newer: ReleaseLine, older: ReleaseLine },
 }
@@ -123,7 +129,7 @@ fn warning(from: &Version, to: &Version) -> Option<String> {
     let (oldest, why) = leave_from(from.minor);
     let (own, next) = (from.line(), line(from.minor + 1));
     let is_too_old = from.minor < to.minor && from.patch < oldest;
-    is_too_old.then(|| format!("etcd {from} is too old for an upgrade to {next}: take {own}.{oldest} first, because {why}"))
+    is_too_old.then(|| format!("etcd {from} is too old for an upgrade to {next}: upgrade to {own}.{oldest} first, because {why}"))
 }
 
 /// The newest good release of a line that is installed and new enough to go on from; else the newest that can be had, installed now.
@@ -161,10 +167,10 @@ mod tests {
         for (from, to, back, expected) in [
             ("3.7.4", "3.5.30", false, "3.7.4 is newer than 3.5.30"),
             ("3.6.17", "3.6.17", true, "both --from and --to are etcd 3.6.17"),
-            ("3.4.45", "3.5.30", true, "the way back from 3.5 to 3.4 cannot be rehearsed"),
-            ("3.4.45", "3.7.4", true, "the way back from 3.5 to 3.4 cannot be rehearsed"),
-            ("2.3.8", "3.5.30", false, "no known way to or from etcd 2.3.8"),
-            ("3.6.17", "3.9.0", false, "no known way to or from etcd 3.9.0"),
+            ("3.4.45", "3.5.30", true, "the downgrade from 3.5 to 3.4 cannot be rehearsed"),
+            ("3.4.45", "3.7.4", true, "the downgrade from 3.5 to 3.4 cannot be rehearsed"),
+            ("2.3.8", "3.5.30", false, "no known upgrade path to or from etcd 2.3.8"),
+            ("3.6.17", "3.9.0", false, "no known upgrade path to or from etcd 3.9.0"),
         ] {
             let refused = way(from, to, back).unwrap_err();
             assert!(refused.contains(expected), "{refused}");
@@ -174,8 +180,8 @@ mod tests {
     #[test]
     fn a_release_that_is_too_old_to_leave_is_warned_of() {
         let warning = |from: &str, to: &str| warning(&from.parse().unwrap(), &to.parse().unwrap());
-        assert!(warning("3.5.31", "3.6.17").unwrap().contains("take 3.5.32 first"));
-        assert!(warning("3.6.10", "3.7.4").unwrap().contains("take 3.6.11 first"));
+        assert!(warning("3.5.31", "3.6.17").unwrap().contains("upgrade to 3.5.32 first"));
+        assert!(warning("3.6.10", "3.7.4").unwrap().contains("upgrade to 3.6.11 first"));
         for (from, to) in [("3.5.32", "3.6.17"), ("3.6.11", "3.7.4"), ("3.5.1", "3.5.30"), ("3.4.0", "3.5.30")] {
             assert_eq!(warning(from, to), None, "{from}");
         }

@@ -42,33 +42,33 @@ pub enum Problem {
     #[error("the file is empty, so the snapshot is incomplete; {AGAIN}")]
     Empty,
     #[error(
-        "it holds no database of etcd; name what `etcdctl snapshot save` writes or a data directory (with member/snap/db), plain or as \
+        "it contains no etcd database; pass a file from `etcdctl snapshot save` or a data directory (with member/snap/db), plain or as \
          gzip, zstd, zip or tar"
     )]
     NoDatabase,
     #[error("it is compressed with {0}, and only gzip, zstd and zip are read; unpack it first")]
     Compression(&'static str),
-    #[error("it holds more than one database ({0} and {1}); unpack it and name one")]
+    #[error("it contains more than one database ({0} and {1}); unpack it and pass one of them")]
     SeveralDatabases(String, String),
     #[error("the archive is incomplete or damaged ({}); copy it again", io_reason(.0))]
     Archive(io::Error),
     #[error("its zip cannot be read: {0}; unpack it first")]
     UnsupportedZip(ZipError),
-    #[error("a running etcd is using it; name a snapshot (`etcdctl snapshot save`), or a copy that was made while the member was stopped")]
+    #[error("a running etcd is using it; pass a snapshot (`etcdctl snapshot save`), or a copy that was made while the member was stopped")]
     InUse,
     #[error("it is incomplete: the database has {} of {} bytes; {AGAIN}", count(*found), count(*expected))]
     Incomplete { found: u64, expected: u64 },
     #[error("it is damaged: {0}; {AGAIN}")]
     Damaged(&'static str),
     #[error(
-        "its WAL is incomplete: record {0} is missing; copy the whole directory while the member is stopped, or name only its \
+        "its WAL is incomplete: record {0} is missing; copy the whole directory while the member is stopped, or pass only its \
          member/snap/db"
     )]
     WalIncomplete(u64),
     #[error("it was written by etcd {line}, which is newer than etcd {etcd}; begin with a release of {line} (--from, or --etcd)")]
     Newer { line: ReleaseLine, etcd: Version },
     #[error(
-        "it was written by etcd {line}, and etcd skips no release line on the way to {etcd}; begin with a release of {line} (--from, or \
+        "it was written by etcd {line}, and etcd cannot skip a release line to reach {etcd}; begin with a release of {line} (--from, or \
          --etcd)"
     )]
     TooOld { line: ReleaseLine, etcd: Version },
@@ -79,7 +79,7 @@ pub enum Problem {
     )]
     AboveQuota { bytes: u64, quota: u64 },
     #[error(
-        "this member cannot be upgraded to etcd 3.6 as it is:\n{}\nThen copy the directory again. To rehearse with its v3 keys alone, name \
+        "this member cannot be upgraded to etcd 3.6 as it is:\n{}\nThen copy the directory again. To rehearse with only its v3 keys, pass \
          its member/snap/db.",
         .0.iter().map(|blocker| format!("  {blocker}")).join("\n")
     )]

@@ -51,7 +51,7 @@ pub(super) async fn etcd(reference: &str) -> Result<EtcdBinary, EngineError> {
         Ok::<_, TestcontainersError>((output, code))
     };
     let (output, code) = responded.await.map_err(failed(format!("run the image {reference}")))?;
-    let not_etcd = |reason: String| EngineError(format!("the image {reference} contains no etcd that runs: {reason}"));
+    let not_etcd = |reason: String| EngineError(format!("the image {reference} does not contain a working etcd: {reason}"));
     if code != Some(0) {
         return Err(not_etcd(format!("etcd --version exited with {}", code.unwrap_or_default())));
     }
@@ -67,7 +67,7 @@ pub(super) async fn etcd(reference: &str) -> Result<EtcdBinary, EngineError> {
 pub(super) async fn build(etcd: &EtcdBinary, run: &str) -> Result<GenericImage, EngineError> {
     let files = files(&etcd.path).map_err(|reason| {
         let path = etcd.path.display();
-        EngineError(format!("{path} cannot be put into an image: {reason}; name an image that contains etcd in cluster.image"))
+        EngineError(format!("{path} cannot be put into an image: {reason}; set cluster.image to an image that contains etcd"))
     })?;
     let mut recipe = format!("FROM scratch\nLABEL {OWNER}=\"{}\" {RUN}=\"{run}\"\n", owner());
     let mut image = GenericBuildableImage::new(NAME, run);

@@ -41,7 +41,7 @@ pub enum TestbedError {
     #[error("there is no member {0}")]
     NoSuchMember(String),
     /// Each member was to have an etcd of its own, and there are fewer.
-    #[error("no etcd is named for {}", .0.name())]
+    #[error("no etcd is specified for {}", .0.name())]
     NoEtcd(MemberIndex),
     /// The member's process is not running.
     #[error("{0} is not running")]
@@ -95,9 +95,9 @@ pub struct ExternalError(pub(super) String);
 pub enum KubernetesError {
     #[error("only `run`, `capacity` and `verify` start a cluster on Kubernetes")]
     OnlyInRuns,
-    #[error("no image of ticketcd is named: build one from deploy/Containerfile, and pass --ticketcd-image or set TICKETCD_IMAGE")]
+    #[error("no ticketcd image is specified: build one from deploy/Containerfile, and pass --ticketcd-image or set TICKETCD_IMAGE")]
     NoTicketcdImage,
-    #[error("no image of etcd is named: pass --image, or --selector for an existing cluster")]
+    #[error("no etcd image is specified: pass --image, or --selector for an existing cluster")]
     NoEtcdImage,
     #[error("kubectl is not on the PATH: install it to run on Kubernetes")]
     NoKubectl,
@@ -120,21 +120,22 @@ pub enum KubernetesError {
          the run; cluster.kubernetes.pod sets their labels and annotations"
     )]
     Unreachable { role: String, reason: String },
-    #[error("the image {image} has no etcd on its PATH that runs: {reason}")]
+    #[error("the image {image} has no working etcd on its PATH: {reason}")]
     NoEtcd { image: String, reason: String },
     #[error("interrupted before the pods were running")]
     Interrupted,
-    #[error("no password for user {user:?}: name a Secret with the key {key} with --secret")]
+    #[error("no password for user {user:?}: use --secret to pass a Secret that has the key {key}")]
     NoPassword { user: String, key: String },
     #[error(
-        "the Secret {secret} does not exist in the namespace, or has neither {cacert} nor {cert}; cluster.kubernetes.secret_keys names other keys"
+        "the Secret {secret} does not exist in the namespace, or has neither {cacert} nor {cert}; to use other keys, set \
+         cluster.kubernetes.secret_keys"
     )]
     NoCredentials { secret: String, cacert: String, cert: String },
     #[error("the pod {pod} must not be deleted: {}", printable::text(&hazard.to_string()))]
     UnsafeDeletion { pod: String, hazard: Hazard },
     #[error(
-        "no pod must be deleted: the selected pods are not exactly the voting members of the cluster, so it is not known how many may \
-         be down. Select all members, or omit --allow delete-pod"
+        "no pod can be deleted safely: the selected pods are not exactly the voting members of the cluster, so it is not known how many \
+         may be down. Select all members, or omit --allow delete-pod"
     )]
     OtherMembers,
     #[error("deleting a pod needs --allow delete-pod")]
@@ -161,7 +162,7 @@ impl KubernetesError {
 pub enum RelayError {
     #[error("the command that started the run is gone")]
     Disconnected,
-    #[error("the command that started the run sent a response of another build")]
+    #[error("the command that started the run is a different build of ticketcd")]
     Malformed,
     /// The text of the command's own error.
     #[error("{0}")]

@@ -40,7 +40,7 @@ impl Drop for Cleaner {
         drop(self.0.stdin.take());
         // Everything is gone when it has ended well.
         if !self.0.wait().is_ok_and(|status| status.success()) {
-            tracing::warn!("cannot remove everything that the members have left");
+            tracing::warn!("cannot remove all of the members' files");
         }
     }
 }

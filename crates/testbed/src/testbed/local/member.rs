@@ -281,7 +281,7 @@ impl LocalMember {
         let line = line.map_err(|error| self.supervisor_failed(io_reason(&error)))?.unwrap_or_default();
         match Report::parse(&line) {
             Some(Report::Started(pid)) => Ok(pid),
-            _ => Err(self.supervisor_failed(format!("not what a supervisor reports first: {line:?}; see {}", self.log.display()))),
+            _ => Err(self.supervisor_failed(format!("unexpected first message from the supervisor: {line:?}; see {}", self.log.display()))),
         }
     }
 }

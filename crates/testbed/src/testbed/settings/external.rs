@@ -170,7 +170,7 @@ impl External {
     pub(in crate::testbed) fn check(&self, members: u8) -> Checked {
         let endpoints = self.endpoints().map_err(|error| match error {
             EndpointError::Empty => Problem::new(path("endpoints"), "is empty")
-                .help("name the client URL of each member: endpoints = [\"http://127.0.0.1:2379\"]"),
+                .help("list the client URL of each member: endpoints = [\"http://127.0.0.1:2379\"]"),
             error @ EndpointError::Unreadable { .. } => {
                 let place = self.endpoints.iter().position(|text| Endpoint::list(&[text], false).is_err_and(|other| other == error));
                 Problem::new(path(&place.map_or_else(|| "endpoints".to_owned(), |index| format!("endpoints.{index}"))), error.to_string())
@@ -193,14 +193,14 @@ impl External {
     /// Whether the settings but the endpoints make sense.
     pub(in crate::testbed) fn check_use(&self) -> Checked {
         if self.cert.is_some() != self.key.is_some() {
-            return Err(Problem::new(path(if self.cert.is_some() { "cert" } else { "key" }), "needs the other one")
+            return Err(Problem::new(path(if self.cert.is_some() { "cert" } else { "key" }), "needs both a certificate and its key")
                 .help("a client certificate consists of cluster.external.cert and cluster.external.key"));
         }
         if self.user.is_none() && self.password_file.is_some() {
-            return Err(Problem::new(path("password_file"), "is without a user").help("name the user: cluster.external.user"));
+            return Err(Problem::new(path("password_file"), "is set without a user").help("set cluster.external.user"));
         }
         if self.user.as_deref().is_some_and(|user| user.contains(':')) {
-            let help = "write the name alone; the password is read from cluster.external.password_file or ETCDCTL_PASSWORD";
+            let help = "write only the user name; the password is read from cluster.external.password_file or ETCDCTL_PASSWORD";
             return Err(Problem::new(path("user"), "contains a password, which would be recorded").help(help));
         }
         if self.quota.is_some() && self.quota_bytes().is_none() {
@@ -227,6 +227,9 @@ mod tests {
         assert!(problem(|external| external.endpoints[1] = "ftp://a".to_owned()).starts_with("`cluster.external.endpoints.1`"));
         assert!(problem(|external| external.endpoints.push("c:3".to_owned())).starts_with("`cluster.members`: is 2"));
         assert!(problem(|external| external.user = Some("root:secret".to_owned())).contains("contains a password"));
-        assert_eq!(problem(|external| external.cert = Some("c.pem".into())), "`cluster.external.cert`: needs the other one");
+        assert_eq!(
+            problem(|external| external.cert = Some("c.pem".into())),
+            "`cluster.external.cert`: needs both a certificate and its key"
+        );
     }
 }

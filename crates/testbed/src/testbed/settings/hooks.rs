@@ -111,7 +111,7 @@ impl Hooks {
             }
             if !self.allow(kind) {
                 let healer = kind.healer().name();
-                return Err(problem(format!("is without `{healer}`, which heals it")).help(format!("add {path}.{healer}")));
+                return Err(problem(format!("needs a `{healer}` hook to heal it")).help(format!("add {path}.{healer}")));
             }
         }
         span(&format!("{path}.timeout"), self.timeout, TIMEOUT_MAX)

@@ -105,7 +105,7 @@ impl Cluster {
                 .enumerate()
                 .try_for_each(|(position, target)| check_member(format!("{path}.{position}"), *target, self.members))?;
             if link.between.iter().unique().count() < 2 {
-                return Err(Problem::new(path, "needs at least two different members").help("name both ends, such as [\"m1\", \"m2\"]"));
+                return Err(Problem::new(path, "needs at least two different members").help("list both members, such as [\"m1\", \"m2\"]"));
             }
         }
         Ok(())

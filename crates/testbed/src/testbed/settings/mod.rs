@@ -69,7 +69,7 @@ impl Backend {
 
 /// One value for all members, or a list with one value per member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(untagged, expecting = "neither one for all members nor a list with one for each")]
+#[serde(untagged, expecting = "expected one value for all members, or a list with one value per member")]
 #[schemars(rename = "PerMember")]
 pub enum PerMember<T> {
     /// One value for all members.
@@ -328,15 +328,15 @@ impl Cluster {
         let count = etcd.named().len();
         if is_each && count != usize::from(self.members) {
             let message = format!("names {} for {}", counted(count as u64, "build"), counted(self.members.into(), "member"));
-            return Err(Problem::new("cluster.etcd", message).help("name one for each member, or one for all: etcd = \"3.6.17\""));
+            return Err(Problem::new("cluster.etcd", message).help("specify one for each member, or one for all: etcd = \"3.6.17\""));
         }
         if let Some(index) = etcd.named().iter().position(|etcd| etcd.trim().is_empty()) {
             let path = if is_each { format!("cluster.etcd.{index}") } else { "cluster.etcd".to_owned() };
-            return Err(Problem::new(path, "is empty").help("name a version such as \"3.5.30\", or the path of a binary"));
+            return Err(Problem::new(path, "is empty").help("specify a version such as \"3.5.30\", or the path of a binary"));
         }
         if is_each && self.backend == Backend::Docker {
-            return Err(Problem::new("cluster.etcd", "names one for each member, and containers all have the same image")
-                .help("name one for all, or use the backend \"local\""));
+            return Err(Problem::new("cluster.etcd", "lists an etcd for each member, but all containers use the same image")
+                .help("specify one etcd for all members, or use the backend \"local\""));
         }
         Ok(())
     }
@@ -350,23 +350,23 @@ impl Cluster {
                 ("flags", !self.flags.is_empty()),
                 ("assertions", self.assertions),
             ];
-            refuse(&started_with, "is for members that the run starts, and this is an existing cluster", "omit it")?;
+            refuse(&started_with, "is for members that the run starts, but this is an existing cluster", "omit it")?;
         }
         match (&self.external, self.backend) {
             (None, Backend::Local | Backend::Docker | Backend::Kubernetes) => Ok(()),
             (Some(external), Backend::Kubernetes) if self.selector().is_some() => {
                 let endpoints = [("external.endpoints", !external.endpoints.is_empty())];
-                refuse(&endpoints, "and cluster.kubernetes.selector both name a cluster", "leave one of them out")?;
+                refuse(&endpoints, "and cluster.kubernetes.selector both specify a cluster", "leave one of them out")?;
                 external.check_use()
             }
             (Some(external), Backend::External | Backend::Kubernetes) => {
                 let deletes = [("external.allow", self.deletes_pods())];
-                refuse(&deletes, "has \"delete-pod\", and no pods are named", "name them with --selector instead of --endpoints")?;
+                refuse(&deletes, "has \"delete-pod\", but no pods are selected", "select them with --selector instead of --endpoints")?;
                 external.check(self.members)
             }
-            (None, Backend::External) => Err(Problem::new("cluster.backend", "is \"external\", and no cluster is named")
-                .help("name its client URLs: cluster.external.endpoints, or --endpoints")),
-            (Some(_), _) => Err(Problem::new("cluster.external", "names a cluster, and cluster.backend starts another one")
+            (None, Backend::External) => Err(Problem::new("cluster.backend", "is \"external\", but no cluster is specified")
+                .help("list its client URLs in cluster.external.endpoints, or pass them with --endpoints")),
+            (Some(_), _) => Err(Problem::new("cluster.external", "specifies an existing cluster, but cluster.backend starts a new one")
                 .help("set cluster.backend = \"external\"")),
         }
     }
@@ -380,30 +380,30 @@ impl Cluster {
                 "add --backend kubernetes",
             );
         }
-        refuse(
-            &[("etcd", self.etcd.is_some())],
-            "names a binary of this machine, and pods run an image",
-            "name an image of etcd with --image",
-        )?;
+        refuse(&[("etcd", self.etcd.is_some())], "is a binary on this machine, but pods run an image", "pass an etcd image with --image")?;
         let external = self.external.clone().unwrap_or_default();
         let files = [
             ("external.cacert", external.cacert.is_some()),
             ("external.cert", external.cert.is_some()),
             ("external.password_file", external.password_file.is_some()),
         ];
-        refuse(&files, "is a file of this machine, and the load runs in pods", "put it into a Secret, and name that with --secret")?;
+        refuse(
+            &files,
+            "is a file on this machine, but the load runs in pods",
+            "put it into a Secret, and pass the Secret's name with --secret",
+        )?;
         let hooks = [("external.hooks", !external.hooks.is_empty())];
-        refuse(&hooks, "are commands of this machine, and the load runs in pods", "use --selector and --allow delete-pod")?;
+        refuse(&hooks, "are commands on this machine, but the load runs in pods", "use --selector and --allow delete-pod")?;
         let settings = self.kubernetes.clone().unwrap_or_default();
         let unused = [("kubernetes.secret", settings.secret.is_some() && !self.exists())];
-        refuse(&unused, "is for an existing cluster", "name its pods with --selector")?;
+        refuse(&unused, "is for an existing cluster", "select its pods with --selector")?;
         let of_members = [("kubernetes.members", !settings.members.is_default() && self.exists())];
         refuse(&of_members, "is for members that the run starts", "remove it, because an existing cluster stays where it is")?;
         let are_unknown = self.exists() && self.selector().is_none();
         let apart =
             [("kubernetes.one_member_per", settings.one_member_per.is_some()), ("kubernetes.separate_load", settings.separate_load)];
         let apart = apart.map(|(key, is_set)| (key, is_set && are_unknown));
-        refuse(&apart, "needs to know the members' nodes", "name their pods with --selector instead of --endpoints")?;
+        refuse(&apart, "needs to know the members' nodes", "select their pods with --selector instead of --endpoints")?;
         settings.check()
     }
 
@@ -422,10 +422,10 @@ impl Cluster {
         }
         if let Some(image) = &self.image {
             if image.trim().is_empty() {
-                return Err(Problem::new("cluster.image", "is empty").help("name an image, such as \"etcd:v3.5.30\""));
+                return Err(Problem::new("cluster.image", "is empty").help("specify an image, such as \"etcd:v3.5.30\""));
             }
             if self.etcd.is_some() {
-                return Err(Problem::new("cluster.image", "and cluster.etcd both name an etcd").help("leave one of them out"));
+                return Err(Problem::new("cluster.image", "and cluster.etcd both specify which etcd to run").help("leave one of them out"));
             }
         }
         if let Some(memory) = self.memory_mib {
@@ -455,7 +455,8 @@ impl Cluster {
         for (index, flag) in self.flags.iter().enumerate() {
             let path = format!("cluster.flags.{index}");
             let Some(name) = flag.strip_prefix("--").and_then(|flag| flag.split('=').next()).filter(|name| !name.is_empty()) else {
-                return Err(Problem::new(path, format!("{flag:?} is not a flag")).help("write it in one piece: \"--snapshot-count=1000\""));
+                return Err(Problem::new(path, format!("{flag:?} is not a flag"))
+                    .help("write the flag and its value as one string: \"--snapshot-count=1000\""));
             };
             if name == "force-new-cluster" {
                 let problem = Problem::new(path, "--force-new-cluster would make every member a cluster of its own");
@@ -466,7 +467,7 @@ impl Cluster {
                 return Err(problem.help("to take only the file's tuning settings, pass it with --etcd-config"));
             }
             if OWN_FLAGS.contains(&name) {
-                return Err(Problem::new(path, format!("--{name} is set by the harness")));
+                return Err(Problem::new(path, format!("--{name} is set by ticketcd")));
             }
         }
         Ok(())

@@ -135,7 +135,9 @@ impl PodSettings {
         let is_reserved = |key: &&String| RESERVED_KEYS.contains(&key.as_str()) || RESERVED_PREFIXES.iter().any(|own| key.starts_with(own));
         for (name, entries) in [("labels", &self.labels), ("annotations", &self.annotations)] {
             if let Some(key) = entries.keys().find(is_reserved) {
-                return Err(Problem::new(path(name), format!("has {key}, by which the run finds its pods")).help("use another key"));
+                return Err(
+                    Problem::new(path(name), format!("contains {key}, which ticketcd uses to find the run's pods")).help("use another key")
+                );
             }
         }
         match self.security_context.iter().find(|(_, value)| has_null(value)) {
