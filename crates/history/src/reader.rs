@@ -34,7 +34,7 @@ pub enum HistoryError {
     #[error("{0}")]
     File(RunFileError),
     /// The file does not begin like a history.
-    #[error("{}: this is no history of ticketcd", path.display())]
+    #[error("{}: this file is not a ticketcd history", path.display())]
     NotAHistory { path: PathBuf },
     /// A newer version of the tool wrote it.
     #[error("{}: format version {found} is newer than {FORMAT_VERSION}, the newest that this version of ticketcd reads", path.display())]

@@ -32,7 +32,7 @@ pub enum RunFileError {
     #[error("{} is not a regular file", path.display())]
     NotRegular { path: PathBuf },
     /// It is larger than any that is read.
-    #[error("{} has {bytes} bytes; at most {limit} are read", path.display())]
+    #[error("{} has {bytes} bytes, but the limit is {limit}", path.display())]
     TooLarge { path: PathBuf, bytes: u64, limit: u64 },
     /// The operating system refused.
     #[error("{}: {}", path.display(), io_reason(error))]

@@ -79,7 +79,7 @@ impl<R: BufRead> TextReader<R> {
 }
 
 fn from_utf16(bytes: &[u8], is_big_endian: bool) -> io::Result<Vec<u8>> {
-    let broken = || io::Error::new(ErrorKind::InvalidData, "it begins as UTF-16 text and is not; save it as UTF-8");
+    let broken = || io::Error::new(ErrorKind::InvalidData, "it begins like UTF-16 text, but is not valid UTF-16; save it as UTF-8");
     let (pairs, []) = bytes.as_chunks() else { return Err(broken()) };
     let unit = if is_big_endian { u16::from_be_bytes } else { u16::from_le_bytes };
     let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();

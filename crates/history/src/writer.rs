@@ -82,7 +82,7 @@ impl FrameSink for FrameFile {
         encoded.extend(self.chain.iter().take(CHECKSUM_BYTES));
         self.file.write_all(encoded)?;
         encoded.clear();
-        self.frames = self.frames.checked_add(1).ok_or_else(|| io::Error::other("a history holds no more than 2^32 frames"))?;
+        self.frames = self.frames.checked_add(1).ok_or_else(|| io::Error::other("the history has reached its limit of 2^32 frames"))?;
         Ok(())
     }
 

@@ -349,7 +349,7 @@ impl Unit {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{text:?} is no metric: `ticketcd scenario metrics` lists them{}", did_you_mean(nearest.as_deref()))]
+#[error("{text:?} is not a metric: `ticketcd scenario metrics` lists them{}", did_you_mean(nearest.as_deref()))]
 pub struct UnknownMetric {
     pub text: String,
     /// The metric whose name is most like it.

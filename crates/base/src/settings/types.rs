@@ -105,7 +105,7 @@ impl Popularity {
                 let most = limits::ZIPF_MAX;
                 Err(Problem::new(format!("{path}.zipf"), format!("{exponent} is not from 0 to {most}"))
                     .range(format!("0 to {most}"))
-                    .help("0 makes all alike; around 1, a few are hot"))
+                    .help("with 0, all items are equally popular; with about 1, a few are hot"))
             }
             Self::Zipf(_) | Self::Uniform => Ok(()),
         }
@@ -271,7 +271,7 @@ impl Lesson {
         if (1..=self.guesses.len()).contains(&usize::from(self.answer)) {
             return Ok(());
         }
-        let message = format!("{} is none of the {} guesses, which are numbered from 1", self.answer, self.guesses.len());
+        let message = format!("{} is not the number of one of the {} guesses, which are numbered from 1", self.answer, self.guesses.len());
         Err(Problem::new("lesson.answer", message).range("1 to the number of `guesses`"))
     }
 }

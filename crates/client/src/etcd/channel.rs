@@ -94,7 +94,7 @@ impl Channel {
     /// Gets the token for all further calls. Returns the header of that response.
     pub(super) async fn authenticate_as(&self, user: &str, password: &str) -> Result<Option<ResponseHeader>, Error> {
         let mut response = self.etcd.auth_client().authenticate(user.to_owned(), password.to_owned()).await?;
-        let token = response.token().parse().map_err(|_| Error::InvalidArgs("the auth token is no valid header value".to_owned()))?;
+        let token = response.token().parse().map_err(|_| Error::InvalidArgs("the auth token is not a valid header value".to_owned()))?;
         self.transport.set_token(token);
         Ok(response.take_header())
     }

@@ -287,7 +287,7 @@ impl Client {
             Some((header, body)) => self.response(header.as_ref(), body),
             None => {
                 // Only other clients send the rest; a history may hold them.
-                let message = "this client sends no such request".to_owned();
+                let message = "this client does not support the request".to_owned();
                 return Ok(CallOutcome::Refused { code: Code::Unimplemented.name().to_owned(), message });
             }
         };

@@ -30,9 +30,9 @@ pub enum ConnectFailure {
     ClientCertificateMissing,
     #[error("it rejected the client certificate{0}")]
     ClientCertificateRefused(&'static str),
-    #[error("it serves with TLS, which http:// does without")]
+    #[error("it uses TLS, but the endpoint begins with http://")]
     ServesWithTls,
-    #[error("it serves without TLS, which https:// demands")]
+    #[error("it does not use TLS, but the endpoint begins with https://")]
     ServesWithoutTls,
     #[error("the server does not speak gRPC")]
     OtherProtocol,
@@ -108,7 +108,7 @@ fn refusal(alert: AlertDescription, tls: &Tls) -> ConnectFailure {
         Alert::CertificateRevoked => ConnectFailure::ClientCertificateRefused(": it was revoked"),
         Alert::UnsupportedCertificate => ConnectFailure::ClientCertificateRefused(": it is not for clients, or of an unsupported kind"),
         Alert::NoApplicationProtocol => ConnectFailure::OtherProtocol,
-        Alert::UnrecognisedName => ConnectFailure::Handshake("the server serves no host of this name".to_owned()),
+        Alert::UnrecognisedName => ConnectFailure::Handshake("the server does not recognise this host name".to_owned()),
         Alert::ProtocolVersion => ConnectFailure::Handshake("the server offers neither TLS 1.2 nor TLS 1.3".to_owned()),
         Alert::HandshakeFailure | Alert::InsufficientSecurity => {
             ConnectFailure::Handshake("the server accepts none of the algorithms that this client offers".to_owned())

@@ -47,7 +47,7 @@ pub(super) fn server_name(endpoint: &Endpoint, security: &Security) -> Result<Se
     let name = security.server_name.as_deref().unwrap_or(host(endpoint));
     // The zone of an address is of this machine.
     let name = name.split_once('%').map_or(name, |(address, _)| address);
-    ServerName::try_from(name.to_owned()).map_err(|_| ConnectFailure::Host(format!("{name:?} is no name that a certificate has")))
+    ServerName::try_from(name.to_owned()).map_err(|_| ConnectFailure::Host(format!("{name:?} is not a valid server name for TLS")))
 }
 
 /// A connection without TLS.

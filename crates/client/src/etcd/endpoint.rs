@@ -45,7 +45,7 @@ impl Endpoint {
         }
         let unreadable = |reason| EndpointError::Unreadable { text: text.to_owned(), reason };
         if bare.chars().any(|letter| letter.is_whitespace() || letter.is_control() || "\"'\\<>;|".contains(letter)) {
-            return Err(unreadable("separate endpoints by commas, without anything else"));
+            return Err(unreadable("separate endpoints with commas only"));
         }
         let lower = bare.to_ascii_lowercase();
         if let Some(scheme) = ["unixs://", "unix://", "unixs:", "unix:"].into_iter().find(|scheme| lower.starts_with(scheme)) {
@@ -189,8 +189,8 @@ mod tests {
             (":2379", "no host"),
             ("::1:2379", "in brackets"),
             ("a:70000", "from 1 to 65535"),
-            ("http://a:1 http://b:2", "separate endpoints by commas"),
-            ("http://a:1;http://b:2", "separate endpoints by commas"),
+            ("http://a:1 http://b:2", "separate endpoints with commas"),
+            ("http://a:1;http://b:2", "separate endpoints with commas"),
         ] {
             let error = Endpoint::parse(text, false).unwrap_err().to_string();
             assert!(error.contains(&format!("{text:?}")) && error.contains(reason), "{error}");

@@ -15,7 +15,7 @@ pub async fn connect(path: &Path) -> io::Result<UnixStream> {
     match path.parent().zip(path.file_name()) {
         Some((directory, name)) if path.as_os_str().len() > PATH_BYTES_MAX => {
             let directory = File::open(directory)?;
-            let too_long = || io::Error::other(format!("its path has more than {PATH_BYTES_MAX} bytes; set TMPDIR to a shorter one"));
+            let too_long = || io::Error::other(format!("its path has more than {PATH_BYTES_MAX} bytes; set TMPDIR to a shorter path"));
             UnixStream::connect(platform::current().path_of(&directory).ok_or_else(too_long)?.join(name)).await
         }
         _ => UnixStream::connect(path).await,

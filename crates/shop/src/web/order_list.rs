@@ -58,7 +58,8 @@ impl Paging {
             () if self.has_other_events => "some entries name an unknown event; check shop.orders.event".to_owned(),
             // A limit cannot have cut the shorter lists.
             () if may_be_capped => {
-                let reason = format!("it has exactly {} entries, which looks like a limit; if it is none, try another stock", self.longest);
+                let reason =
+                    format!("it has exactly {} entries, which looks like a limit; if there is no limit, try another stock", self.longest);
                 return Some((reason, &self.longest_of));
             }
             () => return None,
@@ -202,7 +203,7 @@ impl WebShop {
             if quantity != 0 {
                 let kind = text(line, "type", &listing.kind)?.filter(|_| self.catalogue.events[event].kinds.len() > 1);
                 let offer = kind.map_or(Some(self.events[event].first_offer), |kind| self.offer(event, &kind));
-                let offer = offer.ok_or_else(|| exchange.mismatch("`type` is none of the event's ticket types"))?;
+                let offer = offer.ok_or_else(|| exchange.mismatch("`type` is not one of the event's ticket types"))?;
                 lines.push((offer, quantity));
                 seats.extend(listing.seats.iter().flat_map(|field| line.seats(field)).map(|seat| (offer, seat)));
             }

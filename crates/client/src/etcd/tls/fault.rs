@@ -43,7 +43,7 @@ pub enum CertificateFault {
     #[error("depends on the issuer \"{}\", which {fault}", printable::cell(subject))]
     OfIssuer { subject: String, fault: Box<Self> },
     /// The fault of another certificate that the server sent.
-    #[error("was sent with another one that {0}")]
+    #[error("was sent with another certificate that {0}")]
     OfCompanion(Box<Self>),
     #[error("cannot be accepted: {0}")]
     Other(String),
@@ -54,7 +54,7 @@ impl CertificateFault {
         match self {
             Self::Expired(_) => "Renew the member's certificate, or check this machine's clock",
             Self::NotYetValid(_) => "Check the clocks of this machine and of the one that issued it",
-            Self::OtherName { .. } => "Use a name that it has in --endpoints, or pass that name with --server-name",
+            Self::OtherName { .. } => "Use one of the certificate's names in --endpoints, or pass that name with --server-name",
             Self::UnknownIssuer { .. } => "Pass the certificate of the CA that issued it with --cacert",
             Self::RsaKeySize(_) | Self::UnsupportedKey => "Use RSA with 2048 to 8192 bits, ECDSA (P-256, P-384, P-521) or Ed25519",
             Self::OfIssuer { fault, .. } if matches!(**fault, Self::Expired(_)) => {

@@ -54,7 +54,7 @@ pub enum CredentialError {
     KeyWithoutCertificate,
     #[error("the key in {0} is encrypted: decrypt it with `openssl pkey -in {0} -out KEY`")]
     EncryptedKey(PathBuf),
-    #[error("the key in {0} is of no supported kind: use RSA from 2048 bits, ECDSA (P-256, P-384, P-521) or Ed25519")]
+    #[error("the key in {0} has an unsupported type: use RSA with at least 2048 bits, ECDSA (P-256, P-384, P-521) or Ed25519")]
     UnsupportedKey(PathBuf),
     #[error("the key in {key} does not belong to the certificate in {certificate}")]
     OtherKey { key: PathBuf, certificate: PathBuf },

@@ -174,6 +174,6 @@ pub fn inner(array: &[u8]) -> Result<&[u8], OrderOutcome> {
     match array.trim_ascii() {
         [b'[', elements @ .., b']'] => Ok(elements.trim_ascii()),
         single @ ([] | [b'{', .., b'}']) => Ok(single),
-        _ => Err(rejected(RejectionCause::UnreadableValue, "the purchase key holds no array")),
+        _ => Err(rejected(RejectionCause::UnreadableValue, "the purchase key does not contain a JSON array")),
     }
 }

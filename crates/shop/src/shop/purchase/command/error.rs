@@ -23,6 +23,6 @@ pub enum ScriptError {
     TimedOut { script: String },
     #[error("the script `{script}` wrote {line:?} ({error}); expected {}", EXPECTED)]
     MalformedLine { script: String, line: String, error: serde_json::Error },
-    #[error("the script wanted to write {key:?}, which is no key of the shop")]
+    #[error("the script wanted to write {key:?}, which is not one of the shop's keys")]
     ForeignKey { key: String },
 }

@@ -102,7 +102,7 @@ impl StrategySettings for CommandSettings {
         between(&scope.at("copies"), self.copies.unwrap_or(COPIES), 1, COPIES_MAX)?;
         self.reserves_for.map_or(Ok(()), |lasts| span(&scope.at("reserves_for"), lasts, limits::SPAN_MAX))?;
         if self.run.first().is_none_or(|program| program.is_empty()) {
-            return Err(Problem::new(scope.at("run"), "it names no program, such as [\"python3\", \"buy.py\"]"));
+            return Err(Problem::new(scope.at("run"), "it must specify a program, such as [\"python3\", \"buy.py\"]"));
         }
         Ok(())
     }

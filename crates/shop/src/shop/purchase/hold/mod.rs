@@ -242,7 +242,7 @@ impl Hold {
                 TxnOutcome::Conflict(_) => return Err(lost("the reservation had expired when it was paid")),
             }
         }
-        Err(lost("the purchases of the user kept changing until the buyer gave up"))
+        Err(lost("the user's purchases kept changing until the buyer gave up"))
     }
 }
 

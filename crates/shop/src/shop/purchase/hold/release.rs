@@ -181,7 +181,7 @@ pub async fn release(
 /// # Errors
 /// When there is no stock to put it back into, or too much.
 pub fn transaction(keys: &Keyspace, event: &str, due: &[&HoldEntry], mut stock: Stock, expiry: Expiry) -> Result<Txn, StrategyError> {
-    let missing = |key: String| format!("{key} does not exist, so the tickets reserved of it cannot be returned");
+    let missing = |key: String| format!("{key} does not exist, so its reserved tickets cannot be returned");
     let counter = stock.event.as_mut().ok_or_else(|| missing(keys.event(event).to_text()))?;
     let mut txn = Txn::default();
     let mut returned = BTreeSet::new();

@@ -71,7 +71,7 @@ impl Reservation {
     /// Replaces both keys by an entry in the purchases, if both are as they were reserved. Returns the stock after it, too.
     ///
     /// # Errors
-    /// The outcome of the order when the purchase key holds no array.
+    /// The outcome of the order when the purchase key does not contain a JSON array.
     pub fn confirm(&self, shop: &Shop, order: &Order) -> Result<(Txn, Stock), OrderOutcome> {
         let mut after = self.after.clone();
         let (purchases, seen) = after.enter(shop, order, self.entry.record.tickets.clone())?;
