@@ -38,7 +38,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let due = heal::read(directory).map_err(|error| Failure::Usage(format!("cannot heal {}: {error}", directory.display())))?;
     let remains = remains(directory);
     if due.is_empty() {
-        let healed = format!("{} left no member broken", printable::text(&directory.display().to_string()));
+        let healed = format!("{} has no faults to heal", printable::text(&directory.display().to_string()));
         return print(&match remains {
             Some(remains) => format!("{healed}.\n{remains}"),
             None => format!("Nothing to heal: {healed}.\n"),

@@ -96,7 +96,7 @@ pub(super) async fn replan(
     let read = |row: &MatrixRow| {
         // A matrix of someone else may name any directory.
         let plain = is_plain_name(&row.directory).then(|| RunDir::new(matrix.join(&row.directory)));
-        let directory = plain.ok_or_else(|| refused(format!("{:?} is no directory of it", row.directory)))?;
+        let directory = plain.ok_or_else(|| refused(format!("{:?} is not a directory inside the matrix", row.directory)))?;
         let info = directory.read_info().map_err(|error| refused(error.to_string()))?;
         Ok((directory.path().to_owned(), info))
     };
@@ -107,7 +107,7 @@ pub(super) async fn replan(
         .map(|(row, scenario, seed)| PlannedRun { variant: row.variant.clone(), directory: row.directory.clone(), scenario, seed })
         .collect();
     if runs.is_empty() {
-        return Err(refused("it has no run".to_owned()));
+        return Err(refused("it contains no runs".to_owned()));
     }
     recorded.variants.retain(|variant| runs.iter().any(|run| run.variant == variant.variant));
     recorded.variants.iter_mut().for_each(|variant| variant.metrics.clear());

@@ -61,9 +61,9 @@ impl Memory {
             {
                 let next = match limit {
                     Some(_) => "Allow more with --memory",
-                    None => "That is nine tenths of what is available: end other programs, or use a machine with more",
+                    None => "That is 90% of the available memory: stop other programs, or use a machine with more memory",
                 };
-                return Err(Failure::NotCarriedOut(format!("more than {bound} of memory are needed. {next}")));
+                return Err(Failure::NotCarriedOut(format!("more than {bound} of memory is needed. {next}")));
             }
         }
         Ok(worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))

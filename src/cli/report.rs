@@ -58,7 +58,7 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     #[cfg(feature = "parquet")]
     let exported = exported.or(args.parquet.as_ref().map(|_| "--parquet"));
     if let (true, Some(flag)) = (is_several, exported) {
-        return Err(Failure::Usage(format!("{flag} is for one run, and {} holds several: name one of them", args.path.display())));
+        return Err(Failure::Usage(format!("{flag} is for one run, but {} contains several: pass one of them", args.path.display())));
     }
     let page = match (is_several, args.path.join(matrix::MATRIX).exists()) {
         (false, _) => write_report(args)?,

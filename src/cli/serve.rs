@@ -45,14 +45,17 @@ const FILES: [(&str, &str); 6] = [
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     // Runs contain data of the cluster: they are served to this machine only.
     if !args.listen.ip().is_loopback() {
-        return Err(Failure::Usage(format!("{} is no address of this machine alone: pass one such as 127.0.0.1:8098", args.listen)));
+        return Err(Failure::Usage(format!(
+            "{} is not a loopback address, and reports are only served to this machine: pass an address such as 127.0.0.1:8098",
+            args.listen
+        )));
     }
     index(&args.directory).map_err(|error| Failure::Usage(format!("cannot list the runs: {error}")))?;
     let unavailable = &cannot(Failure::NotCarriedOut, format!("listen on {}", args.listen));
     let listener = tokio::net::TcpListener::bind(args.listen).await.map_err(unavailable)?;
     let address = listener.local_addr().map_err(unavailable)?;
     let routes = Router::new().route("/", get(runs)).route("/{*path}", get(file)).with_state(Arc::new(args.directory));
-    note(format_args!("http://{address}/ (Ctrl-C ends it)"));
+    note(format_args!("http://{address}/ (press Ctrl-C to stop)"));
     let served = axum::serve(listener, routes).with_graceful_shutdown(boxed(async {
         // Without a handler for Ctrl-C the process ends at once, which is as well.
         let _ = tokio::signal::ctrl_c().await;

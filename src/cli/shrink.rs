@@ -72,7 +72,7 @@ pub(super) async fn shorten(
     let fitting = findings(&result, &scenario).into_iter().filter(|found| !found.is_waived && kind.is_none_or(|kind| kind == found.kind));
     let wanted = fitting.max_by_key(|found| found.count).ok_or_else(|| match kind {
         Some(kind) => refused(format!("the run has no violation of the kind {kind}")),
-        None => refused("the run violated no promise".to_owned()),
+        None => refused("the run has no violation to shrink".to_owned()),
     })?;
     let (what, path) = (name_of(&wanted), directory.join(format!("shrunk-{}.toml", wanted.kind)));
     let runs = tempfile::TempDir::with_prefix_in("shrinking-", directory).map_err(cannot_write(directory))?;

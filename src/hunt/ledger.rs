@@ -117,7 +117,7 @@ impl Ledger {
         for (line, text) in (2..).zip(lines) {
             let record: Record = serde_json::from_slice(text).map_err(|error| malformed(line, error.to_string()))?;
             if records.iter().any(|earlier| earlier.run == record.run) {
-                return Err(malformed(line, format!("run {} is there already", record.run)));
+                return Err(malformed(line, format!("run {} is listed twice", record.run)));
             }
             records.push(record);
         }

@@ -98,7 +98,7 @@ impl Controls {
 /// Why a button of the page had no effect.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum InterventionError {
-    #[error("this is no fault of a scenario: {0}")]
+    #[error("the request does not describe a valid fault: {0}")]
     Malformed(#[from] serde_json::Error),
     #[error("{}", .0.sentence())]
     Invalid(Problem),

@@ -89,11 +89,11 @@ async fn guard(State(address): State<Address>, request: Request, next: Next) -> 
     let (is_welcome, reason) = match &address.token {
         Some(token) => {
             let is_known = query(request.uri(), "token") == Some(token) || bearer(request.headers()) == Some(token);
-            (is_known, "the address of this page has a token, which is missing or wrong\n")
+            (is_known, "the token in this page's address is missing or wrong\n")
         }
         None => {
             let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
-            (host.is_some_and(is_here), "this page is for this machine alone: open it at localhost, or set TICKETCD_LIVE_TOKEN\n")
+            (host.is_some_and(is_here), "this page is only served to this machine: open it at localhost, or set TICKETCD_LIVE_TOKEN\n")
         }
     };
     if !is_welcome {

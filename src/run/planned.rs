@@ -66,7 +66,7 @@ impl PlannedRun {
                 let count = scenario.program.instances.unwrap_or(1);
                 instance_faults.find_map(|(name, role)| match role {
                     InstanceRole::Instance(instance) if instance.position >= count => Some(format!(
-                        "the fault {name} hits {}, and --instances is {count}; name another target, or start more",
+                        "the fault {name} hits {}, but --instances is {count}; choose another target, or start more instances",
                         instance.name()
                     )),
                     _ => None,

@@ -1,4 +1,4 @@
-//! The readers that receive a run's events while it happens: the history files, the progress display, and everything that can stop the load.
+//! The readers of a run's events: the history files, the progress display, and everything that can stop the load.
 
 use std::io;
 
@@ -178,7 +178,7 @@ impl Reader for OnlineJudge {
         }
         if let Some(stop) = &self.stop {
             if self.is_news {
-                note(Screen::of_stderr().message(&format!("\n{alarm}\nThe load ends: this run stops at its first violation.")));
+                note(Screen::of_stderr().message(&format!("\n{alarm}\nStopping the load, because this run ends at its first violation.")));
             }
             stop.cancel();
         }

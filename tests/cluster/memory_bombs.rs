@@ -78,7 +78,7 @@ fn a_record_that_grows_in_memory_ends_within_the_limit() {
     let run = run_with(directory.path(), (0..3).map(|_| record_of_tiny_keys()));
     let (code, text, peak) = check(&run, &["--memory", "300MiB"]);
     assert_eq!(code, 6, "{text}");
-    assert!(text.contains("more than 300MiB of memory are needed") && text.contains("--memory"), "{text}");
+    assert!(text.contains("more than 300MiB of memory is needed") && text.contains("--memory"), "{text}");
     assert!(peak < 300 * MIB + SLACK, "{} MiB", peak / MIB);
 }
 

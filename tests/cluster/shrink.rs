@@ -50,5 +50,5 @@ fn what_an_oversold_event_does_not_need_is_left_out() {
         .current_dir(&directory)
         .run()
         .expect_code(64)
-        .expect_stderr("cannot shrink run: the run violated no promise");
+        .expect_stderr("cannot shrink run: the run has no violation to shrink");
 }

@@ -86,7 +86,7 @@ fn named_member(text: &str) -> Result<Target, &'static str> {
     member(text)
         .ok()
         .filter(|target| matches!(target, Target::Member(_)))
-        .ok_or("not a member's name: use a name such as m1, or `heal` to bring back every member")
+        .ok_or("not a member name: use a name such as m1, or `heal` to bring back every member")
 }
 
 /// The member that has this name, or this role at the moment.
@@ -112,7 +112,9 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     let pid = match running().into_iter().filter(|pid| args.cluster.is_none_or(|wanted| wanted == *pid)).at_most_one() {
         Ok(Some(pid)) => pid,
         Ok(None) => return Err(Failure::not_executed("no such cluster is up: start one with `ticketcd cluster up`")),
-        Err(mut pids) => return Err(Failure::Usage(format!("several clusters are up: name one with --cluster, of {}", pids.join(", ")))),
+        Err(mut pids) => {
+            return Err(Failure::Usage(format!("several clusters are up: use --cluster to choose one of {}", pids.join(", "))));
+        }
     };
     match ask(&socket_of(pid), args.action) {
         Ok(Ok(done)) => print(&format!("{done}\n")),
@@ -176,7 +178,10 @@ impl ControlSocket {
         // Somebody else may have made it, to be asked in our place.
         let metadata = fs::symlink_metadata(&directory)?;
         if !metadata.is_dir() || metadata.uid() != geteuid().as_raw() || metadata.mode() & 0o077 != 0 {
-            return Err(io::Error::new(ErrorKind::PermissionDenied, format!("{} does not belong to you alone", directory.display())));
+            return Err(io::Error::new(
+                ErrorKind::PermissionDenied,
+                format!("{} is not a directory that only you can access; remove it and try again", directory.display()),
+            ));
         }
         let path = socket_of(std::process::id());
         // An earlier process of this id may have left one.

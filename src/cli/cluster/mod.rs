@@ -63,7 +63,7 @@ pub struct Up {
 
 /// An address that clients can dial.
 fn address(text: &str) -> Result<IpAddr, &'static str> {
-    let address: IpAddr = text.parse().map_err(|_| "it is no IP address, such as 192.168.1.20")?;
+    let address: IpAddr = text.parse().map_err(|_| "expected an IP address, such as 192.168.1.20")?;
     if address.is_unspecified() {
         return Err("clients cannot dial it: pass the address by which others reach this machine, such as 192.168.1.20");
     }

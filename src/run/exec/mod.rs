@@ -77,7 +77,7 @@ impl Exec {
             RunError::Refused(format!("cannot run {file}: {}", io_reason(&error)))
         })?;
         if !(capabilities.owns_key_space && capabilities.collects_from_first_revision) {
-            let what = "exec needs a new, empty cluster, to have its whole history";
+            let what = "exec needs a new, empty cluster, so that it can record the whole history";
             return Err(RunError::Refused(format!("{what}; remove cluster.snapshot and cluster.external")));
         }
         let ports = Ports::bind(scenario.cluster.members);
@@ -225,7 +225,7 @@ impl LoadSource for ProgramLoad<'_> {
         over.cancel();
         let reason = if self.context.stop.is_cancelled() { ProgramStop::RunStopped } else { ProgramStop::LoadOver };
         if running.stop(reason).await {
-            tracing::warn!("the proxy has closed connections because they came from another user than the one who runs ticketcd");
+            tracing::warn!("the proxy has closed connections because they came from a different user than the one who runs ticketcd");
         }
     }
 
@@ -248,7 +248,7 @@ async fn start_proxy(
         listed = client.member_list(HEALTH_TIMEOUT).await.map_err(failed(RunStep::Connect))?;
     }
     if let Some(other) = listed.iter().flat_map(|member| &member.client_urls).find(|url| !exec.urls.contains(url)) {
-        return Err(failed(RunStep::StartProgram)(format!("a member advertises {other}, which leads past the proxy")));
+        return Err(failed(RunStep::StartProgram)(format!("a member advertises {other}, which bypasses the proxy")));
     }
     let members = testbed.members().map(|member| testbed.access(member, Route::Load).map(|access| access.endpoint));
     let instances = Arc::clone(instances);

@@ -26,7 +26,7 @@ fn what_cannot_run_is_refused_before_anything_starts() {
         (&["--", "/etc/passwd"], "cannot run /etc/passwd: Permission denied"),
         (
             &["--set", "fault=[{at=\"1s\",inject.kill_instance={target=\"i3\",for=\"1s\"}}]", "--instances", "2", "--", "true"],
-            "hits i3, and --instances is 2",
+            "hits i3, but --instances is 2",
         ),
         (&[], "the program to run must come after `--`"),
     ];
