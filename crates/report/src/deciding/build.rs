@@ -129,11 +129,13 @@ fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Res
         }
         settling.iter_mut().for_each(|settling| settling.observe(event));
         buyer_names.iter_mut().for_each(|names| names.observe(event));
-        statistics.observe(event);
+        let step = statistics.observe_and_pair(event);
         majority.observe(event, &statistics.timeline);
         coverage_points.observe(event);
-        list_sizes.observe(event);
-        sale_points.observe(event);
+        if let Some(step) = &step {
+            list_sizes.observe(step);
+        }
+        sale_points.observe(event, step.as_ref(), &statistics.calls);
         member_outages.observe(event);
         walkthroughs.observe(event);
         program.iter_mut().for_each(|program| program.observe(event));

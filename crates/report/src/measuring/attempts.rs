@@ -8,7 +8,7 @@ use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{Request, Response, ResponseBody};
 
-use crate::measuring::traffic::Class;
+use crate::measuring::calls::{Call, CallStep};
 
 /// The purchases, updates and deletions of the measurement window that were transactions with compares, and got a response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -33,41 +33,46 @@ impl AttemptsResult {
 }
 
 #[derive(Default)]
-struct Worker {
-    /// Whether its open call is such a transaction.
-    is_swapping: bool,
-    failed_in_a_row: u64,
-}
-
-#[derive(Default)]
 pub(crate) struct Attempts {
-    workers: FxHashMap<u32, Worker>,
+    /// For each worker, how many of its latest transactions have failed their compares.
+    failed_in_a_row: FxHashMap<u32, u64>,
     counts: AttemptsResult,
 }
 
 impl Attempts {
-    pub(crate) fn observe(&mut self, event: &Event, class: Option<Class>) {
-        match event {
-            // Other operations choose their compares at random, or expect them to fail.
-            Event::Invoke(invoke) => {
-                self.workers.entry(invoke.id.worker).or_default().is_swapping = class.is_some_and(Class::is_measured)
-                    && matches!(invoke.purpose, Purpose::Purchase | Purpose::Update | Purpose::Delete)
-                    && matches!(&invoke.request, Request::Txn(txn) if !txn.compares.is_empty());
-            }
-            Event::Return(Return { id, outcome: CallOutcome::Ok(Response { body: ResponseBody::Txn { succeeded, .. }, .. }), .. }) => {
-                let Some(Worker { is_swapping: true, failed_in_a_row: in_a_row }) = self.workers.get_mut(&id.worker) else { return };
-                *in_a_row = if *succeeded { 0 } else { *in_a_row + 1 };
-                self.counts.succeeded += u64::from(*succeeded);
-                self.counts.failed_compares += u64::from(!*succeeded);
-                self.counts.failed_in_a_row_max = self.counts.failed_in_a_row_max.max(*in_a_row);
-            }
-            Event::WorkerClosed(closed) => drop(self.workers.remove(&closed.worker)),
-            _ => {}
+    pub(crate) fn observe(&mut self, event: &Event, step: Option<&CallStep<'_>>) {
+        if let Some(CallStep::Returned { call, returned }) = step
+            && is_compare_and_swap(call)
+        {
+            self.count(returned);
+        }
+        if let Event::WorkerClosed(closed) = event {
+            self.failed_in_a_row.remove(&closed.worker);
         }
     }
 
-    /// None if the load sent no such transaction.
+    fn count(&mut self, returned: &Return) {
+        let CallOutcome::Ok(Response { body: ResponseBody::Txn { succeeded, .. }, .. }) = &returned.outcome else { return };
+        let in_a_row = self.failed_in_a_row.entry(returned.id.worker).or_default();
+        if *succeeded {
+            *in_a_row = 0;
+            self.counts.succeeded += 1;
+        } else {
+            *in_a_row += 1;
+            self.counts.failed_compares += 1;
+            self.counts.failed_in_a_row_max = self.counts.failed_in_a_row_max.max(*in_a_row);
+        }
+    }
+
+    /// `None` if the load sent no compare-and-swap transaction.
     pub(crate) fn result(&self) -> Option<AttemptsResult> {
         (self.counts.all() > 0).then_some(self.counts)
     }
+}
+
+/// Only purchases, updates and deletions count. Other operations choose their compares at random, or expect them to fail.
+fn is_compare_and_swap(call: &Call) -> bool {
+    call.class.is_measured()
+        && matches!(call.invoke.purpose, Purpose::Purchase | Purpose::Update | Purpose::Delete)
+        && matches!(&call.invoke.request, Request::Txn(txn) if !txn.compares.is_empty())
 }

@@ -11,9 +11,9 @@ use ticketcd_history::call::Invoke;
 use ticketcd_history::event::Event;
 use ticketcd_history::{Nanos, OrderKey};
 
+use crate::measuring::calls::{Call, CallStep};
 use crate::measuring::in_flight::InFlight;
 use crate::measuring::spool::Spool;
-use crate::measuring::traffic::Class;
 use crate::measuring::windows::{SECOND, Window};
 
 const RESOLUTION: Nanos = SECOND / 1_000;
@@ -40,13 +40,6 @@ impl Change {
     }
 }
 
-#[derive(Clone, Copy, Debug)]
-struct OpenRequest {
-    sent: Nanos,
-    is_purchase_transaction: bool,
-    is_queued: bool,
-}
-
 /// Gathers the beginnings and ends of orders and requests from the event stream.
 #[derive(Default)]
 pub(crate) struct Concurrency {
@@ -54,18 +47,20 @@ pub(crate) struct Concurrency {
     pub(crate) script_copies: Option<u32>,
     /// When each open order began.
     orders: FxHashMap<OrderKey, Nanos>,
-    /// By worker: its calls follow each other.
-    requests: FxHashMap<u32, OpenRequest>,
-    /// When each buyer's last order and each worker's last call ended. A driver's times are widened by the error of its clock, so the next
-    /// one can seem to begin before that.
+    /// When each buyer's last order ended. A driver's times are widened by the error of its clock, so the next order can seem to begin
+    /// before that.
     order_ends: FxHashMap<u32, Nanos>,
-    request_ends: FxHashMap<u32, Nanos>,
-    /// By the full millisecond at which they first count.
+    /// When each worker last sent a request or got a response, for the same reason.
+    worker_times: FxHashMap<u32, Nanos>,
+    /// The changes, by the full millisecond at which they first count.
     changes: Spool<(Nanos, Change)>,
 }
 
 impl Concurrency {
-    pub(crate) fn observe(&mut self, event: &Event, class: Option<Class>) {
+    pub(crate) fn observe(&mut self, event: &Event, step: Option<&CallStep<'_>>) {
+        if let Some(step) = step {
+            self.observe_call(step);
+        }
         match event {
             Event::OrderPlaced(placed) if !self.orders.contains_key(&placed.order) => {
                 let sent = placed.sent.max(self.order_ends.remove(&placed.order.buyer).unwrap_or(0));
@@ -78,37 +73,45 @@ impl Concurrency {
                     self.change(closed.done.max(sent)).orders -= 1;
                 }
             }
-            Event::Invoke(invoke) => {
-                // A call that was dropped has no return.
-                self.end_request(invoke.id.worker, invoke.sent);
-                if class.is_some_and(|class| class.origin.needs_service()) {
-                    self.begin_request(invoke);
-                }
-            }
-            Event::Return(returned) => self.end_request(returned.id.worker, returned.done),
             _ => {}
         }
     }
 
-    fn begin_request(&mut self, invoke: &Invoke) {
-        let is_purchase_transaction = invoke.purpose == Purpose::Purchase && !invoke.orders.is_empty() && invoke.request.may_write();
-        let is_queued = invoke.request.queues_at().is_some();
-        let sent = invoke.sent.max(self.request_ends.remove(&invoke.id.worker).unwrap_or(0));
-        self.requests.insert(invoke.id.worker, OpenRequest { sent, is_purchase_transaction, is_queued });
-        let change = self.change(sent);
-        change.requests += 1;
-        change.requests_sent += 1;
-        change.queued += i32::from(is_queued);
-        change.transactions += i32::from(is_purchase_transaction);
+    fn observe_call(&mut self, step: &CallStep<'_>) {
+        match step {
+            CallStep::Sent { invoke, class, dropped } => {
+                if let Some(dropped) = dropped {
+                    self.end_request(dropped, invoke.sent);
+                }
+                if class.origin.needs_service() {
+                    self.count_request(invoke, invoke.sent, 1).requests_sent += 1;
+                }
+            }
+            CallStep::Returned { call, returned } => self.end_request(call, returned.done),
+        }
     }
 
-    fn end_request(&mut self, worker: u32, done: Nanos) {
-        let Some(request) = self.requests.remove(&worker) else { return };
-        self.request_ends.insert(worker, done.max(request.sent));
-        let change = self.change(done.max(request.sent));
-        change.requests -= 1;
-        change.queued -= i32::from(request.is_queued);
-        change.transactions -= i32::from(request.is_purchase_transaction);
+    fn end_request(&mut self, call: &Call, done: Nanos) {
+        if call.class.origin.needs_service() {
+            self.count_request(&call.invoke, done, -1);
+        }
+    }
+
+    /// Adds a request to the counts (`difference` is 1) or removes it (-1), but never earlier than its worker's previous change.
+    fn count_request(&mut self, invoke: &Invoke, at: Nanos, difference: i32) -> &mut Change {
+        let worker_time = self.worker_times.entry(invoke.id.worker).or_default();
+        let at = at.max(*worker_time);
+        *worker_time = at;
+
+        let change = self.change(at);
+        change.requests += difference;
+        if invoke.request.queues_at().is_some() {
+            change.queued += difference;
+        }
+        if invoke.purpose == Purpose::Purchase && !invoke.orders.is_empty() && invoke.request.may_write() {
+            change.transactions += difference;
+        }
+        change
     }
 
     fn change(&mut self, at: Nanos) -> &mut Change {
@@ -184,6 +187,7 @@ mod tests {
     use ticketcd_history::{Blob, MemberIndex};
 
     use super::*;
+    use crate::measuring::calls::OpenCalls;
     use crate::measuring::traffic::Traffic;
 
     fn key(buyer: u32) -> OrderKey {
@@ -213,8 +217,13 @@ mod tests {
     }
 
     fn curve(events: &[Vec<Event>]) -> ConcurrencyCurve {
-        let (mut concurrency, mut traffic) = (Concurrency::default(), Traffic::default());
-        events.iter().flatten().for_each(|event| concurrency.observe(event, traffic.classify(event)));
+        let mut concurrency = Concurrency::default();
+        let mut traffic = Traffic::default();
+        let mut calls = OpenCalls::default();
+        for event in events.iter().flatten() {
+            let step = calls.pair(event, traffic.classify(event));
+            concurrency.observe(event, step.as_ref());
+        }
         concurrency.curve()
     }
 

@@ -6,12 +6,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::Nanos;
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome};
-use ticketcd_history::call::{CallId, CallOutcome, Return};
+use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::event::Event;
 use ticketcd_history::fault::{FaultAction, FaultEffect};
 use ticketcd_history::maintenance::MaintenanceRequest;
@@ -24,6 +23,7 @@ use ticketcd_judge::etcd::compaction::AUTOMATIC_COMPACTIONS;
 use ticketcd_judge::etcd::leases::EXPIRIES_JUDGED;
 use ticketcd_judge::not_checked::{self, NotChecked};
 
+use crate::measuring::calls::CallStep;
 use crate::measuring::coverage_points::CoveragePoint;
 use crate::measuring::spool::Spool;
 use crate::measuring::traffic::Class;
@@ -109,6 +109,10 @@ impl Guarantee {
         1 << self as u32
     }
 
+    fn is_in(self, guarantees: Guarantees) -> bool {
+        guarantees & self.bit() != 0
+    }
+
     pub(crate) fn name(self) -> &'static str {
         self.name_and_check().0
     }
@@ -162,7 +166,9 @@ fn crash_points(faults: &[FaultHistory]) -> BTreeMap<String, CrashPoints> {
         let points = by_operation.entry(operation.clone()).or_default();
         points.found.extend(steps.iter().cloned());
         let was_audited = fault.effects.iter().any(|effect| matches!(effect, FaultEffect::HashCompared { .. }));
-        points.covered.extend(was_audited.then(|| step.clone()));
+        if was_audited {
+            points.covered.insert(step.clone());
+        }
     }
     by_operation
 }
@@ -211,40 +217,50 @@ impl Coverage {
 /// When the load relied on each guarantee.
 #[derive(Default)]
 pub(crate) struct Reliance {
-    /// What the requests without a response yet rely on.
-    open: FxHashMap<CallId, Guarantees>,
     /// A user's program places no orders: any of its writes may be a sale, and the check knows whether there were any.
     pub(crate) writes_may_be_sales: bool,
     slots: Spool<(Nanos, Guarantees)>,
 }
 
 impl Reliance {
-    pub(crate) fn observe(&mut self, event: &Event, class: Option<Class>) {
+    pub(crate) fn observe(&mut self, event: &Event, class: Option<Class>, step: Option<&CallStep<'_>>) {
+        if let Some(CallStep::Returned { call, returned }) = step
+            && call.class.earns_coverage()
+        {
+            self.note_response(&call.invoke.request, returned);
+        }
         match event {
-            _ if class.is_some_and(|class| !class.earns_coverage()) => {}
-            Event::Invoke(invoke) if self.writes_may_be_sales && invoke.request.may_write() => {
-                self.open.insert(invoke.id, relied_on(&invoke.request) | Guarantee::TicketSale.bit());
-            }
-            Event::Invoke(invoke) => drop(self.open.insert(invoke.id, relied_on(&invoke.request))),
-            Event::Return(Return { id, done, outcome, .. }) => match (self.open.remove(id), outcome) {
-                (Some(relied_on), CallOutcome::Ok(response)) => {
-                    self.note(*done, if response.wrote() { relied_on | Guarantee::Writes.bit() } else { relied_on });
-                }
-                (Some(_), failed) if failed.api_error().is_some() => self.note(*done, Guarantee::Errors.bit()),
-                _ => {}
-            },
             Event::OrderClosed(OrderClosed { done, outcome: OrderOutcome::Sold { .. }, .. }) => {
                 self.note(*done, Guarantee::TicketSale.bit())
             }
-            Event::WatchBatch(WatchBatch { at, body: WatchBody::Events(_), .. }) => self.note(*at, Guarantee::Watches.bit()),
+            Event::WatchBatch(WatchBatch { at, body: WatchBody::Events(_), .. }) if class.is_none_or(Class::earns_coverage) => {
+                self.note(*at, Guarantee::Watches.bit())
+            }
             _ => {}
         }
+    }
+
+    fn note_response(&mut self, request: &Request, returned: &Return) {
+        let CallOutcome::Ok(response) = &returned.outcome else {
+            if returned.outcome.api_error().is_some() {
+                self.note(returned.done, Guarantee::Errors.bit());
+            }
+            return;
+        };
+        let mut guarantees = relied_on(request);
+        if response.wrote() {
+            guarantees |= Guarantee::Writes.bit();
+        }
+        if self.writes_may_be_sales && request.may_write() {
+            guarantees |= Guarantee::TicketSale.bit();
+        }
+        self.note(returned.done, guarantees);
     }
 
     /// Whether the load ever relied on a guarantee.
     #[cfg(test)]
     pub(crate) fn has(&self, guarantee: Guarantee) -> bool {
-        self.between(0, Nanos::MAX) & guarantee.bit() != 0
+        guarantee.is_in(self.between(0, Nanos::MAX))
     }
 
     fn note(&mut self, at: Nanos, guarantees: Guarantees) {
@@ -255,7 +271,7 @@ impl Reliance {
         self.slots.range(from / SLOT..=until.max(from) / SLOT).fold(0, |all, (_, guarantees)| all | guarantees)
     }
 
-    /// What a run covers. The findings of checks that passed without evidence move into the coverage, as not checked.
+    /// Works out what a run covers. Checks that passed without any evidence are removed from `findings`, and listed as not checked.
     pub(crate) fn conclude(&self, info: &RunInfo, findings: &mut Vec<Finding>, faults: &[FaultHistory]) -> Coverage {
         let not_checked = not_checked::set_aside(info, findings);
         let key_prefix = (info.is_shared() && !info.prefix.is_empty()).then(|| info.prefix.clone());
@@ -263,36 +279,55 @@ impl Reliance {
     }
 
     fn coverage(&self, findings: &[Finding], faults: &[FaultHistory]) -> Coverage {
-        // The audit follows every fault, and the protocol is recorded throughout.
-        let throughout = Guarantee::Replicas.bit() | Guarantee::Raft.bit() | Guarantee::Wal.bit();
-        let around = |fault: &FaultHistory| {
-            let until = fault.ended.map_or(Nanos::MAX, |ended| ended.saturating_add(SECOND));
-            let over = if fault.is_after_sale { Guarantee::TicketSale.bit() } else { 0 };
-            Some((fault.described.kind.clone(), (self.between(fault.from?.saturating_sub(SECOND), until) | throughout) & !over))
-        };
-        let injected: Vec<(FaultKind, Guarantees)> = faults.iter().filter(|fault| fault.was_tested()).filter_map(around).collect();
-        let ever = self.between(0, Nanos::MAX) | throughout;
+        let used_by_load = self.between(0, Nanos::MAX);
+        let tested_faults: Vec<TestedFault> = faults.iter().filter_map(|fault| self.tested_fault(fault)).collect();
+
         let mut exercised = BTreeMap::new();
         for guarantee in Guarantee::all() {
             let (_, check) = guarantee.name_and_check();
-            let Some(finding) = findings.iter().find(|finding| finding.check() == check && finding.verdict != Verdict::Unknown) else {
-                continue;
-            };
-            // Only the check knows which deletions were expiries. It judges lateness between faults.
-            let is_expiry = guarantee == Guarantee::LeaseExpiry && finding.count(&EXPIRIES_JUDGED) > Some(0);
-            let is_automatic = finding.count(&AUTOMATIC_COMPACTIONS) > Some(0);
-            if is_expiry || is_automatic || ever & guarantee.bit() != 0 {
-                let under = injected.iter().filter(|(_, relied_on)| relied_on & guarantee.bit() != 0);
-                exercised.insert(guarantee, under.map(|(kind, _)| kind.clone()).collect());
+            let conclusive = findings.iter().find(|finding| finding.check() == check && finding.verdict != Verdict::Unknown);
+            let Some(finding) = conclusive else { continue };
+            // Only the check knows which deletions were expiries. It judges their lateness between faults.
+            let has_expiries = guarantee == Guarantee::LeaseExpiry && finding.count(&EXPIRIES_JUDGED) > Some(0);
+            let has_automatic_compactions = finding.count(&AUTOMATIC_COMPACTIONS) > Some(0);
+            if has_expiries || has_automatic_compactions || guarantee.is_in(used_by_load | needing_no_load()) {
+                let under = tested_faults.iter().filter(|fault| guarantee.is_in(fault.relied_on));
+                exercised.insert(guarantee, under.map(|fault| fault.kind.clone()).collect());
             }
         }
-        let coverage = Coverage::new(exercised, injected.into_iter().map(|(kind, _)| kind).collect());
-        let is_used = |guarantee: &Guarantee| ever & !throughout & guarantee.bit() != 0;
-        Coverage { used_but_unchecked: coverage.not_exercised.iter().copied().filter(is_used).collect(), ..coverage }
+
+        let coverage = Coverage::new(exercised, tested_faults.into_iter().map(|fault| fault.kind).collect());
+        let used_but_unchecked = coverage.not_exercised.iter().copied().filter(|guarantee| guarantee.is_in(used_by_load)).collect();
+        Coverage { used_but_unchecked, ..coverage }
+    }
+
+    /// `None` if the fault was not injected or had no effect.
+    fn tested_fault(&self, fault: &FaultHistory) -> Option<TestedFault> {
+        if !fault.was_tested() {
+            return None;
+        }
+        let from = fault.from?.saturating_sub(SECOND);
+        let until = fault.ended.map_or(Nanos::MAX, |ended| ended.saturating_add(SECOND));
+        let mut relied_on = self.between(from, until) | needing_no_load();
+        if fault.is_after_sale {
+            relied_on &= !Guarantee::TicketSale.bit();
+        }
+        Some(TestedFault { kind: fault.described.kind.clone(), relied_on })
     }
 }
 
-/// What a request relies on, beside its writes.
+/// A fault that took effect, and the guarantees that the run relied on while it was active or within a second of it.
+struct TestedFault {
+    kind: FaultKind,
+    relied_on: Guarantees,
+}
+
+/// The guarantees that a run exercises whatever its load does: the audit follows every fault, and the protocol is recorded throughout.
+fn needing_no_load() -> Guarantees {
+    Guarantee::Replicas.bit() | Guarantee::Raft.bit() | Guarantee::Wal.bit()
+}
+
+/// The guarantees that a request relies on, apart from those about writes. Whether it wrote anything depends on its response.
 fn relied_on(request: &Request) -> Guarantees {
     match request {
         Request::Range(range) => read(range, range.serializable),
@@ -325,7 +360,7 @@ fn read(range: &Range, is_local: bool) -> Guarantees {
 mod tests {
     use ticketcd_history::MemberIndex;
     use ticketcd_history::annotation::Purpose;
-    use ticketcd_history::call::Invoke;
+    use ticketcd_history::call::{CallId, Invoke};
     use ticketcd_history::event::{Phase, PhaseBegan};
     use ticketcd_history::request::{Put, RangeResponse, Response, ResponseBody};
 

@@ -1,13 +1,14 @@
 //! How much the lists of the workloads `kubernetes` and `kv` returned. Their latency and the members' memory mean little without it.
 
-use rustc_hash::FxHashMap;
 use ticketcd_history::annotation::Purpose;
-use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
-use ticketcd_history::event::Event;
-use ticketcd_history::request::{Request, Response, ResponseBody};
+use ticketcd_history::call::{CallOutcome, Invoke};
+use ticketcd_history::request::{Range, RangeResponse, Request, Response, ResponseBody};
 use ticketcd_history::run_info::{RunInfo, WorkloadKind};
 
+use crate::measuring::calls::CallStep;
+
 /// How many keys the lists of a run had.
+#[derive(Clone, Copy)]
 pub(crate) struct Lists {
     pub(crate) workload: WorkloadKind,
     pub(crate) is_of_all_namespaces: bool,
@@ -20,8 +21,6 @@ pub(crate) struct Lists {
 #[derive(Default)]
 pub(crate) struct ListSizes {
     workload: WorkloadKind,
-    /// The pages without a response yet, and whether each is the first of its list. That page states how many keys the whole list has.
-    pages: FxHashMap<CallId, bool>,
     is_of_all_namespaces: bool,
     lists: u64,
     keys: u64,
@@ -34,34 +33,57 @@ impl ListSizes {
         Self { workload: info.workload, ..Self::default() }
     }
 
-    pub(crate) fn observe(&mut self, event: &Event) {
-        match event {
-            Event::Invoke(Invoke { id, purpose: Purpose::List, request: Request::Range(range), .. })
-                if matches!(self.workload, WorkloadKind::Kubernetes | WorkloadKind::Kv) =>
-            {
-                self.is_of_all_namespaces |= range.key.as_bytes().ends_with(b"registry/pods/");
-                self.pages.insert(*id, range.revision == 0);
-            }
-            Event::Return(Return { id, outcome, .. }) if !self.pages.is_empty() => {
-                let Some(is_first) = self.pages.remove(id) else { return };
-                let CallOutcome::Ok(Response { body: ResponseBody::Range(page), .. }) = outcome else { return };
-                let bytes = page.kvs.iter().map(|kv| (kv.key.len() + kv.value.len()) as u64).sum();
-                if bytes > self.largest_response.1 {
-                    self.largest_response = (page.kvs.len() as u64, bytes);
-                }
-                if is_first {
-                    self.lists += 1;
-                    self.keys = self.keys.saturating_add(page.count.unsigned_abs());
-                    self.largest_list = self.largest_list.max(page.count.unsigned_abs());
+    pub(crate) fn observe(&mut self, step: &CallStep<'_>) {
+        if !matches!(self.workload, WorkloadKind::Kubernetes | WorkloadKind::Kv) {
+            return;
+        }
+        match step {
+            CallStep::Sent { invoke, .. } => {
+                if let Some(range) = listed_range(invoke) {
+                    self.is_of_all_namespaces |= range.key.as_bytes().ends_with(b"registry/pods/");
                 }
             }
-            _ => {}
+            CallStep::Returned { call, returned } => {
+                if let Some(range) = listed_range(&call.invoke)
+                    && let CallOutcome::Ok(Response { body: ResponseBody::Range(page), .. }) = &returned.outcome
+                {
+                    self.count_page(range, page);
+                }
+            }
         }
     }
 
-    /// None if no list succeeded.
+    fn count_page(&mut self, range: &Range, page: &RangeResponse) {
+        let bytes = page.kvs.iter().map(|kv| (kv.key.len() + kv.value.len()) as u64).sum();
+        let (_, largest_bytes) = self.largest_response;
+        if bytes > largest_bytes {
+            self.largest_response = (page.kvs.len() as u64, bytes);
+        }
+        // Only the first page asks for the current revision, and it states how many keys the whole list has.
+        if range.revision == 0 {
+            let keys = page.count.unsigned_abs();
+            self.lists += 1;
+            self.keys = self.keys.saturating_add(keys);
+            self.largest_list = self.largest_list.max(keys);
+        }
+    }
+
+    /// `None` if no list succeeded.
     pub(crate) fn finish(&self) -> Option<Lists> {
-        let Self { workload, is_of_all_namespaces, largest_list: largest, largest_response, .. } = *self;
-        Some(Lists { workload, is_of_all_namespaces, mean: self.keys.checked_div(self.lists)?, largest, largest_response })
+        Some(Lists {
+            workload: self.workload,
+            is_of_all_namespaces: self.is_of_all_namespaces,
+            mean: self.keys.checked_div(self.lists)?,
+            largest: self.largest_list,
+            largest_response: self.largest_response,
+        })
+    }
+}
+
+/// The range that a request reads, if the request is a page of a list.
+fn listed_range(invoke: &Invoke) -> Option<&Range> {
+    match &invoke.request {
+        Request::Range(range) if invoke.purpose == Purpose::List => Some(range),
+        _ => None,
     }
 }

@@ -17,6 +17,7 @@ pub mod attempts;
 pub mod availability;
 pub mod bottleneck;
 pub(crate) mod buyer_names;
+pub(crate) mod calls;
 pub(crate) mod concurrency;
 pub mod configurations;
 pub mod connections;

@@ -4,45 +4,51 @@ use std::hash::{Hash as _, Hasher as _};
 
 use rustc_hash::{FxHashMap, FxHasher};
 use ticketcd_history::annotation::Purpose;
-use ticketcd_history::call::{CallOutcome, Invoke, Return};
-use ticketcd_history::event::Event;
+use ticketcd_history::call::{CallOutcome, Invoke};
 use ticketcd_history::request::{Request, TxnOp};
 
-use crate::measuring::traffic::{Class, Stage};
+use crate::measuring::calls::CallStep;
+use crate::measuring::traffic::Stage;
 
 #[derive(Default)]
 pub(crate) struct Resends {
-    /// By worker: the fingerprint of its purchase in flight, and of its last one that got no response.
-    in_flight: FxHashMap<u32, u64>,
+    /// For each worker, the fingerprint of its last purchase that got no response.
     unanswered: FxHashMap<u32, u64>,
     pub(crate) count: u64,
 }
 
 impl Resends {
-    pub(crate) fn observe(&mut self, event: &Event, class: Option<Class>) {
-        match event {
-            // The orders that are in flight when a sale ends are in its figures, so their resends count too.
-            Event::Invoke(invoke) if class.is_some_and(|class| class.is_measured() || class.stage == Stage::After) => {
-                self.in_flight.extend(fingerprint(invoke).map(|fingerprint| (invoke.id.worker, fingerprint)));
+    pub(crate) fn observe(&mut self, step: &CallStep<'_>) {
+        let CallStep::Returned { call, returned } = step else { return };
+        // The orders that are in flight when a sale ends are in its figures, so their resends count too.
+        let is_counted = call.class.is_measured() || call.class.stage == Stage::After;
+        // With failover, a request that could not be sent to one member goes to the next. That is not a resend.
+        if !is_counted || returned.retried {
+            return;
+        }
+        let Some(purchase) = fingerprint(&call.invoke) else { return };
+        let worker = returned.id.worker;
+        if self.unanswered.get(&worker) == Some(&purchase) {
+            self.count += 1;
+        }
+        match returned.outcome {
+            CallOutcome::Unknown { .. } => {
+                self.unanswered.insert(worker, purchase);
             }
-            Event::Return(Return { id, outcome, retried, .. }) => {
-                // With failover, a request that could not be sent to one member goes to the next.
-                let Some(sent) = self.in_flight.remove(&id.worker).filter(|_| !retried) else { return };
-                self.count += u64::from(self.unanswered.get(&id.worker) == Some(&sent));
-                match outcome {
-                    CallOutcome::Unknown { .. } => drop(self.unanswered.insert(id.worker, sent)),
-                    CallOutcome::Ok(_) => drop(self.unanswered.remove(&id.worker)),
-                    CallOutcome::Refused { .. } => {}
-                }
+            CallOutcome::Ok(_) => {
+                self.unanswered.remove(&worker);
             }
-            _ => {}
+            CallOutcome::Refused { .. } => {}
         }
     }
 }
 
-/// Of a purchase transaction's orders and writes.
+/// A hash of a purchase transaction's orders and writes, or `None` for any other request.
 fn fingerprint(invoke: &Invoke) -> Option<u64> {
-    let (Request::Txn(txn), Purpose::Purchase, false) = (&invoke.request, invoke.purpose, invoke.orders.is_empty()) else { return None };
+    let Request::Txn(txn) = &invoke.request else { return None };
+    if invoke.purpose != Purpose::Purchase || invoke.orders.is_empty() {
+        return None;
+    }
     let mut hasher = FxHasher::default();
     invoke.orders.hash(&mut hasher);
     for operation in &txn.success {

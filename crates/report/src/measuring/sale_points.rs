@@ -8,7 +8,7 @@ use std::hash::BuildHasher as _;
 
 use rustc_hash::{FxBuildHasher, FxHashMap};
 use ticketcd_history::annotation::{OrderOutcome, Purpose};
-use ticketcd_history::call::{CallOutcome, Invoke};
+use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{Put, Request, TxnOp};
 use ticketcd_history::run_info::{RunInfo, WorkloadKind};
@@ -22,6 +22,7 @@ use ticketcd_judge::shop::web::ACCEPTED_LISTED;
 use ticketcd_model::records::{Ticket, parse};
 use ticketcd_model::{Keyspace, ShopKey};
 
+use crate::measuring::calls::{CallStep, OpenCalls};
 use crate::measuring::coverage_points::CoveragePoint::{self, *};
 use crate::measuring::sale_states::SaleStates;
 use crate::measuring::statistics::Statistics;
@@ -36,8 +37,6 @@ pub(crate) struct SalePoints {
     has_planned_requests: bool,
     reached: BTreeSet<CoveragePoint>,
     states: SaleStates,
-    /// The purchase code's requests in flight, by worker: when each was sent, and whether it may write.
-    requests: FxHashMap<u32, (Nanos, bool)>,
     /// When each buyer placed its current order.
     placed: FxHashMap<u32, Nanos>,
     users: Overlaps,
@@ -89,10 +88,21 @@ impl SalePoints {
         }
     }
 
-    pub(crate) fn observe(&mut self, event: &Event) {
-        self.states.observe(event, || self.requests.values().any(|(_, may_write)| *may_write));
+    /// `calls` must have observed this event already.
+    pub(crate) fn observe(&mut self, event: &Event, step: Option<&CallStep<'_>>, calls: &OpenCalls) {
+        if !self.is_shop {
+            return;
+        }
+        let has_planned_requests = self.has_planned_requests;
+        let is_of_purchase = |invoke: &Invoke| is_of_purchase(invoke, has_planned_requests);
+        let has_write_in_flight = || calls.iter().any(|call| is_of_purchase(&call.invoke) && call.invoke.request.may_write());
+        self.states.observe(event, has_write_in_flight);
+        match step {
+            Some(CallStep::Sent { invoke, .. }) if !self.has_orders && is_of_purchase(invoke) => self.note_program_request(invoke),
+            Some(CallStep::Returned { call, returned }) if is_of_purchase(&call.invoke) => self.note_response(&call.invoke, returned),
+            _ => {}
+        }
         match event {
-            _ if !self.is_shop => {}
             Event::OrderPlaced(placed) => {
                 self.placed.insert(placed.order.buyer, placed.sent);
                 self.users.begin(placed.order.buyer, (&placed.user, &placed.event));
@@ -103,29 +113,11 @@ impl SalePoints {
                     self.last_refusal = self.last_refusal.max(self.placed.get(&closed.order.buyer).copied().unwrap_or(0));
                 }
             }
-            Event::Invoke(invoke) => self.invoked(invoke),
-            Event::Return(returned) => {
-                let Some((sent, may_write)) = self.requests.remove(&returned.id.worker) else { return };
-                if !self.has_orders {
-                    self.users.end(returned.id.worker);
-                    self.stock_writes.remove(&returned.id.worker);
-                }
-                match &returned.outcome {
-                    outcome if may_write => {
-                        self.last_attempt = self.last_attempt.max(returned.done);
-                        self.has_unanswered_write |= matches!(outcome, CallOutcome::Unknown { .. });
-                        if matches!(outcome, CallOutcome::Ok(response) if response.wrote()) {
-                            self.states.sold(returned.done);
-                        }
-                    }
-                    CallOutcome::Ok(_) if !self.has_orders => self.last_refusal = self.last_refusal.max(sent),
-                    CallOutcome::Ok(_) => {}
-                    _ => self.reached.extend((!returned.retried).then_some(ReadFailed)),
-                }
-            }
             Event::WatchBatch(WatchBatch { body: WatchBody::Events(events), .. }) if !self.reached.contains(&UserBuysAgain) => {
                 let is_again = events.iter().any(|event| event.kv.version > 1 && self.is_purchase(&event.kv.key));
-                self.reached.extend(is_again.then_some(UserBuysAgain));
+                if is_again {
+                    self.reached.insert(UserBuysAgain);
+                }
             }
             _ => {}
         }
@@ -135,23 +127,42 @@ impl SalePoints {
         matches!(self.keys.parse(key.as_bytes()), Some(ShopKey::Purchase { .. }))
     }
 
-    fn invoked(&mut self, Invoke { id, sent, purpose, request, .. }: &Invoke) {
-        let is_of_purchase = if self.has_planned_requests { *purpose == Purpose::Purchase } else { Origin::of(*purpose) == Origin::Load };
-        if !is_of_purchase || !matches!(request, Request::Range(_) | Request::Txn(_) | Request::Put(_)) {
-            return;
+    fn note_response(&mut self, invoke: &Invoke, returned: &Return) {
+        if !self.has_orders {
+            self.users.end(returned.id.worker);
+            self.stock_writes.remove(&returned.id.worker);
         }
-        self.requests.insert(id.worker, (*sent, request.may_write()));
-        let (Request::Txn(txn), false) = (request, self.has_orders) else { return };
+        if invoke.request.may_write() {
+            self.last_attempt = self.last_attempt.max(returned.done);
+            match &returned.outcome {
+                CallOutcome::Ok(response) if response.wrote() => self.states.sold(returned.done),
+                CallOutcome::Unknown { .. } => self.has_unanswered_write = true,
+                _ => {}
+            }
+        } else if matches!(returned.outcome, CallOutcome::Ok(_)) {
+            if !self.has_orders {
+                self.last_refusal = self.last_refusal.max(invoke.sent);
+            }
+        } else if !returned.retried {
+            self.reached.insert(ReadFailed);
+        }
+    }
+
+    /// A program records no orders, so its transactions have to show which users and tickets its workers compete for.
+    fn note_program_request(&mut self, invoke: &Invoke) {
+        let Request::Txn(txn) = &invoke.request else { return };
         for operation in &txn.success {
             let TxnOp::Put(Put { key, value, .. }) = operation else { continue };
             match self.keys.parse(key.as_bytes()) {
-                Some(ShopKey::Purchase { .. }) => self.users.begin(id.worker, key),
+                Some(ShopKey::Purchase { .. }) => self.users.begin(invoke.id.worker, key),
                 Some(ShopKey::Ticket { .. }) if !self.reached.contains(&LastTicketContested) => {
                     let is_last = parse::<Ticket>(value.as_bytes()).is_ok_and(|ticket| ticket.current_quantity == 0);
                     let has_rival =
                         self.stock_writes.values().flatten().any(|(other, takes_last)| (is_last || *takes_last) && other == key);
-                    self.reached.extend(has_rival.then_some(LastTicketContested));
-                    self.stock_writes.entry(id.worker).or_default().push((key.clone(), is_last));
+                    if has_rival {
+                        self.reached.insert(LastTicketContested);
+                    }
+                    self.stock_writes.entry(invoke.id.worker).or_default().push((key.clone(), is_last));
                 }
                 _ => {}
             }
@@ -161,7 +172,10 @@ impl SalePoints {
     /// Marks the faults that came after the last sale, when nothing was left that the buyers wanted. A fault that itself stops the sale
     /// for good is not one of them.
     pub(crate) fn mark_late_faults(&self, sales: &TicketSales, timeline: &mut Timeline) {
-        let Some(last_sale) = sales.curve.last().filter(|_| sales.sold > 0).map(|point| point.at) else { return };
+        if sales.sold == 0 {
+            return;
+        }
+        let Some(last_sale) = sales.curve.last().map(|point| point.at) else { return };
         let is_sold_out = sales.sold >= sales.stock;
         for fault in &mut timeline.faults {
             fault.is_after_sale = match fault.from {
@@ -180,7 +194,8 @@ impl SalePoints {
     ) -> impl Iterator<Item = CoveragePoint> + use<> {
         // For a web shop, another check counts them.
         let has = |how: &Evidence| findings.iter().any(|finding| finding.evidence.get(how.name) > Some(&0));
-        let [unanswered, applied] = [&ATTEMPTS_WITHOUT_RESPONSE, &RESOLVED_ATTEMPTS].map(|writes| writes.count_in(findings).unwrap_or(0));
+        let unanswered = ATTEMPTS_WITHOUT_RESPONSE.count_in(findings).unwrap_or(0);
+        let applied = RESOLVED_ATTEMPTS.count_in(findings).unwrap_or(0);
         let meets_sale = |fault: &FaultHistory| {
             let in_flight = fault.from.map(|from| statistics.in_flight.at(from)).unwrap_or_default();
             fault.was_tested() && !fault.is_after_sale && if self.has_orders { in_flight.orders > 0 } else { in_flight.requests > 0 }
@@ -205,4 +220,10 @@ impl SalePoints {
             .chain(self.reached)
             .chain(self.states.into_reached(has_installed_snapshot))
     }
+}
+
+/// Whether the purchase code sent a request. The requests of a user's program are not planned, so any read or write of its load counts.
+fn is_of_purchase(invoke: &Invoke, has_planned_requests: bool) -> bool {
+    let is_by_buyer = if has_planned_requests { invoke.purpose == Purpose::Purchase } else { Origin::of(invoke.purpose) == Origin::Load };
+    is_by_buyer && matches!(invoke.request, Request::Range(_) | Request::Txn(_) | Request::Put(_))
 }

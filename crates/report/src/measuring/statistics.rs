@@ -18,6 +18,7 @@ use ticketcd_history::releases::MemberReleases;
 use ticketcd_history::{MemberIndex, Nanos};
 
 use crate::measuring::attempts::{Attempts, AttemptsResult};
+use crate::measuring::calls::{CallStep, OpenCalls};
 use crate::measuring::concurrency::{Concurrency, ConcurrencyCurve};
 use crate::measuring::connections::{Connections, ConnectionsResult};
 use crate::measuring::coverage::Reliance;
@@ -392,6 +393,7 @@ pub struct Statistics {
     /// What decides when operations start, if the scenario says.
     pub model: Option<LoadModel>,
     traffic: Traffic,
+    pub(crate) calls: OpenCalls,
     pub(crate) reliance: Reliance,
     operations: Operations,
     /// The outcomes of the samples that are load.
@@ -450,18 +452,33 @@ pub struct Statistics {
 
 impl Statistics {
     pub fn observe(&mut self, event: &Event) {
+        self.observe_and_pair(event);
+    }
+
+    /// Like [`Self::observe`], but returns what the event means for its call, so that further observers need not pair calls again.
+    pub(crate) fn observe_and_pair<'event>(&mut self, event: &'event Event) -> Option<CallStep<'event>> {
         let class = self.traffic.classify(event);
+        let step = self.calls.pair(event, class);
         self.timeline.observe(event);
-        self.reliance.observe(event, class);
+        self.reliance.observe(event, class, step.as_ref());
         self.resources.observe(event);
         self.downtime.observe(event);
-        self.outages.observe(event, class, &self.timeline);
-        self.concurrency.observe(event, class);
-        self.attempts.observe(event, class);
-        self.resends.observe(event, class);
+        self.outages.observe(event, step.as_ref(), &self.calls, &self.timeline);
+        self.concurrency.observe(event, step.as_ref());
+        self.attempts.observe(event, step.as_ref());
+        if let Some(step) = &step {
+            self.resends.observe(step);
+        }
         self.deliveries.observe(event, class);
         self.connections.observe(event);
         self.environment_failures.observe(event, &self.timeline);
+        self.count_errors(event);
+        self.count_operations(event);
+        self.note_run_event(event);
+        step
+    }
+
+    fn count_errors(&mut self, event: &Event) {
         if let Some(request) = FailedRequest::of(event)
             && self.timeline.began(Phase::Measurement).is_some()
             && self.timeline.began(Phase::Drain).is_none()
@@ -469,6 +486,9 @@ impl Statistics {
             self.errors.count_request(&request);
         }
         self.errors.count_answer(event);
+    }
+
+    fn count_operations(&mut self, event: &Event) {
         if let Some(ended) = self.operations.observe(event) {
             if let Event::OrderClosed(closed) = event {
                 self.count_closed(&ended, closed);
@@ -489,6 +509,13 @@ impl Statistics {
                 let step = self.timeline.step_windows().last();
                 self.note_ramp_up(step);
             }
+            _ => {}
+        }
+    }
+
+    /// Notes the events that describe the run as a whole.
+    fn note_run_event(&mut self, event: &Event) {
+        match event {
             Event::Sample(sample) => self.releases.observe(sample),
             Event::Calibrated(calibrated) => self.outcomes.calibrated_per_second = Some(calibrated.millihertz as f64 / 1000.0),
             Event::Invalid(invalid) => self.invalid.push(invalid.reason.clone()),

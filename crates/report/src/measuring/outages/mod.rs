@@ -19,21 +19,21 @@ mod stranded;
 
 use rustc_hash::FxHashMap;
 use ticketcd_base::settings::metric::Access;
+use ticketcd_history::Nanos;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::error_table::Cause;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, Phase};
 use ticketcd_history::request::Request;
-use ticketcd_history::{MemberIndex, Nanos};
 
 use self::own_pauses::OwnPauses;
 use self::service::{Disruptions, Gap, Service, Success};
 use self::stranded::Stranded;
 use crate::measuring::availability::{AvailabilityResult, LoadAvailability, Outage, RequestCounts};
+use crate::measuring::calls::{Call, CallStep, OpenCalls};
 use crate::measuring::failure_causes::{FailedAttempt, FailureCause};
 use crate::measuring::intervals::INTERVALS_MAX;
 use crate::measuring::spool::Spool;
-use crate::measuring::traffic::Class;
 use crate::measuring::windows::{FOLLOW_ON_TIME, SECOND, Timeline, Window};
 
 /// Requests are counted in steps of this length: short enough for an election to show.
@@ -43,24 +43,9 @@ const UNFINISHED_MIN: Nanos = SECOND / 2;
 /// A gap of this many times the mean time between two requests is more than a pause.
 const UNUSUAL_FACTOR: u64 = 3;
 
-/// A request in flight.
-#[derive(Debug)]
-struct OpenRequest {
-    sent: Nanos,
-    member: MemberIndex,
-    /// None for what needs no consensus, such as a serializable read.
-    access: Option<Access>,
-    /// Whether it waits for a lock or an election, and its client may have planned to give up.
-    may_be_given_up: bool,
-    /// Whether its member was partitioned from the majority while it was in flight.
-    is_stranded: bool,
-}
-
 /// Gathers the availability of the counted load from the event stream.
 #[derive(Default)]
 pub(crate) struct Outages {
-    /// By worker: its calls follow each other.
-    open: FxHashMap<u32, OpenRequest>,
     /// By [`Access`].
     services: [Service; 2],
     /// Writes and linearizable reads together: either needs a leader.
@@ -104,95 +89,123 @@ struct Context<'run> {
 }
 
 impl Outages {
-    /// `timeline` has observed every event up to this one.
-    pub(crate) fn observe(&mut self, event: &Event, class: Option<Class>, timeline: &Timeline) {
+    /// `calls` and `timeline` must have observed this event already.
+    pub(crate) fn observe(&mut self, event: &Event, step: Option<&CallStep<'_>>, calls: &OpenCalls, timeline: &Timeline) {
         self.own_pauses.observe(event);
+        if let Some(step) = step {
+            self.observe_call(step, timeline);
+        }
         match event {
-            Event::Invoke(invoke) if class.is_some_and(|class| class.origin.needs_service()) => self.invoked(invoke),
-            Event::Program(_) => (self.is_of_program, self.may_idle) = (true, true),
+            Event::Program(_) => {
+                self.is_of_program = true;
+                self.may_idle = true;
+            }
             Event::Fault(FaultEvent {
                 at,
                 stage: FaultStage::Injected { .. } | FaultStage::Assessed(_) | FaultStage::Healed { .. },
                 ..
             }) => {
-                self.stranded.follow(timeline, *at, self.open.values_mut());
+                let of_load = calls.iter().filter(|call| call.class.origin.needs_service()).map(|call| &call.invoke);
+                let needing_consensus: Vec<&Invoke> = of_load.filter(|invoke| self.access_of(invoke).is_some()).collect();
+                self.stranded.follow(timeline, *at, &needing_consensus);
             }
             Event::QueryClosed(query) => {
-                if let Some(wait) = self.ended_waits.remove(&query.worker).filter(|_| !query.responded) {
+                if let Some(wait) = self.ended_waits.remove(&query.worker)
+                    && !query.responded
+                {
                     self.count_failure(wait, timeline.origin());
-                }
-            }
-            Event::Return(returned) => {
-                let Some(request) = self.open.remove(&returned.id.worker) else { return };
-                self.leave(&request, returned.done);
-                if let Some(origin) = timeline.began(Phase::Measurement).filter(|origin| returned.done >= *origin) {
-                    self.returned(&request, returned, origin, timeline.began(Phase::LoadOver));
                 }
             }
             _ => {}
         }
     }
 
-    fn invoked(&mut self, invoke: &Invoke) {
-        self.first_sent = Some(self.first_sent.map_or(invoke.sent, |first| first.min(invoke.sent)));
-        // A program that waits for a lock waits for another one, not for etcd.
-        let access = access(&invoke.request).filter(|_| !self.is_of_program || invoke.request.queues_at().is_none());
-        if let Some(access) = access {
-            let service = &mut self.services[access as usize];
-            service.in_flight += 1;
-            if self.may_idle {
-                service.record_waiting(invoke.sent);
+    fn observe_call(&mut self, step: &CallStep<'_>, timeline: &Timeline) {
+        match step {
+            CallStep::Sent { invoke, class, dropped } => {
+                if class.origin.needs_service() {
+                    self.begin_request(invoke);
+                }
+                if let Some(dropped) = dropped {
+                    self.end_request(dropped, invoke.sent);
+                }
             }
-        }
-        let may_be_given_up = matches!(invoke.purpose, Purpose::Lock | Purpose::Election) && invoke.request.queues_at().is_some();
-        let mut request = OpenRequest { sent: invoke.sent, member: invoke.member, access, may_be_given_up, is_stranded: false };
-        self.stranded.begin(&mut request);
-        // A call that was dropped has no return.
-        if let Some(dropped) = self.open.insert(invoke.id.worker, request) {
-            self.leave(&dropped, invoke.sent);
+            CallStep::Returned { call, returned } => {
+                self.end_request(call, returned.done);
+                if call.class.origin.needs_service()
+                    && let Some(origin) = timeline.began(Phase::Measurement)
+                    && returned.done >= origin
+                {
+                    self.count_response(&call.invoke, returned, origin, timeline.began(Phase::LoadOver));
+                }
+            }
         }
     }
 
-    fn leave(&mut self, request: &OpenRequest, at: Nanos) {
-        self.stranded.end(request, at);
-        if let Some(access) = request.access {
+    /// `None` for a request that needs no consensus, such as a serializable read.
+    fn access_of(&self, invoke: &Invoke) -> Option<Access> {
+        // A program that waits for a lock is waiting for another program, not for etcd.
+        if self.is_of_program && invoke.request.queues_at().is_some() {
+            return None;
+        }
+        access(&invoke.request)
+    }
+
+    fn begin_request(&mut self, invoke: &Invoke) {
+        self.first_sent = Some(self.first_sent.map_or(invoke.sent, |first| first.min(invoke.sent)));
+        let Some(access) = self.access_of(invoke) else { return };
+        let service = &mut self.services[access as usize];
+        service.in_flight += 1;
+        if self.may_idle {
+            service.record_waiting(invoke.sent);
+        }
+        self.stranded.begin(invoke);
+    }
+
+    fn end_request(&mut self, call: &Call, at: Nanos) {
+        if call.class.origin.needs_service()
+            && let Some(access) = self.access_of(&call.invoke)
+        {
+            self.stranded.end(&call.invoke, at);
             self.services[access as usize].in_flight -= 1;
         }
     }
 
-    fn returned(&mut self, request: &OpenRequest, returned: &Return, origin: Nanos, load_over: Option<Nanos>) {
+    fn count_response(&mut self, invoke: &Invoke, returned: &Return, origin: Nanos, load_over: Option<Nanos>) {
         if is_about_request(&returned.outcome) {
             return;
         }
         let done = returned.done;
         let is_ok = matches!(returned.outcome, CallOutcome::Ok(_));
+        let access = self.access_of(invoke);
         let counts = self.counts.slot((done - origin) / TICK);
-        match (is_ok, request.access) {
+        match (is_ok, access) {
             (true, Some(Access::Write)) => counts.writes += 1,
             (true, Some(Access::Read)) => counts.reads += 1,
             (true, None) => {}
             (false, _) if returned.retried => self.retried += 1,
             (false, _) => {
                 let cause = FailureCause::of_outcome(&returned.outcome);
-                let attempt = FailedAttempt { member: Some(request.member), cause, sent: request.sent, done };
-                // A client gives up with a short timeout, or by revoking its lease.
-                let is_undecided = request.may_be_given_up && matches!(cause, FailureCause::Timeout | FailureCause::Other);
+                let attempt = FailedAttempt { member: Some(invoke.member), cause, sent: invoke.sent, done };
+                // A client that waits for a lock or an election may plan to give up, with a short timeout or by revoking its lease.
+                let may_be_given_up = matches!(invoke.purpose, Purpose::Lock | Purpose::Election) && invoke.request.queues_at().is_some();
+                let is_undecided = may_be_given_up && matches!(cause, FailureCause::Timeout | FailureCause::Other);
                 let failed = if is_undecided { self.ended_waits.insert(returned.id.worker, attempt) } else { Some(attempt) };
                 if let Some(failed) = failed {
                     self.count_failure(failed, origin);
                 }
             }
         }
-        let Some(access) = request.access else { return };
+        let Some(access) = access else { return };
         let own = &mut self.services[access as usize];
         // What clients send while they finish does not make it a load of that kind of request.
-        if load_over.is_none_or(|over| request.sent < over) {
+        if load_over.is_none_or(|over| invoke.sent < over) {
             own.record_end(done);
         }
         // A response that ticketcd dropped does not begin an outage of the cluster.
         own.is_failing = !is_ok && (own.is_failing || returned.outcome != CallOutcome::lost());
         if is_ok {
-            let success = Success { sent: request.sent, done };
+            let success = Success { sent: invoke.sent, done };
             own.record_success(success);
             self.stranded.succeeded(done);
             self.with_quorum.record_success(success);
