@@ -41,6 +41,7 @@ pub(crate) mod intervals;
 pub mod latency;
 pub mod leadership;
 pub(crate) mod list_sizes;
+mod load_result;
 pub mod majority;
 pub mod member_figures;
 pub mod member_outages;
