@@ -1,6 +1,8 @@
-//! One verdict from many findings: 1 violation, then 130 interrupted, 7 program failed, 4 invalid, 2 unknown, 3 objective missed, 0 pass.
+//! Reaches one verdict from many findings.
+//!
+//! The first verdict that has a reason wins. In order, and with their exit codes, they are: violation (1), program failed (7), invalid (4),
+//! unknown (2), objective missed (3) and pass (0). An interrupted run exits with 130, unless it found a violation.
 
-use super::expectation::Expectation;
 use itertools::Itertools as _;
 use ticketcd_history::annotation::RejectionCause;
 use ticketcd_history::event::LoadStopped;
@@ -11,9 +13,11 @@ use ticketcd_judge::known_bugs::{FollowOnFailures, KnownBug};
 
 use crate::deciding::account::{self, Entry};
 use crate::deciding::blame::harm::Harms;
-use crate::deciding::objectives::ObjectiveOutcome;
+use crate::deciding::expectation::Expectation;
+use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
 use crate::deciding::program::ProgramResult;
 use crate::deciding::result::{RunResult, RunVerdict};
+use crate::deciding::run_facts::RunFacts;
 use crate::deciding::statement::Statement;
 use crate::deciding::statement::requests::Subject;
 use crate::deciding::terms::Amounts;
@@ -27,103 +31,208 @@ const SHED_SHARE_MAX: f64 = 0.5;
 /// A run in which more than this share of the undisturbed operations failed shows little about its load.
 const FAILED_SHARE_MAX: f64 = 0.5;
 
-/// Checks whose lack of evidence is explained one by one. A truncated record leaves twenty of them without evidence.
+/// How many reasons for inconclusive checks are given in full. A truncated history leaves about twenty checks without evidence.
 const INCONCLUSIVE_MAX: usize = 3;
 
-/// Untested faults that are explained one by one. `requested` in the result lists all of them.
+/// How many untested faults get a reason of their own. `requested` in the result lists all of them.
 const UNTESTED_MAX: usize = 10;
 
 /// The exit code of a run that was interrupted, unless it found a violation.
 const EXIT_INTERRUPTED: u8 = 130;
 
-/// Sets the verdict of a result by its checks, objectives and waivers, and by how the run went. A run `is_to_sell` when its scenario has
-/// purchases: without sales it has shown nothing then. What the record lacks explains why checks lack evidence, and a missing scenario
-/// why objectives are not known.
+/// A verdict, with its reasons as sentences and the exit code of the run.
+#[derive(Clone)]
+pub(crate) struct Ruling {
+    pub(crate) verdict: RunVerdict,
+    pub(crate) reasons: Vec<String>,
+    pub(crate) exit_code: u8,
+}
+
+/// What the scenario demands of a run, and which parts of the run directory could not be read.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Conditions<'run> {
+    pub(crate) amounts: Amounts,
+    /// The concurrency below which the run is invalid.
+    pub(crate) in_flight_min: Option<u32>,
+    /// Whether the scenario has purchases. If so, a run that sold nothing has shown nothing.
+    pub(crate) is_to_sell: bool,
+    /// What is missing from the history. This explains why checks lack evidence.
+    pub(crate) record_lacks: Option<&'run str>,
+    /// Why the scenario cannot be read. Its objectives are then unknown.
+    pub(crate) no_scenario: Option<&'run str>,
+}
+
+/// Sets the verdict of a result from its checks, objectives and waivers, and from how the run went.
+///
+/// `is_to_sell` says that the scenario has purchases, `record_lacks` what is missing from the history, and `no_scenario` why the scenario
+/// cannot be read.
 pub fn decide(result: &mut RunResult, statistics: &Statistics, is_to_sell: bool, record_lacks: Option<&str>, no_scenario: Option<&str>) {
-    decide_for(Amounts::default(), result, statistics, is_to_sell, record_lacks, no_scenario);
+    result.checks = with_standings(&result.checks, &result.known);
+    let conditions = Conditions { is_to_sell, record_lacks, no_scenario, ..Conditions::default() };
+    let ruling = rule(RunFacts::from(&*result), statistics, conditions);
+    result.verdict = ruling.verdict;
+    result.reasons = ruling.reasons;
+    result.exit_code = ruling.exit_code;
 }
 
-/// Like [`decide`], but also checks that the run delivered the requested `amounts`.
-pub(crate) fn decide_for(
-    amounts: Amounts,
-    result: &mut RunResult,
-    statistics: &Statistics,
-    is_to_sell: bool,
-    record_lacks: Option<&str>,
-    no_scenario: Option<&str>,
-) {
-    record_standings(result);
-    let account = account::entries(result, statistics, amounts);
-    let (faults, others): (Vec<_>, Vec<_>) =
-        account.iter().partition(|entry| matches!(entry.subject, Subject::Fault(..) | Subject::RandomFaults));
-    let (RunResult { checks: findings, objectives, known, program, .. }, load) = (&*result, &statistics.load());
-    // A waived bug that ended a member or made members differ explains some lack of evidence, and no other reason for doubt.
-    let waived_bug = cut_short_by(known);
-    let objectives = |outcome| objectives.iter().filter(move |objective| objective.outcome == outcome);
-    // The cause before what follows from it.
-    let mut open = Vec::from_iter(record_lacks.map(|lack| Statement::Reported(lack.to_owned())));
-    let by_reason = inconclusive_by_reason(result);
-    open.extend(by_reason.iter().take(INCONCLUSIVE_MAX).cloned().map(Statement::Inconclusive));
-    open.extend(program.as_ref().and_then(ProgramResult::missing_evidence).map(Statement::Reported));
-    open.extend(not_tested(&others, RunVerdict::Unknown));
-    open.extend(no_scenario.map(Statement::ScenarioUnreadable));
-    open.extend(findings.is_empty().then_some(Statement::NoCheckRan));
-    // The faults after the first one share its cause.
-    let has_stalled = matches!(statistics.stopped, Some(LoadStopped::Stalled { .. }));
-    open.extend(not_tested(&faults, RunVerdict::Unknown).next().filter(|_| waived_bug.is_none() && !has_stalled));
-    // Sales in the warm-up happen without faults, and those after the load without load.
-    let nothing_sold = is_to_sell && load.sold_in_time() + load.accepted() == 0;
-    // A longer load would not help a sale that has stalled, but a failing script is worth naming.
-    let is_explained = has_stalled && load.rejected_because(RejectionCause::ScriptFailed) == 0;
-    open.extend((nothing_sold && !is_explained).then_some(Statement::NothingSold(load)));
-    if waived_bug.is_none_or(|bug| bug.follow_on != Some(FollowOnFailures::MemberDown)) {
-        open.extend(most_failed(statistics, load).or_else(|| nothing_succeeded(load).filter(|_| !nothing_sold)));
-    }
-    let more = by_reason.iter().skip(INCONCLUSIVE_MAX).flatten().map(|finding| finding.name.as_str()).collect_vec();
-    open.extend((!more.is_empty()).then_some(Statement::MoreInconclusive(more)));
-    if !open.is_empty() {
-        open.extend(objectives(ObjectiveOutcome::Missed).map(Statement::MissedAnyway));
-    }
+/// Decides the verdict. The checks in `facts` must come from [`with_standings`].
+pub(crate) fn rule(facts: RunFacts<'_>, statistics: &Statistics, conditions: Conditions<'_>) -> Ruling {
+    let account = account::entries(facts, statistics, conditions.amounts);
+    let (faults, other_requests) = account.iter().partition(|entry| matches!(entry.subject, Subject::Fault(..) | Subject::RandomFaults));
+    let case = Case { facts, statistics, conditions, load: &statistics.load(), faults, other_requests };
+
     let by_precedence = [
-        (RunVerdict::Violation, violations(result)),
-        (RunVerdict::ProgramFailed, program.iter().flat_map(ProgramResult::failures).map(Statement::Reported).collect()),
-        (RunVerdict::Invalid, reasons_invalid(result, statistics, &faults, is_to_sell)),
-        (RunVerdict::Unknown, open),
-        (RunVerdict::ObjectiveMissed, objectives(ObjectiveOutcome::Missed).map(Statement::Objective).collect()),
+        (RunVerdict::Violation, violations(facts)),
+        (RunVerdict::ProgramFailed, facts.program.into_iter().flat_map(ProgramResult::failures).map(Statement::Reported).collect()),
+        (RunVerdict::Invalid, case.reasons_invalid()),
+        (RunVerdict::Unknown, case.reasons_unknown()),
+        (RunVerdict::ObjectiveMissed, missed_objectives(facts).map(Statement::Objective).collect()),
     ];
-    let (verdict, reasons) = by_precedence.into_iter().find(|(_, why)| !why.is_empty()).unwrap_or((RunVerdict::Pass, Vec::new()));
-    let reasons = reasons.iter().map(Statement::sentence).collect();
-    (result.verdict, result.reasons) = (verdict, reasons);
-    let is_interrupted = statistics.interrupted && result.verdict != RunVerdict::Violation;
-    result.exit_code = if is_interrupted { EXIT_INTERRUPTED } else { result.verdict.exit_code() };
+    let (verdict, reasons) = by_precedence.into_iter().find(|(_, reasons)| !reasons.is_empty()).unwrap_or((RunVerdict::Pass, Vec::new()));
+    let is_interrupted = statistics.interrupted && verdict != RunVerdict::Violation;
+    Ruling {
+        verdict,
+        reasons: reasons.iter().map(Statement::sentence).collect(),
+        exit_code: if is_interrupted { EXIT_INTERRUPTED } else { verdict.exit_code() },
+    }
 }
 
-/// The gaps of the account that lead to this verdict.
+/// Everything that is needed to decide whether a run tested what it was meant to test.
+struct Case<'run> {
+    facts: RunFacts<'run>,
+    statistics: &'run Statistics,
+    conditions: Conditions<'run>,
+    load: &'run LoadResult,
+    /// The account's entries for faults.
+    faults: Vec<&'run Entry<'run>>,
+    /// Its entries for the load and the objectives.
+    other_requests: Vec<&'run Entry<'run>>,
+}
+
+impl<'run> Case<'run> {
+    /// Why the run is invalid. A truncated history is not judged here, because the checks report the missing evidence.
+    fn reasons_invalid(&self) -> Vec<Statement<'run>> {
+        let statistics = self.statistics;
+        // An environment failure comes first: it may be why a step failed or a fault was not injected.
+        let mut reasons = statistics.environment_failures.reasons().into_iter().map(Statement::Environment).collect_vec();
+        reasons.extend(statistics.invalid.iter().map(Statement::Invalid));
+        reasons.extend(self.facts.write_without_majority.map(Statement::NoMajority));
+        if !statistics.ended || statistics.interrupted {
+            return reasons;
+        }
+        if let Some(minimum) = self.conditions.in_flight_min {
+            reasons.extend(too_few_in_flight(self.facts, minimum, self.conditions.is_to_sell));
+        }
+        reasons.extend(not_tested(&self.faults, RunVerdict::Invalid).take(UNTESTED_MAX));
+        if reasons.is_empty() && self.load.achieved == 0 {
+            reasons.push(Statement::NothingCompleted(statistics.stopped.as_ref()));
+        }
+        let (offered, shed) = statistics.undisturbed_offer();
+        if offered > 0 && shed as f64 > SHED_SHARE_MAX * offered as f64 {
+            reasons.push(Statement::MostShed {
+                // An operation is shed a little after it was due, so the two counts do not cover quite the same seconds.
+                shed: shed.min(offered),
+                offered,
+                has_faults: !self.facts.faults.is_empty(),
+                operations_per_second: self.facts.load.operations_per_second,
+            });
+        }
+        reasons
+    }
+
+    /// Why the run lacks the evidence for a pass. A cause comes before its consequences.
+    fn reasons_unknown(&self) -> Vec<Statement<'run>> {
+        let facts = self.facts;
+        let inconclusive = inconclusive_by_reason(facts);
+        let mut reasons = Vec::new();
+        if let Some(lack) = self.conditions.record_lacks {
+            reasons.push(Statement::Reported(lack.to_owned()));
+        }
+        reasons.extend(inconclusive.iter().take(INCONCLUSIVE_MAX).cloned().map(Statement::Inconclusive));
+        reasons.extend(facts.program.and_then(ProgramResult::missing_evidence).map(Statement::Reported));
+        reasons.extend(not_tested(&self.other_requests, RunVerdict::Unknown));
+        reasons.extend(self.conditions.no_scenario.map(Statement::ScenarioUnreadable));
+        if facts.checks.is_empty() {
+            reasons.push(Statement::NoCheckRan);
+        }
+        // A waived bug that crashed a member or made members differ explains why faults were not tested, and so does a stalled sale.
+        if cut_short_by(facts.known).is_none() && !self.has_stalled() {
+            // The faults after the first untested one share its cause.
+            reasons.extend(not_tested(&self.faults, RunVerdict::Unknown).next());
+        }
+        reasons.extend(self.too_few_successes());
+
+        let further_checks = inconclusive.iter().skip(INCONCLUSIVE_MAX).flatten().map(|finding| finding.name.as_str()).collect_vec();
+        if !further_checks.is_empty() {
+            reasons.push(Statement::MoreInconclusive(further_checks));
+        }
+        if !reasons.is_empty() {
+            reasons.extend(missed_objectives(facts).map(Statement::MissedAnyway));
+        }
+        reasons
+    }
+
+    /// Why the load achieved too little to show anything.
+    fn too_few_successes(&self) -> Vec<Statement<'run>> {
+        let load = self.load;
+        let mut reasons = Vec::new();
+        // Sales in the warm-up don't count because they meet no faults, and sales after the load because they meet no load.
+        let nothing_sold = self.conditions.is_to_sell && load.sold_in_time() + load.accepted() == 0;
+        // The advice to use a longer load would not help a sale that has stalled, but a failing script is worth reporting.
+        let is_explained_by_stall = self.has_stalled() && load.rejected_because(RejectionCause::ScriptFailed) == 0;
+        if nothing_sold && !is_explained_by_stall {
+            reasons.push(Statement::NothingSold(load));
+        }
+        // If a waived bug crashed a member, operations are expected to fail.
+        if cut_short_by(self.facts.known).is_some_and(|bug| bug.follow_on == Some(FollowOnFailures::MemberDown)) {
+            return reasons;
+        }
+        if let Some(most_failed) = most_failed(self.statistics, load) {
+            reasons.push(most_failed);
+        } else if !nothing_sold {
+            reasons.extend(nothing_succeeded(load));
+        }
+        reasons
+    }
+
+    fn has_stalled(&self) -> bool {
+        matches!(self.statistics.stopped, Some(LoadStopped::Stalled { .. }))
+    }
+}
+
+fn missed_objectives(facts: RunFacts<'_>) -> impl Iterator<Item = &ObjectiveResult> {
+    facts.objectives.iter().filter(|objective| objective.outcome == ObjectiveOutcome::Missed)
+}
+
+/// A reason for each request that was not tested and therefore leads to this verdict.
 fn not_tested<'run>(entries: &[&'run Entry<'run>], verdict: RunVerdict) -> impl Iterator<Item = Statement<'run>> {
     let leading_to_it = entries.iter().filter(move |entry| entry.verdict() == Some(verdict));
     leading_to_it.filter_map(|entry| Some(Statement::NotTested(&entry.subject, entry.gap()?)))
 }
 
-/// Writes into each group of anomalies whether it counts.
-fn record_standings(RunResult { checks, known, .. }: &mut RunResult) {
-    for finding in checks {
+/// A copy of the findings in which each group of anomalies says whether it counts against the run.
+pub(crate) fn with_standings(findings: &[Finding], known: &[WaiverResult]) -> Vec<Finding> {
+    let mut findings = findings.to_vec();
+    for finding in &mut findings {
         let standings: Vec<Standing> = finding.anomalies.iter().map(|group| standing(known, finding, group)).collect();
         for (group, standing) in finding.anomalies.iter_mut().zip(standings) {
-            // Its cause is waived and it is not, so readers must see it as a violation of its own.
+            // If a group has a cause and still counts as a violation, only the cause was waived. Readers must see the group on its own.
             if standing == Standing::Violation {
                 group.set_cause(None);
             }
             group.standing = Some(standing);
         }
     }
+    findings
 }
 
 /// A reason for each kind of violation, and one for all checks that failed only as a consequence. The harm to buyers comes first. A
 /// rollback that is the root cause comes next, and replaces the disagreement between members that it explains.
-pub(crate) fn violations(result: &RunResult) -> Vec<Statement<'_>> {
-    let RunResult { checks, known, rollback, write_without_majority, .. } = result;
-    let is_rolled_back = rollback.as_ref().is_some_and(|rollback| rollback.is_root_cause);
-    let (mut reasons, mut consequences) = (Vec::new(), Vec::new());
+pub(crate) fn violations(facts: RunFacts<'_>) -> Vec<Statement<'_>> {
+    let RunFacts { checks, known, rollback, write_without_majority, .. } = facts;
+    let is_rolled_back = rollback.is_some_and(|rollback| rollback.is_root_cause);
+    let mut reasons = Vec::new();
+    let mut consequences = Vec::new();
     for finding in checks.iter().filter(|finding| finding.verdict == Verdict::Violation && !is_waived(known, finding)) {
         let with_standing = |standing| finding.anomalies.iter().filter(move |group| group.standing.as_ref() == Some(standing));
         let own = with_standing(&Standing::Violation).map(|group| Statement::Violation { finding, group, known }).collect_vec();
@@ -139,20 +248,21 @@ pub(crate) fn violations(result: &RunResult) -> Vec<Statement<'_>> {
         let checks = consequences.iter().filter(|(other, _)| *other == cause).map(|(_, check)| *check).collect();
         reasons.push(Statement::Consequences { cause, checks });
     }
-    reasons.extend(write_without_majority.iter().filter(|write| write.is_cut_proved).map(Statement::NoMajority));
+    reasons.extend(write_without_majority.filter(|write| write.is_cut_proved).map(Statement::NoMajority));
     if let Some(rollback) = rollback {
         reasons.insert(if is_rolled_back { 0 } else { reasons.len() }, Statement::Rollback(rollback));
     }
-    Harms::of(result).all().map(Statement::Reported).into_iter().chain(reasons).collect()
+    Harms::of(facts).all().map(Statement::Reported).into_iter().chain(reasons).collect()
 }
 
 /// The checks that leave the run without a verdict.
-pub(crate) fn inconclusive(RunResult { checks, known, .. }: &RunResult) -> impl Iterator<Item = &Finding> {
-    checks.iter().filter(|finding| is_inconclusive(finding, known, cut_short_by(known)))
+pub(crate) fn inconclusive<'run>(facts: impl Into<RunFacts<'run>>) -> impl Iterator<Item = &'run Finding> {
+    let RunFacts { checks, known, .. } = facts.into();
+    checks.iter().filter(move |finding| is_inconclusive(finding, known, cut_short_by(known)))
 }
 
 /// The same checks, grouped so that a reason that several of them share is given once.
-fn inconclusive_by_reason(result: &RunResult) -> Vec<Vec<&Finding>> {
+fn inconclusive_by_reason(facts: RunFacts<'_>) -> Vec<Vec<&Finding>> {
     // A check may add a sentence of its own, such as its scope.
     let is_alike = |one: &Finding, other: &Finding| match (&one.reason, &other.reason) {
         (Some(ours), Some(theirs)) if one.anomalies.is_empty() && other.anomalies.is_empty() => {
@@ -161,7 +271,7 @@ fn inconclusive_by_reason(result: &RunResult) -> Vec<Vec<&Finding>> {
         _ => false,
     };
     let mut groups: Vec<Vec<&Finding>> = Vec::new();
-    for finding in inconclusive(result) {
+    for finding in inconclusive(facts) {
         match groups.iter_mut().find(|group| group.iter().all(|other| is_alike(finding, other))) {
             Some(group) => group.push(finding),
             None => groups.push(vec![finding]),
@@ -175,48 +285,21 @@ fn is_inconclusive(finding: &Finding, known: &[WaiverResult], waived_bug: Option
     let mut doubtful = finding.anomalies.iter().filter(|group| group.standing == Some(Standing::Inconclusive)).peekable();
     let is_open = finding.verdict == Verdict::Unknown || is_waived(known, finding) && doubtful.peek().is_some();
     let is_explained = waived_bug.is_some_and(|bug| {
-        let is_its_doing =
+        let is_caused_by_bug =
             |group: &AnomalyGroup| group.cause.as_ref().is_none_or(Cause::is_violation) && group.known_bug.as_deref() == Some(bug.name);
-        bug.can_starve(&finding.name) && !finding.has_internal_error() && doubtful.all(is_its_doing)
+        bug.can_starve(&finding.name) && !finding.has_internal_error() && doubtful.all(is_caused_by_bug)
     });
     is_open && !is_explained
 }
 
-/// Why the run is invalid. A truncated record is not judged here: the checks report the missing evidence.
-fn reasons_invalid<'run>(
-    result: &'run RunResult,
-    statistics: &'run Statistics,
-    faults: &[&'run Entry<'run>],
-    is_sale: bool,
-) -> Vec<Statement<'run>> {
-    let load = statistics.load();
-    // An environment failure comes first: it may be why a step failed or a fault was not injected.
-    let environment = statistics.environment_failures.reasons().into_iter().map(Statement::Environment);
-    let mut reasons = environment.chain(statistics.invalid.iter().map(Statement::Invalid)).collect_vec();
-    reasons.extend(result.write_without_majority.iter().map(Statement::NoMajority));
-    if !statistics.ended || statistics.interrupted {
-        return reasons;
-    }
-    reasons.extend(statistics.in_flight_min.and_then(|minimum| too_few_in_flight(result, minimum, is_sale)));
-    reasons.extend(not_tested(faults, RunVerdict::Invalid).take(UNTESTED_MAX));
-    if reasons.is_empty() && load.achieved == 0 {
-        reasons.push(Statement::NothingCompleted(statistics.stopped.as_ref()));
-    }
-    let (offered, shed) = statistics.undisturbed_offer();
-    if offered > 0 && shed as f64 > SHED_SHARE_MAX * offered as f64 {
-        // An operation is shed a little after it was due, so the two counts do not cover quite the same seconds.
-        reasons.push(Statement::MostShed { shed: shed.min(offered), offered, result });
-    }
-    reasons
-}
-
-/// Why a run that lacks the concurrency that its scenario demands is invalid.
-fn too_few_in_flight(result: &RunResult, minimum: u32, is_sale: bool) -> Option<Statement<'static>> {
-    let Unit { noun: unit, count: number } = Unit::of(result.sources(), is_sale);
-    let at_faults = (1..).zip(&result.faults).filter_map(|(position, fault)| Some((Some(position), number(fault.in_flight?))));
-    let at_peak = result.load.in_flight_peak.map(|peak| (None, number(peak)));
+/// Why the run is invalid, if it lacked the concurrency that its scenario demands. The fault that met the least load decides, and in a run
+/// without faults the peak does.
+fn too_few_in_flight(facts: RunFacts<'_>, minimum: u32, is_sale: bool) -> Option<Statement<'static>> {
+    let unit = Unit::of(facts.sources, is_sale);
+    let at_faults = (1..).zip(facts.faults).filter_map(|(number, fault)| Some((Some(number), (unit.count)(fault.in_flight?))));
+    let at_peak = facts.load.in_flight_peak.map(|peak| (None, (unit.count)(peak)));
     let (fault, in_flight) = at_faults.min_by_key(|(_, in_flight)| *in_flight).or(at_peak)?;
-    (in_flight < minimum.into()).then_some(Statement::TooFewInFlight { fault, in_flight, minimum, unit })
+    (in_flight < minimum.into()).then_some(Statement::TooFewInFlight { fault, in_flight, minimum, unit: unit.noun })
 }
 
 /// A throughput of 0/s shows nothing about the load, whatever caused it. A user's program has its own rules for what it must have done.
@@ -232,7 +315,8 @@ fn most_failed<'run>(statistics: &Statistics, load: &'run LoadResult) -> Option<
         return None;
     }
     let undisturbed = statistics.undisturbed();
-    let (all, failed) = (undisturbed.ended(), undisturbed.failed());
+    let all = undisturbed.ended();
+    let failed = undisturbed.failed();
     (failed as f64 > FAILED_SHARE_MAX * all as f64).then_some(Statement::MostFailed { failed, all, load })
 }
 
@@ -260,7 +344,6 @@ mod tests {
     use ticketcd_history::event::{Ended, Event, Phase, PhaseBegan};
 
     use super::*;
-    use crate::deciding::objectives::ObjectiveResult;
     use crate::deciding::waivers::WaiverState;
     use crate::measuring::in_flight::InFlight;
     use crate::measuring::windows::{FaultHistory, FaultResult};
@@ -305,7 +388,7 @@ mod tests {
         let mut result = RunResult::default();
         result.load.in_flight_peak = in_flight(700);
         let too_few_in_flight =
-            |result: &RunResult, minimum, is_sale| too_few_in_flight(result, minimum, is_sale).map(|why| why.sentence());
+            |result: &RunResult, minimum, is_sale| too_few_in_flight(result.into(), minimum, is_sale).map(|why| why.sentence());
         assert_eq!(too_few_in_flight(&result, 700, true), None);
         assert!(too_few_in_flight(&result, 701, true).unwrap().starts_with("At the peak, the load had 700 transactions"));
         result.faults = [None, in_flight(600), in_flight(1)].map(|in_flight| FaultResult { in_flight, ..FaultResult::default() }).into();

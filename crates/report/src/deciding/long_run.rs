@@ -12,16 +12,16 @@ pub(crate) const FAULTS_MAX: usize = 100;
 const PERIODS_MAX: usize = 500;
 
 /// How many of the first faults have figures of their own.
-pub(crate) fn listed_faults(result: &RunResult) -> usize {
-    if result.load.seconds > LONG_SECONDS { result.faults.len().min(FAULTS_MAX) } else { result.faults.len() }
+pub(crate) fn listed_faults(load_seconds: f64, faults: usize) -> usize {
+    if load_seconds > LONG_SECONDS { faults.min(FAULTS_MAX) } else { faults }
 }
 
-pub(crate) fn condense(result: &mut RunResult) {
+pub(crate) fn condense(mut result: RunResult) -> RunResult {
     if result.faults.len() > FAULTS_MAX {
         result.fault_kinds = fault_kinds::summarize(&result.faults);
     }
     if result.load.seconds <= LONG_SECONDS {
-        return;
+        return result;
     }
     result.member_outages.sort_by(|one, other| one.from_seconds.total_cmp(&other.from_seconds));
     result.omitted = Omitted {
@@ -37,6 +37,7 @@ pub(crate) fn condense(result: &mut RunResult) {
         let kept = intervals.flat_map(|seconds| seconds.iter().find(|second| second.residual_cents != 0).into_iter().chain(seconds.last()));
         stock.seconds = kept.dedup().cloned().collect();
     }
+    result
 }
 
 /// Returns how many entries were removed.

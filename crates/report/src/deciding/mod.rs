@@ -17,6 +17,7 @@ pub mod program;
 pub mod requested;
 pub mod result;
 mod rollback;
+pub(crate) mod run_facts;
 pub mod spread;
 pub(crate) mod statement;
 pub(crate) mod stored;

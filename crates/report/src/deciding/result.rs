@@ -20,7 +20,6 @@ use ticketcd_judge::core::verdict::{AnomalyGroup, EventStock, Finding, RevenueRo
 use ticketcd_judge::etcd::leases::lateness::LeaseExpiry;
 use ticketcd_judge::etcd::protocol::walkthrough::Walkthrough;
 use ticketcd_judge::program::WARNINGS;
-use ticketcd_judge::shop::revenue;
 
 use crate::deciding::objective_result::ObjectiveResult;
 use crate::deciding::program::ProgramResult;
@@ -30,7 +29,7 @@ use crate::measuring::availability::LoadAvailability;
 use crate::measuring::bottleneck::LimitResult;
 use crate::measuring::coverage::Coverage;
 use crate::measuring::drift::DriftResult;
-use crate::measuring::drivers::{DriverResult, INTERRUPTED_SHARE_MAX};
+use crate::measuring::drivers::DriverResult;
 use crate::measuring::fault_kinds::FaultKindResult;
 use crate::measuring::latency::{Clock, LatencyLine, PercentileDistribution, main_line};
 use crate::measuring::leadership::LeaderPeriod;
@@ -267,7 +266,7 @@ impl RunResult {
 
     /// Whether a driver or the coordinator was frozen or gone for long enough to change the load.
     pub(crate) fn was_interrupted_by_driver(&self) -> bool {
-        self.load.interruptions.iter().any(|interruption| interruption.seconds >= INTERRUPTED_SHARE_MAX * self.load.seconds)
+        self.load.was_interrupted_by_driver()
     }
 
     /// Whether ticketcd held operations back. If it did, its own pauses look like outages.
@@ -318,25 +317,6 @@ impl RunResult {
     pub fn measured_main(&self, clock: Clock) -> Option<&LatencyLine> {
         main_line(&self.latency, &Period::Steady, clock)
     }
-}
-
-/// The revenue of all events in cents, by each of its sources. The buyers of a user's program are not recorded, so it has no receipts.
-pub(crate) fn revenue_by_source(result: &RunResult) -> Vec<(&'static str, i128)> {
-    if result.revenue.is_empty() {
-        return Vec::new();
-    }
-    let sum = |cents: fn(&RevenueRow) -> i128| result.revenue.iter().map(cents).sum::<i128>();
-    let Sources { has_stock, has_receipts, .. } = result.sources();
-    // The sum of the receipts is filled up with the purchases that have none, which only a conclusive check can account for.
-    let has_receipts = has_receipts
-        && (result.load.accepted() == 0 || result.load.sold > 0)
-        && result.finding(&revenue::CHECK).is_none_or(|finding| finding.verdict != Verdict::Unknown);
-    let sources = [
-        has_stock.then(|| ("stock counters", sum(|row| row.counters_cents.into()))),
-        Some(("purchase records", sum(|row| row.records_cents.into()))),
-        has_receipts.then(|| ("receipts", sum(receipts_cents))),
-    ];
-    sources.into_iter().flatten().collect()
 }
 
 /// The receipts, with the purchases that no buyer of the run has a receipt for.

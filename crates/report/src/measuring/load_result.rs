@@ -12,7 +12,7 @@ use ticketcd_history::annotation::RejectionCause;
 
 use crate::measuring::attempts::AttemptsResult;
 use crate::measuring::connections::ConnectionsResult;
-use crate::measuring::drivers::Interruption;
+use crate::measuring::drivers::{INTERRUPTED_SHARE_MAX, Interruption};
 use crate::measuring::failure_causes::FailureGroup;
 use crate::measuring::failures::RequestError;
 use crate::measuring::figure::{Figure, Measured, NotMeasured};
@@ -169,6 +169,11 @@ impl LoadResult {
     /// Whether one buyer placed all orders, one after the other, so that none could race with another.
     pub(crate) fn has_one_buyer(&self) -> bool {
         self.fairness.buyers_tried == 1 && self.in_flight_peak.is_some_and(|peak| peak.orders <= 1)
+    }
+
+    /// Whether a driver or the coordinator was frozen or gone for long enough to change the load.
+    pub(crate) fn was_interrupted_by_driver(&self) -> bool {
+        self.interruptions.iter().any(|interruption| interruption.seconds >= INTERRUPTED_SHARE_MAX * self.seconds)
     }
 
     /// How many orders were rejected for this cause.

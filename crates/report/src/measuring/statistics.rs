@@ -99,8 +99,7 @@ pub struct Statistics {
     pub(crate) lease_expiry: Option<LeaseExpiry>,
     /// The reasons that the run itself recorded for being invalid.
     pub invalid: Vec<InvalidReason>,
-    /// The concurrency that the scenario demands.
-    pub(crate) in_flight_min: Option<u32>,
+    /// How many keys the workload `kv` wrote per second, once the latencies are known.
     pub(crate) keys_per_second: Option<f64>,
     /// How many tokens clients had to renew.
     pub tokens_renewed: u64,

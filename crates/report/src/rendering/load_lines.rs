@@ -15,7 +15,8 @@ use ticketcd_judge::shop::oversell::{BUYERS_FOR_LAST_SEATS, SEATS_SOLD_TWICE};
 use ticketcd_judge::shop::refusal::NONE_LEFT;
 use ticketcd_judge::shop::web::TICKETS_UNCONFIRMED;
 
-use crate::deciding::result::{RunResult, RunVerdict, receipts_cents, revenue_by_source};
+use crate::deciding::result::{RunResult, RunVerdict, receipts_cents};
+use crate::deciding::run_facts::RunFacts;
 use crate::deciding::statement::notes::Note;
 use crate::deciding::statement::{most_often, web_shop};
 use crate::measuring::bottleneck::disturbance;
@@ -213,7 +214,7 @@ pub(crate) fn sold_out(result: &RunResult) -> Option<String> {
 
 /// One amount if its sources agree, and otherwise that of each source.
 fn revenue(result: &RunResult) -> Vec<String> {
-    let sources = revenue_by_source(result);
+    let sources = RunFacts::from(result).revenue_by_source();
     let unconfirmed: i128 = result.revenue.iter().map(|row| i128::from(row.unknown_cents)).sum();
     let has_unconfirmed = unconfirmed > 0 && sources.iter().any(|(source, _)| *source == "receipts");
     let mut parts = match sources.iter().map(|(_, cents)| *cents).all_equal_value() {

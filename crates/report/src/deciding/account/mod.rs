@@ -13,11 +13,13 @@ use ticketcd_judge::core::verdict::Verdict;
 use crate::deciding::long_run::listed_faults;
 use crate::deciding::objective_result::{ObjectiveOutcome, ObjectiveResult};
 use crate::deciding::requested::{RequestStatus, Requested};
-use crate::deciding::result::{RunResult, RunVerdict};
+use crate::deciding::result::RunVerdict;
+use crate::deciding::run_facts::RunFacts;
 use crate::deciding::statement::notes::Note;
 use crate::deciding::statement::requests::{Gap, Subject};
 use crate::deciding::terms::Amounts;
 use crate::measuring::statistics::{LoadModel, Statistics};
+use crate::measuring::windows::FaultResult;
 
 /// A load may be this much shorter than its duration, because its last operation can be due a little before the end.
 const DURATION_TOLERANCE: f64 = 0.02;
@@ -32,7 +34,7 @@ pub(crate) enum Outcome<'run> {
     Tested,
     /// A flag or the scenario allows this gap.
     Skipped(Gap<'run>),
-    /// With the verdict that the gap leads to. It has none if the run is only marked, or if something else reports the same cause.
+    /// The gap, and the verdict that it leads to. There is none if the gap is only noted, or if something else reports the same cause.
     NotTested(Gap<'run>, Option<RunVerdict>),
 }
 
@@ -66,11 +68,11 @@ impl Entry<'_> {
     }
 }
 
-/// Everything that the run itself was to test. What was skipped before it began is in `run.json`.
-pub(crate) fn entries<'run>(result: &'run RunResult, statistics: &'run Statistics, amounts: Amounts) -> Vec<Entry<'run>> {
-    let mut entries = vec![Entry { subject: Subject::Load(amounts), outcome: load(result, statistics, amounts) }];
-    entries.extend(result.objectives.iter().map(objective));
-    entries.extend(result.capacity.iter().map(|capacity| Entry {
+/// Everything that the run was asked to test, except the parts that were skipped before it began. Those are in `run.json`.
+pub(crate) fn entries<'run>(facts: RunFacts<'run>, statistics: &'run Statistics, amounts: Amounts) -> Vec<Entry<'run>> {
+    let mut entries = vec![Entry { subject: Subject::Load(amounts), outcome: load(facts, statistics, amounts) }];
+    entries.extend(facts.objectives.iter().map(objective));
+    entries.extend(facts.capacity.map(|capacity| Entry {
         subject: Subject::Capacity,
         outcome: match capacity.mostly_unsold() {
             Some(step) => Outcome::NotTested(Gap::MostlyUnsold(step), Some(RunVerdict::Unknown)),
@@ -81,34 +83,53 @@ pub(crate) fn entries<'run>(result: &'run RunResult, statistics: &'run Statistic
     entries
 }
 
-/// Writes the account into the result, in front of what was skipped before the run.
-pub(crate) fn record(result: &mut RunResult, statistics: &Statistics, amounts: Amounts) {
-    let (mut requested, mut untested, mut stopped_early) = (Vec::new(), Vec::new(), false);
-    for entry in entries(result, statistics, amounts) {
-        match (&entry.subject, entry.gap()) {
-            (Subject::Load(_), Some(gap)) => stopped_early = !matches!(gap, Gap::NeverBegan | Gap::HistoryEnds | Gap::NotSoldOut { .. }),
-            (Subject::Fault(number, fault), Some(gap)) if fault.from.is_some() => untested.push((number - 1, gap.to_string())),
-            _ => {}
+/// The account, in the form that a result needs.
+pub(crate) struct Account {
+    pub(crate) requested: Vec<Requested>,
+    /// Whether the load ended before its duration or its total.
+    pub(crate) stopped_early: bool,
+    /// What ended the load, if the user planned that.
+    pub(crate) planned_end: Option<Note<'static>>,
+    /// The index of each fault that was injected but not tested, with the reason.
+    untested_faults: Vec<(usize, String)>,
+}
+
+impl Account {
+    /// Adds to each untested fault the reason why it was not tested.
+    pub(crate) fn mark_untested(&self, mut faults: Vec<FaultResult>) -> Vec<FaultResult> {
+        for (index, reason) in &self.untested_faults {
+            faults[*index].untested = Some(reason.clone());
         }
-        if !matches!(entry.subject, Subject::Fault(number, _) if number > listed_faults(result)) {
-            requested.push(entry.to_result());
-        }
-    }
-    result.notes.extend(planned_end(result, statistics, amounts).map(|note| note.to_string()));
-    result.requested.splice(0..0, requested);
-    result.stopped_early = stopped_early;
-    for (index, reason) in untested {
-        result.faults[index].untested = Some(reason);
+        faults
     }
 }
 
+pub(crate) fn settle(facts: RunFacts<'_>, statistics: &Statistics, amounts: Amounts) -> Account {
+    let listed_faults = listed_faults(facts.load.seconds, facts.faults.len());
+    let mut requested = Vec::new();
+    let mut untested_faults = Vec::new();
+    let mut stopped_early = false;
+    for entry in entries(facts, statistics, amounts) {
+        match (&entry.subject, entry.gap()) {
+            (Subject::Load(_), Some(gap)) => stopped_early = !matches!(gap, Gap::NeverBegan | Gap::HistoryEnds | Gap::NotSoldOut { .. }),
+            (Subject::Fault(number, fault), Some(gap)) if fault.from.is_some() => untested_faults.push((number - 1, gap.to_string())),
+            _ => {}
+        }
+        let is_omitted = matches!(entry.subject, Subject::Fault(number, _) if number > listed_faults);
+        if !is_omitted {
+            requested.push(entry.to_result());
+        }
+    }
+    Account { requested, stopped_early, planned_end: planned_end(facts, statistics, amounts), untested_faults }
+}
+
 /// What ended the load, if that was a condition that the user set, and not its duration.
-fn planned_end(result: &RunResult, statistics: &Statistics, amounts: Amounts) -> Option<Note<'static>> {
-    let is_sold_out = result.tickets.as_ref().is_some_and(|tickets| tickets.sold >= tickets.stock);
-    match load(result, statistics, amounts) {
+fn planned_end(facts: RunFacts<'_>, statistics: &Statistics, amounts: Amounts) -> Option<Note<'static>> {
+    let is_sold_out = facts.tickets.is_some_and(|tickets| tickets.sold >= tickets.stock);
+    match load(facts, statistics, amounts) {
         Outcome::Skipped(Gap::StoppedAtFailure) => Some(Note::StoppedAtFailure),
         Outcome::Tested | Outcome::NotTested(Gap::Short { .. }, _) if amounts.ends_sold_out && is_sold_out => Some(Note::SoldOut),
-        Outcome::Tested => amounts.total.map(u64::from).filter(|total| result.load.offered == *total).map(Note::TotalReached),
+        Outcome::Tested => amounts.total.map(u64::from).filter(|total| facts.load.offered == *total).map(Note::TotalReached),
         _ => None,
     }
 }
@@ -121,36 +142,37 @@ fn objective(objective: &ObjectiveResult) -> Entry<'_> {
     Entry { subject: Subject::Objective(objective), outcome }
 }
 
-fn load<'run>(result: &RunResult, statistics: &'run Statistics, amounts: Amounts) -> Outcome<'run> {
-    let is_short =
-        share_of_load(statistics, amounts).is_some_and(|share| share < 1.0 - amounts.duration.map_or(0.0, |_| DURATION_TOLERANCE));
+fn load<'run>(facts: RunFacts<'_>, statistics: &'run Statistics, amounts: Amounts) -> Outcome<'run> {
+    let share = share_of_load(statistics, amounts);
+    let tolerance = if amounts.duration.is_some() { DURATION_TOLERANCE } else { 0.0 };
+    let is_short = share.is_some_and(|share| share < 1.0 - tolerance);
     // A load with a total also ends when its time is up, and then nobody has asked for the stop.
     let is_out_of_time = amounts.total.is_some();
-    let has_violation = result.checks.iter().any(|finding| finding.verdict == Verdict::Violation);
-    let is_aborted = amounts.may_abort && result.objectives.iter().any(|objective| objective.outcome == ObjectiveOutcome::Missed);
-    let unsold = result.tickets.as_ref().filter(|tickets| amounts.ends_sold_out && !is_out_of_time && tickets.sold < tickets.stock);
+    let has_violation = facts.checks.iter().any(|finding| finding.verdict == Verdict::Violation);
+    let is_aborted = amounts.may_abort && facts.objectives.iter().any(|objective| objective.outcome == ObjectiveOutcome::Missed);
+    let unsold = facts.tickets.filter(|tickets| amounts.ends_sold_out && !is_out_of_time && tickets.sold < tickets.stock);
     match &statistics.stopped {
         Some(LoadStopped::NearQuota { .. }) => Outcome::NotTested(Gap::NearQuota, None),
         Some(LoadStopped::Shortage(shortage)) => Outcome::NotTested(Gap::Shortage(shortage), None),
         Some(LoadStopped::Stalled { .. }) => Outcome::NotTested(Gap::Stalled, Some(RunVerdict::Unknown)),
         None if statistics.timeline.load().is_none() => Outcome::NotTested(Gap::NeverBegan, None),
-        None if statistics.interrupted && (is_short || share_of_load(statistics, amounts).is_none()) => {
-            Outcome::NotTested(Gap::Interrupted, None)
-        }
+        None if statistics.interrupted && (is_short || share.is_none()) => Outcome::NotTested(Gap::Interrupted, None),
         None if !statistics.ended && statistics.timeline.began(Phase::Drain).is_none() => Outcome::NotTested(Gap::HistoryEnds, None),
-        None if let Some(tickets) = unsold.filter(|_| !is_short) => {
+        None if !is_short && let Some(tickets) = unsold => {
             Outcome::NotTested(Gap::NotSoldOut { sold: tickets.sold, stock: tickets.stock }, None)
         }
         None if !is_short => Outcome::Tested,
         None if !is_out_of_time && (has_violation || is_aborted) => Outcome::Skipped(Gap::StoppedAtFailure),
-        None => Outcome::NotTested(Gap::Short { seconds: result.load.seconds, operations: result.load.offered }, None),
+        None => Outcome::NotTested(Gap::Short { seconds: facts.load.seconds, operations: facts.load.offered }, None),
     }
 }
 
 /// How much of the requested load ran, from 0 to 1 or a little more. `None` if no amount was requested, or if its end was not recorded.
 pub(crate) fn share_of_load(statistics: &Statistics, amounts: Amounts) -> Option<f64> {
     // A user's program decides for itself when it is done.
-    statistics.timeline.began(Phase::LoadOver).filter(|_| statistics.model != Some(LoadModel::Program))?;
+    if statistics.model == Some(LoadModel::Program) || statistics.timeline.began(Phase::LoadOver).is_none() {
+        return None;
+    }
     let load = statistics.load();
     let of_total = amounts.total.map(|total| load.offered as f64 / f64::from(total));
     of_total.or_else(|| Some(load.seconds / amounts.duration?.as_secs_f64()))

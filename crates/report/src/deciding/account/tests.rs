@@ -15,7 +15,7 @@ use ticketcd_history::{MemberIndex, Nanos};
 use super::*;
 use crate::deciding::requested::RequestStatus::{NotTested, Skipped, Tested};
 use crate::deciding::result::RunVerdict::{Invalid, Unknown};
-use crate::deciding::result::TicketsResult;
+use crate::deciding::result::{RunResult, TicketsResult};
 use crate::measuring::majority::Majority;
 use crate::testing::finding;
 
@@ -121,14 +121,15 @@ fn a_load_that_ends_before_its_duration_or_total_is_marked_whatever_stopped_it()
         (Amounts { total: Some(1), ..Amounts::default() }, None, true),
         (Amounts::default(), Some(near_quota), true),
     ] {
-        let (mut result, mut statistics) = (RunResult::default(), statistics(&[]));
+        let mut statistics = statistics(&[]);
         statistics.stopped = stopped;
-        record(&mut result, &statistics, amounts);
+        let Account { requested, stopped_early, .. } = settle((&RunResult::default()).into(), &statistics, amounts);
+        let result = RunResult { requested, stopped_early, ..RunResult::default() };
         assert_eq!((result.stopped_early, result.was_cut_short()), (is_marked, is_marked), "{amounts:?}");
     }
     let tickets = Some(TicketsResult { stock: 5, sold: 5, types: 1, types_sold_out: 1, types_sold_out_in_faults: 0 });
     let result = RunResult { tickets, checks: vec![finding("ledger", Verdict::Violation, &[])], ..RunResult::default() };
-    let note = |amounts| planned_end(&result, &statistics(&[]), amounts).map(|note| note.to_string());
+    let note = |amounts| planned_end((&result).into(), &statistics(&[]), amounts).map(|note| note.to_string());
     assert_eq!(note(lasting(10)), None);
     assert!(note(lasting(60)).unwrap().contains("stopped early, after a violation"));
     assert!(note(Amounts { ends_sold_out: true, ..Amounts::default() }).unwrap().contains("every ticket was sold"));

@@ -10,7 +10,8 @@ use ticketcd_judge::shop::oversell::{OVERSOLD, TICKETS_OF_OVERSOLD_TYPES, TICKET
 use ticketcd_judge::shop::{answers, conservation, holds, indexes, ledger, locks, oversell, refusal, revenue};
 
 use super::Cause;
-use crate::deciding::result::{RunResult, groups, revenue_by_source};
+use crate::deciding::result::{RunResult, groups};
+use crate::deciding::run_facts::RunFacts;
 use crate::deciding::waivers;
 use crate::numbers::{count, counted, counted_were, list, money, times};
 use crate::table::capitalized;
@@ -65,26 +66,28 @@ const LISTED_MAX: usize = 3;
 
 /// What the shop's checks found that fails a run.
 pub(crate) struct Harms<'run> {
-    result: &'run RunResult,
+    facts: RunFacts<'run>,
     /// The worst comes first.
     found: Vec<(Mention, Cause<'run>)>,
 }
 
 impl<'run> Harms<'run> {
-    pub(crate) fn of(result: &'run RunResult) -> Self {
-        Self::in_findings(result, &result.checks)
+    pub(crate) fn of(facts: impl Into<RunFacts<'run>>) -> Self {
+        let facts = facts.into();
+        Self::in_findings(facts, facts.checks)
     }
 
-    pub(crate) fn in_findings(result: &'run RunResult, findings: &'run [Finding]) -> Self {
-        let failing = groups(findings).filter(|(finding, group)| waivers::standing(&result.known, finding, group).fails_run());
+    pub(crate) fn in_findings(facts: impl Into<RunFacts<'run>>, findings: &'run [Finding]) -> Self {
+        let facts = facts.into();
+        let failing = groups(findings).filter(|(finding, group)| waivers::standing(facts.known, finding, group).fails_run());
         let failing = failing.filter(|(finding, _)| is_of_shop(&finding.name)).map(Cause::new).collect_vec();
         let found = HARMS.iter().filter_map(|(mention, kinds)| {
             // Each check sees a part of the harm, so the highest count is the closest.
             let views = failing.iter().filter(|cause| kinds.iter().any(|kind| cause.is(kind)));
             Some((*mention, *views.rev().max_by_key(|cause| extent(cause))?))
         });
-        let is_lasting_oversell = |cause: &Cause<'_>| cause.is(&OVERSOLD) && oversold(result).is_some();
-        Self { result, found: found.sorted_by_key(|(_, cause)| !is_lasting_oversell(cause)).collect() }
+        let is_lasting_oversell = |cause: &Cause<'_>| cause.is(&OVERSOLD) && lasting_oversell(facts).is_some();
+        Self { facts, found: found.sorted_by_key(|(_, cause)| !is_lasting_oversell(cause)).collect() }
     }
 
     /// From the worst to the mildest.
@@ -104,19 +107,25 @@ impl<'run> Harms<'run> {
 
     /// The harm of one kind, as a clause: `424 confirmed orders were lost`.
     fn clause(&self, kind: &AnomalyKind) -> Option<String> {
-        self.causes().find(|cause| cause.is(kind)).map(|cause| clause(&cause, self.result))
+        self.causes().find(|cause| cause.is(kind)).map(|cause| clause(&cause, self.facts))
     }
 
     fn sentences(&self, listed_max: usize) -> Option<String> {
         let ((_, worst), others) = self.found.split_first()?;
-        let oversell = oversell(self.result).filter(|_| worst.is(&OVERSOLD));
+        let oversell = if worst.is(&OVERSOLD) { oversell(self.facts) } else { None };
         let others = others.iter().filter(|(mention, _)| *mention == Mention::Always).map(|(_, cause)| cause);
         let listed = [worst].into_iter().chain(others).take(listed_max).skip(oversell.iter().len());
-        let listed = list(listed.map(|cause| clause(cause, self.result)), "and");
+        let listed = list(listed.map(|cause| clause(cause, self.facts)), "and");
         // After a divergence, the purchase records are a mixture of the members' histories, so their sum is no member's revenue.
         let has_amount = self.causes().skip(1).any(|cause| cause.finding.is(&revenue::CHECK) && cause.group.cause.is_none());
-        let clauses = [Some(listed).filter(|listed| !listed.is_empty()), revenue_error(self.result).filter(|_| has_amount)];
-        Some(oversell.into_iter().chain(clauses.into_iter().flatten().map(|clause| capitalized(&clause) + ".")).join(" "))
+        let mut sentences = Vec::from_iter(oversell);
+        if !listed.is_empty() {
+            sentences.push(capitalized(&listed) + ".");
+        }
+        if has_amount && let Some(error) = revenue_error(self.facts) {
+            sentences.push(capitalized(&error) + ".");
+        }
+        Some(sentences.join(" "))
     }
 }
 
@@ -128,13 +137,15 @@ fn extent(cause: &Cause<'_>) -> u64 {
 }
 
 /// A harm with its count. Kinds that are not counted in seats or orders say how often they happened.
-fn clause(cause: &Cause<'_>, result: &RunResult) -> String {
-    let (number, group) = (extent(cause), cause.group);
+fn clause(cause: &Cause<'_>, facts: RunFacts<'_>) -> String {
+    let number = extent(cause);
+    let group = cause.group;
     let [orders, seats, reservations] = ["order", "seat", "reservation"].map(|noun| counted_were(number, noun));
-    let (often, types) = (format!("in {}", counted(number, "case")), counted(number, "ticket type"));
+    let often = format!("in {}", counted(number, "case"));
+    let types = counted(number, "ticket type");
     let twice = if number == group.count { "twice" } else { "more than once" };
     // A web shop's books may show only sums. Such an anomaly stands for any number of orders, and its severity is a number of tickets.
-    let is_of_sums = cause.is_from_outside(result) && (group.first.orders.is_empty() || group.last.orders.is_empty());
+    let is_of_sums = cause.is_from_outside(facts) && (group.first.orders.is_empty() || group.last.orders.is_empty());
     let at_least = |noun| format!("{}{}", if number > 1 { "at least " } else { "" }, counted_were(group.worst.severity, noun));
     match cause {
         // The log then has each revision from one member only, so it misses some of the seats that the members gave to different buyers.
@@ -175,12 +186,12 @@ fn clause(cause: &Cause<'_>, result: &RunResult) -> String {
         _ if cause.is(&conservation::VANISHED_TICKETS) => format!("tickets left the stock without being sold {often}"),
         _ if cause.is(&conservation::SURPLUS_TICKETS) && is_of_sums => format!("the stock of {types} is higher than the orders leave it"),
         _ if cause.is(&conservation::SURPLUS_TICKETS) => format!("the stock gained tickets that do not exist {often}"),
-        _ if cause.is(&oversell::NEGATIVE_STOCK) && cause.is_from_outside(result) => format!("the stock of {types} ended below zero"),
+        _ if cause.is(&oversell::NEGATIVE_STOCK) && cause.is_from_outside(facts) => format!("the stock of {types} ended below zero"),
         _ if cause.is(&oversell::NEGATIVE_STOCK) => format!("the stock fell below zero {often}"),
         _ if cause.is(&oversell::STOCK_ABOVE_TOTAL) => format!("the stock rose above its total {often}"),
         _ if cause.is(&oversell::TOTAL_CHANGED) => format!("the number of tickets that exist changed {often}"),
         _ if cause.finding.is(&revenue::CHECK) => {
-            revenue_error(result).unwrap_or_else(|| format!("revenue does not add up in {}", counted(number, "place")))
+            revenue_error(facts).unwrap_or_else(|| format!("revenue does not add up in {}", counted(number, "place")))
         }
         _ if cause.is(&conservation::EVENT_COUNTER) => format!("an event showed the wrong number of tickets {often}"),
         _ if cause.is(&ledger::UNREADABLE_VALUE) => format!("the shop stored {} that cannot be read", counted(number, "value")),
@@ -191,7 +202,8 @@ fn clause(cause: &Cause<'_>, result: &RunResult) -> String {
 
 /// An order that got no response can be lost too, once it has been written.
 fn lost_orders(cause: &Cause<'_>) -> String {
-    let (all, of_them) = (cause.group.count, |evidence: &Evidence| cause.finding.count(evidence).unwrap_or(0));
+    let all = cause.group.count;
+    let of_them = |evidence: &Evidence| cause.finding.count(evidence).unwrap_or(0);
     let confirmed = all.saturating_sub(of_them(&ledger::UNACKNOWLEDGED_LOST));
     let cancellations = of_them(&ledger::CANCELLATIONS_LOST);
     let noun = if cancellations == all { "cancellation" } else { "order" };
@@ -216,19 +228,31 @@ pub struct Oversold {
 
 /// None unless the check `oversell` reports an oversell that lasted until the end.
 pub fn oversold(result: &RunResult) -> Option<Oversold> {
-    let finding = result.finding(&oversell::CHECK).filter(|finding| finding.anomalies.iter().any(|group| group.is(&OVERSOLD)))?;
-    let [types, stock, excess] = [&TYPES_OVERSOLD, &TICKETS_OF_OVERSOLD_TYPES, &TICKETS_OVERSOLD].map(|evidence| finding.count(evidence));
-    Some(Oversold { types: types?, stock: stock?, excess: excess? }).filter(|_| finding.verdict == Verdict::Violation)
+    lasting_oversell(result.into())
 }
 
-fn oversell(result: &RunResult) -> Option<String> {
-    let Oversold { types, stock, excess } = oversold(result)?;
+fn lasting_oversell(facts: RunFacts<'_>) -> Option<Oversold> {
+    let finding = facts.finding(&oversell::CHECK).filter(|finding| finding.anomalies.iter().any(|group| group.is(&OVERSOLD)))?;
+    if finding.verdict != Verdict::Violation {
+        return None;
+    }
+    Some(Oversold {
+        types: finding.count(&TYPES_OVERSOLD)?,
+        stock: finding.count(&TICKETS_OF_OVERSOLD_TYPES)?,
+        excess: finding.count(&TICKETS_OVERSOLD)?,
+    })
+}
+
+fn oversell(facts: RunFacts<'_>) -> Option<String> {
+    let Oversold { types, stock, excess } = lasting_oversell(facts)?;
     let sold = count(stock.saturating_add(excess));
     let exist = format!("only {} {}", count(stock), if stock == 1 { "exists" } else { "exist" });
-    Some(match result.tickets.as_ref().filter(|tickets| tickets.types > types) {
+    Some(match facts.tickets.filter(|tickets| tickets.types > types) {
         Some(tickets) => {
             let (were, they) = if types == 1 { ("was", "It") } else { ("were", "They") };
-            let (oversold, all, had) = (count(types), count(tickets.types), counted(stock, "ticket"));
+            let oversold = count(types);
+            let all = count(tickets.types);
+            let had = counted(stock, "ticket");
             format!("{oversold} of {all} ticket types {were} oversold. {they} had {had}, and the shop sold {sold}.")
         }
         None => format!("{sold} tickets were sold, but {exist}."),
@@ -236,18 +260,20 @@ fn oversell(result: &RunResult) -> Option<String> {
 }
 
 /// By how much the purchase records differ from the stock counters or from the receipts, whichever is more.
-fn revenue_error(result: &RunResult) -> Option<String> {
-    let mut sources = revenue_by_source(result);
+fn revenue_error(facts: RunFacts<'_>) -> Option<String> {
+    let mut sources = facts.revenue_by_source();
     // A web shop's stock page may be a stale cache, which costs no money.
-    sources.drain(..usize::from(!result.sources().has_shop_keys && result.sources().has_stock).min(sources.len()));
+    if facts.sources.has_stock && !facts.sources.has_shop_keys && !sources.is_empty() {
+        sources.remove(0);
+    }
     // The purchase records are the middle one of the sources.
     let error = sources.iter().tuple_windows().map(|((_, one), (_, next))| (one - next).abs()).max()?;
-    (error > 0 && !has_unreadable_values(result)).then(|| format!("revenue is off by {}", money(error)))
+    (error > 0 && !has_unreadable_values(facts)).then(|| format!("revenue is off by {}", money(error)))
 }
 
 /// If so, the sums of the sale are incomplete.
-pub(crate) fn has_unreadable_values(result: &RunResult) -> bool {
-    result.finding(&ledger::CHECK).is_some_and(|finding| finding.anomalies.iter().any(|group| group.is(&ledger::UNREADABLE_VALUE)))
+pub(crate) fn has_unreadable_values<'run>(facts: impl Into<RunFacts<'run>>) -> bool {
+    facts.into().finding(&ledger::CHECK).is_some_and(|finding| finding.anomalies.iter().any(|group| group.is(&ledger::UNREADABLE_VALUE)))
 }
 
 /// Why the number of tickets sold is not as healthy as it looks, as a clause.

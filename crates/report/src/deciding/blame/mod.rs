@@ -15,6 +15,7 @@ use ticketcd_judge::etcd::{authorship, branch, logs, recovery};
 use self::harm::Harms;
 use self::shop::Doubt;
 use crate::deciding::result::{RunResult, groups, kind_of};
+use crate::deciding::run_facts::RunFacts;
 use crate::deciding::waivers;
 
 pub(crate) enum Blame<'run> {
@@ -79,8 +80,8 @@ impl<'run> Cause<'run> {
     }
 
     /// Whether it rests on a web shop's answers or books, and on no write in etcd.
-    pub(crate) fn is_from_outside(&self, result: &RunResult) -> bool {
-        result.sources().api.is_some() && self.example.revision.is_none()
+    pub(crate) fn is_from_outside<'facts>(&self, facts: impl Into<RunFacts<'facts>>) -> bool {
+        facts.into().sources.api.is_some() && self.example.revision.is_none()
     }
 
     /// Whether it is a transaction that etcd applied although a compare was false.

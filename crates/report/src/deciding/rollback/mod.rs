@@ -22,8 +22,9 @@ use ticketcd_judge::core::verdict::{Anomaly, Finding};
 use ticketcd_judge::etcd::divergence;
 use ticketcd_judge::etcd::{real_time, replicas};
 
-use crate::deciding::decide::violations;
-use crate::deciding::result::{RunResult, RunVerdict, groups};
+use crate::deciding::decide::{Ruling, violations};
+use crate::deciding::result::{RunVerdict, groups};
+use crate::deciding::run_facts::RunFacts;
 use crate::measuring::rollback::Rollback;
 use crate::measuring::windows::SECOND;
 
@@ -46,6 +47,13 @@ struct Episode {
     from: Revision,
     to: Revision,
     lost: Vec<Write>,
+}
+
+/// A rollback that was found, with the findings and the reasons reworded to report it.
+pub(crate) struct Explanation {
+    pub(crate) rollback: Rollback,
+    pub(crate) checks: Vec<Finding>,
+    pub(crate) ruling: Ruling,
 }
 
 /// What a run shows of the cluster's revision over time.
@@ -100,23 +108,22 @@ impl Revisions {
     }
 
     /// Whether the checks found the symptoms of a rollback. Only then is it worth keeping every write in memory to look for one.
-    pub(crate) fn may_explain(result: &RunResult) -> bool {
-        let went_back = groups(&result.checks).any(|(_, group)| group.is(&real_time::WRITE_WENT_BACK));
-        let replicas = result.finding(&replicas::CHECK);
+    pub(crate) fn may_explain(facts: RunFacts<'_>) -> bool {
+        let went_back = groups(facts.checks).any(|(_, group)| group.is(&real_time::WRITE_WENT_BACK));
+        let replicas = facts.finding(&replicas::CHECK);
         let members_differ = replicas.is_some_and(|finding| finding.anomalies.iter().any(|group| !group.is(&replicas::LOST_AFTER_RESTART)));
-        // The restores of a scenario are recorded, and need not be inferred.
-        went_back && !members_differ && result.restores.is_empty()
+        went_back && !members_differ
     }
 
-    /// Adds the rollback to a result whose verdict is decided, if there was one, and makes it the first reason of a violation.
-    pub(crate) fn explain(mut self, result: &mut RunResult) {
-        let replicas = result.finding(&replicas::CHECK);
-        let is_audited = replicas.is_none_or(|finding| finding.count(&replicas::MEMBERS_HEALED) == Some(result.members.len() as u64));
+    /// Looks for a rollback in a run whose verdict is decided. If the rollback caused a violation, it leads the reasons.
+    pub(crate) fn explain(mut self, facts: RunFacts<'_>, members: usize, ruling: &Ruling) -> Option<Explanation> {
+        let replicas = facts.finding(&replicas::CHECK);
+        let is_audited = replicas.is_none_or(|finding| finding.count(&replicas::MEMBERS_HEALED) == Some(members as u64));
         let episodes = self.episodes();
-        let Some(first) = episodes.first() else { return };
+        let first = episodes.first()?;
         let has_other_writers = self.has_other_writers(first);
         if !episodes.iter().all(|episode| self.is_of_whole_cluster(episode) && (has_other_writers || self.was_written_again(episode))) {
-            return;
+            return None;
         }
         let mut rollback = Rollback {
             from_revision: first.from,
@@ -127,8 +134,8 @@ impl Revisions {
             is_lower_bound: has_other_writers,
             is_root_cause: false,
         };
-        let disagreements =
-            result.checks.iter_mut().find(|finding| finding.name == divergence::CHECK.name && !finding.anomalies.is_empty());
+        let mut checks = facts.checks.to_vec();
+        let disagreements = checks.iter_mut().find(|finding| finding.name == divergence::CHECK.name && !finding.anomalies.is_empty());
         let is_explained = match disagreements {
             Some(finding) if is_audited && explains_all(&episodes, finding) => {
                 divergence::restate_as_rewritten(finding, &rollback.sentence());
@@ -136,12 +143,13 @@ impl Revisions {
             }
             other => other.is_none(),
         };
-        let is_violation = result.verdict == RunVerdict::Violation;
-        rollback.is_root_cause = is_violation && is_explained;
-        result.rollback = Some(rollback);
-        if is_violation {
-            result.reasons = violations(result).iter().map(ToString::to_string).collect();
+        let mut ruling = ruling.clone();
+        if ruling.verdict == RunVerdict::Violation {
+            rollback.is_root_cause = is_explained;
+            let explained = RunFacts { checks: &checks, rollback: Some(&rollback), ..facts };
+            ruling.reasons = violations(explained).iter().map(ToString::to_string).collect();
         }
+        Some(Explanation { rollback, checks, ruling })
     }
 
     /// Replays the writes in the order in which they were sent: each one takes back the acknowledged writes at or above its revision.

@@ -7,6 +7,7 @@ use ticketcd_history::request::{Put, Request, Response, ResponseBody};
 
 use super::*;
 use crate::deciding::decide::decide;
+use crate::deciding::result::RunResult;
 use crate::measuring::statistics::Statistics;
 use crate::testing::found_by_ledger;
 
@@ -77,8 +78,12 @@ impl Cluster {
         let checks: Vec<Finding> = anomalies.iter().chain(&[("real_time", "write_went_back", 1)]).map(finding).collect();
         let mut result = RunResult { checks, ..RunResult::default() };
         decide(&mut result, &Statistics::default(), false, None, None);
-        if Revisions::may_explain(&result) {
-            self.revisions.explain(&mut result);
+        let facts = RunFacts::from(&result);
+        let ruling = Ruling { verdict: result.verdict, reasons: result.reasons.clone(), exit_code: result.exit_code };
+        if Revisions::may_explain(facts)
+            && let Some(Explanation { rollback, checks, ruling }) = self.revisions.explain(facts, result.members.len(), &ruling)
+        {
+            return RunResult { rollback: Some(rollback), checks, reasons: ruling.reasons, ..result };
         }
         result
     }

@@ -28,7 +28,7 @@ use ticketcd_judge::explain::Explain as _;
 
 use self::requests::{Gap, Subject};
 use crate::deciding::objective_result::ObjectiveResult;
-use crate::deciding::result::{RunResult, kind_of};
+use crate::deciding::result::kind_of;
 use crate::deciding::waivers::{WaiverResult, WaiverState};
 use crate::measuring::environment_failures::{EnvironmentFailure, Stopped};
 use crate::measuring::failure_causes::{FailureCause, REQUESTED_ALARM};
@@ -70,7 +70,8 @@ pub(crate) enum Statement<'run> {
     MostShed {
         shed: u64,
         offered: u64,
-        result: &'run RunResult,
+        has_faults: bool,
+        operations_per_second: f64,
     },
     MostFailed {
         failed: u64,
@@ -193,15 +194,15 @@ impl fmt::Display for Statement<'_> {
                     "Use a longer load.duration, more stock (dataset.stock, or a catalogue's quantities) or fewer buyers (load.buyers)";
                 write!(out, "Nothing was sold in the measurement window ({orders}), so the run did not test selling. {remedy}.")
             }
-            Self::MostShed { shed, offered, result } => write!(
+            Self::MostShed { shed, offered, has_faults, operations_per_second } => write!(
                 out,
                 "{}{} of {} operations were shed because every client was busy, and a run \
                  needs to send at least half of its load. Operations of all kinds were answered at {}, so try a lower --rate. \
                  More --clients help only if the cluster has room to spare.",
-                if result.faults.is_empty() { "" } else { "While no fault was active, " },
+                if *has_faults { "While no fault was active, " } else { "" },
                 count(*shed),
                 count(*offered),
-                rate(result.load.operations_per_second)
+                rate(*operations_per_second)
             ),
             Self::MostFailed { failed, all, load } => write!(
                 out,

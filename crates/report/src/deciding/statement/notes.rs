@@ -9,9 +9,9 @@ use ticketcd_history::run_info::{Gateway, RequestKind, Restored, Skipped, Worklo
 use ticketcd_history::version::ReleaseLine;
 use ticketcd_judge::core::check::CheckInfo;
 
-use crate::deciding::result::{DEVELOPMENT_BUILD, RunResult};
+use crate::deciding::result::DEVELOPMENT_BUILD;
 use crate::measuring::list_sizes::Lists;
-use crate::measuring::upgrade::UpgradeChange;
+use crate::measuring::upgrade::{UpgradeChange, UpgradeStepResult};
 use crate::numbers::{MIB, count, counted, list, mebibytes, seconds, size};
 use crate::table::capitalized;
 
@@ -65,11 +65,11 @@ impl Note<'_> {
 }
 
 /// The notes of a run whose members began with a snapshot or a data directory. Only a WAL can show the known blockers of 3.6.
-pub(crate) fn of_restored(restored: Restored, result: &RunResult) -> Vec<String> {
+pub(crate) fn of_restored(restored: Restored, first_version: &str, upgrade: &[UpgradeStepResult]) -> Vec<String> {
     let is_3_6 = |version: &str| ReleaseLine::of_version(version) == Some(ReleaseLine::new(3, 6));
     let reaches_3_6 = |change: &UpgradeChange| matches!(change, UpgradeChange::Member { to: Some(to), .. } if is_3_6(to));
-    let began_before = matches!(ReleaseLine::of_version(&result.etcd.version), Some(ReleaseLine { major: 3, minor: 4 | 5 }));
-    let leaves_3_5 = began_before && result.upgrade.iter().any(|step| reaches_3_6(&step.change));
+    let began_before = matches!(ReleaseLine::of_version(first_version), Some(ReleaseLine { major: 3, minor: 4 | 5 }));
+    let leaves_3_5 = began_before && upgrade.iter().any(|step| reaches_3_6(&step.change));
     let blockers = (leaves_3_5, if restored.has_wal { NO_BLOCKERS } else { BLOCKERS_UNSEEN });
     let alarms = [(restored.had_space_alarm, SPACE_ALARM), (restored.had_corruption_alarm, CORRUPTION_ALARM)];
     let notes = [blockers].into_iter().chain(alarms).chain([(restored.has_authentication, USER_ADDED)]);

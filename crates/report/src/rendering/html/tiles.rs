@@ -6,7 +6,8 @@ use ticketcd_history::names::CheckName;
 use ticketcd_judge::core::verdict::Verdict;
 
 use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
-use crate::deciding::result::{RunResult, revenue_by_source};
+use crate::deciding::result::RunResult;
+use crate::deciding::run_facts::RunFacts;
 use crate::deciding::statement::{most_often, objectives};
 use crate::measuring::latency::{Clock, Statistic, Timed};
 use crate::numbers::{count, counted, money, precise_percent, rate, seconds};
@@ -88,7 +89,7 @@ fn tickets(result: &RunResult) -> Option<Tile> {
 }
 
 fn revenue(result: &RunResult) -> Option<Tile> {
-    let sources = revenue_by_source(result);
+    let sources = RunFacts::from(result).revenue_by_source();
     let ((first, cents), others) = sources.split_first()?;
     let differing =
         others.iter().filter(|(_, other)| other != cents).map(|(source, cents)| format!("{} by {source}", money(*cents))).join(" and ");

@@ -13,7 +13,7 @@ use ticketcd_history::run_info::{MemberInfo, RoundTrips};
 use ticketcd_history::{MemberIndex, Nanos, OrderKey};
 
 use super::history::{History, MS, OPEN_LOOP, Run, failure, refusal, timeout};
-use crate::deciding::build::evidence;
+use crate::deciding::build::diagnosis::evidence;
 use crate::deciding::objectives::ObjectiveOutcome::{Met, Missed, Unknown};
 use crate::measuring::bottleneck::LimitKind;
 use crate::measuring::disk_latency::BucketBounds;
@@ -455,6 +455,6 @@ fn a_diagnosis_assumes_at_least_the_round_trip_that_the_scenario_added() {
     }
     let mut report = history.into_run().report;
     report.result.peer_round_trip = Some(RoundTrips { shortest_ns: 40 * MS, longest_ns: 80 * MS });
-    let members = evidence(&report.result, &report.statistics).members;
+    let members = evidence(&report.statistics, &report.result.member_outages, report.result.peer_round_trip).members;
     assert_eq!(Vec::from_iter(members.iter().map(|member| member.peer_round_trip_ms)), [Some(40.0), Some(60.0)]);
 }

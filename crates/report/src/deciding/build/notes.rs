@@ -1,0 +1,72 @@
+//! Chooses the notes of a result, and their order. `statement/notes.rs` has their wording.
+
+use ticketcd_history::run_info::Profile;
+use ticketcd_judge::explain;
+
+use super::decision::Decision;
+use super::measurements::Measurements;
+use super::reading::Record;
+use super::run::Run;
+use crate::deciding::statement::notes::{Note, of_restored};
+use crate::deciding::terms::{Terms, time_scale_note};
+use crate::deciding::waivers::WaiverResult;
+
+pub(super) fn notes(run: &Run<'_>, record: &Record, measurements: &Measurements, decision: &Decision) -> Vec<String> {
+    let mut notes = Vec::new();
+    if let Some(restored) = run.info.testbed.restored {
+        notes.extend(of_restored(restored, &run.info.etcd.version, &measurements.upgrade));
+    }
+    // A flaw of the history is reported once: as a note, unless it is already the first reason for the verdict.
+    if let Some(lack) = &decision.record_lacks
+        && decision.ruling.reasons.first() != Some(lack)
+    {
+        notes.push(lack.clone());
+    }
+    notes.extend(explain::store(&run.info.etcd));
+    notes.extend(on_history(run, record, measurements).iter().map(Note::to_string));
+    if let Some(terms) = run.terms() {
+        notes.extend(on_scenario(run, terms, measurements, decision));
+    }
+    notes.extend(decision.account.planned_end.iter().map(Note::to_string));
+    notes
+}
+
+/// What could not be checked, and what was unusual about the load.
+fn on_history<'run>(run: &'run Run<'_>, record: &Record, measurements: &'run Measurements) -> Vec<Note<'run>> {
+    let statistics = &measurements.statistics;
+    let mut notes: Vec<Note<'run>> = record.checks_left_out.iter().map(|check| Note::LeftOut(check)).collect();
+    notes.extend(run.info.testbed.gateway.map(Note::NotCompared));
+    notes.extend(measurements.lists.map(Note::Lists));
+    notes.extend(statistics.stopped.as_ref().map(Note::StoppedEarly));
+    if statistics.tokens_renewed > 0 {
+        notes.push(Note::TokensRenewed(statistics.tokens_renewed));
+    }
+    notes.extend(measurements.reads_without_leases.map(Note::LeasesOmitted));
+    notes.extend(Note::of_skipped(&run.info.skipped));
+    notes.extend(measurements.diagnosis.script_start_up_seconds.map(Note::ScriptStartUp));
+    notes
+}
+
+/// Where the run differed from its scenario, and what the scenario's author may want to change.
+fn on_scenario(run: &Run<'_>, terms: &Terms, measurements: &Measurements, decision: &Decision) -> Vec<String> {
+    let mut notes = Vec::new();
+    if terms.scenario_sha256 != run.info.scenario_sha256 {
+        notes.push(Note::ScenarioModified.to_string());
+    }
+    // These notes are about ticketcd's own clients, so they don't apply to a user's program.
+    if run.info.sources().has_orders {
+        notes.extend(terms.amounts.time_scale.map(time_scale_note));
+        notes.extend(terms.advice.iter().cloned());
+        let offered = measurements.load.offered;
+        if let Some(total) = terms.amounts.total.map(u64::from)
+            && offered < total
+        {
+            notes.push(Note::TotalMissed { offered, total }.to_string());
+        }
+    }
+    notes.extend(WaiverResult::notes_on_unused(&decision.known));
+    if measurements.statistics.capacity.is_some() && run.info.tool_profile == Some(Profile::Dev) {
+        notes.push(Note::DevelopmentBuild.to_string());
+    }
+    notes
+}
