@@ -92,6 +92,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
         return Err(Failure::Usage(format!("invalid order: {fault}")));
     }
     let event = deadline.bound(offered(&mut session, &order)).await?;
+    let _account = deadline.bound(async { Ok(session.prepare_to_write().await) }).await?;
     let shop = Shop {
         keys: session.keys.clone(),
         run_tag: run_tag(milliseconds, &order.user).into(),

@@ -10,8 +10,10 @@ use clap::builder::BoolishValueParser;
 use itertools::Itertools;
 use ticketcd_base::settings::units::Span;
 use ticketcd_client::etcd::errors::is_refusal;
+use ticketcd_client::etcd::quota::Account;
 use ticketcd_client::etcd::{Client, ClientError, Endpoint, RecordingClient, Security, variables};
 use ticketcd_client::record::Sink;
+use ticketcd_client::space::Plan;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::request::Range;
 use ticketcd_model::Keyspace;
@@ -224,6 +226,13 @@ fn warn(warning: impl Display) {
     note_wrapped(&format!("ticketcd: warning: {warning}"));
 }
 
+/// Opens the account that a command's writes and deletions draw on, and warns of the members that it cannot protect.
+pub(super) async fn open_account(clients: &[Client], named_quota: Option<u64>, plan: Plan) -> Account {
+    let account = Account::open(clients, named_quota, plan).await;
+    account.unprotected().iter().for_each(warn);
+    account
+}
+
 /// A client of a member that responds. It is asked for what every user of the shop may read: its status is for `root` only in some
 /// releases. Whether the user may read the shop is for the command to find out, with a request that needs it.
 async fn connect(endpoint: &Endpoint, security: &Security, keys: &Keyspace) -> Result<Client, ClientError> {
@@ -247,7 +256,7 @@ fn user(text: &str, password: Option<String>) -> Result<(String, String), Failur
 pub(super) struct ShopSession {
     pub(super) keys: Keyspace,
     pub(super) caller: RecordingClient,
-    members: usize,
+    clients: Vec<Client>,
 }
 
 impl ShopSession {
@@ -255,14 +264,20 @@ impl ShopSession {
     pub(super) async fn begin(connection: &Connection) -> Result<Self, Failure> {
         let keys = connection.keyspace();
         let clients = connection.connect().await?;
-        let members = clients.len();
         // A member that does not respond is to be reported before the time of the command is up.
         let timeout = REQUEST_TIMEOUT.min(connection.limit(COMMAND_TIMEOUT).0.mul_f64(0.2));
-        let mut caller = RecordingClient::new(clients, MemberIndex(0), timeout, Sink::discarding());
+        let mut caller = RecordingClient::new(clients.clone(), MemberIndex(0), timeout, Sink::discarding());
         if let Some(unfinished) = unfinished(&keys, &mut caller).await {
             warn(unfinished);
         }
-        Ok(Self { keys, caller, members })
+        Ok(Self { keys, caller, clients })
+    }
+
+    /// Makes the session's writes draw on an account, which has to be kept until the last of them.
+    pub(super) async fn prepare_to_write(&self) -> Account {
+        let account = open_account(&self.clients, None, Plan::Finish).await;
+        account.pay_for(self.caller.sink());
+        account
     }
 
     /// Runs a query against one member after the other until one responds.
@@ -273,7 +288,7 @@ impl ShopSession {
         let mut asked = 1;
         loop {
             match question(&self.keys, &mut self.caller).await {
-                Err(QueryError::NoResponse(error)) if asked < self.members && !is_refusal(&error.code) => {
+                Err(QueryError::NoResponse(error)) if asked < self.clients.len() && !is_refusal(&error.code) => {
                     asked += 1;
                     self.caller.rotate();
                 }

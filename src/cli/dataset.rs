@@ -12,9 +12,10 @@ use ticketcd_base::settings::catalogue::{CatalogueFile, ColumnNames};
 use ticketcd_base::settings::types;
 use ticketcd_base::settings::units::{Bound, Span};
 use ticketcd_base::terminal::note;
-use ticketcd_client::etcd::quota::{Usage, tombstone_bytes};
+use ticketcd_client::etcd::quota::Account;
 use ticketcd_client::etcd::remains::{count_keys, count_leases};
 use ticketcd_client::record::Sink;
+use ticketcd_client::space::{Plan, tombstone_bytes};
 use ticketcd_history::impact::ForeignKeys;
 use ticketcd_load::workload::OVERHEAD_BYTES;
 use ticketcd_model::Keyspace;
@@ -23,7 +24,7 @@ use ticketcd_report::summary;
 use ticketcd_shop::dataset::{self, CleanUp, Dataset, DatasetError, Entry, LoadOptions, Loaded, Progress, Removed, Target, Verified};
 use tokio_util::sync::CancellationToken;
 
-use super::connection::{Access, Connection};
+use super::connection::{Access, Connection, open_account};
 use super::{Exit, Failure, interruptible, note_wrapped, print_as};
 use crate::scenario::{Scenario, describe_catalogue};
 
@@ -45,6 +46,8 @@ pub(super) enum Command {
         #[arg(long)]
         force: bool,
         #[command(flatten)]
+        quota: NamedQuota,
+        #[command(flatten)]
         access: Access,
     },
     /// Read the data back and compare every key with its expected value
@@ -60,12 +63,18 @@ pub(super) enum Command {
     ///
     /// Each deletion adds a tombstone to the database, so the command stops early rather than take the database above 95% of its quota.
     Clean {
-        /// The members' database quota, such as 8GiB [default: what the members report, or 2GiB]
-        #[arg(long, value_name = "SIZE", value_parser = quota_bytes)]
-        quota: Option<u64>,
+        #[command(flatten)]
+        quota: NamedQuota,
         #[command(flatten)]
         access: Access,
     },
+}
+
+#[derive(clap::Args)]
+pub(super) struct NamedQuota {
+    /// The members' database quota, such as 8GiB [default: what the members report, or 2GiB]
+    #[arg(long = "quota", id = "quota", value_name = "SIZE", value_parser = quota_bytes)]
+    bytes: Option<u64>,
 }
 
 #[derive(clap::Args)]
@@ -190,10 +199,14 @@ async fn run_command(command: &Command, connection: &Connection, stop: Cancellat
     let prefix = keys.prefix();
     let connect = || target(connection, stop);
     Ok(match command {
-        Command::Load { shop, force, .. } => {
+        Command::Load { shop, force, quota, .. } => {
             let options = LoadOptions { force: *force, ..LoadOptions::default() };
-            let (dataset, target) = (shop.generate(&keys)?, connect().await?);
-            check_room(&dataset, &target, *force).await?;
+            let dataset = shop.generate(&keys)?;
+            let target = connect().await?;
+            let clean_up_bytes = dataset.entries.iter().map(|entry| tombstone_bytes(entry.key.len())).sum();
+            let account = open_account(&target.clients, quota.bytes, Plan::Load { clean_up_bytes }).await;
+            account.pay_for(&target.sink);
+            check_room(&dataset, &target, &account, *force).await?;
             let loaded = dataset::load(&dataset, &target, options, reporter("Writing")).await;
             loaded.map(|Loaded { written, skipped, mut foreign }| {
                 let (users, events, seed) = (shop.users, dataset.catalogue.events.len() as u64, shop.seed);
@@ -225,7 +238,9 @@ async fn run_command(command: &Command, connection: &Connection, stop: Cancellat
         }
         Command::Clean { quota, .. } => {
             let target = connect().await?;
-            let mut clean_up = CleanUp::new(&keys, &target, *quota);
+            let account = open_account(&target.clients, quota.bytes, Plan::Finish).await;
+            account.pay_for(&target.sink);
+            let mut clean_up = CleanUp::new(&keys, &target);
             let outcome = clean_up.remove_all(reporter("Removing")).await;
             let removed = clean_up.removed;
             let sentence = format!("Removed {removed} under {prefix}.");
@@ -242,23 +257,22 @@ async fn run_command(command: &Command, connection: &Connection, stop: Cancellat
 }
 
 /// Rejects a dataset that would take a member too close to its quota, counting the tombstones that removing it will add.
-async fn check_room(dataset: &Dataset, target: &Target, is_replacing: bool) -> Result<(), Failure> {
-    let cost = |entry: &Entry| (entry.key.len() + entry.value.len()) as u64 + OVERHEAD_BYTES + tombstone_bytes(entry.key.len());
-    for client in &target.clients {
-        let Some((usage, quota)) = Usage::read(client, None).await.and_then(|usage| Some((usage, usage.quota?))) else { continue };
-        // A load that resumes does not write again what is already there.
-        let written = if is_replacing { 0 } else { count_keys(std::slice::from_ref(client), &dataset.keys, TIMEOUT).await.unwrap_or(0) };
-        let (needed, room) = (dataset.entries.iter().skip(written as usize).map(cost).sum::<u64>(), usage.room_below(quota.planned_max()));
-        if needed > room {
-            let [needed, room, quota] = [needed, room, quota.0].map(|bytes| size(bytes as f64 / f64::from(1 << 20)));
-            return Err(Failure::Usage(format!(
-                "writing the dataset and removing it later takes about {needed}, but {} has room for only {room} below 90% of its quota of \
-                 {quota}. Use fewer --users or --events, or raise --quota-backend-bytes",
-                client.endpoint()
-            )));
-        }
+async fn check_room(dataset: &Dataset, target: &Target, account: &Account, is_replacing: bool) -> Result<(), Failure> {
+    let Some(fullest) = account.fullest() else { return Ok(()) };
+    // A load that resumes does not write again what is already there.
+    let written = if is_replacing { 0 } else { count_keys(&target.clients, &dataset.keys, TIMEOUT).await.unwrap_or(0) };
+    let estimate = |entry: &Entry| (entry.key.len() + entry.value.len()) as u64 + OVERHEAD_BYTES + tombstone_bytes(entry.key.len());
+    let needed: u64 = dataset.entries.iter().skip(written as usize).map(estimate).sum();
+    let room = account.capacity();
+    if needed <= room {
+        return Ok(());
     }
-    Ok(())
+    let [needed, room, quota] = [needed, room, fullest.quota.0].map(|bytes| size(bytes as f64 / f64::from(1 << 20)));
+    Err(Failure::Usage(format!(
+        "writing the dataset and removing it later takes about {needed}, but {} has room for only {room} below 90% of its quota of {quota}. \
+         Use fewer --users or --events, compact and defragment the cluster, or raise --quota-backend-bytes",
+        printable::cell(&fullest.name)
+    )))
 }
 
 /// The cluster. Nothing is recorded.
@@ -266,7 +280,9 @@ async fn target(connection: &Connection, stop: CancellationToken) -> Result<Targ
     // Whatever a request fails with is to be reported before the time of the command is up.
     let retry_timeout = connection.limit(COMMAND_TIMEOUT).0.mul_f64(0.5).min(dataset::RETRY_TIMEOUT);
     let timeout = TIMEOUT.min(retry_timeout);
-    Ok(Target { clients: connection.connect().await?, sink: Sink::discarding(), timeout, retry_timeout, stop })
+    let sink = Sink::discarding();
+    sink.follow_interrupt(stop.clone());
+    Ok(Target { clients: connection.connect().await?, sink, timeout, retry_timeout, stop })
 }
 
 /// How often a line is printed when standard error is not a terminal.

@@ -121,7 +121,10 @@ impl Responder {
             load.collectors.mirror(&poll.collected, poll.compacted);
         }
         if let Some(pace) = poll.pace {
-            self.shared.throttle.update(|own| *own = pace);
+            self.shared.throttle.set_pace(pace);
+        }
+        if let Some(terms) = poll.terms {
+            self.shared.throttle.wallet().set_terms(terms, None);
         }
         for command in poll.commands {
             // It is received until the process ends.
@@ -136,6 +139,7 @@ impl Responder {
             status.shed = load.workers.take_shed(SHED_PER_STATUS_MAX);
             status.compacted = load.collectors.compacted();
         }
+        status.has_run_out = self.shared.throttle.wallet().has_run_out();
         Status { cpu_us: platform::own_cpu_us().unwrap_or(0), ..status }
     }
 
@@ -217,7 +221,9 @@ async fn assign(
         assignment.passwords().for_each(|password| text.lines().next().unwrap_or_default().clone_into(password));
     }
     if assignment.is_guest {
-        sink.become_guest(Guest::new(&assignment.prefix, driver.position + 1, assignment.etcd.supports(Feature::Leases)));
+        let guest = Guest::new(&assignment.prefix, driver.position + 1, assignment.etcd.supports(Feature::Leases));
+        sink.become_guest(guest.paying_from(Arc::clone(throttle.wallet())));
+        throttle.wallet().expect_operations_of(assignment.operation_bytes);
     }
     let scenario =
         scenario::parse("the coordinator's scenario", &assignment.scenario)?.with_listed_events(assignment.listed_events.clone()).scaled();

@@ -40,7 +40,7 @@ pub(super) struct Poller {
     pub(super) status: watch::Sender<Status>,
     /// Set before the driver has anything to do.
     pub(super) progress: Arc<OnceLock<CollectorProgress>>,
-    /// On an existing cluster, the pace that this many drivers share.
+    /// On an existing cluster, the pace and the room that this many drivers share.
     pub(super) throttle: Option<Arc<Throttle>>,
     pub(super) drivers: usize,
     pub(super) shed: Arc<ShedQueue>,
@@ -110,6 +110,11 @@ impl Poller {
             if let Some(progress) = self.progress.get() {
                 progress.note_compaction(status.compacted);
             }
+            if let Some(throttle) = &self.throttle
+                && status.has_run_out
+            {
+                throttle.wallet().note_run_out();
+            }
             let on_our_clock = |due: Nanos| probe.received.saturating_sub(probe.shown.saturating_sub(due));
             self.shed.extend(status.shed.iter().map(|shed| ShedOperation { due: on_our_clock(shed.due), ..*shed }));
             let is_finished = status.is_finished;
@@ -125,7 +130,9 @@ impl Poller {
         let progress = self.progress.get();
         let collected = progress.map(CollectorProgress::of_each).unwrap_or_default();
         let pace = self.throttle.as_ref().map(|throttle| throttle.pace().shared_by(self.drivers));
-        let poll = serde_json::to_vec(&Poll { commands, collected, pace, compacted: progress.map_or(0, CollectorProgress::compacted) })?;
+        let terms = self.throttle.as_ref().map(|throttle| throttle.wallet().terms_for(self.drivers));
+        let compacted = progress.map_or(0, CollectorProgress::compacted);
+        let poll = serde_json::to_vec(&Poll { commands, collected, compacted, pace, terms })?;
         let sent = self.sink.now();
         control::send_bytes(&mut self.connection, &poll)?;
         let shown: Nanos = control::receive(&mut self.connection)?;

@@ -12,6 +12,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::catalogue::ListedEvent;
 use ticketcd_client::record::clock::Skew;
+use ticketcd_client::space::Terms;
 use ticketcd_history::Revision;
 use ticketcd_history::driver::DriverIndex;
 use ticketcd_history::event::ShedOperation;
@@ -42,8 +43,9 @@ pub(super) struct Poll {
     /// How far each collector is, and the last acknowledged compaction: watches start relative to them.
     pub(super) collected: Vec<Revision>,
     pub(super) compacted: Revision,
-    /// This driver's share of the pace, on an existing cluster.
+    /// On an existing cluster, this driver's shares of the leases and of the room in the database.
     pub(super) pace: Option<Pace>,
+    pub(super) terms: Option<Terms>,
 }
 
 /// A driver carries them out in their order, and counts each as completed then.
@@ -77,6 +79,8 @@ pub struct Assignment {
     pub owns_key_space: bool,
     /// Whether the cluster is an existing one.
     pub is_guest: bool,
+    /// What an average operation is expected to add to the database of an existing cluster.
+    pub operation_bytes: f64,
     pub etcd: EtcdInfo,
     /// How the load reaches each member.
     pub members: Vec<Access>,
@@ -109,6 +113,8 @@ pub(super) struct Status {
     pub(super) shed: Vec<ShedOperation>,
     /// The last compaction that it knows to be acknowledged.
     pub(super) compacted: Revision,
+    /// Whether it was denied a write because the database is near its quota.
+    pub(super) has_run_out: bool,
     pub(super) cpu_us: u64,
     pub(super) late_us: u64,
     /// How far away it is. The poller fills this in, once it has polled often enough to know.

@@ -365,6 +365,7 @@ impl RunContext<'_> {
             date: purchase_date(),
             owns_key_space: self.testbed.capabilities().owns_key_space,
             is_guest: self.setup.guard.is_some(),
+            operation_bytes: self.setup.guard.as_ref().map_or(0.0, |guard| guard.operation_bytes()),
             etcd: self.setup.info.etcd.clone(),
             members: members.collect::<Result<_, _>>().map_err(failed(RunStep::Connect))?,
             password_file: None,

@@ -139,7 +139,7 @@ pub async fn preflight(options: RunOptions) -> Result<Option<Preflight>, RunErro
 async fn inspect(run: &mut PlannedRun, prepared: &Prepared) -> Result<Option<Preflight>, RunError> {
     run.check_capabilities(&prepared.capabilities())?;
     note_left_out(&quorum::admit(run, prepared).await?);
-    let Some(guard) = Guard::admit(run, prepared, &Keyspace::new(prepared.prefix(&new_run_tag())))? else { return Ok(None) };
+    let Some(guard) = Guard::admit(run, prepared, &Keyspace::new(prepared.prefix(&new_run_tag()))).await? else { return Ok(None) };
     Preflight::inspect(run, prepared, &guard).await.map(Some)
 }
 
@@ -236,7 +236,7 @@ async fn record(
     check_releases(&run, &prepared).await?;
     let (plan, cluster) = (run.plan.clone(), run.options.scenario.cluster.clone());
     blocking(move || fault::prepare_restores(&plan, &cluster)).await?.map_err(|error| RunError::Restore(error.into()))?;
-    let guard = Guard::admit(&run, &prepared, &keys)?;
+    let guard = Guard::admit(&run, &prepared, &keys).await?;
     if let Some(guard) = &guard {
         note(Preflight::inspect(&run, &prepared, guard).await?.render(Screen::of_stderr()).trim_end());
     }

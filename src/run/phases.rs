@@ -85,6 +85,9 @@ async fn run_load(
     };
     tokio::join!(ending, context.control.host(faults), housekeeping.run_until(&load_over), generating);
     context.begin_roll_call();
+    if let Some(guard) = &context.setup.guard {
+        guard.end_load();
+    }
     source.close().await
 }
 

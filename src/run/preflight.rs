@@ -3,7 +3,7 @@
 use itertools::Itertools;
 use ticketcd_base::printable;
 use ticketcd_base::terminal::{Screen, Table};
-use ticketcd_client::etcd::quota::NO_QUOTA;
+use ticketcd_client::space::NO_QUOTA;
 use ticketcd_history::left_out::LeftOutReason;
 use ticketcd_history::nanos;
 use ticketcd_history::run_info::Gateway;

@@ -83,7 +83,7 @@ impl<'run> WorkloadLoad<'run> {
         };
         let Some(mut load) = placed else { return Ok(None) };
         if let Some(guard) = &context.setup.guard {
-            guard.observe(load.generator());
+            guard.begin_load(load.generator()).await;
         }
         let mut base_rate = 0.0;
         if load.needs_calibration() {

@@ -62,6 +62,7 @@ mod portable;
 mod protocol;
 mod queries;
 mod quorum;
+mod quota;
 mod rehearse;
 mod report_page;
 mod rerun;

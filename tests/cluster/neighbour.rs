@@ -12,9 +12,10 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 use ticketcd_client::etcd::maintainer::{DefragmentationSkipped, defragment_alone};
-use ticketcd_client::etcd::quota::Room;
+use ticketcd_client::etcd::quota::Account;
 use ticketcd_client::etcd::{Endpoint, Security};
 use ticketcd_client::record::{Guest, Sink};
+use ticketcd_client::space::Plan;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_load::table::Workload;
@@ -386,28 +387,30 @@ async fn a_clean_up_keeps_to_the_quota_when_the_metrics_are_slow_and_then_fail()
     assert!((1..2_000).contains(&cluster.remains().await.0));
 }
 
+async fn await_silence(account: &Account) {
+    eventually("the account misses the member", async || account.fullest().is_some_and(|member| member.is_silent)).await;
+}
+
 /// The member will apply the deletions when it is back, and the alarm of one member stops the writes of all.
 #[tokio::test]
 async fn a_member_that_is_down_keeps_limiting_the_clean_up() {
-    let (mut small, large) = (Member::start(&["--quota-backend-bytes=64000"]).await, Member::start(&[]).await);
-    let mut room = Room::new(&[small.client().await, large.client().await], None);
-    assert_eq!(room.take(&[1_000; 20]).await, Ok(20));
-    small.kill();
-    let fitting = room.take(&[1_000; 100]).await.unwrap();
-    assert!(20 + fitting < 60, "an empty database already takes part of the quota, but {fitting} more deletions were allowed");
-    let error = DatasetError::from(room.take(&[1_000]).await.unwrap_err()).to_string();
-    assert!(error.starts_with("a member stopped responding") && error.contains("Bring that member back"), "{error}");
+    let mut member = Member::start(&["--quota-backend-bytes=64000"]).await;
+    let account = Account::open(&[member.client().await], None, Plan::Finish).await;
+    member.kill();
+    await_silence(&account).await;
+    let room = account.wallet().terms().deletions.room;
+    assert!((20_000..60_000).contains(&room), "an empty database already takes part of the quota, but {room} bytes were allowed");
+    let error = DatasetError::NearQuota(account.fullest().unwrap()).to_string();
+    assert!(error.starts_with("m1 stopped responding") && error.contains("Bring that member back"), "{error}");
 }
 
 #[tokio::test]
 async fn a_missed_reading_does_not_stop_the_clean_up_of_a_full_database() {
     let mut member = Member::start(&["--quota-backend-bytes=1"]).await;
-    let mut room = Room::new(&[member.client().await], None);
-    assert_eq!(room.take(&[1 << 20]).await, Ok(1));
+    let account = Account::open(&[member.client().await], None, Plan::Finish).await;
     member.kill();
-    // The sizes are read again once a second.
-    tokio::time::sleep(Duration::from_millis(1_100)).await;
-    assert_eq!(room.take(&[1 << 20]).await, Ok(1));
+    await_silence(&account).await;
+    assert!(account.wallet().terms().deletions.room > 1 << 20);
 }
 
 #[tokio::test]

@@ -1,6 +1,8 @@
 //! Clients of etcd that record every request: connections, failover, watches, samples and audits.
 //!
-//! Every module uses only those before it in this list: record, etcd, gate.
+//! Every module uses only those before it in this list: space, record, etcd, gate.
+
+pub mod space;
 
 pub mod record;
 

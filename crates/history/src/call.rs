@@ -73,6 +73,9 @@ impl CallOutcome {
     /// The code of a call that a client with failover gave up because no member was ready. It was not sent to the member that it names.
     pub const NO_MEMBER: &str = Code::NoMember.name();
 
+    /// The code of a write that was not sent, because a member of an existing cluster had no room for it.
+    pub const NEAR_QUOTA: &str = Code::NearQuota.name();
+
     /// How a call ends when the fault `lose_responses` hits it. The text must not tell the client whether the request was applied.
     pub fn lost() -> Self {
         Self::Unknown { code: Code::Unavailable.name().to_owned(), message: "a fault dropped the response".to_owned() }

@@ -48,6 +48,8 @@ codes! {
     NoMember,
     /// The client library failed.
     Client,
+    /// ticketcd did not send a write, because a member's database was too near its quota.
+    NearQuota,
 }
 
 impl Code {

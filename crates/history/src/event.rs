@@ -388,11 +388,19 @@ impl Ended {
 #[serde(rename_all = "snake_case")]
 pub enum LoadStopped {
     /// The database of a member came near the size at which etcd rejects writes.
-    NearQuota { member: MemberIndex, database_bytes: u64, quota_bytes: u64 },
+    NearQuota {
+        /// None if the run did not use that member, as with a learner.
+        member: Option<MemberIndex>,
+        database_bytes: u64,
+        quota_bytes: u64,
+        /// The name in the cluster of a member that the run did not use.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        name: Option<String>,
+    },
     /// More load would have left too little for the audit and the checks.
     Shortage(Shortage),
     /// A sale that was to sell out had made no progress for this long, although no fault was active.
     Stalled { waited: Nanos },
 }
 
-recorded!(enum LoadStopped { 0 => NearQuota { member, database_bytes, quota_bytes }, 1 => Shortage(value), 2 => Stalled { waited } });
+recorded!(enum LoadStopped { 0 => NearQuota { member, database_bytes, quota_bytes; name }, 1 => Shortage(value), 2 => Stalled { waited } });

@@ -86,13 +86,16 @@ pub struct HeldBack {
     pub for_leases: u64,
     /// Together with the operations in flight, they could have filled the database.
     pub for_space: u64,
+    /// Writes that had to wait for room in the middle of an operation. The wait counts in that operation's latency.
+    #[serde(default, skip_serializing_if = "crate::coding::is_default")]
+    pub delayed_writes: u64,
 }
 
-recorded!(HeldBack { for_leases, for_space });
+recorded!(HeldBack { for_leases, for_space; delayed_writes });
 
 impl HeldBack {
     pub fn total(self) -> u64 {
-        self.for_leases.saturating_add(self.for_space)
+        self.for_leases.saturating_add(self.for_space).saturating_add(self.delayed_writes)
     }
 }
 

@@ -120,8 +120,9 @@ impl Load {
         let Counts { offered, shed, started, responded, held_back, .. } =
             self.run(self.interval(&arrivals, settling_stream + 1, length), cancel).await;
         // Operations that were held back count as shed, because the cluster has not shown that it can keep up with them.
-        let offered = offered + held_back.total();
-        let shed = shed + held_back.total();
+        let unsent = held_back.for_leases + held_back.for_space;
+        let offered = offered + unsent;
+        let shed = shed + unsent;
         if cancel.is_cancelled() {
             return false;
         }

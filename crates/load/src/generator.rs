@@ -101,6 +101,7 @@ impl Counts {
             held_back: HeldBack {
                 for_leases: operator(self.held_back.for_leases, other.held_back.for_leases),
                 for_space: operator(self.held_back.for_space, other.held_back.for_space),
+                delayed_writes: operator(self.held_back.delayed_writes, other.held_back.delayed_writes),
             },
         }
     }

@@ -16,6 +16,8 @@ use crate::workload::{SeedError, seeding_client};
 /// The collectors may be up to twice this many bytes behind. etcd sends a watch that has fallen behind 1,000 revisions in one message,
 /// however large they are.
 const CHECKPOINT_BYTES: usize = 8 << 20;
+/// Well below etcd's limit of 1.5 MiB for a request.
+const BATCH_BYTES_MAX: usize = 512 << 10;
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
@@ -38,6 +40,11 @@ impl<'run> Seeder<'run> {
         self.client.worker()
     }
 
+    /// How many bytes of keys and values to write in one transaction. A small quota allows fewer.
+    pub(crate) fn batch_bytes(&self) -> usize {
+        self.target.batch_bytes().min(BATCH_BYTES_MAX)
+    }
+
     /// Sends the transaction that `build` returns, and returns its revision. A member that commits a large database can miss a deadline
     /// or lose its leadership, so a transaction without a response is built again, with new values, and sent to the next member.
     pub(crate) async fn write(&mut self, mut build: impl FnMut() -> Txn) -> Result<Revision, SeedError> {
@@ -48,6 +55,9 @@ impl<'run> Seeder<'run> {
             let outcome = call_etcd(&mut self.client, Purpose::Seed, request).await;
             let is_transient =
                 matches!(&outcome, CallOutcome::Unknown { code, .. } if code != CallOutcome::MALFORMED) && outcome.cause().is_none();
+            if self.target.stop.is_cancelled() && !matches!(outcome, CallOutcome::Ok(_)) {
+                break;
+            }
             if !is_transient || Instant::now() >= give_up {
                 let revision = CallError::response(outcome)?.revision;
                 self.pace(revision).await;

@@ -18,6 +18,7 @@ use ticketcd_base::settings::streams::stream;
 use ticketcd_base::settings::types::{Arrivals as ArrivalSettings, Pinning};
 use ticketcd_client::etcd::{Balancer, Client, RecordingClient, find_leader, member_of_worker};
 use ticketcd_client::record::{Clock, Sink};
+use ticketcd_client::space::Reservation;
 use ticketcd_history::event::{Connecting, Event, ShedOperation};
 use ticketcd_history::{MemberIndex, Nanos};
 use tokio::task::JoinSet;
@@ -62,6 +63,13 @@ impl Allowance {
     fn take(&self) -> bool {
         self.0.as_ref().is_none_or(|left| left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok())
     }
+}
+
+/// An operation of an open loop that is due, and is waiting for a worker.
+struct Arrival {
+    due: Nanos,
+    /// On an existing cluster, the room for its writes.
+    reservation: Option<Reservation>,
 }
 
 /// The workers of this process, as a [`LoadGenerator`].
@@ -195,7 +203,8 @@ impl Workers {
             balancer.connect_all(logins).await;
             Ok(())
         });
-        let (began, mut recorded) = (self.sink.now(), 0);
+        let began = self.sink.now();
+        let mut recorded = 0;
         let requested = clients.iter().map(Client::connections).sum::<usize>() as u32;
         self.sink.record(Event::Connecting(Connecting { requested, ..Connecting::default() })).await;
         loop {
@@ -216,7 +225,8 @@ impl Workers {
         let client =
             RecordingClient::new(self.clients.clone(), MemberIndex(0), self.timeout, self.sink.clone()).through(self.balancer.clone());
         let Share { processes, position, .. } = self.share;
-        let (members, throttle) = (self.clients.len(), self.throttle.as_ref());
+        let members = self.clients.len();
+        let throttle = self.throttle.as_ref();
         let opened = self.workload.open(Opening { processes, position, client: &client, members, stop, throttle }).await;
         let opened = if opened.is_ok() && self.pinning == Pinning::Leader { self.move_to_leader().await } else { opened };
         if opened.is_err() {
@@ -248,12 +258,12 @@ impl Workers {
         allowance: Allowance,
         stop: &CancellationToken,
     ) -> Vec<CountedWorker> {
-        let (counters, clock) = (&self.counters, self.sink.clock());
+        let counters = &self.counters;
+        let clock = self.sink.clock();
         let began = clock.now();
         let own_arrivals = arrivals.skip(self.share.position).step_by(self.share.processes);
         let mut arrivals = own_arrivals.map(|offset| began.saturating_add(offset)).peekable();
-        // The due times of the operations that are waiting for a worker.
-        let mut waiting: VecDeque<Nanos> = VecDeque::new();
+        let mut waiting: VecDeque<Arrival> = VecDeque::new();
         // A shed operation is reported only once a worker is free again, because that is how long it would have had to wait.
         let mut shed: Vec<Nanos> = Vec::new();
         let report_shed = |shed: &mut Vec<Nanos>, now: Nanos| {
@@ -267,28 +277,30 @@ impl Workers {
             let now = clock.now();
             while let Some(due) = arrivals.next_if(|due| *due <= now) {
                 // An operation that is held back says nothing about the cluster, so it must not count as shed or add to the latency.
-                if self.throttle.as_ref().is_none_or(|throttle| throttle.try_operation()) && allowance.take() {
+                let reservation = self.throttle.as_ref().and_then(|throttle| throttle.try_operation());
+                let is_held_back = self.throttle.is_some() && reservation.is_none();
+                if !is_held_back && allowance.take() {
                     counters.lock().offered += 1;
-                    waiting.push_back(due);
+                    waiting.push_back(Arrival { due, reservation });
                 }
             }
             // An operation may be overdue only because this process woke up late, so each gets one pass to find a worker.
-            while let Some(due) = waiting.pop_front_if(|due| *due <= previous_pass && now - *due > QUEUE_WAIT_MAX) {
+            while let Some(arrival) = waiting.pop_front_if(|arrival| arrival.due <= previous_pass && now - arrival.due > QUEUE_WAIT_MAX) {
                 counters.lock().shed += 1;
-                shed.push(due);
+                shed.push(arrival.due);
             }
             if !shed.is_empty() && !idle.is_empty() {
                 report_shed(&mut shed, now);
             }
             while !waiting.is_empty()
                 && let Some(mut worker) = idle.pop_front()
-                && let Some(due) = waiting.pop_front()
+                && let Some(Arrival { due, reservation }) = waiting.pop_front()
             {
                 if due <= previous_pass {
                     counters.lock().waited_for_client += 1;
                 }
                 busy.spawn(async move {
-                    worker.operate(due).await;
+                    worker.operate(due, reservation).await;
                     worker
                 });
             }
@@ -302,7 +314,7 @@ impl Workers {
             }
         }
         counters.lock().shed += waiting.len() as u64;
-        shed.extend(waiting);
+        shed.extend(waiting.into_iter().map(|arrival| arrival.due));
         if let Some(done) = busy.join_next().await {
             idle.push_back(done.unwrap_or_else(|error| resume_unwind(error.into_panic())));
         }
@@ -322,13 +334,15 @@ struct CountedWorker {
 
 impl CountedWorker {
     /// Runs and counts one operation that was scheduled to start at `due`. Returns whether it got a response.
-    async fn operate(&mut self, due: Nanos) -> bool {
+    async fn operate(&mut self, due: Nanos, reservation: Option<Reservation>) -> bool {
         // A balanced client sends each operation to the next member.
         if self.pinning == Pinning::Balanced {
             self.worker.client().rotate();
         }
         self.counters.lock().started += 1;
+        self.worker.client().set_reservation(reservation);
         let responded = self.worker.operate(due).await;
+        self.worker.client().set_reservation(None);
         // Between operations, so that the wait is not measured as etcd's latency.
         self.worker.client().sink().await_room().await;
         let mut counts = self.counters.lock();
@@ -356,14 +370,15 @@ impl CountedWorker {
                 // Sleeps for `pause`, but wakes up early if the load is stopped.
                 let _ = timeout(pause, stop.cancelled()).await;
             }
-            if let Some(throttle) = &throttle {
-                stop.run_until_cancelled(throttle.await_operation()).await;
-            }
+            let reservation = match &throttle {
+                Some(throttle) => stop.run_until_cancelled(throttle.await_operation()).await,
+                None => None,
+            };
             if stop.is_cancelled() || !allowance.take() {
                 return self;
             }
             self.counters.lock().offered += 1;
-            let responded = self.operate(clock.now()).await;
+            let responded = self.operate(clock.now(), reservation).await;
             think_factor = if think_mean.is_zero() { 0.0 } else { self.think_time_rng.sample(Exp1) };
             pause_min = if responded { Duration::ZERO } else { self.worker.back_off().max(NO_RESPONSE_PAUSE) };
         }

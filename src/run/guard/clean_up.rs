@@ -6,6 +6,7 @@ use ticketcd_client::etcd::Client;
 use ticketcd_client::etcd::quota::size_lag;
 use ticketcd_client::etcd::remains::{count_keys, count_leases};
 use ticketcd_client::record::{Guest, Sink};
+use ticketcd_client::space::Plan;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::event::MemberStatus;
 use ticketcd_history::impact::{Impact, Obstacle};
@@ -27,10 +28,9 @@ impl Guard {
         // The generator holds the record open, and keeps drivers alive.
         self.generator.lock().take();
 
-        // The quotas from before the run, which include the user's, still hold if the members fail to report them now.
-        let quota = self.members.iter().filter_map(|member| member.quota_bytes).min();
-        let target = target(clients, Sink::discarding(), CancellationToken::new());
-        let mut clean_up = CleanUp::new(&self.keys, &target, quota).of_one_run();
+        self.account.set_plan(Plan::Finish);
+        let target = target(clients, self.account.unrecorded_sink(), CancellationToken::new());
+        let mut clean_up = CleanUp::new(&self.keys, &target).of_one_run();
         let has_leases = self.load.leases != Leases::NONE && self.has_leases;
         let removes_keys = setup.prepared.removes_keys();
         let outcome = match (removes_keys, has_leases) {
@@ -50,7 +50,7 @@ impl Guard {
         let keys_left = if obstacle.is_none() { Some(0) } else { self.count_own_keys(clients).await };
         let statuses = settled_statuses(clients).await;
         let database_bytes_after = statuses.iter().map(|status| status.database_bytes.unsigned_abs()).max().filter(|bytes| *bytes > 0);
-        if self.quotas().any(|(_, quota)| database_bytes_after >= Some(quota.0)) {
+        if self.account.fullest().is_some_and(|member| member.database_bytes >= member.quota.0) {
             tracing::warn!(
                 "the database has reached its quota, so etcd rejects writes: compact, defragment, and run `etcdctl alarm disarm`"
             );

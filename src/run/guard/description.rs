@@ -8,7 +8,7 @@ use ticketcd_base::settings::units::Target;
 use ticketcd_history::nanos;
 use ticketcd_report::numbers::{count, counted, duration};
 
-use super::{Guard, free_bytes, leases, size};
+use super::{Guard, leases, size};
 
 /// A member catches up at most this many watches at a time, so with more of them behind, other clients' watches can starve.
 const UNSYNCED_WATCHES_MAX: u64 = 512;
@@ -44,15 +44,13 @@ impl Guard {
                 ),
             ),
         ];
-        if self.quotas().any(|(member, quota)| space.bytes.initial as u64 + growth + clean_up >= free_bytes(member, quota)) {
+        if space.bytes.initial as u64 + growth + clean_up >= self.account.wallet().terms().writes.room {
             lines.push((
                 "quota",
                 "the load may stop early, so that the database stays below 90% of its quota after the clean-up".to_owned(),
             ));
         }
-        if self.members.iter().any(|member| member.quota_bytes.is_none()) {
-            lines.push(("quota", "not reported by every member: if it is not etcd's default of 2 GiB, pass it with --quota".to_owned()));
-        }
+        lines.extend(self.account.unprotected().iter().map(|gap| ("quota", gap.to_string())));
         lines.extend(self.describe_leases(operations, rate > rate_max).into_iter().map(|text| ("leases", text)));
         lines.extend(self.describe_watches().map(|text| ("watches", text)));
         lines.extend(self.describe_reads().map(|text| ("reads", text)));

@@ -11,6 +11,7 @@ use ticketcd_base::terminal::{Screen, note};
 use ticketcd_client::etcd::{CallError, Client};
 use ticketcd_client::record::Sink;
 use ticketcd_history::request::{Request, ResponseBody};
+use ticketcd_load::Pace;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -95,8 +96,7 @@ impl Limiter {
     }
 
     fn set_limit(&self, rate: f64) {
-        let per_operation = self.guard.load.leases.per_operation();
-        self.guard.throttle.update(|pace| (pace.leases_per_second, pace.leases_per_operation) = (Some(rate), per_operation));
+        self.guard.throttle.set_pace(Pace { leases_per_second: Some(rate), leases_per_operation: self.guard.load.leases.per_operation() });
     }
 }
 

@@ -10,7 +10,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use ticketcd_base::terminal::{Screen, announce, note};
-use ticketcd_client::record::Sink;
+use ticketcd_client::etcd::quota::Account;
+use ticketcd_client::space::Plan;
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::run_info::PodInfo;
 use ticketcd_model::Keyspace;
@@ -234,8 +235,10 @@ async fn execute(
 async fn clean(prepared: &Prepared, interrupted: CancellationToken) -> Result<(), RunError> {
     let keys = Keyspace::new(prepared.prefix(""));
     let clients = prepared.existing_clients().await?;
-    let target = target(clients, Sink::discarding(), interrupted);
-    let mut clean_up = dataset::CleanUp::new(&keys, &target, prepared.external().and_then(|settings| settings.quota_bytes()));
+    let account = Account::open(&clients, prepared.external().and_then(|settings| settings.quota_bytes()), Plan::Finish).await;
+    account.unprotected().iter().for_each(|gap| tracing::warn!("{gap}"));
+    let target = target(clients, account.unrecorded_sink(), interrupted);
+    let mut clean_up = dataset::CleanUp::new(&keys, &target);
     clean_up.remove_all(|_| {}).await.map_err(|error| RunError::NotCarriedOut(error.to_string()))?;
     announce(&format!("Removed {} under {}.", clean_up.removed, keys.prefix()));
     // The pod's addresses and files are of no use to the user, so the command has no flags.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use itertools::Itertools as _;
 use ticketcd_history::annotation::Purpose;
+use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Put, Request, Txn};
 use ticketcd_history::{Blob, MemberIndex, Revision};
 use ticketcd_model::Keyspace;
@@ -51,7 +52,7 @@ pub async fn barrier(clients: &[Client], sink: &Sink, keys: &Keyspace, name: &st
     let not_written: Vec<_> = written.iter().filter(|(_, revision)| revision.is_err()).map(|(member, _)| *member).collect();
     let not_applied: Vec<_> = applied.iter().filter(|(_, applied)| !applied).map(|(member, _)| *member).collect();
     let names = |members: &[MemberIndex]| members.iter().map(|member| member.name()).join(", ");
-    let why = if is_full { ": the database has reached its quota" } else { "" };
+    let why = if is_full { ": the database is at or near its quota" } else { "" };
     let text = match (&not_written[..], &not_applied[..]) {
         ([], []) => return Ok(highest),
         ([], members) => format!("the barrier was not applied by {}", names(members)),
@@ -80,10 +81,15 @@ async fn write(mut caller: RecordingClient, key: Blob, deadline: Instant) -> Res
         let request = if has_put { Request::Put(put) } else { Request::Txn(created(put)) };
         let response = CallError::response(caller.call(Purpose::Barrier, &[], request).await);
         has_put &= !response.as_ref().is_err_and(CallError::is_unsupported);
-        written = response.map(|response| response.revision).map_err(|error| error.cause());
+        written = response.map(|response| response.revision).map_err(|error| cause_of(&error));
     }
     caller.close().await;
     written
+}
+
+/// A write that ticketcd holds back near the quota is as hopeless as one that etcd rejects.
+fn cause_of(error: &CallError) -> Option<Cause> {
+    if error.code == CallOutcome::NEAR_QUOTA { Some(Cause::NoSpace) } else { error.cause() }
 }
 
 async fn applied(client: Client, revision: Revision, deadline: Instant) -> bool {

@@ -85,6 +85,18 @@ pub struct ListedMember {
     pub is_learner: bool,
 }
 
+impl ListedMember {
+    /// The addresses at which it is worth looking for this member: a few of those that no other member advertises. Credentials that
+    /// belong to an encrypted connection are sent over no other, so `with_tls` leaves out plain addresses.
+    pub fn own_endpoints(&self, listed: &[Self], with_tls: bool) -> Vec<Endpoint> {
+        const URLS_MAX: usize = 4;
+        let is_own = |url: &&String| listed.iter().all(|other| other.id == self.id || !other.client_urls.contains(url));
+        let endpoints = self.client_urls.iter().filter(is_own).filter_map(|url| Endpoint::parse(url, with_tls).ok());
+        let is_usable = |endpoint: &Endpoint| endpoint.parts().is_some_and(|parts| parts.with_tls || !with_tls);
+        endpoints.filter(is_usable).take(URLS_MAX).collect()
+    }
+}
+
 /// Opens an `etcd-client` connection, for requests that [`Client`] does not send.
 ///
 /// # Errors

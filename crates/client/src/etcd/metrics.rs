@@ -14,6 +14,7 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 use super::endpoint::{Endpoint, Security};
 use super::page;
 use crate::record::Sink;
+use crate::space::Reading;
 
 /// How often a member is read. Its totals show what happened between two samples, so more would add little.
 const PERIOD: Duration = Duration::from_secs(1);
@@ -76,6 +77,26 @@ pub async fn read(endpoint: &Endpoint, security: &Security) -> Option<MemberMetr
 pub(super) async fn read_within(patience: Duration, endpoint: &Endpoint, security: &Security) -> Option<MemberMetrics> {
     let page = timeout(patience, page::get(endpoint, security, "/metrics", PAGE_BYTES_MAX)).await.ok()?.ok()?;
     parse(&page)
+}
+
+/// The size and the quota of a member that does not show its status.
+pub(super) async fn read_size(patience: Duration, endpoint: &Endpoint, security: &Security) -> Option<Reading> {
+    let page = timeout(patience, page::get(endpoint, security, "/metrics", PAGE_BYTES_MAX)).await.ok()?.ok()?;
+    parse_size(&page)
+}
+
+fn parse_size(page: &str) -> Option<Reading> {
+    let metrics = parse(page)?;
+    let id = page.lines().find_map(|line| line.strip_prefix("etcd_server_id{server_id=\"")?.split('"').next())?;
+    let (_, revision) = page.lines().filter_map(series).find(|(name, _)| *name == "etcd_debugging_mvcc_current_revision")?;
+    Some(Reading {
+        member_id: u64::from_str_radix(id, 16).ok()?,
+        revision: revision as i64,
+        database_bytes: metrics.database_bytes,
+        in_use_bytes: metrics.database_in_use_bytes,
+        quota_bytes: (metrics.quota_bytes > 0).then_some(metrics.quota_bytes),
+        has_alarm: false,
+    })
 }
 
 /// The current value of one of a member's counters, or `None` if the member does not publish it. The caller must set a timeout.
@@ -230,6 +251,21 @@ go_gc_duration_seconds{quantile="0"} NaN
             backend_commit_buckets: Vec::new(),
         };
         assert_eq!(parse(PAGE), Some(expected));
+    }
+
+    #[test]
+    fn a_size_is_read_with_its_member_and_revision() {
+        let page = format!("{PAGE}etcd_server_id{{server_id=\"8e9e\"}} 1\netcd_debugging_mvcc_current_revision 1.234567e+06\n");
+        let expected = Reading {
+            member_id: 0x8e9e,
+            revision: 1_234_567,
+            database_bytes: 20_480,
+            in_use_bytes: 16_384,
+            quota_bytes: Some(2 << 30),
+            has_alarm: false,
+        };
+        assert_eq!(parse_size(&page), Some(expected));
+        assert_eq!(parse_size(PAGE), None);
     }
 
     #[test]

@@ -60,7 +60,7 @@ impl PublicStatus {
         let bytes = metrics.map(|metrics| [metrics.database_bytes, metrics.database_in_use_bytes]);
         let bytes = bytes.map(|bytes| bytes.map(|bytes| i64::try_from(bytes).unwrap_or_default()));
         let mut size = self.size.lock();
-        // A database that seemed empty after a failed request would give the load the whole quota.
+        // A database that seemed empty after a failed request would be a false figure.
         let bytes = bytes.or(size.map(|(_, earlier)| earlier)).unwrap_or_default();
         *size = Some((Instant::now(), bytes));
         bytes

@@ -14,10 +14,11 @@ use tokio::time::{Instant, sleep};
 
 use super::balancer::Balancer;
 use super::client::Client;
-use super::errors;
 use super::overload::Overload;
+use super::{errors, quota};
 use crate::record::Sink;
 use crate::record::losses::{Loss, NOTICED_AFTER};
+use crate::space::{Cost, Payment, Reservation};
 
 /// One worker: it makes one call after another, and all are recorded. It has a client for each member and sends to one member
 /// at a time, or leaves the choice to a balancer.
@@ -31,6 +32,8 @@ pub struct RecordingClient {
     worker: u32,
     sequence: u32,
     overload: Overload,
+    /// On an existing cluster, the room that is reserved for the current operation of the load.
+    reservation: Option<Reservation>,
 }
 
 impl RecordingClient {
@@ -47,6 +50,7 @@ impl RecordingClient {
             worker,
             sequence: 0,
             overload: Overload::default(),
+            reservation: None,
         }
     }
 
@@ -118,6 +122,14 @@ impl RecordingClient {
         self.member = member;
     }
 
+    /// Lets the following writes use the room that is reserved for an operation, until the next call of this function.
+    pub fn set_reservation(&mut self, mut reservation: Option<Reservation>) {
+        if let Some(reservation) = &mut reservation {
+            reservation.begin();
+        }
+        self.reservation = reservation;
+    }
+
     /// Whether a [`read`](Self::read) may return stale data.
     pub fn reads_may_be_stale(&self) -> bool {
         self.read_mode == ReadMode::Serializable
@@ -147,7 +159,24 @@ impl RecordingClient {
     }
 
     /// The same with its own timeout, for a call that waits for another client, such as a lock.
-    pub async fn call_within(&mut self, timeout: Duration, purpose: Purpose, orders: &[OrderKey], mut request: Request) -> CallOutcome {
+    pub async fn call_within(&mut self, timeout: Duration, purpose: Purpose, orders: &[OrderKey], request: Request) -> CallOutcome {
+        let cost = if self.sink.guest().is_some() { Cost::of(&request) } else { None };
+        self.send(timeout, purpose, orders, request, cost).await
+    }
+
+    /// Makes a call whose cost the caller knows better than the request shows it, such as the revocation of a lease with many keys.
+    pub async fn call_costing(&mut self, purpose: Purpose, request: Request, cost: Option<Cost>) -> CallOutcome {
+        self.send(self.timeout, purpose, &[], request, cost).await
+    }
+
+    async fn send(
+        &mut self,
+        timeout: Duration,
+        purpose: Purpose,
+        orders: &[OrderKey],
+        mut request: Request,
+        cost: Option<Cost>,
+    ) -> CallOutcome {
         // Every lease gets its id here, so that no workload can grant one that the clean-up would not find.
         if let (Request::LeaseGrant { id: id @ 0, .. }, Some(guest)) = (&mut request, self.sink.guest()) {
             *id = guest.next_lease_id();
@@ -160,11 +189,16 @@ impl RecordingClient {
             {
                 self.record_unsent(self.member(), purpose, orders, &request, CallOutcome::lost()).await
             }
-            Some(balancer) => self.call_through(&balancer, timeout, purpose, orders, request).await,
+            Some(balancer) => self.call_through(&balancer, timeout, purpose, orders, request, cost).await,
             None => {
+                let payment = match self.pay(self.member, purpose, cost, timeout).await {
+                    Ok(payment) => payment,
+                    Err(refusal) => return self.record_unsent(self.member, purpose, orders, &request, refusal).await,
+                };
                 let id = self.record_invoke(self.member, purpose, orders, &request).await;
                 let client = &self.clients[self.member.index()];
                 let outcome = client.call(&request, timeout).await;
+                self.settle(payment, &request, &outcome);
                 self.record_return(self.member, client, purpose, &request, Return { id, done: self.sink.now(), outcome, retried: false })
                     .await
             }
@@ -189,15 +223,23 @@ impl RecordingClient {
         purpose: Purpose,
         orders: &[OrderKey],
         request: Request,
+        cost: Option<Cost>,
     ) -> CallOutcome {
-        let deadline = Instant::now() + timeout;
+        let mut deadline = Instant::now() + timeout;
         let mut attempts = 0;
         let mut last_member = None;
         while let Some((member, client)) = balancer.pick(deadline, last_member).await {
             attempts += 1;
             last_member = Some(member);
+            let payment = match self.pay(member, purpose, cost, timeout).await {
+                Ok(payment) => payment,
+                Err(refusal) => return self.record_unsent(member, purpose, orders, &request, refusal).await,
+            };
+            // The wait for room is ours, so it must not shorten etcd's time to respond.
+            deadline += payment.as_ref().map_or(Duration::ZERO, Payment::waited);
             let id = self.record_invoke(member, purpose, orders, &request).await;
             let outcome = client.call_until(&request, deadline).await.unwrap_or_else(|| errors::timed_out(timeout));
+            self.settle(payment, &request, &outcome);
             let done = self.sink.now();
             let pause = balancer.retry_after(attempts, &request, &outcome).filter(|pause| Instant::now() + *pause < deadline);
             let outcome =
@@ -209,6 +251,35 @@ impl RecordingClient {
             }
         }
         self.record_unsent(self.member, purpose, orders, &request, balancer.no_member(timeout)).await
+    }
+
+    /// On an existing cluster, waits until there is room for a write and charges it.
+    ///
+    /// # Errors
+    /// The outcome of a write that may not be sent.
+    async fn pay(
+        &mut self,
+        member: MemberIndex,
+        purpose: Purpose,
+        cost: Option<Cost>,
+        timeout: Duration,
+    ) -> Result<Option<Payment>, CallOutcome> {
+        let (Some(guest), Some(cost)) = (self.sink.guest(), cost) else { return Ok(None) };
+        if let Some(payment) = guest.wallet().try_pay(member, cost, self.reservation.as_mut()) {
+            return Ok(Some(payment));
+        }
+        quota::overtake_lost_writes(guest, &self.clients);
+        let write = quota::HeldWrite { member, purpose, cost, timeout };
+        // Boxed, because this is rare and would otherwise enlarge the future of every request.
+        Box::pin(write.await_room(guest.wallet(), self.reservation.as_mut(), self.sink.interrupted())).await.map(Some)
+    }
+
+    fn settle(&self, payment: Option<Payment>, request: &Request, outcome: &CallOutcome) {
+        let (Some(guest), Some(payment)) = (self.sink.guest(), payment) else { return };
+        payment.settle(request, outcome);
+        if matches!(outcome, CallOutcome::Unknown { .. }) {
+            quota::overtake_lost_writes(guest, &self.clients);
+        }
     }
 
     /// The application sees a request that failed, although none was sent.

@@ -21,3 +21,10 @@ pub struct Target {
     /// Ends the work cleanly between two requests.
     pub stop: CancellationToken,
 }
+
+impl Target {
+    /// The most bytes that one request should write or delete, so that it fits into the window of an existing cluster's account.
+    pub fn batch_bytes(&self) -> usize {
+        self.sink.guest().map_or(usize::MAX, |guest| guest.wallet().batch_bytes())
+    }
+}

@@ -1,12 +1,15 @@
 //! What the clients of one process share while they are guests on a cluster that other clients use too.
 
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use ticketcd_history::MemberIndex;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::clock::wall_time;
+use crate::space::Wallet;
 
 /// The low half of a lease id consists of the number of the process, followed by a counter of this many bits.
 const COUNTER_BITS: u32 = 25;
@@ -40,6 +43,9 @@ pub struct Guest {
     /// Held during a defragmentation.
     pub(crate) defragmenting: tokio::sync::Mutex<()>,
     pub(crate) unfinished_defragmentation: OnceLock<MemberIndex>,
+    wallet: Arc<Wallet>,
+    /// The task that sends empty writes after writes that got no response.
+    pub(crate) overtaker: Mutex<Option<AbortOnDropHandle<()>>>,
 }
 
 impl Guest {
@@ -52,7 +58,19 @@ impl Guest {
             lease_counter: AtomicU32::new(wall_time().timestamp_micros() as u32),
             defragmenting: tokio::sync::Mutex::default(),
             unfinished_defragmentation: OnceLock::new(),
+            wallet: Arc::default(),
+            overtaker: Mutex::default(),
         }
+    }
+
+    /// The same guest, whose writes and deletions draw on this wallet. Without one, nothing limits them.
+    #[must_use]
+    pub fn paying_from(self, wallet: Arc<Wallet>) -> Self {
+        Self { wallet, ..self }
+    }
+
+    pub fn wallet(&self) -> &Arc<Wallet> {
+        &self.wallet
     }
 
     /// The id for a new lease, or 0 to let the store choose.

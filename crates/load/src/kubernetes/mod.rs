@@ -35,9 +35,8 @@ use super::workload::{ActiveWorkload, Opening, SeedError};
 const CLIENTS_PER_NAMESPACE: u32 = 4;
 /// How often a write is attempted before the client gives up because of conflicts.
 const WRITE_ATTEMPTS: u32 = 5;
-/// The initial objects are written in transactions of at most this many objects and this many bytes.
+/// The initial objects are written in transactions of at most this many objects.
 const SEED_BATCH_OBJECTS: usize = 50;
-const SEED_BATCH_BYTES: usize = 512 * 1024;
 /// How many of their revisions a driver reads at a time.
 const REVISIONS_PER_PAGE: i64 = 1_000;
 
@@ -117,7 +116,7 @@ impl KubernetesWorkload {
     async fn write_initial_objects(&self, seeder: &mut Seeder<'_>, store: &EtcdInfo) -> Result<(), SeedError> {
         let mut values = Values::new(seeder.worker(), self.settings.object_size);
         let objects: Vec<InitialObject> = self.initial_objects().collect();
-        let batch_size_max = SEED_BATCH_OBJECTS.min(SEED_BATCH_BYTES / self.settings.object_size as usize).max(1);
+        let batch_size_max = SEED_BATCH_OBJECTS.min(seeder.batch_bytes() / self.settings.object_size as usize).max(1);
         let batch_size = if store.supports(Feature::Transactions) { batch_size_max } else { 1 };
         for batch in objects.chunks(batch_size) {
             let mut put_object = |object: &InitialObject| put(object.key.clone(), values.next_unique());

@@ -31,9 +31,8 @@ use super::seeder::Seeder;
 use super::worker::{Pending, Values, Worker, call_etcd, record_operation_end};
 use super::workload::{ActiveWorkload, Opening, SeedError};
 
-/// The initial keys are written in transactions of at most this many keys and this many bytes.
+/// The initial keys are written in transactions of at most this many keys.
 const SEED_BATCH_KEYS: u32 = 100;
-const SEED_BATCH_BYTES: u32 = 512 * 1024;
 
 /// What the clients of the workload share.
 struct KvWorkload {
@@ -85,7 +84,7 @@ impl KvWorkload {
         let KvSettings { key_size, val_size, .. } = self.settings;
         let key_count = self.settings.initial_key_count();
         let mut values = Values::new(seeder.worker(), val_size);
-        let batch_size = SEED_BATCH_KEYS.min(SEED_BATCH_BYTES / (key_size + val_size)).max(1);
+        let batch_size = SEED_BATCH_KEYS.min(seeder.batch_bytes() as u32 / (key_size + val_size)).max(1);
         for first in (0..key_count).step_by(batch_size as usize) {
             let batch = first..first.saturating_add(batch_size).min(key_count);
             let mut puts = || batch.clone().map(|number| TxnOp::Put(self.put_unique_value(u64::from(number), &mut values))).collect();

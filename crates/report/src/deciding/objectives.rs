@@ -12,7 +12,7 @@ use crate::measuring::figure::{Figure, Measured, NotMeasured};
 use crate::measuring::latency::LatencyLine;
 use crate::measuring::metrics::measure;
 use crate::measuring::statistics::Statistics;
-use crate::numbers::milliseconds;
+use crate::numbers::{counted, milliseconds};
 
 pub use crate::deciding::objective_result::{ObjectiveOutcome, ObjectiveResult};
 
@@ -51,6 +51,7 @@ pub(crate) fn judge_for(
         };
         let breach = statistics.breach.as_ref().filter(|breach| breach.objective == *objective);
         let judged = unless_within_clock_error(judge_one(objective, &measured, statistics.was_slowed(), untested), objective, statistics);
+        let judged = unless_writes_were_delayed(judged, statistics);
         // A stop cuts an outage short just past its bound, so the breach always looks like a narrow miss.
         unless_interrupted(with_breach(judged, breach), statistics)
     };
@@ -76,6 +77,17 @@ fn unless_within_clock_error(result: ObjectiveResult, objective: &Objective, sta
         return result;
     }
     let sentence = format!("{}, but the error of the drivers' clocks may have {effect} {}", result.sentence, milliseconds(widening));
+    ObjectiveResult { outcome: ObjectiveOutcome::Unknown, sentence, ..result }
+}
+
+/// A write that waits for room in an existing cluster makes its operation slower, or makes it fail, through no fault of etcd.
+fn unless_writes_were_delayed(result: ObjectiveResult, statistics: &Statistics) -> ObjectiveResult {
+    let delayed_writes = statistics.impact.as_ref().map_or(0, |impact| impact.held_back.delayed_writes);
+    let is_reported_by_members = matches!(result.metric.parse(), Ok(Metric::Members(_)));
+    if delayed_writes == 0 || is_reported_by_members || result.outcome != ObjectiveOutcome::Missed {
+        return result;
+    }
+    let sentence = format!("{}, but ticketcd delayed {} to protect the quota", result.sentence, counted(delayed_writes, "write"));
     ObjectiveResult { outcome: ObjectiveOutcome::Unknown, sentence, ..result }
 }
 

@@ -275,13 +275,17 @@ pub struct Slowdown {
     /// The new leases that were allowed per second, if that limit held operations back.
     pub(crate) lease_limit: Option<u32>,
     pub(crate) for_space: bool,
+    /// The writes that waited for room in the middle of an operation.
+    pub(crate) delayed_writes: u64,
 }
 
 impl Slowdown {
     /// None if nothing was held back.
     pub(crate) fn of(impact: &Impact) -> Option<Self> {
         let lease_limit = (impact.held_back.for_leases > 0).then(|| impact.lease_limit.unwrap_or(0));
-        (impact.held_back.total() > 0).then_some(Self { lease_limit, for_space: impact.held_back.for_space > 0 })
+        let delayed_writes = impact.held_back.delayed_writes;
+        let for_space = impact.held_back.for_space > 0 || delayed_writes > 0;
+        (impact.held_back.total() > 0).then_some(Self { lease_limit, for_space, delayed_writes })
     }
 }
 

@@ -7,7 +7,8 @@ use std::fmt;
 use ticketcd_base::printable::{self, shell};
 use ticketcd_client::etcd::InvalidResponse;
 use ticketcd_client::etcd::audit::Cursor;
-use ticketcd_client::etcd::quota::{Room, tombstone_bytes};
+use ticketcd_client::etcd::quota::Account;
+use ticketcd_client::space::Plan;
 use ticketcd_history::impact::ForeignKeys;
 use ticketcd_history::quantity::keys_and_leases;
 use ticketcd_history::request::{KeyValue, Range};
@@ -27,7 +28,14 @@ const EXAMPLES_MAX: usize = 5;
 /// # Errors
 /// As for [`CleanUp::remove_all`].
 pub async fn clean(keys: &Keyspace, target: &Target, progress: impl FnMut(Progress)) -> Result<usize, DatasetError> {
-    let mut clean_up = CleanUp::new(keys, target, None);
+    let mut target = target.clone();
+    // A caller without an account gets one for the time of the clean-up.
+    let mut own_account = None;
+    if target.sink.guest().is_none() {
+        let account = own_account.insert(Account::open(&target.clients, None, Plan::Finish).await);
+        target.sink = account.unrecorded_sink();
+    }
+    let mut clean_up = CleanUp::new(keys, &target);
     clean_up.remove_all(progress).await.map(|()| clean_up.removed.keys)
 }
 
@@ -51,24 +59,23 @@ impl fmt::Display for Removed {
     }
 }
 
-/// The removal of our keys under a prefix. It stops before its tombstones take a member's database too close to the quota.
+/// The removal of our keys under a prefix. Its tombstones draw on the [`Account`] of the target's sink, so it stops before
+/// they take a member's database too close to the quota.
 pub struct CleanUp<'a> {
     scope: Scope<'a>,
     target: &'a Target,
-    room: Room,
     deleter: Deleter,
     foreign: ForeignKeys,
     pub removed: Removed,
 }
 
 impl<'a> CleanUp<'a> {
-    /// A prefix that ends in a slash also covers the runs one level below it. `quota` is the members' quota in bytes, if the user gave one.
-    pub fn new(keys: &'a Keyspace, target: &'a Target, quota: Option<u64>) -> Self {
+    /// A prefix that ends in a slash also covers the runs one level below it.
+    pub fn new(keys: &'a Keyspace, target: &'a Target) -> Self {
         Self {
             scope: Scope::with_folders(keys),
             target,
-            room: Room::new(&target.clients, quota),
-            deleter: Deleter::new(),
+            deleter: Deleter::new(target),
             foreign: ForeignKeys::default(),
             removed: Removed::default(),
         }
@@ -148,7 +155,7 @@ impl<'a> CleanUp<'a> {
                 // Leases go first, because a key may be the only trace of its lease.
                 let leases = revoker.leases_of(seeder, &found.kvs).await?;
                 let report = |done| progress(Progress { done, total });
-                self.foreign.leases += revoker.revoke(&leases, &mut self.room, &mut self.removed, report).await?;
+                self.foreign.leases += revoker.revoke(&leases, &mut self.removed, report).await?;
                 if self.target.stop.is_cancelled() {
                     return Err(DatasetError::Interrupted { done: self.removed.keys, total });
                 }
@@ -159,7 +166,7 @@ impl<'a> CleanUp<'a> {
                     let mut deletions: Vec<_> = of_scripts.iter().map(|kv| Deletion { kv, follows_previous: false }).collect();
                     deletions.extend(own_keys(&found.kvs, &owners, removes_markers));
                     has_own_keys |= !deletions.is_empty() || owners.contains(&Owner::Marker);
-                    self.delete(seeder, &deletions).await?;
+                    self.deleter.delete(seeder, self.target, &deletions, &mut self.removed.keys).await?;
                     progress(Progress { done: self.removed.keys, total });
                     if first_deleted.is_none()
                         && let Some(first) = deletions.get(of_scripts.len())
@@ -181,17 +188,6 @@ impl<'a> CleanUp<'a> {
             removes_markers = true;
             ownership.refresh();
         }
-    }
-
-    /// Deletes the keys of one page, so that no single request holds the cluster up.
-    async fn delete(&mut self, seeder: &mut Seeder, mut page: &[Deletion<'_>]) -> Result<(), DatasetError> {
-        while !page.is_empty() {
-            let costs: Vec<u64> = page.iter().map(|deletion| tombstone_bytes(deletion.kv.key.len())).collect();
-            let (fitting, rest) = page.split_at(self.room.take(&costs).await?);
-            self.deleter.delete(seeder, fitting, &mut self.removed.keys).await?;
-            page = rest;
-        }
-        Ok(())
     }
 }
 

@@ -3,17 +3,18 @@
 
 use ticketcd_client::etcd::errors::Cause;
 use ticketcd_client::etcd::{CallError, InvalidResponse, fit};
+use ticketcd_client::space::tombstone_bytes;
 use ticketcd_history::request::{KeyValue, Request, Response, ResponseBody, ResponseOp, Txn, TxnOp, TxnResponse, delete, get};
 
 use super::ownership::between;
-use super::{DatasetError, Seeder};
+use super::{DatasetError, Seeder, Target};
 
 pub(super) const REMOVE: &str = "remove a page of keys";
 
 /// etcd's `--max-txn-ops`, 128 by default, limits the sum of the operations on each level of a transaction. With two levels of this many,
 /// one request deletes a whole page.
 const WIDTH: usize = 32;
-/// The bytes of the keys in one request, well below etcd's limit of 1.5 MiB.
+/// The bytes of the tombstones of one request, well below etcd's limit of 1.5 MiB.
 const REQUEST_BYTES_MAX: usize = 512 << 10;
 
 /// A key that is to be deleted.
@@ -36,14 +37,22 @@ pub(super) enum Deleter {
 }
 
 impl Deleter {
-    pub(super) fn new() -> Self {
-        Self::Batches { width: WIDTH }
+    pub(super) fn new(target: &Target) -> Self {
+        // If no client has raised the alarm yet, our transaction would.
+        let is_full = target.sink.guest().is_some_and(|guest| guest.wallet().terms().is_full());
+        if is_full { Self::Ranges } else { Self::Batches { width: WIDTH } }
     }
 
     /// Deletes the keys, and adds those that still existed to `deleted`.
-    pub(super) async fn delete(&mut self, seeder: &mut Seeder, mut rest: &[Deletion<'_>], deleted: &mut usize) -> Result<(), DatasetError> {
+    pub(super) async fn delete(
+        &mut self,
+        seeder: &mut Seeder,
+        target: &Target,
+        mut rest: &[Deletion<'_>],
+        deleted: &mut usize,
+    ) -> Result<(), DatasetError> {
         while !rest.is_empty() {
-            let (batch, later) = rest.split_at(self.batch_length(rest));
+            let (batch, later) = rest.split_at(self.batch_length(rest, target.batch_bytes().min(REQUEST_BYTES_MAX)));
             let request = self.request(batch);
             let is_expected: fn(&CallError) -> bool = if batch.len() > 1 { is_too_large } else { |_| false };
             match (seeder.request_unless(REMOVE, &request, is_expected).await, *self) {
@@ -67,13 +76,13 @@ impl Deleter {
     }
 
     /// How many of these keys the next request deletes, which is at least one.
-    fn batch_length(self, keys: &[Deletion<'_>]) -> usize {
+    fn batch_length(self, keys: &[Deletion<'_>], bytes_max: usize) -> usize {
         match self {
             Self::Batches { width } => {
                 let mut bytes = 0;
                 let fitting = keys.iter().take(width * width).take_while(|deletion| {
-                    bytes += deletion.kv.key.len();
-                    bytes <= REQUEST_BYTES_MAX
+                    bytes += tombstone_bytes(deletion.kv.key.len());
+                    bytes <= bytes_max as u64
                 });
                 fitting.count().max(1)
             }

@@ -82,7 +82,7 @@ async fn prepare(seeder: &mut Seeder, dataset: &Dataset, target: &Target, force:
     let (_, found) = seeder.range(everything.clone()).await?;
     let mut foreign = None;
     if force && found.count > 0 && !dataset.keys.prefix().is_empty() {
-        let mut clean_up = CleanUp::new(&dataset.keys, target, None);
+        let mut clean_up = CleanUp::new(&dataset.keys, target);
         clean_up.remove_all(|_| ()).await?;
         foreign = clean_up.foreign_keys(None);
     }
@@ -110,7 +110,7 @@ async fn write_all(
 ) -> Result<Loaded, DatasetError> {
     let total = dataset.entries.len();
     let marker = (marker::key(&dataset.keys), created);
-    let mut batches = batches(&dataset.entries).into_iter();
+    let mut batches = batches(&dataset.entries, target.batch_bytes().min(BATCH_BYTES_MAX)).into_iter();
     let mut idle: Vec<Seeder> = (0..workers.min(batches.len())).map(|worker| Seeder::new(target, worker)).collect();
     let mut writing = JoinSet::new();
     let mut loaded = Loaded::default();
@@ -202,7 +202,7 @@ fn absent<'entry>(entries: &[&'entry Entry], responses: &[TxnResponse]) -> Resul
 }
 
 /// Cuts entries into batches that etcd takes.
-fn batches(entries: &[Entry]) -> Vec<Range<usize>> {
+fn batches(entries: &[Entry], bytes_max: usize) -> Vec<Range<usize>> {
     let mut batches: Vec<Range<usize>> = Vec::new();
     let mut bytes = 0;
     for (index, entry) in entries.iter().enumerate() {
@@ -210,7 +210,7 @@ fn batches(entries: &[Entry]) -> Vec<Range<usize>> {
         let size = 3 * entry.key.len() + entry.value.len();
         bytes += size;
         match batches.last_mut() {
-            Some(batch) if batch.len() < BATCH_OPERATIONS_MAX && bytes <= BATCH_BYTES_MAX => batch.end += 1,
+            Some(batch) if batch.len() < BATCH_OPERATIONS_MAX && bytes <= bytes_max => batch.end += 1,
             _ => {
                 batches.push(index..index + 1);
                 bytes = size;
@@ -231,10 +231,10 @@ mod tests {
     #[test]
     fn batches_respect_both_limits_and_lose_nothing() {
         let many: Vec<Entry> = (0..300).map(|_| entry(10)).collect();
-        assert_eq!(batches(&many), [0..127, 127..254, 254..300]);
+        assert_eq!(batches(&many, BATCH_BYTES_MAX), [0..127, 127..254, 254..300]);
         let large = [entry(400 << 10), entry(400 << 10), entry(900 << 10), entry(1)];
-        assert_eq!(batches(&large), [0..1, 1..2, 2..3, 3..4]);
-        assert!(batches(&[]).is_empty());
+        assert_eq!(batches(&large, BATCH_BYTES_MAX), [0..1, 1..2, 2..3, 3..4]);
+        assert!(batches(&[], BATCH_BYTES_MAX).is_empty());
     }
 
     #[test]

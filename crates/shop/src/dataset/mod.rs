@@ -25,10 +25,11 @@ use std::time::Duration;
 
 use ticketcd_base::printable;
 use ticketcd_client::etcd::errors::{Cause, is_refusal};
-use ticketcd_client::etcd::quota::NearQuota;
 use ticketcd_client::etcd::{CallError, InvalidResponse, RecordingClient, fit, member_of_worker};
+use ticketcd_client::space::{Cost, NearQuota};
 use ticketcd_history::Revision;
 use ticketcd_history::annotation::Purpose;
+use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Range, RangeResponse, Request, Response};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -103,8 +104,11 @@ pub enum DatasetError {
     )]
     NoSpace { what: &'static str },
     /// The clean-up stopped, because each deletion adds a tombstone to the database.
-    #[error("{}; the same command resumes", near_quota(.0))]
+    #[error("{}; the same command resumes", near_quota(.0, "deletions could raise the NOSPACE alarm, because each one adds a tombstone"))]
     NearQuota(NearQuota),
+    /// The load stopped, because the database has grown by more than was planned.
+    #[error("{}; the same command resumes", near_quota(.0, "writes would leave too little room for other clients and for removing the dataset"))]
+    NoRoom(NearQuota),
     /// What was read back is not what was written.
     #[error(
         "{missing} keys are missing, {different} have another value, {unexpected} are not of the dataset; the first is {}",
@@ -129,20 +133,16 @@ pub enum DatasetError {
     },
 }
 
-impl From<NearQuota> for DatasetError {
-    fn from(near: NearQuota) -> Self {
-        Self::NearQuota(near)
-    }
-}
-
-fn near_quota(member: &NearQuota) -> String {
+fn near_quota(member: &NearQuota, risk: &str) -> String {
+    let name = printable::cell(&member.name);
     let size = format!("{} of its quota of {}", mebibytes(member.database_bytes), mebibytes(member.quota.0));
-    let (state, next_step) = if member.is_silent {
-        (format!("a member stopped responding when its database had {size}"), "Bring that member back or remove it from the cluster")
+    if member.is_silent {
+        format!(
+            "{name} stopped responding when its database had {size}, and further {risk}. Bring that member back or remove it from the cluster"
+        )
     } else {
-        (format!("the database has {size}"), "Compact the history or raise --quota-backend-bytes")
-    };
-    format!("{state}, and further deletions could raise the NOSPACE alarm, because each one adds a tombstone. {next_step}")
+        format!("the database of {name} has {size}, and further {risk}. Compact the history or raise --quota-backend-bytes")
+    }
 }
 
 fn mebibytes(bytes: u64) -> String {
@@ -181,14 +181,31 @@ impl Seeder {
         request: &Request,
         is_expected: fn(&CallError) -> bool,
     ) -> Result<Option<Response>, DatasetError> {
+        self.request_costing(what, request, Cost::of(request), is_expected).await
+    }
+
+    /// The same for a request whose cost the caller states.
+    async fn request_costing(
+        &mut self,
+        what: &'static str,
+        request: &Request,
+        cost: Option<Cost>,
+        is_expected: fn(&CallError) -> bool,
+    ) -> Result<Option<Response>, DatasetError> {
         let deadline = Instant::now() + self.retry_timeout;
         loop {
-            let outcome = self.caller.call(Purpose::Seed, &[], request.clone()).await;
+            let outcome = self.caller.call_costing(Purpose::Seed, request.clone(), cost).await;
             let error = match CallError::response(outcome) {
                 Ok(response) => return Ok(Some(response)),
                 Err(error) if is_expected(&error) => return Ok(None),
                 Err(error) => error,
             };
+            if error.code == CallOutcome::NEAR_QUOTA
+                && let Some(member) = self.caller.sink().guest().and_then(|guest| guest.wallet().fullest())
+            {
+                let is_clean_up = cost.is_some_and(|cost| !cost.stores);
+                return Err(if is_clean_up { DatasetError::NearQuota(member) } else { DatasetError::NoRoom(member) });
+            }
             // Every member refuses writes until space is freed.
             if error.cause() == Some(Cause::NoSpace) {
                 return Err(DatasetError::NoSpace { what });

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ticketcd_client::etcd::CallError;
 use ticketcd_client::etcd::errors::Cause;
-use ticketcd_client::etcd::quota::{Room, tombstone_bytes};
 use ticketcd_client::etcd::remains::list_leases;
 use ticketcd_client::record::LeaseTag;
+use ticketcd_client::space::{Cost, tombstone_bytes};
 use ticketcd_history::Blob;
 use ticketcd_history::request::{KeyValue, Range, Request, Response, ResponseBody, Sort, SortOrder, SortTarget};
 use tokio::task::JoinSet;
@@ -69,26 +69,24 @@ impl<'a> Revoker<'a> {
 
     /// Revokes leases as long as there is room for the tombstones of their keys. `progress` gets the number of keys removed so far.
     /// Returns how many leases it spared because of another client's key.
-    pub(super) async fn revoke(
-        &self,
-        ids: &[i64],
-        room: &mut Room,
-        removed: &mut Removed,
-        mut progress: impl FnMut(usize),
-    ) -> Result<u64, DatasetError> {
+    pub(super) async fn revoke(&self, ids: &[i64], removed: &mut Removed, mut progress: impl FnMut(usize)) -> Result<u64, DatasetError> {
         let mut spared = 0;
         for batch in ids.chunks(REVOCATIONS_IN_FLIGHT).take_while(|_| !self.target.stop.is_cancelled()) {
-            let (mut leases, shared): (Vec<_>, Vec<_>) = self.inspect(batch).await?.into_iter().partition(|(_, keys)| self.are_own(keys));
+            let (leases, shared): (Vec<_>, Vec<_>) = self.inspect(batch).await?.into_iter().partition(|(_, keys)| self.are_own(keys));
             spared += shared.len() as u64;
-            while !leases.is_empty() {
-                let costs: Vec<u64> = leases.iter().map(|(_, keys)| keys.iter().map(|key| tombstone_bytes(key.len())).sum()).collect();
-                let fitting: Vec<_> = leases.drain(..room.take(&costs).await?).collect();
-                let requests = fitting.iter().map(|&(id, _)| Request::LeaseRevoke { id });
-                let responses = self.send_all("revoke a lease", requests, is_lease_gone).await?;
-                for ((_, keys), _) in fitting.iter().zip(responses).filter(|(_, response)| response.is_some()) {
+            let revocation = |(id, keys): &(i64, Vec<Blob>)| {
+                let bytes = keys.iter().map(|key| tombstone_bytes(key.len())).sum();
+                (Request::LeaseRevoke { id: *id }, Some(Cost::of_tombstones(bytes)))
+            };
+            let responses = self.send_all("revoke a lease", leases.iter().map(revocation), is_lease_gone).await;
+            for ((_, keys), response) in leases.iter().zip(&responses) {
+                if let Ok(Some(_)) = response {
                     removed.leases += 1;
                     removed.keys += keys.len();
                 }
+            }
+            if let Some(error) = responses.into_iter().find_map(Result::err) {
+                return Err(error);
             }
             progress(removed.keys);
         }
@@ -109,8 +107,9 @@ impl<'a> Revoker<'a> {
 
     /// The id and the keys of each of these leases that has not ended.
     async fn inspect(&self, ids: &[i64]) -> Result<Vec<(i64, Vec<Blob>)>, DatasetError> {
-        let requests = ids.iter().map(|&id| Request::LeaseTimeToLive { id, keys: true });
-        let responses = self.send_all("inspect a lease", requests, is_gone_or_forbidden).await?;
+        let requests = ids.iter().map(|&id| (Request::LeaseTimeToLive { id, keys: true }, None));
+        let responses = self.send_all("inspect a lease", requests, is_gone_or_forbidden).await;
+        let responses: Vec<Option<Response>> = responses.into_iter().collect::<Result<_, _>>()?;
         let alive = responses.into_iter().flatten().filter_map(|response| match response.body {
             ResponseBody::LeaseTimeToLive { id, granted: 1.., keys, .. } => Some((id, keys)),
             _ => None,
@@ -123,18 +122,19 @@ impl<'a> Revoker<'a> {
         keys.iter().all(|key| self.scope.may_have_lease(key))
     }
 
-    /// Sends requests about leases concurrently. The responses are in the same order, and `None` for an error that `is_expected`.
+    /// Sends requests about leases concurrently, each with its cost if it has one. The responses are in the same order, and `None` for an
+    /// error that `is_expected`.
     async fn send_all(
         &self,
         what: &'static str,
-        requests: impl Iterator<Item = Request>,
+        requests: impl Iterator<Item = (Request, Option<Cost>)>,
         is_expected: fn(&CallError) -> bool,
-    ) -> Result<Vec<Option<Response>>, DatasetError> {
+    ) -> Vec<Result<Option<Response>, DatasetError>> {
         let mut tasks = JoinSet::new();
-        for (position, request) in requests.enumerate() {
+        for (position, (request, cost)) in requests.enumerate() {
             let mut seeder = Seeder::new(self.target, position);
             tasks.spawn(async move {
-                let response = seeder.request_unless(what, &request, is_expected).await;
+                let response = seeder.request_costing(what, &request, cost, is_expected).await;
                 seeder.close().await;
                 (position, response)
             });

@@ -114,7 +114,7 @@ fn random_faults_of_which_none_came_are_not_tested() {
 #[test]
 fn a_load_that_ends_before_its_duration_or_total_is_marked_whatever_stopped_it() {
     let lasting = |seconds| Amounts { duration: Some(Duration::from_secs(seconds)), ..Amounts::default() };
-    let near_quota = LoadStopped::NearQuota { member: M2, database_bytes: 9, quota_bytes: 10 };
+    let near_quota = LoadStopped::NearQuota { member: Some(M2), database_bytes: 9, quota_bytes: 10, name: None };
     for (amounts, stopped, is_marked) in [
         (lasting(10), None, false),
         (lasting(60), None, true),

@@ -102,7 +102,11 @@ impl fmt::Display for Slowdown {
             format!("so that other clients' leases expire on time (at most {} new leases/s without --allow leases)", count(limit.into()))
         });
         let space = self.for_space.then_some("so that the writes in flight could not fill the database");
-        out.write_str(&leases.as_deref().into_iter().chain(space).join(", and "))
+        out.write_str(&leases.as_deref().into_iter().chain(space).join(", and "))?;
+        if self.delayed_writes > 0 {
+            write!(out, " (the latencies include the waits of {})", counted(self.delayed_writes, "write"))?;
+        }
+        Ok(())
     }
 }
 

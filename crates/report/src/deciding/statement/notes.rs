@@ -114,8 +114,12 @@ impl fmt::Display for Note<'_> {
                 write!(out, "The run skipped {}, because {}.", list(parts.iter().map(name).unique(), "and"), reason.trim_end_matches('.'))
             }
             Self::Lists(lists) => write_lists(lists, out),
-            Self::StoppedEarly(LoadStopped::NearQuota { member, database_bytes, quota_bytes }) => {
-                let ([database, quota], name) = ([*database_bytes, *quota_bytes].map(|bytes| mebibytes(bytes as f64 / MIB)), member.name());
+            Self::StoppedEarly(LoadStopped::NearQuota { member, database_bytes, quota_bytes, name }) => {
+                let [database, quota] = [*database_bytes, *quota_bytes].map(|bytes| mebibytes(bytes as f64 / MIB));
+                let name = match member {
+                    Some(member) => member.name(),
+                    None => ticketcd_base::printable::cell(name.as_deref().unwrap_or("a member")),
+                };
                 write!(
                     out,
                     "The load was stopped early to leave room for the clean-up, when {name}'s database had reached {database} of its \

@@ -213,7 +213,7 @@ fn the_pauses_of_a_load_that_ticketcd_slowed_down_are_no_outage() {
         [text.contains("longest: writes"), figures(result).contains_key("outage.write.max")]
     };
     assert_eq!(shown(&result), [true; 2]);
-    result.impact = Some(Impact { held_back: HeldBack { for_leases: 1, for_space: 0 }, ..Impact::default() });
+    result.impact = Some(Impact { held_back: HeldBack { for_leases: 1, ..HeldBack::default() }, ..Impact::default() });
     assert_eq!(shown(&result), [false; 2]);
 }
 

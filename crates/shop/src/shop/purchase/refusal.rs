@@ -18,7 +18,7 @@ pub fn refused(error: &CallError) -> OrderOutcome {
 
 fn cause_of(error: &CallError) -> RejectionCause {
     match Code::from_name(&error.code) {
-        Some(Code::Unavailable | Code::NoMember) => RejectionCause::Unavailable,
+        Some(Code::Unavailable | Code::NoMember | Code::NearQuota) => RejectionCause::Unavailable,
         Some(code) if code.is_timeout() => RejectionCause::TimedOut,
         _ => RejectionCause::RefusedByEtcd,
     }

@@ -31,9 +31,6 @@ const REACH_TIMEOUT: Duration = Duration::from_secs(3);
 /// with three members, all eight lead to the same one in 1 of 2,187 cases.
 const CONNECTIONS: usize = 8;
 
-/// Addresses of one member that are tried.
-const URLS_MAX: usize = 4;
-
 /// The name of the gRPC code for what a user may not do.
 pub(super) const PERMISSION_DENIED: &str = "PermissionDenied";
 
@@ -235,12 +232,8 @@ async fn reach(
     let with_tls = first.endpoint().parts().is_some_and(|parts| parts.with_tls);
     let mut reaching = Vec::new();
     for member in wanted {
-        let is_own = |url: &&String| listed.iter().all(|other| other.id == member.id || !other.client_urls.contains(url));
-        let endpoints = member.client_urls.iter().filter(is_own).filter_map(|url| Endpoint::parse(url, with_tls).ok());
-        // Credentials that belong to an encrypted connection are sent over no other.
-        let is_usable =
-            |endpoint: &Endpoint| endpoint.parts().is_some_and(|parts| parts.with_tls || !with_tls) && !gateways.contains(&endpoint);
-        let endpoints: Vec<Endpoint> = endpoints.filter(is_usable).take(URLS_MAX).collect();
+        let mut endpoints = member.own_endpoints(listed, with_tls);
+        endpoints.retain(|endpoint| !gateways.contains(&endpoint));
         let (member, cluster, security) = (member.clone(), first.cluster_id(), security.clone());
         reaching.push(tokio::spawn(async move {
             for endpoint in endpoints {

@@ -56,7 +56,7 @@ fn changed(number: u64, change: impl Fn(&mut RunResult)) -> Made {
 }
 
 fn slow_down(result: &mut RunResult) {
-    result.impact = Some(Impact { held_back: HeldBack { for_leases: 1, for_space: 0 }, ..Impact::default() });
+    result.impact = Some(Impact { held_back: HeldBack { for_leases: 1, ..HeldBack::default() }, ..Impact::default() });
 }
 
 fn with_memory(mut made: Made, resident_mib: f64) -> Made {
