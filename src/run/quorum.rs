@@ -19,8 +19,8 @@ use super::planned::PlannedRun;
 use super::setup::RunError;
 use crate::scenario::{Scenario, Unavailable};
 
-/// The periodic defragmentation has no target with which a user could ask to stop the cluster.
-const HOUSEKEEPING: Blocked = Blocked::OneAtATime(Target::Any);
+/// The periodic defragmentation takes all members in turn.
+const HOUSEKEEPING: Blocked = Blocked::OneAtATime(Target::All);
 
 /// Checks the faults of a run against the voters of its cluster. Returns the names of those that it skipped, each with the reason.
 ///

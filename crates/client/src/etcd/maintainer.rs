@@ -120,7 +120,7 @@ impl Maintainer {
 
     /// Defragments these members one after the other, and the leader last.
     pub async fn defragment(&self, members: Vec<MemberIndex>) -> StepOutcome {
-        self.defragment_target(Target::Any, members).await
+        self.defragment_target(Target::All, members).await
     }
 
     /// The same for the members that a user's `target` has selected. The target decides whether an existing cluster may stop meanwhile.
@@ -349,7 +349,7 @@ pub async fn defragment_alone<T>(
     member: MemberIndex,
     defragment: impl Future<Output = (CallOutcome, T)>,
 ) -> Result<(CallOutcome, T), DefragmentationSkipped> {
-    defragment_alone_for(Target::Any, clients, sink, member, defragment).await
+    defragment_alone_for(Target::All, clients, sink, member, defragment).await
 }
 
 async fn defragment_alone_for<T>(

@@ -26,9 +26,6 @@ use rule::{Outage, Voter, VoterState};
 /// How long a member may take to respond before it counts as down.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How many of a member's advertised URLs are tried.
-const URLS_MAX: usize = 4;
-
 /// A member that a run uses.
 #[derive(Clone)]
 pub struct UsedMember {
@@ -110,10 +107,10 @@ impl QuorumGuard {
         let reserved = self.reserved.lock().clone();
         let mut voters = Vec::new();
         let mut probes = JoinSet::new();
-        for (position, listed) in listed.into_iter().filter(|member| !member.is_learner).enumerate() {
-            let used = self.used.iter().find_position(|used| used.id == Some(listed.id));
+        for (position, voter) in listed.iter().filter(|member| !member.is_learner).enumerate() {
+            let used = self.used.iter().find_position(|used| used.id == Some(voter.id));
             let member = used.map(|(index, _)| member_at(index));
-            let name = name_of(&listed, member);
+            let name = name_of(voter, member);
             if member.is_some_and(|member| reserved.contains(&member)) {
                 voters.push(Voter { name, member, state: VoterState::Blocked });
                 continue;
@@ -124,7 +121,9 @@ impl QuorumGuard {
                 probes.spawn(async move { serves_reads(&client).await.then_some(position) });
             } else if let Some(any) = self.used.first() {
                 let client = any.client.clone();
-                probes.spawn(async move { serves_reads_at_own_url(&listed, &client).await.then_some(position) });
+                let endpoints = voter.own_endpoints(&listed, client.endpoint().parts().is_some_and(|parts| parts.with_tls));
+                let id = voter.id;
+                probes.spawn(async move { serves_reads_at(&endpoints, id, &client).await.then_some(position) });
             }
         }
         while !is_enough(&voters)
@@ -192,15 +191,11 @@ async fn serves_reads(client: &Client) -> bool {
 }
 
 /// The same for a voter that the run does not use. `other` is the client of any member, and lends its credentials.
-async fn serves_reads_at_own_url(voter: &ListedMember, other: &Client) -> bool {
-    let with_tls = other.endpoint().parts().is_some_and(|parts| parts.with_tls);
-    let endpoints = voter.client_urls.iter().filter_map(|url| Endpoint::parse(url, with_tls).ok());
-    // Credentials that belong to an encrypted connection are sent over no other.
-    let usable: Vec<_> = endpoints.filter(|endpoint| endpoint.parts().is_some_and(|parts| parts.with_tls || !with_tls)).collect();
-    for endpoint in usable.iter().take(URLS_MAX) {
-        // Members may advertise the same URL, so it matters who responds.
+async fn serves_reads_at(endpoints: &[Endpoint], id: u64, other: &Client) -> bool {
+    for endpoint in endpoints {
+        // An advertised address may lead to another member from here.
         if let Ok(client) = Client::connect_lazily(endpoint, other.security()).await
-            && read(&client).await.is_ok_and(|response| response.member_id == voter.id)
+            && read(&client).await.is_ok_and(|response| response.member_id == id)
         {
             return true;
         }
