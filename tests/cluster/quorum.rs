@@ -63,6 +63,8 @@ async fn every_member_that_was_left_out_is_named_under_the_verdict() {
         let (_, under_verdict) = text.split_once("the 2 members that were compared hold").unwrap_or_else(|| panic!("{text}"));
         let named = under_verdict.find("was left out and not checked, because it was down");
         assert!(named.is_some_and(|position| position < 250) && !text.contains("odd number"), "{text}");
+        let (_, after_commands) = text.split_once(" defrag").unwrap_or_else(|| panic!("{text}"));
+        assert!(after_commands.contains("command does not reach") && after_commands.contains(&cluster.url(2)), "{text}");
     }
     cluster.testbed.stop().await;
 }

@@ -2,18 +2,20 @@
 
 use ticketcd_base::printable;
 use ticketcd_history::impact::{ForeignKeys, Impact, Obstacle};
+use ticketcd_history::left_out::{LeftOutMember, LeftOutReason};
 use ticketcd_history::quantity::keys_and_leases;
 
+use crate::deciding::statement::left_out::label;
 use crate::measuring::bottleneck::Slowdown;
-use crate::numbers::{MIB, counted, size};
+use crate::numbers::{MIB, counted, list, size};
 use crate::rendering::document::Block;
 
 /// The lines about the impact of a run, with each command on a line of its own.
-pub(crate) fn blocks(impact: &Impact) -> Vec<Block> {
+pub(crate) fn blocks(impact: &Impact, left_out: &[LeftOutMember]) -> Vec<Block> {
     let mut blocks = vec![Block::Gap];
     blocks.extend(slowed(impact).map(|sentence| Block::Labelled("Slowed", sentence)));
     blocks.extend(remains(impact));
-    blocks.extend(database(impact));
+    blocks.extend(database(impact, left_out));
     blocks.extend(impact.unfinished_defragmentation.iter().map(|member| {
         let advice = "Wait until it serves reads again before you defragment another member";
         Block::Labelled("Blocked", format!("The defragmentation of {member} got no response, and may still be running. {advice}."))
@@ -96,7 +98,7 @@ fn own_remains(impact: &Impact) -> Vec<Block> {
     [Block::Labelled("Clean-up", sentences.join(" "))].into_iter().chain(impact.clean_command.clone().map(Block::Command)).collect()
 }
 
-fn database(impact: &Impact) -> Vec<Block> {
+fn database(impact: &Impact, left_out: &[LeftOutMember]) -> Vec<Block> {
     let line = |text: String| Block::Labelled("Database", text);
     let mebibytes = |bytes: u64| size(bytes as f64 / MIB);
     let Some(after) = impact.database_bytes_after else {
@@ -113,11 +115,33 @@ fn database(impact: &Impact) -> Vec<Block> {
     };
     let advice = "To get the space back, compact and defragment. With authentication, that takes the root role. It discards every \
                   client's old revisions, and blocks each member in turn:";
-    vec![
+    let mut blocks = vec![
         line(format!("{grew} {advice}")),
         Block::Command(format!("{etcdctl} compact --physical {}", impact.revision)),
         Block::Command(format!("{etcdctl} defrag")),
-    ]
+    ];
+    blocks.extend(not_defragmented(left_out).map(|text| Block::Labelled("Left out", text)));
+    blocks
+}
+
+/// A compaction reaches every member through Raft, but `etcdctl defrag` reaches only its endpoints.
+///
+/// Tested by `quorum::every_member_that_was_left_out_is_named_under_the_verdict` in `tests/cluster`.
+fn not_defragmented(left_out: &[LeftOutMember]) -> Option<String> {
+    if left_out.is_empty() {
+        return None;
+    }
+    let has_reason = |reason| left_out.iter().any(|member| member.reason == reason);
+    let names = list(left_out.iter().map(label), "and");
+    let reach = if has_reason(LeftOutReason::BehindGateway) { "may not" } else { "does not" };
+    let mut text = format!("That `defrag` command {reach} reach {names}. A member keeps its large file until it is defragmented too.");
+    if has_reason(LeftOutReason::Learner) {
+        text.push_str(" A learner rejects the request, so promote it first, or stop it and run `etcdutl defrag`.");
+    }
+    if has_reason(LeftOutReason::Unreachable) {
+        text.push_str(" If a voter is down, bring it back first, because blocking another member may then stop the cluster.");
+    }
+    Some(text)
 }
 
 #[cfg(test)]
@@ -150,7 +174,7 @@ mod tests {
     fn a_growth_that_rounding_would_hide_is_given_by_itself() {
         let grown_by = |bytes: u64| {
             let impact = Impact { database_bytes_before: 24 << 20, database_bytes_after: Some((24 << 20) + bytes), ..Impact::default() };
-            document::terminal(database(&impact), Screen::none(), 13).split_whitespace().join(" ")
+            document::terminal(database(&impact, &[]), Screen::none(), 13).split_whitespace().join(" ")
         };
         assert!(grown_by(6 << 20).contains("It grew from 24 MiB to 30 MiB during the run."), "{}", grown_by(6 << 20));
         assert!(grown_by(48 << 10).contains("It grew by 48 KiB to 24 MiB during the run."), "{}", grown_by(48 << 10));

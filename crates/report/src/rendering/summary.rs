@@ -89,7 +89,7 @@ pub(crate) fn capacity_and_upgrade_as_html(result: &RunResult, chart: Option<Str
 
 /// What the run did to an existing cluster, for its page.
 pub(crate) fn impact_as_html(result: &RunResult) -> String {
-    document::html(result.impact.iter().flat_map(impact::blocks).collect())
+    document::html(result.impact.iter().flat_map(|impact| impact::blocks(impact, &result.left_out_members)).collect())
 }
 
 /// What a run has left on an existing cluster, and the command that removes it.
@@ -273,7 +273,7 @@ impl<'run> Summary<'run> {
     }
 
     fn impact(&mut self) {
-        self.blocks.extend(self.result.impact.iter().flat_map(impact::blocks));
+        self.blocks.extend(self.result.impact.iter().flat_map(|impact| impact::blocks(impact, &self.result.left_out_members)));
     }
 
     fn terminal_details(&mut self, verbosity: Verbosity) {
