@@ -218,6 +218,17 @@ fn the_pauses_of_a_load_that_ticketcd_slowed_down_are_no_outage() {
 }
 
 #[test]
+fn a_latency_that_includes_ticketcds_own_waits_misses_no_objective() {
+    let mut run = random_run(0, &[Purpose::Put], OPEN_LOOP, None, Loss::Nothing);
+    let mut outcome = |held_back: HeldBack| {
+        run.report.statistics.impact = Some(Impact { held_back, ..Impact::default() });
+        run.decide("put.response.p50 below 0.001ms").outcome
+    };
+    assert_eq!(outcome(HeldBack { for_space: 1, ..HeldBack::default() }), Missed);
+    assert_eq!(outcome(HeldBack { delayed_writes: 1, ..HeldBack::default() }), Unknown);
+}
+
+#[test]
 fn attempts_are_counted_for_each_success() {
     let mut history = History::lasting(1_000 * MS);
     for (number, holds) in (0..).zip([Some(false), Some(false), Some(true), None, Some(false), Some(true)]) {
