@@ -89,7 +89,9 @@ pub(in crate::run) async fn describe(scenario: &Scenario) -> Result<Prepared, Ru
 pub async fn clean(scenario: &Scenario, prefix: String) -> Result<(), RunError> {
     let mut cluster = scenario.cluster.clone();
     if !cluster.exists() || cluster.backend.coordinator_site() != CoordinatorSite::Pod {
-        return Err(RunError::Refused("the scenario names no existing cluster on Kubernetes: use `ticketcd dataset clean`".to_owned()));
+        return Err(RunError::Refused(
+            "the scenario does not specify an existing cluster on Kubernetes: use `ticketcd dataset clean`".to_owned(),
+        ));
     }
     let external = cluster.external.get_or_insert_default();
     external.prefix = Some(prefix);

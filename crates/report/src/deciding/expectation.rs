@@ -38,7 +38,7 @@ impl Expectation {
 /// Why a text is not an [`Expectation`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ExpectationError {
-    #[error("{text:?} is no verdict: one of {}{}", Expectation::FORMS, did_you_mean(*nearest))]
+    #[error("{text:?} is not a verdict: use one of {}{}", Expectation::FORMS, did_you_mean(*nearest))]
     UnknownVerdict { text: String, nearest: Option<&'static str> },
     #[error("there is no check {text:?}; did you mean `violation:{nearest}`?")]
     MisspeltCheck { text: String, nearest: &'static str },

@@ -50,7 +50,7 @@ impl OnInstances {
 pub struct InstanceTarget(pub InstanceRole);
 
 #[derive(Debug, thiserror::Error)]
-#[error("{0:?} is no instance: write \"holder\", \"any\", \"all\", or one such as \"i2\"")]
+#[error("{0:?} is not an instance: write \"holder\", \"any\", \"all\", or one such as \"i2\"")]
 pub struct UnknownInstance(String);
 
 impl TryFrom<String> for InstanceTarget {

@@ -106,7 +106,7 @@ impl Fault for ClusterVersion {
         if self.to.major == 3 {
             return Ok(());
         }
-        Err(Problem::new(scope.at("to"), format!("{} is no release line of etcd 3", self.to)).help("name one such as \"3.6\""))
+        Err(Problem::new(scope.at("to"), format!("{} is not an etcd 3 release line", self.to)).help("specify one such as \"3.6\""))
     }
 
     fn facts(&self) -> Facts<'_> {

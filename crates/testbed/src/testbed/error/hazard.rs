@@ -5,7 +5,7 @@
 pub enum Hazard {
     #[error("it is not a running member of the selected cluster")]
     NotAMember,
-    #[error("it belongs to no StatefulSet, so nothing brings it back under its name")]
+    #[error("it does not belong to a StatefulSet, so it would not be recreated with the same name")]
     NoStatefulSet,
     #[error("the selector matches {selected} pods, which are not exactly the {replicas} replicas of the StatefulSet {set}")]
     NotAllReplicas { set: String, replicas: usize, selected: usize },
@@ -27,7 +27,7 @@ pub enum Hazard {
     ConfigFile,
     #[error("etcd gets variables from envFrom, which may move its data or its WAL")]
     EnvFrom,
-    #[error("it names no data directory with --data-dir or ETCD_DATA_DIR")]
+    #[error("it does not set a data directory with --data-dir or ETCD_DATA_DIR")]
     NoDataDirectory,
     #[error("etcd's {setting} is {value}, which may be different in the replacement")]
     Unresolved { setting: &'static str, value: String },

@@ -257,8 +257,8 @@ mod tests {
             (arguments(&["--force-new-cluster"]), "--force-new-cluster"),
             (arguments(&["--initial-advertise-peer-urls=http://$(IP):2380"]), "peer URL is http://$(IP):2380"),
             (json!({ "command": ["/bin/sh", "-c", "exec etcd --data-dir /data/etcd"] }), "runs sh instead of etcd"),
-            (json!({ "command": ["etcd"] }), "names no data directory"),
-            (json!({ "command": [] }), "names no data directory"),
+            (json!({ "command": ["etcd"] }), "does not set a data directory"),
+            (json!({ "command": [] }), "does not set a data directory"),
             (json!({ "lifecycle": { "preStop": { "exec": { "command": ["leave"] } } } }), "preStop hook"),
         ] {
             let hazard = claims(&pod(&changes), true).unwrap_err().to_string();

@@ -278,7 +278,7 @@ mod tests {
     #[test]
     fn a_pod_whose_replacement_or_claim_is_in_doubt_is_not_deleted() {
         for (object, section, field, value, cause) in [
-            (SET, "metadata", "uid", json!("other"), "belongs to no StatefulSet"),
+            (SET, "metadata", "uid", json!("other"), "does not belong to a StatefulSet"),
             (SET, "spec", "replicas", json!(2), "not exactly the 2 replicas"),
             (SET, "metadata", "deletionTimestamp", json!("now"), "StatefulSet etcd is being deleted"),
             (SET, "metadata", "generation", json!(2), "newer template"),
