@@ -146,7 +146,7 @@ pub(super) async fn start_testbed<'run>(
     if let LoadOrigin::Program(exec) = &setup.load {
         options.listed_urls.clone_from(&exec.urls);
     }
-    if let Some(in_pod) = &setup.in_pod {
+    if let Some(in_pod) = setup.site.pod() {
         options.listen = in_pod.address;
     }
     let testbed = Arc::new(control.host(setup.prepared.start(options, sink.clone())).await.map_err(failed(RunStep::Start))?);
@@ -370,7 +370,7 @@ impl RunContext<'_> {
             members: members.collect::<Result<_, _>>().map_err(failed(RunStep::Connect))?,
             password_file: None,
         };
-        Ok(match self.setup.in_pod.as_ref().and_then(|in_pod| in_pod.password_file.clone()) {
+        Ok(match self.setup.site.pod().and_then(|in_pod| in_pod.password_file.clone()) {
             Some(file) => assignment.with_password_in(file),
             None => assignment,
         })

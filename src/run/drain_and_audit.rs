@@ -70,7 +70,7 @@ pub(super) async fn drain_and_audit(context: &RunContext<'_>, opened: Option<&Op
         tokio::join!(outlast_outstanding(context), probe(context));
     }
     outlast_outstanding(context).await;
-    let Some(in_pod) = &context.setup.in_pod else { return settle_and_audit(context, opened).await };
+    let Some(in_pod) = context.setup.site.pod() else { return settle_and_audit(context, opened).await };
     // Nobody would receive the audit, and it would delay the removal of the run's keys.
     if let Some(audited) = in_pod.abandoned().run_until_cancelled(settle_and_audit(context, opened)).await {
         return audited;

@@ -6,6 +6,7 @@ use ticketcd_testbed::testbed::{CoordinatorSite, Prepared};
 use tokio_util::sync::CancellationToken;
 
 use super::planned::PlannedRun;
+use super::site::Site;
 use super::{Recorded, RunError, inputs, kubernetes, prepare, record};
 use crate::scenario::Scenario;
 use crate::tasks::blocking;
@@ -27,7 +28,7 @@ pub(super) async fn launch(mut run: PlannedRun, interrupted: Option<Cancellation
                 )));
             }
             let prepared = prepare(&mut run, None).await?;
-            record(run, prepared, None, interrupted).await
+            record(run, prepared, Site::Here, interrupted).await
         }
         CoordinatorSite::Pod => {
             let dataset = run.options.scenario.dataset.clone();

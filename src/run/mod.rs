@@ -31,10 +31,12 @@ mod readers;
 pub mod rehearsal;
 mod sale;
 mod setup;
+mod site;
 mod speed;
 mod stall;
 mod steady_state;
 pub mod suite;
+mod visit;
 mod workload_load;
 
 use std::path::PathBuf;
@@ -60,13 +62,13 @@ pub use dry_run::{DryRun, DryRunDetails, dry_run};
 use guard::Guard;
 pub use headroom::Estimate;
 use inputs::Gathered;
-use kubernetes::InPod;
 pub use launcher::describe;
 use planned::PlannedRun;
 pub use preflight::Preflight;
 pub(crate) use setup::EXTENSION_MAX;
 pub use setup::RunError;
 use setup::{Setup, new_run_tag};
+use site::Site;
 pub use speed::adapt_to_machine;
 
 use crate::tasks::blocking;
@@ -180,7 +182,8 @@ async fn prepare(run: &mut PlannedRun, pods: Option<RunPods>) -> Result<Prepared
 /// # Errors
 /// When etcd does not support them together, or one after the other.
 async fn check_releases(run: &PlannedRun, prepared: &Prepared) -> Result<(), RunError> {
-    let (plan, versions) = (run.plan.clone(), prepared.versions());
+    let plan = run.plan.clone();
+    let versions = prepared.versions();
     if versions.iter().any(|version| Some(version) != versions.first()) {
         let names: Vec<String> = versions.iter().map(ToString::to_string).collect();
         let members = (0..).map(MemberIndex).zip(names.iter().map(|name| vec![name.as_str()]));
@@ -203,7 +206,8 @@ struct Recorded {
 /// Runs a scenario and judges it. `interrupted` ends the run; without that token, the run watches for Ctrl-C itself.
 async fn run_until(mut options: RunOptions, interrupted: Option<CancellationToken>) -> Result<Finished, RunError> {
     adapt_to_machine(vec![&mut options.scenario]).await?;
-    let (page, is_quiet) = (options.page.clone(), options.is_quiet);
+    let page = options.page.clone();
+    let is_quiet = options.is_quiet;
     let run = PlannedRun::new(options);
     run.check_program()?;
     for remark in run.options.scenario.dataset.listing().filter(|_| !is_quiet).into_iter().flat_map(|listing| &listing.remarks) {
@@ -217,10 +221,10 @@ async fn run_until(mut options: RunOptions, interrupted: Option<CancellationToke
 async fn record(
     mut run: PlannedRun,
     mut prepared: Prepared,
-    in_pod: Option<InPod>,
+    site: Site,
     interrupted: Option<CancellationToken>,
 ) -> Result<Recorded, RunError> {
-    let is_alone = in_pod.as_ref().map_or(!run.options.is_quiet, |in_pod| in_pod.is_alone);
+    let is_alone = site.pod().map_or(!run.options.is_quiet, |pod| pod.is_alone);
     note_left_out(&run.skip_unavailable(&prepared.capabilities()));
     let etcd = prepared.etcd();
     if let Some(bug) = etcd.known_bad.as_ref().filter(|_| is_alone) {
@@ -234,7 +238,8 @@ async fn record(
     run.check_capabilities(&prepared.capabilities())?;
     note_left_out(&quorum::admit(&mut run, &prepared).await?);
     check_releases(&run, &prepared).await?;
-    let (plan, cluster) = (run.plan.clone(), run.options.scenario.cluster.clone());
+    let plan = run.plan.clone();
+    let cluster = run.options.scenario.cluster.clone();
     blocking(move || fault::prepare_restores(&plan, &cluster)).await?.map_err(|error| RunError::Restore(error.into()))?;
     let guard = Guard::admit(&run, &prepared, &keys).await?;
     if let Some(guard) = &guard {
@@ -243,8 +248,9 @@ async fn record(
     prepared.try_writes(&keys).await?;
     let scenario = run.options.scenario.clone();
     let inputs = blocking(move || Gathered::of(scenario, &etcd)).await?;
-    let (watches_ctrl_c, interrupted) = (interrupted.is_none(), interrupted.unwrap_or_default());
-    let setup = Setup { guard: guard.map(Arc::new), interrupted, ..Setup::new(run, prepared, inputs, run_tag, keys, in_pod)? };
+    let watches_ctrl_c = interrupted.is_none();
+    let interrupted = interrupted.unwrap_or_default();
+    let setup = Setup { guard: guard.map(Arc::new), interrupted, ..Setup::new(run, prepared, inputs, run_tag, keys, site)? };
     let conducted = conduct::conduct(&setup, is_alone, watches_ctrl_c).await;
     Ok(Recorded { directory: setup.directory, conducted })
 }

@@ -24,8 +24,8 @@ use super::exec::Exec;
 use super::guard::Guard;
 use super::headroom::Shortened;
 use super::inputs::Gathered;
-use super::kubernetes::InPod;
 use super::planned::PlannedRun;
+use super::site::Site;
 use super::steady_state::SteadyStateWatch;
 use super::{RunOptions, host, sale};
 use crate::drivers::Placement;
@@ -136,8 +136,7 @@ pub(super) struct Setup {
     /// The content of `run.json`, without the members.
     pub(super) info: RunInfo,
     pub(super) load: LoadOrigin,
-    /// Set where this process is the coordinator of a run on Kubernetes.
-    pub(super) in_pod: Option<InPod>,
+    pub(super) site: Site,
     /// Set on an existing cluster.
     pub(super) guard: Option<Arc<Guard>>,
     /// Cancelled by Ctrl-C.
@@ -155,8 +154,9 @@ impl Setup {
         inputs: Gathered,
         run_tag: String,
         keys: Keyspace,
-        in_pod: Option<InPod>,
+        site: Site,
     ) -> Result<Self, RunError> {
+        let in_pod = site.pod();
         let supervisor = platform::current().this_program();
         // The record keeps the times as they were written, along with their factor. The run itself sees only the product.
         let recorded = options.scenario.to_toml();
@@ -171,7 +171,7 @@ impl Setup {
                 LoadOrigin::Program(Exec::prepare(command, setup.clone(), &options, &keys, &capabilities)?)
             }
             (RunKind::Workload, 0) => LoadOrigin::Workers,
-            (RunKind::Workload, _) => LoadOrigin::Drivers(match &in_pod {
+            (RunKind::Workload, _) => LoadOrigin::Drivers(match in_pod {
                 Some(in_pod) => Placement::Pods { addresses: in_pod.drivers.clone(), token: in_pod.token.clone() },
                 None => Placement::Processes { program: supervisor.clone() },
             }),
@@ -224,7 +224,7 @@ impl Setup {
             host: host::describe(),
             expect: scenario.expect.clone(),
             drivers: DriverInfo::sharing(scenario.load.buyers, scenario.load.drivers.unwrap_or(0)),
-            pods: in_pod.as_ref().map(|in_pod| in_pod.pods.clone()).unwrap_or_default(),
+            pods: in_pod.map(|in_pod| in_pod.pods.clone()).unwrap_or_default(),
             program: None,
             skipped,
         };
@@ -245,7 +245,7 @@ impl Setup {
             keys,
             info,
             load,
-            in_pod,
+            site,
             guard: None,
             interrupted: CancellationToken::new(),
             shortened: Shortened::default(),

@@ -55,8 +55,7 @@ impl Guard {
                 "the database has reached its quota, so etcd rejects writes: compact, defragment, and run `etcdctl alarm disarm`"
             );
         }
-        // A pod's addresses and files are of no use to the user, whose own command prints what to do.
-        let settings = setup.prepared.external().filter(|_| setup.in_pod.is_none());
+        let settings = setup.site.cluster_for_user(&setup.prepared);
         let etcdctl = if setup.info.etcd.compatible.is_none() { settings.map(|settings| settings.etcdctl()) } else { None };
         let foreign_keys = clean_up.foreign_keys(etcdctl.as_deref());
         Impact {

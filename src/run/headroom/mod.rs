@@ -95,7 +95,7 @@ impl Headroom {
             circumstances: Circumstances {
                 has_local_members: has_local_members(scenario),
                 copies_database: !setup.plan.faults.is_empty() || !scenario.load.housekeeping.defragment_every.0.is_zero(),
-                is_checked_here: setup.in_pod.is_none(),
+                is_checked_here: setup.site.pod().is_none(),
             },
             directory: setup.directory.clone(),
             deadline: setup.options.budget.map(|budget| Instant::now() + budget.0),

@@ -29,6 +29,7 @@ use super::mirror::Original;
 use super::protocol::{FromCoordinator, HEARTBEAT, Job, Order, Outbox, Request, ToCoordinator, VERSION};
 use crate::run::context::target;
 use crate::run::planned::PlannedRun;
+use crate::run::site::Site;
 use crate::run::{RunError, RunOptions, prepare, record};
 use crate::scenario;
 use crate::tasks::blocking;
@@ -228,7 +229,7 @@ async fn execute(
     let Layout { coordinator: address, token, drivers, .. } = layout;
     let password_file = kubernetes::password_file(&run.options.scenario.cluster);
     let in_pod = InPod { address, token, drivers, pods, password_file, is_alone: job == Job::RunAlone, api };
-    record(run, prepared, Some(in_pod), Some(interrupted)).await?.conducted
+    record(run, prepared, Site::Pod(in_pod), Some(interrupted)).await?.conducted
 }
 
 /// Removes ticketcd's keys and leases under the prefix that the settings name.
