@@ -432,10 +432,16 @@ async fn no_defragmentation_starts_while_a_member_may_be_blocked() {
 #[tokio::test]
 async fn the_brake_waits_for_a_member_that_rarely_commits() {
     let member = Member::start(&[&format!("--quota-backend-bytes={QUOTA}"), "--backend-batch-interval=2s"]).await;
-    let run = ticketcd(&["run", "kv", "--endpoints", &member.endpoint().to_string(), "--clients", "16", "--duration", "4s"]);
+    let mut client = ticketcd_client::etcd::client::open(&member.endpoint(), &Security::default()).await.unwrap();
+    // The load may write only a little between two commits, so it starts near the point at which it has to stop.
+    for _ in 0..124 {
+        client.put("/app/filler", vec![0; 100_000], None).await.unwrap();
+    }
+    client.hash().await.unwrap();
+    let run = ticketcd(&["run", "kv", "--endpoints", &member.endpoint().to_string(), "--clients", "16", "--duration", "100s"]);
     let run = run.set(&["load.workload.kv={put=1,range=0,txn=0,val_size=100000,key_space_size=10}", "load.warm_up='0s'"]);
     let output = run.current_dir(member.directory()).env("TICKETCD_CACHE", member.directory().join("cache")).run_within(PATIENCE).await;
-    let mut client = ticketcd_client::etcd::client::open(&member.endpoint(), &Security::default()).await.unwrap();
+    output.expect_unwrapped("Stopping the load before the cluster rejects writes");
     // This forces a commit.
     client.hash().await.unwrap();
     assert!((QUOTA / 8..QUOTA).contains(&client.status().await.unwrap().db_size()), "{output}");

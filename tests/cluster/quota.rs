@@ -24,29 +24,27 @@ struct Node {
     _ports: [TcpSocket; 2],
 }
 
-/// A cluster that grows by one member at a time. The commands get only the endpoint of the first.
+/// One voter, and the learners that are added to it. The commands get only the voter's endpoint.
 struct Cluster {
     nodes: Vec<Node>,
     peers: Vec<String>,
 }
 
 impl Cluster {
-    async fn start(quotas_mib: &[i64]) -> Self {
+    async fn start(quota_mib: i64) -> Self {
         let mut cluster = Self { nodes: Vec::new(), peers: Vec::new() };
-        for quota_mib in quotas_mib {
-            cluster.add(*quota_mib, MemberAddOptions::new()).await;
-        }
+        cluster.add(quota_mib).await;
         cluster
     }
 
-    async fn add(&mut self, quota_mib: i64, options: MemberAddOptions) {
+    async fn add(&mut self, quota_mib: i64) {
         let (client_port, client_address) = reserved_port();
         let (peer_port, peer_address) = reserved_port();
         let name = format!("node-{}", self.nodes.len() + 1);
         let url = format!("http://{client_address}");
         let peer_url = format!("http://{peer_address}");
         if !self.nodes.is_empty() {
-            self.client().member_add([peer_url.clone()], Some(options)).await.unwrap();
+            self.client().member_add([peer_url.clone()], Some(MemberAddOptions::new().with_is_learner())).await.unwrap();
         }
         self.peers.push(format!("{name}={peer_url}"));
         let flags = vec![
@@ -58,8 +56,7 @@ impl Cluster {
             format!("--initial-cluster={}", self.peers.join(",")),
             format!("--initial-cluster-state={}", if self.nodes.is_empty() { "new" } else { "existing" }),
             format!("--quota-backend-bytes={}", quota_mib * MIB),
-            // The first member stays the leader, even on a busy machine.
-            format!("--election-timeout={}", if self.nodes.is_empty() { 2_000 } else { 20_000 }),
+            "--election-timeout=1000".to_owned(),
             "--heartbeat-interval=100".to_owned(),
             "--strict-reconfig-check=false".to_owned(),
         ];
@@ -86,7 +83,7 @@ impl Cluster {
         let index = self.client().status().await.unwrap().raft_applied_index();
         for node in &self.nodes {
             let is_current = async || node.client.clone().status().await.is_ok_and(|status| status.raft_applied_index() >= index);
-            eventually("every member has caught up", is_current).await;
+            assert!(crate::member::eventually(is_current).await, "a member does not catch up:\n{}", node.member.end_of_log());
         }
     }
 
@@ -147,9 +144,9 @@ async fn finish(run: Running) -> Output {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_learner_that_joins_during_the_run_is_protected() {
-    let mut cluster = Cluster::start(&[256]).await;
+    let mut cluster = Cluster::start(256).await;
     let run = cluster.start_load(&["load.arrivals.closed={think='500ms'}"]).await;
-    cluster.add(24, MemberAddOptions::new().with_is_learner()).await;
+    cluster.add(24).await;
     let output = finish(run).await;
     cluster.expect_stopped_in_time(&output, "node-2").await;
     let result = read_json(&cluster.nodes[0].member.directory().join("run/result.json"));
@@ -158,8 +155,8 @@ async fn a_learner_that_joins_during_the_run_is_protected() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_silent_member_is_charged_with_the_growth_of_the_others() {
-    let mut cluster = Cluster::start(&[256]).await;
-    cluster.add(32, MemberAddOptions::new().with_is_learner()).await;
+    let mut cluster = Cluster::start(256).await;
+    cluster.add(32).await;
     cluster.fill(50).await;
     let run = cluster.start_load(&["load.drivers=2"]).await;
     cluster.nodes[1].member.kill();
@@ -170,7 +167,7 @@ async fn a_silent_member_is_charged_with_the_growth_of_the_others() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_load_goes_on_after_a_stall_in_which_all_its_writes_timed_out() {
-    let cluster = Cluster::start(&[32]).await;
+    let cluster = Cluster::start(32).await;
     cluster.fill(60).await;
     let run = cluster.start_load(&["load.timeout='500ms'"]).await;
     // This is a length of time, and not a wait for something: the stall has to outlast several timeouts.
@@ -182,7 +179,8 @@ async fn the_load_goes_on_after_a_stall_in_which_all_its_writes_timed_out() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_commands_of_the_shop_keep_to_the_quota_of_a_member_that_is_not_an_endpoint() {
-    let cluster = Cluster::start(&[256, 8]).await;
+    let mut cluster = Cluster::start(256).await;
+    cluster.add(16).await;
     let too_large = cluster.command(&["dataset", "load", "--users", "80000"]).run_within(PATIENCE).await;
     too_large.expect_code(64).expect_unwrapped("node-2 has room for only");
     assert_eq!(cluster.keys_of_ticketcd().await, 0);
@@ -197,7 +195,7 @@ async fn the_commands_of_the_shop_keep_to_the_quota_of_a_member_that_is_not_an_e
     let buy = || cluster.command(&["buy", event, &format!("{kind}=1"), "--buyer", &names[0]]).run_within(PATIENCE);
     buy().await.expect_code(0);
 
-    cluster.fill(96).await;
+    cluster.fill(97).await;
     let revision = cluster.revision().await;
     buy().await.expect_code(1).expect_unwrapped("too near its quota");
     cluster.command(&["dataset", "clean"]).run_within(PATIENCE).await.expect_code(6).expect_unwrapped("the database of node-2 has");
@@ -206,8 +204,8 @@ async fn the_commands_of_the_shop_keep_to_the_quota_of_a_member_that_is_not_an_e
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_command_says_beforehand_which_member_it_cannot_protect() {
-    let mut cluster = Cluster::start(&[256]).await;
-    cluster.add(256, MemberAddOptions::new().with_is_learner()).await;
+    let mut cluster = Cluster::start(256).await;
+    cluster.add(256).await;
     cluster.nodes[1].member.kill();
     for command in [&["dataset", "load", "--users", "2", "--events", "1"][..], &["dataset", "clean"], &["run", "kv", "--dry-run"]] {
         let output = cluster.command(command).run_within(PATIENCE).await;

@@ -21,6 +21,8 @@ const REVOCATIONS_PER_SECOND: f64 = 1_000.0;
 const DEADLINES_PER_SECOND: f64 = 750.0;
 /// A member keeps at least this many Raft entries in memory for slow followers (`DefaultSnapshotCatchUpEntries` in etcd).
 const RAFT_ENTRIES_KEPT: u64 = 5_000;
+/// How often the account notices a commit with etcd's default settings.
+const COMMITS_PER_SECOND: f64 = 5.0;
 
 impl Guard {
     /// One line for each resource that the run uses, with its label. The load runs for `length`, at up to `rate` operations a second.
@@ -48,6 +50,13 @@ impl Guard {
             lines.push((
                 "quota",
                 "the load may stop early, so that the database stays below 90% of its quota after the clean-up".to_owned(),
+            ));
+        }
+        let window = self.account.wallet().terms().writes.window;
+        if growth as f64 > window as f64 * COMMITS_PER_SECOND * length.as_secs_f64() {
+            lines.push((
+                "quota",
+                format!("the load may be slowed down, because at most {} of its writes may wait for a commit", size(window)),
             ));
         }
         lines.extend(self.account.unprotected().iter().map(|gap| ("quota", gap.to_string())));
