@@ -242,3 +242,18 @@ async fn endpoints_of_two_stores_are_refused() {
         .expect_unwrapped("may belong to different stores");
     assert_eq!(first.content().await.1, before);
 }
+
+/// kine has no revision in its status, and its size need not change with each commit. Neither may hold the load back.
+#[tokio::test]
+async fn a_load_that_writes_a_lot_is_not_held_back() {
+    let kine = Kine::start(&[]).await;
+    let run = ticketcd(&["run", "kubernetes", "--endpoints", &kine.url, "--total", "200", "--duration", "120s", "--out", "large"]);
+    let workload = "load.workload.kubernetes={objects=20,object_size=200000,update=1,create=0,delete=0,event=0,get=0,list=0,watch=0}";
+    let run = run.args(&["--clients", "4", "--no-faults", "--skip-unavailable-faults"]).set(&[workload, "load.warm_up='0s'"]);
+    let output =
+        run.current_dir(kine.directory.path()).env("TICKETCD_CACHE", kine.directory.path().join("cache")).run_within(PATIENCE).await;
+    let impact = &read_json(&kine.directory.path().join("large/result.json"))["impact"];
+    assert!(impact["held_back"]["for_space"] == 0 && impact["keys_left"] == 0, "{output}");
+    let written = fs::metadata(kine.directory.path().join("db/state.db")).unwrap().len();
+    assert!(written > 15 << 20, "the load wrote only {written} bytes: {output}");
+}

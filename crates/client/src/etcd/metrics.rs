@@ -95,7 +95,7 @@ fn parse_size(page: &str) -> Option<Reading> {
         database_bytes: metrics.database_bytes,
         in_use_bytes: metrics.database_in_use_bytes,
         quota_bytes: (metrics.quota_bytes > 0).then_some(metrics.quota_bytes),
-        has_alarm: false,
+        is_full: false,
     })
 }
 
@@ -262,7 +262,7 @@ go_gc_duration_seconds{quantile="0"} NaN
             database_bytes: 20_480,
             in_use_bytes: 16_384,
             quota_bytes: Some(2 << 30),
-            has_alarm: false,
+            is_full: false,
         };
         assert_eq!(parse_size(&page), Some(expected));
         assert_eq!(parse_size(PAGE), None);

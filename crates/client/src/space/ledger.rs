@@ -24,7 +24,8 @@ pub struct Reading {
     pub in_use_bytes: u64,
     /// `None` if neither the member nor the user has given it.
     pub quota_bytes: Option<u64>,
-    pub has_alarm: bool,
+    /// Whether it rejects writes, or will reject the next one.
+    pub is_full: bool,
 }
 
 /// What the writes are for, which decides how far they may go.
@@ -101,6 +102,10 @@ impl Ledger {
         self.members.retain(|id, _| is_member(*id));
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.members.is_empty()
+    }
+
     /// A member's last reading.
     pub fn reading(&self, member_id: u64) -> Option<Reading> {
         self.members.get(&member_id).map(|member| member.last)
@@ -120,7 +125,7 @@ impl Ledger {
             terms.deletions = terms.deletions.and(self.deletion_limit(member, quota));
         }
         // Deleting keys is the first step of the recovery from a full database, and can do no further harm.
-        if self.members.values().any(Member::is_full) {
+        if self.members.values().any(|member| member.last.is_full) {
             terms.deletions = Limit::NONE;
         }
         terms
@@ -159,14 +164,14 @@ impl Ledger {
             Plan::Load { clean_up_bytes } => (quota.planned_max(), clean_up_bytes.saturating_sub(member.reusable_bytes())),
             Plan::Finish => (quota.hard_max(), 0),
         };
-        Limit { room: self.room_in_file(member, ceiling).saturating_sub(set_aside), window: quota.window_bytes(ceiling) }
+        Limit { room: self.room_in_file(member, ceiling).saturating_sub(set_aside), window: member.window_bytes(quota, ceiling) }
     }
 
     fn deletion_limit(&self, member: &Member, quota: Quota) -> Limit {
         let ceiling = quota.hard_max();
         let with_free_pages = ceiling.saturating_sub(self.file_bytes(member)) + member.reusable_bytes();
         let room = with_free_pages.min(ceiling.saturating_sub(member.last.in_use_bytes));
-        Limit { room: room.saturating_sub(member.missed_bytes()), window: quota.window_bytes(ceiling) }
+        Limit { room: room.saturating_sub(member.missed_bytes()), window: member.window_bytes(quota, ceiling) }
     }
 
     fn room_in_file(&self, member: &Member, ceiling: u64) -> u64 {
@@ -244,14 +249,14 @@ impl Member {
         u64::try_from(most.max(0)).unwrap_or(u64::MAX)
     }
 
+    /// A quota that is only assumed does not slow the writes down. The store may not be etcd, and then its size need not show its commits.
+    fn window_bytes(&self, quota: Quota, ceiling: u64) -> u64 {
+        if self.last.quota_bytes.is_some() { quota.window_bytes(ceiling) } else { u64::MAX }
+    }
+
     /// Half of the free pages are left to other clients.
     fn reusable_bytes(&self) -> u64 {
         self.last.database_bytes.saturating_sub(self.last.in_use_bytes) / 2
-    }
-
-    /// A quota that is only assumed does not show that the database is full.
-    fn is_full(&self) -> bool {
-        self.last.has_alarm || self.last.quota_bytes.is_some_and(|quota| self.last.database_bytes >= quota)
     }
 }
 
@@ -265,7 +270,7 @@ mod tests {
 
     /// A reading of a member without free pages. Sizes are in megabytes.
     fn reading(member_id: u64, revision: Revision, size: u64, quota: u64) -> Reading {
-        Reading { member_id, revision, database_bytes: size * MB, in_use_bytes: size * MB, quota_bytes: Some(quota * MB), has_alarm: false }
+        Reading { member_id, revision, database_bytes: size * MB, in_use_bytes: size * MB, quota_bytes: Some(quota * MB), is_full: false }
     }
 
     fn ledger_of(readings: &[Reading]) -> Ledger {
@@ -324,13 +329,13 @@ mod tests {
         assert_eq!(room(reading(1, 7, 97, 100)), 0);
         assert_eq!(room(Reading { in_use_bytes: 57 * MB, ..reading(1, 7, 97, 100) }), 20 * MB);
         assert_eq!(room(Reading { in_use_bytes: 96 * MB, ..reading(1, 7, 99, 100) }), 0);
-        assert_eq!(room(reading(1, 7, 100, 100)), u64::MAX);
+        assert_eq!(room(Reading { is_full: true, ..reading(1, 7, 100, 100) }), u64::MAX);
     }
 
     #[test]
     fn an_unknown_quota_is_taken_for_the_default_and_a_disabled_one_limits_nothing() {
         let terms = |quota_bytes| ledger_of(&[Reading { quota_bytes, ..reading(1, 7, 0, 0) }]).terms(LOAD);
-        assert_eq!(terms(None).writes.room, Quota(2 << 30).planned_max());
+        assert_eq!(terms(None).writes, Limit { room: Quota(2 << 30).planned_max(), window: u64::MAX });
         assert_eq!(terms(Some(NO_QUOTA)), Terms::UNLIMITED);
     }
 }

@@ -75,7 +75,7 @@ impl<'a> CleanUp<'a> {
         Self {
             scope: Scope::with_folders(keys),
             target,
-            deleter: Deleter::new(target),
+            deleter: Deleter::new(),
             foreign: ForeignKeys::default(),
             removed: Removed::default(),
         }

@@ -37,10 +37,8 @@ pub(super) enum Deleter {
 }
 
 impl Deleter {
-    pub(super) fn new(target: &Target) -> Self {
-        // If no client has raised the alarm yet, our transaction would.
-        let is_full = target.sink.guest().is_some_and(|guest| guest.wallet().terms().is_full());
-        if is_full { Self::Ranges } else { Self::Batches { width: WIDTH } }
+    pub(super) fn new() -> Self {
+        Self::Batches { width: WIDTH }
     }
 
     /// Deletes the keys, and adds those that still existed to `deleted`.
@@ -51,6 +49,13 @@ impl Deleter {
         mut rest: &[Deletion<'_>],
         deleted: &mut usize,
     ) -> Result<(), DatasetError> {
+        // If a database is full and no client has raised the alarm yet, our transaction would. An operator may also make room meanwhile.
+        let is_full = target.sink.guest().is_some_and(|guest| guest.wallet().terms().is_full());
+        match *self {
+            Self::Batches { .. } if is_full => *self = Self::Ranges,
+            Self::Ranges if !is_full => *self = Self::new(),
+            _ => {}
+        }
         while !rest.is_empty() {
             let (batch, later) = rest.split_at(self.batch_length(rest, target.batch_bytes().min(REQUEST_BYTES_MAX)));
             let request = self.request(batch);

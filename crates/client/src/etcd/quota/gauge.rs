@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use ticketcd_history::event::MemberStatus;
+use ticketcd_history::request::Range;
 
 use crate::etcd::errors::Cause;
 use crate::etcd::public_status::SIZE_AGE_MAX;
@@ -54,7 +55,9 @@ impl Gauge {
         };
         if reading.quota_bytes.is_none() && !self.needs_metrics && !self.has_sought_quota {
             self.has_sought_quota = true;
-            reading.quota_bytes = from_metrics(&self.client).await;
+            // Behind a load balancer, the metrics may come from another member.
+            let metrics = metrics::read_size(METRICS_TIMEOUT, self.client.endpoint(), self.client.security()).await;
+            reading.quota_bytes = metrics.filter(|metrics| metrics.member_id == reading.member_id).and_then(|metrics| metrics.quota_bytes);
         }
         Some(reading)
     }
@@ -85,15 +88,21 @@ impl Gauge {
 
     async fn read_status(&self) -> Result<Reading, ClientError> {
         let status = self.client.ask(STATUS_TIMEOUT, |etcd| async { etcd.maintenance_client().status().await }).await?;
+        let mut revision = status.header().map_or(0, |header| header.revision());
+        // Every etcd is at least at revision 1. A store such as kine has its revision only in the header of a read.
+        if revision == 0 {
+            let any = Range { key: format!("{}meta:probe", self.client.security().readable).into(), keys_only: true, ..Range::default() };
+            revision = self.client.range(&any, STATUS_TIMEOUT).await?.revision;
+        }
         // etcd disables the quota for a negative one.
         let quota = u64::try_from(status.db_size_quota()).unwrap_or(NO_QUOTA);
         Ok(Reading {
             member_id: status.header().map_or(0, |header| header.member_id()),
-            revision: status.header().map_or(0, |header| header.revision()),
+            revision,
             database_bytes: status.db_size().unsigned_abs(),
             in_use_bytes: status.raft_used_db_size().unsigned_abs(),
             quota_bytes: (quota > 0).then_some(quota),
-            has_alarm: status.errors().iter().any(|error| error.contains("NOSPACE")),
+            is_full: status.errors().iter().any(|error| error.contains("NOSPACE")),
         })
     }
 }

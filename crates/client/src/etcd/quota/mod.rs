@@ -132,9 +132,12 @@ impl Books {
             (Some(reading), _) => {
                 let id = reading.member_id;
                 state.quotas.extend(reading.quota_bytes.map(|quota| (id, quota)));
-                let quota_bytes = state.quotas.get(&id).copied().into_iter().chain(self.named_quota).min();
+                let reported = state.quotas.get(&id).copied();
+                let quota_bytes = reported.into_iter().chain(self.named_quota).min();
+                // A user may name a smaller quota than the member has, and then etcd still takes writes.
+                let is_full = reading.is_full || reported.or(self.named_quota).is_some_and(|quota| reading.database_bytes >= quota);
                 let name = state.names.get(&id).cloned().unwrap_or_else(|| gauge.client.endpoint().to_string());
-                state.ledger.observe(&name, Reading { quota_bytes, ..reading }, nanos(self.opened.elapsed()));
+                state.ledger.observe(&name, Reading { quota_bytes, is_full, ..reading }, nanos(self.opened.elapsed()));
             }
             (None, Some(id)) => state.ledger.miss(id),
             (None, None) => return,

@@ -26,10 +26,15 @@ pub enum Unprotected {
          them all, or a user who may list the members"
     )]
     Unlisted,
+    #[error("ticketcd cannot protect this cluster from NOSPACE, because no member reports its size. Nothing limits how much is written")]
+    NoSize,
 }
 
 /// The gaps after the first reading of every member. `given` are the gauges of the endpoints.
 pub(super) fn find(ledger: &Ledger, listing: &Result<Vec<ListedMember>, ClientError>, given: &[Gauge]) -> Vec<Unprotected> {
+    if ledger.is_empty() {
+        return vec![Unprotected::NoSize];
+    }
     let gap = |name: String, member_id: Option<u64>| match member_id.and_then(|id| ledger.reading(id)) {
         None => Some(Unprotected::Unreadable(name)),
         Some(reading) if reading.quota_bytes.is_none() => Some(Unprotected::UnknownQuota(name)),

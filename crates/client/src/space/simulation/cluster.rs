@@ -118,7 +118,7 @@ impl Cluster {
             database_bytes,
             in_use_bytes: database_bytes,
             quota_bytes: Some(member.quota_bytes),
-            has_alarm: false,
+            is_full: false,
         })
     }
 
