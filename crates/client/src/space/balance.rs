@@ -12,6 +12,8 @@ use super::terms::{Limit, Terms, WINDOW_BYTES_MIN};
 pub(super) enum Denial {
     /// Too much is unconfirmed. A commit will change that.
     Unconfirmed,
+    /// Too many writes through this member have got no response. Writes through the others may go on.
+    SilentMember,
     /// The database is too near its quota.
     NearQuota,
 }
@@ -212,13 +214,12 @@ impl Balance {
 
     fn check(&self, limit: Limit, member: MemberIndex, cost: Cost) -> Result<(), Denial> {
         self.check_room(limit, cost, 0)?;
-        check_window(limit.window, self.unconfirmed_bytes(), cost.bytes)?;
         // Otherwise a paused member could collect one window after another, and apply them all when it resumes.
         let route = self.route(member);
         if route.losses.open() > 0 && route.losses.open() + route.in_flight > limit.window / 2 {
-            return Err(Denial::Unconfirmed);
+            return Err(Denial::SilentMember);
         }
-        Ok(())
+        check_window(limit.window, self.unconfirmed_bytes(), cost.bytes)
     }
 
     fn check_room(&self, limit: Limit, cost: Cost, reserved: u64) -> Result<(), Denial> {

@@ -125,15 +125,23 @@ impl Wallet {
         patience: Duration,
     ) -> Result<Payment, NoRoom> {
         let began = Instant::now();
-        let _place_in_line = self.hold(cost.bytes);
+        // The write's place in line replaces what its operation had reserved.
+        if let Some(operation) = operation.as_deref_mut() {
+            self.0.lock().balance.release(std::mem::take(&mut operation.bytes));
+        }
+        let mut place_in_line = None;
         loop {
             let waited = began.elapsed();
             match self.charge(member, cost, operation.as_deref_mut()) {
                 Ok(charge) => return Ok(self.payment(cost, charge, waited)),
                 Err(Denial::NearQuota) if waited > NEAR_QUOTA_PATIENCE.min(patience) => return Err(NoRoom::NearQuota),
-                Err(Denial::Unconfirmed) if waited > patience => return Err(NoRoom::Unconfirmed),
-                Err(_) => sleep(RETRY_PAUSE).await,
+                Err(_) if waited > patience => return Err(NoRoom::Unconfirmed),
+                // Clients that wait for a silent member must leave the window to the others.
+                Err(Denial::SilentMember) => place_in_line = None,
+                Err(_) if place_in_line.is_none() => place_in_line = Some(self.hold(cost.bytes)),
+                Err(_) => {}
             }
+            sleep(RETRY_PAUSE).await;
         }
     }
 
@@ -246,5 +254,28 @@ impl Payment {
 impl Drop for Payment {
     fn drop(&mut self) {
         self.end(Fate::Lost);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::space::Limit;
+
+    #[tokio::test]
+    async fn writes_that_wait_for_a_silent_member_do_not_hold_up_the_others() {
+        let wallet = Arc::new(Wallet::default());
+        let limit = Limit { room: 1_000_000_000, window: 1_000_000 };
+        wallet.set_terms(Terms { writes: limit, deletions: limit, committed: 1, included: 1 }, None);
+        wallet.expect_operations_of(100_000.0);
+        let silent = MemberIndex(0);
+        let cost = Cost { bytes: 600_000, value_bytes: 0, stores: true };
+        drop(wallet.try_pay(silent, cost, None).unwrap());
+
+        let mut operation = wallet.reserve().unwrap();
+        assert!(wallet.reserve().is_none());
+        let mut waiting = Box::pin(wallet.pay(silent, cost, Some(&mut operation), Duration::MAX));
+        tokio::time::timeout(Duration::ZERO, &mut waiting).await.expect_err("the write waits");
+        assert!(wallet.reserve().is_some());
     }
 }

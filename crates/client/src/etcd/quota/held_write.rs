@@ -66,29 +66,39 @@ impl HeldWrite {
 /// sends empty writes in the background until they are overtaken. `clients` are in the order of the members.
 pub(in crate::etcd) fn overtake_lost_writes(guest: &Guest, clients: &[Client]) {
     let mut overtaker = guest.overtaker.lock();
-    if overtaker.as_ref().is_some_and(|task| !task.is_finished()) || !needs_overtaking(guest.wallet(), clients) {
+    if overtaker.as_ref().is_some_and(|task| !task.is_finished()) || !needs_overtaking(guest.wallet(), clients.len()) {
         return;
     }
     let task = tokio::spawn(overtake(Arc::clone(guest.wallet()), clients.to_vec()));
     *overtaker = Some(AbortOnDropHandle::new(task));
 }
 
-fn needs_overtaking(wallet: &Wallet, clients: &[Client]) -> bool {
-    (0..clients.len()).any(|position| wallet.needs_overtaking(member_at(position)))
+fn needs_overtaking(wallet: &Wallet, members: usize) -> bool {
+    (0..members).any(|position| wallet.needs_overtaking(member_at(position)))
 }
 
+/// Each member has its own loop, so that a paused one does not delay the others.
 async fn overtake(wallet: Arc<Wallet>, clients: Vec<Client>) {
-    while needs_overtaking(&wallet, &clients) {
-        ask_all(&clients, |member, client| write_nothing(Arc::clone(&wallet), member, client)).await;
-        sleep(EMPTY_WRITE_PAUSE).await;
+    let members = clients.len();
+    let through_member = |member: MemberIndex, client: Client| {
+        let wallet = Arc::clone(&wallet);
+        async move {
+            while needs_overtaking(&wallet, members) {
+                if wallet.needs_overtaking(member) {
+                    write_nothing(&wallet, member, &client).await;
+                }
+                sleep(EMPTY_WRITE_PAUSE).await;
+            }
+        }
+    };
+    // A member's loop may have ended just before more writes were lost.
+    while needs_overtaking(&wallet, members) {
+        ask_all(&clients, through_member).await;
     }
 }
 
 /// Sends a transaction that goes through Raft like any write, but whose compare can never hold.
-async fn write_nothing(wallet: Arc<Wallet>, member: MemberIndex, client: Client) {
-    if !wallet.needs_overtaking(member) {
-        return;
-    }
+async fn write_nothing(wallet: &Arc<Wallet>, member: MemberIndex, client: &Client) {
     let key = Blob::from(format!("{}meta:probe", client.security().readable));
     let delete = TxnOp::Delete(Delete { key: key.clone(), ..Delete::default() });
     let request = Request::Txn(Txn::change(&key, Revision::MAX, delete));
