@@ -5,6 +5,8 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use etcd_client::{Client, GetOptions, MemberAddOptions};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use ticketcd_client::etcd::{Endpoint, Security};
 use tokio::net::TcpSocket;
 
@@ -200,6 +202,17 @@ async fn the_commands_of_the_shop_keep_to_the_quota_of_a_member_that_is_not_an_e
     buy().await.expect_code(1).expect_unwrapped("too near its quota");
     cluster.command(&["dataset", "clean"]).run_within(PATIENCE).await.expect_code(6).expect_unwrapped("the database of node-2 has");
     assert_eq!(cluster.revision().await, revision);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn ctrl_c_ends_a_dataset_load_that_is_waiting_for_a_commit() {
+    let member = Member::start(&["--quota-backend-bytes=16777216", "--backend-batch-interval=20s"]).await;
+    let mut client = ticketcd_client::etcd::client::open(&member.endpoint(), &Security::default()).await.unwrap();
+    let load = ticketcd(&["dataset", "load", "--users", "10000", "--endpoints", &member.endpoint().to_string()]);
+    let load = load.env("TICKETCD_CACHE", member.directory().join("cache")).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
+    eventually("the load writes", async || client.status().await.unwrap().header().unwrap().revision() > 2).await;
+    kill(Pid::from_raw(load.id().cast_signed()), Signal::SIGINT).unwrap();
+    finish(load).await.expect_code(130).expect_unwrapped("keys; the same command resumes");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -120,9 +120,17 @@ impl<'a> CleanUp<'a> {
 
     async fn run(&mut self, removes_keys: bool, mut progress: impl FnMut(Progress)) -> Result<(), DatasetError> {
         let mut seeder = Seeder::new(self.target, 0);
-        let outcome = self.walk(&mut seeder, removes_keys, &mut progress).await;
+        let mut total = 0;
+        let mut follow = |latest: Progress| {
+            total = latest.total;
+            progress(latest);
+        };
+        let outcome = self.walk(&mut seeder, removes_keys, &mut follow).await;
         seeder.close().await;
-        outcome
+        match outcome {
+            Err(DatasetError::Interrupted { .. }) => Err(DatasetError::Interrupted { done: self.removed.keys, total }),
+            other => other,
+        }
     }
 
     /// Goes through the prefix until a whole pass finds nothing of ours, because keys may be written behind the cursor.
@@ -148,6 +156,7 @@ impl<'a> CleanUp<'a> {
                     return Err(DatasetError::Malformed { what: REMOVE, invalid: InvalidResponse::NotDeleted });
                 }
                 total = self.removed.keys.saturating_add(usize::try_from(found.count).unwrap_or(0)).max(total);
+                progress(Progress { done: self.removed.keys, total });
                 let revoker = match &mut revoker {
                     Some(revoker) => revoker,
                     None => revoker.insert(Revoker::new(self.scope, self.target).await),

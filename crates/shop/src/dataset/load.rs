@@ -135,6 +135,7 @@ async fn write_all(
                 loaded.skipped += batch.skipped;
                 progress(Progress { done: loaded.written + loaded.skipped, total });
             }
+            Err(DatasetError::Interrupted { .. }) => {}
             Err(error) => failure = failure.or(Some(error)),
         }
     }

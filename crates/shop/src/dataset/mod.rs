@@ -30,6 +30,7 @@ use ticketcd_client::space::{Cost, NearQuota};
 use ticketcd_history::Revision;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
+use ticketcd_history::code::Code;
 use ticketcd_history::request::{Range, RangeResponse, Request, Response};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -205,6 +206,10 @@ impl Seeder {
             {
                 let is_clean_up = cost.is_some_and(|cost| !cost.stores);
                 return Err(if is_clean_up { DatasetError::NearQuota(member) } else { DatasetError::NoRoom(member) });
+            }
+            // A write that was waiting for room was not sent. The caller knows how far the work has got.
+            if error.code == Code::Client.name() && self.stop.is_cancelled() {
+                return Err(DatasetError::Interrupted { done: 0, total: 0 });
             }
             // Every member refuses writes until space is freed.
             if error.cause() == Some(Cause::NoSpace) {
