@@ -261,3 +261,14 @@ async fn a_member_that_rejects_large_transactions_is_cleaned_too() {
         assert_eq!(cluster.read("p/").await, cluster.foreign, "{flag}");
     }
 }
+
+#[tokio::test]
+async fn a_table_of_short_codes_keeps_those_that_look_like_ours() {
+    let mut cluster = Cluster::start().await;
+    for (number, code) in ["x7Kq2mPz", "Bk3x9gAC", "9fTw4LbQ"].into_iter().enumerate() {
+        cluster.put_foreign(&format!("/otp/{number}"), code, 0).await;
+    }
+    cluster.client.put("/benchmark/00000001", "AAAAA___", None).await.unwrap();
+    cluster.dataset(&["clean"], "/").await.expect_code(0);
+    cluster.expect_only_foreign_keys().await;
+}

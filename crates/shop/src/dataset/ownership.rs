@@ -143,13 +143,36 @@ impl<'a> Ownership<'a> {
             .await?;
         }
         // A store that lists only whole prefixes may have omitted a key, and the clean-up must not take that key for gone.
-        for position in undecided {
+        for &position in &undecided {
             if owners[position].is_none() {
                 let (_, found) = seeder.range(get(page[position].key.clone())).await?;
                 owners[position] = found.kvs.first().map(|kv| self.owner_by_value(kv));
             }
         }
-        Ok(owners.into_iter().map(|owner| owner.unwrap_or(Owner::Nobody)).collect())
+        let mut owners: Vec<Owner> = owners.into_iter().map(|owner| owner.unwrap_or(Owner::Nobody)).collect();
+        self.disown_lookalikes(page, &undecided, &mut owners);
+        Ok(owners)
+    }
+
+    /// A short value is weak evidence: about one random token of eight letters in a thousand looks like a workload's. So in a folder that
+    /// the user did not name, keys that only their value shows to be ours must not be a minority among those with such names.
+    ///
+    /// Tested by `a_table_of_short_codes_keeps_those_that_look_like_ours`.
+    fn disown_lookalikes(&self, page: &[KeyValue], judged_by_value: &[usize], owners: &mut [Owner]) {
+        let mut by_folder: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+        for &position in judged_by_value {
+            if let Some((prefix, Name::Common)) = self.scope.split(&page[position].key)
+                && prefix != self.scope.keys.prefix()
+            {
+                by_folder.entry(prefix).or_default().push(position);
+            }
+        }
+        for positions in by_folder.into_values() {
+            let count = |owner: Owner| positions.iter().filter(|position| owners[**position] == owner).count();
+            if count(Owner::Foreign) > count(Owner::Ticketcd) {
+                positions.iter().for_each(|position| owners[*position] = Owner::Foreign);
+            }
+        }
     }
 
     /// The keys that the stamps in this page show to be a purchase script's, and that nothing else shows to be ours.
