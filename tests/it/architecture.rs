@@ -11,7 +11,7 @@ const OF_BASE: &[&str] = &["platform", "printable", "terminal", "settings"];
 const OF_REPORT: &[&str] = &["measuring", "deciding", "rendering"];
 
 /// The modules of the packages that work with a cluster, each of which uses only those before it in its package.
-const OF_CLIENT: &[&str] = &["record", "etcd", "gate"];
+const OF_CLIENT: &[&str] = &["space", "record", "etcd", "gate"];
 const OF_SHOP: &[&str] = &["shop", "dataset", "web"];
 const OF_TESTBED: &[&str] = &["bolt", "protocol", "net", "release", "snapshot", "testbed", "fault"];
 

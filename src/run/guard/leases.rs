@@ -3,6 +3,8 @@
 //! The leader revokes expired leases in the order of their deadlines, at most 1,000 a second, and every member commits its database for
 //! each one. On a slow disk that is far fewer, so the limit starts from a measurement. During the run, a lease of the guard's own shows
 //! whether expiry is late.
+//!
+//! Tested by `neighbour::a_load_of_expiring_leases_is_slowed_down_and_says_so` in `tests/cluster`.
 
 use std::sync::Arc;
 use std::time::Duration;

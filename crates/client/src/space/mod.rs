@@ -10,7 +10,7 @@
 //! - The [`Wallet`] shares a balance among the tasks of a process, and makes them wait.
 //!
 //! Nothing here does I/O; `etcd::quota` reads the members. The promise that no known quota is exceeded is tested by
-//! `no_known_quota_is_ever_exceeded` in `simulation/`.
+//! `no_known_quota_is_ever_exceeded` in `simulation/`, and on real clusters by the modules `quota` and `guest` in `tests/cluster`.
 
 mod balance;
 mod cost;

@@ -66,6 +66,8 @@ pub struct CleanUp<'a> {
     target: &'a Target,
     deleter: Deleter,
     foreign: ForeignKeys,
+    /// The keys that have been removed or are still under the prefix, as far as the last page shows.
+    keys_in_all: usize,
     pub removed: Removed,
 }
 
@@ -77,6 +79,7 @@ impl<'a> CleanUp<'a> {
             target,
             deleter: Deleter::new(),
             foreign: ForeignKeys::default(),
+            keys_in_all: 0,
             removed: Removed::default(),
         }
     }
@@ -120,15 +123,10 @@ impl<'a> CleanUp<'a> {
 
     async fn run(&mut self, removes_keys: bool, mut progress: impl FnMut(Progress)) -> Result<(), DatasetError> {
         let mut seeder = Seeder::new(self.target, 0);
-        let mut total = 0;
-        let mut follow = |latest: Progress| {
-            total = latest.total;
-            progress(latest);
-        };
-        let outcome = self.walk(&mut seeder, removes_keys, &mut follow).await;
+        let outcome = self.walk(&mut seeder, removes_keys, &mut progress).await;
         seeder.close().await;
         match outcome {
-            Err(DatasetError::Interrupted { .. }) => Err(DatasetError::Interrupted { done: self.removed.keys, total }),
+            Err(DatasetError::Interrupted { .. }) => Err(DatasetError::Interrupted { done: self.removed.keys, total: self.keys_in_all }),
             other => other,
         }
     }
@@ -138,7 +136,6 @@ impl<'a> CleanUp<'a> {
         let everything = Range { keys_only: true, ..self.scope.keys.everything() };
         let mut ownership = Ownership::new(self.scope);
         let mut revoker = None;
-        let mut total = 0;
         // A marker outlasts the first pass, so that an interrupted clean-up still finds its evidence. Tested by
         // `an_interrupted_clean_up_can_be_finished`.
         let mut removes_markers = false;
@@ -155,8 +152,8 @@ impl<'a> CleanUp<'a> {
                 {
                     return Err(DatasetError::Malformed { what: REMOVE, invalid: InvalidResponse::NotDeleted });
                 }
-                total = self.removed.keys.saturating_add(usize::try_from(found.count).unwrap_or(0)).max(total);
-                progress(Progress { done: self.removed.keys, total });
+                let total = self.removed.keys.saturating_add(usize::try_from(found.count).unwrap_or(0)).max(self.keys_in_all);
+                self.keys_in_all = total;
                 let revoker = match &mut revoker {
                     Some(revoker) => revoker,
                     None => revoker.insert(Revoker::new(self.scope, self.target).await),

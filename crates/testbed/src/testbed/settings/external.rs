@@ -113,6 +113,7 @@ impl External {
         .with(Capability::Start, self.hooks.allow(HookKind::Start))
         .with(Capability::LoseQuorum, true)
         .with(Capability::ShapeClientLinks, true)
+        // Tested by `external::a_cluster_that_does_not_fit_is_refused_with_the_reason_and_left_alone` in `tests/cluster`.
         .with(Capability::Compact, self.allow.contains(&Maintenance::Compact))
         .with(Capability::Defragment, self.allow.contains(&Maintenance::Defragment))
     }
