@@ -159,7 +159,8 @@ impl Balance {
     /// Charges a write that is about to be sent to a member, if it may be sent.
     pub(super) fn charge(&mut self, member: MemberIndex, cost: Cost) -> Result<Charge, Denial> {
         let mut allowed = self.check(self.terms.writes, member, cost);
-        if !cost.stores
+        let is_recovery = !cost.stores && self.terms.is_full();
+        if (cost.fits_free_pages() || is_recovery)
             && let Err(denial) = allowed
         {
             allowed = self.check(self.terms.deletions, member, cost).map_err(|other| other.min(denial));
@@ -257,6 +258,8 @@ fn check_window(window: u64, unconfirmed: u64, bytes: u64) -> Result<(), Denial>
 
 #[cfg(test)]
 mod tests {
+    use ticketcd_history::request::{Delete, Request};
+
     use super::*;
 
     const KB: u64 = 1_000;
@@ -330,6 +333,17 @@ mod tests {
         balance.set_terms(terms(100_000 * KB, 1, 1));
         balance.charge(M1, large).unwrap();
         assert_eq!([large, WRITE].map(|cost| balance.charge(M1, cost).unwrap_err()), [Denial::Unconfirmed; 2]);
+    }
+
+    #[test]
+    fn only_the_tombstones_of_short_keys_may_count_on_free_pages() {
+        let terms = terms(1_000 * KB, 1, 1);
+        let mut balance = Balance::new(Terms { writes: Limit { room: 0, ..terms.writes }, ..terms });
+        let mut may_delete = |key_bytes| {
+            let request = Request::Delete(Delete { key: vec![b'k'; key_bytes].into(), ..Delete::default() });
+            balance.charge(M1, Cost::of(&request).unwrap()).is_ok()
+        };
+        assert!(may_delete(1_000) && !may_delete(6_000));
     }
 
     #[test]

@@ -13,19 +13,21 @@ const UNNAMED_KEY_BYTES: usize = 64;
 /// etcd's database keeps up to four values in one leaf, however large they are, and each commit copies the last leaf to new pages. The old
 /// copies are freed only later, so a single write can need this many times the size of its value.
 const COPIED_VALUES: u64 = 16;
+/// A leaf has at least two records. With longer keys than this, their tombstones need adjacent pages, as large values do.
+const SHORT_KEY_BYTES_MAX: usize = 1_900;
 
 /// The bytes that removing a key of this length adds to the database, at most. A tombstone consists of the key and 37 bytes, and the
 /// database's pages are not filled completely.
 pub fn tombstone_bytes(key_bytes: usize) -> u64 {
     let bytes = key_bytes as u64 + 40;
-    bytes + bytes / 2
+    if key_bytes > SHORT_KEY_BYTES_MAX { bytes + bytes.min(PAGE_BYTES) } else { bytes + bytes / 2 }
 }
 
 /// The most that a request adds to the database.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Cost {
     pub bytes: u64,
-    /// The length of its largest value.
+    /// The length of its largest value. A tombstone counts only if its key is very long.
     pub value_bytes: u64,
     /// Whether it stores anything but tombstones. etcd checks only such requests against the quota.
     pub stores: bool,
@@ -79,6 +81,11 @@ impl Cost {
         }
     }
 
+    /// Whether it fits into any free pages, however scattered they are.
+    pub(super) fn fits_free_pages(self) -> bool {
+        !self.stores && self.value_bytes == 0
+    }
+
     /// The room that has to be left for this request to be sent. A request that is larger than the window needs a larger margin than
     /// the ceiling leaves, because other runs may be sending the same.
     pub fn room_needed(self, window: u64) -> u64 {
@@ -88,7 +95,8 @@ impl Cost {
     }
 
     fn of_deletion(key_bytes: usize) -> Self {
-        Self::of_tombstones(tombstone_bytes(key_bytes))
+        let value_bytes = if key_bytes > SHORT_KEY_BYTES_MAX { key_bytes as u64 } else { 0 };
+        Self { value_bytes, ..Self::of_tombstones(tombstone_bytes(key_bytes)) }
     }
 
     fn of_branch(operations: &[TxnOp]) -> Self {

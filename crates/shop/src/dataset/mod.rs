@@ -142,7 +142,7 @@ fn near_quota(member: &NearQuota, risk: &str) -> String {
             "{name} stopped responding when its database had {size}, and further {risk}. Bring that member back or remove it from the cluster"
         )
     } else {
-        format!("the database of {name} has {size}, and further {risk}. Compact the history or raise --quota-backend-bytes")
+        format!("the database of {name} has {size}, and further {risk}. Compact and defragment the cluster, or raise --quota-backend-bytes")
     }
 }
 
