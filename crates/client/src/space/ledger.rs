@@ -12,6 +12,9 @@ use super::terms::{Limit, Quota, Terms};
 /// The longest `--backend-batch-interval` that is provided for. After this time, writes leave the window even if no size has changed.
 /// They still count against the room.
 pub const COMMIT_INTERVAL_MAX: Duration = Duration::from_secs(30);
+/// A commit can go unnoticed, because it may leave the sizes as they were, or fall between the revision and the sizes of one reading. So
+/// once after each commit that was noticed, writes leave the window after this much shorter time.
+const UNNOTICED_COMMIT_WAIT: Duration = Duration::from_secs(3);
 
 /// What a member reported at one moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -228,7 +231,8 @@ impl Member {
             self.committed = reading.revision;
             self.leads.values_mut().for_each(|lead| lead.peak = 0);
         }
-        let is_overdue = now.saturating_sub(self.awaited_since) > nanos(COMMIT_INTERVAL_MAX);
+        let patience = if self.awaited == self.committed { UNNOTICED_COMMIT_WAIT } else { COMMIT_INTERVAL_MAX };
+        let is_overdue = now.saturating_sub(self.awaited_since) > nanos(patience);
         if has_committed || is_overdue || reading.revision <= self.awaited {
             self.awaited = reading.revision;
             self.awaited_since = now;
@@ -319,8 +323,12 @@ mod tests {
         assert_eq!(revisions(&ledger), [0, 7]);
         ledger.observe("m1", reading(1, 25, 11, 100), 0);
         assert_eq!(revisions(&ledger), [20, 25]);
-        ledger.observe("m1", reading(1, 30, 11, 100), nanos(COMMIT_INTERVAL_MAX) + 1);
+        ledger.observe("m1", reading(1, 30, 11, 100), nanos(Duration::from_secs(4)));
         assert_eq!(revisions(&ledger), [20, 30], "an overdue commit frees the window, but not the room");
+        ledger.observe("m1", reading(1, 35, 11, 100), nanos(Duration::from_secs(33)));
+        assert_eq!(revisions(&ledger), [20, 30]);
+        ledger.observe("m1", reading(1, 35, 11, 100), nanos(Duration::from_secs(35)));
+        assert_eq!(revisions(&ledger), [20, 35]);
     }
 
     #[test]
