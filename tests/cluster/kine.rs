@@ -252,6 +252,7 @@ async fn a_load_that_writes_a_lot_is_not_held_back() {
     let run = run.args(&["--clients", "4", "--no-faults", "--skip-unavailable-faults"]).set(&[workload, "load.warm_up='0s'"]);
     let output =
         run.current_dir(kine.directory.path()).env("TICKETCD_CACHE", kine.directory.path().join("cache")).run_within(PATIENCE).await;
+    assert!(matches!(output.code, Some(0 | 2)), "{output}");
     let impact = &read_json(&kine.directory.path().join("large/result.json"))["impact"];
     assert!(impact["held_back"]["for_space"] == 0 && impact["keys_left"] == 0, "{output}");
     let written = fs::metadata(kine.directory.path().join("db/state.db")).unwrap().len();

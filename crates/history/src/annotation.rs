@@ -216,12 +216,14 @@ pub enum RejectionCause {
     ShopUnavailable,
     /// The buyer asked for a particular seat, and somebody else had it.
     SeatTaken,
+    /// ticketcd did not send the write, to protect the quota of an existing cluster.
+    HeldBack,
 }
 
 recorded!(number RejectionCause {
     0 => Unstated, 1 => InvalidOrder, 2 => NotFound, 3 => UnreadableValue, 4 => Overflow, 5 => Unavailable, 6 => TimedOut,
     7 => RefusedByEtcd, 8 => NoLock, 9 => NotPaid, 10 => Cancelled, 11 => ReservationLost, 12 => Script, 13 => ScriptFailed,
-    14 => StrategyEnded, 15 => Shop, 16 => ShopUnavailable, 17 => SeatTaken,
+    14 => StrategyEnded, 15 => Shop, 16 => ShopUnavailable, 17 => SeatTaken, 18 => HeldBack,
 });
 
 /// A query (anything that is not an order), recorded when it ends.

@@ -50,6 +50,8 @@ codes! {
     Client,
     /// ticketcd did not send a write, because a member's database was too near its quota.
     NearQuota,
+    /// ticketcd did not send a write, because its earlier writes were not known to be committed.
+    Unconfirmed,
 }
 
 impl Code {

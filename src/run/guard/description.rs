@@ -47,10 +47,7 @@ impl Guard {
             ),
         ];
         if space.bytes.initial as u64 + growth + clean_up >= self.account.wallet().terms().writes.room {
-            lines.push((
-                "quota",
-                "the load may stop early, so that the database stays below 90% of its quota after the clean-up".to_owned(),
-            ));
+            lines.push(("quota", "the load may stop early, so that it and its clean-up fit below 90% of the quota".to_owned()));
         }
         let window = self.account.wallet().terms().writes.window;
         if growth as f64 > window as f64 * COMMITS_PER_SECOND * length.as_secs_f64() {

@@ -27,6 +27,7 @@ impl Explain for RejectionCause {
             Self::Unavailable => "member unavailable",
             Self::TimedOut => "read without response",
             Self::RefusedByEtcd => "error from etcd",
+            Self::HeldBack => "held back by ticketcd to protect the quota",
             Self::NoLock => "no lease or lock granted",
             Self::NotPaid => "reserved but not paid",
             Self::Cancelled => "cancelled by the buyer",

@@ -61,12 +61,15 @@ pub enum FailureCause {
     Other,
     /// A client had raised the NOSPACE alarm on purpose, so etcd rejected writes although the database had room.
     RequestedAlarm,
+    /// ticketcd did not send the write, to protect the quota of an existing cluster.
+    HeldBack,
 }
 
 impl FailureCause {
     pub(crate) fn of(code: &str, message: &str) -> Self {
         match Code::from_name(code) {
             Some(Code::NoMember) => Self::NoMember,
+            Some(Code::NearQuota | Code::Unconfirmed) => Self::HeldBack,
             Some(code) if code.is_timeout() => Self::Timeout,
             Some(code) if error_table::is_connection_failure(code, message) => Self::Connection,
             _ => Self::of_text(message),
@@ -108,7 +111,7 @@ impl FailureGroup {
             FailureCause::NoSpace => format!("{member} rejected the write: database space exceeded"),
             FailureCause::RequestedAlarm => format!("{member} rejected the write because {REQUESTED_ALARM}"),
             FailureCause::NoMember if self.fault.is_some() => "no member was reachable".to_owned(),
-            FailureCause::NoMember => example.clone(),
+            FailureCause::NoMember | FailureCause::HeldBack => example.clone(),
             FailureCause::Other if self.member.is_some() => format!("{member}: {example}"),
             FailureCause::Other => example.clone(),
         };
@@ -181,7 +184,7 @@ impl FailedAttempt {
             FailureCause::NoSpace => fault.maintenance() == Some(MaintenanceStep::RecoverNospace) || fault.actions.iter().any(fills_disk),
             // No other fault sends requests that change alarms.
             FailureCause::RequestedAlarm => matches!(fault.actions.first(), Some(FaultAction::CrashPoint { .. })),
-            FailureCause::Timeout => is_hit || fault.can_stop_quorum,
+            FailureCause::Timeout | FailureCause::HeldBack => is_hit || fault.can_stop_quorum,
             FailureCause::Election => (is_hit && !fault.only_hits_clients()) || fault.can_stop_quorum,
             FailureCause::Down | FailureCause::Connection => is_hit && !keeps_connections,
             FailureCause::NoMember => !keeps_connections,

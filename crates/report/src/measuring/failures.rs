@@ -84,7 +84,7 @@ impl<'event> FailedRequest<'event> {
     fn to_operation(&self, member: Option<MemberIndex>, sent: Nanos) -> FailedOperation {
         let error = if self.message.is_empty() { self.code } else { self.message };
         let cause = FailureCause::of(self.code, self.message);
-        let member = member.filter(|_| cause != FailureCause::NoMember);
+        let member = if matches!(cause, FailureCause::NoMember | FailureCause::HeldBack) { None } else { member };
         let attempt = FailedAttempt { member, cause, sent, done: self.at };
         // A member may give up before its client does, and a client with failover waits for a member until its time is over.
         let has_waited = cause == FailureCause::NoMember || error_table::causes_in(self.message).any(|cause| cause == Cause::Timeout);
@@ -294,11 +294,11 @@ impl Failures {
     }
 }
 
-/// Whether an order was rejected because the cluster failed, and not because of the order, the stock or the buyer.
+/// Whether an order was rejected because the cluster failed or had no room, and not because of the order, the stock or the buyer.
 fn is_of_cluster(cause: RejectionCause) -> bool {
-    use RejectionCause::{NoLock, RefusedByEtcd, ShopUnavailable, TimedOut, Unavailable, Unstated};
+    use RejectionCause::{HeldBack, NoLock, RefusedByEtcd, ShopUnavailable, TimedOut, Unavailable, Unstated};
     // Earlier versions recorded no cause; most such orders reached no member.
-    matches!(cause, Unstated | Unavailable | TimedOut | RefusedByEtcd | NoLock | ShopUnavailable)
+    matches!(cause, Unstated | Unavailable | TimedOut | RefusedByEtcd | NoLock | ShopUnavailable | HeldBack)
 }
 
 /// An error with which requests of the counted load ended.

@@ -56,7 +56,8 @@ pub(crate) fn fault_table(result: &RunResult, is_short: bool) -> Table {
         ("#took", has_maintenance, &|fault| Some(milliseconds(fault.step.as_ref().filter(|step| step.seconds > 0.0)?.seconds * 1e3))),
         (in_flight, true, &|fault| fault.in_flight.map(unit.count).map(count)),
         ("#without leader", !is_short, &|fault| fault.without_leader().map(Outage::length)),
-        ("#write outage", true, &write_outage),
+        // The pauses of a load that ticketcd slowed down look like outages.
+        ("#write outage", !result.was_slowed(), &write_outage),
         ("#recovery", has_slow_recovery, &|fault| Some(fault.recovery?.figure().in_cell())),
         ("#failed operations", true, &|fault| fault.failed_operations.map(count)),
     ];
@@ -107,7 +108,7 @@ pub(crate) fn kind_table(result: &RunResult) -> Table {
             Some(kind.kind.in_words()),
             Some(count(kind.injected)),
             kind.leader_outage.map(Outage::length),
-            kind.write_outage.map(Outage::length),
+            if result.was_slowed() { None } else { kind.write_outage.map(Outage::length) },
             kind.worst_fault.map(|number| number.to_string()),
             kind.recovery.map(|recovery| recovery.figure().in_cell()),
             Some(count(kind.failed_operations)),

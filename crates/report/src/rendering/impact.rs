@@ -105,7 +105,7 @@ fn database(impact: &Impact, left_out: &[LeftOutMember]) -> Vec<Block> {
         return vec![line("No member reported its size after the run, so the growth is not known.".to_owned())];
     };
     if after <= impact.database_bytes_before {
-        return vec![line(format!("It has {}, and is no larger than before the run.", mebibytes(after)))];
+        return vec![line(format!("The largest member's database has {}, and is no larger than before the run.", mebibytes(after)))];
     }
     let [before, growth, after] = [impact.database_bytes_before, after - impact.database_bytes_before, after].map(mebibytes);
     let change = if before == after { format!("by {growth}") } else { format!("from {before}") };

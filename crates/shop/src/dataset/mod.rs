@@ -208,7 +208,7 @@ impl Seeder {
                 return Err(if is_clean_up { DatasetError::NearQuota(member) } else { DatasetError::NoRoom(member) });
             }
             // A write that was waiting for room was not sent. The caller knows how far the work has got.
-            if error.code == Code::Client.name() && self.stop.is_cancelled() {
+            if error.code == Code::Unconfirmed.name() && self.stop.is_cancelled() {
                 return Err(DatasetError::Interrupted { done: 0, total: 0 });
             }
             // Every member refuses writes until space is freed.

@@ -55,7 +55,7 @@ impl HeldWrite {
         paid.map_err(|reason| {
             let code = match reason {
                 NoRoom::NearQuota => Code::NearQuota,
-                NoRoom::Unconfirmed => Code::Client,
+                NoRoom::Unconfirmed => Code::Unconfirmed,
             };
             CallOutcome::Refused { code: code.name().to_owned(), message: reason.to_string() }
         })

@@ -88,7 +88,9 @@ pub(super) fn tables(result: &RunResult) -> (Table, Table) {
 fn row(number: usize, fault: &FaultResult, result: &RunResult) -> [String; 8] {
     let cell = |value: Option<String>| value.unwrap_or_else(|| "–".to_owned());
     let length = |length: f64| milliseconds(length * 1e3);
-    let [writes, reads] = fault.availability.as_ref().unwrap_or(&AvailabilityResult::default()).outage_cells();
+    // The pauses of a load that ticketcd slowed down look like outages.
+    let availability = if result.was_slowed() { None } else { fault.availability.as_ref() };
+    let [writes, reads] = availability.unwrap_or(&AvailabilityResult::default()).outage_cells();
     [
         format!("{number} {}", fault_name(fault)),
         fault.start_seconds.map_or_else(|| "not injected".to_owned(), |start| seconds(result.load.began_seconds + start)),

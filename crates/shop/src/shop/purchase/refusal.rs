@@ -18,7 +18,8 @@ pub fn refused(error: &CallError) -> OrderOutcome {
 
 fn cause_of(error: &CallError) -> RejectionCause {
     match Code::from_name(&error.code) {
-        Some(Code::Unavailable | Code::NoMember | Code::NearQuota) => RejectionCause::Unavailable,
+        Some(Code::Unavailable | Code::NoMember) => RejectionCause::Unavailable,
+        Some(Code::NearQuota | Code::Unconfirmed) => RejectionCause::HeldBack,
         Some(code) if code.is_timeout() => RejectionCause::TimedOut,
         _ => RejectionCause::RefusedByEtcd,
     }
@@ -44,6 +45,7 @@ mod tests {
             cause
         };
         assert_eq!(cause("Unavailable"), RejectionCause::Unavailable);
+        assert_eq!(cause("Unconfirmed"), RejectionCause::HeldBack);
         assert_eq!(cause("Timeout"), RejectionCause::TimedOut);
         assert_eq!(cause("ResourceExhausted"), RejectionCause::RefusedByEtcd);
         assert_eq!(cause("PermissionDenied"), RejectionCause::RefusedByEtcd);
