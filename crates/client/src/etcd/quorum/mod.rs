@@ -139,7 +139,8 @@ impl QuorumGuard {
     /// The members of the cluster. The list of a member that serves reads is preferred, because one that is cut off may have an old list.
     async fn member_list(&self) -> Option<Vec<ListedMember>> {
         let mut lists = JoinSet::new();
-        for UsedMember { client, .. } in self.used.iter().cloned() {
+        for used in &self.used {
+            let client = used.client.clone();
             lists.spawn(async move { (serves_reads(&client).await, members_known_to(&client).await) });
         }
         let mut possibly_old = None;
