@@ -41,8 +41,13 @@ impl Cost {
     }
 
     /// The cost of deletions whose tombstones have this many bytes in all.
-    pub fn of_tombstones(bytes: u64) -> Self {
+    pub(super) fn of_tombstones(bytes: u64) -> Self {
         Self { bytes, ..Self::default() }
+    }
+
+    /// The cost of deleting keys of these lengths.
+    pub fn of_deletions(key_lengths: impl Iterator<Item = usize>) -> Self {
+        key_lengths.map(Self::of_deletion).fold(Self::default(), Self::and)
     }
 
     /// The cost of a request, or `None` if it adds nothing. A request does not show how many keys a range or a lease has, so it counts as

@@ -7,7 +7,7 @@ use ticketcd_client::etcd::CallError;
 use ticketcd_client::etcd::errors::Cause;
 use ticketcd_client::etcd::remains::list_leases;
 use ticketcd_client::record::LeaseTag;
-use ticketcd_client::space::{Cost, tombstone_bytes};
+use ticketcd_client::space::Cost;
 use ticketcd_history::Blob;
 use ticketcd_history::request::{KeyValue, Range, Request, Response, ResponseBody, Sort, SortOrder, SortTarget};
 use tokio::task::JoinSet;
@@ -75,8 +75,8 @@ impl<'a> Revoker<'a> {
             let (leases, shared): (Vec<_>, Vec<_>) = self.inspect(batch).await?.into_iter().partition(|(_, keys)| self.are_own(keys));
             spared += shared.len() as u64;
             let revocation = |(id, keys): &(i64, Vec<Blob>)| {
-                let bytes = keys.iter().map(|key| tombstone_bytes(key.len())).sum();
-                (Request::LeaseRevoke { id: *id }, Some(Cost::of_tombstones(bytes)))
+                let cost = Cost::of_deletions(keys.iter().map(|key| key.as_bytes().len()));
+                (Request::LeaseRevoke { id: *id }, Some(cost))
             };
             let responses = self.send_all("revoke a lease", leases.iter().map(revocation), is_lease_gone).await;
             for ((_, keys), response) in leases.iter().zip(&responses) {

@@ -135,7 +135,7 @@ impl Books {
                 let reported = state.quotas.get(&id).copied();
                 let quota_bytes = reported.into_iter().chain(self.named_quota).min();
                 // A user may name a smaller quota than the member has, and then etcd still takes writes.
-                let is_full = reading.is_full || reported.or(self.named_quota).is_some_and(|quota| reading.database_bytes >= quota);
+                let is_full = reading.is_full || reported.is_some_and(|quota| reading.database_bytes >= quota);
                 let name = state.names.get(&id).cloned().unwrap_or_else(|| gauge.client.endpoint().to_string());
                 state.ledger.observe(&name, Reading { quota_bytes, is_full, ..reading }, nanos(self.opened.elapsed()));
             }
