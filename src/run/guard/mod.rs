@@ -3,7 +3,7 @@
 //!
 //! The guard works from the [`Footprint`] that the workload and each step declare. It describes them before the run (`description`),
 //! rejects a run that does not fit, slows down a load that leaves leases behind (`leases`), stops one that runs out of room (`space`), and
-//! reports what remains (`clean_up`). Every write of the run draws on the guard's [`Account`].
+//! reports what remains (`clean_up`). The seeding, the load and the clean-up draw on the guard's [`Account`].
 
 mod clean_up;
 mod description;

@@ -10,6 +10,7 @@ const DEFAULT_QUOTA: u64 = 2 << 30;
 
 /// This many windows fit between a ceiling and the quota. Runs cannot see each other's unconfirmed writes, so that margin has to hold
 /// those of four other runs. Each can have one window unconfirmed, one that just missed a commit, and two stuck in paused members.
+/// A member that commits less often than every few seconds adds one more, so the promise for several runs leaves such members out.
 pub(super) const WINDOWS_IN_MARGIN: u64 = 16;
 /// A smaller window might fit into the pages that are in use already, so that its commit would never show in a size.
 pub(super) const WINDOW_BYTES_MIN: u64 = 64 << 10;
