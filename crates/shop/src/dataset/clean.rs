@@ -7,8 +7,6 @@ use std::fmt;
 use ticketcd_base::printable::{self, shell};
 use ticketcd_client::etcd::InvalidResponse;
 use ticketcd_client::etcd::audit::Cursor;
-use ticketcd_client::etcd::quota::Account;
-use ticketcd_client::space::Plan;
 use ticketcd_history::impact::ForeignKeys;
 use ticketcd_history::quantity::keys_and_leases;
 use ticketcd_history::request::{KeyValue, Range};
@@ -23,19 +21,13 @@ use super::{DatasetError, Progress, Seeder, Target};
 /// How many foreign keys are listed.
 const EXAMPLES_MAX: usize = 5;
 
-/// Removes ticketcd's keys and leases under the prefix. Returns how many keys it removed.
+/// Removes ticketcd's keys and leases under the prefix. Returns how many keys it removed. As with `load`, the quota is
+/// protected only if an account pays for the target's sink.
 ///
 /// # Errors
 /// As for [`CleanUp::remove_all`].
 pub async fn clean(keys: &Keyspace, target: &Target, progress: impl FnMut(Progress)) -> Result<usize, DatasetError> {
-    let mut target = target.clone();
-    // A caller without an account gets one for the time of the clean-up.
-    let mut own_account = None;
-    if target.sink.guest().is_none() {
-        let account = own_account.insert(Account::open(&target.clients, None, Plan::Finish).await);
-        target.sink = account.unrecorded_sink();
-    }
-    let mut clean_up = CleanUp::new(keys, &target);
+    let mut clean_up = CleanUp::new(keys, target);
     clean_up.remove_all(progress).await.map(|()| clean_up.removed.keys)
 }
 
@@ -59,7 +51,7 @@ impl fmt::Display for Removed {
     }
 }
 
-/// The removal of our keys under a prefix. Its tombstones draw on the [`Account`] of the target's sink, so it stops before
+/// The removal of our keys under a prefix. Its tombstones draw on the account of the target's sink, so it stops before
 /// they take a member's database too close to the quota.
 pub struct CleanUp<'a> {
     scope: Scope<'a>,
