@@ -56,7 +56,8 @@ fn it_is_found_by_its_labels_and_loses_a_pod_only_where_that_is_allowed() {
     namespace.kubectl("wait jobs --all --for=condition=Complete --timeout=120s");
     namespace.start("calm", &format!("{RUN} --prefix shop/ --drivers 2"), &calm).end().assert(0, "removed at the end");
 
-    let kill = [r#"fault=[{at="1s",inject.kill={target="leader"}}]"#, "load.duration=120s", "load.ends_with_faults=true"];
+    // The cluster has one member, so the target has to say that the cluster is to stop.
+    let kill = [r#"fault=[{at="1s",inject.kill={target="all"}}]"#, "load.duration=120s", "load.ends_with_faults=true"];
     let kill = [&SMALL[..], &kill].concat();
     namespace.start("run", RUN, &kill).end().assert(64, "cannot kill a member");
     let allowed = format!("{RUN} --prefix shop/ --allow delete-pod");
