@@ -11,6 +11,9 @@ mod nodes;
 #[allow(dead_code, reason = "these tests need only a part of it")]
 #[path = "../support/program.rs"]
 mod program;
+#[allow(dead_code, reason = "these tests need only a part of it")]
+#[path = "../support/short_run.rs"]
+mod short_run;
 mod stateful_set;
 
 use std::fs;

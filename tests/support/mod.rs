@@ -5,6 +5,7 @@ pub mod explanations;
 pub mod manual;
 pub mod orders;
 mod program;
+mod short_run;
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -24,6 +25,7 @@ use ticketcd_testbed::testbed::local::{self, LocalOptions};
 use ticketcd_testbed::testbed::{Cluster, StartOptions, Testbed, TestbedError};
 
 pub use program::{Output, Running, Ticketcd, read_json, ticketcd, ticketcd_binary, ticketcd_via, unwrapped};
+pub use short_run::Until;
 
 /// The etcd that tests run: the one that runs use by default.
 pub fn etcd() -> EtcdBinary {

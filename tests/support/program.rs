@@ -18,6 +18,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::agreement::Destination;
+use super::short_run::Until;
 
 /// The path of the binary, for a test that passes it to a script or uses it as the supervisor of members.
 pub fn ticketcd_binary() -> PathBuf {
@@ -59,6 +60,11 @@ impl Ticketcd {
     /// Adds `--set SETTING` for each setting.
     pub fn set(self, settings: &[&str]) -> Self {
         settings.iter().fold(self, |command, setting| command.args(&["--set", setting]))
+    }
+
+    /// Says what ends the load.
+    pub fn until(self, end: Until<'_>) -> Self {
+        end.settings().iter().fold(self, |command, setting| command.args(&["--set", setting]))
     }
 
     pub fn current_dir(mut self, directory: impl AsRef<Path>) -> Self {
@@ -191,15 +197,8 @@ impl Output {
 
     #[track_caller]
     pub fn expect_code(&self, code: i32) -> &Self {
-        assert!(self.code == Some(code), "{}expected exit code {code}\n{self}", if self.blames_machine() { "ENVIRONMENT " } else { "" });
+        assert!(self.code == Some(code), "expected exit code {code}\n{self}");
         self
-    }
-
-    /// Whether the run was invalid because the machine was too busy for it. `.ci/run` repeats only such a failure.
-    fn blames_machine(&self) -> bool {
-        let text = self.unwrapped();
-        let blames_fault = ["affected nothing", "from reaching a majority"].iter().any(|phrase| text.contains(phrase));
-        self.code == Some(4) && !blames_fault && include_str!("../environmental").lines().any(|phrase| text.contains(phrase))
     }
 
     #[track_caller]
