@@ -1,4 +1,4 @@
-//! What the phases of a run share: its testbed, started, healthy, observed, and described in `run.json`.
+//! The state that the phases of a run share: a healthy testbed that is described in `run.json`, and the tasks that observe it.
 
 use std::fmt::Display;
 use std::sync::atomic::AtomicBool;
@@ -41,7 +41,7 @@ use crate::tasks::spawn;
 /// How long the members get to elect a leader when the cluster is new, and after everything was healed.
 pub(super) const HEALTH_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long one request may take that writes keys before the load, or removes them at the end.
+/// The timeout for a request that writes keys before the load, or removes them at the end.
 pub(super) const SEED_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long the removal of keys is tried without a majority. It can succeed only if the cluster has members that the run does not know.
@@ -50,7 +50,7 @@ const NO_MAJORITY_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the keys of a snapshot are still read once the run is stopped.
 const STOPPED_READING_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Where collectors begin on a new cluster.
+/// The revision at which the collectors begin on a new cluster.
 const FIRST_REVISION: Revision = 1;
 
 /// A run on a testbed that is up, with everything that observes it.
@@ -59,12 +59,12 @@ pub(super) struct RunContext<'run> {
     pub(super) setup: &'run Setup,
     pub(super) control: &'run ControlPlane,
     pub(super) sink: Sink,
-    /// Ends the load early: on Ctrl-C, when a check reports a violation, or when the record cannot be kept.
+    /// Ends the load early: on Ctrl-C, when a check reports a violation, or when the history cannot be written.
     pub(super) stop: CancellationToken,
-    /// Whether the cluster has had its time to recover from a fault, and did not.
+    /// Whether the cluster failed to recover from a fault within the time allowed.
     pub(super) is_unrecovered: AtomicBool,
     pub(super) testbed: Arc<Testbed>,
-    /// Clients of the harness itself: they go past the link proxies.
+    /// The harness's own clients, which bypass the link proxies.
     pub(super) direct: Vec<Client>,
     pub(super) sampler: Sampler,
     pub(super) collectors: Collectors,
@@ -75,7 +75,7 @@ pub(super) struct RunContext<'run> {
     _database_sizes: AbortOnDropHandle<()>,
     /// The clients' watches, if the mix has any and this process runs the load.
     pub(super) watches: Option<Watches>,
-    /// What runs the load otherwise.
+    /// The drivers, if the load runs in other processes.
     pub(super) drivers: Option<Arc<Drivers>>,
 }
 
@@ -88,12 +88,12 @@ pub(super) enum SnapshotNotRead {
     Stopped,
 }
 
-/// A step failed, for a reason that another part of the program or the operating system gives.
+/// Returns a function for `map_err` that reports an error as a failure of `step`.
 pub(super) fn failed<E: Display>(step: RunStep) -> impl Fn(E) -> InvalidReason {
     move |error| InvalidReason::StepFailed { step, detail: error.to_string() }
 }
 
-/// The result of seeding. `None` if the run was stopped meanwhile, which does not make it invalid.
+/// Converts the result of seeding. Returns `None` if the run was stopped in the meantime, because that does not make it invalid.
 pub(super) fn unless_stopped<T>(seeded: Result<T, SeedError>) -> Result<Option<T>, InvalidReason> {
     match seeded {
         Ok(seeded) => Ok(Some(seeded)),
@@ -117,9 +117,8 @@ pub(super) fn target(mut clients: Vec<Client>, sink: Sink, stop: CancellationTok
 /// Starts the drivers of a run, or connects to their pods, if it has any. Each has its own queue in the recorder.
 pub(super) async fn start_drivers(setup: &Setup, queues: Vec<DriverQueue>, sink: &Sink) -> Result<Option<Arc<Drivers>>, InvalidReason> {
     let LoadOrigin::Drivers(placement) = &setup.load else { return Ok(None) };
-    let drivers = Drivers::start(placement.clone(), queues, setup.guard.as_ref().map(|guard| guard.throttle()), sink)
-        .await
-        .map_err(failed(RunStep::Start))?;
+    let throttle = setup.guard.as_ref().map(|guard| guard.throttle());
+    let drivers = Drivers::start(placement.clone(), queues, throttle, sink).await.map_err(failed(RunStep::Start))?;
     Ok(Some(Arc::new(drivers)))
 }
 
@@ -149,7 +148,8 @@ pub(super) async fn start_testbed<'run>(
     if let Some(in_pod) = setup.site.pod() {
         options.listen = in_pod.address;
     }
-    let testbed = Arc::new(control.host(setup.prepared.start(options, sink.clone())).await.map_err(failed(RunStep::Start))?);
+    let started = control.host(setup.prepared.start(options, sink.clone())).await;
+    let testbed = Arc::new(started.map_err(failed(RunStep::Start))?);
     let context = observe(Arc::clone(&testbed), setup, control, sink, drivers, stop).await;
     // Dropping a running testbed would block this thread until its members are gone, and with it the other runs of a series.
     if context.is_err() {
@@ -158,6 +158,7 @@ pub(super) async fn start_testbed<'run>(
     context
 }
 
+/// Waits until the testbed is healthy, adds its members to `run.json`, and starts the tasks that observe it.
 async fn observe<'run>(
     testbed: Arc<Testbed>,
     setup: &'run Setup,
@@ -172,14 +173,14 @@ async fn observe<'run>(
             let grown = grow(&testbed, prober(setup, Vec::new(), &sink), HEALTH_TIMEOUT).await;
             grown.map_err(|failure| failed(RunStep::Grow)(failure.in_words()))?;
         }
-        // A member that ends at once, over a flag it does not know perhaps, is not worth a minute of waiting.
+        // This fails immediately if a member exits, for example because of an unknown flag, instead of waiting for the timeout.
         testbed.await_healthy(HEALTH_TIMEOUT).await.map_err(|error| not_usable(&error))?;
         if let Some(leader @ units::Target::Member(index)) = scenario.cluster.leader {
             let moved = make_leader(&testbed, MemberIndex(index), HEALTH_TIMEOUT).await;
             moved.map_err(|failure| failed(RunStep::Start)(format!("{leader} did not become the leader: {}", failure.in_words())))?;
         }
         let direct = testbed.clients(Route::Harness, 1).await.map_err(failed(RunStep::Connect))?;
-        // Over connections of its own, so that no poll waits behind the collectors.
+        // The sampler has its own connections, so that no poll waits behind the collectors.
         let sampling = testbed.sampler(sink.clone());
         let sampler = control.host(sampling).await.map_err(failed(RunStep::Connect))?;
         let gaps = |late: NotInTime| InvalidReason::NeverHealthy(NeverHealthy::Gaps { waited: nanos(late.after), missing: late.missing });
@@ -194,7 +195,7 @@ async fn observe<'run>(
     let mut members = Vec::new();
     for member in testbed.members() {
         let member_id = view.borrow().member(member).and_then(|view| view.status.as_ref()).map(|status| status.member_id);
-        // A healthy member has reported it.
+        // Every healthy member has reported its id.
         let member_id = member_id.ok_or_else(|| failed(RunStep::Describe)(format!("{} did not report its id", member.name())))?;
         testbed.links().learn(member_id, member);
         let log = testbed.log(member).map(|log| log.strip_prefix(&setup.directory).unwrap_or(log).display().to_string());
@@ -217,8 +218,8 @@ async fn observe<'run>(
     if let (LoadOrigin::Workers, Some(settings)) = (&setup.load, scenario.load.watches()) {
         // Watches take the load's route to a member, and are subject to the same faults.
         let clients = testbed.clients(Route::Load, 1).await.map_err(failed(RunStep::Connect))?;
-        watches =
-            Some(Watches::start_on(&setup.info.etcd, &clients, &settings, scenario.load.timeout.0, collectors.collector_progress(), &sink));
+        let progress = collectors.collector_progress();
+        watches = Some(Watches::start_on(&setup.info.etcd, &clients, &settings, scenario.load.timeout.0, progress, &sink));
     }
     Ok(RunContext {
         scenario,
@@ -255,7 +256,7 @@ pub(super) fn prober(setup: &Setup, clients: Vec<Client>, sink: &Sink) -> Prober
     Prober { clients, limits: setup.options.scenario.cluster.limits(), keys: setup.keys.clone(), sink: sink.clone() }
 }
 
-/// Why a run on this testbed would show nothing.
+/// Converts the error of a testbed that did not become healthy into the reason why the run is invalid.
 fn not_usable(error: &TestbedError) -> InvalidReason {
     InvalidReason::NeverHealthy(match error {
         TestbedError::ForeignProcess { member, pid } => return InvalidReason::ForeignProcess { member: *member, pid: *pid },
@@ -268,12 +269,13 @@ fn not_usable(error: &TestbedError) -> InvalidReason {
 }
 
 fn metrics_sources(testbed: &Testbed) -> Vec<Source> {
-    // Each request may reach another member there, and the difference between two members' counters means nothing.
+    // Behind a gateway, each request may reach a different member, and the difference between two members' counters means nothing.
     if testbed.capabilities().gateway.is_some() {
         return Vec::new();
     }
     let source = |member| {
-        let (access, control) = (testbed.access(member, Route::Harness).ok()?, testbed.member(member).ok()?);
+        let access = testbed.access(member, Route::Harness).ok()?;
+        let control = testbed.member(member).ok()?;
         Some(Source { endpoint: access.endpoint, security: access.security, incarnation: Box::new(move || control.incarnation()) })
     };
     testbed.members().filter_map(source).collect()
@@ -306,7 +308,7 @@ impl RunContext<'_> {
         self.setup.interrupted.is_cancelled() || (self.stop.is_cancelled() && !self.setup.shortened.token.is_cancelled())
     }
 
-    /// Records the keys of the snapshot that the members began with, if there is one. Ctrl-C ends a long reading.
+    /// Records the keys of the snapshot that the members began with, if there is one. Ctrl-C cuts a long read short.
     pub(super) async fn read_snapshot(&self, stage: SnapshotStage) -> Result<(), SnapshotNotRead> {
         let Some(snapshot) = self.setup.prepared.snapshot() else { return Ok(()) };
         let given_up = async {
@@ -337,14 +339,15 @@ impl RunContext<'_> {
         }
     }
 
-    /// A worker of the harness itself, past the link proxies.
+    /// Creates a recording client for the harness's own requests, which bypass the link proxies.
     pub(super) fn caller(&self, timeout: Duration) -> RecordingClient {
         RecordingClient::new(self.direct.clone(), MemberIndex(0), timeout, self.sink.clone())
     }
 
-    /// Sends maintenance requests, past the link proxies.
+    /// Creates a client for maintenance requests, which bypass the link proxies.
     pub(super) fn maintainer(&self) -> Maintainer {
-        let (collected, quota_bytes) = (self.collectors.collector_progress(), self.scenario.cluster.quota_bytes());
+        let collected = self.collectors.collector_progress();
+        let quota_bytes = self.scenario.cluster.quota_bytes();
         Maintainer { clients: self.direct.clone(), collected, quota_bytes, is_measured: true, sink: self.sink.clone() }
     }
 
@@ -353,7 +356,7 @@ impl RunContext<'_> {
         self.testbed.clients(Route::Load, 1).await.map_err(failed(RunStep::Connect))
     }
 
-    /// What its drivers are to do.
+    /// Builds the assignment that tells the drivers which load to run, and how to reach the members.
     pub(super) fn assignment(&self) -> Result<Assignment, InvalidReason> {
         let members = self.testbed.members().map(|member| self.testbed.access(member, Route::Load));
         let assignment = Assignment {
@@ -376,7 +379,7 @@ impl RunContext<'_> {
         })
     }
 
-    /// Closes the watches of the load, as [`Watches::close`] does. That is the last that drivers do.
+    /// Closes the watches of the load, as [`Watches::close`] does. This is also the last step for the drivers.
     pub(super) async fn close_watches(&self, revision: Revision, grace: Duration) {
         if let Some(watches) = &self.watches {
             watches.close(revision, grace).await;
@@ -392,7 +395,7 @@ impl RunContext<'_> {
         self.sampler.stop().await;
         self.metrics.stop().await;
         self.host.abort();
-        // Aborted, so it ends with an error.
+        // The task was aborted, so an error is expected.
         let _ = self.host.await;
         self.testbed.stop().await;
     }

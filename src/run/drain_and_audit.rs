@@ -25,30 +25,30 @@ use tokio::time::Instant;
 use super::context::{HEALTH_TIMEOUT, RunContext, failed, prober};
 use crate::tasks::boxed;
 
-/// What etcd gives a request, beside two election timeouts, before it gives it up itself. A write that was sent before
-/// cannot be applied later than that, once nothing holds it back.
+/// etcd gives up on a request after this time plus two election timeouts. Once nothing delays a write on its way to etcd, it cannot be
+/// applied later than that.
 const ETCD_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a member gets to name the last write of a key.
+/// How long a member gets to report the last write of a key.
 const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long collectors get to deliver the last revision.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long one request may take that brings stock back: a write may wait for an election, and etcd gives up after 7 s.
+/// The timeout for a request that restores stock. A write may wait for an election, and etcd gives up after 7 s.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(8);
-/// How long client watches may take to receive it.
+/// How long client watches may take to receive the last revision.
 const WATCHERS_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long any of these may still take once Ctrl-C was pressed.
+/// How long any of these steps may still take after Ctrl-C was pressed.
 const INTERRUPTED_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long each step waits for members that did not recover from a fault: they have had their minute.
+/// How long each step waits for members that did not recover from a fault. It is short, because they have already had a minute.
 const UNRECOVERED_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long such a member gets to show that it is alive at all.
 const HUNG_AFTER: Duration = Duration::from_secs(3);
-/// How long a member gets to end by itself before it is killed, which etcd promises to survive: a member without a quorum may hang.
+/// How long a member gets to exit before it is killed. A member without a quorum may hang, and etcd promises to survive a kill.
 const TERMINATION_GRACE: Duration = Duration::from_millis(500);
 
-/// The load was stopped early.
+/// The error for a step that ran out of time after the load was stopped early.
 const OUT_OF_TIME: &str = "the cluster did not become idle in time after the load was stopped";
 
-/// Why the cluster did not come to rest.
+/// Why the cluster did not become idle.
 type NotAtRest = Box<dyn Error + Send + Sync>;
 
 /// The shop of a run, whose stock returns to the tickets after the load.
@@ -58,9 +58,9 @@ pub(super) struct OpenShop {
     pub(super) events: Vec<String>,
 }
 
-/// Drains the load and audits every member; where members may be restarted, once more after a restart of all of them.
+/// Drains the load and audits every member. If the testbed allows it, all members are then restarted and audited again.
 ///
-/// A member that does not come back is no failure here: the checks find that it was not audited.
+/// A member that does not come back is not an error here, because the checks report that it was not audited.
 pub(super) async fn drain_and_audit(context: &RunContext<'_>, opened: Option<&OpenShop>) -> Result<(), InvalidReason> {
     context.enter(Phase::Drain).await;
     context.testbed.links().heal_all();
@@ -87,7 +87,7 @@ async fn settle_and_audit(context: &RunContext<'_>, opened: Option<&OpenShop>) -
         outlast_outstanding(context).await;
     }
     warn("before the audit", settle(context).await);
-    // Those that are still open without a barrier that holds. All members are about to be stopped.
+    // Closes any watches that are still open because the cluster did not settle. All members are about to be stopped.
     context.close_watches(0, Duration::ZERO).await;
     context.enter(Phase::Audit).await;
     warn("the keys of the snapshot were not read again", context.read_snapshot(SnapshotStage::After).await);
@@ -113,10 +113,13 @@ async fn stop_hung_members(context: &RunContext<'_>) {
         return;
     }
     for member in context.testbed.members() {
-        let Some(control) = context.testbed.member(member).ok().filter(|control| control.is_running()) else { continue };
+        let Ok(control) = context.testbed.member(member) else { continue };
+        if !control.is_running() {
+            continue;
+        }
         if context.direct[member.index()].status(HUNG_AFTER + context.testbed.loading_time()).await.is_err() {
             tracing::warn!("{} still does not respond, so it is stopped and not audited", member.name());
-            // It may have ended meanwhile.
+            // The error is ignored, because the member may have exited in the meantime.
             let _ = control.terminate(TERMINATION_GRACE).await;
         }
     }
@@ -130,7 +133,7 @@ fn paging_with_progress(context: &RunContext<'_>) -> Paging {
     paging
 }
 
-/// The run goes on after a step that failed.
+/// Logs a warning if a step failed. The run continues either way.
 fn warn<T>(what: &str, result: Result<T, impl std::fmt::Display>) {
     if let Err(reason) = result {
         tracing::warn!("{what}: {reason}");
@@ -179,7 +182,7 @@ async fn make_room(context: &RunContext<'_>) -> Result<bool, NotAtRest> {
     worth_waiting(context, recovered).await
 }
 
-/// Brings the stock back to the tickets, also while a member is down.
+/// Restores the stock to the tickets, even while a member is down.
 async fn restore_stock(context: &RunContext<'_>, opened: &OpenShop) -> Result<(), NotAtRest> {
     // If the cluster stays unhealthy, the next step reports that.
     let _ = worth_waiting(context, await_all_healthy(context)).await;
@@ -220,8 +223,8 @@ async fn settle(context: &RunContext<'_>) -> Result<(), NotAtRest> {
     Ok(())
 }
 
-/// Waits until every member is healthy and has applied again what is in its log: a linearizable read through it shows
-/// that and, unlike a barrier, writes nothing.
+/// Waits until every member is healthy and has reapplied its log. A linearizable read through the member proves this and, unlike a
+/// barrier, writes nothing.
 ///
 /// # Errors
 /// Why the cluster is not at rest.
@@ -234,14 +237,14 @@ pub(super) async fn catch_up(context: &RunContext<'_>) -> Result<(), NotAtRest> 
     Ok(())
 }
 
-/// Waits for something that needs every member: not for long after Ctrl-C, and not at all once a member is lost or down,
-/// because it is not started again.
+/// Waits for a step that needs every member. Gives up soon after Ctrl-C, and immediately if a member is lost or down, because that member
+/// will not be started again.
 ///
 /// # Errors
 /// Why the cluster is not at rest.
 async fn worth_waiting<T, E: Into<NotAtRest>>(context: &RunContext<'_>, wait: impl Future<Output = Result<T, E>>) -> Result<T, NotAtRest> {
     tokio::select! {
-        // What has come about counts, even if a member ends at that moment.
+        // A step that has finished counts, even if a member exits at the same moment.
         biased;
         done = wait => done.map_err(Into::into),
         member = context.testbed.await_any_exit() => Err(format!("{} is not running", member.name()).into()),
@@ -259,31 +262,35 @@ fn describe_loss(context: &RunContext<'_>) -> String {
     )
 }
 
-/// Waits until Ctrl-C was pressed, and then for as long as its user can be asked to wait.
+/// Waits until Ctrl-C was pressed, and then for the grace period that the remaining steps get.
 async fn after_interrupt(context: &RunContext<'_>) {
     context.hurried().await;
     tokio::time::sleep(INTERRUPTED_TIMEOUT + context.testbed.loading_time()).await;
 }
 
-/// Waits until no request without a response can still be applied: etcd itself gives it up after a time.
+/// Waits until no request without a response can still be applied. etcd itself gives up on a request after a timeout.
 ///
-/// There is no need to wait for a transaction that writes only while a key is unchanged when the key has changed meanwhile. A revision
-/// never comes again, so that its compare fails from then on: if it was applied at all, then before that change, and the barrier that
-/// follows is behind both.
+/// A transaction that writes only while a key is unchanged needs no wait if that key has changed since. Revisions never repeat, so its
+/// compare fails from then on. If it was applied at all, that happened before the change, and the barrier that follows comes after both.
 pub(super) async fn outlast_outstanding(context: &RunContext<'_>) {
     let executed_until = ETCD_REQUEST_TIMEOUT + 2 * context.scenario.cluster.effective_election_timeout().0;
-    let over = |given_up: Nanos| Instant::from(context.sink.instant(given_up) + executed_until);
+    let deadline_of = |given_up: Nanos| Instant::from(context.sink.instant(given_up) + executed_until);
     let GivenUp { unconditional, while_unchanged } = context.sink.outstanding().given_up();
     if unconditional > 0 {
-        tokio::time::sleep_until(over(unconditional)).await;
+        tokio::time::sleep_until(deadline_of(unconditional)).await;
     }
     let now = Instant::now();
     let mut waits = JoinSet::new();
-    for (write, over) in while_unchanged.into_iter().map(|(write, at)| (write, over(at))).filter(|(_, over)| *over > now) {
+    for (write, given_up) in while_unchanged {
+        let deadline = deadline_of(given_up);
+        if deadline <= now {
+            continue;
+        }
         let clients = context.direct.clone();
         waits.spawn(boxed(async move {
-            if tokio::time::timeout_at(over, is_unchanged(&clients, &write)).await.unwrap_or(true) {
-                tokio::time::sleep_until(over).await;
+            let may_be_applied = tokio::time::timeout_at(deadline, is_unchanged(&clients, &write)).await.unwrap_or(true);
+            if may_be_applied {
+                tokio::time::sleep_until(deadline).await;
             }
         }));
     }
@@ -307,7 +314,7 @@ async fn restart_all(context: &RunContext<'_>) -> Result<(), InvalidReason> {
     let is_unrecovered = context.is_unrecovered.load(Ordering::Relaxed);
     let is_up = |member: &MemberIndex| context.testbed.member(*member).is_ok_and(|control| control.is_running());
     let restarted = context.testbed.members().filter(|member| !is_unrecovered || is_up(member)).collect_vec();
-    // A leader that ends first hands over to another member, and waits in vain for one that ends at the same time. So it is the last.
+    // The leader is stopped last. Otherwise it would try to hand over to a member that is also stopping, and wait in vain.
     let leader = context.sampler.view().borrow().leader();
     let (last, first): (Vec<_>, Vec<_>) = context.testbed.members().partition(|member| Some(*member) == leader);
     for members in [first, last] {

@@ -1,7 +1,7 @@
-//! A run from beginning to end: the one module that uses all others.
+//! A run from beginning to end. This is the only module that uses all the others.
 //!
-//! [`run`] prepares what can fail before anything is started, `conduct` starts the testbed, `phases` runs the load on it,
-//! and what is left in the run directory is judged by the same code that `ticketcd check` uses.
+//! [`run`] first does the preparations that can fail, before anything is started. Then `conduct` starts the testbed, and `phases` runs
+//! the load on it. Finally, the run directory is evaluated by the same code that `ticketcd check` uses.
 
 mod abort;
 mod capacity;
@@ -76,26 +76,26 @@ pub(crate) use setup::{base36, purchase_date};
 
 #[derive(Clone, Debug, Default)]
 pub struct RunOptions {
-    /// The scenario, overrides applied.
+    /// The scenario, with all overrides applied.
     pub scenario: Scenario,
     pub seed: u64,
-    /// Where to write; `reports/NAME-TIME` when it is not given.
+    /// The run directory. The default is `reports/NAME-TIME`.
     pub directory: Option<PathBuf>,
-    /// Whether faults that the testbed cannot inject are left out; else the run is refused for them.
+    /// Whether faults that the testbed cannot inject are skipped. Otherwise such a fault causes the run to be refused.
     pub skip_unavailable_faults: bool,
-    /// Whether the load stops as soon as a check that runs meanwhile finds a violation.
+    /// Whether the load stops as soon as an online check (one that runs during the load) finds a violation.
     pub fail_fast: bool,
-    /// Whether every check that can find a violation during the load runs meanwhile, and not only the cheap ones.
+    /// Whether every check that can find a violation during the load runs online, and not only the cheap ones.
     pub checks_thoroughly: bool,
-    /// The only checks that run meanwhile, if not all of them do.
+    /// If set, only these checks run online.
     pub only_online_checks: Option<Vec<String>>,
     /// Whether a constant load goes on beyond its duration, within a limit, until its rate has settled.
     pub awaits_steady_state: bool,
-    /// Whether progress is shown on a terminal only, and the caller is the one to say that the etcd is known to be bad.
+    /// Whether to show progress only on a terminal, and to leave the warning about a known-bad etcd release to the caller.
     pub is_quiet: bool,
-    /// Where the run is shown while it happens.
+    /// The live page that shows the run while it happens.
     pub page: Option<Page>,
-    /// The class whose taps are the orders, in place of generated ones.
+    /// The class whose students place the orders, which replace the generated orders.
     pub classroom: Option<Classroom>,
     pub kind: RunKind,
     /// How long the run may take, from the start of its cluster to its verdict. The load is stopped in time for that.
@@ -103,33 +103,33 @@ pub struct RunOptions {
 }
 
 impl RunOptions {
-    /// A run of a whole scenario to its end.
+    /// The default options, which run the whole scenario to its end.
     pub fn new(scenario: Scenario, seed: u64, directory: Option<PathBuf>) -> Self {
         Self { scenario, seed, directory, ..Self::default() }
     }
 }
 
-/// A run that is over and judged.
+/// A run that has ended and has been evaluated.
 #[derive(Clone, Debug)]
 pub struct Finished {
     pub result: RunResult,
-    /// Where it is recorded.
+    /// The run directory.
     pub directory: PathBuf,
 }
 
-/// Runs a scenario and judges it. Ctrl-C ends the load, heals what is broken and judges what there is.
+/// Runs a scenario and judges it. Ctrl-C ends the load, heals the faults and judges the history so far.
 ///
 /// # Errors
-/// When nothing could be run, with nothing changed; or when the record could not be kept.
+/// When the run could not start, in which case nothing was changed, or when the history could not be written.
 pub async fn run(options: RunOptions) -> Result<Finished, RunError> {
     run_until(options, None).await
 }
 
-/// Looks at the existing cluster of a scenario, as a run does before it begins; `None` for one that the run starts for itself. Nothing
-/// is changed.
+/// Inspects a scenario's existing cluster without changing it, as a run does before it begins. Returns `None` if the run would start its
+/// own cluster.
 ///
 /// # Errors
-/// What the run would be refused for.
+/// When the run would be refused.
 pub async fn preflight(options: RunOptions) -> Result<Option<Preflight>, RunError> {
     let mut run = PlannedRun::new(options);
     let prepared = prepare(&mut run, None).await?;
@@ -137,28 +137,29 @@ pub async fn preflight(options: RunOptions) -> Result<Option<Preflight>, RunErro
     inspect(&mut run, &prepared).await
 }
 
-/// Checks that a prepared cluster allows the run, and looks at it if it already exists.
+/// Checks that a prepared cluster allows the run, and inspects the cluster if it already exists.
 async fn inspect(run: &mut PlannedRun, prepared: &Prepared) -> Result<Option<Preflight>, RunError> {
     run.check_capabilities(&prepared.capabilities())?;
     note_left_out(&quorum::admit(run, prepared).await?);
-    let Some(guard) = Guard::admit(run, prepared, &Keyspace::new(prepared.prefix(&new_run_tag()))).await? else { return Ok(None) };
+    let keys = Keyspace::new(prepared.prefix(&new_run_tag()));
+    let Some(guard) = Guard::admit(run, prepared, &keys).await? else { return Ok(None) };
     Preflight::inspect(run, prepared, &guard).await.map(Some)
 }
 
-/// Names the faults that were left out.
+/// Tells the user which faults were skipped, and why.
 pub fn note_left_out(faults: &[(&'static str, Unavailable)]) {
     for (name, why) in faults {
         note(Screen::of_stderr().message(&format!("skipped: {}, because {why}", name.replace('_', " "))));
     }
 }
 
-/// Finds what the testbed of a scenario needs, and writes it into the scenario: the record names what ran, so that running it again runs
-/// the same.
+/// Finds what the scenario's testbed needs, such as the etcd binary, and pins those choices in the scenario. The recorded scenario then
+/// specifies exactly what ran, so that the run can be repeated.
 async fn prepare(run: &mut PlannedRun, pods: Option<RunPods>) -> Result<Prepared, RunError> {
     let scenario = &mut run.options.scenario;
     let wanted = scenario.scaled().cluster;
     let mut later = Vec::new();
-    // No other testbed replaces a member's etcd.
+    // Only the local testbed can replace a member's etcd binary during a run.
     if wanted.backend == Backend::Local {
         let plan = run.plan.clone();
         later = blocking(move || fault::replacements(&plan)).await?.map_err(|error| RunError::Releases(error.into()))?;
@@ -177,10 +178,10 @@ async fn prepare(run: &mut PlannedRun, pods: Option<RunPods>) -> Result<Prepared
     Ok(prepared)
 }
 
-/// Names the releases of the members where they differ.
+/// Checks the members' etcd releases, and lists them for the user if they differ.
 ///
 /// # Errors
-/// When etcd does not support them together, or one after the other.
+/// When etcd does not support these releases in one cluster, or does not support a planned upgrade or downgrade.
 async fn check_releases(run: &PlannedRun, prepared: &Prepared) -> Result<(), RunError> {
     let plan = run.plan.clone();
     let versions = prepared.versions();
@@ -190,14 +191,14 @@ async fn check_releases(run: &PlannedRun, prepared: &Prepared) -> Result<(), Run
         note(Screen::of_stderr().message(&format!("members run etcd {}", explain::releases(members))));
     }
     if !prepared.found().is_empty() {
-        // It runs already, and no member of it is replaced.
+        // The cluster is already running, and none of its members will be replaced.
         return Ok(());
     }
     let checked = blocking(move || fault::check_releases(&plan, &versions)).await?;
     checked.map_err(|error| RunError::Releases(error.into()))
 }
 
-/// A run that was started, and has a record however it went on.
+/// A run that was started, and therefore has a run directory, whether or not it succeeded.
 struct Recorded {
     directory: PathBuf,
     conducted: Result<(), RunError>,
@@ -210,8 +211,10 @@ async fn run_until(mut options: RunOptions, interrupted: Option<CancellationToke
     let is_quiet = options.is_quiet;
     let run = PlannedRun::new(options);
     run.check_program()?;
-    for remark in run.options.scenario.dataset.listing().filter(|_| !is_quiet).into_iter().flat_map(|listing| &listing.remarks) {
-        note(Screen::of_stderr().message(&format!("note: {remark}")));
+    if !is_quiet && let Some(listing) = run.options.scenario.dataset.listing() {
+        for remark in &listing.remarks {
+            note(Screen::of_stderr().message(&format!("note: {remark}")));
+        }
     }
     let recorded = launcher::launch(run, interrupted).await?;
     evaluate(recorded, page, is_quiet).await
@@ -224,13 +227,16 @@ async fn record(
     site: Site,
     interrupted: Option<CancellationToken>,
 ) -> Result<Recorded, RunError> {
-    let is_alone = site.pod().map_or(!run.options.is_quiet, |pod| pod.is_alone);
+    let is_alone = match site.pod() {
+        Some(pod) => pod.is_alone,
+        None => !run.options.is_quiet,
+    };
     note_left_out(&run.skip_unavailable(&prepared.capabilities()));
     let etcd = prepared.etcd();
-    if let Some(bug) = etcd.known_bad.as_ref().filter(|_| is_alone) {
+    if is_alone && let Some(bug) = &etcd.known_bad {
         tracing::warn!("etcd {} {bug}. Choose another release with --etcd, unless you want to reproduce it", etcd.version);
     }
-    if let Some(remark) = etcd.release().and_then(outdated_table_remark).filter(|_| is_alone) {
+    if is_alone && let Some(remark) = etcd.release().and_then(outdated_table_remark) {
         note(remark);
     }
     let run_tag = new_run_tag();
@@ -243,7 +249,8 @@ async fn record(
     blocking(move || fault::prepare_restores(&plan, &cluster)).await?.map_err(|error| RunError::Restore(error.into()))?;
     let guard = Guard::admit(&run, &prepared, &keys).await?;
     if let Some(guard) = &guard {
-        note(Preflight::inspect(&run, &prepared, guard).await?.render(Screen::of_stderr()).trim_end());
+        let preflight = Preflight::inspect(&run, &prepared, guard).await?;
+        note(preflight.render(Screen::of_stderr()).trim_end());
     }
     prepared.try_writes(&keys).await?;
     let scenario = run.options.scenario.clone();
@@ -256,9 +263,10 @@ async fn record(
 }
 
 /// Checks the history of a run and writes its reports.
-async fn evaluate(Recorded { directory: path, conducted }: Recorded, page: Option<Page>, is_quiet: bool) -> Result<Finished, RunError> {
+async fn evaluate(recorded: Recorded, page: Option<Page>, is_quiet: bool) -> Result<Finished, RunError> {
+    let Recorded { directory: path, conducted } = recorded;
     let directory = path.clone();
-    // The record is worth judging even when it could not be completed.
+    // The history is worth judging even if it is incomplete.
     let judge = move || {
         let report = ticketcd_report::build(&directory, scenario::terms)?;
         // Every test on a cluster passes through here. A cluster that broke no rule had one leader in each term.
@@ -273,10 +281,13 @@ async fn evaluate(Recorded { directory: path, conducted }: Recorded, page: Optio
     if let (Some(page), Ok(result)) = (&page, &judged) {
         page.conclude(result);
     }
-    match (conducted, &judged) {
-        // A violation dominates a later failure of the run.
-        (Err(failure), Ok(result)) if result.verdict == ticketcd_report::RunVerdict::Violation => tracing::error!("{failure}"),
-        (conducted, _) => conducted?,
+    if let Err(failure) = conducted {
+        // A violation takes precedence over a later failure of the run, so in that case the failure is only logged.
+        let is_violation = judged.as_ref().is_ok_and(|result| result.verdict == ticketcd_report::RunVerdict::Violation);
+        if !is_violation {
+            return Err(failure);
+        }
+        tracing::error!("{failure}");
     }
     let result = judged.map_err(|error| RunError::Internal(format!("cannot check {}: {error}", path.display())))?;
     Ok(Finished { result, directory: path })

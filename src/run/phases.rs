@@ -1,4 +1,4 @@
-//! The phases of a run on a testbed that is up, whatever makes its load: seed, warm-up, load under faults, drain and audit.
+//! The phases of a run on a running testbed: seed, warm-up, load under faults, drain and audit. They are the same for every load source.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -24,10 +24,10 @@ use super::setup::LoadOrigin;
 use super::steady_state::SteadyStateWatch;
 use super::workload_load::WorkloadLoad;
 
-/// How often an extended load is asked whether it has done enough.
+/// How often to check whether an extended load has completed enough operations.
 const COUNT_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How often a load with a total is asked whether it is complete. The wait counts towards the measurement window, so it is short.
+/// How often to check whether a load has reached its total. The wait counts towards the measurement window, so it is short.
 const TOTAL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// How long a load goes on after the sell-out, so that the last buyers get their responses and some orders come too late.
@@ -53,7 +53,7 @@ pub(super) async fn run_phases(context: &RunContext<'_>, outcomes: Outcomes) -> 
     drain_and_audit(context, shop.as_ref()).await
 }
 
-/// Runs a load while faults are injected. When this returns, every fault is healed and nothing of the source is left.
+/// Runs a load while faults are injected. When this returns, every fault is healed and the load source is closed.
 async fn run_load(
     context: &RunContext<'_>,
     clients: &[Client],
@@ -91,7 +91,7 @@ async fn run_load(
     source.close().await
 }
 
-/// Ends the load when its time is up and it has done enough, or when the run is stopped, and records that.
+/// Ends the load when its time is up and it has completed enough operations, or when the run is stopped, and records the end.
 async fn end_load(
     context: &RunContext<'_>,
     began: Nanos,
@@ -102,16 +102,19 @@ async fn end_load(
     let settings = &context.scenario.load;
     let responded = || generator.as_ref().map(|generator| generator.counts().responded);
     let in_warm_up = responded().unwrap_or_default();
-    let lacking = |minimum: Option<u64>| {
-        let (completed, minimum) = (responded()? - in_warm_up, minimum?);
-        (completed < minimum).then_some(InvalidReason::TooFewOperations { completed, minimum })
+    let too_few_operations = |minimum: Option<u64>| {
+        let completed = responded()? - in_warm_up;
+        let minimum = minimum?;
+        if completed < minimum { Some(InvalidReason::TooFewOperations { completed, minimum }) } else { None }
     };
     let ended = async {
         let deadline = context.sink.instant(began) + settings.duration.0;
         let planned_end = async {
             match generator.as_deref().zip(settings.total) {
                 Some((generator, total)) => await_total(generator, total.into(), deadline).await,
-                None => drop(time_up.run_until_cancelled(sleep_until(deadline.into())).await),
+                None => {
+                    time_up.run_until_cancelled(sleep_until(deadline.into())).await;
+                }
             }
         };
         tokio::select! {
@@ -119,10 +122,10 @@ async fn end_load(
             () = await_sell_out(context) => {}
             () = await_loss_of_drivers(context) => return,
         }
-        let extended = Instant::now();
+        let extension_began = Instant::now();
         let is_unsettled = || context.setup.steady_state.as_ref().is_some_and(SteadyStateWatch::is_pending);
-        while (lacking(settings.minimum_operations()).is_some() || is_unsettled())
-            && extended.elapsed() < context.setup.extension_max
+        while (too_few_operations(settings.minimum_operations()).is_some() || is_unsettled())
+            && extension_began.elapsed() < context.setup.extension_max
             && !load_over.is_cancelled()
         {
             sleep(COUNT_INTERVAL).await;
@@ -131,26 +134,27 @@ async fn end_load(
     let minimum = match context.stop.run_until_cancelled(ended).await {
         Some(()) => settings.minimum_operations(),
         None if context.is_hurried() && context.setup.guard.as_ref().is_none_or(|guard| guard.stopped().is_none()) => None,
-        // Even an open loop lacks operations when the run has shortened it.
+        // Even an open-loop load can have too few operations if the run has shortened it.
         None => settings.operations_min.map(u64::from),
     };
-    if let Some(reason) = lacking(minimum) {
+    if let Some(reason) = too_few_operations(minimum) {
         context.sink.record(Event::Invalid(Invalid { at: context.sink.now(), reason })).await;
     }
     context.enter(Phase::LoadOver).await;
     load_over.cancel();
 }
 
-/// Never returns unless the load is to end when everything is sold.
+/// Waits until shortly after everything is sold. Never returns if the load is not meant to end at the sell-out.
 async fn await_sell_out(context: &RunContext<'_>) {
-    let Some(gate) = context.setup.gate.as_ref().filter(|_| context.scenario.load.ends_sold_out) else {
+    if !context.scenario.load.ends_sold_out {
         return std::future::pending().await;
-    };
+    }
+    let Some(gate) = &context.setup.gate else { return std::future::pending().await };
     gate.sold_out().await;
     sleep(context.sink.stretched(AFTER_SELL_OUT)).await;
 }
 
-/// Never returns unless the load came from drivers, and all of them are lost.
+/// Waits until all drivers are lost. Never returns if the run has no drivers.
 async fn await_loss_of_drivers(context: &RunContext<'_>) {
     let Some(drivers) = &context.drivers else { return std::future::pending().await };
     drivers.all_gone().await;
@@ -174,7 +178,7 @@ async fn await_total(generator: &dyn LoadGenerator, total: u64, deadline: Instan
     }
 }
 
-/// Injects the faults of the plan, and those of the live page's buttons.
+/// Injects the faults of the plan, and those that the user requests on the live page.
 async fn inject_faults(
     context: &RunContext<'_>,
     injector: Arc<Injector>,

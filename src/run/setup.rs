@@ -1,4 +1,4 @@
-//! What a run needs before anything is started.
+//! Prepares the run directory and everything else that a run needs before it starts.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -36,7 +36,7 @@ use crate::scenario::{RunKind, fingerprint};
 /// How long a load may be extended, before the time scale is applied.
 pub(crate) const EXTENSION_MAX: Span = Span::seconds(30);
 
-/// A run that could not be made.
+/// Why a run could not be carried out.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
     /// The directory cannot be used.
@@ -48,7 +48,7 @@ pub enum RunError {
     /// The members cannot run the releases of the plan.
     #[error(transparent)]
     Releases(Box<ReleaseOrderError>),
-    /// The restores of the plan lack their tool.
+    /// The tool that the plan's restores need is missing.
     #[error(transparent)]
     Restore(Box<RestoreError>),
     /// The testbed cannot inject a fault of the plan.
@@ -103,7 +103,7 @@ impl From<JoinError> for RunError {
     }
 }
 
-/// What sends the load of a run, with what it needs to start.
+/// The source of a run's load, with the settings that are needed to start it.
 pub(super) enum LoadOrigin {
     /// The scenario's workload, on workers of this process.
     Workers,
@@ -113,7 +113,7 @@ pub(super) enum LoadOrigin {
     Program(Exec),
 }
 
-/// What a run needs before anything is started.
+/// Everything that is prepared before a run starts.
 pub(super) struct Setup {
     pub(super) options: RunOptions,
     /// The scenario for the drivers, in TOML. Its times are as written, whereas those in `options` are scaled.
@@ -121,16 +121,16 @@ pub(super) struct Setup {
     /// How much longer than planned the load may run to reach `load.operations_min` or a steady state.
     pub(super) extension_max: Duration,
     pub(super) steady_state: Option<SteadyStateWatch>,
-    /// What the scenario's times were multiplied by.
+    /// The factor that the scenario's times were multiplied by.
     pub(super) time_factor: f64,
-    /// What breaks, and when.
+    /// The faults to inject, and when to inject them.
     pub(super) plan: Plan,
     /// Present if a fault or the end of the load waits for the sale.
     pub(super) gate: Option<Arc<SaleGate>>,
-    /// The run directory, absolute.
+    /// The absolute path of the run directory.
     pub(super) directory: PathBuf,
     pub(super) prepared: Prepared,
-    /// This program, to be executed again as the supervisor of members and scripts.
+    /// The path of this program, which is executed again as the supervisor of members and scripts.
     pub(super) supervisor: PathBuf,
     pub(super) keys: Keyspace,
     /// The content of `run.json`, without the members.
@@ -147,7 +147,7 @@ pub(super) struct Setup {
 }
 
 impl Setup {
-    /// Makes the run directory and writes the resolved scenario and its inputs into it. Every key of the run is one of `keys`.
+    /// Creates the run directory and writes the resolved scenario and its inputs into it. The run uses only keys within `keys`.
     pub(super) fn new(
         PlannedRun { mut options, plan }: PlannedRun,
         prepared: Prepared,
@@ -158,7 +158,7 @@ impl Setup {
     ) -> Result<Self, RunError> {
         let in_pod = site.pod();
         let supervisor = platform::current().this_program();
-        // The record keeps the times as they were written, along with their factor. The run itself sees only the product.
+        // The recorded scenario keeps the times as they were written, along with their factor. The run itself uses the scaled times.
         let recorded = options.scenario.to_toml();
         let Span(extension_max) = options.scenario.time_factor().times(EXTENSION_MAX);
         let time_factor = options.scenario.time_factor().into();
@@ -184,6 +184,12 @@ impl Setup {
         let script = if let Strategy::Command(script) = &scenario.load.strategy { Some(script) } else { None };
         // After a downgrade, members may stop keeping lease checkpoints on disk.
         let keeps_release = !plan.faults.iter().any(|fault| fault.inject.kind().changes_release());
+        let lease_checkpoints = if keeps_release { scenario.cluster.lease_checkpoints(&prepared.etcd().version) } else { None };
+        let script_copies = match script {
+            Some(script) if scenario.load.drivers.is_none() => Some(script.copies_for(scenario.load.buyers)),
+            // If there are drivers, each of them starts its own copies of the script.
+            _ => None,
+        };
         let mut info = RunInfo {
             format_version: FORMAT_VERSION,
             scenario: scenario.name.clone(),
@@ -195,8 +201,7 @@ impl Setup {
             workload: WorkloadKind::named(scenario.load.workload.name()),
             layout: scenario.load.strategy.layout(),
             reservation_nanos: script.and_then(|script| script.reserves_for).map(|span| ticketcd_history::nanos(span.0)),
-            // Each driver starts copies of its own.
-            script_copies: script.filter(|_| scenario.load.drivers.is_none()).map(|script| script.copies_for(scenario.load.buyers)),
+            script_copies,
             started: wall_time().to_rfc3339_opts(chrono::SecondsFormat::AutoSi, true),
             tool_version: env!("CARGO_PKG_VERSION").to_owned(),
             tool_profile: Some(Profile::CURRENT),
@@ -210,7 +215,7 @@ impl Setup {
                 members_on_this_host: capabilities.members_on_this_host,
                 records_every_compaction: capabilities.owns_key_space && !scenario.cluster.compacts_by_itself(),
                 auto_compaction: scenario.cluster.retention(),
-                lease_checkpoints: scenario.cluster.lease_checkpoints(&prepared.etcd().version).filter(|_| keeps_release),
+                lease_checkpoints,
                 records_protocol: scenario.cluster.record_protocol,
                 grew: scenario.cluster.grows,
                 gateway: capabilities.gateway,
@@ -252,7 +257,7 @@ impl Setup {
             audit_progress: AuditProgress::default(),
             threads: host::Threads::default(),
         };
-        // Written again once the members are known. Written now so that a failure before that leaves a readable record.
+        // `run.json` is written again once the members are known. Writing it now keeps the run directory readable after an early failure.
         setup.write_info(&setup.info)?;
         Ok(setup)
     }
@@ -264,17 +269,17 @@ impl Setup {
     }
 }
 
-/// A tag that no other run has: it begins every order id of the run.
+/// Creates a unique tag for a run. Every order id of the run begins with this tag.
 pub(super) fn new_run_tag() -> String {
     format!("r{}", base36(wall_time().timestamp_millis().unsigned_abs()))
 }
 
-/// Now, as the shop writes dates.
+/// The current local time, in the shop's date format.
 pub(crate) fn purchase_date() -> String {
     wall_time().with_timezone(&chrono::Local).format("%d-%m-%Y %H:%M").to_string()
 }
 
-/// Letters and digits only, so that it can stand in an order id.
+/// Formats a number with only letters and digits, so that it can be part of an order id.
 pub(crate) fn base36(mut number: u64) -> String {
     const DIGITS: &[u8; 36] = b"0123456789abcdefghijklmnopqrstuvwxyz";
     let mut digits = Vec::new();

@@ -1,4 +1,4 @@
-//! What a client meant by its calls: orders, cancellations, queries, and what a call is for.
+//! Annotations record the intent behind a client's calls: orders, cancellations, queries, and the purpose of each call.
 //!
 //! Nothing at the etcd level depends on annotations: a history without any is judged by the same etcd checks.
 
@@ -105,8 +105,8 @@ pub struct OrderPlaced {
 
 recorded!(OrderPlaced { order, user, event, items, due, sent });
 
-/// The cancellation of an earlier order. It is an order of its own, with its own id and
-/// its own entry in the purchases; it ends with an [`OrderClosed`] like any other, `Sold` meaning that it was executed.
+/// The cancellation of an earlier order. A cancellation is itself an order, with its own id and its own entry in the purchases. Like any
+/// order it ends with an [`OrderClosed`], in which `Sold` means that the cancellation was carried out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CancelPlaced {
     /// The cancellation's own key.
@@ -132,7 +132,7 @@ pub struct OrderClosed {
     pub outcome: OrderOutcome,
     /// What was paid, in cents: the receipt. Zero unless sold; negative for a cancellation, which is refunded.
     pub paid_cents: i64,
-    /// Transactions sent for it.
+    /// The number of transactions that were sent for the order.
     pub attempts: u32,
     /// The seats on the receipt, each with its ticket type. Empty unless seats were sold.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -141,14 +141,18 @@ pub struct OrderClosed {
 
 recorded!(OrderClosed { order, done, outcome, paid_cents, attempts; seats });
 
-/// The revision of an order that a script confirmed without a response to show for it. The script may have found the order later, or lied.
+/// The revision of an order that a script confirmed although no response shows the write. The script may have found the order later, or
+/// it may have lied.
 pub const NO_REVISION: Revision = 0;
 
 impl OrderClosed {
     /// What the buyer of a confirmed order paid, in cents, if that is known.
     pub fn receipt(&self) -> Option<i64> {
         let OrderOutcome::Sold { revision } = self.outcome else { return None };
-        (revision != NO_REVISION || self.paid_cents != 0).then_some(self.paid_cents)
+        if revision == NO_REVISION && self.paid_cents == 0 {
+            return None;
+        }
+        Some(self.paid_cents)
     }
 }
 

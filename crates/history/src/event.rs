@@ -1,7 +1,8 @@
-//! The one stream of events. Every producer of a run writes to it; files, statistics, views and checks read it.
+//! The events that make up the history. Every producer in a run writes to this one stream, and files, statistics, views and checks read it.
 //!
-//! Events are written in CBOR, each struct an array and each enum the number of its variant with an array: see the module `coding`. A new
-//! optional field is compatible, unless key-values are in it, which are counted; anything else is a new format version, see
+//! Events are encoded in CBOR: a struct as an array, and an enum as the number of its variant with an array (see the module `coding`).
+//! Adding an optional field is compatible, unless the field contains key-values, because those are counted. Any other change needs a new
+//! format version: see
 //! [`run_info::FORMAT_VERSION`](crate::run_info::FORMAT_VERSION).
 
 use serde::{Deserialize, Serialize};
@@ -70,7 +71,7 @@ pub enum Event {
     CancelPlaced(CancelPlaced),
     /// A member's own metrics.
     Metrics(MetricsSample),
-    /// How busy this machine and we ourselves are.
+    /// How busy this machine and ticketcd itself are.
     Host(HostSample),
     /// A member no longer accepted the tokens of clients, and they authenticated again.
     TokensRenewed(TokensRenewed),
@@ -80,7 +81,7 @@ pub enum Event {
     RateStep(RateStep),
     DriverSample(DriverSample),
     DriverLost(DriverLost),
-    /// Something is known of the user's program that makes the load.
+    /// An observation of the user's program, which generates the load.
     Program(ProgramEvent),
     /// A member sent a Raft message or synced its WAL.
     Protocol(ProtocolEvent),
@@ -89,7 +90,7 @@ pub enum Event {
     Impact(Box<Impact>),
     /// The members' users, roles and alarms were read.
     Admissions(Admissions),
-    /// Something is known of the web shop that the buyers order from.
+    /// An observation of the web shop that the buyers order from.
     WebShop(Box<WebShopEvent>),
     Paused(Paused),
     Connecting(Connecting),
@@ -121,7 +122,7 @@ impl Event {
         }
     }
 
-    /// When it happened, as far as that decides its place among the events of several processes.
+    /// The time by which this event is ordered among the events of several processes. `None` if it is not ordered by time.
     pub fn time(&self) -> Option<Nanos> {
         Some(match self {
             Self::Invoke(Invoke { sent, .. })
@@ -153,8 +154,8 @@ impl Event {
     }
 }
 
-/// Up to this size a compiler moves an event without calling a function, and one is moved several times before it is checked: what is
-/// large and rare in it is kept apart.
+/// An event is moved several times before it is checked, and up to this size the compiler moves it without a function call. Large and
+/// rare payloads are therefore boxed.
 const _: () = assert!(size_of::<Event>() <= 128);
 
 /// A process has made progress in opening the connections of its clients, before the load. Each event counts only what is new, so add
@@ -164,7 +165,7 @@ pub struct Connecting {
     pub requested: u32,
     /// With a user, a connection counts once it has logged in.
     pub opened: u32,
-    /// For how long this process has been opening them.
+    /// How long this process has been opening connections so far.
     pub took: Nanos,
 }
 
@@ -207,7 +208,7 @@ recorded!(PhaseBegan { at, phase });
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberSample {
     pub member: MemberIndex,
-    /// When it responded, or was given up.
+    /// When the member responded, or when the sampler gave up on it.
     pub at: Nanos,
     /// Its response; `None` when it did not respond.
     pub status: Option<MemberStatus>,
@@ -256,12 +257,12 @@ impl MemberStatus {
         if self.leader_term == 0 { self.raft_term } else { self.leader_term }
     }
 
-    /// Whether it is of a store without Raft: every member of etcd has an id, also while it has no leader.
+    /// Whether this status comes from a store without Raft. An etcd member always has an id, even while it has no leader.
     pub fn lacks_raft(&self) -> bool {
-        (self.member_id, self.leader_id, self.raft_term) == (0, 0, 0)
+        self.member_id == 0 && self.leader_id == 0 && self.raft_term == 0
     }
 
-    /// The version of etcd that the member runs, where the record has it.
+    /// The version of etcd that the member runs, if it was recorded.
     pub fn version(&self) -> Option<&str> {
         self.versions.as_ref().map(|versions| versions.etcd.as_str())
     }
@@ -270,12 +271,12 @@ impl MemberStatus {
 /// The versions that a member reports.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberVersions {
-    /// Of the etcd that it runs: `3.6.17`.
+    /// The version of etcd that the member runs, such as `3.6.17`.
     pub etcd: String,
-    /// That its database is written for: `3.6.0`. From etcd 3.6 on; it follows the version of the cluster.
+    /// The version of its database's format, such as `3.6.0`. From etcd 3.6 on; it follows the version of the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<String>,
-    /// That the cluster is downgraded to, while it is: `3.5.0`. From etcd 3.6 on.
+    /// The target version while the cluster is being downgraded, such as `3.5.0`. From etcd 3.6 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub downgrade_target: Option<String>,
 }
@@ -292,7 +293,7 @@ pub struct LoadSample {
     /// Operations that were due but not started: every buyer was busy.
     pub shed: u64,
     pub in_flight: u32,
-    /// Nanoseconds that producers waited because the recorder was behind: the load was limited by us.
+    /// Nanoseconds that producers waited because the recorder was behind. During that time, ticketcd itself limited the load.
     pub recorder_wait: Nanos,
     /// Operations that were due while every buyer was busy, and were started later.
     #[serde(default)]
@@ -324,7 +325,7 @@ pub struct Calibrated {
 
 recorded!(Calibrated { at, millihertz });
 
-/// The load had one rate for a while. What is counted began within that time.
+/// A period in which the load had a single rate. The counts cover the operations that began within the period.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RateStep {
     pub from: Nanos,
@@ -343,10 +344,10 @@ pub struct RateStep {
 
 recorded!(RateStep { from, until, millihertz, offered, shed, started, responded });
 
-/// Clients authenticated again, because their tokens had expired or were revoked. What was refused for that was sent again.
+/// Clients authenticated again, because their tokens had expired or were revoked. The rejected requests were sent again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TokensRenewed {
-    /// By when.
+    /// The tokens were renewed at or before this time.
     pub at: Nanos,
     pub member: MemberIndex,
     pub tokens: u32,

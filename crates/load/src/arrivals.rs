@@ -58,12 +58,16 @@ impl Arrivals {
                 Rates { current: per_second(constant.rate), peak: per_second(constant.rate) }
             }
             ArrivalSettings::Ramp(ramp) => {
-                let (from, to) = (per_second(ramp.from), per_second(ramp.to));
+                let from = per_second(ramp.from);
+                let to = per_second(ramp.to);
                 Rates { current: from + (to - from) * (self.elapsed_seconds / self.duration_seconds), peak: from.max(to) }
             }
             ArrivalSettings::Spike(spike) => {
-                let (base, peak, begins) = (per_second(spike.base), per_second(spike.peak), spike.at.0.as_secs_f64());
-                let is_in_spike = (begins..begins + spike.lasts.0.as_secs_f64()).contains(&self.elapsed_seconds);
+                let base = per_second(spike.base);
+                let peak = per_second(spike.peak);
+                let begins = spike.at.0.as_secs_f64();
+                let ends = begins + spike.lasts.0.as_secs_f64();
+                let is_in_spike = (begins..ends).contains(&self.elapsed_seconds);
                 Rates { current: if is_in_spike { peak } else { base }, peak: base.max(peak) }
             }
         }

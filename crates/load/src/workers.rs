@@ -51,7 +51,7 @@ const LOGINS_AS_GUEST: u32 = 2;
 
 /// Starts a balancer over `clients` (one per member, in member order) if the scenario's clients fail over between members.
 pub fn balancer(settings: &LoadSettings, clients: &[Client]) -> Option<Arc<Balancer>> {
-    (settings.members == Pinning::Failover).then(|| Balancer::start(clients, settings.keep_alive))
+    if settings.members == Pinning::Failover { Some(Balancer::start(clients, settings.keep_alive)) } else { None }
 }
 
 /// How many more operations may become due in an interval, if that is limited.
@@ -59,9 +59,10 @@ pub fn balancer(settings: &LoadSettings, clients: &[Client]) -> Option<Arc<Balan
 struct Allowance(Option<Arc<AtomicU64>>);
 
 impl Allowance {
-    /// Takes one operation, unless none is left.
+    /// Takes one operation from the allowance. Returns false if none is left.
     fn take(&self) -> bool {
-        self.0.as_ref().is_none_or(|left| left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok())
+        let Some(left) = &self.0 else { return true };
+        left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok()
     }
 }
 
@@ -99,8 +100,11 @@ impl LoadGenerator for Workers {
     fn generate<'a>(&'a self, interval: Interval, stop: &'a CancellationToken) -> Pending<'a, ()> {
         Box::pin(async move {
             let mut workers = self.take_idle_workers();
-            workers.iter_mut().for_each(|counted| counted.worker.begin_interval(stop));
-            let allowance = Allowance(interval.total.map(|total| Arc::new(u64::from(self.share.of(total)).into())));
+            for counted in &mut workers {
+                counted.worker.begin_interval(stop);
+            }
+            let own_total = interval.total.map(|total| u64::from(self.share.of(total)));
+            let allowance = Allowance(own_total.map(|total| Arc::new(AtomicU64::new(total))));
             let workers = if let ArrivalSettings::Closed(closed) = &interval.arrivals {
                 let run = |worker: CountedWorker| {
                     worker.run_closed_loop(closed.think.0, allowance.clone(), self.throttle.clone(), self.sink.clock(), stop.clone())
@@ -108,8 +112,8 @@ impl LoadGenerator for Workers {
                 workers.into_iter().map(run).collect::<JoinSet<_>>().join_all().await
             } else {
                 let rng = stream(self.seed, "arrivals", interval.stream);
-                self.run_open_loop(workers, Arrivals::new(interval.arrivals, interval.base_rate, interval.duration, rng), allowance, stop)
-                    .await
+                let arrivals = Arrivals::new(interval.arrivals, interval.base_rate, interval.duration, rng);
+                self.run_open_loop(workers, arrivals, allowance, stop).await
             };
             *self.idle.lock() = workers;
         })
@@ -127,7 +131,8 @@ impl LoadGenerator for Workers {
     /// Closes the workers and then the workload. The workers are closed concurrently, because each may have to wait for a hung member.
     fn close(&self) -> Pending<'_, ()> {
         Box::pin(async {
-            self.take_idle_workers().into_iter().map(|counted| counted.worker.close()).collect::<JoinSet<()>>().join_all().await;
+            let closing: JoinSet<()> = self.take_idle_workers().into_iter().map(|counted| counted.worker.close()).collect();
+            closing.join_all().await;
             self.workload.close().await;
         })
     }
@@ -177,7 +182,7 @@ impl Workers {
         }
     }
 
-    /// The same workers, but no operation starts before the throttle allows it, if there is one.
+    /// Sets the throttle. If there is one, no operation starts before the throttle allows it.
     #[must_use]
     pub fn throttled_by(self, throttle: Option<Arc<Throttle>>) -> Self {
         Self { throttle, ..self }
@@ -197,7 +202,8 @@ impl Workers {
         let is_used = |position: usize| members.is_empty() || members.iter().any(|member| member.index() == position);
         let clients: Vec<Client> =
             self.clients.iter().enumerate().filter(|(position, _)| is_used(*position)).map(|(_, client)| client.clone()).collect();
-        let logins = self.share.of(if self.throttle.is_some() { LOGINS_AS_GUEST } else { LOGINS }) as usize;
+        let logins_in_all_processes = if self.throttle.is_some() { LOGINS_AS_GUEST } else { LOGINS };
+        let logins = self.share.of(logins_in_all_processes) as usize;
         let mut connecting = pin!(async {
             let Some(balancer) = &self.balancer else { return Client::connect_all(&clients, logins).await };
             balancer.connect_all(logins).await;
@@ -209,7 +215,10 @@ impl Workers {
         self.sink.record(Event::Connecting(Connecting { requested, ..Connecting::default() })).await;
         loop {
             let outcome = timeout(CONNECTING_INTERVAL, &mut connecting).await;
-            let open = self.balancer.as_ref().map_or_else(|| clients.iter().map(Client::connected).sum(), |balancer| balancer.connected());
+            let open = match &self.balancer {
+                Some(balancer) => balancer.connected(),
+                None => clients.iter().map(Client::connected).sum(),
+            };
             let opened = (open as u32).saturating_sub(recorded);
             recorded += opened;
             self.sink.record(Event::Connecting(Connecting { requested: 0, opened, took: self.sink.now() - began })).await;
@@ -227,8 +236,10 @@ impl Workers {
         let Share { processes, position, .. } = self.share;
         let members = self.clients.len();
         let throttle = self.throttle.as_ref();
-        let opened = self.workload.open(Opening { processes, position, client: &client, members, stop, throttle }).await;
-        let opened = if opened.is_ok() && self.pinning == Pinning::Leader { self.move_to_leader().await } else { opened };
+        let mut opened = self.workload.open(Opening { processes, position, client: &client, members, stop, throttle }).await;
+        if opened.is_ok() && self.pinning == Pinning::Leader {
+            opened = self.move_to_leader().await;
+        }
         if opened.is_err() {
             self.close().await;
         }
@@ -241,7 +252,9 @@ impl Workers {
 
     async fn move_to_leader(&self) -> Result<(), SeedError> {
         let leader = self.leader().await?;
-        self.idle.lock().iter_mut().for_each(|counted| counted.worker.client().move_to(leader));
+        for counted in self.idle.lock().iter_mut() {
+            counted.worker.client().move_to(leader);
+        }
         Ok(())
     }
 
@@ -343,7 +356,7 @@ impl CountedWorker {
         self.worker.client().set_reservation(reservation);
         let responded = self.worker.operate(due).await;
         self.worker.client().set_reservation(None);
-        // Between operations, so that the wait is not measured as etcd's latency.
+        // The worker waits for the recorder between operations, so that the wait is not measured as etcd's latency.
         self.worker.client().sink().await_room().await;
         let mut counts = self.counters.lock();
         counts.ended += 1;

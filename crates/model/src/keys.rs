@@ -10,7 +10,7 @@ pub use ticketcd_history::request::prefix_end;
 /// Room for a key with a user and an event, so that building it allocates once.
 const USUAL_KEY_BYTES: usize = 96;
 
-/// The key space of one shop: every key begins with its prefix, which may be empty.
+/// The key space of one shop. Every key begins with its prefix, which may be empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Keyspace {
     prefix: Box<str>,
@@ -51,7 +51,7 @@ pub enum ShopKey<'key> {
     Other(&'key str),
 }
 
-/// A ticket type as the key of a seat spells it. Its colons are doubled there, so that the range of the seats of "Entry 19" does not
+/// A ticket type as it is written in a seat's key. Its colons are doubled there, so that the range of the seats of "Entry 19" does not
 /// include those of "Entry 19:00".
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct SeatKind<'key>(&'key str);
@@ -117,12 +117,12 @@ impl Keyspace {
         self.key(format_args!("search:text:{word}"))
     }
 
-    /// `hold:record:{event}:{order id}`: what is reserved
+    /// `hold:record:{event}:{order id}`: the key that lists the tickets of a reservation
     pub fn hold(&self, event: impl Display, order: impl Display) -> Blob {
         self.key(format_args!("hold:record:{event}:{order}"))
     }
 
-    /// `hold:record:{event}:`, the prefix of all reservations of an event; of all events without one
+    /// `hold:record:{event}:`, the prefix of all reservations of an event, or of all events if `event` is `None`
     pub fn holds_of(&self, event: Option<&str>) -> Blob {
         match event {
             Some(event) => self.key(format_args!("hold:record:{event}:")),
@@ -178,7 +178,7 @@ impl Keyspace {
         self.key(format_args!("meta:hall:{event}:{kind}"))
     }
 
-    /// `meta:hall:{event}:`, the prefix of all halls of an event; of all events without one
+    /// `meta:hall:{event}:`, the prefix of all halls of an event, or of all events if `event` is `None`
     pub fn halls_of(&self, event: Option<&str>) -> Blob {
         match event {
             Some(event) => self.hall(event, ""),
@@ -191,7 +191,7 @@ impl Keyspace {
         self.key(format_args!("meta:{name}"))
     }
 
-    /// Any key under the prefix, from the part after it: `key("purchase:")` is the prefix of all purchases.
+    /// Builds a key by appending `rest` to the prefix. For example, `key("purchase:")` is the prefix of all purchases.
     pub fn key(&self, rest: impl Display) -> Blob {
         let mut key = String::with_capacity(self.prefix.len() + USUAL_KEY_BYTES);
         key.push_str(&self.prefix);
@@ -203,7 +203,7 @@ impl Keyspace {
     /// Parses a key. `None` if it is not under the prefix or not text.
     pub fn parse<'key>(&self, key: &'key [u8]) -> Option<ShopKey<'key>> {
         let key = std::str::from_utf8(key).ok()?;
-        // Most runs have no prefix, and comparing with nothing takes a call too.
+        // Most runs have no prefix, and even comparing with an empty prefix costs a function call.
         let rest = if self.prefix.is_empty() { key } else { key.strip_prefix(&*self.prefix)? };
         Some(shop_key(rest).unwrap_or(ShopKey::Other(rest)))
     }
@@ -211,18 +211,18 @@ impl Keyspace {
 
 /// Parses what follows the prefix.
 fn shop_key(rest: &str) -> Option<ShopKey<'_>> {
-    // These are short, and millions are parsed: a search of their bytes ends before a general one for a letter has begun.
+    // Millions of keys are parsed, and they are short, so scanning their bytes is faster than the general search of `split_once`.
     let at_first_colon = |text| around(text, text.bytes().position(|byte| byte == b':')?);
     let (family, name) = at_first_colon(rest).unwrap_or((rest, ""));
-    let pair = || around(name, name.bytes().rposition(|byte| byte == b':')?);
+    let name_at_last_colon = || around(name, name.bytes().rposition(|byte| byte == b':')?);
     match family {
         "user" => Some(ShopKey::User(name)),
-        // The original keeps the choices of its forms here.
+        // The original TickETCD stores the options of its web forms in these two keys.
         "event" if matches!(name, "types" | "locations") => None,
         "event" => Some(ShopKey::Event(name)),
         "ticket" => at_first_colon(name).map(|(event, kind)| ShopKey::Ticket { event, kind }),
-        // Event ids have no colon; user names of the original may.
-        "purchase" => pair().map(|(user, event)| ShopKey::Purchase { user, event }),
+        // Event ids never contain a colon, but the original's user names may.
+        "purchase" => name_at_last_colon().map(|(user, event)| ShopKey::Purchase { user, event }),
         "search" => match name.split_once(':')? {
             ("type", kind) => Some(ShopKey::SearchType(kind)),
             ("location", location) => Some(ShopKey::SearchLocation(location)),
@@ -236,12 +236,15 @@ fn shop_key(rest: &str) -> Option<ShopKey<'_>> {
         },
         "lock" => Some(ShopKey::Lock(name)),
         "shard" => {
-            let (ticket, number) = pair()?;
+            let (ticket, number) = name_at_last_colon()?;
             let (event, kind) = at_first_colon(ticket)?;
             Some(ShopKey::Shard { event, kind, number: number.parse().ok()? })
         }
         "seat" => {
-            let (ticket, number) = pair().filter(|(_, number)| number.len() == 10)?;
+            let (ticket, number) = name_at_last_colon()?;
+            if number.len() != 10 {
+                return None;
+            }
             let (event, kind) = at_first_colon(ticket)?;
             Some(ShopKey::Seat { event, kind: SeatKind(kind), number: number.parse().ok()? })
         }
@@ -253,7 +256,7 @@ fn shop_key(rest: &str) -> Option<ShopKey<'_>> {
     }
 }
 
-/// What is before a byte of a text, and what is behind it.
+/// Splits `text` into the parts before and after the byte at index `place`.
 fn around(text: &str, place: usize) -> Option<(&str, &str)> {
     Some((text.get(..place)?, text.get(place + 1..)?))
 }

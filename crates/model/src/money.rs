@@ -1,4 +1,4 @@
-//! Exact money.
+//! Exact amounts of money, without floating-point numbers.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,7 +12,7 @@ use serde_json::value::RawValue;
 pub struct Cents(pub i64);
 
 impl Cents {
-    /// What `quantity` pieces at this price cost, in cents; it always fits.
+    /// The cost of `quantity` items at this price, in cents. The result cannot overflow.
     pub fn times(self, quantity: i64) -> i128 {
         i128::from(self.0) * i128::from(quantity)
     }
@@ -24,7 +24,7 @@ impl fmt::Display for Cents {
     }
 }
 
-/// A sum of amounts, in cents: more than [`Cents`] can hold. It is written as they are.
+/// A sum of amounts in cents, which may be too large for [`Cents`]. It is formatted in the same way.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Total(pub i128);
 
@@ -56,19 +56,23 @@ impl FromStr for Cents {
 }
 
 fn parse_amount(text: &str) -> Option<Cents> {
-    let (sign, digits) = text.strip_prefix('-').map_or((1, text), |digits| (-1, digits));
+    let sign = if text.starts_with('-') { -1 } else { 1 };
+    let digits = text.strip_prefix('-').unwrap_or(text);
     let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
     // Further decimals must be zeros: 12.500 is 12.50.
     let fraction = fraction.trim_end_matches('0');
-    if fraction.len() > 2 || !whole.bytes().chain(fraction.bytes()).all(|byte| byte.is_ascii_digit()) {
+    let has_only_digits = whole.bytes().chain(fraction.bytes()).all(|byte| byte.is_ascii_digit());
+    if fraction.len() > 2 || !has_only_digits {
         return None;
     }
     let digit = |place: usize| fraction.as_bytes().get(place).map_or(0, |digit| i64::from(digit - b'0'));
-    let amount = whole.parse::<i64>().ok()?.checked_mul(100)?.checked_add(digit(0) * 10 + digit(1))?;
+    let fraction_cents = digit(0) * 10 + digit(1);
+    let whole_cents = whole.parse::<i64>().ok()?.checked_mul(100)?;
+    let amount = whole_cents.checked_add(fraction_cents)?;
     Some(Cents(sign * amount))
 }
 
-/// Written as a JSON number with two decimals, without a float in between; in binary formats as cents.
+/// Written as a JSON number with two decimals, without converting to a float. Binary formats get the number of cents.
 impl Serialize for Cents {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if !serializer.is_human_readable() {
@@ -84,7 +88,8 @@ impl<'de> Deserialize<'de> for Cents {
         if !deserializer.is_human_readable() {
             return i64::deserialize(deserializer).map(Self);
         }
-        <&RawValue>::deserialize(deserializer)?.get().trim_matches('"').parse().map_err(D::Error::custom)
+        let raw = <&RawValue>::deserialize(deserializer)?;
+        raw.get().trim_matches('"').parse().map_err(D::Error::custom)
     }
 }
 

@@ -1,5 +1,5 @@
-//! The JSON values of the shop. What the original TickETCD wrote is read too: quantities as strings, `YYYY-MM-DD` dates,
-//! a single object where an array belongs.
+//! The JSON values of the shop. The parsers also accept the formats of the original TickETCD: quantities as strings, `YYYY-MM-DD` dates,
+//! and a single object in place of an array.
 
 use std::borrow::Cow;
 
@@ -20,7 +20,7 @@ pub struct User {
     pub role: String,
 }
 
-/// The value of `event:{id}`. Its texts are its own, or parts of the value it is read from: see [`TextOf`].
+/// The value of `event:{id}`. Its strings are either owned or borrowed from the parsed value: see [`TextOf`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EventRecord<Text = String> {
     pub name: Text,
@@ -36,7 +36,7 @@ pub struct EventRecord<Text = String> {
     pub current_quantity: i64,
 }
 
-/// A text in a JSON value, which is copied only where it is escaped.
+/// A string in a JSON value. It is borrowed, unless it contains escape sequences.
 #[derive(Debug, Deserialize)]
 #[serde(transparent)]
 pub struct TextOf<'value>(#[serde(borrow)] pub Cow<'value, str>);
@@ -44,7 +44,7 @@ pub struct TextOf<'value>(#[serde(borrow)] pub Cow<'value, str>);
 /// The value of `ticket:{event}:{type}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ticket {
-    /// How many there were before the sale.
+    /// The number of tickets before the sale.
     #[serde(deserialize_with = "quantity")]
     pub total_quantity: i64,
     #[serde(deserialize_with = "quantity")]
@@ -60,8 +60,8 @@ pub struct Purchase {
     pub id: Option<String>,
     /// When it was bought, `DD-MM-YYYY HH:MM`.
     pub date: String,
-    /// What was bought. In the entry of a cancellation the quantities are negative, so that a sum over the array is always
-    /// what the user has.
+    /// The tickets that were bought. A cancellation has negative quantities, so that the sum over the array is always the number of
+    /// tickets that the user owns.
     pub tickets: Vec<PurchasedTicket>,
     /// In the entry of a cancellation, the id of the order that it cancels. Nothing is ever removed from the array.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -110,7 +110,7 @@ pub struct PurchasedTicket {
     pub kind: String,
     #[serde(deserialize_with = "quantity")]
     pub quantity: i64,
-    /// The price of one when it was sold; the original has none.
+    /// The price of one ticket at the time of the sale. The original does not store it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub price: Option<Cents>,
     /// The numbers of its seats, if it was sold by seat.
@@ -127,10 +127,12 @@ pub fn parse_purchases(value: &[u8]) -> Result<Vec<Purchase>, serde_json::Error>
     }
 }
 
+/// Merges consecutive entries that belong to the same order and have no ticket type in common.
 fn join_parts(mut entries: Vec<Purchase>) -> Vec<Purchase> {
     entries.dedup_by(|next, first| {
         let is_new = |line: &PurchasedTicket| first.tickets.iter().all(|known| known.kind != line.kind);
-        let is_part = next.id.is_some() && (&next.id, &next.cancels) == (&first.id, &first.cancels) && next.tickets.iter().all(is_new);
+        let is_same_order = next.id.is_some() && next.id == first.id && next.cancels == first.cancels;
+        let is_part = is_same_order && next.tickets.iter().all(is_new);
         if is_part {
             first.tickets.append(&mut next.tickets);
         }
@@ -139,9 +141,9 @@ fn join_parts(mut entries: Vec<Purchase>) -> Vec<Purchase> {
     entries
 }
 
-/// A JSON value of the shop.
+/// Parses a JSON value of the shop.
 pub fn parse<'value, Record: Deserialize<'value>>(value: &'value [u8]) -> Result<Record, serde_json::Error> {
-    // Bytes that are known to be text are read faster: otherwise each string in them is examined by itself.
+    // Validating the UTF-8 once is faster than `from_slice`, which validates each string separately.
     match std::str::from_utf8(value) {
         Ok(text) => serde_json::from_str(text),
         Err(_) => serde_json::from_slice(value),

@@ -1,4 +1,4 @@
-//! The brake: sets room aside for the clean-up of the load's keys, and ends the load when the account has no other room left.
+//! The brake: sets room aside for the clean-up of the load's keys, and ends the load when the account shows that only this room is left.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A worker whose calls are recorded, before each is sent and when it returns.
+//! An etcd client that records each call twice: before it is sent, and when it returns.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,8 +20,8 @@ use crate::record::Sink;
 use crate::record::losses::{Loss, NOTICED_AFTER};
 use crate::space::{Cost, Payment, Reservation};
 
-/// One worker: it makes one call after another, and all are recorded. It has a client for each member and sends to one member
-/// at a time, or leaves the choice to a balancer.
+/// One worker, which makes one call at a time and records all of its calls. It has a client for each member, and either sends to a fixed
+/// member or lets a balancer choose the member.
 pub struct RecordingClient {
     clients: Vec<Client>,
     member: MemberIndex,
@@ -54,12 +54,12 @@ impl RecordingClient {
         }
     }
 
-    /// The same worker with a mode for its [`read`](Self::read)s.
+    /// Returns this worker with the given mode for its [`read`](Self::read)s.
     pub fn reading(self, read_mode: ReadMode) -> Self {
         Self { read_mode, ..self }
     }
 
-    /// The same worker with failover, if there is a balancer: that chooses the member of each call.
+    /// Returns this worker with failover if there is a balancer. The balancer then chooses the member for each call.
     pub fn through(self, balancer: Option<Arc<Balancer>>) -> Self {
         Self { balancer, ..self }
     }
@@ -75,12 +75,12 @@ impl RecordingClient {
         Self::new(self.clients.clone(), self.member, self.timeout, self.sink.clone()).reading(self.read_mode).through(self.balancer.clone())
     }
 
-    /// Makes all further calls as another user, who has the same password, and without failover. The call that records this is the
-    /// first of them. Returns whether it succeeded; otherwise it is to be repeated. [`ANONYMOUS`] gets no token, and needs none.
+    /// Makes all further calls as another user with the same password, and without failover. The first such call records the login.
+    /// Returns whether the login succeeded; if not, the caller should try again. [`ANONYMOUS`] gets no token, and needs none.
     pub async fn authenticate_as(&mut self, user: &str) -> bool {
         for client in &mut self.clients {
-            let Ok(of_user) = client.as_user(user).await else { return false };
-            *client = of_user;
+            let Ok(user_client) = client.as_user(user).await else { return false };
+            *client = user_client;
         }
         self.balancer = None;
         let request = Request::Auth(Box::new(AuthRequest::Authenticate { user: user.to_owned() }));
@@ -91,7 +91,7 @@ impl RecordingClient {
         self.worker
     }
 
-    /// Where its calls are recorded, and the run's clock.
+    /// The sink that records this worker's calls.
     pub fn sink(&self) -> &Sink {
         &self.sink
     }
@@ -106,7 +106,7 @@ impl RecordingClient {
         self.overload
     }
 
-    /// The member that it sends to. With a balancer: one that is ready, for its watches.
+    /// The member that this worker sends to. With a balancer, this is a member that is ready, which the worker can use for its watches.
     pub fn member(&self) -> MemberIndex {
         self.balancer.as_ref().map_or(self.member, |balancer| balancer.ready_member(self.member))
     }
@@ -158,13 +158,13 @@ impl RecordingClient {
         self.call_within(self.timeout, purpose, orders, request).await
     }
 
-    /// The same with its own timeout, for a call that waits for another client, such as a lock.
+    /// Like [`call`](Self::call), but with its own timeout. Use it for a call that waits for another client, such as a lock.
     pub async fn call_within(&mut self, timeout: Duration, purpose: Purpose, orders: &[OrderKey], request: Request) -> CallOutcome {
         let cost = if self.sink.guest().is_some() { Cost::of(&request) } else { None };
         self.send(timeout, purpose, orders, request, cost).await
     }
 
-    /// Makes a call whose cost the caller knows better than the request shows it, such as the revocation of a lease with many keys.
+    /// Makes a call with an explicit cost. Use it if the request does not show its cost, such as the revocation of a lease with many keys.
     pub async fn call_costing(&mut self, purpose: Purpose, request: Request, cost: Option<Cost>) -> CallOutcome {
         self.send(self.timeout, purpose, &[], request, cost).await
     }
@@ -183,25 +183,22 @@ impl RecordingClient {
         }
         // A request for a lock waits for other clients, so its timeout says nothing about etcd.
         let is_queued = request.queues_at().is_some();
-        let outcome = match self.balancer.clone() {
-            _ if self.may_lose(purpose, &request)
-                && self.sink.losses().hits(if request.may_write() { Loss::Write } else { Loss::Read }) =>
-            {
-                self.record_unsent(self.member(), purpose, orders, &request, CallOutcome::lost()).await
-            }
-            Some(balancer) => self.call_through(&balancer, timeout, purpose, orders, request, cost).await,
-            None => {
-                let payment = match self.pay(self.member, purpose, cost, timeout).await {
-                    Ok(payment) => payment,
-                    Err(refusal) => return self.record_unsent(self.member, purpose, orders, &request, refusal).await,
-                };
-                let id = self.record_invoke(self.member, purpose, orders, &request).await;
-                let client = &self.clients[self.member.index()];
-                let outcome = client.call(&request, timeout).await;
-                self.settle(payment, &request, &outcome);
-                self.record_return(self.member, client, purpose, &request, Return { id, done: self.sink.now(), outcome, retried: false })
-                    .await
-            }
+        let is_lost =
+            self.may_lose(purpose, &request) && self.sink.losses().hits(if request.may_write() { Loss::Write } else { Loss::Read });
+        let outcome = if is_lost {
+            self.record_unsent(self.member(), purpose, orders, &request, CallOutcome::lost()).await
+        } else if let Some(balancer) = self.balancer.clone() {
+            self.call_through(&balancer, timeout, purpose, orders, request, cost).await
+        } else {
+            let payment = match self.pay(self.member, purpose, cost, timeout).await {
+                Ok(payment) => payment,
+                Err(refusal) => return self.record_unsent(self.member, purpose, orders, &request, refusal).await,
+            };
+            let id = self.record_invoke(self.member, purpose, orders, &request).await;
+            let client = &self.clients[self.member.index()];
+            let outcome = client.call(&request, timeout).await;
+            self.settle(payment, &request, &outcome);
+            self.record_return(self.member, client, purpose, &request, Return { id, done: self.sink.now(), outcome, retried: false }).await
         };
         if !is_queued {
             self.overload.observe(&outcome);
@@ -215,7 +212,7 @@ impl RecordingClient {
             && matches!((purpose, request), (Purpose::Purchase | Purpose::Cancel, Request::Range(_) | Request::Txn(_)))
     }
 
-    /// Makes a call with failover. Each attempt is recorded as a call; the timeout is that of all together.
+    /// Makes a call with failover. Each attempt is recorded as a separate call, and the timeout covers all attempts together.
     async fn call_through(
         &mut self,
         balancer: &Balancer,
@@ -235,7 +232,7 @@ impl RecordingClient {
                 Ok(payment) => payment,
                 Err(refusal) => return self.record_unsent(member, purpose, orders, &request, refusal).await,
             };
-            // The wait for room is ours, so it must not shorten etcd's time to respond.
+            // ticketcd itself caused the wait for room, so the wait must not shorten etcd's time to respond.
             deadline += payment.as_ref().map_or(Duration::ZERO, Payment::waited);
             let id = self.record_invoke(member, purpose, orders, &request).await;
             let outcome = client.call_until(&request, deadline).await.unwrap_or_else(|| errors::timed_out(timeout));
@@ -282,7 +279,7 @@ impl RecordingClient {
         }
     }
 
-    /// The application sees a request that failed, although none was sent.
+    /// Records a call that fails with `outcome` without being sent. To the application, it looks like any other failed request.
     async fn record_unsent(
         &mut self,
         member: MemberIndex,
@@ -300,7 +297,7 @@ impl RecordingClient {
         let id = CallId { worker: self.worker, sequence: self.sequence + 1 };
         let invoke = Invoke { id, member, sent: self.sink.now(), purpose, orders: orders.to_vec(), request: request.clone() };
         self.sink.record(Event::Invoke(invoke)).await;
-        // Only now: a call that is dropped while it waits for the recorder must leave no gap in the sequence.
+        // The sequence advances only now, so that a call that is dropped while it waits for the recorder leaves no gap.
         self.sequence = id.sequence;
         if matches!(request, Request::Compact(_)) {
             // The checks accept "compacted" from any client only after this request in the history. The wait counts in the compaction's
@@ -310,7 +307,7 @@ impl RecordingClient {
         id
     }
 
-    /// Returns the outcome that was recorded, which is the one that the application gets.
+    /// Records the end of a call. Returns the recorded outcome, which is the one that the application gets.
     async fn record_return(
         &self,
         member: MemberIndex,
@@ -323,7 +320,8 @@ impl RecordingClient {
             CallOutcome::Unknown { .. } => self.sink.outstanding().add(request, returned.done),
             CallOutcome::Ok(response) if self.may_lose(purpose, request) && response.wrote() && self.sink.losses().hits(Loss::Response) => {
                 sleep(NOTICED_AFTER).await;
-                (returned.outcome, returned.done) = (CallOutcome::lost(), self.sink.now());
+                returned.outcome = CallOutcome::lost();
+                returned.done = self.sink.now();
             }
             _ => {}
         }
@@ -336,7 +334,7 @@ impl RecordingClient {
         outcome
     }
 
-    /// Records that everything this worker sent is in the record.
+    /// Records that everything this worker sent is in the history.
     pub async fn close(self) {
         let closed = WorkerClosed { worker: self.worker, last_sequence: self.sequence };
         self.sink.record(Event::WorkerClosed(closed)).await;
