@@ -41,8 +41,8 @@ pub(super) enum Command {
     Load {
         #[command(flatten)]
         shop: Shop,
-        /// First remove the keys that ticketcd wrote under the prefix, and write the shop next to all others. With an empty prefix, nothing
-        /// is removed
+        /// First remove the keys that ticketcd wrote under the prefix, then write the shop even if other keys remain. With an empty prefix,
+        /// nothing is removed
         #[arg(long)]
         force: bool,
         #[command(flatten)]
@@ -88,7 +88,7 @@ pub struct Shop {
     #[arg(long, alias = "catalog", value_name = "FILE", conflicts_with_all = ["events", "ticket_types", "stock", "price"])]
     catalogue: Option<PathBuf>,
 
-    /// Map a column of the catalogue to your own heading, as in dataset.columns.quantity=tickets_left. Can be repeated
+    /// Map a column of the catalogue to your own heading, as in dataset.columns.quantity=tickets_left. You can repeat this flag
     #[arg(long = "set", value_name = "KEY=HEADING", requires = "catalogue", value_parser = column_heading)]
     columns: Vec<(String, String)>,
 

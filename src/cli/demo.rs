@@ -19,7 +19,7 @@ use super::{Exit, Failure, print};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Seed of the plans
+    /// Seed for the random choices of the runs
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Write to this directory, which must be new or empty [default: reports/demo-TIME]

@@ -89,7 +89,7 @@ pub(super) struct Args {
     /// Where to write the results; must be new or empty [default: reports/verify-TIME]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     out: Option<PathBuf>,
-    /// Pass a flag to every member, such as --etcd-flag=--snapshot-count=1000; can be repeated
+    /// Pass an extra flag to every etcd member. For example, --etcd-flag=--snapshot-count=1000. You can repeat this flag
     #[arg(long, value_name = "FLAG", allow_hyphen_values = true, conflicts_with = EXISTING)]
     etcd_flag: Vec<String>,
     #[command(flatten)]

@@ -34,16 +34,16 @@ pub(super) struct Args {
     /// Name of a lesson, or path of a scenario file with a [lesson] table
     #[arg(value_parser = offered::lesson(), hide_possible_values = true, value_hint = ValueHint::FilePath)]
     lesson: Option<String>,
-    /// Ask, and go on without waiting for a guess, or for the start of a round
+    /// Show the question, but do not wait for a guess or for a round to be started
     #[arg(long)]
     no_wait: bool,
     /// Keep the sale running for this long, such as 5m, so that a class can try the buttons of --live. Ctrl-C ends it and shows the answer
     #[arg(long, value_name = "TIME")]
     duration: Option<Span>,
-    /// Seed of the plan
+    /// Seed for the random choices of the run
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Output directory, must be new or empty [default: reports/NAME-TIME]
+    /// Output directory. It must be new or empty [default: reports/NAME-TIME]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     out: Option<PathBuf>,
     #[command(flatten)]

@@ -94,7 +94,7 @@ impl fmt::Display for Cause {
             Self::InventedRevision { revision } => write!(text, "a response that named revision {revision}, which never existed"),
             Self::GeneralBypass => write!(text, "permissions that are not enforced for plain requests either"),
             Self::UnsurvivableFault { fault } => write!(text, "{fault}, beyond what etcd promises to survive"),
-            Self::OtherClient { action } => write!(text, "{action}, which is not recorded on a cluster that others use too"),
+            Self::OtherClient { action } => write!(text, "{action}, which is not recorded on a shared cluster"),
             Self::ForeignWrite { revision } => write!(text, "another client's write under the prefix, at revision {revision}"),
             Self::EarlierKeys => write!(text, "keys that were under the prefix before the run"),
             Self::MissingRevision => write!(text, "a revision that no collector delivered"),

@@ -193,7 +193,7 @@ impl Alarms {
         for period in &self.corrupt {
             for (_, (call, write, _, done)) in self.writes.iter().filter(|(_, (.., sent, done))| period.start < *sent && *done < period.end)
             {
-                let contradiction = format!("The alarm CORRUPT had been listed at {:.3} s, and was not disarmed.", seconds(period.start));
+                let contradiction = format!("The CORRUPT alarm had been listed at {:.3} s, and was not disarmed.", seconds(period.start));
                 anomalies.add(&WRITE_DESPITE_CORRUPTION, done, call.contradicted(&self.run_tag, done, write.in_words(), contradiction));
             }
         }
@@ -202,7 +202,7 @@ impl Alarms {
     fn check_against_alarm_periods(&self, member_id: u64, periods: &[Period], anomalies: &mut Anomalies) {
         let raised_before = |during: &Range<Nanos>| {
             let period = periods.iter().find(|period| period.holds_throughout(during))?;
-            Some(format!("The alarm NOSPACE had been raised at {:.3} s, and was not disarmed.", seconds(period.must.start)))
+            Some(format!("The NOSPACE alarm had been raised at {:.3} s, and was not disarmed.", seconds(period.must.start)))
         };
         for (_, (call, write, sent, done)) in self.writes.iter().filter(|(_, (_, write, ..))| *write == Write::Put) {
             if let Some(contradiction) = raised_before(&(sent..done)) {
@@ -212,9 +212,9 @@ impl Alarms {
         for (call, during, listed) in &self.lists {
             let (response, contradiction) = if listed.contains(&Alarm { member_id, kind: AlarmKind::NoSpace }) {
                 let is_possible = periods.iter().any(|period| period.may_hold_in(during));
-                ("listed the alarm NOSPACE", (!is_possible).then(|| "It had been disarmed before the call was sent.".to_owned()))
+                ("listed the NOSPACE alarm", (!is_possible).then(|| "It had been disarmed before the call was sent.".to_owned()))
             } else {
-                ("listed no alarm NOSPACE", raised_before(during))
+                ("listed no NOSPACE alarm", raised_before(during))
             };
             if let Some(contradiction) = contradiction {
                 anomalies.add(&WRONG_ALARMS, during.end, call.contradicted(&self.run_tag, during.end, response, contradiction));

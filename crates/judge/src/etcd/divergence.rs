@@ -135,7 +135,7 @@ pub fn restate_as_rewritten(finding: &mut Finding, cause: &str) {
         (group.kind, group.count) = (REVISION_REWRITTEN.name.to_owned(), total);
         for anomaly in [&mut group.first, &mut group.worst, &mut group.last] {
             let revision = anomaly.revision.unwrap_or_default();
-            let rewritten = format!("Revision {revision} was delivered with one content before that, and with another content afterwards.");
+            let rewritten = format!("Revision {revision} was delivered with different content before and after that.");
             anomaly.explanation.splice(..anomaly.explanation.len().min(1), [cause.to_owned(), rewritten]);
         }
     }

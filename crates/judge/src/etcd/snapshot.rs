@@ -140,7 +140,7 @@ impl Snapshot {
             SnapshotStage::Before => "before the load",
             SnapshotStage::After => "after the load",
         };
-        let mut explanation = vec![format!("The key {name} of the snapshot is not the same on {member} {when}.")];
+        let mut explanation = vec![format!("The key {name} on {member} differs from the snapshot {when}.")];
         explanation.extend(changes);
         let anomaly = Anomaly { revision: Some(key.mod_revision), keys: vec![name], ..Anomaly::of_member(page.member, explanation) };
         self.anomalies.add(&DIFFERENT_KEY, page.at, anomaly);
@@ -156,9 +156,9 @@ fn changes(before: &KeyState, after: &KeyState) -> Vec<String> {
         ("lease", before.lease, after.lease),
     ];
     let numbers = numbers.into_iter().filter(|(_, before, after)| before != after);
-    let mut changes: Vec<String> = numbers.map(|(what, before, after)| format!("Its {what} was {before} and is {after}.")).collect();
+    let mut changes: Vec<String> = numbers.map(|(what, before, after)| format!("Its {what} was {before} and is now {after}.")).collect();
     if before.value_hash != after.value_hash {
-        changes.push("Its value is another one.".to_owned());
+        changes.push("Its value has changed.".to_owned());
     }
     changes
 }

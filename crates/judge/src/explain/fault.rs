@@ -363,7 +363,7 @@ impl Explain for FaultEffect {
                 format!("{}'s hash differed from the leader's for {} without an alarm", member.name(), duration(*waited))
             }
             Self::PromotedUnstarted { member } => format!("{} was promoted before it had started", member.name()),
-            Self::VoteWithoutPromotion { member } => format!("{} was listed with a vote that nobody had given it", member.name()),
+            Self::VoteWithoutPromotion { member } => format!("{} was listed as a voter although nobody had promoted it", member.name()),
         }
     }
 }

@@ -207,7 +207,7 @@ impl Attempts {
         let attempts =
             self.without_response.iter().map(|attempt| attempt.call).take(SHOWN_MAX).chain(self.acknowledged.map(|(call, _)| call));
         for (number, call) in attempts.enumerate() {
-            let action = if number == 0 { format!("sends a write of {keys}") } else { "has no response, sends it again".to_owned() };
+            let action = if number == 0 { format!("sends a write of {keys}") } else { "gets no response, sends it again".to_owned() };
             steps.add_step(call.sent_at, process, action);
         }
         if let [first, .., last] = revisions {

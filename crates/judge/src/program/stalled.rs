@@ -175,7 +175,7 @@ impl Stalls {
             ];
             let mut steps = Steps::new(load_end.commits);
             steps.add_step(last_success, *process, format!("completes the last of {} requests", activity.requests));
-            steps.add_step(*interrupted, *process, if error.is_some() { "has a request fail" } else { "loses a connection" });
+            steps.add_step(*interrupted, *process, if error.is_some() { "sees a request fail" } else { "loses a connection" });
             steps.add_step(load_end.at, *process, "has completed none since").remark(load_end.recovery_remark(*interrupted));
             let table = Some(steps.into_table(format!("A process worked steadily until the {}, and never resumed.", fault.name)));
             warnings.add(&KIND, *interrupted, Anomaly { table, ..Anomaly::of_member(call.member, explanation) });

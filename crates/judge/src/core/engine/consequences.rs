@@ -67,7 +67,7 @@ impl Consequences<'_> {
             if let (Basis::Log | Basis::OwnKeys | Basis::Audits, Some(keys @ 1..)) = (info.basis, self.end.log.keys_before) {
                 blame_from_revision(finding, Revision::MIN, &Cause::EarlierKeys);
                 let keys = if keys == 1 { "1 key was".to_owned() } else { format!("{keys} keys were") };
-                downgrade_pass(finding, format!("{keys} under the prefix before the run, and the record does not have their history."));
+                downgrade_pass(finding, format!("{keys} under the prefix before the run, and the record does not contain their history."));
             }
             if matches!(info.basis, Basis::Log | Basis::OwnKeys) {
                 self.blame_unnoticed_gap(finding);

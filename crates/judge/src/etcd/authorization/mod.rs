@@ -168,7 +168,7 @@ impl Check for Authorization {
             Some(_) => (allowed + 1, denied),
             None => (allowed, denied + 1),
         });
-        let lacking = (allowed == 0 || denied == 0).then(|| "It takes both a request that was allowed and one that was denied.".to_owned());
+        let lacking = (allowed == 0 || denied == 0).then(|| "The check needs at least one allowed and one denied request.".to_owned());
         let names_lease = |decision: &&Decision| decision.needs.iter().any(|need| matches!(need.of, Subject::Lease(..)));
         let with_lease = self.decisions.values().flatten().filter(names_lease).filter(|decision| decision.allowed_at.is_some());
         let counts = evidence([

@@ -149,10 +149,10 @@ fn put_difference(put: &Put, event: &WatchEvent, applied: &[WatchEvent], before:
         None => versions.get(put.key.as_bytes(), revision),
     };
     if put.ignore_value && previous.is_none_or(|kv| kv.value != event.kv.value) {
-        return Some(format!("{} was to keep its value, which changed", name()));
+        return Some(format!("{} should have kept its value, but the value changed", name()));
     }
     if put.ignore_lease && previous.is_none_or(|kv| kv.lease != event.kv.lease) {
-        return Some(format!("{} was to keep its lease, and has lease {:x}", name(), event.kv.lease));
+        return Some(format!("{} should have kept its lease, but has lease {:x}", name(), event.kv.lease));
     }
     // Whether the store may leave versions out is judged by `missing_version`.
     let version = if event.kv.version == 0 { 0 } else { previous.map_or(1, |kv| kv.version + 1) };

@@ -336,7 +336,7 @@ impl Authorship {
 /// What a revision is without an acknowledged write or a candidate attempt, with an explanation.
 fn without_author(delivered: &Delivered, twins: &Twins) -> Contradiction {
     let Some(Some((first, CallId { worker, sequence }))) = twins.get(&content_hash(&delivered.events)) else {
-        let explanation = "It was acknowledged to no call, no call with an unknown outcome sent it, and it is not the end of a lease.";
+        let explanation = "No call was acknowledged with it, no call with an unknown outcome sent it, and no lease ending explains it.";
         return (&UNAUTHORED, None, explanation.to_owned());
     };
     let twin = format!("revision {first}, which was acknowledged to call {worker}/{sequence}");

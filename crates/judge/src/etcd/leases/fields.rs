@@ -15,7 +15,7 @@ impl Review<'_> {
         let first_grant = lease.uses.iter().find(|used| matches!(used.result, UseResult::Granted { .. }));
         for used in &lease.uses {
             let contradiction = match used.result {
-                UseResult::Confused { .. } => "The response is about another lease than the request.".to_owned(),
+                UseResult::Confused { .. } => "The response and the request refer to different leases.".to_owned(),
                 UseResult::UnrequestedKeys => "It did not request them, or the lease does not exist.".to_owned(),
                 // etcd raises a TTL to its minimum, which is the same for all leases.
                 UseResult::Granted { requested, ttl } if ttl < requested || ttl > requested.max(ttl_min) => {
@@ -63,8 +63,8 @@ impl Review<'_> {
                     let least = last.owed_until.checked_sub(used.done).map(|left| left / SECOND);
                     let most = ttl_nanos(granted_ttl).saturating_sub(used.sent.saturating_sub(renewed_by).max(1)) / SECOND;
                     match least {
-                        Some(least) if ttl < least.cast_signed() => format!("By its last renewal at least {least} s were left."),
-                        _ if ttl > most.cast_signed() => format!("By its last renewal at most {most} s were left."),
+                        Some(least) if ttl < least.cast_signed() => format!("Given its last renewal, at least {least} s were left."),
+                        _ if ttl > most.cast_signed() => format!("Given its last renewal, at most {most} s were left."),
                         _ => continue,
                     }
                 }

@@ -242,7 +242,7 @@ impl Durability {
                 let lacks_commit = wal.uncommitted_snapshot == Some(index);
                 if lacks_commit || index > wal.index || is_of_this_term && wal.last < (LogPosition { term, index }) {
                     let synced = match wal.index {
-                        _ if lacks_commit => "a snapshot there, but not the commit index without which a restart ignores it".to_owned(),
+                        _ if lacks_commit => "a snapshot there, but not the commit index that a restart needs to use it".to_owned(),
                         0 => "no synced entry".to_owned(),
                         last if last < index => format!("no synced entry {}", last + 1),
                         _ => format!("only the entry {index} of an earlier term"),

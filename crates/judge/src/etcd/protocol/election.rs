@@ -80,7 +80,7 @@ impl Election {
         let explanation = vec![
             format!("At {:.3} s {voter} voted for {} in term {term}.", seconds(first_at), first.name()),
             format!("At {:.3} s it voted for {} in the same term.", seconds(event.at), candidate.name()),
-            "A member has one vote in a term, also across restarts. With two, both candidates can win.".to_owned(),
+            "A member has one vote per term, even across restarts. If it votes twice, both candidates can win.".to_owned(),
         ];
         trace.report(&DOUBLE_VOTE, Anomaly::of_member(event.member, explanation), |step| is_vote(step, term));
     }

@@ -154,7 +154,7 @@ impl Replication {
         if quorum.followers().is_some() && commit > self.committable {
             let explanation = vec![
                 format!("At {:.3} s {}, the leader of term {term}, committed entry {commit}.", seconds(event.at), event.member.name()),
-                format!("The acknowledgements until then allowed a commit up to entry {}.", self.committable),
+                format!("The acknowledgements received by then allowed a commit only up to entry {}.", self.committable),
                 "A leader may commit only when a quorum has an entry of its own term. Otherwise its successor can overwrite it.".to_owned(),
             ];
             let anomaly = Anomaly { severity: commit - self.committable, ..Anomaly::of_member(event.member, explanation) };

@@ -67,7 +67,7 @@ static WRONG_PREV_KV: AnomalyKind = AnomalyKind::new(
 );
 static STREAM_NOT_PINNED: AnomalyKind = AnomalyKind::new(
     "stream_not_pinned",
-    "A RangeStream with a negative revision began at the revision in its response header, and did not stay there.",
+    "A RangeStream with a negative revision began at the revision in its response header, but did not stay at that revision.",
 )
 .describing_its_bug("This is etcd/stream-unpinned. You can waive it in a scenario under that name.");
 

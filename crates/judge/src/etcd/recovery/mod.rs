@@ -65,7 +65,7 @@ static VOTE_WITHOUT_PROMOTION: AnomalyKind =
 static PROMOTED_UNSTARTED: AnomalyKind = AnomalyKind::new("promoted_unstarted", "A learner was promoted before it had started.")
     .with_details("etcd must reject the promotion until the learner has caught up.");
 static ADDED_BEYOND_QUORUM: AnomalyKind =
-    AnomalyKind::new("added_beyond_quorum", "A voting member was added although the started members could not make the larger quorum.")
+    AnomalyKind::new("added_beyond_quorum", "A voting member was added although the started members could not form the larger quorum.")
         .with_details("With `--strict-reconfig-check`, which is on by default, etcd must refuse that.");
 pub static NOT_RECOVERED: AnomalyKind =
     AnomalyKind::new("not_recovered", "The cluster made no progress within 60 s after a fault was healed.")
@@ -186,7 +186,7 @@ impl Check for Recovery {
             } else if *kind == ADDED_BEYOND_QUORUM {
                 format!("At {:.3} s the cluster had accepted a fourth voter before its third, {}, had started.", seconds(at), member.name())
             } else {
-                format!("At {:.3} s the cluster listed {} with a vote, and it was still a learner.", seconds(at), member.name())
+                format!("At {:.3} s the cluster listed {} as a voter, although it was still a learner.", seconds(at), member.name())
             };
             violations.add(kind, at, Anomaly::of_member(member, vec![what]));
         }

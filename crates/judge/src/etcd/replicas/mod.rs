@@ -141,7 +141,7 @@ impl Check for Replicas {
                 self.early.count += 1;
                 if !is_equal {
                     let (one, two) = (member.name(), other.name());
-                    let explanation = vec![format!("After its crash, {one} has another hash than {two} at revision {revision}.")];
+                    let explanation = vec![format!("After its crash, {one}'s hash differs from {two}'s at revision {revision}.")];
                     let anomaly = Anomaly { members: vec![one, two], revision: Some(revision), ..Anomaly::of_member(member, explanation) };
                     self.early.anomalies.add(&DIFFERENT_HASH, *at, anomaly);
                 }
@@ -307,7 +307,7 @@ impl Replicas {
                 }
             }
             if unexplained > 0 {
-                reasons.push(format!("Member {name} lacks {unexplained} keys since the restart, and no recorded revision deleted them."));
+                reasons.push(format!("Member {name} lacks {unexplained} keys after the restart, and no recorded revision deleted them."));
             }
         }
     }

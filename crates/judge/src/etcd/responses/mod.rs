@@ -201,7 +201,7 @@ fn wrong_kinds(txn: &Txn, succeeded: bool, responses: &[TxnResponse]) -> Option<
         | (TxnOp::Put(_), ResponseOp::Put { .. })
         | (TxnOp::Delete(_), ResponseOp::Delete { .. }) => None,
         (TxnOp::Txn(nested), ResponseOp::Txn { succeeded, responses }) => wrong_kinds(nested, *succeeded, responses),
-        _ => Some(format!("Response {number} of a branch is of another kind than operation {number}.")),
+        _ => Some(format!("Response {number} of a branch is not of the same kind as operation {number}.")),
     })
 }
 

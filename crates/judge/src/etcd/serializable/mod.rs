@@ -138,7 +138,7 @@ impl Serializable {
                     let (sent, who) = (seconds(invoke.sent), source.describe(""));
                     let explanation = vec![
                         received(before, 6),
-                        format!("At {sent:.6} s, after that and with no restart between, call {who} was sent to the same member."),
+                        format!("At {sent:.6} s, after that and with no restart in between, call {who} was sent to the same member."),
                         format!("The response carried the older revision {revision}: the member went back."),
                     ];
                     self.anomalies.add(&MEMBER_WENT_BACK, at, anomaly(explanation, &read, before.revision));

@@ -471,7 +471,7 @@ impl Alteration {
                 format!("version {} of {name}, created at revision {}: that is impossible", kv.version, kv.create_revision)
             }
             Self::FilledDeletion => {
-                format!("a deletion of {name} with a value, a version, a create revision or a lease, which a deleted key has not")
+                format!("a deletion of {name} with a value, a version, a create revision or a lease, which a deleted key cannot have")
             }
             Self::OtherContent if *deleted => format!("a deletion of {name}, {differs}"),
             Self::OtherContent => format!("version {} `{}` of {name}, {differs}", kv.version, excerpt(kv.value.as_bytes(), 0)),

@@ -361,7 +361,8 @@ impl Watch {
             self.resumed += 1;
             if opened.start_revision > before.received + 1 {
                 let what = format!(
-                    "it resumes watch {}, which had received everything up to revision {}, at revision {}: the revisions between are skipped.",
+                    "it resumes watch {}, which had received everything up to revision {}, at revision {}: \
+                     the revisions in between are skipped.",
                     before.opened.subscription, before.received, opened.start_revision
                 );
                 self.report(opened, Violation::new(&RESUMED_ELSEWHERE, opened.at, opened.start_revision, what));

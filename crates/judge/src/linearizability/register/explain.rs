@@ -84,11 +84,11 @@ fn explain(outcome: &Outcome<Register>, history: &History<Action>, registers: &R
             let operations = history.operations.len();
             vec![format!(
                 "The {operations} operations{of} are undecided: the search reached its {limit} after {steps} steps without finding a \
-                 valid order or excluding one."
+                 valid order or ruling one out."
             )]
         }
         (Decision::NotLinearizable, None) => {
-            vec![format!("The history{of} is not linearizable. The search for the operation that shows it reached a limit.")]
+            vec![format!("The history{of} is not linearizable. The search for the offending operation reached a limit.")]
         }
         (Decision::NotLinearizable, Some(evidence)) => explain_evidence(evidence, &of, registers),
     }

@@ -39,8 +39,8 @@ pub static CONFIRMED_BEYOND_STOCK: AnomalyKind =
 pub static WRONG_AMOUNT: AnomalyKind = AnomalyKind::new("wrong_amount", "A buyer paid something other than the price of the tickets.")
     .with_details("Record each line with the price of a single ticket, exactly as the ticket has it.");
 pub static FALSE_SOLD_OUT: AnomalyKind =
-    AnomalyKind::new("false_sold_out", "A buyer heard \"sold out\", although all other orders together cannot have taken the tickets.")
-        .with_details("Answer \"sold out\" only if tickets are really short, and return those of orders that failed.");
+    AnomalyKind::new("false_sold_out", "A buyer was told \"sold out\", although all other orders together cannot have taken the tickets.")
+        .with_details("Answer \"sold out\" only if too few tickets are left, and return the tickets of failed orders.");
 pub static SEAT_CONFIRMED_TWICE: AnomalyKind =
     AnomalyKind::new("seat_confirmed_twice", "Two buyers had a confirmation for the same seat at the same time.")
         .with_details("Confirm a seat only after a transaction has taken it on the condition that it was free.");

@@ -251,7 +251,7 @@ impl Ledger {
         let mut reasons = Vec::new();
         if counts.acknowledged + counts.of_program == 0 {
             let others = counts.refused + counts.unknown;
-            reasons.push(format!("No order was acknowledged, so durability was not tested; {others} orders had another outcome."));
+            reasons.push(format!("No order was acknowledged, so durability was not tested; {others} orders had other outcomes."));
         }
         for stage in ReplicaSet::STAGES {
             if stage == AuditStage::Healed || self.audits.any(stage) {

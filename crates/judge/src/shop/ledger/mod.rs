@@ -97,7 +97,7 @@ pub static DUPLICATE_ORDER: AnomalyKind = AnomalyKind::new("duplicate_order", "A
     .proved_by_data();
 pub static PHANTOM_ORDER: AnomalyKind =
     AnomalyKind::new("phantom_order", "The data contains a purchase that no buyer in this run ordered.")
-        .with_details("Record a purchase under the id of its order, and invent no others.");
+        .with_details("Record a purchase under the id of its order, and never record one without an order.");
 pub static ALTERED_ORDER: AnomalyKind = AnomalyKind::new("altered_order", "A purchase differs from what was ordered.")
     .with_details("Record exactly the types and quantities that were ordered, under the order's user and event.");
 pub static REFUSED_BUT_APPLIED: AnomalyKind =

@@ -176,7 +176,9 @@ impl Check for Revenue {
             }
         }
         if unexplained > 0 {
-            reasons.push(format!("For {unexplained} events, tickets had been sold before the record began, and no purchases show which."));
+            reasons.push(format!(
+                "For {unexplained} events, tickets had been sold before the record began, and no purchase records account for them."
+            ));
         }
         let revenue = table(&events, &mut reasons);
         let counts = evidence([

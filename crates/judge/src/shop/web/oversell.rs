@@ -224,7 +224,7 @@ impl Oversell {
             }
             () if !has_sold_out && unsold > REFUSALS_PER_SALE_MAX * sold => {
                 format!(
-                    "The shop did not sell {unsold} orders, although nothing sold out. Use fewer buyers or more users, or lift its limits."
+                    "The shop did not fill {unsold} orders, although nothing sold out. Use fewer buyers or more users, or lift its limits."
                 )
             }
             () => return self.doubt.clone().or_else(|| self.seats.doubt()),
