@@ -7,7 +7,7 @@ use std::time::Duration;
 use ticketcd_base::settings::units::{Share, Span};
 use ticketcd_client::gate::{GatedFault, SaleGate};
 use ticketcd_client::record::losses::Lost;
-use ticketcd_client::record::{Reader, Sink};
+use ticketcd_client::record::{Reader, RunState};
 use ticketcd_history::event::Event;
 use ticketcd_history::fault::{FaultAction, FaultEffect, FaultTarget, InstanceOperation, InstanceRole};
 use ticketcd_history::run_info::{RunInfo, StockLayout};
@@ -81,18 +81,18 @@ impl Reader for TicketCounter {
 
 /// The buyers of this process as the target of a fault, instead of a program's instances. Only `lose_responses` affects them.
 #[derive(Debug)]
-pub(super) struct Buyers(pub(super) Sink);
+pub(super) struct Buyers(pub(super) Arc<RunState>);
 
 impl Instances for Buyers {
     fn inject(&self, operation: InstanceOperation, _: OnInstances, random: u64) -> Pending<'_, Injection> {
-        let sink = self.0.clone();
+        let state = Arc::clone(&self.0);
         Box::pin(async move {
             if operation != InstanceOperation::LoseResponses {
                 return Injection::new(Vec::new(), Vec::new(), Vec::new(), Box::pin(async { Healing::default() }));
             }
-            let before = sink.losses().begin(random);
+            let before = state.losses().begin(random);
             let heal = async move {
-                let Lost { reads, writes, responses } = sink.losses().end(before);
+                let Lost { reads, writes, responses } = state.losses().end(before);
                 let mut effects = Vec::new();
                 if responses > 0 {
                     effects.push(FaultEffect::ResponsesLost { responses });

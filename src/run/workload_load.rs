@@ -1,4 +1,4 @@
-//! The scenario's workload as the load of a run, on workers of this process or on drivers.
+//! The load source that runs the scenario's workload, either on the workers of this process or on drivers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,13 +34,13 @@ pub(super) struct WorkloadLoad<'run> {
     settings: &'run LoadSettings,
     load: Load,
     extension_max: Duration,
-    /// The calibrated rate that shares of a rate refer to, in operations per second.
+    /// The calibrated rate in operations per second. A rate that is given as a percentage refers to it.
     base_rate: f64,
-    /// How the steps of a search for the highest rate went.
+    /// The outcomes of the steps of a capacity search.
     outcomes: Outcomes,
     measurement_began: Nanos,
     sale: Option<RunningShop>,
-    /// Cancelled when the teacher ends the round that a class buys in.
+    /// Cancelled when the teacher ends the class's current round.
     round_ended: Option<CancellationToken>,
 }
 
@@ -60,7 +60,7 @@ impl<'run> WorkloadLoad<'run> {
         Self::warm_up(context, workload, clients, outcomes).await
     }
 
-    /// The same for a workload that is ready.
+    /// Like `start`, but for a workload that has already been seeded.
     pub(super) async fn warm_up(
         context: &RunContext<'run>,
         workload: Box<dyn ActiveWorkload>,
@@ -73,13 +73,15 @@ impl<'run> WorkloadLoad<'run> {
         if let Some((shop, gate)) = shop.zip(context.setup.gate.clone()) {
             shop.sell_through(gate);
         }
-        let (placed, round_ended) = match context.setup.options.classroom.as_ref().zip(shop) {
+        let mut round_ended = None;
+        let placed = match context.setup.options.classroom.as_ref().zip(shop) {
             Some((classroom, shop)) => {
                 let (wishes, ended) = classroom.open_sale(context.setup.options.seed);
+                round_ended = Some(ended);
                 let office = BoxOffice::new(shop, shop_client(context, clients), wishes);
-                (office.map(|office| Load::with_generator(settings, Arc::new(office), context.sink.clone())), Some(ended))
+                office.map(|office| Load::with_generator(settings, Arc::new(office), context.sink.clone()))
             }
-            None => (place(context, workload, clients).await?, None),
+            None => place(context, workload, clients).await?,
         };
         let Some(mut load) = placed else { return Ok(None) };
         if let Some(guard) = &context.setup.guard {
@@ -130,7 +132,7 @@ impl LoadSource for WorkloadLoad<'_> {
         if let Arrivals::Search(search) = &self.settings.arrivals {
             capacity::search(&mut self.load, self.base_rate, search.step.0, &mut self.outcomes, over).await;
         } else {
-            // `over` ends the load as soon as it has done enough.
+            // The duration includes the longest extension, but `over` ends the load as soon as it has completed enough operations.
             self.load.drive(Phase::Measurement, self.settings.duration.0 + self.extension_max, self.base_rate, over).await;
         }
     }
@@ -145,7 +147,7 @@ impl LoadSource for WorkloadLoad<'_> {
 }
 
 impl RunningShop {
-    /// A slow script could need minutes for the orders that are queued when the load ends.
+    /// Rejects the orders that are still queued shortly after the load has ended, because a slow script could need minutes to serve them.
     fn close_after(&self, over: CancellationToken) -> AbortOnDropHandle<()> {
         let strategy = Arc::clone(&self.shop.shop.strategy);
         AbortOnDropHandle::new(spawn(async move {
@@ -167,7 +169,7 @@ impl RunningShop {
         let events = catalogue.events.iter().map(|event| event.id.clone()).collect();
         Self {
             shop: OpenShop { shop, events },
-            buyers: Arc::new(Buyers(context.sink.clone())),
+            buyers: Arc::new(Buyers(Arc::clone(context.sink.state()))),
             sweeper: AbortOnDropHandle::new(sweeper),
             over,
         }
@@ -196,8 +198,8 @@ async fn seed(context: &RunContext<'_>) -> Started {
     context.scenario.load.workload_settings().seed(&workload_context, &context.seed_target()).await
 }
 
-/// Hands the load to the drivers, each of which starts the workload for itself, or else to workers of this process. `None` if the
-/// run is stopped meanwhile.
+/// Hands the load to the drivers, each of which starts the workload for itself. Without drivers, the workers of this process get the
+/// load. Returns `None` if the run is stopped in the meantime.
 async fn place(context: &RunContext<'_>, workload: Box<dyn ActiveWorkload>, clients: &[Client]) -> Result<Option<Load>, InvalidReason> {
     let settings = &context.scenario.load;
     let Some(drivers) = &context.drivers else {
@@ -206,13 +208,19 @@ async fn place(context: &RunContext<'_>, workload: Box<dyn ActiveWorkload>, clie
         let workers = Workers::new(settings, share, context.setup.options.seed, workload, &clients, context.sink.clone());
         let workers = workers.throttled_by(context.setup.guard.as_ref().map(|guard| guard.throttle()));
         // The buyers of a web shop don't talk to etcd.
-        let is_of_etcd = !matches!(context.setup.load, LoadOrigin::Program(_));
-        if is_of_etcd && unless_stopped(workers.connect(&context.stop).await)?.is_none() {
+        let talks_to_etcd = !matches!(context.setup.load, LoadOrigin::Program(_));
+        if talks_to_etcd && unless_stopped(workers.connect(&context.stop).await)?.is_none() {
             return Ok(None);
         }
-        let opened = unless_stopped(workers.open(&context.stop).await)?;
-        return Ok(opened.map(|()| Load::with_generator(settings, Arc::new(workers), context.sink.clone())));
+        if unless_stopped(workers.open(&context.stop).await)?.is_none() {
+            return Ok(None);
+        }
+        return Ok(Some(Load::with_generator(settings, Arc::new(workers), context.sink.clone())));
     };
     let assigned = drivers.assign(context.assignment()?, context.collectors.collector_progress(), &context.sink, &context.stop).await;
-    Ok(assigned.map_err(failed(RunStep::Connect))?.then(|| Load::with_generator(settings, Arc::clone(drivers) as _, context.sink.clone())))
+    let is_assigned = assigned.map_err(failed(RunStep::Connect))?;
+    if !is_assigned {
+        return Ok(None);
+    }
+    Ok(Some(Load::with_generator(settings, Arc::clone(drivers) as _, context.sink.clone())))
 }

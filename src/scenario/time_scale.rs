@@ -4,7 +4,7 @@
 //! and a client still sends as many requests during it. Rates are divided by the factor for the same reason. Both are found through the
 //! schema, so a new setting needs no code here.
 //!
-//! The factor also stretches ticketcd's own waits and probes (`Sink::stretched`), except on an existing cluster and in load drivers. It
+//! The factor also stretches ticketcd's own waits and probes (`RunState::stretched`), except on an existing cluster and in load drivers. It
 //! does not apply to the lease TTLs of the `api` workload, or to the checks' limits for a stalled watch and a late lease expiry.
 
 use std::borrow::Cow;

@@ -11,7 +11,7 @@ use ticketcd_history::{Nanos, io_reason};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use super::{Clock, QUEUE_LENGTH, QUEUE_RESERVE, Sink};
+use super::{Clock, RunState, Sink};
 
 /// How many batches from drivers may queue up for the recorder before polling the drivers blocks.
 const DELIVERIES_MAX: usize = 256;
@@ -69,8 +69,7 @@ impl Recorder {
     /// Starts the recorder for a run with drivers, and merges the drivers' events with the sink's events. Each driver has a queue, and
     /// the thread keeps running until those queues have been dropped too.
     pub fn with_drivers(readers: Vec<Box<dyn Reader>>, drivers: usize) -> std::io::Result<(Sink, Vec<DriverQueue>, Self)> {
-        let (sender, own) = mpsc::channel(QUEUE_LENGTH + QUEUE_RESERVE);
-        let sink = Sink::new(Some(sender), drivers > 0);
+        let (sink, own) = Sink::open(RunState::of_coordinator(drivers));
         let (deliver, deliveries) = sync_channel(DELIVERIES_MAX);
         let queues = (1..=drivers).map(|number| DriverQueue { index: OWN_QUEUE + number, deliver: deliver.clone() }).collect();
         let source = match drivers {
@@ -232,6 +231,7 @@ mod tests {
 
     use ticketcd_history::event::Ended;
 
+    use super::super::sink::{QUEUE_LENGTH, QUEUE_RESERVE};
     use super::*;
 
     /// Reports its calls to the test.
