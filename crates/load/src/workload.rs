@@ -14,6 +14,7 @@ use ticketcd_base::settings::problem::{Checked, Problem, between};
 use ticketcd_base::settings::types::{Dataset, Housekeeping, Watchers};
 use ticketcd_client::etcd::seeding::Target;
 use ticketcd_client::etcd::{CallError, ClientError, CollectorProgress, RecordingClient, Watches};
+use ticketcd_client::space::COPIED_VALUES;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::run_info::EtcdInfo;
 use ticketcd_history::store::Feature;
@@ -28,11 +29,7 @@ use super::worker::{Pending, Worker};
 pub const OVERHEAD_BYTES: u64 = 120;
 
 /// The most that one operation can make the database grow, if it writes `bytes` in all and its largest value has `value_bytes`.
-///
-/// etcd's database keeps up to four values in one leaf, however large they are, and each commit copies the last leaf to new pages. The old
-/// copies are freed only later, so a single write or deletion can need many times the size of a value.
 pub fn operation_bytes_max(bytes: u64, value_bytes: u64) -> u64 {
-    const COPIED_VALUES: u64 = 16;
     bytes + COPIED_VALUES * value_bytes
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use etcd_client::{DowngradeOptions, MemberAddOptions, ResponseHeader};
 use itertools::Itertools as _;
 use ticketcd_base::settings::units::ReleaseLine;
-use ticketcd_history::Revision;
+use ticketcd_history::{Blob, Revision};
 use ticketcd_history::auth::ANONYMOUS;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::code::Code;
@@ -339,11 +339,16 @@ impl Client {
             }
             // Every etcd is at least at revision 1. A store that leaves it out of its status has it in the header of a read.
             Ok(status) if status.revision == 0 && status.lacks_raft() => {
-                let any = Range { key: format!("{}meta:probe", self.security().readable).into(), keys_only: true, ..Range::default() };
+                let any = Range { key: self.probe_key(), keys_only: true, ..Range::default() };
                 Ok(MemberStatus { revision: self.range(&any, timeout).await?.revision, ..status })
             }
             status => status,
         }
+    }
+
+    /// A key that this client may read, for requests of which only the response's header matters. The key need not exist.
+    pub(crate) fn probe_key(&self) -> Blob {
+        format!("{}meta:probe", self.security().readable).into()
     }
 
     async fn public_status(&self, timeout: Duration) -> Option<MemberStatus> {

@@ -366,7 +366,7 @@ async fn defragment_alone_for<T>(
     }
     // An operator or an earlier run may be defragmenting a member too. Its status still responds then, but its reads don't.
     let reads = ask_all(clients, |_, client| async move {
-        let any = Range { key: format!("{}meta:probe", client.security().readable).into(), serializable: true, ..Range::default() };
+        let any = Range { key: client.probe_key(), serializable: true, ..Range::default() };
         client.range(&any, STATUS_TIMEOUT).await.is_ok()
     });
     if let Some((blocked, _)) = reads.await.into_iter().find(|(_, responds)| !responds) {

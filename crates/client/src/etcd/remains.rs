@@ -26,7 +26,7 @@ pub async fn count_keys(clients: &[Client], keys: &Keyspace, timeout: Duration) 
 pub async fn list_leases(clients: &[Client], timeout: Duration) -> Option<Vec<i64>> {
     for client in clients {
         // A member lists the leases that it has applied, so a linearizable read has to bring it up to date first.
-        let any = Range { key: format!("{}meta:probe", client.security().readable).into(), count_only: true, ..Range::default() };
+        let any = Range { key: client.probe_key(), count_only: true, ..Range::default() };
         if client.range(&any, timeout).await.is_err_and(|error| !error.is_refusal()) {
             continue;
         }

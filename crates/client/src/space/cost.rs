@@ -12,7 +12,7 @@ const PAGE_BYTES: u64 = 4_096;
 const UNNAMED_KEY_BYTES: usize = 64;
 /// etcd's database keeps up to four values in one leaf, however large they are, and each commit copies the last leaf to new pages. The old
 /// copies are freed only later, so a single write can need this many times the size of its value.
-const COPIED_VALUES: u64 = 16;
+pub const COPIED_VALUES: u64 = 16;
 /// A leaf has at least two records. With longer keys than this, their tombstones need adjacent pages, as large values do.
 const SHORT_KEY_BYTES_MAX: usize = 1_900;
 

@@ -20,7 +20,7 @@ mod simulation;
 mod terms;
 mod wallet;
 
-pub use cost::{Cost, tombstone_bytes};
+pub use cost::{COPIED_VALUES, Cost, tombstone_bytes};
 pub use ledger::{COMMIT_INTERVAL_MAX, Ledger, NearQuota, Plan, Reading};
 pub use terms::{Limit, NO_QUOTA, Quota, Terms};
 pub(crate) use wallet::{NoRoom, Payment};

@@ -182,7 +182,7 @@ fn name_of(listed: &ListedMember, member: Option<MemberIndex>) -> String {
 
 /// A member still reports its status while it is cut off, far behind or being defragmented, but it serves no linearizable read.
 async fn read(client: &Client) -> Result<Response, ClientError> {
-    let key = format!("{}meta:probe", client.security().readable).into();
+    let key = client.probe_key();
     client.range(&Range { key, count_only: true, ..Range::default() }, TIMEOUT).await
 }
 

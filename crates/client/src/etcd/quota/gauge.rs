@@ -91,7 +91,7 @@ impl Gauge {
         let mut revision = status.header().map_or(0, |header| header.revision());
         // Every etcd is at least at revision 1. A store such as kine has its revision only in the header of a read.
         if revision == 0 {
-            let any = Range { key: format!("{}meta:probe", self.client.security().readable).into(), keys_only: true, ..Range::default() };
+            let any = Range { key: self.client.probe_key(), keys_only: true, ..Range::default() };
             revision = self.client.range(&any, STATUS_TIMEOUT).await?.revision;
         }
         // etcd disables the quota for a negative one.

@@ -7,7 +7,7 @@ use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::code::Code;
 use ticketcd_history::request::{Delete, Request, Txn, TxnOp};
-use ticketcd_history::{Blob, MemberIndex, Revision};
+use ticketcd_history::{MemberIndex, Revision};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -99,7 +99,7 @@ async fn overtake(wallet: Arc<Wallet>, clients: Vec<Client>) {
 
 /// Sends a transaction that goes through Raft like any write, but whose compare can never hold.
 async fn write_nothing(wallet: &Arc<Wallet>, member: MemberIndex, client: &Client) {
-    let key = Blob::from(format!("{}meta:probe", client.security().readable));
+    let key = client.probe_key();
     let delete = TxnOp::Delete(Delete { key: key.clone(), ..Delete::default() });
     let request = Request::Txn(Txn::change(&key, Revision::MAX, delete));
     let payment = wallet.pay_nothing(member);
