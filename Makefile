@@ -150,11 +150,11 @@ release-scenarios: $(OLDER_RUNS)
 .PHONY: $(RELEASE_RUNS)
 $(OLDER_RUNS): RUN_FLAGS = $(AS_IN_VERIFY)
 $(RELEASE_RUNS):
-	tools/must-pass $(RELEASES)/runs/$@ $(TICKETCD) run $(subst @, --etcd ,$@) --seed 1 --set '$(WAIVED)' $(RUN_FLAGS)
+	$(TICKETCD) run $(subst @, --etcd ,$@) --seed 1 --set '$(WAIVED)' $(RUN_FLAGS) --out $(RELEASES)/runs/$@
 
 # It waits for members to shut down most of the time, so it can run beside the scenarios.
 release-rehearsal:
-	tools/must-pass $(RELEASES)/runs/rehearsal $(TICKETCD) rehearse --from 3.5 --to 3.7 --seed 1
+	$(TICKETCD) rehearse --from 3.5 --to 3.7 --seed 1 --out $(RELEASES)/runs/rehearsal
 
 # --all-targets would leave out the tests that have `test = false`, so the targets are listed. --benches includes the unit tests.
 LINT_FLAGS = --locked --workspace --features parquet,ticketcd-fuzz/targets

@@ -317,22 +317,9 @@ fn must_pass(command: &str) -> (Option<i32>, usize, usize) {
 }
 
 #[test]
-fn a_run_on_a_release_gets_a_second_attempt_only_if_the_machine_was_too_busy() {
-    let (busy, idle_fault) = ("give the run more time or a less busy machine", "Fault 1 affected nothing");
-    // The reasons of the first attempt, the exit codes of both attempts and of the tool, and the number of attempts.
-    for (reasons, first, second, code, attempts) in [
-        (&[][..], 0, 1, 0, 1),
-        (&[busy], 1, 0, 1, 1),
-        (&[], 6, 0, 6, 1),
-        (&["The check `replicas` is inconclusive"], 2, 0, 2, 1),
-        (&[idle_fault], 4, 0, 4, 1),
-        (&[busy, idle_fault], 4, 0, 4, 1),
-        (&[busy], 4, 0, 0, 2),
-        (&[busy], 4, 4, 4, 2),
-    ] {
-        let result = serde_json::json!({ "reasons": reasons });
-        let run = format!("mkdir out 2>/dev/null || exit {second}; echo '{result:#}' >out/result.json; exit {first}");
-        assert_eq!(must_pass(&run), (Some(code), attempts, attempts - 1), "{reasons:?}: {first}, then {second}");
+fn a_run_on_a_release_gets_no_second_attempt() {
+    for code in [0, 1, 2, 4, 6] {
+        assert_eq!(must_pass(&format!("exit {code}")), (Some(code), 1, 0));
     }
 }
 
@@ -342,27 +329,6 @@ fn a_suite_gets_no_second_attempt_and_may_repeat_only_a_few_runs() {
     for (repeated, exit, code) in [("", 0, 0), ("a", 4, 4), ("a b", 0, 0), ("a b c", 0, 1), ("hopeless", 0, 1)] {
         let suite = format!("mkdir out; : >out/matrix.json; for run in {repeated}; do mkdir out/$run-first-try; done; exit {exit}");
         assert_eq!(must_pass(&suite), (Some(code), 1, repeated.split_whitespace().count()), "{repeated}");
-    }
-}
-
-/// What `.ci/starved.py` prints for tests that failed with these outputs, or `None` if it refuses to repeat them.
-fn starved(outputs: &[&str]) -> Option<String> {
-    let case =
-        |(number, output)| format!("<testcase name='t{number}'><failure type='test failure'/><system-err>{output}</system-err></testcase>");
-    let cases: String = outputs.iter().enumerate().map(case).collect();
-    let report = tempfile::NamedTempFile::new().unwrap();
-    fs::write(&report, format!("<testsuites><testsuite><testcase name='passed'/>{cases}</testsuite></testsuites>")).unwrap();
-    let output = Command::new(root().join(".ci/starved.py")).arg(report.path()).output().unwrap();
-    output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
-}
-
-#[test]
-fn a_failed_test_is_repeated_only_if_every_failure_blames_the_machine() {
-    let (busy, wrong) = ("thread panicked at x\nENVIRONMENT busy\n", "thread panicked at x\nleft: 51, right: 50\n");
-    assert_eq!(starved(&[busy, busy]).as_deref(), Some("t0\nt1\n"));
-    let (both, retried) = (format!("{busy}{wrong}"), format!("RETRY once\n{busy}"));
-    for outputs in [&[][..], &[""], &[wrong], &[busy, wrong], &[&both], &[&retried], &[busy; 3]] {
-        assert_eq!(starved(outputs), None, "{outputs:?}");
     }
 }
 
