@@ -97,7 +97,7 @@ mutations! {
     /// A purchase exists that no buyer ordered.
     PhantomOrder: Optimistic, "phantom-order", "ledger", "phantom_order",
         "A purchase exists that no buyer made: someone will be billed for it, and a seat is lost.";
-    /// A purchase has a quantity other than ordered.
+    /// A purchase has a different quantity than was ordered.
     AlteredOrder: Optimistic, "altered-order", "ledger", "altered_order",
         "The buyer receives and pays for something that they did not order.";
     /// A purchase is rejected with a definite error and written anyway.
@@ -110,7 +110,7 @@ mutations! {
     /// An order is cancelled twice: its tickets and its money are returned twice.
     CancelledTwice: Optimistic, "cancelled-twice", "ledger", "cancelled_twice",
         "The refund is paid twice, and the same seat returns to the stock twice.";
-    /// An order is cancelled that was never bought.
+    /// An order that was never bought is cancelled.
     CancelledUnbought: Optimistic, "cancelled-unbought", "ledger", "cancelled_unbought",
         "A refund is paid for something that was never bought.";
     /// An order is rejected as sold out although enough tickets are left.
@@ -252,7 +252,7 @@ mutations! {
          missing events.";
     /// A watch receives a revision before its start revision.
     EventBelowStart: Optimistic, "event-below-start", "watch", "below_start",
-        "A consumer processes an event again that it has already processed.";
+        "A consumer processes the same event twice.";
     /// A watch from now receives a revision that its member had before the watch was opened.
     EventBelowNow: Optimistic, "event-below-now", "watch", "below_start",
         "A client that asked only for new changes receives an old one, which it may already have counted in an earlier read.";
@@ -319,7 +319,7 @@ mutations! {
     /// A member lacks a purchase after all members were restarted.
     LostAfterRestart: Optimistic, "lost-after-restart", "replicas", "lost_after_restart",
         "Stored data did not survive a restart: a power failure will lose purchases.";
-    /// A key of the snapshot that the cluster began with has another value on a member after the load.
+    /// A key of the snapshot that the cluster began with has a different value on one member after the load.
     SnapshotKey: Optimistic, "snapshot-key", "snapshot", "different_key",
         "The upgrade or the new etcd release changed data that no client touched. Compare the key with the snapshot, and keep the cluster \
          on the old release.";

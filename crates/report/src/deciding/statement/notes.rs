@@ -21,9 +21,9 @@ const BLOCKERS_UNSEEN: &str = "A snapshot cannot show the known blockers of an u
     later).";
 const NO_BLOCKERS: &str = "None of the known blockers (v2 content, stale members, lost promotions) prevents upgrading this data directory \
     from 3.5 to 3.6. The other members' data directories may differ, so test them too.";
-const SPACE_ALARM: &str = "The alarm NOSPACE was active in the snapshot, and was disarmed for this run. The source cluster rejects writes \
+const SPACE_ALARM: &str = "The NOSPACE alarm was active in the snapshot, and was disarmed for this run. The source cluster rejects writes \
     until you free up space and run `etcdctl alarm disarm`.";
-const CORRUPTION_ALARM: &str = "The alarm CORRUPT was active in the snapshot, and was disarmed for this run. The source cluster's members \
+const CORRUPTION_ALARM: &str = "The CORRUPT alarm was active in the snapshot, and was disarmed for this run. The source cluster's members \
     hold different data, and this run cannot tell which member is right.";
 const USER_ADDED: &str = "The snapshot has authentication enabled. The run added its own user with the root role to its copy of the data. \
     The snapshot's users were kept, but not tested.";
