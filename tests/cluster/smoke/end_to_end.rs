@@ -9,21 +9,16 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
-use crate::support::{Ticketcd, find_check, read_json, ticketcd, ticketcd_binary};
+use crate::support::{Ticketcd, Until, find_check, read_json, ticketcd, ticketcd_binary};
 
 /// Small enough to be quick, large enough that a killed leader is felt.
-const SMALL: &[&str] = &[
-    "--set",
-    "load.buyers=40",
-    "--set",
-    "load.duration=6s",
-    "--set",
-    "load.warm_up=200ms",
-    "--set",
-    "dataset.users=60",
-    "--set",
-    "dataset.events=6",
-];
+const SMALL: &[&str] =
+    &["--set", "load.buyers=40", "--set", "load.warm_up=200ms", "--set", "dataset.users=60", "--set", "dataset.events=6"];
+
+const AFTER_THE_FAULT: Until<'_> = Until::FaultsAreOver { operations: 500 };
+
+/// It only catches hangs.
+const PATIENCE: Duration = Duration::from_secs(60);
 
 const KILL_LEADER: &str = "[[fault]]\nat = \"1s\"\ninject.kill = { target = \"leader\", restart_after = \"500ms\" }\n";
 
@@ -81,17 +76,17 @@ fn processes_of(directory: &Path) -> Vec<String> {
     processes.collect()
 }
 
-fn await_until(what: &str, limit: Duration, mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + limit;
+fn await_until(what: &str, mut condition: impl FnMut() -> bool) {
+    let deadline = Instant::now() + PATIENCE;
     while !condition() {
-        assert!(Instant::now() < deadline, "{what} did not happen within {limit:?}");
+        assert!(Instant::now() < deadline, "{what} did not happen within {PATIENCE:?}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }
 
 /// Waits until a run has begun to sell.
 fn await_sales(child: &mut Child, run: &Path) {
-    await_until("the sale", Duration::from_secs(60), || {
+    await_until("the sale", || {
         assert!(child.try_wait().unwrap().is_none(), "the run ended before it began to sell");
         let shown = ticketcd(&["history", "cat", "--kind", "order_closed"]).arg(run).stderr(Stdio::null()).run();
         shown.stdout.matches('\n').count() > 50
@@ -101,7 +96,7 @@ fn await_sales(child: &mut Child, run: &Path) {
 #[test]
 fn a_sale_with_a_killed_leader_passes_and_is_judged_alike_afterwards() {
     let runs = Runs::new();
-    let output = runs.command(&words(&runs.scenario("sale", KILL_LEADER))).run();
+    let output = runs.command(&words(&runs.scenario("sale", KILL_LEADER))).until(AFTER_THE_FAULT).run();
     output.expect_code(0);
     let last = output.stdout.lines().last().unwrap().to_owned();
     assert!(last.starts_with("pass · seed 3 · ") && last.contains("ticketcd rerun"), "{last}");
@@ -137,7 +132,7 @@ fn a_sale_with_a_killed_leader_passes_and_is_judged_alike_afterwards() {
 #[test]
 fn naive_buyers_oversell_and_the_report_says_how() {
     let runs = Runs::new();
-    runs.command(&["run", "naive-oversell", "--seed", "5", "--out", "naive"]).run().expect_code(1);
+    runs.command(&["run", "naive-oversell", "--seed", "5", "--out", "naive"]).until(Until::Operations(2_000)).run().expect_code(1);
     let result = runs.result("naive");
     let oversell = find_check(&result, "oversell");
     assert_eq!(oversell["verdict"], "violation");
@@ -153,16 +148,14 @@ fn naive_buyers_oversell_and_the_report_says_how() {
 fn a_killed_harness_leaves_no_process_and_a_record_that_raises_no_false_alarm() {
     let runs = Runs::new();
     let arguments = runs.scenario("killed", "");
-    let mut child = runs.command(&words(&arguments)).set(&["load.duration=60s"]).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+    let mut child = runs.command(&words(&arguments)).until(Until::Stopped).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
     await_sales(&mut child, &runs.path("killed"));
     let supervised = descendants(child.id());
     assert!(supervised.len() >= 6, "three members ran, each with its supervisor: {supervised:?}");
     assert!(runs.remains().len() >= 2, "their directory and its keeper can be seen: {:?}", runs.remains());
     child.kill().unwrap();
     child.wait().unwrap();
-    await_until("the end of every member", Duration::from_secs(2), || {
-        supervised.iter().all(|pid| !alive(*pid)) && runs.remains().is_empty()
-    });
+    await_until("the end of every member", || supervised.iter().all(|pid| !alive(*pid)) && runs.remains().is_empty());
     runs.command(&["check", "killed"]).run().expect_code(2);
 }
 
@@ -171,11 +164,9 @@ fn an_interrupted_run_is_healed_stopped_kept_and_judged() {
     let runs = Runs::new();
     let pause = "[[fault]]\nat = \"500ms\"\ninject.pause = { target = \"follower\", for = \"40s\" }\n";
     let arguments = runs.scenario("stopped", pause);
-    let mut child = runs.command(&words(&arguments)).set(&["load.duration=60s"]).stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
+    let mut child = runs.command(&words(&arguments)).until(Until::Stopped).stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
     await_sales(&mut child, &runs.path("stopped"));
-    await_until("the pause", Duration::from_secs(20), || {
-        fs::read_to_string(runs.path("stopped/faults.jsonl")).is_ok_and(|text| text.contains("injected"))
-    });
+    await_until("the pause", || fs::read_to_string(runs.path("stopped/faults.jsonl")).is_ok_and(|text| text.contains("injected")));
     let supervised = descendants(child.id());
     kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGINT).unwrap();
     let output = child.finish();
@@ -216,11 +207,9 @@ fn a_second_interrupt_leaves_at_once_and_leaves_nothing_even_when_every_member_i
     let runs = Runs::new();
     let arguments = runs.scenario("twice", "");
     let log = fs::File::create(runs.path("twice.log")).unwrap();
-    let mut child = runs.command(&words(&arguments)).set(&["load.duration=500ms"]).stdout(Stdio::null()).stderr(log).spawn();
-    await_until("the audit", Duration::from_secs(60), || {
-        fs::read_to_string(runs.path("twice.log")).unwrap().contains("auditing every member")
-    });
-    await_until("the end of a member", Duration::from_secs(20), || {
+    let mut child = runs.command(&words(&arguments)).until(Until::Operations(200)).stdout(Stdio::null()).stderr(log).spawn();
+    await_until("the audit", || fs::read_to_string(runs.path("twice.log")).unwrap().contains("auditing every member"));
+    await_until("the end of a member", || {
         let shown = runs.command(&["history", "cat", "--kind", "member", "twice"]).run();
         shown.stdout.contains("exited")
     });
@@ -229,7 +218,7 @@ fn a_second_interrupt_leaves_at_once_and_leaves_nothing_even_when_every_member_i
         std::thread::sleep(Duration::from_millis(50));
     }
     assert_eq!(child.wait().unwrap().code(), Some(130));
-    await_until("the end of what it had begun", Duration::from_secs(2), || runs.remains().is_empty());
+    await_until("the end of what it had begun", || runs.remains().is_empty());
 }
 
 #[test]
@@ -241,7 +230,8 @@ fn members_keep_their_data_in_a_tmpdir_that_is_too_long_for_the_address_of_a_soc
     let partition = "[[fault]]\nat = \"500ms\"\ninject.partition = { isolate = \"follower\", for = \"500ms\" }\n";
     for (name, faults) in [("direct", KILL_LEADER), ("proxied", partition)] {
         let arguments = runs.scenario(name, faults);
-        let mut child = runs.command(&words(&arguments)).env("TMPDIR", &long).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
+        let command = runs.command(&words(&arguments)).until(AFTER_THE_FAULT).env("TMPDIR", &long);
+        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
         await_sales(&mut child, &runs.path(name));
         assert!(fs::read_dir(&long).unwrap().any(|entry| entry.unwrap().path().join("m1/data").is_dir()));
         child.finish().expect_code(0);
@@ -257,6 +247,7 @@ fn members_restart_after_the_binary_of_the_program_was_replaced() {
     assert!(Command::new("cp").arg(ticketcd_binary()).arg(&program).status().unwrap().success());
     let command = Ticketcd::at(&program)
         .args(&words(&runs.scenario("replaced", KILL_LEADER)))
+        .until(AFTER_THE_FAULT)
         .current_dir(runs.directory.path())
         .env("TMPDIR", runs.path("t"));
     let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();

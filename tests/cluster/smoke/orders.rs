@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::support::orders::{number, reconciled_orders, sum};
-use crate::support::ticketcd;
+use crate::support::{Until, ticketcd};
 
 /// The event, the ticket type, the price in cents, and the event's name in the export.
 const CATALOGUE: [(&str, &str, i64, &str); 4] = [
@@ -29,8 +29,6 @@ fn a_catalogue_that_is_sold_while_the_leader_is_killed_earns_the_revenue_of_the_
         [load]
         buyers = 12
         warm_up = "0s"
-        duration = "5m"
-        ends_with_faults = true
         mix = { purchase = 3, cancel = 1 }
         [[fault]]
         at = "1s"
@@ -38,7 +36,8 @@ fn a_catalogue_that_is_sold_while_the_leader_is_killed_earns_the_revenue_of_the_
     "#;
     std::fs::write(directory.path().join("sale.toml"), scenario).unwrap();
     let arguments = ["run", "sale.toml", "--catalogue", "catalogue.csv", "--seed", "1", "--out", "run", "--etcd"];
-    let output = ticketcd(&arguments).arg(crate::support::etcd_binary()).current_dir(directory.path()).run();
+    let command = ticketcd(&arguments).arg(crate::support::etcd_binary()).until(Until::FaultsAreOver { operations: 200 });
+    let output = command.current_dir(directory.path()).run();
     output.expect_code(0).expect_stdout("kill leader");
 
     let rows = reconciled_orders(&directory.path().join("run"));

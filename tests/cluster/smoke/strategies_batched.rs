@@ -12,7 +12,7 @@ use ticketcd_shop::shop::PurchaseResult;
 use tokio::task::JoinSet;
 
 use crate::fixtures::shop::{ShopFixture, is_sold, memory, order, purchases};
-use crate::member::Kept;
+use crate::member::{Kept, TIMEOUT};
 
 fn load() -> Load {
     Load { strategy: Strategy::Batched(BatchedSettings::default()), ..Load::default() }
@@ -115,14 +115,15 @@ async fn orders_of_one_user_are_one_write() {
 async fn a_lost_response_leaves_every_order_of_the_batch_unknown() {
     let fixture = ShopFixture::new(&[], &[("pink", 9)], &load()).await;
     let (kept, sink, recorder) = Kept::start();
-    let buy = async |buyer: u32| -> PurchaseResult {
-        let mut caller = fixture.caller_with(&fixture.client, &sink, Duration::from_millis(500));
+    let buy_within = async |buyer: u32, timeout: Duration| -> PurchaseResult {
+        let mut caller = fixture.caller_with(&fixture.client, &sink, timeout);
         let bought = fixture.shop.buy(&mut caller, &mut memory(), &order(buyer, 1, &format!("u{buyer}"), &[("pink", 1)])).await;
         caller.close().await;
         bought
     };
-    assert!(is_sold(&buy(0).await));
+    assert!(is_sold(&buy_within(0, TIMEOUT).await));
     fixture.etcd.pause().await;
+    let buy = async |buyer: u32| buy_within(buyer, Duration::from_millis(500)).await;
     let (first, second, third) = tokio::join!(buy(1), buy(2), buy(3));
     assert_eq!([first.outcome, second.outcome, third.outcome], [const { OrderOutcome::Unknown }; 3]);
     fixture.etcd.resume();

@@ -9,18 +9,15 @@ use etcd_client::GetOptions;
 use ticketcd_client::etcd::Security;
 
 use crate::certificates::{fixture, serve, server_flags};
-use crate::support::{etcd_binary, ticketcd, ticketcd_via};
+use crate::support::{Until, etcd_binary, ticketcd, ticketcd_via};
 
 /// A decomposed accent, Thai with vowel marks, both quotes, a backslash before a letter that is an escape, and a space.
 const NAME: &str = "cafe\u{301} ตั๋วที่ \"a\" 'b' \\n";
 
-/// A pause of the machine can outlast this load, which then goes on until it has done enough for a verdict.
-const SHORT: [&str; 8] =
-    ["--set", "load.duration=1s", "--set", "load.operations_min=20", "--set", "load.warm_up=0s", "--set", "load.buyers=4"];
-
-/// Runs the program, which must succeed, and returns its standard output.
+/// Makes a short run, which must succeed, and returns its standard output.
 fn printed(directory: &Path, arguments: &[&str]) -> String {
-    ticketcd(arguments).current_dir(directory).run().expect_code(0).stdout.clone()
+    let command = ticketcd(arguments).until(Until::Operations(200)).set(&["load.buyers=4"]);
+    command.current_dir(directory).run().expect_code(0).stdout.clone()
 }
 
 #[test]
@@ -32,7 +29,7 @@ fn an_etcd_and_a_run_directory_are_found_again_by_the_printed_command() {
     assert!(Command::new("cp").arg(etcd_binary()).arg(at.join(NAME).join("etcd")).status().unwrap().success());
     let etcd = format!("./{NAME}/etcd");
     let out = format!("{NAME}/run");
-    let summary = printed(at, &[&["run", "kv", "--etcd", &etcd, "--out", &out, "--set", "cluster.members=1"], &SHORT[..]].concat());
+    let summary = printed(at, &["run", "kv", "--etcd", &etcd, "--out", &out, "--set", "cluster.members=1"]);
 
     let (_, rerun) = summary.trim_end().rsplit_once("rerun: ticketcd ").unwrap();
     let result = ticketcd_via(&["sh", "-c", &format!("\"$0\" {rerun} --json")], &[]).current_dir(at).run().json();
@@ -63,7 +60,7 @@ async fn certificates_a_user_a_password_file_and_a_prefix_reach_an_existing_clus
     let pem = format!("{NAME}/client.pem");
     let cluster = ["--endpoints", &endpoint_text, "--cacert", &ca, "--cert", &pem, "--key", &pem, "--prefix", &prefix];
     let user = ["--user", NAME, "--password-file", &password_file];
-    tokio::task::block_in_place(|| printed(at, &[&["run", "kv", "--keep-data"], &cluster[..], &user, &SHORT].concat()));
+    tokio::task::block_in_place(|| printed(at, &[&["run", "kv", "--keep-data"], &cluster[..], &user].concat()));
 
     let security = Security { user: Some(("root".to_owned(), NAME.to_owned())), ..security };
     let mut root = ticketcd_client::etcd::client::open(&endpoint, &security).await.unwrap();
@@ -76,8 +73,7 @@ async fn certificates_a_user_a_password_file_and_a_prefix_reach_an_existing_clus
 fn names_reach_the_manifests_of_kubernetes() {
     let directory = tempfile::tempdir().unwrap();
     let flags = ["--backend", "kubernetes", "--context", NAME, "--image", NAME, "--ticketcd-image", NAME, "--namespace", "test"];
-    let manifests = printed(directory.path(), &[&["run", "kv", "--dry-run"], &flags[..]].concat());
-    let manifests: serde_json::Value = serde_json::from_str(&manifests).unwrap();
+    let manifests = ticketcd(&["run", "kv", "--dry-run"]).args(&flags).current_dir(directory.path()).run().expect_code(0).json();
     let image = serde_json::json!({ "image": NAME }).to_string();
     assert!(manifests.to_string().contains(image.trim_matches(['{', '}'])), "{manifests:#}");
 }
