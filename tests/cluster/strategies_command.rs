@@ -1,7 +1,6 @@
 //! Scripts of the user's, on a real member. They are Python or shell, as users' are: python3 must be there.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use ticketcd::scenario::types::{self, CommandSettings, Load};
 use ticketcd_base::settings::units::Span;
@@ -22,13 +21,23 @@ fn load(command: &[&str], timeout: Span) -> Load {
     Load { strategy: types::Strategy::Command(settings), buyers: 20, ..Load::default() }
 }
 
-fn shell(script: &str) -> Load {
-    load(&["sh", "-c", script], Span::milliseconds(700))
+/// It only catches hangs.
+const PATIENCE: Span = Span::seconds(30);
+
+/// For the tests of the timeout itself.
+const SHORT_TIMEOUT: Span = Span::milliseconds(700);
+
+fn shell(script: &str, timeout: Span) -> Load {
+    load(&["sh", "-c", script], timeout)
 }
 
 /// What becomes of an order that a script serves.
 async fn served_by(script: &str) -> (PurchaseResult, ShopFixture) {
-    let fixture = ShopFixture::new(&[], &[("pink", 9)], &shell(script)).await;
+    served_within(PATIENCE, script).await
+}
+
+async fn served_within(timeout: Span, script: &str) -> (PurchaseResult, ShopFixture) {
+    let fixture = ShopFixture::new(&[], &[("pink", 9)], &shell(script, timeout)).await;
     let (_, sink, recorder) = Kept::start();
     let bought = fixture.buy(&sink, order(0, 1, "ann", &[("pink", 1)])).await;
     fixture.shop.close().await;
@@ -47,7 +56,7 @@ fn reason(bought: &PurchaseResult) -> &str {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_example_sells_out_exactly() {
     let example = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/examples/buy.py");
-    let load = load(&["python3", example], Span::seconds(30));
+    let load = load(&["python3", example], PATIENCE);
     let fixture = Arc::new(ShopFixture::new(&[], &[("green", 9), ("pink", 30)], &load).await);
     let (_, sink, recorder) = Kept::start();
     let mut caller = fixture.caller(&sink);
@@ -93,7 +102,7 @@ async fn a_script_is_taken_at_its_word() {
 
 #[tokio::test]
 async fn starting_the_interpreter_does_not_count_against_the_order() {
-    let (bought, _) = served_by(r#"sleep 2; while read order; do echo '{"conflict": true}'; done"#).await;
+    let (bought, _) = served_within(SHORT_TIMEOUT, r#"sleep 2; while read order; do echo '{"conflict": true}'; done"#).await;
     assert_eq!(bought.outcome, OrderOutcome::Conflict);
 }
 
@@ -103,7 +112,7 @@ async fn a_script_that_fails_is_named_with_its_line_and_what_was_expected() {
     assert!(reason(&garbage).contains("Traceback (most") && reason(&garbage).contains(r#"expected one of {"range""#), "{garbage:?}");
     let (died, _) = served_by("read order; exit 3").await;
     assert!(reason(&died).contains("exit 3") && reason(&died).contains("exit status: 3"), "{died:?}");
-    let (hangs, _) = served_by("read order; sleep 60").await;
+    let (hangs, _) = served_within(SHORT_TIMEOUT, "read order; sleep 60").await;
     assert!(reason(&hangs).contains("load.strategy.command.timeout"), "{hangs:?}");
 }
 
@@ -120,7 +129,7 @@ async fn nothing_that_a_script_started_is_left() {
 
 /// As in a run: supervised, with a log.
 async fn served_in_a_run(script: &str, log: &std::path::Path) -> (PurchaseResult, Result<(), StrategyError>) {
-    let load = shell(script);
+    let load = shell(script, PATIENCE);
     let mut fixture = ShopFixture::new(&[], &[("pink", 9)], &load).await;
     let strategy = load
         .strategy
@@ -189,7 +198,7 @@ async fn in_a_run_a_script_that_cannot_be_started_is_reported_before_the_load() 
 async fn a_script_that_cannot_be_started_ends_the_run_before_it_begins() {
     let fixture = ShopFixture::new(&[], &[("pink", 9)], &load(&["/no/such/program", "x"], Span::seconds(5))).await;
     let (_, sink, recorder) = Kept::start();
-    let mut caller = fixture.caller_with(&fixture.client, &sink, Duration::from_secs(1));
+    let mut caller = fixture.caller(&sink);
     let refused = fixture.shop.prepare(&mut caller, &[EVENT.to_owned()]).await.unwrap_err().to_string();
     assert!(refused.contains("/no/such/program x") && refused.contains("No such file"), "{refused}");
     caller.close().await;

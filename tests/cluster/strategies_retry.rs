@@ -30,7 +30,8 @@ async fn with_a_lost_response(retry: Retry) -> (PurchaseResult, usize, Vec<Event
     let proxy = Proxy::start(options, links.clone()).await.unwrap();
     let client = Client::connect(&Endpoint::Url(proxy.url()), &Security::default(), 1).await.unwrap();
     let (kept, sink, recorder) = Kept::start();
-    let mut caller = fixture.caller_with(&client, &sink, Duration::from_secs(2));
+    // Only the response that is held back may time out, even if the machine stalls.
+    let mut caller = fixture.caller_with(&client, &sink, Duration::from_secs(4));
     let mut memory = memory();
     assert!(is_sold(&fixture.shop.buy(&mut caller, &mut memory, &order(0, 1, "ann", &[("pink", 1)])).await));
 

@@ -1,5 +1,7 @@
 //! Buying with serializable reads, at a member that has lost the others: what it has may be out of date, and it cannot know.
 
+use std::time::Duration;
+
 use ticketcd::scenario::types::{self, ReadMode};
 use ticketcd_client::etcd::{Client, RecordingClient};
 use ticketcd_client::record::Sink;
@@ -50,10 +52,9 @@ impl Remote {
     }
 
     /// What a buyer of this strategy is told there.
-    async fn tells(&self, sink: &Sink, name: &str) -> OrderOutcome {
+    async fn tells(&self, sink: &Sink, name: &str, timeout: Duration) -> OrderOutcome {
         let strategy = types::Strategy::with_defaults(name).unwrap().start(&StrategyContext::of(1));
         let shop = Shop { keys: self.keys.clone(), run_tag: "r1".into(), date: "01-05-2026 20:00".into(), strategy };
-        let timeout = std::time::Duration::from_millis(500);
         let mut caller =
             RecordingClient::new(vec![self.client.clone()], MemberIndex(0), timeout, sink.clone()).reading(ReadMode::Serializable);
         let bought = shop.buy(&mut caller, &mut memory(), &order(0, 1, "ann", &[("pink", 1)])).await;
@@ -68,9 +69,9 @@ async fn who_is_safe_refuses_nobody_for_what_one_member_says() {
     let (_, sink, recorder) = Kept::start();
     let remote = Remote::start(&sink).await;
     // It has no compare and asks nobody: this is what it would say of tickets that have come back meanwhile.
-    assert_eq!(remote.tells(&sink, "naive").await, OrderOutcome::SoldOut);
+    assert_eq!(remote.tells(&sink, "naive", TIMEOUT).await, OrderOutcome::SoldOut);
     for name in ["optimistic", "batched", "sharded", "hold", "quoted"] {
-        match remote.tells(&sink, name).await {
+        match remote.tells(&sink, name, Duration::from_millis(500)).await {
             OrderOutcome::Rejected { reason, .. } => assert!(reason.contains("could not be read"), "{name}: {reason}"),
             other => panic!("{name} says {other:?} for what it cannot know"),
         }
