@@ -4,10 +4,12 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 use serde_json::json;
 
 use crate::cluster::Namespace;
+use crate::short_run::Until;
 use crate::stateful_set::{self, CONTAINER, await_ready};
+use crate::until;
 
 const RUN: &str = "run quickstart --selector app=etcd --secret etcd --server-name etcd.test";
-const SMALL: [&str; 3] = ["load.buyers=10", "dataset.users=20", "load.duration=4s"];
+const SMALL: [&str; 2] = ["load.buyers=10", "dataset.users=20"];
 
 /// One certificate for the member and its clients.
 fn create_secret(namespace: &Namespace) {
@@ -54,7 +56,8 @@ fn it_is_found_by_its_labels_and_loses_a_pod_only_where_that_is_allowed() {
     killed.child.kill().unwrap();
     killed.child.wait().unwrap();
     namespace.kubectl("wait jobs --all --for=condition=Complete --timeout=120s");
-    namespace.start("calm", &format!("{RUN} --prefix shop/ --drivers 2"), &calm).end().assert(0, "removed at the end");
+    let with_drivers = until(&format!("{RUN} --prefix shop/ --drivers 2"), Until::Operations(300));
+    namespace.start("calm", &with_drivers, &calm).end().assert(0, "removed at the end");
 
     // The cluster has one member, so the target has to say that the cluster is to stop.
     let kill = [r#"fault=[{at="1s",inject.kill={target="all"}}]"#, "load.duration=120s", "load.ends_with_faults=true"];

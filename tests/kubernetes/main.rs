@@ -23,10 +23,16 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use crate::program::ticketcd;
+use crate::short_run::Until;
 use cluster::{ETCD_IMAGE, Namespace, kubectl};
 
 /// A load that lasts until something ends it.
 const LASTING: [&str; 3] = ["fault=[]", "load.buyers=10", "load.duration=120s"];
+
+/// Adds the end of the load to a command line.
+fn until(arguments: &str, end: Until<'_>) -> String {
+    format!("{arguments} --set {}", end.settings().join(" --set "))
+}
 
 fn roles(result: &Value) -> Vec<&str> {
     result["pods"].as_array().unwrap().iter().map(|pod| pod["role"].as_str().unwrap()).collect()
@@ -92,8 +98,9 @@ fn members_on_volumes_are_paused_and_restarted_while_the_links_of_drivers_are_sl
         {at="5s",inject.latency={on={clients="any"},delay="20ms",for="1s"}},
     ]"#;
     let resources = ["cluster.kubernetes.storage_class=fast", "cluster.kubernetes.member_memory=512Mi"];
-    let load = [faults, "load.buyers=20", "load.duration=30s", "load.ends_with_faults=true"];
-    namespace.start_in_pods("run", "run quickstart --drivers 2", &[&resources[..], &load].concat()).end().assert(0, "paused m");
+    let load = [faults, "load.buyers=20"];
+    let arguments = until("run quickstart --drivers 2", Until::FaultsAreOver { operations: 20 });
+    namespace.start_in_pods("run", &arguments, &[&resources[..], &load].concat()).end().assert(0, "paused m");
     assert!(namespace.path("fast-0/data/member/wal").is_dir());
     cluster::eventually("the claims are gone", || namespace.kubectl("get persistentvolumeclaims -o=name").is_empty());
 }
@@ -123,10 +130,11 @@ fn ctrl_c_ends_the_load_and_fetches_the_record() {
 #[test]
 fn an_eviction_makes_the_run_invalid() {
     let namespace = Namespace::new("evicted");
-    for (role, named, duration) in [("m1", "m1", "120s"), ("driver", "d1", "15s"), ("coordinator", "coordinator", "120s")] {
-        let duration = format!("load.duration={duration}");
-        let settings = [&LASTING[..], &["cluster.members=1", &duration]].concat();
-        let run = namespace.start_in_pods(role, "run quickstart --drivers 1", &settings).await_load();
+    let soon =
+        Until::Elapsed { time: "15s", because: "the load must last until its driver is evicted, and no count of operations ensures that" };
+    for (role, named, end) in [("m1", "m1", Until::Stopped), ("driver", "d1", soon), ("coordinator", "coordinator", Until::Stopped)] {
+        let settings = ["fault=[]", "load.buyers=10", "cluster.members=1"];
+        let run = namespace.start_in_pods(role, &until("run quickstart --drivers 1", end), &settings).await_load();
         namespace.evict(role);
         run.end().assert(4, &format!("pod of {named} was lost during the run: it was evicted"));
         namespace.await_nothing_left();
@@ -164,9 +172,9 @@ fn pods_have_the_users_settings_and_outlast_a_failed_pull() {
         default_ids = false,
         image_pull_policy = "IfNotPresent",
     }"#;
-    let settings = [pod, "cluster.members=1", "fault=[]", "load.buyers=2", "load.warm_up=0s", "load.duration=1s", "load.operations_min=20"];
+    let settings = [pod, "cluster.members=1", "load.buyers=2"];
     // Without a tag Kubernetes would pull it for every pod.
-    let run = namespace.start("run", "run kv --backend kubernetes --image localhost/late", &settings);
+    let run = namespace.start("run", &until("run kv --backend kubernetes --image localhost/late", Until::Operations(200)), &settings);
     let listed = || namespace.kubectl("get pods --selector=example.com/client=etcd -o=json");
     cluster::eventually("a pull has failed", || ["ErrImagePull", "ImagePullBackOff"].iter().any(|reason| listed().contains(reason)));
     let pods: Value = serde_json::from_str(&listed()).unwrap();

@@ -6,7 +6,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::cluster::{Ended, Namespace, Run, eventually, kubectl, nodes};
-use crate::{LASTING, stateful_set};
+use crate::short_run::Until;
+use crate::{LASTING, stateful_set, until};
 
 const ON_ANY_NODE: &str = r#"cluster.kubernetes.pod.tolerations=[{key="spare",operator="Exists"}]"#;
 const APART: [&str; 3] = [ON_ANY_NODE, "cluster.kubernetes.one_member_per=zone", "cluster.kubernetes.separate_load=true"];
@@ -45,8 +46,9 @@ fn summary(namespace: &Namespace, out: &str) -> String {
 
 /// Starts a small run with two drivers, and checks that its members are in three zones with no load beside them.
 fn run_in_three_zones(namespace: &Namespace, out: &str) {
-    let small = ["fault=[]", "load.buyers=4", "load.warm_up=0s", "load.duration=3s", "cluster.kubernetes.schedule_timeout=120s"];
-    let run = namespace.start_in_pods(out, "run kv --drivers 2", &[&APART[..], &small].concat());
+    let small = ["fault=[]", "load.buyers=4", "load.warm_up=0s", "cluster.kubernetes.schedule_timeout=120s"];
+    let end = Until::Elapsed { time: "3s", because: "the pods must live long enough for the test to see which nodes they are on" };
+    let run = namespace.start_in_pods(out, &until("run kv --drivers 2", end), &[&APART[..], &small].concat());
     let mut placed = Vec::new();
     eventually("every pod has a node", || {
         placed = places(namespace);
